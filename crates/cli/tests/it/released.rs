@@ -6,6 +6,8 @@ mod exchange;
 mod make;
 mod metrics;
 mod nodes;
+#[path = "../../../api/tests/released/53bdfd7.rs"]
+mod program_of_53bdfd7;
 #[path = "../../../api/tests/released/a63a323.rs"]
 mod program_of_a63a323;
 mod settings;
@@ -22,7 +24,7 @@ use serde_json::{Value, json};
 use stored::{Manifest, ready, releases, unpack};
 
 use crate::backup::restore;
-use crate::vault::Vault;
+use crate::vault::{ADMIN, Vault};
 
 const STORED: &str =
     "what was stored with a release opens whole, and what was asked of it has the same answers";
@@ -45,11 +47,17 @@ async fn open(release: &Path, name: &str) -> (Manifest, Vault) {
     vault.resume();
     ready(&vault).await;
     expect_answers(release, &manifest, &vault).await;
+    expect_changes(release, &manifest, &vault).await;
     (manifest, vault)
 }
 
 async fn expect_answers(release: &Path, manifest: &Manifest, vault: &Vault) {
     let broken = manifest.door(vault).repeat(&manifest.exchanges).await;
+    expect_kept(STORED, release, &broken);
+}
+
+async fn expect_changes(release: &Path, manifest: &Manifest, vault: &Vault) {
+    let broken = manifest.door(vault).repeat_changes(&manifest.exchanges).await;
     expect_kept(STORED, release, &broken);
 }
 
@@ -96,12 +104,23 @@ async fn the_files_of_a_stopped_node_open_whole_and_programs_go_on_with_them() {
         let reads = manifest.exchanges.iter().filter(|exchange| is_read_of_value(exchange));
         let reads: Vec<_> = reads.cloned().collect();
         expect_kept(STORED, &release, &manifest.door(&vault).repeat(&reads).await);
-        program_of_a63a323::run(&format!("http://{}", vault.address()), crate::vault::ADMIN).await;
+        run_programs(&vault).await;
     }
 }
 
+async fn run_programs(vault: &Vault) {
+    let address = format!("http://{}", vault.address());
+    program_of_a63a323::run(&address, ADMIN).await;
+    vault.expect(Method::POST, "/v1/sys/auth/program", json!({"type": "userpass"}), 204).await;
+    let user = json!({"password": "for tests only", "token_roles": ["reader"]});
+    vault.expect(Method::POST, "/v1/auth/program/users/program", user, 204).await;
+    program_of_53bdfd7::run(&address, ADMIN).await;
+}
+
 fn is_read_of_value(exchange: &Exchange) -> bool {
-    exchange.method == "GET" && exchange.path.starts_with("/v1/secrets/") && exchange.status == 200
+    let is_read = exchange.method == "GET" && exchange.path.starts_with("/v1/secrets/");
+    // The replayed changes revoke some of the other tokens.
+    is_read && exchange.status == 200 && exchange.token.as_deref() == Some("admin")
 }
 
 #[tokio::test]
@@ -113,7 +132,9 @@ async fn the_files_of_a_killed_node_open_whole_and_take_a_backup_of_another() {
         let backup = fs::read(release.join("backup.jsonl")).unwrap();
         let restored = restore(&vault, "?other_cluster=true", backup).await;
         assert_eq!(restored.status(), StatusCode::NO_CONTENT);
-        expect_answers(&release, &Manifest::read(&release, "restored"), &vault).await;
+        let manifest = Manifest::read(&release, "restored");
+        expect_answers(&release, &manifest, &vault).await;
+        expect_changes(&release, &manifest, &vault).await;
     }
 }
 
@@ -128,6 +149,7 @@ async fn the_files_of_a_cluster_open_whole_on_each_of_its_nodes() {
             expect_answers(&release, &manifest, node).await;
             expect_whole_trail(node, id).await;
         }
+        expect_changes(&release, &manifest, nodes.node(2)).await;
         expect_write(nodes.node(2), "team/today").await;
     }
 }

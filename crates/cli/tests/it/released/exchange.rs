@@ -26,6 +26,9 @@ pub(super) struct Exchange {
     pub(super) from: String,
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub(super) body: Value,
+    /// Changes state or depends on such a change: replayed once, in order, after all other requests.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) once: bool,
     #[serde(default)]
     pub(super) status: u16,
     /// Of a success: a refusal's words may become clearer.
@@ -50,6 +53,7 @@ impl Exchange {
             token: None,
             from: reader(),
             body: Value::Null,
+            once: false,
             status: 0,
             answer: Value::Null,
         }
@@ -57,6 +61,27 @@ impl Exchange {
 
     pub(super) fn get(path: impl Into<String>) -> Exchange {
         Exchange::new(Method::GET, path)
+    }
+
+    pub(super) fn post(path: impl Into<String>, body: Value) -> Exchange {
+        Exchange::new(Method::POST, path).with(body)
+    }
+
+    pub(super) fn once(self) -> Exchange {
+        Exchange { once: true, ..self }
+    }
+
+    /// Keeps only `fields` of the response object at the JSON `pointer`. A replay ignores the others.
+    pub(super) fn keep(mut self, pointer: &str, fields: &[&str]) -> Exchange {
+        if let Some(Value::Object(object)) = self.answer.pointer_mut(pointer) {
+            object.retain(|field, _| fields.contains(&field.as_str()));
+        }
+        self
+    }
+
+    /// Drops the envelope of a Vault API response, which contains the request ID.
+    pub(super) fn keep_data(self) -> Exchange {
+        self.keep("", &["data"])
     }
 
     pub(super) fn with_token(self, name: &str) -> Exchange {
@@ -111,10 +136,17 @@ pub(super) struct Door {
 }
 
 impl Door {
-    /// Asks all these again; tells each that has lost something.
+    /// Replays the read-only requests and returns the differences.
     pub(super) async fn repeat(&self, exchanges: &[Exchange]) -> Vec<String> {
-        let asked = stream::iter(exchanges).map(|exchange| exchange.repeated(self)).buffered(AT_ONCE);
+        let reads = exchanges.iter().filter(|exchange| !exchange.once);
+        let asked = stream::iter(reads).map(|exchange| exchange.repeated(self)).buffered(AT_ONCE);
         asked.filter_map(async |lost| lost).collect().await
+    }
+
+    /// Replays the requests marked [`Exchange::once`] and returns the differences.
+    pub(super) async fn repeat_changes(&self, exchanges: &[Exchange]) -> Vec<String> {
+        let changes = exchanges.iter().filter(|exchange| exchange.once);
+        stream::iter(changes).filter_map(|exchange| exchange.repeated(self)).collect().await
     }
 }
 

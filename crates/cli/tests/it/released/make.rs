@@ -1,11 +1,15 @@
 //! Has the binary of a release store one of everything, and notes what it answers of it.
 
+mod access;
 mod content;
+mod credentials;
+mod history;
 mod questions;
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -14,6 +18,8 @@ use futures::future::join_all;
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
 
+use self::access::Access;
+use self::credentials::Credentials;
 use super::exchange::Exchange;
 use super::metrics::series;
 use super::nodes::Nodes;
@@ -37,10 +43,7 @@ const AT_ONCE: usize = 50;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "writes what the other tests of releases read: see tests/released/README.md"]
 async fn write_the_release() {
-    let Some(release) = knob::text("VAULT_RELEASED_NAME").map(|name| folder().join(name)) else {
-        eprintln!("SKIPPED: VAULT_RELEASED_NAME says which release");
-        return;
-    };
+    let release = folder().join(knob::text("VAULT_RELEASED_NAME").expect("set VAULT_RELEASED_NAME"));
     fs::create_dir_all(&release).unwrap();
     let settings = serde_json::to_string_pretty(&settings::of_today()).unwrap();
     fs::write(release.join("settings.json"), settings + "\n").unwrap();
@@ -50,9 +53,24 @@ async fn write_the_release() {
         Some(binary) => ["sh", "-c", r#"exec "$0" "$2""#, &binary].map(str::to_owned).to_vec(),
         None => Vec::new(),
     };
-    stopped(&launcher, &release).await;
-    killed(&launcher, &release).await;
+    let backed_up = stopped(&launcher, &release).await;
+    killed(&launcher, &release, &backed_up).await;
     cluster(&launcher, &release).await;
+}
+
+/// The auth methods of one vault and the credentials that it issued.
+struct Auth {
+    access: Access,
+    credentials: Credentials,
+}
+
+impl Auth {
+    async fn fill(vault: &Vault, manifest: &mut Manifest) -> Auth {
+        let access = Access::fill(vault).await;
+        let credentials = Credentials::issue(vault, manifest.door(vault), &access).await;
+        manifest.tokens.extend(credentials.tokens.clone());
+        Auth { access, credentials }
+    }
 }
 
 /// What a vault is opened with.
@@ -73,11 +91,11 @@ fn manifest(more: &[(&str, &str)]) -> Manifest {
         ("VAULT_ROTATION_ENABLED", "false"),
     ];
     let settings = settings.iter().chain(more).map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-    Manifest { settings: settings.collect(), tokens: BTreeMap::new(), exchanges: Vec::new() }
+    Manifest { settings: settings.collect(), tokens: BTreeMap::new(), clock: None, exchanges: Vec::new() }
 }
 
 /// A node that was stopped: it rotated the password of a database, restored a backup, and has seen three master keys.
-async fn stopped(launcher: &[String], release: &Path) {
+async fn stopped(launcher: &[String], release: &Path) -> Auth {
     let mut manifest = manifest(&[]);
     let first = [("VAULT_LOCAL_MASTER_KEY", FIRST_KEY), ("VAULT_ROTATION_ENABLED", "true")];
     let mut vault = manifest.vault(&first).launched_by(launcher.to_vec());
@@ -87,6 +105,7 @@ async fn stopped(launcher: &[String], release: &Path) {
     rotate_with_a_database(&vault).await;
     let taken = backup(&vault).await;
     assert_eq!(restore(&vault, "", taken).await.status(), StatusCode::NO_CONTENT);
+    let auth = Auth::fill(&vault, &mut manifest).await;
     for (key, previous, name) in [(SECOND_KEY, FIRST_KEY, "second"), (THIRD_KEY, SECOND_KEY, "third")] {
         assert_eq!(vault.terminate().code(), Some(0));
         vault.set("VAULT_LOCAL_MASTER_KEY", key);
@@ -102,14 +121,15 @@ async fn stopped(launcher: &[String], release: &Path) {
         let body = json!({"name": format!("wrapped/by-{name}"), "kind": "manual", "value": name});
         vault.expect(Method::POST, "/v1/secrets", body, 201).await;
     }
+    fs::write(release.join("backup.jsonl"), backup(&vault).await).unwrap();
     assert_eq!(vault.terminate().code(), Some(0));
     pack(release, "stopped", &vault);
 
-    let opened = open(launcher, release, "stopped", &mut manifest).await;
+    let opened = open(launcher, release, "stopped", &mut manifest, &auth).await;
     let metrics = opened.admin(Method::GET, "/metrics").send().await.unwrap().text().await.unwrap();
     let series: Vec<_> = series(&metrics).into_iter().collect();
     fs::write(release.join("metrics.txt"), series.join("\n") + "\n").unwrap();
-    fs::write(release.join("backup.jsonl"), backup(&opened).await).unwrap();
+    auth
 }
 
 /// One rotation that was taken through, and one that waits for a database that is gone.
@@ -125,34 +145,57 @@ async fn rotate_with_a_database(vault: &Vault) {
 }
 
 /// Opens what was packed, with the release itself, and notes its answers.
-async fn open(launcher: &[String], release: &Path, name: &str, manifest: &mut Manifest) -> Vault {
+async fn open(
+    launcher: &[String],
+    release: &Path,
+    name: &str,
+    manifest: &mut Manifest,
+    auth: &Auth,
+) -> Vault {
     let mut vault = manifest.vault(&[]).launched_by(launcher.to_vec());
     unpack(release, name, &vault);
     vault.resume();
     ready(&vault).await;
-    note(release, name, manifest, &vault).await;
+    note(release, name, manifest, &vault, auth).await;
     vault
 }
 
-async fn note(release: &Path, name: &str, manifest: &mut Manifest, vault: &Vault) {
-    manifest.exchanges = questions::ask_all(&manifest.door(vault)).await;
+async fn note(release: &Path, name: &str, manifest: &mut Manifest, vault: &Vault, auth: &Auth) {
+    let (client, Auth { access, credentials }) = (manifest.door(vault), auth);
+    let role_tokens = manifest.tokens.keys().filter(|name| !credentials.tokens.contains_key(*name));
+    let mut exchanges = questions::ask_all(&client, role_tokens).await;
+    exchanges.extend(history::record(&client).await);
+    exchanges.extend(access.record(&client).await);
+    exchanges.extend(credentials.record_tokens(&client).await);
+    exchanges.extend(credentials.record_uses(&client).await);
+    exchanges.extend(credentials.record_logins(&client).await);
+    exchanges.extend(history::record_undeletes(&client).await);
+    manifest.exchanges = exchanges;
+    manifest.clock = Some(next_second());
     manifest.write(release, name);
 }
 
+/// Returns the current time, rounded up so that it follows every stored timestamp.
+fn next_second() -> String {
+    let date = Command::new("date").args(["--utc", "--date=1 second", "+%F %T"]).output().unwrap();
+    String::from_utf8(date.stdout).unwrap().trim().to_owned()
+}
+
 /// A node that was killed while it was written to, and what a backup makes of it.
-async fn killed(launcher: &[String], release: &Path) {
+async fn killed(launcher: &[String], release: &Path, backed_up: &Auth) {
     let mut manifest = manifest(&[]);
     let mut vault = manifest.vault(&[]).launched_by(launcher.to_vec());
     vault.resume();
     ready(&vault).await;
     manifest.tokens = content::fill(&vault).await;
+    let auth = Auth::fill(&vault, &mut manifest).await;
     while anchored(&vault, 1).await.is_empty() {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let acknowledged = write_until_killed(&mut vault).await;
     pack(release, "killed", &vault);
 
-    let opened = open(launcher, release, "killed", &mut manifest).await;
+    let opened = open(launcher, release, "killed", &mut manifest, &auth).await;
     for name in acknowledged {
         let path = format!("/v1/secrets/{name}");
         let is_there = |exchange: &Exchange| exchange.path == path && exchange.answer["value"] == name;
@@ -162,7 +205,16 @@ async fn killed(launcher: &[String], release: &Path) {
     let taken = fs::read(release.join("backup.jsonl")).unwrap();
     assert_eq!(restore(&opened, "?other_cluster=true", taken).await.status(), StatusCode::NO_CONTENT);
     manifest.tokens = stopped.tokens;
-    note(release, "restored", &mut manifest, &opened).await;
+    note(release, "restored", &mut manifest, &opened, backed_up).await;
+    // These times count from the restore, so they differ in each replay.
+    let lists = manifest.exchanges.iter_mut().filter_map(|exchange| exchange.answer.as_array_mut());
+    for item in lists.flatten().filter_map(Value::as_object_mut) {
+        item.retain(|field, _| !["next_rotation_at", "kept_until"].contains(&field.as_str()));
+        if let Some(Value::Object(rotation)) = item.get_mut("rotation") {
+            rotation.remove("next_attempt_at");
+        }
+    }
+    manifest.write(release, "restored");
 }
 
 /// The names, which are the values too, of what was acknowledged.
@@ -200,6 +252,7 @@ async fn cluster(launcher: &[String], release: &Path) {
     let mut nodes = Nodes::prepare(&manifest, launcher);
     nodes.start().await;
     manifest.tokens = content::fill(nodes.node(0)).await;
+    let auth = Auth::fill(nodes.node(0), &mut manifest).await;
     for node in nodes.all() {
         node.expect(Method::GET, "/v1/roles", Value::Null, 200).await;
     }
@@ -214,7 +267,7 @@ async fn cluster(launcher: &[String], release: &Path) {
     let mut opened = Nodes::prepare(&manifest, launcher);
     opened.unpack(release);
     opened.start().await;
-    note(release, "cluster", &mut manifest, opened.node(0)).await;
+    note(release, "cluster", &mut manifest, opened.node(0), &auth).await;
 }
 
 async fn change_often(vault: &Vault) {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use hyperion_vault_fixtures::faketime;
 use reqwest::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
@@ -37,6 +38,9 @@ pub(super) struct Manifest {
     pub(super) settings: BTreeMap<String, String>,
     /// By their names in the vault.
     pub(super) tokens: BTreeMap<String, String>,
+    /// The time (`YYYY-MM-DD hh:mm:ss`, UTC) at which the server's clock starts in a replay. Shares and service tokens
+    /// live for days at most, so the real clock would expire them.
+    pub(super) clock: Option<String>,
     #[serde(skip)]
     pub(super) exchanges: Vec<Exchange>,
 }
@@ -59,7 +63,14 @@ impl Manifest {
     /// A vault with these settings, not started.
     pub(super) fn vault(&self, more: &[(&str, &str)]) -> Vault {
         let settings = self.settings.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        Vault::prepare(&settings.chain(more.iter().copied()).collect::<Vec<_>>())
+        let mut vault = Vault::prepare(&settings.chain(more.iter().copied()).collect::<Vec<_>>());
+        if let Some(clock) = &self.clock {
+            let environment = faketime::environment(&format!("@{clock}"));
+            for (name, value) in environment.expect("faketime is not installed: run `cargo xtask setup`") {
+                vault.set(name, &value);
+            }
+        }
+        vault
     }
 
     /// The way to a vault that runs.

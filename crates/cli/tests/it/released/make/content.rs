@@ -16,6 +16,7 @@ pub(super) async fn fill(vault: &Vault) -> BTreeMap<String, String> {
     add_secrets(vault).await;
     add_changed_secrets(vault).await;
     add_targets(vault).await;
+    super::history::fill(vault).await;
     add_roles(vault).await;
     add_tokens(vault).await
 }

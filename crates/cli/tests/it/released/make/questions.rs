@@ -6,12 +6,12 @@ use serde_json::{Value, json};
 use crate::released::exchange::{Door, Exchange};
 
 /// An address that one of the tokens is bound to.
-const BOUND: &str = "10.7.1.2";
+pub(super) const BOUND: &str = "10.7.1.2";
 /// A longer value isn't sent to be verified.
 const VERIFIED_BYTES_MAX: usize = 100;
 
-/// Every question, answered.
-pub(super) async fn ask_all(vault: &Door) -> Vec<Exchange> {
+/// Records the native API, with the permissions of the role tokens named in `tokens`.
+pub(super) async fn ask_all(vault: &Door, tokens: impl Iterator<Item = &String>) -> Vec<Exchange> {
     let mut asked = Vec::new();
     for path in
         ["/v1/secrets", "/v1/roles", "/v1/tokens", "/v1/admin/kms/rewrap/status", "/v1/admin/lockouts"]
@@ -28,7 +28,7 @@ pub(super) async fn ask_all(vault: &Door) -> Vec<Exchange> {
     let some: Vec<_> = secrets.iter().filter(|name| !name.ends_with("/large")).take(20).collect();
     let batch = Exchange::new(Method::POST, "/v1/batch/secrets").with(json!({"names": some}));
     asked.push(admin(batch).asked(vault).await);
-    for token in vault.tokens.keys() {
+    for token in tokens {
         for question in rights(token) {
             asked.push(question.asked(vault).await);
         }
@@ -47,7 +47,7 @@ fn names(list: &Value) -> Vec<String> {
 async fn ask_secret(vault: &Door, name: &str, asked: &mut Vec<Exchange>) {
     let path = format!("/v1/secrets/{name}");
     let versions = admin(Exchange::get(format!("/v1/versions/{name}"))).asked(vault).await;
-    for version in versions.answer.as_array().unwrap() {
+    for version in versions.answer.as_array().into_iter().flatten() {
         let query = if version["current"] == true {
             String::new()
         } else {
