@@ -23,7 +23,7 @@ fn the_list_of_parts_is_cyclonedx_and_has_what_is_in_the_binary_alone() {
     }
     for part in parts {
         let name = part["name"].as_str().unwrap();
-        let is_own = name.starts_with("hyperion-vault") || root().join("stand-ins").join(name).exists();
+        let is_own = name.starts_with("hyperion-vault");
         assert!(part["licenses"].is_array() && part["hashes"].is_array() != is_own, "{part}");
     }
 }
