@@ -5,6 +5,7 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use hyperion_vault_fixtures::prerequisite::skip;
 use tempfile::TempDir;
 
 /// The root of the project.
@@ -72,12 +73,11 @@ pub(crate) fn python() -> Command {
 }
 
 /// Whether a command runs to a good end. Where it doesn't, says so: the test is skipped.
-#[expect(clippy::print_stderr, reason = "a test that is skipped has to say so")]
 pub(crate) fn can(command: &mut Command) -> bool {
     let can =
         command.stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok_and(|status| status.success());
     if !can {
-        eprintln!("SKIPPED: {command:?} doesn't run here");
+        skip(&format!("{command:?} to succeed"));
     }
     can
 }

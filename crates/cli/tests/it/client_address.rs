@@ -1,5 +1,6 @@
 //! Whose address a request counts for.
 
+use hyperion_vault_fixtures::prerequisite::skip;
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -103,7 +104,7 @@ async fn a_header_of_a_trusted_proxy_that_can_not_be_read_denies_everything() {
 #[tokio::test]
 async fn an_ipv4_client_on_an_ipv6_socket_is_judged_as_ipv4() {
     if std::net::TcpListener::bind("[::1]:0").is_err() {
-        eprintln!("SKIPPED: this machine has no IPv6; the mapped peer address was not tested");
+        skip("IPv6 on the loopback interface");
         return;
     }
     let vault = Vault::start(&[("VAULT_API_LISTEN", "[::]:0"), ("VAULT_ALLOWED_IPS", "127.0.0.1")]);

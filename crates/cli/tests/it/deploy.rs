@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
+use hyperion_vault_fixtures::prerequisite::{has, skip};
 use reqwest::Method;
 use serde_json::Value;
 
@@ -13,16 +14,6 @@ use crate::vault::Vault;
 fn file(path: &str) -> String {
     let path = root().join(path);
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
-}
-
-/// Whether a program of the system is there. Where it isn't, says so: the test is skipped.
-#[expect(clippy::print_stderr, reason = "a test that is skipped has to say so")]
-fn has(program: &str) -> bool {
-    let found = Command::new(program).arg("--version").output().is_ok();
-    if !found {
-        eprintln!("SKIPPED: {program} is not installed");
-    }
-    found
 }
 
 /// What looks like the name of a metric in a text.
@@ -263,7 +254,10 @@ fn the_overlay_carries_a_cluster_and_nothing_is_open_past_it() {
     let namespaces = Command::new("unshare").args(["--net", "true"]).status();
     let may =
         namespaces.is_ok_and(|status| status.success()) && std::path::Path::new("/dev/net/tun").exists();
-    if !may || !["ip", "wg", "wireguard-go", "curl"].into_iter().all(has) {
+    if !may {
+        return skip("/dev/net/tun and permission to create network namespaces");
+    }
+    if !["ip", "wg", "wireguard-go", "curl"].into_iter().all(has) {
         return;
     }
     let binaries = std::path::Path::new(env!("CARGO_BIN_EXE_hyperion-vault")).parent().unwrap();

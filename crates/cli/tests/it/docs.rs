@@ -16,6 +16,7 @@ use dev_vault::DevVault;
 use examples::{examples, run};
 use hyperion_vault_audit::{Action, Outcome};
 use hyperion_vault_fixtures::port::free_port;
+use hyperion_vault_fixtures::prerequisite::has;
 use hyperion_vault_native::endpoints::ROUTES;
 use tempfile::TempDir;
 use tokio::time::Instant;
@@ -33,17 +34,6 @@ fn paste(line: &str) -> String {
     let output = Command::new("sh").args(["-c", line]).output().unwrap();
     assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()
-}
-
-/// Whether a program that the documents use is there. Where it isn't, says so: the test is skipped.
-#[expect(clippy::print_stderr, reason = "a test that is skipped has to say so")]
-fn has(program: &str) -> bool {
-    let found =
-        Command::new(program).arg("--help").stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok();
-    if !found {
-        eprintln!("SKIPPED: {program}, which the documents use, is not installed");
-    }
-    found
 }
 
 /// Where the commands of the documents find the vault and the system's programs.

@@ -5,6 +5,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use hyperion_vault_fixtures::prerequisite::skip;
 use tempfile::TempDir;
 
 /// A mounted tmpfs, unmounted on drop.
@@ -21,10 +22,7 @@ impl SmallDisk {
         if mounted.is_ok_and(|output| output.status.success()) {
             return Some(SmallDisk(directory));
         }
-        #[expect(clippy::print_stderr, reason = "a test says what it leaves out")]
-        {
-            eprintln!("SKIPPED: mounting a small tmpfs needs root; the full disk was not tested");
-        }
+        skip("permission to mount a tmpfs");
         None
     }
 

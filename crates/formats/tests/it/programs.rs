@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use hyperion_vault_fixtures::prerequisite::skip;
 use hyperion_vault_fixtures::tools;
 use hyperion_vault_formats::{Entries, InputFormat, OutputFormat, Program, read, write};
 use proptest::strategy::{Strategy, ValueTree};
@@ -76,7 +77,7 @@ fn shells_read_a_dot_env() {
 #[test]
 fn systemd_reads_a_dot_env() {
     if !Path::new(SYSTEMD).exists() {
-        eprintln!("SKIPPED: systemd is not installed");
+        skip("systemd");
         return;
     }
     let (folder, mut values) = (tempfile::tempdir().unwrap(), read_by(Program::Systemd));
@@ -111,7 +112,7 @@ fn python_reads_a_dot_env_and_yaml() {
 #[test]
 fn java_reads_properties() {
     if Command::new("javac").arg("-version").output().is_err() {
-        eprintln!("SKIPPED: a JDK is not installed");
+        skip("a JDK");
         return;
     }
     let (folder, values) = (tempfile::tempdir().unwrap(), values());

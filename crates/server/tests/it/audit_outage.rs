@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use hyperion_vault_audit::{AuditConfig, AuditError, AuditLog, Step, verify};
+use hyperion_vault_fixtures::prerequisite::skip;
 
 use crate::audit_fixture::{always, log_path, open, read_of, records, small_segments};
 
@@ -74,7 +75,7 @@ async fn fill_and_free(disk: &SmallDisk, config: AuditConfig) {
 async fn a_full_disk_refuses_and_when_space_is_back_the_log_goes_on() {
     for make in [AuditConfig::at, |path| always(AuditConfig::at(path))] {
         let Some(disk) = SmallDisk::mount(192) else {
-            eprintln!("SKIPPED: mounting a small tmpfs needs root; the full disk was not tested");
+            skip("permission to mount a tmpfs");
             return;
         };
         let path = log_path(disk.0.path());
@@ -85,7 +86,7 @@ async fn a_full_disk_refuses_and_when_space_is_back_the_log_goes_on() {
 #[tokio::test]
 async fn a_log_with_space_again_becomes_healthy_without_a_request() {
     let Some(disk) = SmallDisk::mount(192) else {
-        eprintln!("SKIPPED: mounting a small tmpfs needs root; the full disk was not tested");
+        skip("permission to mount a tmpfs");
         return;
     };
     let ballast = disk.0.path().join("ballast");

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
+use hyperion_vault_fixtures::prerequisite::skip;
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -251,12 +252,11 @@ async fn a_vault_that_hangs_holds_up_no_signal_and_no_end() {
 
 /// Starts `run` as process 1 of a namespace, as a container has it; absent where that isn't allowed. Answers with the
 /// process outside, which ends as it does, and with the number that `run` has there.
-#[expect(clippy::print_stderr, reason = "a test that is skipped has to say so")]
 async fn start_as_process_1(vault: &Vault, script: &str) -> Option<(Child, String)> {
     let mut container = std::process::Command::new("unshare");
     container.args(["--pid", "--mount-proc", "--fork", "--kill-child"]);
     if !container.arg("true").output().is_ok_and(|output| output.status.success()) {
-        eprintln!("SKIPPED: namespaces of processes need root");
+        skip("permission to create PID namespaces");
         return None;
     }
     let run = command(vault, &["run", "--env", "KEY=a", "--", "sh", "-c", script]);
