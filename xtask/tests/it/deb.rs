@@ -1,12 +1,15 @@
 //! The package for Debian, on a root that has nothing else.
 
 use std::fs;
-use std::path::Path;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use tempfile::TempDir;
 
 use crate::fixture::{Packages, run};
+
+const SETTINGS: &str = "etc/hyperion-vault/vault.env";
 
 fn dpkg(root: &Path, arguments: &[&str], package: &Path) -> String {
     let mut dpkg = Command::new("dpkg");
@@ -14,15 +17,63 @@ fn dpkg(root: &Path, arguments: &[&str], package: &Path) -> String {
     run(dpkg.args(arguments).arg(package))
 }
 
+fn empty_root() -> TempDir {
+    let root = TempDir::new().unwrap();
+    for folder in ["info", "updates"] {
+        fs::create_dir_all(root.path().join("var/lib/dpkg").join(folder)).unwrap();
+    }
+    fs::write(root.path().join("var/lib/dpkg/status"), "").unwrap();
+    root
+}
+
+/// Builds an earlier version of the package that has only this settings file.
+fn earlier_package(folder: &Path, settings: &str) -> PathBuf {
+    let control =
+        "Package: hyperion-vault\nVersion: 0.0.1\nArchitecture: all\nMaintainer: test\nDescription: test\n";
+    let conffiles = format!("/{SETTINGS}\n");
+    let (tree, package) = (folder.join("tree"), folder.join("earlier.deb"));
+    for (path, text) in [("DEBIAN/control", control), ("DEBIAN/conffiles", &conffiles), (SETTINGS, settings)]
+    {
+        fs::create_dir_all(tree.join(path).parent().unwrap()).unwrap();
+        fs::write(tree.join(path), text).unwrap();
+    }
+    run(Command::new("dpkg-deb").args(["--nocheck", "--build"]).arg(tree).arg(&package));
+    package
+}
+
+fn active_settings(root: &Path) -> Vec<String> {
+    let text = fs::read_to_string(root.join(SETTINGS)).unwrap();
+    text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).map(str::to_owned).collect()
+}
+
+#[test]
+fn only_a_first_installation_requires_tokens_for_reads() {
+    let packages = Packages::make(&["deb"]);
+    let install = |root: &TempDir| {
+        dpkg(root.path(), &["--force-confold", "--install"], &packages.file(".deb"));
+        active_settings(root.path())
+    };
+    let fresh = empty_root();
+    assert_eq!(install(&fresh), ["VAULT_READ_AUTH=token"]);
+    assert_eq!(fs::metadata(fresh.path().join(SETTINGS)).unwrap().permissions().mode() & 0o777, 0o600);
+    assert_eq!(install(&fresh), ["VAULT_READ_AUTH=token"], "an upgrade keeps it");
+
+    // dpkg replaces an unedited file without a prompt.
+    let upgraded = empty_root();
+    dpkg(upgraded.path(), &["--install"], &earlier_package(upgraded.path(), "#VAULT_READ_AUTH=token\n"));
+    assert_eq!(install(&upgraded), [""; 0]);
+
+    let from_tarball = empty_root();
+    fs::create_dir_all(from_tarball.path().join("etc/hyperion-vault")).unwrap();
+    fs::write(from_tarball.path().join(SETTINGS), "NODE_ID=2\n#VAULT_READ_AUTH=token\n").unwrap();
+    assert_eq!(install(&from_tarball), ["NODE_ID=2"]);
+}
+
 #[test]
 fn the_debian_package_installs_and_goes_without_the_files_of_the_owner() {
     let packages = Packages::make(&["deb"]);
-    let (package, root) = (packages.file(".deb"), TempDir::new().unwrap());
+    let (package, root) = (packages.file(".deb"), empty_root());
     let root = root.path();
-    for folder in ["info", "updates"] {
-        fs::create_dir_all(root.join("var/lib/dpkg").join(folder)).unwrap();
-    }
-    fs::write(root.join("var/lib/dpkg/status"), "").unwrap();
     dpkg(root, &["--install"], &package);
 
     let version = run(Command::new(root.join("usr/bin/hyperion-vault")).arg("--version"));
