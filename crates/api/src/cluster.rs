@@ -2,6 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+/// Response header of `GET /v1/admin/cluster`, sent once for each warning about the node's configuration.
+pub const WARNING_HEADER: &str = "x-vault-warning";
+
 /// `GET /v1/admin/cluster`: the cluster as the node that answers sees it.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

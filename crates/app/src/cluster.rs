@@ -32,6 +32,8 @@ pub struct ClusterOverview {
     /// Of the commands that are used.
     pub feature_level: u32,
     pub status: ClusterStatus,
+    /// Whether any policy has been written.
+    pub has_policies: bool,
 }
 
 /// A node as an operator names it: not 0.
@@ -87,6 +89,7 @@ impl Cluster {
         Ok(ClusterOverview {
             feature_level: meta::feature_level(&*self.replica.view())?,
             status: self.membership.status(),
+            has_policies: crate::tokenless_reads::has_policies(&self.replica)?,
         })
     }
 

@@ -28,6 +28,7 @@ pub mod secrets;
 pub mod service_tokens;
 pub mod shares;
 pub mod token_roles;
+pub mod tokenless_reads;
 pub mod tokens;
 pub mod worker;
 pub mod wrapping;

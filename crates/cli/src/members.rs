@@ -156,6 +156,8 @@ struct NodeState {
     /// Who leads as this node sees it: absent when it didn't say.
     #[serde(skip_serializing_if = "Option::is_none")]
     leader: Option<Option<u64>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 /// Whether all nodes are ready.
@@ -164,9 +166,11 @@ pub(crate) fn nodes(args: &NodesArgs) -> anyhow::Result<bool> {
     for address in args.remote.addresses() {
         let client = args.remote.client_of_one(&address)?;
         // At once: one that hangs is waited for once.
-        let (ready, cluster) = block_on(async { Ok(tokio::join!(client.ready(), client.cluster())) })?;
-        let leader = cluster.ok().map(|cluster| leader_of(&cluster));
-        nodes.push(NodeState { address, ready: ready.is_ok(), state: state(ready), leader });
+        let (ready, cluster) =
+            block_on(async { Ok(tokio::join!(client.ready(), client.cluster_with_warnings())) })?;
+        let (leader, warnings) =
+            cluster.map(|(cluster, warnings)| (Some(leader_of(&cluster)), warnings)).unwrap_or_default();
+        nodes.push(NodeState { address, ready: ready.is_ok(), state: state(ready), leader, warnings });
     }
     output::print(&args.format, &nodes, |nodes| nodes_table(nodes))?;
     Ok(nodes.iter().all(|node| node.ready))
@@ -181,7 +185,11 @@ fn nodes_table(nodes: &[NodeState]) -> String {
         let leader = node.leader.map(|id| id.map_or("none".to_owned(), |id| format!("node {id}")));
         [node.address.clone(), node.state.clone(), or_dash(leader)]
     });
-    table(["ADDRESS", "STATE", "LEADER"], rows)
+    let mut lines = vec![table(["ADDRESS", "STATE", "LEADER"], rows)];
+    for node in nodes {
+        lines.extend(node.warnings.iter().map(|warning| format!("warning: {}: {warning}", node.address)));
+    }
+    lines.join("\n")
 }
 
 fn state(ready: Result<(), ClientError>) -> String {

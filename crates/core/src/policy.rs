@@ -180,20 +180,37 @@ pub struct Principal {
     pub acl: Arc<Acl>,
 }
 
-/// The leave to do one thing with one secret.
+/// Authorizes specific operations on one secret.
 #[derive(Debug, Clone)]
 pub struct SecretPermit {
     name: SecretName,
-    operation: Operation,
+    /// A set of [`Operation::bit`].
+    operations: u32,
+    role_updates: bool,
 }
 
 impl SecretPermit {
-    /// The secret it is for, if it is for this operation too. What a role's action stands for is one.
+    /// Returns the secret's name if the permit covers `operation`.
     ///
     /// # Errors
-    /// [`Denied`] when it was given for another operation.
+    /// [`Denied`] if it was issued for other operations.
     pub fn name_for(&self, operation: impl Into<Operation>) -> Result<&SecretName, Denied> {
-        if self.operation == operation.into() { Ok(&self.name) } else { Err(Denied) }
+        self.name_for_all(&[operation.into()])
+    }
+
+    /// Returns the secret's name if the permit covers all of `operations`.
+    ///
+    /// # Errors
+    /// [`Denied`] if one is not covered, or none is given.
+    pub fn name_for_all(&self, operations: &[Operation]) -> Result<&SecretName, Denied> {
+        let is_covered = operations.iter().all(|operation| self.operations & operation.bit() != 0);
+        if is_covered && !operations.is_empty() { Ok(&self.name) } else { Err(Denied) }
+    }
+
+    /// Whether this is a permit to write a new version that a role grants, as opposed to a policy.
+    #[must_use]
+    pub fn is_update_by_role(&self) -> bool {
+        self.role_updates
     }
 }
 
@@ -239,12 +256,33 @@ impl Principal {
         operation: impl Into<Operation>,
         name: &SecretName,
     ) -> Result<SecretPermit, Denied> {
-        let operation = operation.into();
-        if self.may(operation, name) {
-            Ok(SecretPermit { name: name.clone(), operation })
-        } else {
-            Err(Denied)
+        self.authorize_all(&[operation.into()], name)
+    }
+
+    /// Authorizes a change that consists of several operations.
+    ///
+    /// # Errors
+    /// [`Denied`] unless all are granted.
+    pub fn authorize_all(&self, operations: &[Operation], name: &SecretName) -> Result<SecretPermit, Denied> {
+        if !operations.iter().all(|operation| self.may(*operation, name)) {
+            return Err(Denied);
         }
+        let writes =
+            operations.iter().any(|operation| matches!(operation, Operation::Update | Operation::Patch));
+        Ok(SecretPermit {
+            name: name.clone(),
+            operations: operations.iter().map(|operation| operation.bit()).fold(0, |all, bit| all | bit),
+            role_updates: writes && self.acl.role_allows(Operation::Update, name),
+        })
+    }
+
+    /// Authorizes the form of [`Operation::DeleteRecoverably`] that is granted. Hiding ends in the loss of all versions, so
+    /// a token that may only run `kv delete` gets exactly that.
+    ///
+    /// # Errors
+    /// [`Denied`] if neither form is granted.
+    pub fn authorize_recoverable_delete(&self, name: &SecretName) -> Result<SecretPermit, Denied> {
+        self.authorize(Operation::Hide, name).or_else(|_| self.authorize(Operation::DeleteCurrent, name))
     }
 
     /// # Errors
@@ -265,14 +303,12 @@ impl Principal {
         if is_granted { Ok(CallPermit { path: path.to_owned(), capabilities }) } else { Err(Denied) }
     }
 
-    /// Whether the secret's metadata may be shown, alone or in a list. Any rule of a role that is about the name grants that.
-    /// So does a policy that lets the value be read and the name be listed, as policies for Vault are usually written.
+    /// Whether a listing by `prefix` includes the secret. A prefix that is the full name is a metadata read: it reveals
+    /// no other name.
     #[must_use]
-    pub fn sees(&self, name: &SecretName) -> bool {
-        let may_list =
-            |path: &str| self.acl.permits(path, Capability::List) && self.may(Operation::Read, name);
-        self.may(Operation::ReadMetadata, name)
-            || with_joined(Folder::Metadata.path(), name.as_str(), may_list)
+    pub fn sees(&self, name: &SecretName, prefix: &str) -> bool {
+        self.may(Operation::List, name)
+            || (name.as_str() == prefix && self.may(Operation::ReadMetadata, name))
     }
 
     /// Whether the names below a folder of secrets may be listed: `db/`, or nothing for the topmost.
@@ -287,9 +323,10 @@ impl Principal {
         self.acl.grants_below(Folder::Data.path(), Capability::Create)
     }
 
-    fn may(&self, operation: Operation, name: &SecretName) -> bool {
-        let (folder, needed) = operation.call();
-        with_joined(folder.path(), name.as_str(), |path| self.acl.permits(path, needed))
+    /// Whether `operation` would be authorized.
+    #[must_use]
+    pub fn may(&self, operation: Operation, name: &SecretName) -> bool {
+        self.acl.allows(operation, name)
     }
 }
 
@@ -297,13 +334,13 @@ impl Principal {
 /// allowlist; this is the one permit that no role stands behind.
 #[must_use]
 pub fn permit_read_by_address(name: &SecretName) -> SecretPermit {
-    SecretPermit { name: name.clone(), operation: Operation::Read }
+    SecretPermit { name: name.clone(), operations: Operation::Read.bit(), role_updates: false }
 }
 
 /// The rotation that a secret's own schedule asks for, without a person behind it.
 #[must_use]
 pub fn permit_scheduled_rotation(name: &SecretName) -> SecretPermit {
-    SecretPermit { name: name.clone(), operation: Operation::Rotate }
+    SecretPermit { name: name.clone(), operations: Operation::Rotate.bit(), role_updates: false }
 }
 
 #[cfg(test)]
@@ -373,8 +410,8 @@ mod tests {
 
     #[test]
     fn a_role_without_rules_sees_nothing() {
-        assert!(!principal(false, &[]).sees(&name("n")));
-        assert!(principal(false, &[(Action::Rotate, "n")]).sees(&name("n")));
+        assert!(!principal(false, &[]).sees(&name("n"), ""));
+        assert!(principal(false, &[(Action::Rotate, "n")]).sees(&name("n"), ""));
     }
 
     #[test]

@@ -1,12 +1,13 @@
 //! The members of the cluster.
 
-use axum::http::StatusCode;
+use axum::http::{HeaderValue, StatusCode};
 use hyperion_vault_api::cluster::{
-    AddNodeRequest, ClusterInfo, MemberAnswer, NodeInfo, NodeRole, StepDownAnswer,
+    AddNodeRequest, ClusterInfo, MemberAnswer, NodeInfo, NodeRole, StepDownAnswer, WARNING_HEADER,
 };
 use hyperion_vault_app::cluster::{Cluster, ClusterOverview, NewNode, NodeId};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::{MemberStatus, Role};
+use hyperion_vault_app::tokenless_reads;
 use hyperion_vault_pipeline::query::{parse_flag, parse_number};
 use hyperion_vault_pipeline::{Call, answer};
 
@@ -14,7 +15,12 @@ use crate::Answered;
 
 pub(crate) async fn read(cluster: &Cluster, call: &mut Call) -> Answered {
     let overview = cluster.overview(call.admin()?)?;
-    Ok(answer::json(StatusCode::OK, &info(overview)))
+    let ignores_policies = overview.has_policies && call.reads_without_token();
+    let mut response = answer::json(StatusCode::OK, &info(overview));
+    if ignores_policies {
+        response.headers_mut().append(WARNING_HEADER, HeaderValue::from_static(tokenless_reads::WARNING));
+    }
+    Ok(response)
 }
 
 pub(crate) async fn add_node(cluster: &Cluster, call: &mut Call) -> Answered {

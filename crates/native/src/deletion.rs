@@ -25,7 +25,12 @@ pub(crate) async fn delete(secrets: &Secrets, call: &mut Call) -> Answered {
         return remove_version(secrets, &principal, version, call).await;
     }
     let is_recoverable = parse_flag("recoverable", recoverable.as_deref())?;
-    let permit = principal.authorize(Action::Delete, &request::parse_parameter(call)?)?;
+    let name = request::parse_parameter(call)?;
+    let permit = if is_recoverable {
+        principal.authorize_recoverable_delete(&name)?
+    } else {
+        principal.authorize(Action::Delete, &name)?
+    };
     let expected = if_match::parse(&call.headers)?;
     if is_recoverable {
         call.audit.detail("recoverable");
@@ -57,8 +62,8 @@ pub(crate) async fn undelete(secrets: &Secrets, call: &mut Call) -> Answered {
     call.principal()?;
     let [version] = call.query(["version"])?;
     let body: UndeleteRequest = call.json().await?;
-    let permit =
-        call.principal()?.authorize(Operation::UndeleteVersions, &request::parse_parameter(call)?)?;
+    let operation = if version.is_some() { Operation::UndeleteVersions } else { Operation::Restore };
+    let permit = call.principal()?.authorize(operation, &request::parse_parameter(call)?)?;
     let id = body.id.as_deref().map(parse_id).transpose()?;
     let secret = match &version {
         None => secrets.undelete(permit, id, &mut call.audit).await?,

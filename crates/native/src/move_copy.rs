@@ -4,7 +4,6 @@ use hyperion_vault_api::history::RelocateRequest;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::{MoveCopyPermits, Secrets};
 use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::policy::Action;
 use hyperion_vault_pipeline::Call;
 
 use crate::secrets::{request, response};
@@ -33,15 +32,7 @@ async fn copy_as(source: Source, secrets: &Secrets, call: &mut Call) -> Answered
     let expected = if_match::parse(&call.headers)?;
     let to = SecretName::parse(&body.to).map_err(|error| AppError::Invalid(format!("to {error}")))?;
     call.audit.about_all(&[from.clone(), to.clone()]);
-    let delete = match source {
-        Source::Stays => None,
-        Source::Goes => Some(principal.authorize(Action::Delete, &from)?),
-    };
-    let permits = MoveCopyPermits {
-        read: principal.authorize(Action::Read, &from)?,
-        delete,
-        create: principal.authorize(Action::Create, &to)?,
-    };
+    let permits = MoveCopyPermits::authorize(&principal, &from, &to, source == Source::Goes)?;
     let secret = secrets.relocate(&permits, expected.as_ref(), &mut call.audit).await?;
     Ok(response::metadata(&secrets.describe(secret)?))
 }

@@ -11,7 +11,7 @@ use hyperion_vault_api::material::{CreateSecretBody, MERGE_PATCH_MEDIA_TYPE, Upd
 use hyperion_vault_api::secrets::{BatchReadRequest, VerifyAnswer, VerifyRequest};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::{SecretChange, Secrets, VerifyOutcome};
-use hyperion_vault_core::policy::{Action, Denied, Operation, SecretPermit};
+use hyperion_vault_core::policy::{Action, Operation, SecretPermit};
 use hyperion_vault_core::secret::VersionNumber;
 use hyperion_vault_crypto::Plaintext;
 use hyperion_vault_pipeline::query::parse_flag;
@@ -22,8 +22,9 @@ use crate::{Answered, if_match};
 pub(crate) async fn create(secrets: &Secrets, call: &mut Call) -> Answered {
     let (principal, body) = call.principal_with::<CreateSecretBody>().await?;
     let name = request::parse_name(&body.name, call)?;
-    let permit = principal.authorize(Action::Create, &name)?;
+    principal.authorize(Action::Create, &name)?;
     let new = request::parse_new(body, &name, &principal)?;
+    let permit = principal.authorize_all(new.operations(), &name)?;
     response::value(StatusCode::CREATED, secrets.create(permit, new, &mut call.audit).await?)
 }
 
@@ -58,12 +59,15 @@ pub(crate) async fn update(secrets: &Secrets, call: &mut Call) -> Answered {
     let principal = call.principal()?;
     let is_applied = request::parse_is_applied(call)?;
     let name = request::parse_parameter(call)?;
-    principal.authorize(Action::Update, &name)?;
+    // The body decides which of the two is needed.
+    principal
+        .authorize(Operation::Update, &name)
+        .or_else(|_| principal.authorize(Operation::UpdateMetadata, &name))?;
     let expected = if_match::parse(&call.headers)?;
     let body: UpdateSecretBody = call.json().await?;
     let principal = call.principal()?;
-    let permit = principal.authorize(Action::Update, &name)?;
     let change = request::parse_change(body, &name, &principal, expected, is_applied)?;
+    let permit = principal.authorize_all(&change.operations(), &name)?;
     answer_changed(secrets, permit, change, call).await
 }
 
@@ -142,9 +146,7 @@ pub(crate) async fn versions(secrets: &Secrets, call: &mut Call) -> Answered {
     let [past] = call.query(["past"])?;
     let has_past = parse_flag("past", past.as_deref())?;
     let name = request::parse_parameter(call)?;
-    if !principal.sees(&name) {
-        return Err(Denied.into());
-    }
+    principal.authorize(Operation::ReadMetadata, &name)?;
     let versions = secrets.versions(&name)?;
     Ok(if has_past { response::all_versions(&versions) } else { response::live_versions(&versions) })
 }

@@ -170,5 +170,7 @@ impl Call {
     /// Takes a token that stands in the body, as where somebody signs in, for that of the request.
     pub fn shows(&mut self, token: ShownToken) {
         self.token = Some(token);
+        // It belongs to the replaced token.
+        self.used_token = None;
     }
 }

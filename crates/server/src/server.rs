@@ -5,6 +5,7 @@ mod frontends;
 mod keys;
 mod node;
 mod observed_metrics;
+mod read_auth_warning;
 mod workers;
 
 use std::net::SocketAddr;
@@ -304,6 +305,7 @@ impl Parts {
         self.node.answer_peers(Arc::new(OwnAnswers(OwnTrail::new(Arc::clone(&self.audit_log)))));
         let audit_anchor = self.audit_anchor(settings.node.id, &settings.workers);
         let workers = self.workers(&settings, &audit_anchor, &stop);
+        self.warn_of_tokenless_reads(&settings, &stop);
         let sweeper = tokio::spawn(keys::sweep(Arc::clone(&self.keys)));
         let limits = ConnectionLimits {
             idle_max: Duration::from_secs(settings.idle_max.get()),

@@ -90,9 +90,12 @@ impl Notice {
             Done::RolledBack => Some("rollback"),
             _ => None,
         };
+        // Undoing a rollback replaces exactly the version that the rollback made.
+        let before = self.undo.parse::<u64>().ok().filter(|_| self.done == Done::RolledBack);
+        let seen = before.map(|before| ("seen".to_owned(), before.saturating_add(1).to_string()));
         let undo = field.filter(|_| !self.undo.is_empty()).map(|field| Undo {
             address: address_of("/ui/secrets/", &self.name),
-            fields: vec![(field.to_owned(), self.undo.clone())],
+            fields: [(field.to_owned(), self.undo.clone())].into_iter().chain(seen).collect(),
         });
         Toast { text: format!("{name} {word}").trim().to_owned(), undo }
     }

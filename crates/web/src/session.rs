@@ -6,10 +6,10 @@ use axum::http::header::COOKIE;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::service_tokens::{MadeToken, TokenRequest, Which};
+use hyperion_vault_app::service_tokens::{TokenRequest, Which};
 use hyperion_vault_core::name::{SecretName, TokenName};
 use hyperion_vault_core::policy::{
-    Acl, Action, AdminPermit, CallPermit, Capability, Denied, Policy, Principal,
+    Acl, Action, AdminPermit, CallPermit, Capability, Denied, Operation, Policy, Principal,
 };
 use hyperion_vault_core::service_token::ServiceToken;
 use hyperion_vault_core::state::Bearer;
@@ -87,7 +87,8 @@ impl Page {
         let token = token(&call.headers).ok_or(unknown)?;
         let bearer = self.service_tokens.find(&Which::Token(&token))?;
         let form_token = TokenFingerprint::of(&Zeroizing::new([FORM_DOMAIN, &*token].concat()));
-        let person = bearer.as_ref().and_then(person_of);
+        // The last use of a use-limited token has already removed its row.
+        let person = bearer.as_ref().and_then(person_of).or_else(|| call.used_token().and_then(holder_of));
         let visitor = Visitor {
             name: person.unwrap_or(principal.token.as_str()).to_owned(),
             principal: named_after(person, principal),
@@ -100,14 +101,22 @@ impl Page {
         Ok(visitor)
     }
 
-    /// Gives the holder of a token a session: a token of their own.
-    pub(crate) async fn begin_session(&self, token: &[u8], call: &mut Call) -> Result<MadeToken, Failure> {
+    /// Returns the session token for the holder of `token`: a short-lived child. A use-limited token is its own session, so
+    /// that every request consumes one of its uses.
+    pub(crate) async fn begin_session(
+        &self,
+        token: &[u8],
+        call: &mut Call,
+    ) -> Result<Zeroizing<String>, Failure> {
         let principal = call.principal()?;
         let unknown = AppError::Unauthenticated { detail: "unknown token", may_be_guess: false };
         let bearer = self.service_tokens.find(&Which::Token(token))?.ok_or(unknown)?;
         let name = person_of(&bearer).unwrap_or(principal.token.as_str()).to_owned();
         call.audit.actor(&name);
         call.audit.about(&name);
+        if matches!(&bearer, Bearer::Service(token) if token.grant.uses_max.is_some()) {
+            return Ok(Zeroizing::new(std::str::from_utf8(token).map_err(AppError::internal)?.to_owned()));
+        }
         let request = TokenRequest {
             ttl: Some(SESSION_MAX),
             is_renewable: Some(false),
@@ -116,7 +125,7 @@ impl Page {
             ..TokenRequest::default()
         };
         let permit = own_token_permit(&principal)?;
-        Ok(self.service_tokens.create(&permit, &bearer, request, &mut call.audit).await?)
+        Ok(self.service_tokens.create(&permit, &bearer, request, &mut call.audit).await?.token)
     }
 
     /// Ends the session of the request, at every node.
@@ -166,8 +175,8 @@ impl Visitor {
         Ok(())
     }
 
-    pub(crate) fn may(&self, action: Action, name: &SecretName) -> bool {
-        self.principal.authorize(action, name).is_ok()
+    pub(crate) fn may(&self, operation: impl Into<Operation>, name: &SecretName) -> bool {
+        self.principal.may(operation.into(), name)
     }
 
     pub(crate) fn admin(&self) -> Result<AdminPermit, Denied> {

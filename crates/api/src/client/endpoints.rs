@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::{ApiRequest, Client, ClientError, Path, X_REQUEST_ID, header, read_json, read_list, write};
 use crate::audit::{AuditHeads, AuditPage};
-use crate::cluster::{ClusterInfo, MemberAnswer, StepDownAnswer};
+use crate::cluster::{ClusterInfo, MemberAnswer, StepDownAnswer, WARNING_HEADER};
 use crate::kms::{RewrapAnswer, RewrapStatus};
 use crate::lockouts::LockoutInfo;
 use crate::roles::{Permission, RoleInfo};
@@ -184,7 +184,20 @@ impl Client {
 impl Client {
     /// `GET /v1/admin/cluster`.
     pub async fn cluster(&self) -> Result<ClusterInfo, ClientError> {
-        read_json(self.ask(ApiRequest::get(Path::of("/v1/admin/cluster"))).await?).await
+        Ok(self.cluster_with_warnings().await?.0)
+    }
+
+    /// `GET /v1/admin/cluster`, with the warnings about the responding node's configuration.
+    pub async fn cluster_with_warnings(&self) -> Result<(ClusterInfo, Vec<String>), ClientError> {
+        let response = self.ask(ApiRequest::get(Path::of("/v1/admin/cluster"))).await?;
+        let warnings = response
+            .headers()
+            .get_all(WARNING_HEADER)
+            .iter()
+            .filter_map(|value| value.to_str().ok())
+            .map(str::to_owned)
+            .collect();
+        Ok((read_json(response).await?, warnings))
     }
 
     /// `POST /v1/admin/cluster/nodes`.

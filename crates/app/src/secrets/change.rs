@@ -30,7 +30,7 @@ impl Secrets {
         new: NewSecret,
         audit: &mut AuditContext,
     ) -> Result<OpenedSecret, AppError> {
-        let name = permit.name_for(Action::Create)?;
+        let name = permit.name_for_all(new.operations())?;
         let wait = KeyTimeout::begin();
         let _lock = wait.lock(&self.replica, name).await?;
         self.replica.consult(|view| untaken(view, name)).await?;
@@ -68,9 +68,13 @@ impl Secrets {
         change: SecretChange,
         audit: &mut AuditContext,
     ) -> Result<Secret, AppError> {
-        let name = permit.name_for(change.operation())?;
+        let name = permit.name_for_all(&change.operations())?;
         let wait = KeyTimeout::begin();
         let _lock = wait.lock(&self.replica, name).await?;
+        // Roles predate `cas_required`, and their clients send no version.
+        if change.is_unconditional_write() && !permit.is_update_by_role() {
+            self.replica.consult(|view| self.allows_unconditional_write(view, name)).await?;
+        }
         let Some(custom_metadata) = &change.custom_metadata else {
             return self.update_secret(name, &change, wait, audit).await;
         };
@@ -101,6 +105,15 @@ impl Secrets {
                 Outcome::Refused(refusal) => Err(refusal.into()),
             },
         }
+    }
+
+    fn allows_unconditional_write(&self, view: &View, name: &SecretName) -> Result<(), ChangeError> {
+        secrets::get(&**view, name)?.ok_or(Refusal::SecretNotFound)?;
+        if self.requires_check_and_set(Some(name))? {
+            let message = "check-and-set is required for this secret (cas_required): send its current version in If-Match";
+            return Err(AppError::Invalid(message.to_owned()).into());
+        }
+        Ok(())
     }
 
     /// That all members know histories.

@@ -9,7 +9,7 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::history::VersionState;
 use hyperion_vault_core::limits::PAGE_ITEMS_MAX;
 use hyperion_vault_core::name::{Author, SecretName};
-use hyperion_vault_core::policy::{Action, Operation, Principal, SecretPermit};
+use hyperion_vault_core::policy::{Operation, Principal, SecretPermit};
 use hyperion_vault_core::secret::{Secret, SecretId, VersionNumber};
 use hyperion_vault_core::state::command::{ChangeVersions, HideSecret, UndeleteSecret};
 use hyperion_vault_core::state::table::{secrets, versions};
@@ -86,7 +86,8 @@ impl fmt::Display for DeletedCursor {
 }
 
 impl Secrets {
-    /// Deletes a secret so that it can be had back for a while, with all versions.
+    /// Deletes a secret so that it can be restored: all versions with a permit for [`Operation::Hide`], or the current one
+    /// with a permit for [`Operation::DeleteCurrent`].
     ///
     /// # Errors
     /// [`AppError::NotFound`]; [`AppError::OtherVersion`] when it is at another version than expected;
@@ -98,7 +99,10 @@ impl Secrets {
         author: Option<Author>,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        let name = permit.name_for(Action::Delete)?;
+        if let Ok(name) = permit.name_for(Operation::DeleteCurrent) {
+            return self.delete_expected_version(name, expected, audit).await;
+        }
+        let name = permit.name_for(Operation::Hide)?;
         self.replica.require_level(HISTORY_SINCE).await?;
         let _lock = self.replica.lock_name(name).await;
         let give_up_at = Instant::now() + CHANGE_RETRIED_FOR;
@@ -119,6 +123,22 @@ impl Secrets {
         }
     }
 
+    async fn delete_expected_version(
+        &self,
+        name: &SecretName,
+        expected: Option<&ExpectedVersion>,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        let _lock = self.replica.lock_name(name).await;
+        let secret = self.replica.consult(|view| expected_secret(view, name, expected)).await?;
+        audit.version(secret.current.get());
+        audit.detail("current version only");
+        let change =
+            ChangeVersions { delete: vec![secret.current], ..self.change_of_versions(&secret, audit)? };
+        self.replica.change(Command::ChangeVersions(change), audit).await?;
+        Ok(())
+    }
+
     /// Gives a deleted secret its name back: the one with this id, else the one that was deleted last. One that has kept its
     /// name, as Vault's clients delete it, has its current version back.
     ///
@@ -130,7 +150,7 @@ impl Secrets {
         id: Option<SecretId>,
         audit: &mut AuditContext,
     ) -> Result<Secret, AppError> {
-        let name = permit.name_for(Operation::UndeleteVersions)?;
+        let name = permit.name_for(Operation::Restore)?;
         let _lock = self.replica.lock_name(name).await;
         if id.is_none() {
             // Which one was the last, the state machine isn't told: this view must be the latest.
@@ -297,7 +317,7 @@ impl Secrets {
                     return Ok(page);
                 }
                 page.next_after = Some(DeletedCursor::of(&secret));
-                if principal.sees(&secret.name) {
+                if principal.sees(&secret.name, &query.prefix) {
                     page.secrets.push(secret);
                 }
             }

@@ -136,6 +136,16 @@ pub struct NewSecret {
 }
 
 impl NewSecret {
+    /// The operations that the permit must cover.
+    #[must_use]
+    pub fn operations(&self) -> &'static [Operation] {
+        if self.history.is_some() {
+            &[Operation::Create, Operation::CreateMetadata]
+        } else {
+            &[Operation::Create]
+        }
+    }
+
     /// With what its owner says of its history.
     #[must_use]
     pub fn keeping(
@@ -253,7 +263,7 @@ pub struct SecretChange {
     pub(super) generator: Option<Setting<Generator>>,
     /// Whether the material is what the target has already.
     pub(super) is_applied: bool,
-    /// Whether it takes leave to patch, whatever the format is.
+    /// Whether the new value is authorized as a patch instead of an update.
     is_partial: bool,
     /// What the caller saw.
     pub(super) expected_version: Option<ExpectedVersion>,
@@ -297,7 +307,7 @@ impl SecretChange {
     #[must_use]
     pub fn merge(patch: SecretMap, expected_version: Option<ExpectedVersion>) -> SecretChange {
         let material = Some(NextMaterial::Patch(patch));
-        SecretChange { material, expected_version, ..SecretChange::default() }
+        SecretChange { material, is_partial: true, expected_version, ..SecretChange::default() }
     }
 
     /// Of a secret that is no map, by leave to patch it.
@@ -324,13 +334,34 @@ impl SecretChange {
         SecretChange { versions_max, custom_metadata, ..self }
     }
 
-    /// What it takes leave for.
-    pub(super) fn operation(&self) -> Operation {
-        match self.material {
-            Some(NextMaterial::Patch(_)) => Operation::Patch,
-            _ if self.is_partial => Operation::Patch,
-            _ => Operation::Update,
-        }
+    /// Also changes these keys of a map, in the same command as the settings.
+    #[must_use]
+    pub fn with_keys(self, patch: SecretMap) -> SecretChange {
+        SecretChange { material: Some(NextMaterial::Patch(patch)), ..self }
+    }
+
+    /// Has the new value authorized as a patch instead of an update.
+    #[must_use]
+    pub fn into_patch(self) -> SecretChange {
+        SecretChange { is_partial: true, ..self }
+    }
+
+    /// The operations that the permit must cover. Settings that KV v2 stores as metadata need its metadata capability; the
+    /// others belong to the data path.
+    #[must_use]
+    pub fn operations(&self) -> Vec<Operation> {
+        let write = if self.is_partial { Operation::Patch } else { Operation::Update };
+        let parts = [
+            (self.material.is_some(), write),
+            (self.has_native_settings(), Operation::Update),
+            (self.versions_max.is_some() || self.custom_metadata.is_some(), Operation::UpdateMetadata),
+        ];
+        parts.into_iter().filter_map(|(is_changed, operation)| is_changed.then_some(operation)).collect()
+    }
+
+    /// Whether it writes a value without naming the version that it replaces.
+    pub(super) fn is_unconditional_write(&self) -> bool {
+        self.material.is_some() && matches!(self.expected_version, None | Some(ExpectedVersion::Any))
     }
 
     /// Also in how its material is made and where it is applied.
@@ -353,11 +384,13 @@ impl SecretChange {
 
     /// Whether there is more to change than custom metadata, which has a command of its own.
     pub(super) fn is_of_secret(&self) -> bool {
-        self.material.is_some()
-            || self.description.is_some()
+        self.material.is_some() || self.versions_max.is_some() || self.has_native_settings()
+    }
+
+    fn has_native_settings(&self) -> bool {
+        self.description.is_some()
             || self.rotation_interval.is_some()
             || self.grace_period.is_some()
-            || self.versions_max.is_some()
             || self.target.is_some()
             || self.generator.is_some()
     }

@@ -13,7 +13,7 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::history::{History, VersionMetadata};
 use hyperion_vault_core::limits::{COMMAND_ITEMS_MAX, MOVED_BYTES_MAX, STAGED_BYTES_MAX};
 use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::policy::{Action, SecretPermit};
+use hyperion_vault_core::policy::{Action, Denied, Principal, SecretPermit};
 use hyperion_vault_core::secret::{Secret, SecretId, VersionNumber};
 use hyperion_vault_core::state::command::{CopiedVersion, FinishCopy, StageCopy};
 use hyperion_vault_core::state::table::versions;
@@ -46,6 +46,25 @@ pub struct MoveCopyPermits {
     pub delete: Option<SecretPermit>,
     /// Of the name that the copy gets.
     pub create: SecretPermit,
+}
+
+impl MoveCopyPermits {
+    /// Authorizes a copy, or a move if `moves` is set.
+    ///
+    /// # Errors
+    /// [`Denied`] if one of the operations is not granted.
+    pub fn authorize(
+        principal: &Principal,
+        from: &SecretName,
+        to: &SecretName,
+        moves: bool,
+    ) -> Result<MoveCopyPermits, Denied> {
+        Ok(MoveCopyPermits {
+            read: principal.authorize(Action::Read, from)?,
+            delete: moves.then(|| principal.authorize(Action::Delete, from)).transpose()?,
+            create: principal.authorize(Action::Create, to)?,
+        })
+    }
 }
 
 /// One copy that is being made.

@@ -208,7 +208,7 @@ impl Secrets {
         Ok(DescribedSecret { secret, settings: settings.unwrap_or_default(), is_readable })
     }
 
-    /// The secrets that any rule of the principal's role is about. Blocking: it may read much.
+    /// The secrets that the principal may list. Blocking: it may read much.
     ///
     /// # Errors
     /// [`AppError`] when the state can't be read.
@@ -228,7 +228,7 @@ impl Secrets {
                     return Ok(page);
                 }
                 after = Some(secret.name.to_string());
-                if has_part(secret.name.as_str()) && principal.sees(&secret.name) {
+                if has_part(secret.name.as_str()) && principal.sees(&secret.name, &query.prefix) {
                     page.secrets.push(self.described(&view, secret)?);
                 }
             }

@@ -1,7 +1,7 @@
 //! What somebody who looks after secrets sees of them all at once: for folders, counts and what needs attention.
 
 use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::policy::Principal;
+use hyperion_vault_core::policy::{Operation, Principal};
 use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::Refusal;
 use hyperion_vault_core::state::table::secrets;
@@ -28,7 +28,7 @@ impl Secrets {
             let chunk = secrets::page(&*view, prefix, after.as_deref(), CHUNK)?;
             let is_last = chunk.len() < CHUNK;
             after = chunk.last().map(|secret| secret.name.to_string());
-            visible.extend(chunk.into_iter().filter(|secret| principal.sees(&secret.name)));
+            visible.extend(chunk.into_iter().filter(|secret| principal.may(Operation::List, &secret.name)));
             if is_last {
                 break;
             }
@@ -36,13 +36,18 @@ impl Secrets {
         Ok(visible)
     }
 
-    /// One secret, without its material.
+    /// Looks up one secret, without its value, for a principal that is about to perform `operation`.
     ///
     /// # Errors
-    /// [`AppError::NotFound`], also for one that the principal may not see.
-    pub fn find(&self, principal: &Principal, name: &SecretName) -> Result<DescribedSecret, AppError> {
+    /// [`AppError::NotFound`], also if the operation is not granted.
+    pub fn find(
+        &self,
+        principal: &Principal,
+        operation: Operation,
+        name: &SecretName,
+    ) -> Result<DescribedSecret, AppError> {
         let view = self.replica.view();
-        let secret = secrets::get(&*view, name)?.filter(|secret| principal.sees(&secret.name));
+        let secret = secrets::get(&*view, name)?.filter(|_| principal.may(operation, name));
         self.described(&view, secret.ok_or(Refusal::SecretNotFound)?)
     }
 }

@@ -25,6 +25,8 @@ pub struct Acl {
     prefixes: PrefixTable<CapabilitySet>,
     /// The first that matches is the one that counts.
     wildcards: Vec<(Wildcard, CapabilitySet)>,
+    /// What the token's roles grant without its policies; `None` if it has no role.
+    roles_only: Option<Box<Acl>>,
 }
 
 impl Acl {
@@ -45,14 +47,24 @@ impl Acl {
     #[must_use]
     pub fn compile(roles: &[&Role], policies: &[&Policy]) -> Acl {
         if roles.iter().any(|role| role.is_admin) {
-            return Acl::root();
+            return Acl { roles_only: Some(Box::new(Acl::root())), ..Acl::root() };
         }
         let mut rules = Rules::default();
         role_compiler::add(&mut rules, roles.iter().flat_map(|role| &role.rules));
+        let roles_only = (!roles.is_empty()).then(|| Box::new(rules.clone().compile()));
         for (path, capabilities) in policies.iter().flat_map(|policy| policy.rules()) {
             rules.add(path.clone(), *capabilities);
         }
-        rules.compile()
+        Acl { roles_only, ..rules.compile() }
+    }
+
+    pub(super) fn roles_only(&self) -> Option<&Acl> {
+        self.roles_only.as_deref()
+    }
+
+    /// Whether the closest rule for `path` has `deny` or no capabilities. False if no rule matches.
+    pub(super) fn denies(&self, path: &str) -> bool {
+        self.closest(path, None).is_some_and(|granted| !granted.allows_something())
     }
 
     /// Whether a call on this path is allowed that takes these capabilities. Lists have [`Acl::lists`].
@@ -137,7 +149,7 @@ impl Acl {
 }
 
 /// Rules on their way into an [`Acl`]: what is said of the same path adds up.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Rules {
     exact: BTreeMap<Box<str>, CapabilitySet>,
     prefixes: BTreeMap<Box<str>, CapabilitySet>,
@@ -157,6 +169,7 @@ impl Rules {
     fn compile(self) -> Acl {
         Acl {
             is_root: false,
+            roles_only: None,
             exact: self.exact.into_iter().collect(),
             prefixes: PrefixTable::new(self.prefixes),
             wildcards: self.wildcards.into_iter().rev().collect(),

@@ -116,8 +116,9 @@ fn a_policy_decides_in_our_own_api_too() {
     assert!(!may(Action::Read, "app/root"));
     assert!(!may(Action::Delete, "app/db"), "`delete` on the data is the one that can be undone");
     assert!(may(Action::Rotate, "app/db") && !may(Action::Rotate, "app/web"));
-    let sees = |name: &str| holder.sees(&SecretName::parse(name).unwrap());
-    assert!(sees("shared/tls"));
+    let sees = |name: &str| holder.sees(&SecretName::parse(name).unwrap(), "");
+    assert!(!sees("shared/tls"), "its folder can't be listed");
+    assert!(holder.sees(&SecretName::parse("shared/tls").unwrap(), "shared/tls"));
     assert!(
         sees("app/db") && !sees("app/root"),
         "what is listed shows itself to those who may read its value"
@@ -169,4 +170,36 @@ fn a_call_that_needs_nothing_is_denied() {
     let acl = acl(&[r#"path "*" { capabilities = ["read"] }"#]);
     assert!(!acl.permits("a", CapabilitySet::default()));
     assert!(!acl.permits("a", Capability::Deny));
+}
+
+#[test]
+fn only_a_matching_data_rule_blocks_operations_that_vault_lacks() {
+    let name = SecretName::parse("db").unwrap();
+    let grants = r#"path "secret/rotate/*" { capabilities = ["update"] }
+        path "secret/undelete/*" { capabilities = ["update"] }
+        path "secret/metadata/*" { capabilities = ["delete"] }"#;
+    for (path, granted, is_allowed) in [
+        ("other", r#""deny""#, true),
+        ("db", r#""read""#, true),
+        ("db", r#""deny""#, false),
+        ("db", "", false),
+    ] {
+        let data = format!(r#"path "secret/data/{path}" {{ capabilities = [{granted}] }}"#);
+        for operation in [Operation::Rotate, Operation::Hide, Operation::Restore] {
+            assert_eq!(acl(&[grants, &data]).allows(operation, &name), is_allowed, "{operation:?} {data}");
+        }
+    }
+}
+
+#[test]
+fn a_permit_covers_each_of_its_operations_and_tells_roles_from_policies() {
+    let (role, name) = (Role::built_in(Timestamp::EPOCH).unwrap(), SecretName::parse("db").unwrap());
+    let admin = Principal::of_role(TokenName::parse("t").unwrap(), TokenFingerprint::of(b"t"), &role);
+    let both = [Operation::Update, Operation::UpdateMetadata];
+    let permit = admin.authorize_all(&both, &name).unwrap();
+    assert!(permit.name_for_all(&both).is_ok() && permit.is_update_by_role());
+    assert!(permit.name_for_all(&[Operation::Update, Operation::Read]).is_err());
+    assert!(permit.name_for_all(&[]).is_err());
+    let root = Principal { acl: Arc::new(Acl::root()), ..admin };
+    assert!(!root.authorize_all(&both, &name).unwrap().is_update_by_role());
 }

@@ -1,7 +1,9 @@
-//! What is done with one secret, through either API, and the call of Vault's KV v2 that stands for it.
+//! The table from secret operations to the capabilities they require. Every frontend authorizes through it.
 
-use super::Action;
 use super::capability::{Capability, CapabilitySet};
+use super::joined_path::with_joined;
+use super::{Acl, Action};
+use crate::name::SecretName;
 
 /// The mount that the secrets are at.
 pub const SECRETS_MOUNT: &str = "secret/";
@@ -34,6 +36,18 @@ pub enum Operation {
     /// Settings and `custom_metadata`. How many versions are kept is among them.
     UpdateMetadata,
     PatchMetadata,
+    /// Show the secret and its settings in a listing of the native API or the web UI.
+    List,
+    /// Show the secret's page in the web UI, without its value or history.
+    Describe,
+    /// Delete the secret with all versions and free its name. It is purged after the retention period.
+    Hide,
+    /// [`Operation::Hide`] if that is granted, otherwise [`Operation::DeleteCurrent`].
+    DeleteRecoverably,
+    /// Undo [`Operation::DeleteRecoverably`].
+    Restore,
+    /// Change keys or the value in the web UI's editor.
+    Edit,
     /// All that there is: what the action `*` grants and no sum of others does.
     Everything,
 }
@@ -89,26 +103,63 @@ pub(super) const EVERYTHING: CapabilitySet = CapabilitySet::of(&[
     Capability::Update,
 ]);
 
-impl Operation {
-    /// The call that stands for it, and what that takes.
-    pub(super) fn call(self) -> (Folder, CapabilitySet) {
-        let (folder, capability) = match self {
-            Operation::Create => (Folder::Data, Capability::Create),
-            Operation::Update => (Folder::Data, Capability::Update),
-            Operation::Patch => (Folder::Data, Capability::Patch),
-            Operation::Read => (Folder::Data, Capability::Read),
-            Operation::Rotate => (Folder::Rotate, Capability::Update),
-            Operation::Delete => (Folder::Metadata, Capability::Delete),
-            Operation::DeleteCurrent => (Folder::Data, Capability::Delete),
-            Operation::DeleteVersions => (Folder::Delete, Capability::Update),
-            Operation::UndeleteVersions => (Folder::Undelete, Capability::Update),
-            Operation::DestroyVersions => (Folder::Destroy, Capability::Update),
-            Operation::ReadMetadata => (Folder::Metadata, Capability::Read),
-            Operation::CreateMetadata => (Folder::Metadata, Capability::Create),
-            Operation::UpdateMetadata => (Folder::Metadata, Capability::Update),
-            Operation::PatchMetadata => (Folder::Metadata, Capability::Patch),
-            Operation::Everything => return (Folder::Data, EVERYTHING),
+impl Acl {
+    /// Whether `operation` is allowed on the secret `name`.
+    ///
+    /// A policy written for Vault can't name operations that KV v2 lacks, so a `deny` on the data path covers them.
+    #[must_use]
+    pub fn allows(&self, operation: Operation, name: &SecretName) -> bool {
+        use Capability::{Create, Delete, Patch, Read, Update};
+        let has_all = |folder: Folder, needed: CapabilitySet| {
+            with_joined(folder.path(), name.as_str(), |path| self.permits(path, needed))
         };
-        (folder, capability.into())
+        let has = |folder, needed: Capability| has_all(folder, needed.into());
+        let denied = |folder: Folder| with_joined(folder.path(), name.as_str(), |path| self.denies(path));
+        let may = |other| self.allows(other, name);
+        match operation {
+            // KV v2.
+            Operation::Create => has(Folder::Data, Create),
+            Operation::Update => has(Folder::Data, Update),
+            Operation::Patch => has(Folder::Data, Patch),
+            Operation::Read => has(Folder::Data, Read),
+            Operation::Delete => has(Folder::Metadata, Delete),
+            Operation::DeleteCurrent => has(Folder::Data, Delete),
+            Operation::DeleteVersions => has(Folder::Delete, Update),
+            Operation::UndeleteVersions => has(Folder::Undelete, Update),
+            Operation::DestroyVersions => has(Folder::Destroy, Update),
+            Operation::ReadMetadata => has(Folder::Metadata, Read),
+            Operation::CreateMetadata => has(Folder::Metadata, Create),
+            Operation::UpdateMetadata => has(Folder::Metadata, Update),
+            Operation::PatchMetadata => has(Folder::Metadata, Patch),
+            // Not in KV v2.
+            Operation::Rotate => has(Folder::Rotate, Update) && !denied(Folder::Data),
+            Operation::Hide => may(Operation::Delete) && !denied(Folder::Data),
+            Operation::Restore => may(Operation::UndeleteVersions) && !denied(Folder::Data),
+            Operation::Everything => has_all(Folder::Data, EVERYTHING),
+            // Combinations.
+            Operation::DeleteRecoverably => may(Operation::Hide) || may(Operation::DeleteCurrent),
+            Operation::Edit => may(Operation::Update) || may(Operation::Patch),
+            Operation::Describe => may(Operation::ReadMetadata) || may(Operation::Read),
+            Operation::List => may(Operation::Describe) && !denied(Folder::Metadata) && self.lists_name(name),
+        }
+    }
+
+    /// Whether the token's roles, without its policies, allow `operation`.
+    pub(super) fn role_allows(&self, operation: Operation, name: &SecretName) -> bool {
+        self.roles_only().is_some_and(|roles| roles.allows(operation, name))
+    }
+
+    /// A policy needs `list` on the secret's folder. A role lists every name that one of its rules covers.
+    fn lists_name(&self, name: &SecretName) -> bool {
+        let folder = name.as_str().trim_end_matches(|letter| letter != '/');
+        with_joined(Folder::Metadata.path(), folder, |path| self.lists(path))
+            || self.role_allows(Operation::ReadMetadata, name)
+    }
+}
+
+impl Operation {
+    /// This operation's bit in a permit.
+    pub(super) const fn bit(self) -> u32 {
+        1 << self as u32
     }
 }

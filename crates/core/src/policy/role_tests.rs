@@ -79,7 +79,7 @@ proptest! {
                 let is_granted = holder.authorize(action, name).is_ok();
                 prop_assert_eq!(is_granted, model.authorizes(action, name), "{} {}", text, name);
             }
-            prop_assert_eq!(holder.sees(name), model.sees(name), "sees {}", name);
+            prop_assert_eq!(holder.sees(name, ""), model.sees(name), "sees {}", name);
         }
         prop_assert_eq!(holder.authorize_admin().is_ok(), is_admin);
     }

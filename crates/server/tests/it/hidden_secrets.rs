@@ -13,7 +13,7 @@ use hyperion_vault_app::worker::{Job, Purge};
 use hyperion_vault_app_fixtures::consensus::Member;
 use hyperion_vault_audit::{Action as Recorded, AuditConfig, AuditContext, AuditLog};
 use hyperion_vault_core::name::{SecretName, TokenName};
-use hyperion_vault_core::policy::{Action, Principal, Role, SecretPermit};
+use hyperion_vault_core::policy::{Action, Operation, Principal, Role, SecretPermit};
 use hyperion_vault_core::secret::{Secret, SecretId, SecretKind};
 use hyperion_vault_core::state::command::{InitializeCluster, RaiseFeatureLevel, StageCopy};
 use hyperion_vault_core::state::table::{purge_due, secrets};
@@ -73,7 +73,7 @@ impl Node {
     }
 
     async fn delete(&self) -> Result<(), AppError> {
-        let (permit, mut audit) = (permit(Action::Delete, NAME), self.audit_context());
+        let (permit, mut audit) = (permit(Operation::Hide, NAME), self.audit_context());
         self.secrets.delete_recoverably(permit, None, None, &mut audit).await
     }
 
@@ -88,7 +88,7 @@ fn name(text: &str) -> SecretName {
     SecretName::parse(text).unwrap()
 }
 
-fn permit(action: Action, secret: &str) -> SecretPermit {
+fn permit(action: impl Into<Operation>, secret: &str) -> SecretPermit {
     let role = Role::built_in(Timestamp::EPOCH).unwrap();
     let token = TokenName::parse("tester").unwrap();
     Principal::of_role(token, TokenFingerprint::of(b"tester"), &role)

@@ -3,9 +3,9 @@
 use axum::http::StatusCode;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::name::{SecretName, TokenName};
-use hyperion_vault_core::policy::{Action, Principal, Role};
+use hyperion_vault_core::policy::{Acl, Action, Operation, Role};
 use hyperion_vault_core::service_token::{Accessor, ServiceToken, TokenGrant};
-use hyperion_vault_core::token::{Token, TokenFingerprint};
+use hyperion_vault_core::token::Token;
 use hyperion_vault_pipeline::Call;
 
 use super::secret::covers;
@@ -152,7 +152,7 @@ fn last_admin(Known { roles, tokens, .. }: &Known) -> Option<&TokenName> {
 
 /// The answer where the vault asks readers for no token: then no rule is needed to read, nor is a name that is known.
 fn with_anybody(answer: Answer, question: &Question) -> Answer {
-    let is_read = Action::parse(&question.action).unwrap_or(Action::Read) == Action::Read;
+    let is_read = question.operation() == Operation::Read;
     if !is_read || SecretName::parse(&question.path).is_err() {
         return answer;
     }
@@ -176,9 +176,9 @@ fn login(token: ServiceToken) -> LoginRow {
 
 /// What a policy by itself comes to.
 fn answer_of_policy(page: &Page, visitor: &Visitor, question: &Question) -> Result<Answer, Failure> {
-    let action = Action::parse(&question.action).unwrap_or(Action::Read);
+    let operation = question.operation();
     let grants = match SecretName::parse(&question.path) {
-        Ok(name) => page.policy_grants(visitor, &question.who, action, &name)?,
+        Ok(name) => page.policy_grants(visitor, &question.who, operation, &name)?,
         Err(_) => false,
     };
     let decision = if grants { Decision::Granted } else { Decision::NotGranted };
@@ -192,13 +192,12 @@ fn answer(known: &Known, question: &Question) -> Answer {
     let Some(role) = known.roles.iter().find(|known| known.name.as_str() == role) else {
         return Answer { decision: Decision::NobodyKnown, reasons: Vec::new() };
     };
-    let action = Action::parse(&question.action).unwrap_or(Action::Read);
-    let (Ok(name), Ok(holder)) = (SecretName::parse(&question.path), TokenName::parse(role.name.as_str()))
-    else {
+    let operation = question.operation();
+    let Ok(name) = SecretName::parse(&question.path) else {
         return Answer { decision: Decision::NotGranted, reasons: Vec::new() };
     };
-    let principal = Principal::of_role(holder, TokenFingerprint::from_bytes([0; 32]), role);
-    let is_granted = principal.authorize(action, &name).is_ok();
+    let grants = |role: &Role| Acl::compile(&[role], &[]).allows(operation, &name);
+    let is_granted = grants(role);
     let addresses = token.and_then(|token| token.allowed_ips.as_ref());
     let mut reasons: Vec<Reason> = addresses
         .map(|ranges| Reason::Addresses { are_allowed: true, ranges: ranges.join(", ") })
@@ -208,7 +207,8 @@ fn answer(known: &Known, question: &Question) -> Answer {
         reasons.push(Reason::Admin { role: role.name.to_string() });
     } else {
         let rules = role.rules.iter().filter(|rule| {
-            (rule.action == action || rule.action == Action::Any) && covers(rule.path.as_str(), name.as_str())
+            covers(rule.path.as_str(), name.as_str())
+                && grants(&Role { rules: vec![(*rule).clone()], ..role.clone() })
         });
         reasons.extend(rules.map(|rule| Reason::Rule {
             role: role.name.to_string(),

@@ -6,7 +6,7 @@ use axum::http::StatusCode;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::limits::BATCH_NAMES_MAX;
 use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::policy::Action;
+use hyperion_vault_core::policy::{Action, Operation};
 use hyperion_vault_core::secret::Secret;
 use hyperion_vault_crypto::Material;
 use hyperion_vault_pipeline::Call;
@@ -35,7 +35,15 @@ pub(crate) async fn show(page: &Page, call: &mut Call) -> Answered {
     let [left, right, show, after] = call.query(["left", "right", "show", "after"])?;
     let folder = |text: Option<String>| text.unwrap_or_default().trim().trim_matches('/').to_owned();
     let (left, right) = (folder(left), folder(right));
-    let secrets = page.visible(&visitor, "").await?;
+    let mut secrets = page.visible(&visitor, "").await?;
+    // A secret that is given by name needs no `list`.
+    for name in [&left, &right].into_iter().filter_map(|name| SecretName::parse(name).ok()) {
+        match page.secrets.find(&visitor.principal, Operation::Describe, &name) {
+            Ok(found) if !visitor.may(Operation::List, &name) => secrets.push(found.secret),
+            Ok(_) | Err(AppError::NotFound(_)) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
     let mut compare = Compare {
         frame: visitor.frame(call),
         folders: all_folders(&secrets, OFFERED_FOLDERS_MAX),

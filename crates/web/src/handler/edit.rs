@@ -9,7 +9,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::DescribedSecret;
 use hyperion_vault_audit::Action as Deed;
 use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::policy::Action;
+use hyperion_vault_core::policy::{Action, Denied, Operation};
 use hyperion_vault_core::secret::SecretFormat;
 use hyperion_vault_pipeline::Call;
 
@@ -46,7 +46,7 @@ pub(crate) async fn create(page: &Page, call: &mut Call) -> Answered {
         Err(problem) => Err(Unsaved::Refused(problem)),
     };
     match created {
-        Ok(name) => page.done_with(Done::Created, &name, call),
+        Ok(name) => page.done_with(&visitor, Done::Created, &name, call),
         Err(unsaved) => refused(edit, unsaved, call),
     }
 }
@@ -90,7 +90,7 @@ pub(crate) async fn update(page: &Page, call: &mut Call) -> Answered {
         Err(problem) => Err(Unsaved::Refused(problem)),
     };
     match updated {
-        Ok(true) => page.done_with(Done::Saved, &name, call),
+        Ok(true) => page.done_with(&visitor, Done::Saved, &name, call),
         Ok(false) => {
             call.audit.asks(Deed::SecretVersions, 303);
             answer::see(&answer::address_of("/ui/secrets/", name.as_str()))
@@ -115,8 +115,13 @@ fn refused(mut edit: Edit, unsaved: Unsaved, call: &Call) -> Answered {
 }
 
 fn editable(page: &Page, visitor: &Visitor, name: &SecretName) -> Result<DescribedSecret, Failure> {
-    visitor.principal.authorize(Action::Update, name)?;
-    Ok(page.secrets.find(&visitor.principal, name)?)
+    let operation = granted_operation(visitor, name).ok_or(Denied)?;
+    Ok(page.secrets.find(&visitor.principal, operation, name)?)
+}
+
+/// An operation that lets the visitor open the editor. Saving authorizes the fields that changed.
+pub(super) fn granted_operation(visitor: &Visitor, name: &SecretName) -> Option<Operation> {
+    [Operation::Edit, Operation::UpdateMetadata].into_iter().find(|operation| visitor.may(*operation, name))
 }
 
 /// Whether somebody may see its values, from where they are.
@@ -140,7 +145,8 @@ async fn keys(
     call: &mut Call,
 ) -> Result<Vec<String>, Failure> {
     let secret = &described.secret;
-    if secret.format != SecretFormat::Map || !may_open(visitor, &secret.name, call) {
+    if secret.format != SecretFormat::Map || !described.is_readable || !may_open(visitor, &secret.name, call)
+    {
         return Ok(Vec::new());
     }
     call.audit.detail("listed inside the vault: no value was shown");

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use axum::body::Body;
 use axum::http::StatusCode;
 use futures::stream;
-use hyperion_vault_app::cluster::{NewNode, NodeId};
+use hyperion_vault_app::cluster::{ClusterOverview, NewNode, NodeId};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::{MemberStatus, Role};
 use hyperion_vault_app::rewrap::RewrapProgress;
@@ -137,7 +137,7 @@ fn parse_node(text: &str, call: &mut Call) -> Result<NodeId, AppError> {
 
 impl Page {
     async fn health(&self, visitor: &Visitor, call: &mut Call) -> Result<Health, Failure> {
-        let status = self.cluster.overview(visitor.admin()?)?.status;
+        let ClusterOverview { status, has_policies, .. } = self.cluster.overview(visitor.admin()?)?;
         let mut rotating = self.visible(visitor, "").await?;
         let has_secrets = !rotating.is_empty();
         rotating.retain(|secret| secret.kind == SecretKind::Automatic);
@@ -156,6 +156,9 @@ impl Page {
         let answering = voters.clone().filter(|member| member.reachable).count();
         if voters.clone().count() > 1 && answering <= voters.count() / 2 + 1 && answering < nodes.len() {
             concerns.push(Concern::NoneToSpare);
+        }
+        if has_policies && call.reads_without_token() {
+            concerns.push(Concern::TokenlessReads);
         }
         concerns.extend(self.ending_tokens(visitor)?);
         concerns.extend(backup_old(&backups, visitor.now).filter(|_| has_secrets));

@@ -2,9 +2,10 @@
 
 use axum::http::StatusCode;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::tokenless_reads;
 use hyperion_vault_audit::Action as Deed;
 use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::policy::{Acl, Action, Capability, Policy, Principal};
+use hyperion_vault_core::policy::{Acl, Capability, Operation, Policy};
 use hyperion_vault_core::policy_name::PolicyName;
 use hyperion_vault_pipeline::Call;
 
@@ -35,11 +36,10 @@ impl Page {
         &self,
         visitor: &Visitor,
         policy: &str,
-        action: Action,
+        operation: Operation,
         name: &SecretName,
     ) -> Result<bool, Failure> {
-        let acl = self.policy_acl(visitor, policy)?.into();
-        Ok(Principal { acl, ..visitor.principal.clone() }.authorize(action, name).is_ok())
+        Ok(self.policy_acl(visitor, policy)?.allows(operation, name))
     }
 
     /// What a policy by itself grants.
@@ -147,6 +147,7 @@ fn policy(visitor: &Visitor, existing: Option<String>, text: Field, call: &Call)
         name: Field::new(existing.clone().unwrap_or_default()),
         existing,
         problem: None,
+        warning: call.reads_without_token().then_some(tokenless_reads::WARNING),
         description: Field::default(),
         grants: Grants::Policy(text),
         holders: Vec::new(),

@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 use hyperion_vault_app::secrets::MoveCopyPermits;
 use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::policy::Action;
+use hyperion_vault_core::policy::Operation;
 use hyperion_vault_pipeline::Call;
 
 use super::secret_name;
@@ -38,7 +38,7 @@ async fn ask(page: &Page, relocation: Relocation, call: &mut Call) -> Answered {
     let visitor = page.visitor(call)?;
     let name = secret_name(call)?;
     visitor.may_read(&name, call)?;
-    page.secrets.find(&visitor.principal, &name)?;
+    page.secrets.find(&visitor.principal, Operation::Read, &name)?;
     show(page, &visitor, &name, relocation, Field::new(name.as_str()), call).await
 }
 
@@ -57,7 +57,7 @@ async fn carry_out(page: &Page, relocation: Relocation, call: &mut Call) -> Answ
     match done {
         Ok(to) => {
             let done = if relocation == Relocation::Move { Done::Moved } else { Done::Copied };
-            page.done_with(done, &to, call)
+            page.done_with(&visitor, done, &to, call)
         }
         Err(failure) => {
             let wrong = Field::wrong(typed, failure.correctable()?);
@@ -96,16 +96,8 @@ impl Page {
     ) -> Result<(), Failure> {
         visitor.reads_from_here(call)?;
         call.audit.about_all(&[from.clone(), to.clone()]);
-        let principal = &visitor.principal;
-        let delete = match relocation {
-            Relocation::Move => Some(principal.authorize(Action::Delete, from)?),
-            Relocation::Copy => None,
-        };
-        let permits = MoveCopyPermits {
-            read: principal.authorize(Action::Read, from)?,
-            delete,
-            create: principal.authorize(Action::Create, to)?,
-        };
+        let permits =
+            MoveCopyPermits::authorize(&visitor.principal, from, to, relocation == Relocation::Move)?;
         self.secrets.relocate(&permits, None, &mut call.audit).await?;
         Ok(())
     }

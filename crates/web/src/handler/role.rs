@@ -120,6 +120,7 @@ fn blank(visitor: &Visitor, rules: Vec<Rule>, call: &Call) -> Role {
         frame: visitor.frame(call),
         existing: None,
         problem: None,
+        warning: None,
         name: Field::default(),
         description: Field::default(),
         grants: Grants::Rules(rules),

@@ -49,14 +49,14 @@ pub(crate) async fn show(page: &Page, call: &mut Call) -> Answered {
     let name = secret_name(call)?;
     let [compare] = call.query(["compare"])?;
     let compare = compare.as_deref().and_then(parse_number).map(VersionNumber::new);
-    let secret = match page.secrets.find(&visitor.principal, &name) {
-        Ok(found) => found.secret,
+    let (secret, is_readable) = match page.secrets.find(&visitor.principal, Operation::Describe, &name) {
+        Ok(found) => (found.secret, found.is_readable),
         Err(missing) => return show_deleted(page, &visitor, &name, missing, call).await,
     };
     let may_read = call.reads_from_here() && visitor.may(Action::Read, &name);
     let mut seen = Seen { content: sealed(secret.format), difference: None };
     // Only opened it tells its keys, or what changed. No value is shown.
-    if may_read && (secret.format == SecretFormat::Map || compare.is_some()) {
+    if may_read && is_readable && (secret.format == SecretFormat::Map || compare.is_some()) {
         call.audit.detail("compared or listed inside the vault: no value was shown");
         match opened(page, &visitor, &name, None, call).await {
             Ok(current) => {
@@ -121,9 +121,9 @@ pub(crate) async fn act(page: &Page, call: &mut Call) -> Answered {
     }
     if let Some(id) = form.button("undelete") {
         call.audit.asks(Deed::SecretUndelete, SEE_OTHER);
-        let permit = visitor.principal.authorize(Operation::UndeleteVersions, &name)?;
+        let permit = visitor.principal.authorize(Operation::Restore, &name)?;
         page.secrets.undelete(permit, Some(parse_id(id)?), &mut call.audit).await?;
-        return page.done_with(Done::Undeleted, &name, call);
+        return page.done_with(&visitor, Done::Undeleted, &name, call);
     }
     Err(AppError::Invalid("the form says nothing to do".to_owned()).into())
 }
@@ -173,7 +173,7 @@ async fn reveal(
 
 async fn hide(page: &Page, visitor: &Visitor, name: &SecretName, key: &str, call: &mut Call) -> Answered {
     call.audit.asks(Deed::SecretVersions, 200);
-    let secret = page.secrets.find(&visitor.principal, name)?.secret;
+    let secret = page.secrets.find(&visitor.principal, Operation::Describe, name)?.secret;
     if extent(&call.headers) == Extent::Page {
         return answer::see(&address_of("/ui/secrets/", name.as_str()));
     }
@@ -243,12 +243,15 @@ async fn download(page: &Page, visitor: &Visitor, name: &SecretName, call: &mut 
 async fn delete(page: &Page, visitor: &Visitor, name: &SecretName, form: &Form, call: &mut Call) -> Answered {
     call.audit.asks(Deed::SecretDelete, SEE_OTHER);
     call.audit.detail("recoverable");
-    let permit = visitor.principal.authorize(Action::Delete, name)?;
-    let id = page.secrets.find(&visitor.principal, name)?.secret.id;
+    let permit = visitor.principal.authorize_recoverable_delete(name)?;
+    let id = page.secrets.find(&visitor.principal, Operation::DeleteRecoverably, name)?.secret.id;
     let author = Author::parse(visitor.name()).ok();
     let expected = seen(form);
     page.secrets.delete_recoverably(permit, expected.as_ref(), author, &mut call.audit).await?;
-    let notice = Notice::new(Done::Deleted, name.as_str()).undone_by(&hex::encode(id.as_bytes()));
+    let mut notice = Notice::new(Done::Deleted, name.as_str());
+    if visitor.may(Operation::Restore, name) {
+        notice = notice.undone_by(&hex::encode(id.as_bytes()));
+    }
     page.done(call, &notice, &address_of("/ui/secrets/", words::folder_and_name(name.as_str()).0))
 }
 
@@ -262,7 +265,7 @@ async fn roll_back(
 ) -> Answered {
     call.audit.asks(Deed::SecretRollBack, SEE_OTHER);
     let permit = visitor.principal.authorize(Action::Update, name)?;
-    let before = page.secrets.find(&visitor.principal, name)?.secret.current;
+    let before = page.secrets.find(&visitor.principal, Operation::Update, name)?.secret.current;
     let change = SecretChange::roll_back(to, seen(form));
     page.secrets.update(permit, change, &mut call.audit).await?;
     let notice = Notice::new(Done::RolledBack, name.as_str()).undone_by(&before.get());
@@ -280,7 +283,7 @@ async fn rotate(
     let permit = visitor.principal.authorize(Action::Rotate, name)?;
     let expected = ExpectedVersion::OneOf(vec![seen.into()]);
     page.secrets.rotate(permit, Some(&expected), &mut call.audit).await?;
-    page.done_with(Done::Rotated, name, call)
+    page.done_with(visitor, Done::Rotated, name, call)
 }
 
 /// Who read it, for those who may ask the audit trail.
@@ -345,8 +348,16 @@ fn add_readers<'a>(
 }
 
 impl Page {
-    pub(super) fn done_with(&self, done: Done, name: &SecretName, call: &Call) -> Answered {
-        self.done(call, &Notice::new(done, name.as_str()), &address_of("/ui/secrets/", name.as_str()))
+    /// Redirects to the secret's page, or to the list if the visitor may not open it.
+    pub(super) fn done_with(
+        &self,
+        visitor: &Visitor,
+        done: Done,
+        name: &SecretName,
+        call: &Call,
+    ) -> Answered {
+        let next = if visitor.may(Operation::Describe, name) { name.as_str() } else { "" };
+        self.done(call, &Notice::new(done, name.as_str()), &address_of("/ui/secrets/", next))
     }
 
     fn secret_screen(
@@ -359,7 +370,13 @@ impl Page {
         let name = secret.name.visible();
         let described = self.secrets.describe(secret.clone())?;
         let versions_max = described.settings.versions_max.unwrap_or(VersionsMax::default_of(secret.kind));
-        let versions = self.secrets.versions(&secret.name)?;
+        let mut versions = self.secrets.versions(&secret.name)?;
+        let may = rights(visitor, &name, call);
+        if !may.history {
+            versions.retain(|listed| listed.metadata.number == secret.current);
+        }
+        let is_current_deleted = secret.hidden.is_none()
+            && versions.last().is_some_and(|listed| listed.state == VersionState::Deleted);
         Ok(view::Secret {
             frame: visitor.frame(call),
             description: secret.description.as_ref().map(|text| text.as_str().to_owned()).unwrap_or_default(),
@@ -371,7 +388,8 @@ impl Page {
             versions: versions.iter().rev().map(|listed| version(secret.kind, listed)).collect(),
             past_versions_max: versions_max.get().into(),
             difference: seen.difference,
-            may: rights(visitor, &name, call),
+            may,
+            deleted_current: is_current_deleted.then(|| hex::encode(secret.id.as_bytes())),
             readers: self.readers(visitor, &name, call)?,
             reads: if visitor.is_admin() { Later::Asked } else { Later::Hidden },
             deletion: None,
@@ -400,7 +418,7 @@ impl Page {
         let mut readers: Vec<Reader> = anybody.into_iter().chain(roles.iter().filter_map(reader)).collect();
         let policies = self.policy_names(visitor)?;
         for policy in policies.iter().take(POLICIES_MAX) {
-            if self.policy_grants(visitor, policy, Action::Read, name)? {
+            if self.policy_grants(visitor, policy, Operation::Read, name)? {
                 readers.push(Reader::Policy { name: policy.clone() });
             }
         }
@@ -424,7 +442,10 @@ fn rights(visitor: &Visitor, name: &SecretName, call: &Call) -> SecretRights {
         },
         update: visitor.may(Action::Update, name),
         rotate: visitor.may(Action::Rotate, name),
-        delete: visitor.may(Action::Delete, name),
+        edit: super::edit::granted_operation(visitor, name).is_some(),
+        history: visitor.may(Operation::ReadMetadata, name),
+        delete: visitor.may(Operation::DeleteRecoverably, name),
+        restore: visitor.may(Operation::Restore, name),
         relocate: may_read && call.reads_from_here() && visitor.principal.creates_somewhere(),
     }
 }

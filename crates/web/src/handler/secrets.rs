@@ -136,7 +136,7 @@ async fn undelete(page: &Page, visitor: &Visitor, id: &str, call: &mut Call) -> 
     let secret = deleted.into_iter().find(|secret| secret.id == id);
     let name = secret.ok_or(AppError::NotFound("no deleted secret of this name is kept"))?.name.visible();
     call.audit.about(name.as_str());
-    let permit = visitor.principal.authorize(Operation::UndeleteVersions, &name)?;
+    let permit = visitor.principal.authorize(Operation::Restore, &name)?;
     page.secrets.undelete(permit, Some(id), &mut call.audit).await?;
     page.done(
         call,
@@ -172,8 +172,9 @@ pub(crate) async fn used_last(page: &Page, call: &mut Call) -> Answered {
         if used_last.iter().any(|row| row.name == name) {
             continue;
         }
-        let found =
-            SecretName::parse(name).ok().and_then(|name| page.secrets.find(&visitor.principal, &name).ok());
+        let found = SecretName::parse(name)
+            .ok()
+            .and_then(|name| page.secrets.find(&visitor.principal, Operation::Describe, &name).ok());
         if let Some(found) = found {
             used_last.push(page.row(&visitor, &found.secret, call));
         }
@@ -266,6 +267,7 @@ impl Page {
     pub(crate) fn row(&self, visitor: &Visitor, secret: &Secret, call: &Call) -> SecretRow {
         let versions = self.secrets.versions(&secret.name).unwrap_or_default();
         let author = versions.last().and_then(|version| version.metadata.author.as_ref());
+        let author = author.filter(|_| visitor.may(Operation::ReadMetadata, &secret.name));
         SecretRow {
             name: secret.name.to_string(),
             holds: material::holds(secret.format),
@@ -290,7 +292,7 @@ fn row_of_deleted(visitor: &Visitor, secret: &Secret) -> Option<DeletedSecret> {
         deleted_at: hidden.since,
         deleted_by: hidden.by.as_ref().map(ToString::to_string).unwrap_or_default(),
         gone_at: hidden.until,
-        may_undelete: visitor.principal.authorize(Operation::UndeleteVersions, &name).is_ok(),
+        may_undelete: visitor.principal.authorize(Operation::Restore, &name).is_ok(),
         name: name.to_string(),
     })
 }

@@ -43,10 +43,10 @@ pub(crate) async fn enter(page: &Page, call: &mut Call) -> Answered {
     let token = page.token_of(form.text("token").trim(), call).await?;
     call.shows(ShownToken::new(&token));
     match page.begin_session(&token, call).await {
-        Ok(made) => {
+        Ok(session) => {
             call.judge_guess(true)?;
             let mut response = answer::see(first_page(&next))?;
-            page.give_session(&mut response, &made, call)?;
+            answer::set_cookie(&mut response, &session_cookie(&session, page.is_secure(&call.headers)))?;
             Ok(response)
         }
         Err(Failure::Request(RequestError::App(error @ AppError::Unauthenticated { .. }))) => {

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use askama::Template;
+use hyperion_vault_core::policy::Operation;
 use hyperion_vault_core::time::Timestamp;
 
 use super::Frame;
@@ -36,8 +37,31 @@ pub struct Question {
     pub known: Vec<String>,
 }
 
-/// What can be asked for, as the address has it.
-const ACTIONS: [&str; 5] = ["read", "create", "update", "rotate", "delete"];
+/// The choices of the access check, by their name in the query.
+const ACTIONS: [(&str, Operation); 12] = [
+    ("read", Operation::Read),
+    ("list", Operation::List),
+    ("create", Operation::Create),
+    ("update", Operation::Update),
+    ("patch", Operation::Patch),
+    ("rotate", Operation::Rotate),
+    ("delete", Operation::DeleteRecoverably),
+    ("undelete", Operation::Restore),
+    ("destroy", Operation::DestroyVersions),
+    ("purge", Operation::Delete),
+    ("read-metadata", Operation::ReadMetadata),
+    ("update-metadata", Operation::UpdateMetadata),
+];
+
+impl Question {
+    /// The selected operation. The form selects `read` if the query names none of the choices.
+    pub(crate) fn operation(&self) -> Operation {
+        ACTIONS
+            .iter()
+            .find(|(name, _)| *name == self.action)
+            .map_or(Operation::Read, |(_, operation)| *operation)
+    }
+}
 
 /// The answer to a question, and why.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -188,8 +212,8 @@ impl TokenRow {
 }
 
 impl Access {
-    fn actions(&self) -> [&'static str; 5] {
-        ACTIONS
+    fn actions(&self) -> [&'static str; ACTIONS.len()] {
+        ACTIONS.map(|(name, _)| name)
     }
 
     /// Those with something in them, and the current one.

@@ -39,6 +39,8 @@ pub enum Concern {
     },
     /// One more silent node, and nothing can be changed.
     NoneToSpare,
+    /// Policies exist, but the native API serves reads without a token.
+    TokenlessReads,
     ClockOff {
         node: u64,
         skew_ms: i64,
@@ -62,6 +64,7 @@ impl Concern {
             self,
             Concern::TokenEnds { .. }
                 | Concern::NoneToSpare
+                | Concern::TokenlessReads
                 | Concern::ClockOff { .. }
                 | Concern::BackupOld { .. }
         )

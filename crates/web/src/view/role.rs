@@ -20,6 +20,7 @@ pub struct Role {
     /// `None` for a new one.
     pub existing: Option<String>,
     pub problem: Option<String>,
+    pub warning: Option<&'static str>,
     pub name: Field,
     pub description: Field,
     pub grants: Grants,

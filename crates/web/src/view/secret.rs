@@ -46,6 +46,8 @@ pub struct Secret {
     pub reads: Later<Reads>,
     /// Where it is deleted and can be brought back.
     pub deletion: Option<Deletion>,
+    /// The secret's id, if only its current version is deleted.
+    pub deleted_current: Option<String>,
 }
 
 /// What the person may do with it.
@@ -54,7 +56,10 @@ pub struct SecretRights {
     pub reveal: Reveal,
     pub update: bool,
     pub rotate: bool,
+    pub edit: bool,
+    pub history: bool,
     pub delete: bool,
+    pub restore: bool,
     /// Its own folder or another.
     pub relocate: bool,
 }
@@ -195,6 +200,10 @@ impl Secret {
     fn timeline(&self) -> Option<Timeline> {
         let next = if let Rotation::Next { at, .. } = self.rotation { Some(at) } else { None };
         Timeline::of(&self.versions, next, self.frame.now)
+    }
+
+    fn can_be_revealed(&self) -> bool {
+        self.may.read() && self.deletion.is_none() && self.deleted_current.is_none()
     }
 
     fn is_automatic(&self) -> bool {

@@ -228,6 +228,7 @@ fn role(text: Text) -> Role {
         frame: frame(text),
         existing: Some(text("orders-service")),
         problem: None,
+        warning: None,
         name: Field::new(text("orders-service")),
         description: Field::new(text("What the orders service reads")),
         grants: Grants::Rules(vec![

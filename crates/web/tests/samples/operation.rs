@@ -153,6 +153,7 @@ fn concerns(text: Text) -> Vec<Concern> {
         Concern::AuditBroken { node: 3 },
         Concern::NodeSilent { node: 2, address: text("vault-2.internal:8201"), since: ago(5 * MINUTE) },
         Concern::NoneToSpare,
+        Concern::TokenlessReads,
         Concern::TokenEnds {
             token: text("webhook-dispatcher"),
             at: ahead(2 * DAY),

@@ -11,10 +11,26 @@ use super::{
 
 const LONG_KEY: &str = "CARRIER_LABEL_RENDERING_SERVICE_FALLBACK_ACCOUNT_OAUTH_CLIENT_SECRET_EU_CENTRAL_1";
 const CERTIFICATE: &str = "-----BEGIN CERTIFICATE-----\nMIIBkTCCATegAwIBAgIUK3v0H1dY8QnMZ2p7mJx4bT9cWqAwCgYIKoZIzj0EAwIw\n-----END CERTIFICATE-----";
-const EVERYTHING: SecretRights =
-    SecretRights { reveal: Reveal::Allowed, update: true, rotate: true, delete: true, relocate: true };
-const NOTHING: SecretRights =
-    SecretRights { reveal: Reveal::NotGranted, update: false, rotate: false, delete: false, relocate: false };
+const EVERYTHING: SecretRights = SecretRights {
+    reveal: Reveal::Allowed,
+    update: true,
+    rotate: true,
+    edit: true,
+    history: true,
+    delete: true,
+    restore: true,
+    relocate: true,
+};
+const NOTHING: SecretRights = SecretRights {
+    reveal: Reveal::NotGranted,
+    update: false,
+    rotate: false,
+    edit: false,
+    history: true,
+    delete: false,
+    restore: false,
+    relocate: false,
+};
 
 pub(super) fn samples(text: Text) -> Vec<Sample> {
     let open = || Content::One(Shown::Open(plain(text, "whsec_made-up_pTz4XhQ8sNc1YbJ6kV7")));
@@ -116,6 +132,7 @@ fn signing_key(text: Text) -> Secret {
         ]),
         reads: Later::Here(reads(text)),
         deletion: None,
+        deleted_current: None,
     }
 }
 

@@ -10,7 +10,7 @@ use hyperion_vault_audit::Action as Deed;
 use hyperion_vault_core::history::VersionsMax;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, Operation};
-use hyperion_vault_core::secret::{Secret, SecretKind, VersionNumber};
+use hyperion_vault_core::secret::{SecretKind, VersionNumber};
 use hyperion_vault_core::state::command::Setting;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_crypto::Plaintext as Bytes;
@@ -64,10 +64,12 @@ pub(super) async fn create(
     let name = parsed.map_err(|error| wrong(&mut edit.name, sentence(&format!("a name {error}"))))?;
     call.audit.about(name.as_str());
     let permit = visitor.principal.authorize(Action::Create, &name);
-    let permit = permit.map_err(|_| {
+    permit.map_err(|_| {
         wrong(&mut edit.name, "Your roles don’t let you create a secret of this name.".to_owned())
     })?;
-    page.secrets.create(permit, new_secret(edit)?, &mut call.audit).await?;
+    let new = new_secret(edit)?;
+    let permit = visitor.principal.authorize_all(new.operations(), &name)?;
+    page.secrets.create(permit, new, &mut call.audit).await?;
     Ok(name)
 }
 
@@ -114,7 +116,7 @@ fn new_secret(edit: &mut Edit) -> Result<NewSecret, Unsaved> {
     Ok(new.keeping(versions_max(&mut edit.versions_max)?, None))
 }
 
-/// Saves what the form changes of a secret, if anything.
+/// Saves all changes of the form in one command. Returns whether there were any.
 pub(super) async fn update(
     page: &Page,
     visitor: &Visitor,
@@ -125,38 +127,49 @@ pub(super) async fn update(
     let name = &described.secret.name;
     let seen = VersionNumber::new(edit.edited.as_ref().map_or(0, |edited| edited.version));
     let expected = ExpectedVersion::OneOf(vec![seen.into()]);
-    // Looked at before the first of two steps.
     let patch = match edit.format {
         Format::Pairs => patch(page, visitor, name, edit, call).await?,
         _ => None,
     };
-    let change = change(&described.secret, described.settings.versions_max, edit, &expected)?;
-    let is_another = change.is_some() || patch.is_some();
-    if let Some(change) = change {
-        let permit = visitor.principal.authorize(Action::Update, name)?;
-        page.secrets.update(permit, change, &mut call.audit).await?;
-    }
+    let (material, patch) = match edit.format {
+        Format::One => (NewMaterial::parse(value_of(&edit.value), None, None)?, None),
+        Format::Login => {
+            (NewMaterial::parse(None, value_of(&edit.username), value_of(&edit.password))?, None)
+        }
+        // The editor was opened on a deleted version, so there are no keys to keep.
+        Format::Pairs
+            if !described.is_readable
+                && edit.edited.as_ref().is_some_and(|edited| edited.keys.is_empty()) =>
+        {
+            (patch.map(NewMaterial::Map), None)
+        }
+        Format::Pairs => (None, patch),
+    };
+    let mut change = change(described, material, edit, expected)?;
     if let Some(patch) = patch {
         call.audit.asks(Deed::SecretPatch, 303);
-        let permit = visitor.principal.authorize(Operation::Patch, name)?;
-        let change = SecretChange::patch(patch, Some(expected))?;
-        page.secrets.update(permit, change, &mut call.audit).await?;
+        change = change.with_keys(patch);
     }
-    Ok(is_another)
+    if described.is_readable && !visitor.may(Operation::Update, name) {
+        change = change.into_patch();
+    }
+    let operations = change.operations();
+    if operations.is_empty() {
+        return Ok(false);
+    }
+    let permit = visitor.principal.authorize_all(&operations, name)?;
+    page.secrets.update(permit, change, &mut call.audit).await?;
+    Ok(true)
 }
 
-/// All but the pairs; `None` where nothing of it changes.
+/// Combines `material` with the settings that differ from the stored ones.
 fn change(
-    secret: &Secret,
-    keeps: Option<VersionsMax>,
+    described: &DescribedSecret,
+    material: Option<NewMaterial>,
     edit: &mut Edit,
-    expected: &ExpectedVersion,
-) -> Result<Option<SecretChange>, Unsaved> {
-    let material = match edit.format {
-        Format::One => NewMaterial::parse(value_of(&edit.value), None, None)?,
-        Format::Login => NewMaterial::parse(None, value_of(&edit.username), value_of(&edit.password))?,
-        Format::Pairs => None,
-    };
+    expected: ExpectedVersion,
+) -> Result<SecretChange, Unsaved> {
+    let (secret, keeps) = (&described.secret, described.settings.versions_max);
     let description = secret.description.as_ref().map(|text| text.as_str()).unwrap_or_default();
     let description = Some(edit.description.value.as_str()).filter(|text| *text != description);
     let own_interval = secret.rotation_interval.unwrap_or_default();
@@ -168,12 +181,8 @@ fn change(
     let grace = Some(edit.grace).filter(|grace| *grace != secret.grace_period);
     let versions_max = versions_max(&mut edit.versions_max)?;
     let keeping = (versions_max != keeps).then(|| versions_max.map_or(Setting::Clear, Setting::Set));
-    let settings = [description.is_some(), interval.is_some(), grace.is_some(), keeping.is_some()];
-    if material.is_none() && !settings.contains(&true) {
-        return Ok(None);
-    }
-    let change = SecretChange::parse(material, description, interval, grace, Some(expected.clone()))?;
-    Ok(Some(change.keeping(keeping, None)))
+    let change = SecretChange::parse(material, description, interval, grace, Some(expected))?;
+    Ok(change.keeping(keeping, None))
 }
 
 /// What the pairs of the form make of those that there are; nothing where they are the same.
