@@ -1,0 +1,38 @@
+//! Operators are told when the native API ignores their policies for reads.
+
+use std::process::Command;
+
+use super::caller::Caller;
+use crate::vault::{ADMIN, Vault};
+
+const ADVICE: &str = "Set VAULT_READ_AUTH=token";
+
+/// Whether the Health screen, `status` and the log of a new start warn.
+async fn warnings(vault: &mut Vault) -> [bool; 3] {
+    vault.resume();
+    let health = Caller::sign_in(vault, ADMIN).await.expect("GET /ui/health", 200).await;
+    let mut status = Command::new(env!("CARGO_BIN_EXE_hyperion-vault"));
+    status.arg("status").env_clear().env("VAULT_TOKEN", ADMIN);
+    let status = status.env("VAULT_ADDR", format!("http://{}", vault.address())).output().unwrap();
+    assert!(status.status.success(), "{status:?}");
+    vault.terminate();
+    [health, String::from_utf8(status.stdout).unwrap(), vault.log()].map(|text| text.contains(ADVICE))
+}
+
+#[tokio::test]
+async fn policies_with_tokenless_reads_cause_warnings() {
+    let mut vault = Vault::prepare(&[]);
+    assert_eq!(warnings(&mut vault).await, [false; 3], "no policy exists");
+    for (read_auth, warns) in [("none", true), ("token", false)] {
+        vault.set("VAULT_READ_AUTH", read_auth);
+        vault.resume();
+        let admin = Caller::sign_in(&vault, ADMIN).await;
+        let save = format!(
+            r#"POST /ui/new-policy name={read_auth}&policy={{"path":{{"a":{{"capabilities":["deny"]}}}}}}"#
+        );
+        admin.expect(&save, 303).await;
+        assert_eq!(admin.expect(&format!("GET /ui/policies/{read_auth}"), 200).await.contains(ADVICE), warns);
+        vault.terminate();
+        assert_eq!(warnings(&mut vault).await, [warns; 3], "{read_auth}");
+    }
+}
