@@ -1,16 +1,18 @@
 //! Reading and writing what mounts, login methods and their roles are set to. A row that isn't what the vault wrote says nothing.
 
+mod authorized;
+
 use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting};
+use hyperion_vault_core::auth::{AuthKind, AuthMount, AuthName, AuthSetting, MethodSetting};
 use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_core::state::command::{DeleteAuthSetting, PutAuthSetting};
 use hyperion_vault_core::state::table::auth_settings::{self, StoredSetting};
 use hyperion_vault_core::state::{Command, Refusal};
 
 use crate::error::AppError;
-use crate::grants::{AlteredRow, GrantVerifier};
+use crate::grants::GrantVerifier;
 use crate::replica::{ChangeError, Replica};
 
 /// Settings read from the state at once.
@@ -39,7 +41,24 @@ impl AuthSettings {
         name: &AuthName,
     ) -> Result<Option<AuthSetting>, AppError> {
         let found = auth_settings::get(&*self.replica.view(), mount, kind, name)?;
-        Ok(self.authentic(found)?.map(|found| found.setting))
+        Ok(self.grants.verified(found)?.map(|found| found.setting))
+    }
+
+    /// Returns the auth method mounted at `name`. The token mount has a row only once it is tuned.
+    pub(crate) fn mount(&self, name: &AuthName) -> Result<Option<AuthMount>, AppError> {
+        Ok(match self.get(name, AuthKind::Mount, &AuthName::default())? {
+            Some(AuthSetting::Mount(mount)) => Some(mount),
+            _ => None,
+        })
+    }
+
+    /// Like [`AuthSettings::get`], with the kind given as a type.
+    pub(crate) fn find<S: MethodSetting>(
+        &self,
+        mount: &AuthName,
+        name: &AuthName,
+    ) -> Result<Option<S>, AppError> {
+        Ok(self.get(mount, S::KIND, name)?.and_then(S::of))
     }
 
     /// The names of all settings of a kind, in order.
@@ -66,7 +85,9 @@ impl AuthSettings {
         let (mut mounts, mut last) = (Vec::new(), None);
         while let Some(first) = auth_settings::first_of_next_mount(&*view, last.as_ref())? {
             last = Some(first.mount.clone());
-            mounts.extend(Some(first).filter(|found| found.setting.kind() == AuthKind::Mount));
+            if first.setting.kind() == AuthKind::Mount {
+                mounts.extend(self.grants.authentic(first)?);
+            }
         }
         Ok(mounts)
     }
@@ -85,13 +106,14 @@ impl AuthSettings {
     ) -> Result<(), AppError> {
         let _lock = self.replica.lock_grants().await;
         for _ in 0..PUT_TRIES_MAX {
-            let found = self.authentic(auth_settings::get(&*self.replica.view(), mount, kind, name)?)?;
+            let found =
+                self.grants.verified(auth_settings::get(&*self.replica.view(), mount, kind, name)?)?;
             let replaces = found.as_ref().map(|found| found.mac);
             let setting = make(found.map(|found| found.setting))?;
             let (mount, name) = (mount.clone(), name.clone());
             let mut put =
                 PutAuthSetting { mount, name, setting, mac: GrantMac::from_bytes([0; 32]), replaces };
-            put.mac = self.grants.mac(&put.granted())?;
+            put.mac = self.grants.mac(&put.granted()?)?;
             match self.replica.change(Command::PutAuthSetting(put), audit).await {
                 Ok(_) => return Ok(()),
                 Err(ChangeError::Refused(Refusal::AuthSettingChanged)) => {}
@@ -105,7 +127,7 @@ impl AuthSettings {
     ///
     /// # Errors
     /// [`AppError`] when the cluster can't take a change.
-    pub(crate) async fn delete(
+    async fn remove(
         &self,
         mount: &AuthName,
         kind: AuthKind,
@@ -119,16 +141,6 @@ impl AuthSettings {
         match deleted.await {
             Ok(_) | Err(ChangeError::Refused(Refusal::AuthSettingNotFound)) => Ok(()),
             Err(other) => Err(other.into()),
-        }
-    }
-
-    fn authentic(&self, found: Option<StoredSetting>) -> Result<Option<StoredSetting>, AppError> {
-        let Some(found) = found else { return Ok(None) };
-        let row = || AlteredRow::AuthSetting(format!("{}/{}", found.mount, found.name));
-        if self.grants.vouches(Some(found.mac), &found.granted(), row)? {
-            Ok(Some(found))
-        } else {
-            Err(AppError::internal("the row of a setting was altered"))
         }
     }
 }

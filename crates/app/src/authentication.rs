@@ -138,11 +138,11 @@ impl Authenticator {
         };
         let token = tokens::get(&*view, &name)?.filter(|token| token.fingerprint == fingerprint);
         let token = token.ok_or(refused("unknown token"))?;
-        let token = self.grants.authentic_token(token)?.ok_or(refused("altered token row"))?;
+        let token = self.grants.authentic(token)?.ok_or(refused("altered token row"))?;
         let now = self.replica.now(&view)?;
         token.admits(client, now).map_err(|refusal| refused(refusal_detail(refusal)))?;
         let role = roles::get(&*view, &token.role)?.ok_or(refused("the token's role is gone"))?;
-        let role = self.grants.authentic_role(role)?.ok_or(refused("altered role row"))?;
+        let role = self.grants.authentic(role)?.ok_or(refused("altered role row"))?;
         self.uses.note(&token, now);
         let acl = self.role_acls.of(&role);
         Ok(Principal { token: token.name, fingerprint, role: Some(role.name), acl })
@@ -189,7 +189,7 @@ impl Authenticator {
         match bearer {
             Bearer::Named(token) => {
                 let role = roles::get(&*view, &token.role)?.ok_or_else(altered)?;
-                let role = self.grants.authentic_role(role)?.ok_or_else(altered)?;
+                let role = self.grants.authentic(role)?.ok_or_else(altered)?;
                 Ok(self.role_acls.of(&role))
             }
             Bearer::Service(token) => {

@@ -5,8 +5,9 @@ use std::borrow::Cow;
 
 use hyperion_vault_audit::AuditError;
 use hyperion_vault_core::policy::Denied;
-use hyperion_vault_core::state::{Refusal, StateFault};
+use hyperion_vault_core::state::{EncodeError, Refusal, StateFault};
 use hyperion_vault_core::time::Seconds;
+use hyperion_vault_core::token_limits::LimitError;
 use hyperion_vault_kms::KmsError;
 
 use crate::ports::{MembershipError, ProposeError};
@@ -124,6 +125,18 @@ impl From<Refusal> for AppError {
 impl From<Denied> for AppError {
     fn from(_: Denied) -> AppError {
         AppError::Denied { message: "permission denied: the token's role or policies don't grant this" }
+    }
+}
+
+impl From<EncodeError> for AppError {
+    fn from(error: EncodeError) -> AppError {
+        AppError::internal(error)
+    }
+}
+
+impl From<LimitError> for AppError {
+    fn from(error: LimitError) -> AppError {
+        AppError::Invalid(error.to_string())
     }
 }
 

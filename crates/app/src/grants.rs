@@ -9,19 +9,18 @@
 
 mod key;
 mod mark;
+mod signed_row;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
 use hyperion_vault_core::grant::GrantMac;
-use hyperion_vault_core::policy::Role;
-use hyperion_vault_core::state::table::{auth_settings, policies, roles, service_tokens, tokens};
-use hyperion_vault_core::state::{Bearer, StateFault};
-use hyperion_vault_core::token::Token;
+use hyperion_vault_core::state::Bearer;
 use hyperion_vault_crypto::{IntegrityKey, OneTimeCode};
 
 pub(crate) use key::{make_integrity_key, open_integrity_key};
 pub(crate) use mark::TOKEN_BYTES;
+pub(crate) use signed_row::SignedRow;
 
 use hyperion_vault_telemetry::throttle::LogThrottle;
 
@@ -30,9 +29,6 @@ use crate::ports::View;
 
 /// All that a caller learns while no token counts.
 const CLOSED: &str = "key management unavailable: roles and tokens can't be checked yet";
-
-/// Rows of one table that are read at once.
-const PAGE_ROWS: usize = 1_000;
 
 /// What vouches for roles and tokens on this node. Closed at first.
 #[derive(Default)]
@@ -147,54 +143,36 @@ impl GrantVerifier {
         self.key.get().is_some_and(|key| mark::is_marked(key, token))
     }
 
-    /// A role as it was read; `None` if that isn't what the vault wrote, and grants nothing.
+    /// Verifies a row's MAC, and raises an alarm if it is wrong.
     ///
     /// # Errors
     /// [`AppError::Unavailable`] before the integrity key is open.
-    pub(crate) fn authentic_role(&self, role: Role) -> Result<Option<Role>, AppError> {
-        if is_authentic_role(self.key()?, &role) {
-            return Ok(Some(role));
-        }
-        self.alarm(&AlteredRow::Role(role.name.to_string()));
-        Ok(None)
-    }
-
-    /// A token as it was read; `None` if that isn't what the vault wrote. One that is revoked needs no MAC.
-    ///
-    /// # Errors
-    /// [`AppError::Unavailable`] before the integrity key is open.
-    pub(crate) fn authentic_token(&self, token: Token) -> Result<Option<Token>, AppError> {
-        if is_authentic_token(self.key()?, &token) {
-            return Ok(Some(token));
-        }
-        self.alarm(&AlteredRow::Token(token.name.to_string()));
-        Ok(None)
-    }
-
-    /// Whether a token of either kind is what the vault wrote.
-    ///
-    /// # Errors
-    /// [`AppError::Unavailable`] before the integrity key is open.
-    pub(crate) fn is_authentic_bearer(&self, bearer: &Bearer) -> Result<bool, AppError> {
-        self.vouches(bearer.mac(), &bearer.granted(), || bearer_row(bearer))
-    }
-
-    /// Whether the MAC of a row is over what it grants. Where it isn't, the log says which row that is.
-    ///
-    /// # Errors
-    /// [`AppError::Unavailable`] before the integrity key is open.
-    pub(crate) fn vouches(
-        &self,
-        mac: Option<GrantMac>,
-        granted: &[u8],
-        row: impl FnOnce() -> AlteredRow,
-    ) -> Result<bool, AppError> {
-        let key = self.key()?;
-        let is_authentic = mac.is_some_and(|mac| key.verify(granted, &mac));
+    pub(crate) fn is_authentic(&self, row: &impl SignedRow) -> Result<bool, AppError> {
+        let is_authentic = row.is_authentic(self.key()?);
         if !is_authentic {
-            self.alarm(&row());
+            self.alarm(&row.label());
         }
         Ok(is_authentic)
+    }
+
+    pub(crate) fn is_authentic_bearer(&self, bearer: &Bearer) -> Result<bool, AppError> {
+        match bearer {
+            Bearer::Named(token) => self.is_authentic(&**token),
+            Bearer::Service(token) => self.is_authentic(&**token),
+        }
+    }
+
+    /// Returns the row, or `None` if it was altered.
+    pub(crate) fn authentic<R: SignedRow>(&self, row: R) -> Result<Option<R>, AppError> {
+        Ok(self.is_authentic(&row)?.then_some(row))
+    }
+
+    /// Verifies the result of a lookup, for callers that must not mistake an altered row for a missing one.
+    pub(crate) fn verified<R: SignedRow>(&self, found: Option<R>) -> Result<Option<R>, AppError> {
+        match found {
+            Some(row) if !self.is_authentic(&row)? => Err(AppError::internal(row.label().detail())),
+            found => Ok(found),
+        }
     }
 
     /// All rows that were altered. Blocking: it reads every role, token, policy and setting of a login method.
@@ -202,7 +180,7 @@ impl GrantVerifier {
     /// # Errors
     /// [`AppError`] before the integrity key is open, or when the state can't be read. The latter counts as one row.
     pub(crate) fn find_altered(&self, view: &View) -> Result<Vec<AlteredRow>, AppError> {
-        let altered = altered_rows(self.key()?, view);
+        let altered = signed_row::altered_rows(self.key()?, &**view);
         self.altered.store(altered.as_ref().map_or(1, |rows| rows.len() as u64), Ordering::Relaxed);
         Ok(altered?)
     }
@@ -228,85 +206,5 @@ impl GrantVerifier {
         if self.throttle.allows(&format!("{what} {name}")) {
             tracing::error!(name, "{what}: somebody else than the vault wrote it, and it grants nothing");
         }
-    }
-}
-
-fn bearer_row(bearer: &Bearer) -> AlteredRow {
-    match bearer {
-        Bearer::Named(token) => AlteredRow::Token(token.name.to_string()),
-        Bearer::Service(token) => AlteredRow::ServiceToken(token.grant.accessor.to_string()),
-    }
-}
-
-fn altered_rows(key: &IntegrityKey, view: &View) -> Result<Vec<AlteredRow>, StateFault> {
-    let roles = roles::all(&**view)?.into_iter().filter(|role| !is_authentic_role(key, role));
-    let mut altered: Vec<_> = roles.map(|role| AlteredRow::Role(role.name.to_string())).collect();
-    let tokens = tokens::all(&**view)?.into_iter().filter(|token| !is_authentic_token(key, token));
-    altered.extend(tokens.map(|token| AlteredRow::Token(token.name.to_string())));
-    altered_policies(key, view, &mut altered)?;
-    altered_service_tokens(key, view, &mut altered)?;
-    altered_settings(key, view, &mut altered)?;
-    Ok(altered)
-}
-
-fn altered_policies(
-    key: &IntegrityKey,
-    view: &View,
-    altered: &mut Vec<AlteredRow>,
-) -> Result<(), StateFault> {
-    let mut last = None;
-    loop {
-        let page = policies::page(&**view, last.as_ref(), PAGE_ROWS)?;
-        let found = page.iter().filter(|policy| !key.verify(&policy.granted(), &policy.mac));
-        altered.extend(found.map(|policy| AlteredRow::Policy(policy.name.to_string())));
-        let Some(end) = page.last() else { return Ok(()) };
-        last = Some(end.name.clone());
-    }
-}
-
-/// There can be a million.
-fn altered_service_tokens(
-    key: &IntegrityKey,
-    view: &View,
-    altered: &mut Vec<AlteredRow>,
-) -> Result<(), StateFault> {
-    let mut last = None;
-    loop {
-        let page = service_tokens::page(&**view, last.as_ref(), PAGE_ROWS)?;
-        let found = page.iter().filter(|token| !key.verify(&token.grant.granted(), &token.mac));
-        altered.extend(found.map(|token| AlteredRow::ServiceToken(token.grant.accessor.to_string())));
-        let Some(end) = page.last() else { return Ok(()) };
-        last = Some(end.grant.accessor);
-    }
-}
-
-fn altered_settings(
-    key: &IntegrityKey,
-    view: &View,
-    altered: &mut Vec<AlteredRow>,
-) -> Result<(), StateFault> {
-    let mut last = None;
-    loop {
-        let page = auth_settings::page_of_all(&**view, last.as_ref(), PAGE_ROWS)?;
-        let found = page.iter().filter(|setting| !key.verify(&setting.granted(), &setting.mac));
-        altered.extend(found.map(|found| AlteredRow::AuthSetting(format!("{}/{}", found.mount, found.name))));
-        let Some(end) = page.into_iter().next_back() else { return Ok(()) };
-        last = Some(end);
-    }
-}
-
-pub(crate) fn is_authentic_role(key: &IntegrityKey, role: &Role) -> bool {
-    if role.is_built_in() {
-        // What it grants is the law, whatever its row says.
-        return Role::built_in(role.created_at).as_ref() == Some(role);
-    }
-    role.mac.is_some_and(|mac| key.verify(&role.granted(), &mac))
-}
-
-pub(crate) fn is_authentic_token(key: &IntegrityKey, token: &Token) -> bool {
-    match token.mac {
-        // The vault takes the MAC away when it revokes.
-        Some(mac) => token.revoked_at.is_none() && key.verify(&token.granted(), &mac),
-        None => token.revoked_at.is_some(),
     }
 }

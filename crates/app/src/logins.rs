@@ -12,6 +12,7 @@ mod jwt;
 mod kubernetes;
 mod passwords;
 mod people;
+mod renewal;
 mod sealed_text;
 mod settings;
 mod token_input;
@@ -26,16 +27,18 @@ use hyperion_vault_core::time::Seconds;
 use hyperion_vault_telemetry::throttle::LogThrottle;
 use tokio::sync::Semaphore;
 
-pub use approle::{AppRoleInput, MadeSecretId, SecretIdInput, WhichSecretId};
+pub use approle::{AppRoleInput, MadeSecretId, SecretIdInput};
 pub use certificate::{CertificateRoleInput, PresentedCertificates};
 pub use identity_provider::{IdentityProvider, KubernetesApi, ProviderError, ProviderQuestion};
 pub use jwt::{GroupInput, JwtConfigInput, JwtRoleInput, KeySource, SignOn, SignedOn};
 pub use kubernetes::{KubernetesConfigInput, KubernetesRoleInput};
 pub use people::SingleSignOn;
-pub use settings::{MethodSetting, Mounted, SettingInput};
+pub use settings::{Mounted, SettingInput};
 pub use token_input::TokenSettingsInput;
 pub use userpass::UserInput;
 
+pub(crate) use issue::LOGIN_TTL_DEFAULT;
+pub(crate) use renewal::current_login_source;
 pub(crate) use sealed_text::adopt_sealed_text;
 
 use crate::auth_settings::AuthSettings;

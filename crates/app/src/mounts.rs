@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthMount, AuthName, AuthSetting, SecretsMount};
-use hyperion_vault_core::policy::CallPermit;
+use hyperion_vault_core::policy::{Permit, call};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::service_token::{Accessor, TokenText};
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::Effect;
 use hyperion_vault_core::state::command::DeleteAuthMount;
-use hyperion_vault_core::state::table::auth_settings::{SECRETS_MOUNT_NAME, secrets_mount};
+use hyperion_vault_core::state::table::auth_settings::SECRETS_MOUNT_NAME;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::time::Seconds;
 
@@ -56,25 +56,49 @@ impl Mounts {
     /// # Errors
     /// [`AppError`] when the state can't be read.
     pub fn secrets(&self) -> Result<SecretsMount, AppError> {
-        Ok(secrets_mount(&*self.replica.view())?)
+        let mount = auth_name(SECRETS_MOUNT_NAME)?;
+        Ok(secrets_settings(self.settings.get(&mount, AuthKind::SecretsMount, &AuthName::default())?))
     }
 
     /// Changes what holds for all secrets.
     ///
     /// # Errors
     /// [`AppError`] when the cluster can't take a change.
-    pub async fn set_secrets(
+    pub async fn configure_kv(
         &self,
-        _: &CallPermit,
+        _: &Permit<call::WriteKvConfig>,
+        change: impl Fn(&mut SecretsMount),
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        self.change_secrets(change, audit).await
+    }
+
+    /// Changes the description and lease TTLs of the KV mount.
+    ///
+    /// # Errors
+    /// [`AppError`] if the cluster can't commit the change.
+    pub async fn tune_secrets(
+        &self,
+        _: &Permit<call::TuneSecretsMount>,
+        change: &MountChange,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        let apply = |settings: &mut SecretsMount| {
+            settings.default_ttl = change.default_ttl.or(settings.default_ttl);
+            settings.max_ttl = change.max_ttl.or(settings.max_ttl);
+            settings.description = change.description.clone().or(settings.description.take());
+        };
+        self.change_secrets(apply, audit).await
+    }
+
+    async fn change_secrets(
+        &self,
         change: impl Fn(&mut SecretsMount),
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let mount = auth_name(SECRETS_MOUNT_NAME)?;
         let make = |found| {
-            let mut settings = match found {
-                Some(AuthSetting::SecretsMount(settings)) => settings,
-                _ => SecretsMount::default(),
-            };
+            let mut settings = secrets_settings(found);
             change(&mut settings);
             Ok(AuthSetting::SecretsMount(settings))
         };
@@ -104,10 +128,9 @@ impl Mounts {
     /// [`AppError`] when the state can't be read.
     pub fn login(&self, name: &str) -> Result<Option<AuthMount>, AppError> {
         let Ok(mount) = AuthName::parse(name) else { return Ok(None) };
-        match self.settings.get(&mount, AuthKind::Mount, &AuthName::default())? {
-            Some(AuthSetting::Mount(mount)) => Ok(Some(mount)),
-            _ if name == TOKEN_MOUNT => Ok(Some(self.token_mount()?)),
-            _ => Ok(None),
+        match self.settings.mount(&mount)? {
+            None if name == TOKEN_MOUNT => Ok(Some(self.token_mount()?)),
+            found => Ok(found),
         }
     }
 
@@ -117,17 +140,16 @@ impl Mounts {
     /// [`AppError::Invalid`] when there is one at the mount.
     pub async fn enable(
         &self,
-        _: &CallPermit,
-        name: &str,
+        permit: &Permit<call::EnableAuthMethod>,
         (method, is_oidc): (AuthMethod, bool),
         change: &MountChange,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        let mount = auth_name(name)?;
+        let name = permit.target();
         let mut accessor = [0; 16];
         self.entropy.fill(&mut accessor);
         let make = |found: Option<AuthSetting>| {
-            if found.is_some() || name == TOKEN_MOUNT {
+            if found.is_some() || name.as_str() == TOKEN_MOUNT {
                 return Err(AppError::Invalid(format!("path is already in use at {name}/")));
             }
             let accessor = Accessor::from_bytes(accessor);
@@ -136,7 +158,7 @@ impl Mounts {
             let new = if is_oidc { new.as_oidc() } else { new };
             Ok(AuthSetting::Mount(changed(new, change)?))
         };
-        self.settings.put(&mount, AuthKind::Mount, &AuthName::default(), make, audit).await
+        self.settings.put(name, AuthKind::Mount, &AuthName::default(), make, audit).await
     }
 
     /// Changes a login method's mount.
@@ -145,12 +167,12 @@ impl Mounts {
     /// [`AppError::Invalid`] when there is none.
     pub async fn tune(
         &self,
-        _: &CallPermit,
-        name: &str,
+        permit: &Permit<call::TuneAuthMethod>,
         change: &MountChange,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        let built_in = if name == TOKEN_MOUNT { Some(self.token_mount()?) } else { None };
+        let (_, name) = permit.target();
+        let built_in = if name.as_str() == TOKEN_MOUNT { Some(self.token_mount()?) } else { None };
         let make = |found| {
             let found = match found {
                 Some(AuthSetting::Mount(mount)) => Some(mount),
@@ -159,7 +181,7 @@ impl Mounts {
             let found = found.ok_or_else(|| AppError::Invalid(format!("no mount at auth/{name}/")))?;
             Ok(AuthSetting::Mount(changed(found, change)?))
         };
-        self.settings.put(&auth_name(name)?, AuthKind::Mount, &AuthName::default(), make, audit).await
+        self.settings.put(name, AuthKind::Mount, &AuthName::default(), make, audit).await
     }
 
     /// Disables a login method, with all that is set below it. None of its tokens counts from then on.
@@ -168,14 +190,13 @@ impl Mounts {
     /// [`AppError::Invalid`] for that of the tokens.
     pub async fn disable(
         &self,
-        _: &CallPermit,
-        name: &str,
+        permit: &Permit<call::DisableAuthMethod>,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        if name == TOKEN_MOUNT {
+        let mount = permit.target();
+        if mount.as_str() == TOKEN_MOUNT {
             return Err(AppError::Invalid("token credential backend cannot be disabled".to_owned()));
         }
-        let mount = auth_name(name)?;
         loop {
             let command = Command::DeleteAuthMount(DeleteAuthMount { mount: mount.clone() });
             if let Effect::Swept(0) = self.replica.change(command, audit).await? {
@@ -197,24 +218,10 @@ impl Mounts {
     }
 }
 
-/// How long tokens live that other tokens make, where their mount says so.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct TokenLives {
-    pub(crate) default_ttl: Option<Seconds>,
-    pub(crate) max_ttl: Option<Seconds>,
-}
-
-impl TokenLives {
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
-    pub(crate) fn read(settings: &AuthSettings) -> Result<TokenLives, AppError> {
-        let found = settings.get(&auth_name(TOKEN_MOUNT)?, AuthKind::Mount, &AuthName::default())?;
-        Ok(match found {
-            Some(AuthSetting::Mount(AuthMount { default_ttl, max_ttl, .. })) => {
-                TokenLives { default_ttl, max_ttl }
-            }
-            _ => TokenLives::default(),
-        })
+fn secrets_settings(found: Option<AuthSetting>) -> SecretsMount {
+    match found {
+        Some(AuthSetting::SecretsMount(settings)) => settings,
+        _ => SecretsMount::default(),
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::grant::GrantMac;
-use hyperion_vault_core::policy::{CallPermit, Policy};
+use hyperion_vault_core::policy::{Permit, Policy, call};
 use hyperion_vault_core::policy_name::PolicyName;
 use hyperion_vault_core::state::command::{DeletePolicy, PutPolicy};
 use hyperion_vault_core::state::table::policies;
@@ -33,7 +33,7 @@ impl Policies {
     ///
     /// # Errors
     /// [`AppError`] when the state can't be read.
-    pub fn list(&self, _: &CallPermit) -> Result<Vec<String>, AppError> {
+    pub fn list(&self, _: &Permit<call::ListPolicies>) -> Result<Vec<String>, AppError> {
         let view = self.replica.view();
         let (mut names, mut last) = (Vec::new(), None);
         loop {
@@ -50,12 +50,13 @@ impl Policies {
     /// A policy's text as it was sent; absent where there is none.
     ///
     /// # Errors
-    /// [`AppError`] when the state can't be read.
-    pub fn read(&self, _: &CallPermit, name: &PolicyName) -> Result<Option<String>, AppError> {
+    /// [`AppError::Internal`] if the row was altered. Its text is withheld, because saving an edit would sign it.
+    pub fn read(&self, permit: &Permit<call::ReadPolicy>) -> Result<Option<String>, AppError> {
+        let name = &permit.target().name;
         if name.is_root() {
             return Ok(Some(String::new()));
         }
-        let stored = policies::get(&*self.replica.view(), name)?;
+        let stored = self.grants.verified(policies::get(&*self.replica.view(), name)?)?;
         let text = stored.map(|policy| policy.text);
         Ok(text.or_else(|| name.is_default().then(|| Policy::built_in_default().text().to_owned())))
     }
@@ -66,12 +67,12 @@ impl Policies {
     /// [`AppError::Invalid`] names the line that can't be enforced.
     pub async fn write(
         &self,
-        _: &CallPermit,
-        name: PolicyName,
+        permit: &Permit<call::WritePolicy>,
         text: &str,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let policy = Policy::parse(text).map_err(|error| AppError::Invalid(error.to_string()))?;
+        let name = permit.target().name.clone();
         let mut put = PutPolicy { name, text: policy.text().to_owned(), mac: GrantMac::from_bytes([0; 32]) };
         put.mac = self.grants.mac(&put.granted())?;
         self.change(Command::PutPolicy(put), audit).await
@@ -83,10 +84,10 @@ impl Policies {
     /// [`AppError::Invalid`] for a built-in one.
     pub async fn delete(
         &self,
-        _: &CallPermit,
-        name: PolicyName,
+        permit: &Permit<call::DeletePolicy>,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
+        let name = permit.target().name.clone();
         match self.change(Command::DeletePolicy(DeletePolicy { name }), audit).await {
             Err(AppError::NotFound(_)) => Ok(()),
             other => other,

@@ -65,7 +65,7 @@ impl Roles {
     /// [`AppError`] when the state can't be read.
     pub fn list(&self, _: AdminPermit) -> Result<Vec<Role>, AppError> {
         let roles = roles::all(&*self.replica.view())?.into_iter();
-        roles.filter_map(|role| self.grants.authentic_role(role).transpose()).collect()
+        roles.filter_map(|role| self.grants.authentic(role).transpose()).collect()
     }
 
     /// # Errors
@@ -131,7 +131,7 @@ impl Roles {
     }
 
     fn authentic(&self, role: Role, audit: &mut AuditContext) -> Result<Role, AppError> {
-        self.grants.authentic_role(role)?.ok_or_else(|| {
+        self.grants.authentic(role)?.ok_or_else(|| {
             audit.detail("altered role row");
             AppError::internal("the row was altered")
         })

@@ -145,7 +145,7 @@ impl Tokens {
     /// [`AppError`] when the state can't be read.
     pub fn list(&self, _: AdminPermit) -> Result<Vec<Token>, AppError> {
         let tokens = tokens::all(&*self.replica.view())?.into_iter();
-        tokens.filter_map(|token| self.grants.authentic_token(token).transpose()).collect()
+        tokens.filter_map(|token| self.grants.authentic(token).transpose()).collect()
     }
 
     /// Revokes a token, for this node's requests at once; also one whose row was altered.

@@ -1,40 +1,59 @@
-//! What a request asks for, as policies see it.
+//! The matched route of a request, and the authorization check that precedes its handler.
+//!
+//! This check rejects a request before its body is read. A use case that changes or discloses a resource also takes a typed
+//! permit for that resource.
 
-use hyperion_vault_core::policy::{CallPermit, Capability, CapabilitySet};
+use hyperion_vault_core::policy::{Capability, Principal, Requirement};
 use hyperion_vault_pipeline::{Call, RequestError};
+use zeroize::Zeroizing;
 
-use crate::route::{Access, Endpoint};
+use crate::route::{Access, Endpoint, Verb};
 
-/// The path that policies grant.
 pub(crate) struct Asked {
-    /// Without `/v1/` and without a closing slash.
+    /// Without `/v1/` and without a trailing slash.
     pub path: String,
-    needs_sudo: bool,
+    pub verb: Verb,
+    access: Access,
 }
 
 impl Asked {
-    pub(crate) fn of(endpoint: Endpoint, call: &Call) -> Asked {
-        Asked { path: endpoint.path(&call.parameter), needs_sudo: endpoint.access == Access::Sudo }
+    /// # Errors
+    /// [`RequestError`] if the route needs a capability that the caller lacks.
+    pub(crate) fn admit(endpoint: Endpoint, call: &mut Call) -> Result<Asked, RequestError> {
+        let asked =
+            Asked { path: endpoint.path(&call.parameter), verb: endpoint.verb, access: endpoint.access };
+        match endpoint.access {
+            Access::Probe | Access::Open | Access::Handler => {}
+            Access::Policy | Access::Upsert | Access::Sudo => drop(asked.authorize(call)?),
+        }
+        Ok(asked)
     }
 
-    /// The caller's leave for this call, which takes the capability.
-    ///
-    /// # Errors
-    /// As [`Call::principal`]; and when no policy grants it.
-    pub(crate) fn permit(&self, call: &mut Call, capability: Capability) -> Result<CallPermit, RequestError> {
-        let principal = call.principal()?;
-        let mut needed = CapabilitySet::from(capability);
-        if self.needs_sudo {
-            needed = needed.union(Capability::Sudo.into());
-        }
-        let permit = principal.authorize_call(&self.path, needed);
-        // A list is covered by a rule with a slash at its end too.
-        let permit = match capability {
-            Capability::List => {
-                permit.or_else(|_| principal.authorize_call(&format!("{}/", self.path), needed))
-            }
-            _ => permit,
+    /// Returns the caller if it has the capability for the request's verb on its path.
+    pub(crate) fn authorize(&self, call: &mut Call) -> Result<Principal, RequestError> {
+        let capability = match self.verb {
+            Verb::Read => Capability::Read,
+            Verb::List => Capability::List,
+            Verb::Write => Capability::Update,
+            Verb::Patch => Capability::Patch,
+            Verb::Delete => Capability::Delete,
         };
-        Ok(permit?)
+        let requirement = match self.access {
+            Access::Upsert => Requirement::CreateOrUpdate,
+            Access::Sudo => Requirement::WithSudo(capability),
+            _ => Requirement::Only(capability),
+        };
+        let caller = call.principal()?;
+        requirement.check(&caller.acl, &self.path)?;
+        Ok(caller)
+    }
+
+    /// Reads the body and authorizes again, because the token may have been revoked while the body arrived.
+    pub(crate) async fn body(
+        &self,
+        call: &mut Call,
+    ) -> Result<(Principal, Zeroizing<Vec<u8>>), RequestError> {
+        let body = call.bytes().await?;
+        Ok((self.authorize(call)?, body))
     }
 }

@@ -5,6 +5,7 @@ mod approle;
 mod cert;
 mod jwt;
 mod kubernetes;
+mod management;
 pub(crate) mod sign_on;
 mod token_fields;
 mod userpass;
@@ -12,9 +13,7 @@ mod userpass;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::logins::{LoginError, Mounted, Origin};
 use hyperion_vault_app::service_tokens::MadeToken;
-use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthMethod, AuthName};
-use hyperion_vault_core::policy::{CallPermit, Capability};
+use hyperion_vault_core::auth::AuthMethod;
 use hyperion_vault_pipeline::{Admission, Call, Freshness, RequestError, Route};
 use serde::Serialize;
 
@@ -25,18 +24,20 @@ use crate::operation::Operation;
 use crate::reply::{Replied, Reply};
 use crate::route::{Access, Endpoint, Row, Verb};
 use crate::token_view::TokenView;
-use crate::{VaultApi, refusals, unknown_fields};
+use crate::{VaultApi, refusals};
+use management::Management;
 
 /// All paths below this belong to a login method, but for those of tokens, which have rows of their own.
 const PATTERN: &str = "/v1/auth/{*}";
 const LOGIN: &str = "login";
 
 const fn row(verb: Verb, method: &'static str, operation: Operation, admission: Admission) -> Row {
-    let access = match admission {
-        Admission::Token => Access::Policy,
+    let access = match (admission, operation) {
+        (_, Operation::WriteLoginSetting) => Access::Upsert,
+        (Admission::Token, _) => Access::Policy,
         _ => Access::Open,
     };
-    let endpoint = Endpoint { operation, access, pattern: PATTERN };
+    let endpoint = Endpoint { operation, verb, access, pattern: PATTERN };
     let route = Route {
         endpoint,
         name: operation.name(),
@@ -111,106 +112,26 @@ impl Subject {
     }
 }
 
-/// What a method's function comes to: `None` if it has no such path.
-type Found = Result<Option<Reply>, RequestError>;
-
-/// What a call writes by.
-struct Change<'a> {
-    api: &'a VaultApi,
-    permit: CallPermit,
-    subject: &'a Subject,
-    fields: &'a Fields<'a>,
-}
-
-impl Change<'_> {
-    /// What whoever sent the fields should know, once all that count have been read. Said before anything is changed: the record
-    /// of a change has the status of its answer.
-    fn warnings(&self, audit: &mut AuditContext) -> Result<Vec<String>, RequestError> {
-        let mut warnings = unknown_fields::check(self.fields, &[])?;
-        let roles = self.fields.texts("token_roles")?.unwrap_or_default();
-        let missing = self.api.logins.missing_roles(&self.permit, &roles)?;
-        warnings.extend(missing.iter().map(|role| format!("Role {role:?} does not exist")));
-        if !warnings.is_empty() {
-            audit.succeeds_with(200);
-        }
-        Ok(warnings)
+/// Dispatches a management request to the auth method at its mount.
+pub(crate) async fn manage(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
+    let (caller, body) = match asked.verb {
+        Verb::Write => asked.body(call).await?,
+        _ => (call.principal()?, Vec::new().into()),
+    };
+    let Some(subject) = Subject::find(api, call)? else {
+        return refusals::no_such_path(api, asked, call).await;
+    };
+    let request =
+        Management { api, caller, verb: asked.verb, subject: &subject, fields: &Fields::parse(&body)? };
+    let audit = &mut call.audit;
+    match subject.mounted.method() {
+        AuthMethod::AppRole => approle::manage(&request, audit).await,
+        AuthMethod::Jwt => jwt::manage(&request, audit).await,
+        AuthMethod::Kubernetes => kubernetes::manage(&request, audit).await,
+        AuthMethod::UserPass => userpass::manage(&request, audit).await,
+        AuthMethod::Certificate => cert::manage(&request, audit).await,
+        AuthMethod::Token => Ok(unsupported()),
     }
-}
-
-pub(crate) async fn read(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let Some(subject) = Subject::find(api, call)? else {
-        return refusals::no_such_path(api, asked, call).await;
-    };
-    let permit = asked.permit(call, Capability::Read)?;
-    let found = match subject.mounted.method() {
-        AuthMethod::AppRole => approle::read(api, &permit, &subject)?,
-        AuthMethod::Jwt => jwt::read(api, &permit, &subject)?,
-        AuthMethod::Kubernetes => kubernetes::read(api, &permit, &subject)?,
-        AuthMethod::UserPass => userpass::read(api, &permit, &subject)?,
-        AuthMethod::Certificate => cert::read(api, &permit, &subject)?,
-        AuthMethod::Token => None,
-    };
-    Ok(found.unwrap_or_else(unsupported))
-}
-
-pub(crate) async fn list(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let Some(subject) = Subject::find(api, call)? else {
-        return refusals::no_such_path(api, asked, call).await;
-    };
-    let permit = asked.permit(call, Capability::List)?;
-    let found = match subject.mounted.method() {
-        AuthMethod::AppRole => approle::list(api, &permit, &subject)?,
-        AuthMethod::Jwt => jwt::list(api, &permit, &subject)?,
-        AuthMethod::Kubernetes => kubernetes::list(api, &permit, &subject)?,
-        AuthMethod::UserPass => userpass::list(api, &permit, &subject)?,
-        AuthMethod::Certificate => cert::list(api, &permit, &subject)?,
-        AuthMethod::Token => None,
-    };
-    Ok(found.map_or_else(unsupported, |keys| keys_reply(&keys)))
-}
-
-pub(crate) async fn write(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let Some(subject) = Subject::find(api, call)? else {
-        return refusals::no_such_path(api, asked, call).await;
-    };
-    permit_write(asked, call)?;
-    let body = call.bytes().await?;
-    let fields = Fields::parse(&body)?;
-    let change = Change { api, permit: permit_write(asked, call)?, subject: &subject, fields: &fields };
-    let audit = &mut call.audit;
-    let found = match subject.mounted.method() {
-        AuthMethod::AppRole => approle::write(change, audit).await?,
-        AuthMethod::Jwt => jwt::write(change, audit).await?,
-        AuthMethod::Kubernetes => kubernetes::write(change, audit).await?,
-        AuthMethod::UserPass => userpass::write(change, audit).await?,
-        AuthMethod::Certificate => cert::write(change, audit).await?,
-        AuthMethod::Token => None,
-    };
-    Ok(found.unwrap_or_else(unsupported))
-}
-
-/// Vault asks for `create` where there is no such role yet, and for `update` where there is. Who has either may write: what
-/// policies say of roles is written for both.
-fn permit_write(asked: &Asked, call: &mut Call) -> Result<CallPermit, RequestError> {
-    asked.permit(call, Capability::Update).or_else(|_| asked.permit(call, Capability::Create))
-}
-
-pub(crate) async fn delete(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let Some(subject) = Subject::find(api, call)? else {
-        return refusals::no_such_path(api, asked, call).await;
-    };
-    let permit = asked.permit(call, Capability::Delete)?;
-    let change = Change { api, permit, subject: &subject, fields: &Fields::parse(&[])? };
-    let audit = &mut call.audit;
-    let found = match subject.mounted.method() {
-        AuthMethod::AppRole => approle::delete(change, audit).await?,
-        AuthMethod::Jwt => jwt::delete(change, audit).await?,
-        AuthMethod::Kubernetes => kubernetes::delete(change, audit).await?,
-        AuthMethod::UserPass => userpass::delete(change, audit).await?,
-        AuthMethod::Certificate => cert::delete(change, audit).await?,
-        AuthMethod::Token => None,
-    };
-    Ok(found.unwrap_or_else(unsupported))
 }
 
 pub(crate) async fn log_in(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
@@ -282,10 +203,6 @@ fn keys_reply(keys: &[String]) -> Reply {
         keys: &'a [String],
     }
     if keys.is_empty() { Reply::missing() } else { Reply::of(&Keys { keys }) }
-}
-
-fn auth_name(text: &str) -> Result<AuthName, RequestError> {
-    AuthName::parse(text).map_err(|error| invalid(format!("the name {error}")))
 }
 
 /// A field that a login can't do without.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use hyperion_vault_app::service_tokens::Which;
-use hyperion_vault_core::policy::{Acl, Capability};
+use hyperion_vault_core::policy::Acl;
 use hyperion_vault_pipeline::{Call, RequestError};
 
 use crate::VaultApi;
@@ -16,25 +16,19 @@ use crate::reply::{Replied, Reply};
 const PATHS_MAX: usize = 1_000;
 
 pub(crate) async fn own(_: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    asked.permit(call, Capability::Update)?;
-    let body = call.bytes().await?;
-    let principal = call.principal()?;
+    let (principal, body) = asked.body(call).await?;
     answer(&principal.acl, &Fields::parse(&body)?)
 }
 
 pub(crate) async fn of_token(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    asked.permit(call, Capability::Update)?;
-    let body = call.bytes().await?;
-    asked.permit(call, Capability::Update)?;
+    let (_, body) = asked.body(call).await?;
     let fields = Fields::parse(&body)?;
     let token = fields.text("token")?.ok_or_else(|| invalid("no token supplied"))?;
     of(api, &Which::Token(token.as_bytes()), &fields, call)
 }
 
 pub(crate) async fn of_accessor(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    asked.permit(call, Capability::Update)?;
-    let body = call.bytes().await?;
-    asked.permit(call, Capability::Update)?;
+    let (_, body) = asked.body(call).await?;
     let fields = Fields::parse(&body)?;
     let accessor = fields.text("accessor")?.ok_or_else(|| invalid("no accessor supplied"))?;
     of(api, &Which::by_accessor(&accessor)?, &fields, call)

@@ -6,6 +6,7 @@ use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, HeaderName, Uri};
 use axum::response::Response;
 use futures::future::BoxFuture;
+use hyperion_vault_app::auth_settings::AuthSettings;
 use hyperion_vault_app::logins::Logins;
 use hyperion_vault_app::mounts::Mounts;
 use hyperion_vault_app::policies::Policies;
@@ -13,7 +14,6 @@ use hyperion_vault_app::readiness::Readiness;
 use hyperion_vault_app::replica::Replica;
 use hyperion_vault_app::secrets::Secrets;
 use hyperion_vault_app::service_tokens::ServiceTokens;
-use hyperion_vault_app::token_roles::TokenRoles;
 use hyperion_vault_app::wrapping::Wrapping;
 use hyperion_vault_pipeline::query::single;
 use hyperion_vault_pipeline::{Call, Frontend, Matched, RequestError, ShownToken, bearer};
@@ -39,7 +39,7 @@ pub struct VaultApi {
     pub logins: Arc<Logins>,
     pub policies: Policies,
     pub service_tokens: Arc<ServiceTokens>,
-    pub token_roles: TokenRoles,
+    pub auth_settings: Arc<AuthSettings>,
     pub wrapping: Wrapping,
     pub readiness: Readiness,
     pub replica: Arc<Replica>,
@@ -64,7 +64,7 @@ impl VaultApi {
             return Ok(Reply::errors(404, &["namespace not found"]));
         }
         let life = wrapping::asked_life(&call.headers)?;
-        let asked = Asked::of(endpoint, call);
+        let asked = Asked::admit(endpoint, call)?;
         let reply = endpoint.operation.answer(self, &asked, call).await?;
         match life {
             Some(life) => wrapping::wrapped(self, reply, life, &asked, call).await,

@@ -3,11 +3,16 @@
 
 use std::collections::BTreeMap;
 
+use hyperion_vault_app::auth_settings::auth_name;
 use hyperion_vault_app::mounts::{MountChange, NamedMount, TOKEN_MOUNT};
 use hyperion_vault_core::auth::{AuthMethod, AuthMount, SecretsMount};
-use hyperion_vault_core::policy::{Capability, SECRETS_MOUNT};
+use hyperion_vault_core::policy::SECRETS_MOUNT;
+use hyperion_vault_core::policy::call::{
+    DisableAuthMethod, EnableAuthMethod, TuneAuthMethod, TuneRoute, TuneSecretsMount,
+};
 use hyperion_vault_core::service_token::TokenText;
 use hyperion_vault_core::time::Seconds;
+use hyperion_vault_core::token_limits::SYSTEM_TTL_MAX;
 use hyperion_vault_pipeline::{Call, RequestError};
 use serde::Serialize;
 
@@ -17,8 +22,6 @@ use crate::error::invalid;
 use crate::fields::Fields;
 use crate::reply::{Replied, Reply};
 
-/// The life of a token where nobody says another, in seconds: what tuning shows.
-const SYSTEM_TTL_SECS: u64 = 32 * 86_400;
 const KV: &str = "kv";
 /// What `jwt` is called by those who think of people.
 const OIDC: &str = "oidc";
@@ -150,20 +153,17 @@ const fn type_of(method: AuthMethod) -> &'static str {
     }
 }
 
-pub(crate) async fn list_secrets(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    asked.permit(call, Capability::Read)?;
+pub(crate) async fn list_secrets(api: &VaultApi, _: &Asked, _: &mut Call) -> Replied {
     Ok(Reply::at_both_levels(&BTreeMap::from([(SECRETS_MOUNT, api.secrets_mount()?)])))
 }
 
-pub(crate) async fn list_logins(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    asked.permit(call, Capability::Read)?;
+pub(crate) async fn list_logins(api: &VaultApi, _: &Asked, _: &mut Call) -> Replied {
     let mounts = api.mounts.logins()?;
     let mounts = mounts.iter().map(|NamedMount { name, mount }| (format!("{name}/"), login_mount(mount)));
     Ok(Reply::at_both_levels(&mounts.collect::<BTreeMap<_, _>>()))
 }
 
-pub(crate) async fn read(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    asked.permit(call, Capability::Read)?;
+pub(crate) async fn read(api: &VaultApi, asked: &Asked, _: &mut Call) -> Replied {
     // By these texts Terraform knows that what it had made was removed.
     match Subject::of(&asked.path) {
         Subject::Secrets(name) if is_secrets(name) => Ok(Reply::at_both_levels(&api.secrets_mount()?)),
@@ -202,8 +202,7 @@ struct Tuning {
     token_type: Option<&'static str>,
 }
 
-pub(crate) async fn read_tuning(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    asked.permit(call, Capability::Read)?;
+pub(crate) async fn read_tuning(api: &VaultApi, asked: &Asked, _: &mut Call) -> Replied {
     let mount = match Subject::of(&asked.path) {
         Subject::Secrets(name) if is_secrets(name) => Some(api.secrets_mount()?),
         Subject::Secrets(_) => None,
@@ -211,7 +210,7 @@ pub(crate) async fn read_tuning(api: &VaultApi, asked: &Asked, call: &mut Call) 
     };
     let mount =
         mount.ok_or_else(|| invalid("cannot fetch sysview for this path: nothing is mounted there"))?;
-    let shown = |life| if life == 0 { SYSTEM_TTL_SECS } else { life };
+    let shown = |life| if life == 0 { SYSTEM_TTL_MAX.get() } else { life };
     Ok(Reply::at_both_levels(&Tuning {
         default_lease_ttl: shown(mount.config.default_lease_ttl),
         description: mount.description,
@@ -223,21 +222,18 @@ pub(crate) async fn read_tuning(api: &VaultApi, asked: &Asked, call: &mut Call) 
 }
 
 pub(crate) async fn tune(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    asked.permit(call, Capability::Update)?;
-    let body = call.bytes().await?;
-    let permit = asked.permit(call, Capability::Update)?;
+    let (caller, body) = asked.body(call).await?;
     let change = mount_change(&Fields::parse(&body)?)?;
     match Subject::of(&asked.path) {
         Subject::Secrets(name) if is_secrets(name) => {
-            let apply = |settings: &mut SecretsMount| {
-                settings.default_ttl = change.default_ttl.or(settings.default_ttl);
-                settings.max_ttl = change.max_ttl.or(settings.max_ttl);
-                settings.description = change.description.clone().or(settings.description.take());
-            };
-            api.mounts.set_secrets(&permit, apply, &mut call.audit).await?;
+            api.mounts.tune_secrets(&caller.permit(TuneSecretsMount(()))?, &change, &mut call.audit).await?;
         }
         Subject::Secrets(name) => return Err(invalid(format!("no mount at {name}/"))),
-        Subject::Login(name) => api.mounts.tune(&permit, name, &change, &mut call.audit).await?,
+        Subject::Login(name) => {
+            let route = if asked.path.starts_with("sys/auth/") { TuneRoute::Auth } else { TuneRoute::Mounts };
+            let permit = caller.permit(TuneAuthMethod((route, auth_name(name)?)))?;
+            api.mounts.tune(&permit, &change, &mut call.audit).await?;
+        }
     }
     Ok(Reply::nothing())
 }
@@ -259,9 +255,7 @@ fn life(fields: &Fields<'_>, name: &'static str) -> Result<Option<Seconds>, Requ
 }
 
 pub(crate) async fn enable_login(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    asked.permit(call, Capability::Update)?;
-    let body = call.bytes().await?;
-    let permit = asked.permit(call, Capability::Update)?;
+    let (caller, body) = asked.body(call).await?;
     let fields = Fields::parse(&body)?;
     let Subject::Login(name) = Subject::of(&asked.path) else { return Ok(Reply::missing()) };
     if name == TOKEN_MOUNT {
@@ -273,7 +267,8 @@ pub(crate) async fn enable_login(api: &VaultApi, asked: &Asked, call: &mut Call)
     let config = fields.object("config")?;
     let mut change = config.as_ref().map(mount_change).transpose()?.unwrap_or_default();
     change.description = mount_change(&fields)?.description.or(change.description);
-    api.mounts.enable(&permit, name, (method, kind == OIDC), &change, &mut call.audit).await?;
+    let permit = caller.permit(EnableAuthMethod(auth_name(name)?))?;
+    api.mounts.enable(&permit, (method, kind == OIDC), &change, &mut call.audit).await?;
     Ok(Reply::nothing())
 }
 
@@ -288,15 +283,14 @@ const LOGIN_METHODS: [(&str, AuthMethod); 6] = [
 ];
 
 pub(crate) async fn disable_login(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let permit = asked.permit(call, Capability::Delete)?;
     let Subject::Login(name) = Subject::of(&asked.path) else { return Ok(Reply::missing()) };
-    api.mounts.disable(&permit, name, &mut call.audit).await?;
+    let permit = call.principal()?.permit(DisableAuthMethod(auth_name(name)?))?;
+    api.mounts.disable(&permit, &mut call.audit).await?;
     Ok(Reply::nothing())
 }
 
 pub(crate) async fn enable_secrets(_: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    asked.permit(call, Capability::Update)?;
-    let body = call.bytes().await?;
+    let (_, body) = asked.body(call).await?;
     let Subject::Secrets(name) = Subject::of(&asked.path) else { return Ok(Reply::missing()) };
     let kind = Fields::parse(&body)?.text("type")?.unwrap_or_default();
     Err(invalid(no_mount(name, &kind)))
@@ -313,8 +307,7 @@ fn no_mount(name: &str, kind: &str) -> String {
     }
 }
 
-pub(crate) async fn disable_secrets(_: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    asked.permit(call, Capability::Delete)?;
+pub(crate) async fn disable_secrets(_: &VaultApi, asked: &Asked, _: &mut Call) -> Replied {
     match Subject::of(&asked.path) {
         Subject::Secrets(name) if is_secrets(name) => {
             Err(invalid("this mount is always there: delete the secrets below it"))

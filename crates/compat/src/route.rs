@@ -54,12 +54,17 @@ pub enum Access {
     Policy,
     /// The same, with the capability `sudo`.
     Sudo,
+    /// The same, with `create` or `update` depending on whether the resource exists.
+    Upsert,
+    /// The handler authorizes the request, for example with a permit for a secret.
+    Handler,
 }
 
 /// What a request came to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Endpoint {
     pub operation: Operation,
+    pub verb: Verb,
     pub access: Access,
     /// `{}` is one segment, a closing `{*}` all that follows.
     pub pattern: &'static str,
@@ -96,7 +101,7 @@ const fn with_access(verb: Verb, pattern: &'static str, operation: Operation, ac
         _ => Freshness::Applied,
     };
     let route = Route {
-        endpoint: Endpoint { operation, access, pattern },
+        endpoint: Endpoint { operation, verb, access, pattern },
         name: operation.name(),
         method: verb.method(),
         path: pattern,
@@ -110,6 +115,14 @@ const fn with_access(verb: Verb, pattern: &'static str, operation: Operation, ac
 
 const fn row(verb: Verb, pattern: &'static str, operation: Operation) -> Row {
     with_access(verb, pattern, operation, Access::Policy)
+}
+
+const fn upsert(verb: Verb, pattern: &'static str, operation: Operation) -> Row {
+    with_access(verb, pattern, operation, Access::Upsert)
+}
+
+const fn handler(verb: Verb, pattern: &'static str, operation: Operation) -> Row {
+    with_access(verb, pattern, operation, Access::Handler)
 }
 
 const fn open(verb: Verb, pattern: &'static str, operation: Operation) -> Row {
@@ -126,22 +139,22 @@ const fn sudo(verb: Verb, pattern: &'static str, operation: Operation) -> Row {
 
 /// All rows.
 pub static ROWS: &[Row] = &[
-    row(Read, "/v1/secret/data/{*}", O::ReadData),
-    row(Write, "/v1/secret/data/{*}", O::WriteData),
-    row(Patch, "/v1/secret/data/{*}", O::PatchData),
-    row(Delete, "/v1/secret/data/{*}", O::DeleteLatest),
-    row(Write, "/v1/secret/delete/{*}", O::DeleteVersions),
-    row(Write, "/v1/secret/undelete/{*}", O::UndeleteVersions),
-    row(Write, "/v1/secret/destroy/{*}", O::DestroyVersions),
-    row(List, "/v1/secret/metadata", O::ListSecrets),
-    row(List, "/v1/secret/metadata/{*}", O::ListSecrets),
-    row(Read, "/v1/secret/metadata/{*}", O::ReadMetadata),
-    row(Write, "/v1/secret/metadata/{*}", O::WriteMetadata),
-    row(Patch, "/v1/secret/metadata/{*}", O::PatchMetadata),
-    row(Delete, "/v1/secret/metadata/{*}", O::DeleteSecret),
+    handler(Read, "/v1/secret/data/{*}", O::ReadData),
+    handler(Write, "/v1/secret/data/{*}", O::WriteData),
+    handler(Patch, "/v1/secret/data/{*}", O::PatchData),
+    handler(Delete, "/v1/secret/data/{*}", O::DeleteLatest),
+    handler(Write, "/v1/secret/delete/{*}", O::DeleteVersions),
+    handler(Write, "/v1/secret/undelete/{*}", O::UndeleteVersions),
+    handler(Write, "/v1/secret/destroy/{*}", O::DestroyVersions),
+    handler(List, "/v1/secret/metadata", O::ListSecrets),
+    handler(List, "/v1/secret/metadata/{*}", O::ListSecrets),
+    handler(Read, "/v1/secret/metadata/{*}", O::ReadMetadata),
+    handler(Write, "/v1/secret/metadata/{*}", O::WriteMetadata),
+    handler(Patch, "/v1/secret/metadata/{*}", O::PatchMetadata),
+    handler(Delete, "/v1/secret/metadata/{*}", O::DeleteSecret),
     row(Read, "/v1/secret/config", O::ReadKvConfig),
     row(Write, "/v1/secret/config", O::WriteKvConfig),
-    row(Read, "/v1/sys/internal/ui/mounts/{*}", O::ReadMount),
+    handler(Read, "/v1/sys/internal/ui/mounts/{*}", O::ReadMount),
     probe(Read, "/v1/sys/health", O::ReadHealth),
     probe(Read, "/v1/sys/seal-status", O::ReadSealStatus),
     probe(Read, "/v1/sys/leader", O::ReadLeader),
@@ -164,7 +177,7 @@ pub static ROWS: &[Row] = &[
     row(Write, "/v1/sys/capabilities", O::TokenCapabilities),
     row(Write, "/v1/sys/capabilities-accessor", O::AccessorCapabilities),
     row(Read, "/v1/auth/token/lookup-self", O::LookUpSelf),
-    row(Write, "/v1/auth/token/lookup-self", O::LookUpSelf),
+    handler(Write, "/v1/auth/token/lookup-self", O::LookUpSelf),
     row(Write, "/v1/auth/token/lookup", O::LookUpToken),
     row(Write, "/v1/auth/token/lookup-accessor", O::LookUpAccessor),
     row(Write, "/v1/auth/token/create", O::CreateToken),
@@ -173,13 +186,13 @@ pub static ROWS: &[Row] = &[
     row(Write, "/v1/auth/token/renew-self", O::RenewSelf),
     row(Write, "/v1/auth/token/renew", O::RenewToken),
     row(Write, "/v1/auth/token/renew-accessor", O::RenewAccessor),
-    row(Write, "/v1/auth/token/revoke-self", O::RevokeSelf),
+    handler(Write, "/v1/auth/token/revoke-self", O::RevokeSelf),
     row(Write, "/v1/auth/token/revoke", O::RevokeToken),
     row(Write, "/v1/auth/token/revoke-accessor", O::RevokeAccessor),
     sudo(List, "/v1/auth/token/accessors", O::ListAccessors),
     row(List, "/v1/auth/token/roles", O::ListTokenRoles),
     row(Read, "/v1/auth/token/roles/{}", O::ReadTokenRole),
-    row(Write, "/v1/auth/token/roles/{}", O::WriteTokenRole),
+    upsert(Write, "/v1/auth/token/roles/{}", O::WriteTokenRole),
     row(Delete, "/v1/auth/token/roles/{}", O::DeleteTokenRole),
     row(List, "/v1/sys/policies/acl", O::ListPolicies),
     row(Read, "/v1/sys/policies/acl/{*}", O::ReadPolicy),
@@ -194,12 +207,12 @@ pub static ROWS: &[Row] = &[
     open(Write, "/v1/sys/wrapping/unwrap", O::Unwrap),
     open(Write, "/v1/sys/wrapping/lookup", O::LookUpWrapping),
     open(Read, "/v1/sys/wrapping/lookup", O::LookUpWrapping),
-    open(Write, "/v1/sys/wrapping/rewrap", O::Rewrap),
+    row(Write, "/v1/sys/wrapping/rewrap", O::Rewrap),
 ];
 
 /// What isn't there, and what can't be done with a path that is: only a caller with a token learns which.
-static NO_SUCH_PATH: Row = row(Read, "/v1/{*}", O::RefusePath);
-static OTHER_VERB: Row = row(Read, "/v1/{*}", O::RefuseVerb);
+static NO_SUCH_PATH: Row = handler(Read, "/v1/{*}", O::RefusePath);
+static OTHER_VERB: Row = handler(Read, "/v1/{*}", O::RefuseVerb);
 
 /// The row of a request and what stands for its parameter, without a closing slash; empty where it has none. `path` is decoded.
 #[must_use]

@@ -2,10 +2,13 @@
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::service_tokens::{MadeToken, TokenRequest, Which};
-use hyperion_vault_core::auth::{AuthName, TokenRole};
-use hyperion_vault_core::policy::{CallPermit, Capability};
-use hyperion_vault_core::policy_name::PolicyName;
+use hyperion_vault_core::auth::AuthName;
+use hyperion_vault_core::policy::call::{
+    CreateToken, ListAccessors, RenewToken, RevokeToken, TokenKind, TokenSelector,
+};
+use hyperion_vault_core::policy::{Capability, Principal};
 use hyperion_vault_core::state::Bearer;
+use hyperion_vault_core::token_limits::RequestedLimits;
 use hyperion_vault_pipeline::{Call, RequestError};
 use serde::Serialize;
 use zeroize::Zeroizing;
@@ -28,6 +31,18 @@ impl VaultApi {
         let gone = AppError::Unauthenticated { detail: "revoked or expired token", may_be_guess: false };
         Ok(found.flatten().ok_or(gone)?)
     }
+
+    /// Finds a token of any kind, wrapping tokens included.
+    async fn token_view(
+        &self,
+        caller: &Principal,
+        selector: TokenSelector<'_>,
+    ) -> Result<Option<TokenView>, AppError> {
+        Ok(match self.service_tokens.find(&Which::selected(selector, caller)?)? {
+            Some(found) => Some(TokenView::of(&found)),
+            None => self.wrapping.look_up(selector).await?.map(TokenView::of_wrapping),
+        })
+    }
 }
 
 /// The caller's own token as text.
@@ -37,32 +52,29 @@ fn shown_token(call: &Call) -> Zeroizing<String> {
 }
 
 pub(crate) async fn look_up_self(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let capability =
-        if asked.permit(call, Capability::Read).is_ok() { Capability::Read } else { Capability::Update };
-    asked.permit(call, capability)?;
+    // Some clients use POST, although the default policy grants only `read`.
+    if !call.principal()?.acl.permits(&asked.path, Capability::Read) {
+        asked.authorize(call)?;
+    }
     let view = TokenView::of(&api.own_token(call)?);
     Ok(Reply::data(view.looked_up(&shown_token(call), api.service_tokens.now()?)))
 }
 
 pub(crate) async fn look_up(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    asked.permit(call, Capability::Update)?;
-    let body = call.bytes().await?;
-    asked.permit(call, Capability::Update)?;
+    let (caller, body) = asked.body(call).await?;
     let token = Zeroizing::new(named(&Fields::parse(&body)?, "token")?);
-    let found = api.service_tokens.find(&Which::Token(token.as_bytes()))?;
+    let found = api.token_view(&caller, TokenSelector::Token(&token)).await?;
     let Some(found) = found else { return Ok(Reply::errors(403, &["bad token"])) };
-    Ok(Reply::data(TokenView::of(&found).looked_up(&token, api.service_tokens.now()?)))
+    Ok(Reply::data(found.looked_up(&token, api.service_tokens.now()?)))
 }
 
 pub(crate) async fn look_up_accessor(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    asked.permit(call, Capability::Update)?;
-    let body = call.bytes().await?;
-    asked.permit(call, Capability::Update)?;
+    let (caller, body) = asked.body(call).await?;
     let accessor = named(&Fields::parse(&body)?, "accessor")?;
     // Terraform takes this text for a token that has expired.
-    let found = api.service_tokens.find(&Which::by_accessor(&accessor)?)?;
+    let found = api.token_view(&caller, TokenSelector::Accessor(&accessor)).await?;
     let found = found.ok_or_else(|| invalid("invalid accessor"))?;
-    Ok(Reply::data(TokenView::of(&found).looked_up("", api.service_tokens.now()?)))
+    Ok(Reply::data(found.looked_up("", api.service_tokens.now()?)))
 }
 
 /// A field that must be there.
@@ -72,54 +84,29 @@ fn named(fields: &Fields<'_>, name: &'static str) -> Result<String, RequestError
 }
 
 pub(crate) async fn create(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    asked.permit(call, Capability::Update)?;
-    let body = call.bytes().await?;
-    let permit = asked.permit(call, Capability::Update)?;
-    let has_sudo = {
-        let needed = hyperion_vault_core::policy::CapabilitySet::of(&[Capability::Update, Capability::Sudo]);
-        call.principal()?.authorize_call(&asked.path, needed).is_ok()
-    };
-    let caller = api.own_token(call)?;
+    let (caller, body) = asked.body(call).await?;
+    let permit = caller.permit(CreateToken(token_kind(asked, call)?))?;
+    let parent = api.own_token(call)?;
     let fields = Fields::parse(&body)?;
-    let role = token_role(api, &permit, call)?;
-    let request = request(&fields, asked, role, has_sudo)?;
+    let request = request(&fields)?;
     // Of a mistyped `policies` the token would have all that its maker has.
     let ignored = unknown_fields::check(&fields, &["token_type"])?;
-    let unknown_policies = unknown_policies(api, &permit, &request)?;
-    let made = api.service_tokens.create(&permit, &caller, request, &mut call.audit).await?;
+    let made = api.service_tokens.create(&permit, &parent, &request, &mut call.audit).await?;
     let MadeToken { token, row, warnings } = made;
     let json = TokenView::of_service(&row).given(&token, row.grant.created_at);
     let reply = Reply::auth(json, Some(row.grant.accessor));
-    Ok(reply.warning(warnings).warning(unknown_policies).warning(ignored))
+    Ok(reply.warning(warnings).warning(ignored))
 }
 
-/// The role that the path names.
-fn token_role(
-    api: &VaultApi,
-    permit: &CallPermit,
-    call: &Call,
-) -> Result<Option<(AuthName, TokenRole)>, RequestError> {
-    if call.parameter.is_empty() {
-        return Ok(None);
-    }
-    let unknown = || invalid("unknown role");
-    let name = AuthName::parse(&call.parameter).map_err(|_| unknown())?;
-    let role = api.token_roles.read(permit, &name)?.ok_or_else(unknown)?;
-    Ok(Some((name, role)))
+fn token_kind(asked: &Asked, call: &Call) -> Result<TokenKind, RequestError> {
+    Ok(match call.parameter.as_str() {
+        "" if asked.path.ends_with("-orphan") => TokenKind::Orphan,
+        "" => TokenKind::Child,
+        role => TokenKind::Role(AuthName::parse(role).map_err(|_| invalid("unknown role"))?),
+    })
 }
 
-fn request(
-    fields: &Fields<'_>,
-    asked: &Asked,
-    role: Option<(AuthName, TokenRole)>,
-    has_sudo: bool,
-) -> Result<TokenRequest, RequestError> {
-    let period = fields.seconds("period")?.filter(|period| period.get() > 0);
-    // A role says for itself whether its tokens have a parent.
-    let has_no_parent = fields.flag("no_parent")?.unwrap_or_default() && role.is_none();
-    if !has_sudo && (period.is_some() || has_no_parent) {
-        return Err(invalid("root or sudo privileges required to create periodic or orphan token"));
-    }
+fn request(fields: &Fields<'_>) -> Result<TokenRequest, RequestError> {
     if fields.text("id")?.is_some_and(|id| !id.is_empty()) {
         return Err(invalid("a token can't be chosen: leave out id"));
     }
@@ -134,108 +121,94 @@ fn request(
     Ok(TokenRequest {
         policies: fields.texts("policies")?.unwrap_or_default(),
         no_default_policy: fields.flag("no_default_policy")?.unwrap_or_default(),
-        is_orphan: has_no_parent || asked.path.ends_with("create-orphan"),
-        has_sudo,
-        ttl: ttl.or(ttl_before),
-        explicit_max_ttl: fields.seconds("explicit_max_ttl")?,
-        period,
+        no_parent: fields.flag("no_parent")?.unwrap_or_default(),
+        limits: RequestedLimits {
+            ttl: ttl.or(ttl_before),
+            max_ttl: None,
+            explicit_max_ttl: fields.seconds("explicit_max_ttl")?,
+            period: fields.seconds("period")?,
+            uses_max: uses.transpose()?,
+        },
         is_renewable: fields.flag("renewable")?,
-        uses_max: uses.transpose()?,
         display_name: fields.text("display_name")?.unwrap_or_default(),
         metadata: fields.text_map("meta")?.unwrap_or_default(),
-        path: asked.path.clone(),
-        role,
     })
 }
 
-/// A warning for each policy that there is none of yet.
-fn unknown_policies(
-    api: &VaultApi,
-    permit: &CallPermit,
-    request: &TokenRequest,
-) -> Result<Vec<String>, RequestError> {
-    let mut warnings = Vec::new();
-    for text in &request.policies {
-        // One that can't be a name is refused by whoever makes the token.
-        let Ok(name) = PolicyName::parse(text) else { continue };
-        if api.policies.read(permit, &name)?.is_none() {
-            warnings.push(format!("Policy {:?} does not exist", name.as_str()));
-        }
-    }
-    Ok(warnings)
-}
-
 pub(crate) async fn renew_self(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    asked.permit(call, Capability::Update)?;
-    let body = call.bytes().await?;
-    let permit = asked.permit(call, Capability::Update)?;
+    let (caller, body) = asked.body(call).await?;
     let token = shown_token(call);
-    renewed(api, &permit, &Which::Token(token.as_bytes()), &token, &Fields::parse(&body)?, call).await
+    renewed(api, &caller, TokenSelector::Own, &token, &Fields::parse(&body)?, call).await
 }
 
 pub(crate) async fn renew(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    asked.permit(call, Capability::Update)?;
-    let body = call.bytes().await?;
-    let permit = asked.permit(call, Capability::Update)?;
+    let (caller, body) = asked.body(call).await?;
     let fields = Fields::parse(&body)?;
     let token = Zeroizing::new(named(&fields, "token")?);
-    renewed(api, &permit, &Which::Token(token.as_bytes()), &token, &fields, call).await
+    renewed(api, &caller, TokenSelector::Token(&token), &token, &fields, call).await
 }
 
 pub(crate) async fn renew_accessor(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    asked.permit(call, Capability::Update)?;
-    let body = call.bytes().await?;
-    let permit = asked.permit(call, Capability::Update)?;
+    let (caller, body) = asked.body(call).await?;
     let fields = Fields::parse(&body)?;
     let accessor = named(&fields, "accessor")?;
-    renewed(api, &permit, &Which::by_accessor(&accessor)?, "", &fields, call).await
+    renewed(api, &caller, TokenSelector::Accessor(&accessor), "", &fields, call).await
 }
 
 async fn renewed(
     api: &VaultApi,
-    permit: &CallPermit,
-    which: &Which<'_>,
+    caller: &Principal,
+    selector: TokenSelector<'_>,
     token: &str,
     fields: &Fields<'_>,
     call: &mut Call,
 ) -> Replied {
     let increment = fields.seconds("increment")?;
-    let (row, warnings) = api.service_tokens.renew(permit, which, increment, &mut call.audit).await?;
+    let permit = caller.permit(RenewToken(selector))?;
+    let certificates = call.certificates.as_ref().map_or(&[][..], |presented| &presented.0);
+    let (row, warnings) = api.service_tokens.renew(&permit, increment, certificates, &mut call.audit).await?;
     let json = TokenView::of_service(&row).given(token, api.service_tokens.now()?);
     Ok(Reply::auth(json, Some(row.grant.accessor)).warning(warnings))
 }
 
-pub(crate) async fn revoke_self(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let permit = asked.permit(call, Capability::Update)?;
-    let token = shown_token(call);
-    api.service_tokens.revoke(&permit, &Which::Token(token.as_bytes()), &mut call.audit).await?;
-    Ok(Reply::nothing())
+pub(crate) async fn revoke_self(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied {
+    if api.wrapping.revoke_own(&shown_token(call), &mut call.audit).await? {
+        return Ok(Reply::nothing());
+    }
+    revoke_selected(api, &call.principal()?, TokenSelector::Own, call).await
 }
 
 pub(crate) async fn revoke(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    asked.permit(call, Capability::Update)?;
-    let body = call.bytes().await?;
-    let permit = asked.permit(call, Capability::Update)?;
+    let (caller, body) = asked.body(call).await?;
     let token = Zeroizing::new(named(&Fields::parse(&body)?, "token")?);
-    api.service_tokens.revoke(&permit, &Which::Token(token.as_bytes()), &mut call.audit).await?;
-    Ok(Reply::nothing())
+    revoke_selected(api, &caller, TokenSelector::Token(&token), call).await
 }
 
 pub(crate) async fn revoke_accessor(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    asked.permit(call, Capability::Update)?;
-    let body = call.bytes().await?;
-    let permit = asked.permit(call, Capability::Update)?;
+    let (caller, body) = asked.body(call).await?;
     let accessor = named(&Fields::parse(&body)?, "accessor")?;
-    api.service_tokens.revoke(&permit, &Which::by_accessor(&accessor)?, &mut call.audit).await?;
+    revoke_selected(api, &caller, TokenSelector::Accessor(&accessor), call).await
+}
+
+async fn revoke_selected(
+    api: &VaultApi,
+    caller: &Principal,
+    selector: TokenSelector<'_>,
+    call: &mut Call,
+) -> Replied {
+    let permit = caller.permit(RevokeToken(selector))?;
+    if !api.service_tokens.revoke(&permit, &mut call.audit).await? {
+        api.wrapping.revoke(&permit, &mut call.audit).await?;
+    }
     Ok(Reply::nothing())
 }
 
-pub(crate) async fn list_accessors(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
+pub(crate) async fn list_accessors(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied {
     #[derive(Serialize)]
     struct Keys {
         keys: Vec<String>,
     }
-    let permit = asked.permit(call, Capability::List)?;
+    let permit = call.principal()?.permit(ListAccessors(()))?;
     let accessors = api.service_tokens.accessors(&permit)?;
     Ok(Reply::of(&Keys { keys: accessors.iter().map(ToString::to_string).collect() }))
 }

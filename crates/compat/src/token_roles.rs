@@ -1,8 +1,10 @@
 //! `auth/token/roles/…`: what a token may be that is created with a role.
 
+use hyperion_vault_app::auth_settings::auth_name;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_core::auth::{AuthName, TokenRole, TokenSettings};
-use hyperion_vault_core::policy::Capability;
+use hyperion_vault_app::mounts::TOKEN_MOUNT;
+use hyperion_vault_core::auth::{AuthName, SettingName, TokenRole, TokenSettings};
+use hyperion_vault_core::policy::call::{DeleteSetting, ListSettings, ReadSetting};
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::service_token::TokenText;
 use hyperion_vault_core::time::Seconds;
@@ -69,47 +71,47 @@ impl Shown {
     }
 }
 
-pub(crate) async fn list(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
+pub(crate) async fn list(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied {
     #[derive(Serialize)]
     struct Keys {
         keys: Vec<String>,
     }
-    let permit = asked.permit(call, Capability::List)?;
-    let keys = api.token_roles.list(&permit)?;
+    let roles = SettingName::<TokenRole>::of_mount(auth_name(TOKEN_MOUNT)?);
+    let permit = call.principal()?.permit(ListSettings(roles))?;
+    let keys = api.auth_settings.list(&permit)?;
     Ok(if keys.is_empty() { Reply::missing() } else { Reply::of(&Keys { keys }) })
 }
 
-pub(crate) async fn read(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let permit = asked.permit(call, Capability::Read)?;
-    let name = role_name(call)?;
-    let role = api.token_roles.read(&permit, &name)?;
-    Ok(role.map_or_else(Reply::missing, |role| Reply::of(&Shown::of(&name, role))))
+pub(crate) async fn read(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied {
+    let permit = call.principal()?.permit(ReadSetting(role_name(call)?))?;
+    let role = api.auth_settings.read(&permit)?;
+    Ok(role.map_or_else(Reply::missing, |role| Reply::of(&Shown::of(permit.target().name(), role))))
 }
 
 pub(crate) async fn write(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    asked.permit(call, Capability::Update)?;
-    let body = call.bytes().await?;
-    let permit = asked.permit(call, Capability::Update)?;
+    let (caller, body) = asked.body(call).await?;
+    let permit = api.auth_settings.permit_write(&caller, role_name(call)?)?;
     let fields = Fields::parse(&body)?;
-    let change = |role| changed(role, &fields);
+    let change = |role: Option<TokenRole>| changed(role.unwrap_or_else(TokenRole::unrestricted), &fields);
     // Once before anything is done: what is wrong with the fields is wrong with every role.
     changed(TokenRole::default(), &fields)?;
     let warnings = unknown_fields::check(&fields, &HARMLESS)?;
     if !warnings.is_empty() {
         call.audit.succeeds_with(200);
     }
-    api.token_roles.write(&permit, &role_name(call)?, change, &mut call.audit).await?;
+    api.auth_settings.write(&permit, &mut call.audit, change).await?;
     Ok(Reply::nothing().warning(warnings))
 }
 
-pub(crate) async fn delete(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let permit = asked.permit(call, Capability::Delete)?;
-    api.token_roles.delete(&permit, &role_name(call)?, &mut call.audit).await?;
+pub(crate) async fn delete(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied {
+    let permit = call.principal()?.permit(DeleteSetting(role_name(call)?))?;
+    api.auth_settings.delete(&permit, &mut call.audit).await?;
     Ok(Reply::nothing())
 }
 
-fn role_name(call: &Call) -> Result<AuthName, RequestError> {
-    AuthName::parse(&call.parameter).map_err(|error| invalid(format!("the role's name {error}")))
+fn role_name(call: &Call) -> Result<SettingName<TokenRole>, RequestError> {
+    SettingName::parse(auth_name(TOKEN_MOUNT)?, &call.parameter)
+        .map_err(|error| invalid(format!("the role's name {error}")))
 }
 
 /// The role with what the fields say; what they don't name stays.
@@ -149,7 +151,8 @@ fn changed(mut role: TokenRole, fields: &Fields<'_>) -> Result<TokenRole, AppErr
     if let Some(text) = fields.text("token_type").map_err(wrong)? {
         role.token.token_type = short_text(&text)?;
     }
-    if let Some(addresses) = fields.texts("token_bound_cidrs").map_err(wrong)? {
+    let legacy = fields.texts("bound_cidrs").map_err(wrong)?;
+    if let Some(addresses) = fields.texts("token_bound_cidrs").map_err(wrong)?.or(legacy) {
         role.token.allowed_ips = allowed_ips(addresses)?;
     }
     Ok(role)

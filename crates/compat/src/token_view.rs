@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 
 use hyperion_vault_api::time::rfc3339;
+use hyperion_vault_app::wrapping::OneTimeInfo;
 use hyperion_vault_core::policy::{ADMIN_ROLE, DEFAULT_POLICY, ROOT_POLICY};
+use hyperion_vault_core::policy_name::RESPONSE_WRAPPING;
 use hyperion_vault_core::service_token::{ServiceToken, TokenGrant};
 use hyperion_vault_core::state::Bearer;
 use hyperion_vault_core::time::{Seconds, Timestamp};
@@ -37,6 +39,7 @@ pub(crate) struct TokenView {
     is_orphan: bool,
     is_renewable: bool,
     role: Option<String>,
+    bound_cidrs: Option<Vec<String>>,
 }
 
 impl TokenView {
@@ -68,6 +71,7 @@ impl TokenView {
             is_orphan: true,
             is_renewable: false,
             role: None,
+            bound_cidrs: token.allowed_ips.clone(),
         }
     }
 
@@ -94,7 +98,29 @@ impl TokenView {
             path: token.grant.path.to_string(),
             is_orphan: token.grant.parent.is_none(),
             is_renewable: token.grant.is_renewable,
+            bound_cidrs: token.grant.allowed_ips.clone(),
             role: token.grant.token_role.as_ref().map(ToString::to_string),
+        }
+    }
+
+    pub(crate) fn of_wrapping(token: OneTimeInfo) -> TokenView {
+        TokenView {
+            accessor: token.accessor.to_string(),
+            policies: vec![RESPONSE_WRAPPING.to_owned()],
+            created_at: token.created_at,
+            expires_at: Some(token.created_at.plus(token.ttl)),
+            renewed_at: None,
+            creation_ttl: token.ttl,
+            explicit_max_ttl: token.ttl,
+            period: None,
+            uses: 1,
+            display_name: "token".to_owned(),
+            metadata: None,
+            path: token.path,
+            is_orphan: true,
+            is_renewable: false,
+            role: None,
+            bound_cidrs: None,
         }
     }
 
@@ -107,6 +133,7 @@ impl TokenView {
     pub(crate) fn looked_up(&self, id: &str, now: Timestamp) -> Json {
         wiped(&LookedUp {
             accessor: &self.accessor,
+            bound_cidrs: self.bound_cidrs.as_deref(),
             creation_time: unix(self.created_at),
             creation_ttl: self.creation_ttl.get(),
             display_name: &self.display_name,
@@ -151,6 +178,8 @@ impl TokenView {
 #[derive(Serialize)]
 struct LookedUp<'a> {
     accessor: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    bound_cidrs: Option<&'a [String]>,
     creation_time: u64,
     creation_ttl: u64,
     display_name: &'a str,

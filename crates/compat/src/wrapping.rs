@@ -2,9 +2,8 @@
 
 use axum::http::{HeaderMap, HeaderName};
 use hyperion_vault_api::time::rfc3339;
-use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::wrapping::{NOT_VALID, NewWrapped, Wrapped};
-use hyperion_vault_core::policy::Capability;
+use hyperion_vault_app::wrapping::{IssuedOneTime, NewOneTime, not_valid};
+use hyperion_vault_core::policy::call::{Rewrap, TokenSelector};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_crypto::Plaintext;
 use hyperion_vault_pipeline::{Call, RequestError};
@@ -51,9 +50,9 @@ pub(crate) async fn wrapped(
     let mut content = to_be_wrapped(data, auth, &reply.warnings);
     let content = Plaintext::from(std::mem::take(&mut *content));
     let made_by = call.audit.author().map(|author| author.to_string()).unwrap_or_default();
-    let new = NewWrapped {
+    let new = NewOneTime {
         content: &content,
-        life,
+        ttl: life,
         path: &asked.path,
         made_by: &made_by,
         wrapped_accessor: accessor,
@@ -61,7 +60,7 @@ pub(crate) async fn wrapped(
     Ok(info(&api.wrapping.wrap(new).await?))
 }
 
-fn info(wrapped: &Wrapped) -> Reply {
+fn info(IssuedOneTime { code, info: wrapped }: &IssuedOneTime) -> Reply {
     #[derive(Serialize)]
     struct Info<'a> {
         accessor: String,
@@ -76,8 +75,8 @@ fn info(wrapped: &Wrapped) -> Reply {
         accessor: wrapped.accessor.to_string(),
         creation_path: &wrapped.path,
         creation_time: rfc3339(wrapped.created_at),
-        token: &wrapped.token,
-        ttl: wrapped.life.get(),
+        token: code,
+        ttl: wrapped.ttl.get(),
         wrapped_accessor: wrapped.wrapped_accessor.map(|accessor| accessor.to_string()),
     }));
     let envelope = Envelope { wrap_info: Some(&json), ..Envelope::default() };
@@ -86,12 +85,10 @@ fn info(wrapped: &Wrapped) -> Reply {
 
 /// Wraps what the caller sends.
 pub(crate) async fn wrap(_: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    asked.permit(call, Capability::Update)?;
     if asked_life(&call.headers)?.is_none() {
         return Err(invalid("endpoint requires response wrapping to be used"));
     }
-    let body = call.bytes().await?;
-    asked.permit(call, Capability::Update)?;
+    let (_, body) = asked.body(call).await?;
     Fields::parse(&body)?;
     let is_empty = matches!(body.trim_ascii(), b"" | b"null");
     Ok(Reply::data(if is_empty { Zeroizing::new(b"{}".to_vec()) } else { body }))
@@ -102,11 +99,15 @@ async fn wrapping_token(call: &mut Call) -> Result<Zeroizing<String>, RequestErr
     let body = call.bytes().await?;
     let in_body = Fields::parse(&body)?.text("token")?.filter(|token| !token.is_empty());
     let own = || call.token().and_then(|token| std::str::from_utf8(token).ok()).map(str::to_owned);
-    Ok(Zeroizing::new(in_body.or_else(own).ok_or_else(|| invalid(NOT_VALID))?))
+    Ok(Zeroizing::new(in_body.or_else(own).ok_or_else(not_valid)?))
 }
 
-pub(crate) async fn unwrap(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied {
+pub(crate) async fn unwrap(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
     let token = wrapping_token(call).await?;
+    // The wrapping token alone is sufficient, but a client token sent with it must be allowed to unwrap.
+    if call.token().is_some_and(|client_token| client_token != token.as_bytes()) {
+        asked.authorize(call)?;
+    }
     let content = api.wrapping.unwrap(&token, &mut call.audit).await?;
     let content = Content::Unwrapped(Zeroizing::new(content.expose().to_vec()));
     Ok(Reply { status: 200, content, warnings: Vec::new() })
@@ -120,14 +121,13 @@ pub(crate) async fn look_up(api: &VaultApi, _: &Asked, call: &mut Call) -> Repli
         creation_ttl: u64,
     }
     let token = wrapping_token(call).await?;
-    let found = api.wrapping.look_up(&token).await?;
-    let (creation_time, creation_ttl) = (rfc3339(found.created_at), found.life.get());
+    let found = api.wrapping.look_up(TokenSelector::Token(&token)).await?.ok_or_else(not_valid)?;
+    let (creation_time, creation_ttl) = (rfc3339(found.created_at), found.ttl.get());
     Ok(Reply::of(&Info { creation_path: found.path, creation_time, creation_ttl }))
 }
 
 pub(crate) async fn rewrap(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied {
     let token = wrapping_token(call).await?;
-    // It changes what opens the answer, and has its record before that.
-    call.audit.record_before_change().await.map_err(AppError::from)?;
-    Ok(info(&api.wrapping.rewrap(&token).await?))
+    let permit = call.principal()?.permit(Rewrap(()))?;
+    Ok(info(&api.wrapping.rewrap(&permit, &token, &mut call.audit).await?))
 }

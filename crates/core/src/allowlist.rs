@@ -56,6 +56,12 @@ impl Allowlist {
         self.networks.iter().any(|network| network.contains(&client))
     }
 
+    /// Whether each network of `other` lies within one network of this list.
+    #[must_use]
+    pub fn covers(&self, other: &Allowlist) -> bool {
+        other.networks.iter().all(|inner| self.networks.iter().any(|outer| outer.contains(inner)))
+    }
+
     /// Whether it permits nobody.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -101,6 +107,14 @@ mod tests {
 
     fn malformed(entry: &str) -> AllowlistError {
         AllowlistError::Malformed { entry: entry.to_owned() }
+    }
+
+    #[test]
+    fn a_list_covers_only_its_subnets() {
+        let outer = Allowlist::parse("10.0.0.0/16, 192.0.2.1").unwrap();
+        let covers = |inner| outer.covers(&Allowlist::parse(inner).unwrap());
+        assert!(covers("10.0.0.0/16") && covers("10.0.1.0/24, 192.0.2.1/32"));
+        assert!(!covers("10.0.0.0/8") && !covers("10.0.1.0/24, 192.0.2.2") && !covers("::/0"));
     }
 
     #[test]

@@ -7,6 +7,7 @@ mod jwt;
 mod kubernetes;
 mod mount;
 mod secrets_mount;
+mod setting_name;
 mod token_role;
 mod token_settings;
 mod userpass;
@@ -21,11 +22,13 @@ pub use jwt::{Group, JwtConfig, JwtKeys, JwtRole};
 pub use kubernetes::{KubernetesConfig, KubernetesRole};
 pub use mount::{AuthMethod, AuthMount};
 pub use secrets_mount::SecretsMount;
+pub use setting_name::{MethodSetting, SettingName};
 pub use token_role::TokenRole;
 pub use token_settings::TokenSettings;
 pub use userpass::User;
 
 use crate::limits::AUTH_NAME_BYTES_MAX;
+use crate::name::RoleName;
 use crate::short_text::ShortText;
 
 /// The name of a mount (`approle`, `team/jwt`), or of a role, user or group below one. A setting of which a mount has one is
@@ -93,6 +96,33 @@ pub enum AuthKind {
 }
 
 impl AuthSetting {
+    /// The settings of the tokens that this role or user gets; `None` for other kinds.
+    #[must_use]
+    pub const fn token_settings(&self) -> Option<&TokenSettings> {
+        match self {
+            AuthSetting::TokenRole(TokenRole { token, .. })
+            | AuthSetting::AppRole(AppRole { token, .. })
+            | AuthSetting::JwtRole(JwtRole { token, .. })
+            | AuthSetting::KubernetesRole(KubernetesRole { token, .. })
+            | AuthSetting::User(User { token, .. })
+            | AuthSetting::CertificateRole(CertificateRole { token, .. }) => Some(token),
+            AuthSetting::Mount(_)
+            | AuthSetting::JwtConfig(_)
+            | AuthSetting::KubernetesConfig(_)
+            | AuthSetting::Group(_)
+            | AuthSetting::SecretsMount(_) => None,
+        }
+    }
+
+    /// The native roles that this setting assigns to tokens.
+    #[must_use]
+    pub fn roles(&self) -> &[RoleName] {
+        match self {
+            AuthSetting::Group(group) => &group.roles,
+            other => other.token_settings().map_or(&[], |token| &token.roles),
+        }
+    }
+
     #[must_use]
     pub const fn kind(&self) -> AuthKind {
         match self {

@@ -95,15 +95,6 @@ pub(crate) fn of_policy(name: &PolicyName, text: &str) -> Vec<u8> {
     facts.0
 }
 
-/// The facts of a record that holds nothing else: the record as it is stored. No two have the same bytes, or else it couldn't
-/// be read from them.
-pub(crate) fn of_record(label: &[u8], record: &impl Encode<()>) -> Vec<u8> {
-    let mut bytes = label.to_vec();
-    // Encoding into a vector has no way to fail: the error type of its writer has no values.
-    let Ok(()) = minicbor::encode(record, &mut bytes).map_err(|_| ()) else { return Vec::new() };
-    bytes
-}
-
 struct Facts(Vec<u8>);
 
 impl Facts {

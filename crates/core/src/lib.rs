@@ -26,4 +26,5 @@ pub mod target;
 pub mod text_file;
 pub mod time;
 pub mod token;
+pub mod token_limits;
 pub mod wrap;

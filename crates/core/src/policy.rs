@@ -8,6 +8,8 @@
 //! to the action that it was given for.
 
 mod acl;
+pub mod call;
+mod canonical;
 mod capability;
 mod document;
 mod joined_path;
@@ -15,6 +17,7 @@ mod lexer;
 mod limits;
 mod operation;
 mod parser;
+mod permit;
 mod prefix_table;
 mod role_compiler;
 mod rule_path;
@@ -28,6 +31,7 @@ pub use capability::{Capability, CapabilitySet};
 pub use document::{DEFAULT_POLICY, Policy, PolicyError, PolicyFault, ROOT_POLICY};
 pub use limits::{POLICY_BYTES_MAX, POLICY_PATH_BYTES_MAX, POLICY_PATHS_MAX};
 pub use operation::{ADMIN_PATH, Operation, SECRETS_MOUNT};
+pub use permit::{ApiCall, Permit, Requirement};
 pub use rule_path::RulePathError;
 
 use crate::grant::{self, GrantMac};
@@ -218,25 +222,6 @@ impl SecretPermit {
 #[derive(Debug, Clone)]
 pub struct AdminPermit(());
 
-/// The leave to make one call of Vault's API that is about no secret, such as to write a policy.
-#[derive(Debug, Clone)]
-pub struct CallPermit {
-    path: String,
-    capabilities: CapabilitySet,
-}
-
-impl CallPermit {
-    /// What the call is about: the rest of its path behind `folder`, if the permit is for a call there that takes just
-    /// these capabilities.
-    ///
-    /// # Errors
-    /// [`Denied`] when it was given for another call.
-    pub fn subject_in(&self, folder: &str, needed: impl Into<CapabilitySet>) -> Result<&str, Denied> {
-        let needed = needed.into();
-        self.path.strip_prefix(folder).filter(|_| self.capabilities == needed).ok_or(Denied)
-    }
-}
-
 /// No rule of the role or the policies covers what was asked, or one denies it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("permission denied")]
@@ -290,17 +275,6 @@ impl Principal {
     pub fn authorize_admin(&self) -> Result<AdminPermit, Denied> {
         let needed = CapabilitySet::of(&[Capability::Update, Capability::Sudo]);
         if self.acl.permits(ADMIN_PATH, needed) { Ok(AdminPermit(())) } else { Err(Denied) }
-    }
-
-    /// The leave for a call of Vault's API that is about no secret. Where Vault asks for `sudo`, it is to be among what is
-    /// needed.
-    ///
-    /// # Errors
-    /// [`Denied`] when the path and what the call takes aren't granted.
-    pub fn authorize_call(&self, path: &str, needed: impl Into<CapabilitySet>) -> Result<CallPermit, Denied> {
-        let capabilities = needed.into();
-        let is_granted = self.acl.permits(path, capabilities);
-        if is_granted { Ok(CallPermit { path: path.to_owned(), capabilities }) } else { Err(Denied) }
     }
 
     /// Whether a listing by `prefix` includes the secret. A prefix that is the full name is a metadata read: it reveals

@@ -9,7 +9,7 @@ use crate::policy::{DEFAULT_POLICY, ROOT_POLICY};
 use crate::short_text::{ShortText, ShortTextError};
 
 /// What a wrapping token may do.
-const RESPONSE_WRAPPING: &str = "response-wrapping";
+pub const RESPONSE_WRAPPING: &str = "response-wrapping";
 
 /// The name of a policy: 1 to 128 bytes of UTF-8 in lower case, without control characters.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]

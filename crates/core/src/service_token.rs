@@ -19,8 +19,12 @@ use crate::name::RoleName;
 use crate::policy_name::PolicyNames;
 use crate::rotation::expired;
 use crate::short_text::{ShortText, ShortTextError};
+use crate::state::{EncodeError, encode_after};
 use crate::time::{Seconds, Timestamp};
 use crate::token::{TokenFingerprint, TokenRefusal, allows};
+
+/// The feature level from which every node checks a token's source at renewal.
+pub const RENEWAL_CHECKS_SINCE: u32 = 10;
 
 /// Names a token, a secret id or a one-time answer without being one: 16 random bytes. It may stand in logs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
@@ -93,6 +97,11 @@ impl TokenMetadata {
         Ok(TokenMetadata(metadata))
     }
 
+    #[must_use]
+    pub fn get(&self, key: &str) -> Option<&str> {
+        self.iter().find_map(|(own, value)| (own == key).then_some(value))
+    }
+
     /// Keys and values, by key.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &str)> {
         self.0.iter().map(|(key, value)| (key.as_str(), value.as_str()))
@@ -162,16 +171,22 @@ pub struct TokenGrant {
     /// The role of `auth/token/roles` that it was made by.
     #[n(18)]
     pub token_role: Option<AuthName>,
-    /// As [`TokenGrant::explicit_max_ttl`], but said by a login's role or method, and shown to nobody as the token's own.
+    /// Maximum TTL of the role and mount at issuance. Stored only below feature level [`RENEWAL_CHECKS_SINCE`], for nodes that
+    /// don't read the current limits at renewal.
     #[n(19)]
     pub max_ttl: Option<Seconds>,
+    /// The group mappings that applied at a JWT or OIDC login. Stored from feature level [`RENEWAL_CHECKS_SINCE`] on.
+    #[n(20)]
+    pub groups: Option<Vec<AuthName>>,
 }
 
 impl TokenGrant {
     /// What the token grants, as the bytes that its MAC is over.
-    #[must_use]
-    pub fn granted(&self) -> Vec<u8> {
-        grant::of_record(grant::SERVICE_TOKEN_LABEL, self)
+    ///
+    /// # Errors
+    /// [`EncodeError`].
+    pub fn granted(&self) -> Result<Vec<u8>, EncodeError> {
+        encode_after(grant::SERVICE_TOKEN_LABEL, self)
     }
 
     /// The same with another end: what a renewal makes of it, and what that needs a MAC over.
@@ -195,7 +210,7 @@ impl TokenGrant {
     /// Whether it takes more than [`SERVICE_TOKEN_BYTES_MAX`].
     #[must_use]
     pub fn is_too_large(&self) -> bool {
-        self.granted().len() > SERVICE_TOKEN_BYTES_MAX
+        !self.granted().is_ok_and(|bytes| bytes.len() <= SERVICE_TOKEN_BYTES_MAX)
     }
 }
 

@@ -8,6 +8,7 @@ mod apply;
 mod bearer;
 pub mod command;
 pub mod content;
+mod encode;
 mod feature_level;
 mod login_source;
 mod outcome;
@@ -20,16 +21,18 @@ pub mod table;
 pub use access_content::AccessRecord;
 pub use apply::{apply, preview};
 pub use bearer::{
-    Authenticated, Bearer, BearerRefusal, authenticate, find as find_bearer, find_live as find_live_bearer,
-    service_token_live,
+    Authenticated, Bearer, BearerRefusal, ancestors, authenticate, find as find_bearer,
+    find_live as find_live_bearer, service_token_live,
 };
 pub use command::{Command, Origin, Proposal, UnreadableProposal};
+pub use encode::EncodeError;
+pub(crate) use encode::encode_after;
 pub use feature_level::{
     ANCHORS_SINCE, FEATURE_LEVEL, FIRST_FEATURE_LEVEL, HISTORY_SINCE, KNOWN_TOKENS_SINCE, ORIGINS_SINCE,
     PROOFS_SINCE, RESTORE_SINCE, REVOCATIONS_SINCE, REWRAP_SINCE, RULES_SINCE, SERVICE_TOKENS_SINCE,
     SETTLED_ROTATION_SINCE, TARGETS_SINCE, UnsupportedLevel,
 };
-pub use login_source::{login_is_there, login_stands, logins_stand};
+pub use login_source::{login_is_there, login_mount, login_role, login_stands, logins_stand};
 pub use outcome::{Effect, Outcome, Refusal};
 pub use overlay::{ChangedRow, Overlay, scan_changed};
 pub use row::CorruptRow;

@@ -6,11 +6,9 @@ use axum::http::header::COOKIE;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::service_tokens::{TokenRequest, Which};
+use hyperion_vault_app::service_tokens::{SESSION_PATH, Which};
 use hyperion_vault_core::name::{SecretName, TokenName};
-use hyperion_vault_core::policy::{
-    Acl, Action, AdminPermit, CallPermit, Capability, Denied, Operation, Policy, Principal,
-};
+use hyperion_vault_core::policy::{Action, AdminPermit, Denied, Operation, Principal};
 use hyperion_vault_core::service_token::ServiceToken;
 use hyperion_vault_core::state::Bearer;
 use hyperion_vault_core::time::{Seconds, Timestamp};
@@ -28,14 +26,10 @@ use crate::view::{Frame, Identity, Sections};
 const SESSION: &str = "vault_session";
 /// A day's work.
 pub(crate) const SESSION_MAX: Seconds = Seconds::new(8 * 3_600);
-/// The call that makes sessions, as their tokens name it. Nobody else can have a token say so.
-const MADE_BY_CALL: &str = "ui/sign-in";
 /// What the display name of a token that another made begins with.
 const MADE_TOKEN: &str = "token-";
 /// Keeps what is derived for forms apart from the token's fingerprint, which the state has.
 const FORM_DOMAIN: &[u8] = b"hyperion-vault form\0";
-/// The call of Vault's API whose permission each token has for itself.
-const OWN_TOKEN_CALL: &str = "auth/token/revoke-self";
 
 /// Somebody who is signed in, for the time of one request.
 pub(crate) struct Visitor {
@@ -117,24 +111,12 @@ impl Page {
         if matches!(&bearer, Bearer::Service(token) if token.grant.uses_max.is_some()) {
             return Ok(Zeroizing::new(std::str::from_utf8(token).map_err(AppError::internal)?.to_owned()));
         }
-        let request = TokenRequest {
-            ttl: Some(SESSION_MAX),
-            is_renewable: Some(false),
-            display_name: name,
-            path: MADE_BY_CALL.to_owned(),
-            ..TokenRequest::default()
-        };
-        let permit = own_token_permit(&principal)?;
-        Ok(self.service_tokens.create(&permit, &bearer, request, &mut call.audit).await?.token)
+        Ok(self.service_tokens.begin_session(&bearer, name, SESSION_MAX, &mut call.audit).await?.token)
     }
 
     /// Ends the session of the request, at every node.
     pub(crate) async fn end_session(&self, visitor: &Visitor, call: &mut Call) -> Result<(), Failure> {
-        let permit = own_token_permit(&visitor.principal)?;
-        if let Some(token) = token(&call.headers) {
-            self.service_tokens.revoke(&permit, &Which::Token(&token), &mut call.audit).await?;
-        }
-        Ok(())
+        Ok(self.service_tokens.end_session(&visitor.principal, &mut call.audit).await?)
     }
 }
 
@@ -240,7 +222,7 @@ fn person_of(bearer: &Bearer) -> Option<&str> {
 /// The same for a token that isn't a person's own.
 pub(crate) fn holder_of(token: &ServiceToken) -> Option<&str> {
     let name = token.grant.display_name.as_str();
-    if token.grant.path.as_str() == MADE_BY_CALL {
+    if token.grant.path.as_str() == SESSION_PATH {
         return Some(name.strip_prefix(MADE_TOKEN).unwrap_or(name));
     }
     token.grant.is_login.then(|| token.grant.identity.as_str())
@@ -261,12 +243,6 @@ fn roles_of(bearer: &Bearer) -> Vec<String> {
             token.grant.roles.iter().map(ToString::to_string).chain(policies).collect()
         }
     }
-}
-
-/// The leave to do with one's own token what every token may. A session takes no more: it is the same rights for a shorter time.
-fn own_token_permit(principal: &Principal) -> Result<CallPermit, Denied> {
-    let acl = Acl::compile(&[], &[&Policy::built_in_default()]).into();
-    Principal { acl, ..principal.clone() }.authorize_call(OWN_TOKEN_CALL, Capability::Update)
 }
 
 #[cfg(test)]

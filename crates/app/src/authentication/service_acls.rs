@@ -11,7 +11,7 @@ use hyperion_vault_core::state::table::policies::{self, StoredPolicy};
 use hyperion_vault_core::state::table::roles;
 
 use crate::error::AppError;
-use crate::grants::{AlteredRow, GrantVerifier};
+use crate::grants::GrantVerifier;
 use crate::ports::View;
 
 /// Combinations that are kept; one more, and all are compiled anew as they are used.
@@ -78,8 +78,7 @@ impl Sources {
         for (name, stored) in names.iter().zip(&self.policies) {
             match stored {
                 Some(stored) => {
-                    let row = || AlteredRow::Policy(name.to_string());
-                    let is_authentic = grants.vouches(Some(stored.mac), &stored.granted(), row)?;
+                    let is_authentic = grants.is_authentic(stored)?;
                     let Some(policy) = Policy::parse(&stored.text).ok().filter(|_| is_authentic) else {
                         return Ok(None);
                     };
@@ -92,7 +91,7 @@ impl Sources {
         }
         let mut roles = Vec::new();
         for role in self.roles.iter().flatten() {
-            let Some(role) = grants.authentic_role(role.clone())? else { return Ok(None) };
+            let Some(role) = grants.authentic(role.clone())? else { return Ok(None) };
             roles.push(role);
         }
         let (roles, policies): (Vec<_>, Vec<_>) = (roles.iter().collect(), policies.iter().collect());

@@ -5,7 +5,7 @@ use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_crypto::IntegrityKey;
 
 use crate::error::AppError;
-use crate::grants::{GrantVerifier, is_authentic_role, is_authentic_token};
+use crate::grants::{GrantVerifier, SignedRow};
 use crate::logins::adopt_sealed_text;
 
 /// The record with a MAC of this cluster, where `theirs` shows that the other one made it. What it doesn't vouch for is
@@ -16,22 +16,22 @@ pub(super) fn adopt(
     grants: &GrantVerifier,
 ) -> Result<ContentRecord, AppError> {
     Ok(match record {
-        ContentRecord::Role(mut role) if role.mac.is_some() && is_authentic_role(theirs, &role) => {
+        ContentRecord::Role(mut role) if role.mac.is_some() && role.is_authentic(theirs) => {
             role.mac = Some(grants.mac(&role.granted())?);
             ContentRecord::Role(role)
         }
-        ContentRecord::Token(mut token) if token.mac.is_some() && is_authentic_token(theirs, &token) => {
+        ContentRecord::Token(mut token) if token.mac.is_some() && token.is_authentic(theirs) => {
             let mac = grants.mac(&token.granted())?;
             // Of another vault's token nobody here recognises the mark.
             token.is_marked = token.is_marked.filter(|_| token.mac == Some(mac));
             token.mac = Some(mac);
             ContentRecord::Token(token)
         }
-        ContentRecord::Access(mut record) if theirs.verify(&record.granted(), record.mac()) => {
+        ContentRecord::Access(mut record) if theirs.verify(&record.granted()?, record.mac()) => {
             if let AccessRecord::AuthSetting(setting) = &mut *record {
                 adopt_sealed_text(setting, theirs, grants)?;
             }
-            record.set_mac(grants.mac(&record.granted())?);
+            record.set_mac(grants.mac(&record.granted()?)?);
             ContentRecord::Access(record)
         }
         other => other,

@@ -169,7 +169,7 @@ impl<'a> Comparison<'a> {
                     self.policies.meet(&policy, |ours| ours.granted() == policy.granted())?;
                 }
                 AccessRecord::AuthSetting(setting) => {
-                    self.settings.meet(&setting, |ours| ours.granted() == setting.granted())?;
+                    self.settings.meet(&setting, |ours| ours.setting == setting.setting)?;
                 }
                 // Nobody knows these by a name.
                 AccessRecord::SecretId(_) | AccessRecord::ServiceToken(_) => {}

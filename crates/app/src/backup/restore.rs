@@ -272,7 +272,7 @@ fn read_chunks(
         if !is_restored(&record, request) {
             continue;
         }
-        let size = record.encode().len();
+        let size = record.encode().map_err(std::io::Error::other)?.len();
         if chunk.len() >= STAGED_RECORDS_MAX || (bytes + size > STAGED_BYTES_MAX && bytes > 0) {
             if sender.blocking_send(std::mem::take(&mut chunk)).is_err() {
                 return Ok(None);

@@ -5,15 +5,16 @@ mod secret_ids;
 use std::net::IpAddr;
 
 use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::allowlist::Allowlist;
 use hyperion_vault_core::auth::{AppRole, AppRoleId, AppRoleSecretId, AuthName, TokenSettings};
-use hyperion_vault_core::policy::CallPermit;
+use hyperion_vault_core::policy::{Permit, call};
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::{IssueServiceToken, LoginWithSecretId};
 use hyperion_vault_core::state::table::{auth_settings, secret_ids as table};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_core::token::TokenFingerprint;
 
-pub use secret_ids::{MadeSecretId, SecretIdInput, WhichSecretId};
+pub use secret_ids::{MadeSecretId, SecretIdInput};
 
 use super::issue::{Admitted, allows};
 use super::settings::{invalid, name};
@@ -82,9 +83,7 @@ impl Logins {
     /// [`AppError::Invalid`].
     pub async fn write_app_role(
         &self,
-        _: &CallPermit,
-        mounted: &Mounted,
-        name: &AuthName,
+        permit: &Permit<call::WriteSetting<AppRole>>,
         input: &AppRoleInput,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
@@ -97,7 +96,32 @@ impl Logins {
             secret_id_uses_max: None,
             secret_id_allowed_ips: None,
         };
-        self.change(mounted, name, audit, |old| input.apply(old, &new)).await
+        self.settings.write(permit, audit, |old| input.apply(old, &new)).await
+    }
+
+    /// Returns `None` if the role doesn't exist.
+    ///
+    /// # Errors
+    /// [`AppError::Internal`] if its row was altered.
+    pub fn role_id(&self, permit: &Permit<call::ReadRoleId>) -> Result<Option<AuthName>, AppError> {
+        Ok(self.settings.named(permit.target())?.map(|role| role.role_id))
+    }
+
+    /// Changes only the role ID of an existing role.
+    ///
+    /// # Errors
+    /// [`AppError::NotFound`] for an unknown role.
+    pub async fn set_role_id(
+        &self,
+        permit: &Permit<call::SetRoleId>,
+        role_id: &str,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        let change = |old: Option<AppRole>| {
+            let old = old.ok_or(AppError::NotFound("no such role"))?;
+            Ok(AppRole { role_id: name("role_id", role_id)?, ..old })
+        };
+        self.settings.change(permit, audit, change).await
     }
 
     /// A token for the holder of a role id and a secret id.
@@ -154,6 +178,12 @@ impl Logins {
     ) -> Result<MadeToken, LoginError> {
         let mut metadata = Vec::new();
         if let Some(secret_id) = &secret_id {
+            // The role may have been restricted since the secret ID was issued.
+            if !is_within(secret_id.grant.token_allowed_ips.as_deref(), role.token.allowed_ips.as_deref()) {
+                let reason =
+                    "the secret ID's token_bound_cidrs exceed those of the role; issue a new secret ID";
+                return Err(LoginError::not_admitted("secret ID exceeds the role's CIDRs", reason));
+            }
             let own = secret_id.grant.metadata.iter();
             metadata.extend(own.map(|(key, value)| (key.to_owned(), value.to_owned())));
             if let Some(own) = &secret_id.grant.token_allowed_ips {
@@ -166,6 +196,7 @@ impl Logins {
             display_name: mounted.name().to_string(),
             metadata,
             settings: &role.token,
+            groups: None,
         };
         let command = |issue: IssueServiceToken| match &secret_id {
             None => Command::IssueServiceToken(issue),
@@ -197,7 +228,7 @@ impl Logins {
         let fingerprint = TokenFingerprint::of(secret_id.as_bytes());
         let now = self.replica.now(view)?;
         let found = table::by_fingerprint(&**view, role.id, &fingerprint)?.filter(|found| found.live(now));
-        found.map(|found| self.authentic_secret_id(found)).transpose().map(Option::flatten)
+        found.map(|found| self.grants.authentic(found)).transpose().map(Option::flatten)
     }
 
     /// A random id in the form of a UUID, which is what clients know.
@@ -207,6 +238,13 @@ impl Logins {
         let parts = [0..8, 8..12, 12..16, 16..20, 20..32].map(|part| hex.get(part).unwrap_or_default());
         name("role_id", &parts.join("-"))
     }
+}
+
+/// Whether the networks of a secret ID lie within those of its role. A secret ID without networks inherits the role's.
+fn is_within(own: Option<&[String]>, role: Option<&[String]>) -> bool {
+    let (Some(own), Some(role)) = (own, role) else { return true };
+    let [own, role] = [own, role].map(|entries| Allowlist::parse(&entries.join(",")).ok());
+    role.zip(own).is_some_and(|(role, own)| role.covers(&own))
 }
 
 fn without_line_break(text: &str) -> &str {

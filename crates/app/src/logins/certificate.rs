@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthName, CertificateRole};
-use hyperion_vault_core::service_token::TokenText;
+use hyperion_vault_core::auth::{AuthName, CertificateRole, MethodSetting};
+use hyperion_vault_core::service_token::{TokenGrant, TokenText};
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::time::Timestamp;
 use rustls::RootCertStore;
@@ -21,9 +21,9 @@ use rustls::server::WebPkiClientVerifier;
 use super::issue::Admitted;
 use super::settings::{SettingInput, invalid};
 use super::token_input::TokenSettingsInput;
-use super::{LoginError, Logins, MethodSetting, Mounted, Origin};
+use super::{LoginError, Logins, Mounted, Origin};
 use crate::error::AppError;
-use crate::service_tokens::MadeToken;
+use crate::service_tokens::{MadeToken, renewal_refused};
 use names::CertificateNames;
 
 /// Certificates that a client may show, its own first.
@@ -129,6 +129,20 @@ fn admit(
     }
 }
 
+/// Checks that the connection presents the certificate used at login, and that the role still accepts it.
+pub(super) fn check_renewal(
+    role: &CertificateRole,
+    grant: &TokenGrant,
+    presented: &PresentedCertificates,
+    now: Timestamp,
+) -> Result<(), AppError> {
+    let names = admit(role, presented, now).map_err(renewal_refused)?;
+    if names.metadata().iter().any(|(key, value)| grant.metadata.get(key) != Some(value)) {
+        return Err(renewal_refused("the client certificate differs from the one used at login"));
+    }
+    Ok(())
+}
+
 fn is_issued_by(
     authorities: &[CertificateDer<'static>],
     own: &CertificateDer<'static>,
@@ -176,6 +190,7 @@ impl Logins {
                     display_name: format!("{}-{display_name}", mounted.name()),
                     metadata: metadata.into_iter().collect(),
                     settings: &role.token,
+                    groups: None,
                 };
                 self.issue(mounted, origin, admitted, audit, Command::IssueServiceToken).await
             }

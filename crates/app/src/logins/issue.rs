@@ -12,16 +12,19 @@ use hyperion_vault_core::state::command::IssueServiceToken;
 use hyperion_vault_core::state::{Command, Effect, Refusal};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
+use hyperion_vault_core::token_limits::{
+    LimitError, LimitSources, ParentLimits, RequestedLimits, TokenLimits,
+};
 use zeroize::Zeroizing;
 
 use super::{LoginError, Logins, Mounted, Origin};
 use crate::error::AppError;
 use crate::replica::ChangeError;
-use crate::service_tokens::{MadeToken, TTL_MAX};
+use crate::service_tokens::{MadeToken, signed_issue};
 use crate::tokens::marked_token;
 
 /// The life of a login's token where nothing is said.
-const TTL_DEFAULT: Seconds = Seconds::new(3_600);
+pub(crate) const LOGIN_TTL_DEFAULT: Seconds = Seconds::new(3_600);
 
 /// Somebody who showed who it is.
 pub(super) struct Admitted<'a> {
@@ -30,6 +33,8 @@ pub(super) struct Admitted<'a> {
     pub display_name: String,
     pub metadata: Vec<(String, String)>,
     pub settings: &'a TokenSettings,
+    /// The group mappings that contributed to `settings`.
+    pub groups: Option<Vec<AuthName>>,
 }
 
 impl Logins {
@@ -54,8 +59,8 @@ impl Logins {
         // From here on the record says who it is. What comes later by this token names its accessor.
         audit.actor(grant.identity.as_str());
         audit.about(&accessor.to_string());
-        let mac = self.grants.mac(&grant.granted())?;
-        match self.replica.change(command(IssueServiceToken { grant, mac }), audit).await {
+        let issue = signed_issue(&self.replica, &self.grants, grant)?;
+        match self.replica.change(command(issue), audit).await {
             Ok(Effect::ServiceToken(row)) => Ok(MadeToken { token, row: *row, warnings: Vec::new() }),
             Ok(_) => Err(AppError::internal("a login had another effect").into()),
             Err(ChangeError::Refused(refusal @ Refusal::TokenTooLarge)) => {
@@ -107,7 +112,7 @@ fn grant(
     now: Timestamp,
 ) -> Result<TokenGrant, AppError> {
     let settings = admitted.settings;
-    let lives = Lives::of(settings, mounted.mount(), origin.session_max);
+    let limits = login_limits(settings, mounted.mount(), origin.session_max, now)?;
     let metadata = admitted.metadata.iter().map(|(key, value)| (key.as_str(), value.as_str()));
     let metadata = TokenMetadata::parse(metadata);
     Ok(TokenGrant {
@@ -123,12 +128,13 @@ fn grant(
         metadata: metadata.map_err(|error| AppError::Invalid(format!("the token's metadata: {error}")))?,
         is_login: true,
         is_renewable: origin.session_max.is_none(),
-        expires_at: Some(now.plus(lives.ttl)),
-        ttl: Some(lives.ttl),
-        explicit_max_ttl: settings.explicit_max_ttl,
-        max_ttl: lives.max_ttl,
-        period: settings.period,
-        uses_max: settings.uses_max,
+        expires_at: limits.expires_at,
+        ttl: limits.expires_at.map(|end| end.since(now)),
+        explicit_max_ttl: limits.explicit_max_ttl,
+        max_ttl: limits.max_ttl,
+        period: limits.period,
+        uses_max: limits.uses_max,
+        groups: admitted.groups.clone(),
         parent: None,
         allowed_ips: settings.allowed_ips.clone(),
         token_role: None,
@@ -144,25 +150,20 @@ fn policies(settings: &TokenSettings) -> Result<PolicyNames, AppError> {
     PolicyNames::new(names).map_err(|error| AppError::Invalid(format!("a token {error}")))
 }
 
-struct Lives {
-    ttl: Seconds,
-    max_ttl: Option<Seconds>,
-}
-
-impl Lives {
-    /// What the role says goes before what its method says, and that before what the vault does; the shortest maximum counts.
-    /// A session lives no longer than one may.
-    fn of(settings: &TokenSettings, mount: &AuthMount, session_max: Option<Seconds>) -> Lives {
-        if let Some(period) = settings.period {
-            let latest = [settings.explicit_max_ttl, session_max].into_iter().flatten().min();
-            return Lives { ttl: latest.map_or(period, |latest| period.min(latest)), max_ttl: None };
-        }
-        let max_ttl = [settings.max_ttl, mount.max_ttl].into_iter().flatten().min();
-        let latest =
-            [max_ttl, settings.explicit_max_ttl, session_max, Some(TTL_MAX)].into_iter().flatten().min();
-        let ttl = settings.ttl.or(mount.default_ttl).or(session_max).unwrap_or(TTL_DEFAULT);
-        Lives { ttl: latest.map_or(ttl, |latest| ttl.min(latest)), max_ttl }
-    }
+fn login_limits(
+    role: &TokenSettings,
+    mount: &AuthMount,
+    session_max: Option<Seconds>,
+    now: Timestamp,
+) -> Result<TokenLimits, LimitError> {
+    let sources = LimitSources {
+        mount: mount.into(),
+        role,
+        parent: ParentLimits::default(),
+        request: RequestedLimits { max_ttl: session_max, ..RequestedLimits::default() },
+        fallback_ttl: session_max.or(Some(LOGIN_TTL_DEFAULT)),
+    };
+    sources.resolve(now, now)
 }
 
 /// As much of a text as goes with a token. It only tells people whose that is.
@@ -197,7 +198,11 @@ mod tests {
 
     #[test]
     fn a_token_lives_an_hour_unless_something_else_is_said() {
-        let life = |settings: &TokenSettings, mount: &AuthMount| Lives::of(settings, mount, None).ttl.get();
+        let ttl = |settings: &TokenSettings, mount: &AuthMount, session_max| {
+            let limits = login_limits(settings, mount, session_max, Timestamp::EPOCH).unwrap();
+            limits.expires_at.unwrap().since(Timestamp::EPOCH).get()
+        };
+        let life = |settings: &TokenSettings, mount: &AuthMount| ttl(settings, mount, None);
         let role = |ttl: Option<u64>, max_ttl: Option<u64>| TokenSettings {
             ttl: ttl.map(Seconds::new),
             max_ttl: max_ttl.map(Seconds::new),
@@ -207,10 +212,10 @@ mod tests {
         assert_eq!(life(&role(None, None), &mount(Some(60), None)), 60);
         assert_eq!(life(&role(Some(30), None), &mount(Some(60), None)), 30);
         assert_eq!(life(&role(None, Some(20)), &mount(Some(60), Some(40))), 20);
-        assert_eq!(life(&role(Some(u64::MAX), None), &mount(None, None)), TTL_MAX.get());
+        assert_eq!(life(&role(Some(u64::MAX), None), &mount(None, None)), 32 * 86_400);
         let periodic = TokenSettings { period: Some(Seconds::new(90)), ..role(Some(30), Some(60)) };
-        assert_eq!(life(&periodic, &mount(None, None)), 90);
-        let session = |settings| Lives::of(&settings, &mount(None, None), Some(Seconds::new(50))).ttl.get();
+        assert_eq!(life(&periodic, &mount(None, None)), 60);
+        let session = |settings| ttl(&settings, &mount(None, None), Some(Seconds::new(50)));
         assert_eq!(
             [role(None, None), role(Some(30), None), role(Some(60), None), periodic].map(session),
             [50, 30, 50, 50]

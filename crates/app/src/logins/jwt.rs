@@ -19,7 +19,7 @@ use std::str::FromStr;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AuthName, JwtConfig, JwtKeys, JwtRole};
-use hyperion_vault_core::policy::CallPermit;
+use hyperion_vault_core::policy::{Permit, call};
 use hyperion_vault_core::state::Command;
 use jsonwebtoken::Algorithm;
 use zeroize::Zeroizing;
@@ -148,13 +148,12 @@ impl Logins {
     /// [`AppError::Invalid`].
     pub async fn write_jwt_config(
         &self,
-        _: &CallPermit,
-        mounted: &Mounted,
+        permit: &Permit<call::WriteSetting<JwtConfig>>,
         input: &JwtConfigInput,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let secret = input.client_secret.as_ref();
-        let secret = secret.map(|secret| self.seal_text(mounted.name(), secret)).transpose()?;
+        let secret = secret.map(|secret| self.seal_text(permit.target().mount(), secret)).transpose()?;
         let config = JwtConfig { client_secret: secret, ..input.config()? };
         match Source::of(&config) {
             None => drop(public_keys(&config)?),
@@ -164,7 +163,7 @@ impl Logins {
                     .map_err(|error| AppError::Invalid(format!("the issuer's keys can't be had: {error}")))?;
             }
         }
-        self.change(mounted, &AuthName::default(), audit, |_| Ok(config.clone())).await
+        self.settings.write(permit, audit, |_| Ok(config.clone())).await
     }
 
     /// A token for the bearer of an issuer's token. Without a role, that of the method.
@@ -197,9 +196,10 @@ impl Logins {
     ) -> Result<MadeToken, LoginError> {
         let claims::Subject { name, mut metadata, groups } = subject;
         metadata.push(("role".to_owned(), role_name.to_string()));
-        let settings = self.with_groups(mounted, role.token, &groups)?;
+        let (settings, groups) = self.with_groups(mounted, role.token, &groups)?;
         let display_name = format!("{}-{name}", mounted.name());
-        let admitted = Admitted { subject: &name, display_name, metadata, settings: &settings };
+        let admitted =
+            Admitted { subject: &name, display_name, metadata, settings: &settings, groups: Some(groups) };
         self.issue(mounted, origin, admitted, audit, Command::IssueServiceToken).await
     }
 

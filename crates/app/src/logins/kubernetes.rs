@@ -2,7 +2,7 @@
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AuthName, KubernetesConfig, KubernetesRole};
-use hyperion_vault_core::policy::CallPermit;
+use hyperion_vault_core::policy::{Permit, call};
 use hyperion_vault_core::state::Command;
 use jsonwebtoken::dangerous::insecure_decode_claims;
 use serde::{Deserialize, Serialize};
@@ -158,8 +158,7 @@ impl Logins {
     /// [`AppError::Invalid`].
     pub async fn write_kubernetes_config(
         &self,
-        _: &CallPermit,
-        mounted: &Mounted,
+        permit: &Permit<call::WriteSetting<KubernetesConfig>>,
         input: &KubernetesConfigInput,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
@@ -174,9 +173,11 @@ impl Logins {
             host: checked_url("kubernetes_host", input.host.trim_end_matches('/'))?,
             no_local_ca: input.no_local_ca,
             ca_pem: input.ca_pem.clone().filter(|pem| !pem.trim().is_empty()),
-            reviewer_jwt: reviewer.map(|jwt| self.seal_text(mounted.name(), jwt.trim())).transpose()?,
+            reviewer_jwt: reviewer
+                .map(|jwt| self.seal_text(permit.target().mount(), jwt.trim()))
+                .transpose()?,
         };
-        self.change(mounted, &AuthName::default(), audit, |_| Ok(config.clone())).await
+        self.settings.write(permit, audit, |_| Ok(config.clone())).await
     }
 
     /// A token for a service account, if the API server says that its token is right.
@@ -224,6 +225,7 @@ impl Logins {
             display_name: format!("{}-{}-{}", mounted.name(), account.namespace, account.name),
             metadata: metadata.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
             settings: &role.token,
+            groups: None,
         };
         self.issue(mounted, origin, admitted, audit, Command::IssueServiceToken).await
     }

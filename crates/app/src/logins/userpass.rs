@@ -1,8 +1,8 @@
 //! People with a name and a password.
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthName, User};
-use hyperion_vault_core::policy::CallPermit;
+use hyperion_vault_core::auth::{AuthName, GuardedBytes, User};
+use hyperion_vault_core::policy::{Permit, call};
 use hyperion_vault_core::state::Command;
 use zeroize::Zeroizing;
 
@@ -31,18 +31,13 @@ impl Logins {
     /// [`AppError::Invalid`], also for a new user without a password.
     pub async fn write_user(
         &self,
-        _: &CallPermit,
-        mounted: &Mounted,
-        name: &AuthName,
+        permit: &Permit<call::WriteSetting<User>>,
         input: UserInput,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let UserInput { password, token } = input;
         let hash = match password {
-            Some(password) if password.is_empty() || password.len() > PASSWORD_BYTES_MAX => {
-                return Err(invalid("password", format_args!("must have 1 to {PASSWORD_BYTES_MAX} bytes")));
-            }
-            Some(password) => Some(self.passwords.hash(password, self.random()).await?),
+            Some(password) => Some(self.hash_password(password).await?),
             None => None,
         };
         let change = |old: Option<User>| {
@@ -50,7 +45,48 @@ impl Logins {
             let password_hash = hash.clone().or(old_hash).ok_or_else(|| invalid("password", "is missing"))?;
             Ok(User { password_hash, token: token.apply(old_token.unwrap_or_default())? })
         };
-        self.change(mounted, &lower(name)?, audit, change).await
+        self.settings.write(permit, audit, change).await
+    }
+
+    /// Changes only the password of an existing user.
+    ///
+    /// # Errors
+    /// [`AppError::Invalid`] for an unknown user or an empty password.
+    pub async fn set_password(
+        &self,
+        permit: &Permit<call::SetUserPassword>,
+        password: Zeroizing<String>,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        let hash = self.hash_password(password).await?;
+        let change =
+            |old: Option<User>| Ok(User { password_hash: hash.clone(), ..old.ok_or_else(unknown_user)? });
+        self.settings.change(permit, audit, change).await
+    }
+
+    /// Changes only the policies of an existing user.
+    ///
+    /// # Errors
+    /// [`AppError::Invalid`] for an unknown user.
+    pub async fn set_user_policies(
+        &self,
+        permit: &Permit<call::SetUserPolicies>,
+        policies: Option<Vec<String>>,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        let input = TokenSettingsInput { policies, ..TokenSettingsInput::default() };
+        let change = |old: Option<User>| {
+            let old = old.ok_or_else(unknown_user)?;
+            Ok(User { token: input.apply(old.token)?, ..old })
+        };
+        self.settings.change(permit, audit, change).await
+    }
+
+    async fn hash_password(&self, password: Zeroizing<String>) -> Result<GuardedBytes, AppError> {
+        if password.is_empty() || password.len() > PASSWORD_BYTES_MAX {
+            return Err(invalid("password", format_args!("must have 1 to {PASSWORD_BYTES_MAX} bytes")));
+        }
+        self.passwords.hash(password, self.random()).await
     }
 
     /// A token for somebody with the right password.
@@ -71,6 +107,7 @@ impl Logins {
                     display_name: format!("{}-{name}", mounted.name()),
                     metadata: vec![("username".to_owned(), name.to_string())],
                     settings: &user.token,
+                    groups: None,
                 };
                 self.issue(mounted, origin, admitted, audit, Command::IssueServiceToken).await
             }
@@ -96,7 +133,6 @@ impl Logins {
     }
 }
 
-/// Users are found by their names in lower case.
-pub(super) fn lower(name: &AuthName) -> Result<AuthName, AppError> {
-    AuthName::parse(&name.as_str().to_lowercase()).map_err(|error| invalid("username", error))
+fn unknown_user() -> AppError {
+    invalid("username", "does not exist")
 }

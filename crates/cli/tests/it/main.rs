@@ -56,6 +56,7 @@ mod trail;
 mod unread_output;
 mod validators;
 mod vault;
+mod vault_access;
 mod vault_clients;
 
 use hyperion_vault_fixtures::{emulator, postgres_server};

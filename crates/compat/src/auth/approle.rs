@@ -3,24 +3,26 @@
 use std::collections::BTreeMap;
 
 use hyperion_vault_api::time::rfc3339;
-use hyperion_vault_app::logins::{
-    AppRoleInput, LoginError, MadeSecretId, Mounted, Origin, SecretIdInput, WhichSecretId,
-};
+use hyperion_vault_app::logins::{AppRoleInput, LoginError, MadeSecretId, Mounted, Origin, SecretIdInput};
 use hyperion_vault_app::service_tokens::MadeToken;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AppRole, AppRoleSecretId, SecretIdGrant};
-use hyperion_vault_core::policy::CallPermit;
+use hyperion_vault_core::policy::call::{
+    CreateSecretId, DestroySecretId, ListSecretIds, LookUpSecretId, NewSecretId, ReadRoleId, SecretIdPath,
+    SecretIdSelector, SetRoleId,
+};
 use hyperion_vault_pipeline::RequestError;
 use serde::Serialize;
 use zeroize::Zeroizing;
 
 use super::token_fields::{self, TokenFields, count, secs};
-use super::{Change, Found, Subject, auth_name, needed};
+use super::{Management, keys_reply, needed, unsupported};
 use crate::VaultApi;
 use crate::envelope::to_json;
 use crate::error::invalid;
 use crate::fields::Fields;
-use crate::reply::Reply;
+use crate::reply::{Replied, Reply};
+use crate::route::Verb::{Delete, List, Read, Write};
 
 /// When a secret id ends that has no end: the zero of Go's clocks, which clients know.
 const NEVER: &str = "0001-01-01T00:00:00Z";
@@ -41,59 +43,61 @@ struct RoleId<'a> {
     role_id: &'a str,
 }
 
-pub(super) fn read(api: &VaultApi, permit: &CallPermit, subject: &Subject) -> Found {
-    let name = match subject.rest().as_slice() {
-        ["role", name] | ["role", name, "role-id"] => auth_name(name)?,
-        _ => return Ok(None),
-    };
-    let role = api.logins.read::<AppRole>(permit, &subject.mounted, &name)?;
-    let Some(role) = role else { return Ok(Some(Reply::missing())) };
-    if subject.rest.len() == 3 {
-        return Ok(Some(Reply::of(&RoleId { role_id: role.role_id.as_str() })));
-    }
-    Ok(Some(Reply::of(&Shown {
-        bind_secret_id: role.needs_secret_id,
-        local_secret_ids: false,
-        secret_id_bound_cidrs: role.secret_id_allowed_ips,
-        secret_id_num_uses: role.secret_id_uses_max.unwrap_or_default(),
-        secret_id_ttl: secs(role.secret_id_ttl),
-        token: TokenFields::of(&role.token),
-    })))
-}
-
-pub(super) fn list(
-    api: &VaultApi,
-    permit: &CallPermit,
-    subject: &Subject,
-) -> Result<Option<Vec<String>>, RequestError> {
-    match subject.rest().as_slice() {
-        ["role"] => Ok(Some(api.logins.names::<AppRole>(permit, &subject.mounted)?)),
-        ["role", name, "secret-id"] => {
-            let accessors = api.logins.secret_ids(permit, &subject.mounted, &auth_name(name)?)?;
-            Ok(Some(accessors.unwrap_or_default().iter().map(ToString::to_string).collect()))
+impl Shown {
+    fn of(role: AppRole) -> Shown {
+        Shown {
+            bind_secret_id: role.needs_secret_id,
+            local_secret_ids: false,
+            secret_id_bound_cidrs: role.secret_id_allowed_ips,
+            secret_id_num_uses: role.secret_id_uses_max.unwrap_or_default(),
+            secret_id_ttl: secs(role.secret_id_ttl),
+            token: TokenFields::of(&role.token),
         }
-        _ => Ok(None),
     }
 }
 
-pub(super) async fn write(change: Change<'_>, audit: &mut AuditContext) -> Found {
-    let Change { api, permit, subject, fields } = &change;
-    let (name, input) = match subject.rest().as_slice() {
-        ["role", name] => (auth_name(name)?, role_input(fields)?),
-        ["role", name, "role-id"] => {
-            let role_id = Some(needed(fields.text("role_id")?, "role_id")?);
-            (auth_name(name)?, AppRoleInput { role_id, ..AppRoleInput::default() })
+pub(super) async fn manage(request: &Management<'_>, audit: &mut AuditContext) -> Replied {
+    match (request.verb, request.subject.rest().as_slice()) {
+        (List, ["role"]) => request.list::<AppRole>(),
+        (Read, ["role", name]) => request.read(request.name(name)?, Shown::of),
+        (Write, ["role", name]) => write_role(request, name, audit).await,
+        (Delete, ["role", name]) => request.delete::<AppRole>(name, audit).await,
+        (Read, ["role", name, "role-id"]) => read_role_id(request, name),
+        (Write, ["role", name, "role-id"]) => set_role_id(request, name, audit).await,
+        (List, ["role", name, "secret-id"]) => list_secret_ids(request, name),
+        (Write, ["role", name, "secret-id"]) => create_secret_id(request, name, None, audit).await,
+        (Write, ["role", name, "custom-secret-id"]) => {
+            let custom = Zeroizing::new(needed(request.fields.text("secret_id")?, "secret_id")?);
+            create_secret_id(request, name, Some(&custom), audit).await
         }
-        ["role", _, ..] => return write_secret_id(&change, audit).await,
-        _ => return Ok(None),
-    };
-    // A role id alone makes no role.
-    if subject.rest.len() == 3 && api.logins.read::<AppRole>(permit, &subject.mounted, &name)?.is_none() {
-        return Ok(Some(Reply::missing()));
+        (Write, ["role", name, kind @ ("secret-id" | "secret-id-accessor"), "lookup"]) => {
+            look_up_secret_id(request, name, &Named::read(kind, request.fields)?)
+        }
+        (Write, ["role", name, kind @ ("secret-id" | "secret-id-accessor"), "destroy"]) => {
+            destroy_secret_id(request, name, &Named::read(kind, request.fields)?, audit).await
+        }
+        _ => Ok(unsupported()),
     }
-    let warnings = change.warnings(audit)?;
-    api.logins.write_app_role(permit, &subject.mounted, &name, &input, audit).await?;
-    Ok(Some(Reply::nothing().warning(warnings)))
+}
+
+async fn write_role(request: &Management<'_>, name: &str, audit: &mut AuditContext) -> Replied {
+    let permit = request.permit_write(request.name(name)?)?;
+    let (input, warnings) = (role_input(request.fields)?, request.warnings(audit)?);
+    request.api.logins.write_app_role(&permit, &input, audit).await?;
+    Ok(Reply::nothing().warning(warnings))
+}
+
+fn read_role_id(request: &Management<'_>, name: &str) -> Replied {
+    let found = request.api.logins.role_id(&request.caller.permit(ReadRoleId(request.name(name)?))?)?;
+    Ok(found.map_or_else(Reply::missing, |id| Reply::of(&RoleId { role_id: id.as_str() })))
+}
+
+async fn set_role_id(request: &Management<'_>, name: &str, audit: &mut AuditContext) -> Replied {
+    let permit = request.caller.permit(SetRoleId(request.name(name)?))?;
+    let role_id = needed(request.fields.text("role_id")?, "role_id")?;
+    let warnings = request.warnings(audit)?;
+    request.api.logins.set_role_id(&permit, &role_id, audit).await?;
+    Ok(Reply::nothing().warning(warnings))
 }
 
 fn role_input(fields: &Fields<'_>) -> Result<AppRoleInput, RequestError> {
@@ -110,15 +114,6 @@ fn role_input(fields: &Fields<'_>) -> Result<AppRoleInput, RequestError> {
     })
 }
 
-pub(super) async fn delete(change: Change<'_>, audit: &mut AuditContext) -> Found {
-    let name = match change.subject.rest().as_slice() {
-        ["role", name] => auth_name(name)?,
-        _ => return Ok(None),
-    };
-    change.api.logins.delete::<AppRole>(&change.permit, &change.subject.mounted, &name, audit).await?;
-    Ok(Some(Reply::nothing()))
-}
-
 /// Which secret id a body names.
 enum Named {
     SecretId(Zeroizing<String>),
@@ -133,48 +128,60 @@ impl Named {
         Ok(Named::Accessor(needed(fields.text("secret_id_accessor")?, "secret_id_accessor")?))
     }
 
-    fn which(&self) -> WhichSecretId<'_> {
+    /// As in Vault, an unknown accessor is an error and an unknown secret ID is not.
+    fn not_found(&self) -> Reply {
         match self {
-            Named::SecretId(secret_id) => WhichSecretId::SecretId(secret_id),
-            Named::Accessor(accessor) => WhichSecretId::Accessor(accessor),
+            Named::SecretId(_) => Reply::nothing(),
+            Named::Accessor(_) => Reply::missing(),
+        }
+    }
+
+    fn selector(&self) -> SecretIdSelector<'_> {
+        match self {
+            Named::SecretId(secret_id) => SecretIdSelector::SecretId(secret_id),
+            Named::Accessor(accessor) => SecretIdSelector::Accessor(accessor),
         }
     }
 }
 
-async fn write_secret_id(change: &Change<'_>, audit: &mut AuditContext) -> Found {
-    let Change { api, permit, subject, fields } = change;
-    let (logins, mounted) = (&api.logins, &subject.mounted);
-    match subject.rest().as_slice() {
-        ["role", name, kind @ ("secret-id" | "custom-secret-id")] => {
-            let (name, input) = (auth_name(name)?, secret_id_input(fields, *kind == "custom-secret-id")?);
-            let warnings = change.warnings(audit)?;
-            let made = logins.make_secret_id(permit, mounted, &name, input, audit).await?;
-            Ok(Some(made.map_or_else(Reply::missing, |made| made_reply(&made).warning(warnings))))
-        }
-        ["role", name, kind @ ("secret-id" | "secret-id-accessor"), "lookup"] => {
-            let named = Named::read(kind, fields)?;
-            let found = logins.find_secret_id(permit, mounted, &auth_name(name)?, named.which())?;
-            // An unknown accessor is an error, an unknown secret id nothing.
-            let missing = || if *kind == "secret-id" { Reply::nothing() } else { Reply::missing() };
-            Ok(Some(found.map_or_else(missing, |found| Reply::of(&LookedUp::of(&found)))))
-        }
-        ["role", name, kind @ ("secret-id" | "secret-id-accessor"), "destroy"] => {
-            let (name, named) = (auth_name(name)?, Named::read(kind, fields)?);
-            let was_there = logins.revoke_secret_id(permit, mounted, &name, named.which(), audit).await?;
-            let is_missing = !was_there && matches!(named, Named::Accessor(_));
-            Ok(Some(if is_missing { Reply::missing() } else { Reply::nothing() }))
-        }
-        _ => Ok(None),
-    }
+fn list_secret_ids(request: &Management<'_>, name: &str) -> Replied {
+    let accessors =
+        request.api.logins.secret_ids(&request.caller.permit(ListSecretIds(request.name(name)?))?)?;
+    Ok(keys_reply(&accessors.iter().flatten().map(ToString::to_string).collect::<Vec<_>>()))
 }
 
-fn secret_id_input(fields: &Fields<'_>, is_chosen: bool) -> Result<SecretIdInput, RequestError> {
-    let chosen = match is_chosen {
-        true => Some(Zeroizing::new(needed(fields.text("secret_id")?, "secret_id")?)),
-        false => None,
-    };
+async fn create_secret_id(
+    request: &Management<'_>,
+    name: &str,
+    custom: Option<&str>,
+    audit: &mut AuditContext,
+) -> Replied {
+    let permit = request.caller.permit(CreateSecretId(NewSecretId { role: request.name(name)?, custom }))?;
+    let (input, warnings) = (secret_id_input(request.fields)?, request.warnings(audit)?);
+    let made = request.api.logins.make_secret_id(&permit, input, audit).await?;
+    Ok(made.map_or_else(Reply::missing, |made| made_reply(&made).warning(warnings)))
+}
+
+fn look_up_secret_id(request: &Management<'_>, name: &str, named: &Named) -> Replied {
+    let path = SecretIdPath { role: request.name(name)?, selector: named.selector() };
+    let found = request.api.logins.find_secret_id(&request.caller.permit(LookUpSecretId(path))?)?;
+    Ok(found.map_or_else(|| named.not_found(), |found| Reply::of(&LookedUp::of(&found))))
+}
+
+async fn destroy_secret_id(
+    request: &Management<'_>,
+    name: &str,
+    named: &Named,
+    audit: &mut AuditContext,
+) -> Replied {
+    let path = SecretIdPath { role: request.name(name)?, selector: named.selector() };
+    let existed =
+        request.api.logins.revoke_secret_id(&request.caller.permit(DestroySecretId(path))?, audit).await?;
+    Ok(if existed { Reply::nothing() } else { named.not_found() })
+}
+
+fn secret_id_input(fields: &Fields<'_>) -> Result<SecretIdInput, RequestError> {
     Ok(SecretIdInput {
-        chosen,
         metadata: metadata(fields)?,
         ttl: fields.seconds("ttl")?,
         uses_max: count(fields, "num_uses")?,

@@ -7,18 +7,18 @@ use hyperion_vault_app::logins::{
 };
 use hyperion_vault_app::service_tokens::MadeToken;
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthName, Group, JwtConfig, JwtKeys, JwtRole};
-use hyperion_vault_core::policy::CallPermit;
+use hyperion_vault_core::auth::{Group, JwtConfig, JwtKeys, JwtRole};
 use hyperion_vault_pipeline::RequestError;
 use serde::Serialize;
 use zeroize::Zeroizing;
 
 use super::token_fields::{self, TokenFields};
-use super::{Change, Found, Subject, auth_name, needed};
+use super::{Management, needed, unsupported};
 use crate::VaultApi;
 use crate::error::invalid;
 use crate::fields::Fields;
-use crate::reply::Reply;
+use crate::reply::{Replied, Reply};
+use crate::route::Verb::{Delete, List, Read, Write};
 
 #[derive(Default, Serialize)]
 struct ShownConfig {
@@ -101,7 +101,7 @@ struct ShownGroup {
 }
 
 impl ShownGroup {
-    fn of(group: &Group) -> ShownGroup {
+    fn of(group: Group) -> ShownGroup {
         ShownGroup {
             token_policies: group.policies.iter().map(ToString::to_string).collect(),
             token_roles: group.roles.iter().map(ToString::to_string).collect(),
@@ -109,59 +109,34 @@ impl ShownGroup {
     }
 }
 
-pub(super) fn read(api: &VaultApi, permit: &CallPermit, subject: &Subject) -> Found {
-    match subject.rest().as_slice() {
-        ["config"] => {
-            let config = api.logins.read::<JwtConfig>(permit, &subject.mounted, &AuthName::default())?;
-            Ok(Some(config.map_or_else(Reply::missing, |config| Reply::of(&ShownConfig::of(config)))))
+pub(super) async fn manage(request: &Management<'_>, audit: &mut AuditContext) -> Replied {
+    match (request.verb, request.subject.rest().as_slice()) {
+        (Read, ["config"]) => request.read(request.of_mount(), ShownConfig::of),
+        (Write, ["config"]) => write_config(request, audit).await,
+        (List, ["role"]) => request.list::<JwtRole>(),
+        (Read, ["role", name]) => request.read(request.name(name)?, ShownRole::of),
+        (Write, ["role", name]) => request.write(name, role_input, audit).await,
+        (Delete, ["role", name]) => request.delete::<JwtRole>(name, audit).await,
+        (List, ["group"]) => request.list::<Group>(),
+        // Group names may contain slashes.
+        (Read, ["group", name @ ..]) if !name.is_empty() => {
+            request.read(request.name(&name.join("/"))?, ShownGroup::of)
         }
-        ["role", name] => {
-            let role = api.logins.read::<JwtRole>(permit, &subject.mounted, &auth_name(name)?)?;
-            Ok(Some(role.map_or_else(Reply::missing, |role| Reply::of(&ShownRole::of(role)))))
+        (Write, ["group", name @ ..]) if !name.is_empty() => {
+            request.write(&name.join("/"), group_input, audit).await
         }
-        ["group", name @ ..] if !name.is_empty() => {
-            let group = api.logins.read::<Group>(permit, &subject.mounted, &auth_name(&name.join("/"))?)?;
-            Ok(Some(group.map_or_else(Reply::missing, |group| Reply::of(&ShownGroup::of(&group)))))
+        (Delete, ["group", name @ ..]) if !name.is_empty() => {
+            request.delete::<Group>(&name.join("/"), audit).await
         }
-        _ => Ok(None),
+        _ => Ok(unsupported()),
     }
 }
 
-pub(super) fn list(
-    api: &VaultApi,
-    permit: &CallPermit,
-    subject: &Subject,
-) -> Result<Option<Vec<String>>, RequestError> {
-    Ok(match subject.rest().as_slice() {
-        ["role"] => Some(api.logins.names::<JwtRole>(permit, &subject.mounted)?),
-        ["group"] => Some(api.logins.names::<Group>(permit, &subject.mounted)?),
-        _ => None,
-    })
-}
-
-pub(super) async fn write(change: Change<'_>, audit: &mut AuditContext) -> Found {
-    let Change { api, permit, subject, fields } = &change;
-    let (logins, mounted) = (&api.logins, &subject.mounted);
-    let warnings = match subject.rest().as_slice() {
-        ["config"] => {
-            let (input, warnings) = (config_input(fields)?, change.warnings(audit)?);
-            logins.write_jwt_config(permit, mounted, &input, audit).await?;
-            warnings
-        }
-        ["role", name] => {
-            let (name, input, warnings) = (auth_name(name)?, role_input(fields)?, change.warnings(audit)?);
-            logins.write(permit, mounted, &name, &input, audit).await?;
-            warnings
-        }
-        ["group", name @ ..] if !name.is_empty() => {
-            let (name, input) = (auth_name(&name.join("/"))?, group_input(fields)?);
-            let warnings = change.warnings(audit)?;
-            logins.write(permit, mounted, &name, &input, audit).await?;
-            warnings
-        }
-        _ => return Ok(None),
-    };
-    Ok(Some(Reply::nothing().warning(warnings)))
+async fn write_config(request: &Management<'_>, audit: &mut AuditContext) -> Replied {
+    let permit = request.permit_write(request.of_mount())?;
+    let (input, warnings) = (config_input(request.fields)?, request.warnings(audit)?);
+    request.api.logins.write_jwt_config(&permit, &input, audit).await?;
+    Ok(Reply::nothing().warning(warnings))
 }
 
 fn group_input(fields: &Fields<'_>) -> Result<GroupInput, RequestError> {
@@ -225,21 +200,6 @@ fn bound_claims(claims: &Fields<'_>) -> Result<BTreeMap<String, Vec<String>>, Re
         values.into_iter().map(text).collect::<Result<Vec<_>, RequestError>>()
     };
     claims.iter().map(|(name, value)| Ok((name.to_owned(), values(value.get())?))).collect()
-}
-
-pub(super) async fn delete(change: Change<'_>, audit: &mut AuditContext) -> Found {
-    let Change { api, permit, subject, .. } = &change;
-    match subject.rest().as_slice() {
-        ["role", name] => {
-            api.logins.delete::<JwtRole>(permit, &subject.mounted, &auth_name(name)?, audit).await?;
-        }
-        ["group", name @ ..] if !name.is_empty() => {
-            let name = auth_name(&name.join("/"))?;
-            api.logins.delete::<Group>(permit, &subject.mounted, &name, audit).await?;
-        }
-        _ => return Ok(None),
-    }
-    Ok(Some(Reply::nothing()))
 }
 
 pub(super) async fn log_in(

@@ -3,17 +3,17 @@
 use hyperion_vault_app::logins::{KubernetesConfigInput, KubernetesRoleInput, LoginError, Mounted, Origin};
 use hyperion_vault_app::service_tokens::MadeToken;
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthName, KubernetesConfig, KubernetesRole};
-use hyperion_vault_core::policy::CallPermit;
+use hyperion_vault_core::auth::{KubernetesConfig, KubernetesRole};
 use hyperion_vault_pipeline::RequestError;
 use serde::Serialize;
 use zeroize::Zeroizing;
 
 use super::token_fields::{self, TokenFields};
-use super::{Change, Found, Subject, auth_name, needed};
+use super::{Management, needed, unsupported};
 use crate::VaultApi;
 use crate::fields::Fields;
-use crate::reply::Reply;
+use crate::reply::{Replied, Reply};
+use crate::route::Verb::{Delete, List, Read, Write};
 
 /// Without the token that the vault asks with.
 #[derive(Serialize)]
@@ -36,63 +36,48 @@ struct ShownRole {
     token: TokenFields,
 }
 
-pub(super) fn read(api: &VaultApi, permit: &CallPermit, subject: &Subject) -> Found {
-    match subject.rest().as_slice() {
-        ["config"] => {
-            let config =
-                api.logins.read::<KubernetesConfig>(permit, &subject.mounted, &AuthName::default())?;
-            let shown = |config: KubernetesConfig| ShownConfig {
-                disable_iss_validation: true,
-                disable_local_ca_jwt: config.no_local_ca,
-                issuer: "",
-                kubernetes_ca_cert: config.ca_pem.unwrap_or_default(),
-                kubernetes_host: config.host,
-                pem_keys: [],
-                token_reviewer_jwt_set: config.reviewer_jwt.is_some(),
-            };
-            Ok(Some(config.map_or_else(Reply::missing, |config| Reply::of(&shown(config)))))
+impl ShownConfig {
+    fn of(config: KubernetesConfig) -> ShownConfig {
+        ShownConfig {
+            disable_iss_validation: true,
+            disable_local_ca_jwt: config.no_local_ca,
+            issuer: "",
+            kubernetes_ca_cert: config.ca_pem.unwrap_or_default(),
+            kubernetes_host: config.host,
+            pem_keys: [],
+            token_reviewer_jwt_set: config.reviewer_jwt.is_some(),
         }
-        ["role", name] => {
-            let role = api.logins.read::<KubernetesRole>(permit, &subject.mounted, &auth_name(name)?)?;
-            let shown = |role: KubernetesRole| ShownRole {
-                audience: role.audience.unwrap_or_default(),
-                bound_service_account_names: role.service_accounts,
-                bound_service_account_namespaces: role.namespaces,
-                token: TokenFields::of(&role.token),
-            };
-            Ok(Some(role.map_or_else(Reply::missing, |role| Reply::of(&shown(role)))))
-        }
-        _ => Ok(None),
     }
 }
 
-pub(super) fn list(
-    api: &VaultApi,
-    permit: &CallPermit,
-    subject: &Subject,
-) -> Result<Option<Vec<String>>, RequestError> {
-    let rest = subject.rest();
-    let ["role"] = rest.as_slice() else { return Ok(None) };
-    Ok(Some(api.logins.names::<KubernetesRole>(permit, &subject.mounted)?))
+impl ShownRole {
+    fn of(role: KubernetesRole) -> ShownRole {
+        ShownRole {
+            audience: role.audience.unwrap_or_default(),
+            bound_service_account_names: role.service_accounts,
+            bound_service_account_namespaces: role.namespaces,
+            token: TokenFields::of(&role.token),
+        }
+    }
 }
 
-pub(super) async fn write(change: Change<'_>, audit: &mut AuditContext) -> Found {
-    let Change { api, permit, subject, fields } = &change;
-    let (logins, mounted) = (&api.logins, &subject.mounted);
-    let warnings = match subject.rest().as_slice() {
-        ["config"] => {
-            let (input, warnings) = (config_input(fields)?, change.warnings(audit)?);
-            logins.write_kubernetes_config(permit, mounted, &input, audit).await?;
-            warnings
-        }
-        ["role", name] => {
-            let (name, input, warnings) = (auth_name(name)?, role_input(fields)?, change.warnings(audit)?);
-            logins.write(permit, mounted, &name, &input, audit).await?;
-            warnings
-        }
-        _ => return Ok(None),
-    };
-    Ok(Some(Reply::nothing().warning(warnings)))
+pub(super) async fn manage(request: &Management<'_>, audit: &mut AuditContext) -> Replied {
+    match (request.verb, request.subject.rest().as_slice()) {
+        (Read, ["config"]) => request.read(request.of_mount(), ShownConfig::of),
+        (Write, ["config"]) => write_config(request, audit).await,
+        (List, ["role"]) => request.list::<KubernetesRole>(),
+        (Read, ["role", name]) => request.read(request.name(name)?, ShownRole::of),
+        (Write, ["role", name]) => request.write(name, role_input, audit).await,
+        (Delete, ["role", name]) => request.delete::<KubernetesRole>(name, audit).await,
+        _ => Ok(unsupported()),
+    }
+}
+
+async fn write_config(request: &Management<'_>, audit: &mut AuditContext) -> Replied {
+    let permit = request.permit_write(request.of_mount())?;
+    let (input, warnings) = (config_input(request.fields)?, request.warnings(audit)?);
+    request.api.logins.write_kubernetes_config(&permit, &input, audit).await?;
+    Ok(Reply::nothing().warning(warnings))
 }
 
 fn config_input(fields: &Fields<'_>) -> Result<KubernetesConfigInput, RequestError> {
@@ -113,15 +98,6 @@ fn role_input(fields: &Fields<'_>) -> Result<KubernetesRoleInput, RequestError> 
         audience: fields.text("audience")?,
         token: token_fields::read(fields)?,
     })
-}
-
-pub(super) async fn delete(change: Change<'_>, audit: &mut AuditContext) -> Found {
-    let name = match change.subject.rest().as_slice() {
-        ["role", name] => auth_name(name)?,
-        _ => return Ok(None),
-    };
-    change.api.logins.delete::<KubernetesRole>(&change.permit, &change.subject.mounted, &name, audit).await?;
-    Ok(Some(Reply::nothing()))
 }
 
 pub(super) async fn log_in(

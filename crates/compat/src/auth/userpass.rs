@@ -1,73 +1,60 @@
 //! `auth/userpass/…`.
 
-use hyperion_vault_app::logins::{LoginError, Mounted, Origin, TokenSettingsInput, UserInput};
+use hyperion_vault_app::logins::{LoginError, Mounted, Origin, UserInput};
 use hyperion_vault_app::service_tokens::MadeToken;
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthName, User};
-use hyperion_vault_core::policy::CallPermit;
+use hyperion_vault_core::auth::User;
+use hyperion_vault_core::policy::call::{SetUserPassword, SetUserPolicies};
 use hyperion_vault_pipeline::RequestError;
 use zeroize::Zeroizing;
 
 use super::token_fields::{self, TokenFields};
-use super::{Change, Found, Subject, auth_name, needed};
+use super::{Management, needed, unsupported};
 use crate::VaultApi;
 use crate::fields::Fields;
-use crate::reply::Reply;
+use crate::reply::{Replied, Reply};
+use crate::route::Verb::{Delete, List, Read, Write};
 
-/// Users have their names in lower case.
-fn user_name(text: &str) -> Result<AuthName, RequestError> {
-    auth_name(&text.to_lowercase())
-}
-
-/// Never with the password.
-pub(super) fn read(api: &VaultApi, permit: &CallPermit, subject: &Subject) -> Found {
-    let rest = subject.rest();
-    let ["users", name] = rest.as_slice() else { return Ok(None) };
-    let user = api.logins.read::<User>(permit, &subject.mounted, &user_name(name)?)?;
-    Ok(Some(user.map_or_else(Reply::missing, |user| Reply::of(&TokenFields::of(&user.token)))))
-}
-
-pub(super) fn list(
-    api: &VaultApi,
-    permit: &CallPermit,
-    subject: &Subject,
-) -> Result<Option<Vec<String>>, RequestError> {
-    let rest = subject.rest();
-    let ["users"] = rest.as_slice() else { return Ok(None) };
-    Ok(Some(api.logins.names::<User>(permit, &subject.mounted)?))
-}
-
-pub(super) async fn write(change: Change<'_>, audit: &mut AuditContext) -> Found {
-    let Change { api, permit, subject, fields } = &change;
-    let (name, input) = match subject.rest().as_slice() {
-        ["users", name, rest @ ..] => {
-            let input = match rest {
-                [] => input(fields)?,
-                ["password"] => UserInput { token: TokenSettingsInput::default(), ..input(fields)? },
-                ["policies"] => UserInput { password: None, ..input(fields)? },
-                _ => return Ok(None),
-            };
-            (user_name(name)?, input)
+pub(super) async fn manage(request: &Management<'_>, audit: &mut AuditContext) -> Replied {
+    match (request.verb, request.subject.rest().as_slice()) {
+        (List, ["users"]) => request.list::<User>(),
+        (Read, ["users", name]) => {
+            request.read(request.name(name)?, |user: User| TokenFields::of(&user.token))
         }
-        _ => return Ok(None),
-    };
-    let warnings = change.warnings(audit)?;
-    api.logins.write_user(permit, &subject.mounted, &name, input, audit).await?;
-    Ok(Some(Reply::nothing().warning(warnings)))
+        (Write, ["users", name]) => write_user(request, name, audit).await,
+        (Delete, ["users", name]) => request.delete::<User>(name, audit).await,
+        (Write, ["users", name, "password"]) => set_password(request, name, audit).await,
+        (Write, ["users", name, "policies"]) => set_policies(request, name, audit).await,
+        _ => Ok(unsupported()),
+    }
+}
+
+async fn write_user(request: &Management<'_>, name: &str, audit: &mut AuditContext) -> Replied {
+    let permit = request.permit_write(request.name(name)?)?;
+    let (input, warnings) = (input(request.fields)?, request.warnings(audit)?);
+    request.api.logins.write_user(&permit, input, audit).await?;
+    Ok(Reply::nothing().warning(warnings))
+}
+
+async fn set_password(request: &Management<'_>, name: &str, audit: &mut AuditContext) -> Replied {
+    let permit = request.caller.permit(SetUserPassword(request.name(name)?))?;
+    let password = Zeroizing::new(needed(request.fields.text("password")?, "password")?);
+    let warnings = request.ignored_fields(audit)?;
+    request.api.logins.set_password(&permit, password, audit).await?;
+    Ok(Reply::nothing().warning(warnings))
+}
+
+async fn set_policies(request: &Management<'_>, name: &str, audit: &mut AuditContext) -> Replied {
+    let permit = request.caller.permit(SetUserPolicies(request.name(name)?))?;
+    let policies = token_fields::policies(request.fields)?;
+    let warnings = request.ignored_fields(audit)?;
+    request.api.logins.set_user_policies(&permit, policies, audit).await?;
+    Ok(Reply::nothing().warning(warnings))
 }
 
 fn input(fields: &Fields<'_>) -> Result<UserInput, RequestError> {
     let password = fields.text("password")?.filter(|password| !password.is_empty());
     Ok(UserInput { password: password.map(Zeroizing::new), token: token_fields::read(fields)? })
-}
-
-pub(super) async fn delete(change: Change<'_>, audit: &mut AuditContext) -> Found {
-    let name = match change.subject.rest().as_slice() {
-        ["users", name] => user_name(name)?,
-        _ => return Ok(None),
-    };
-    change.api.logins.delete::<User>(&change.permit, &change.subject.mounted, &name, audit).await?;
-    Ok(Some(Reply::nothing()))
 }
 
 pub(super) async fn log_in(

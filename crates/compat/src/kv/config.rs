@@ -1,6 +1,6 @@
 //! `secret/config`: what holds for all secrets of the mount.
 
-use hyperion_vault_core::policy::Capability;
+use hyperion_vault_core::policy::call::WriteKvConfig;
 use hyperion_vault_core::state::command::Setting;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_pipeline::Call;
@@ -20,8 +20,7 @@ struct Config {
     max_versions: u64,
 }
 
-pub(crate) async fn read(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    asked.permit(call, Capability::Read)?;
+pub(crate) async fn read(api: &VaultApi, _: &Asked, _: &mut Call) -> Replied {
     let settings = api.mounts.secrets()?;
     Ok(Reply::of(&Config {
         cas_required: settings.requires_check_and_set,
@@ -31,9 +30,7 @@ pub(crate) async fn read(api: &VaultApi, asked: &Asked, call: &mut Call) -> Repl
 }
 
 pub(crate) async fn write(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    asked.permit(call, Capability::Update)?;
-    let body = call.bytes().await?;
-    let permit = asked.permit(call, Capability::Update)?;
+    let (caller, body) = asked.body(call).await?;
     let fields = Fields::parse(&body)?;
     check_metadata_cas(&fields)?;
     let (versions_max, life) = (versions_max(&fields)?, life(&fields)?);
@@ -43,7 +40,7 @@ pub(crate) async fn write(api: &VaultApi, asked: &Asked, call: &mut Call) -> Rep
         apply(life.as_ref(), &mut settings.delete_after);
         settings.requires_check_and_set = requires.unwrap_or(settings.requires_check_and_set);
     };
-    api.mounts.set_secrets(&permit, change, &mut call.audit).await?;
+    api.mounts.configure_kv(&caller.permit(WriteKvConfig(()))?, change, &mut call.audit).await?;
     Ok(Reply::nothing())
 }
 

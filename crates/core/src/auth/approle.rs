@@ -6,6 +6,7 @@ use super::{AuthName, TokenSettings};
 use crate::grant::{self, GrantMac};
 use crate::rotation::expired;
 use crate::service_token::{Accessor, TokenMetadata};
+use crate::state::{EncodeError, encode_after};
 use crate::time::{Seconds, Timestamp};
 use crate::token::TokenFingerprint;
 
@@ -77,9 +78,11 @@ pub struct SecretIdGrant {
 
 impl SecretIdGrant {
     /// What it grants, as the bytes that its MAC is over.
-    #[must_use]
-    pub fn granted(&self) -> Vec<u8> {
-        grant::of_record(grant::SECRET_ID_LABEL, self)
+    ///
+    /// # Errors
+    /// [`EncodeError`].
+    pub fn granted(&self) -> Result<Vec<u8>, EncodeError> {
+        encode_after(grant::SECRET_ID_LABEL, self)
     }
 }
 

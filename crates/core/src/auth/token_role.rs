@@ -27,3 +27,11 @@ pub struct TokenRole {
     #[n(7)]
     pub token: TokenSettings,
 }
+
+impl TokenRole {
+    /// A role that restricts nothing: the starting point of a new role, and the stand-in where a token is created without one.
+    #[must_use]
+    pub fn unrestricted() -> TokenRole {
+        TokenRole { is_renewable: true, ..TokenRole::default() }
+    }
+}

@@ -9,6 +9,7 @@
 
 use std::collections::BTreeMap;
 
+use super::canonical::canonical;
 use super::capability::{Capability, CapabilitySet};
 use super::joined_path::with_joined;
 use super::prefix_table::PrefixTable;
@@ -70,14 +71,18 @@ impl Acl {
     /// Whether a call on this path is allowed that takes these capabilities. Lists have [`Acl::lists`].
     #[must_use]
     pub fn permits(&self, path: &str, needed: impl Into<CapabilitySet>) -> bool {
-        self.is_root || self.closest(path, None).unwrap_or_default().allows(needed.into())
+        self.is_root || self.closest(&canonical(path), None).unwrap_or_default().allows(needed.into())
     }
 
     /// Whether what stands below this path may be listed. It is a folder, with or without a slash at its end.
     #[must_use]
     pub fn lists(&self, path: &str) -> bool {
-        let list = CapabilitySet::from(Capability::List);
-        let ask = |folder: &str| self.of_folder(folder).allows(list);
+        self.permits_folder(path, Capability::List.into())
+    }
+
+    /// Like [`Acl::permits`], but matches the path as a folder.
+    pub(super) fn permits_folder(&self, path: &str, needed: CapabilitySet) -> bool {
+        let ask = |folder: &str| self.of_folder(folder).allows(needed);
         self.is_root || if path.ends_with('/') { ask(path) } else { with_joined(path, "/", ask) }
     }
 
@@ -120,7 +125,8 @@ impl Acl {
 
     /// A path with a slash at its end is also covered by rules without one, if less closely.
     fn of_folder(&self, path: &str) -> CapabilitySet {
-        self.closest(path, path.strip_suffix('/')).unwrap_or_default()
+        let path = canonical(path);
+        self.closest(&path, path.strip_suffix('/')).unwrap_or_default()
     }
 
     /// What the closest rule grants. `alias` is the same path in another form, which counts where the first has none.

@@ -134,11 +134,6 @@ fn a_permit_is_for_its_operation_alone() {
     let permit = holder.authorize(Operation::DeleteCurrent, &SecretName::parse("n").unwrap()).unwrap();
     assert!(permit.name_for(Operation::DeleteCurrent).is_ok());
     assert!(permit.name_for(Action::Delete).is_err(), "what can be undone doesn't allow what can't");
-    let write = CapabilitySet::from(Capability::Update);
-    let permit = holder.authorize_call("sys/policies/acl/ops", write).unwrap();
-    assert_eq!(permit.subject_in("sys/policies/acl/", write), Ok("ops"));
-    assert!(permit.subject_in("sys/policies/acl/", Capability::Delete).is_err());
-    assert!(permit.subject_in("auth/token/", write).is_err());
 }
 
 #[test]

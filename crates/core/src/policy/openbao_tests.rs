@@ -50,7 +50,7 @@ fn answer(holder: &Principal, question: &[&str]) -> String {
         ["list", path] => yes_or_no(holder.acl.lists(path)),
         ["call", needed, path] => {
             let needed: Vec<_> = needed.split(',').map(|name| Capability::parse(name).unwrap()).collect();
-            yes_or_no(holder.authorize_call(path, CapabilitySet::of(&needed)).is_ok())
+            yes_or_no(holder.acl.permits(path, CapabilitySet::of(&needed)))
         }
         ["below", mount] => yes_or_no(holder.acl.reaches_below(mount)),
         _ => panic!("{question:?}"),

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use super::canonical::canonical;
 use super::limits::POLICY_PATH_BYTES_MAX;
 
 /// Why a text is no path of a rule. It isn't repeated.
@@ -35,6 +36,7 @@ impl RulePath {
         let path = text.strip_prefix('/').unwrap_or(text);
         let (body, is_prefix) = path.strip_suffix('*').map_or((path, false), |body| (body, true));
         check(path, body, is_prefix)?;
+        let (path, body) = (&*canonical(path), &*canonical(body));
         Ok(if body.split('/').any(|segment| segment == "+") {
             RulePath::Wildcard(Wildcard::new(path, body, is_prefix))
         } else if is_prefix {

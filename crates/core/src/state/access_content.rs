@@ -14,6 +14,7 @@ use super::table::{Keyed, auth_settings, secret_ids, service_tokens};
 use crate::auth::AppRoleSecretId;
 use crate::grant::GrantMac;
 use crate::service_token::ServiceToken;
+use crate::state::EncodeError;
 
 /// One of these records. A number once used is never used for something else; they stand in a backup in the order of
 /// their numbers.
@@ -63,10 +64,12 @@ impl AccessRecord {
     }
 
     /// What it grants, as the bytes that its MAC is over.
-    #[must_use]
-    pub fn granted(&self) -> Vec<u8> {
+    ///
+    /// # Errors
+    /// [`EncodeError`].
+    pub fn granted(&self) -> Result<Vec<u8>, EncodeError> {
         match self {
-            AccessRecord::Policy(policy) => policy.granted(),
+            AccessRecord::Policy(policy) => Ok(policy.granted()),
             AccessRecord::AuthSetting(setting) => setting.granted(),
             AccessRecord::SecretId(secret_id) => secret_id.grant.granted(),
             AccessRecord::ServiceToken(token) => token.grant.granted(),

@@ -7,6 +7,7 @@ use super::table::{service_tokens, token_fingerprints, tokens};
 use crate::grant::GrantMac;
 use crate::limits::TOKEN_ANCESTORS_MAX;
 use crate::service_token::{Accessor, ServiceToken, TokenParent};
+use crate::state::EncodeError;
 use crate::time::Timestamp;
 use crate::token::{Token, TokenFingerprint, TokenRefusal};
 
@@ -42,10 +43,12 @@ pub enum BearerRefusal {
 
 impl Bearer {
     /// What its row grants, as the bytes that its MAC is over.
-    #[must_use]
-    pub fn granted(&self) -> Vec<u8> {
+    ///
+    /// # Errors
+    /// [`EncodeError`].
+    pub fn granted(&self) -> Result<Vec<u8>, EncodeError> {
         match self {
-            Bearer::Named(token) => token.granted(),
+            Bearer::Named(token) => Ok(token.granted()),
             Bearer::Service(token) => token.grant.granted(),
         }
     }
@@ -76,6 +79,15 @@ impl Bearer {
         match self {
             Bearer::Named(token) => token.live(now),
             Bearer::Service(token) => token.live(now),
+        }
+    }
+
+    /// `None` if the token never expires by itself.
+    #[must_use]
+    pub fn expires_at(&self) -> Option<Timestamp> {
+        match self {
+            Bearer::Named(token) => token.expires_at,
+            Bearer::Service(token) => token.grant.expires_at,
         }
     }
 
@@ -168,7 +180,10 @@ fn named(rows: &dyn Rows, fingerprint: &TokenFingerprint) -> Result<Option<Beare
 
 /// What descends from `parent`, from there on, nearest first; absent where one of them is gone, or where there are more than
 /// [`TOKEN_ANCESTORS_MAX`].
-pub(super) fn ancestors(
+///
+/// # Errors
+/// [`StateFault`].
+pub fn ancestors(
     rows: &dyn Rows,
     mut parent: Option<TokenParent>,
 ) -> Result<Option<Vec<Bearer>>, StateFault> {

@@ -124,6 +124,7 @@ pub use use_service_token::UseServiceToken;
 
 use minicbor::{Decode, Encode};
 
+use crate::state::{EncodeError, encode_after};
 use crate::time::Timestamp;
 
 /// A change of the replicated state. A number once used is never used for something else; a command whose
@@ -285,12 +286,11 @@ pub struct UnreadableProposal(String);
 
 impl Proposal {
     /// The bytes that stand in the log.
-    #[must_use]
-    pub fn encode(&self) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        // Encoding into a vector has no way to fail: the error type of its writer has no values.
-        let Ok(()) = minicbor::encode(self, &mut bytes).map_err(|_| ()) else { return Vec::new() };
-        bytes
+    ///
+    /// # Errors
+    /// [`EncodeError`].
+    pub fn encode(&self) -> Result<Vec<u8>, EncodeError> {
+        encode_after(&[], self)
     }
 
     /// # Errors

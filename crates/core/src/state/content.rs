@@ -17,6 +17,7 @@ use crate::name::SecretName;
 use crate::policy::Role;
 use crate::secret::{Secret, SecretFormat, Version, VersionNumber};
 use crate::service_token::TokenParent;
+use crate::state::{EncodeError, encode_after};
 use crate::target::Target;
 use crate::time::Timestamp;
 use crate::token::{Token, TokenFingerprint};
@@ -52,12 +53,11 @@ pub struct UnreadableRecord;
 
 impl ContentRecord {
     /// The record as it stands in a backup.
-    #[must_use]
-    pub fn encode(&self) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        // Encoding into a vector has no way to fail: the error type of its writer has no values.
-        let Ok(()) = minicbor::encode(self, &mut bytes).map_err(|_| ()) else { return Vec::new() };
-        bytes
+    ///
+    /// # Errors
+    /// [`EncodeError`].
+    pub fn encode(&self) -> Result<Vec<u8>, EncodeError> {
+        encode_after(&[], self)
     }
 
     /// # Errors

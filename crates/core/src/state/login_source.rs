@@ -70,15 +70,25 @@ pub fn login_is_there(rows: &dyn Rows, bearer: &Bearer, now: Timestamp) -> Resul
         _ => return Ok(true),
     };
     // A call is kept as far as there is room: of a mount with the longest name this can't be told.
-    let Some(mount) = mount_of(grant) else { return Ok(true) };
+    let Some(mount) = login_mount(grant) else { return Ok(true) };
     let found = auth_settings::get(rows, &mount, AuthKind::Mount, &AuthName::default())?;
     let Some(found) = found.filter(|found| is_of_then(found, grant, now)) else { return Ok(false) };
     let AuthSetting::Mount(method) = &found.setting else { return Ok(false) };
     let Some((kind, key)) = holder_of(method.method) else { return Ok(false) };
-    // The method puts it there after all that others say.
-    let name = grant.metadata.iter().find(|(own, _)| *own == key);
-    let Some(name) = name.and_then(|(_, name)| AuthName::parse(name).ok()) else { return Ok(true) };
+    let Some(name) = named_in_metadata(grant, key) else { return Ok(true) };
     Ok(auth_settings::get(rows, &mount, kind, &name)?.is_some_and(|found| is_of_then(&found, grant, now)))
+}
+
+/// Returns the kind and name of the role or user that a login token was issued for.
+#[must_use]
+pub fn login_role(grant: &TokenGrant, method: AuthMethod) -> Option<(AuthKind, AuthName)> {
+    let (kind, key) = holder_of(method)?;
+    Some((kind, named_in_metadata(grant, key)?))
+}
+
+/// The auth method writes this key last, so client-supplied metadata can't override it.
+fn named_in_metadata(grant: &TokenGrant, key: &str) -> Option<AuthName> {
+    AuthName::parse(grant.metadata.get(key)?).ok()
 }
 
 /// Whether it was there when the token was issued. One that was deleted and made anew is another, whatever it is called.
@@ -100,7 +110,8 @@ fn holder_of(method: AuthMethod) -> Option<(AuthKind, &'static str)> {
 }
 
 /// The mount of `auth/MOUNT/login`, `auth/MOUNT/login/USER` or `auth/MOUNT/oidc/callback`. It may have slashes; no user has.
-fn mount_of(grant: &TokenGrant) -> Option<AuthName> {
+#[must_use]
+pub fn login_mount(grant: &TokenGrant) -> Option<AuthName> {
     let call = grant.path.as_str().strip_prefix("auth/")?;
     let mount = call.strip_suffix(SIGN_ON_CALL).or_else(|| {
         let (before, last) = call.rsplit_once('/')?;

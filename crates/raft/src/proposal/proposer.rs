@@ -168,7 +168,10 @@ impl Proposer {
         // The leader's stamp is the cluster's time, which one node alone doesn't know.
         self.clock.wait_for_majority().await;
         let proposal = Proposal { stamp: self.clock.now(), command, origin: Some(origin) };
-        let encoded = proposal.encode();
+        let Ok(encoded) = proposal.encode().inspect_err(|error| tracing::error!(%error, "proposal dropped"))
+        else {
+            return WriteResult::Failed(ProposeError::Halted);
+        };
         if !self.free_space.take(encoded.len()) {
             // The reconciler is about to hand over to a node that has space.
             let hands_over = self.successor_with_free_space().is_some();

@@ -193,7 +193,7 @@ impl Run {
         self.outcomes.push(state::apply(&proposal, &mut self.model).unwrap());
         let leader_id = CommittedLeaderId { term: 1, node_id: 1 };
         let log_id = LogId { leader_id, index: self.log.len() as u64 };
-        let payload = EntryPayload::Normal(EncodedProposal(proposal.encode().into()));
+        let payload = EntryPayload::Normal(EncodedProposal(proposal.encode().unwrap().into()));
         self.log.push(Entry { log_id, payload });
     }
 
@@ -326,7 +326,7 @@ async fn a_view_keeps_its_moment() {
     let (view, before) = (on_disk.state.view(), on_disk.rows());
     let delete = Command::DeleteSecret(DeleteSecret { name: name(3) });
     let proposal = Proposal { stamp: Timestamp::from_unix_ms(2), command: delete, origin: None };
-    let payload = EntryPayload::Normal(EncodedProposal(proposal.encode().into()));
+    let payload = EntryPayload::Normal(EncodedProposal(proposal.encode().unwrap().into()));
     on_disk.state.apply(vec![Entry { log_id: blank(10).log_id, payload }]).await.unwrap();
     on_disk.state.checkpoint().await.unwrap();
 

@@ -16,7 +16,6 @@ use hyperion_vault_app::rewrap::RewrapPasses;
 use hyperion_vault_app::roles::Roles;
 use hyperion_vault_app::service_tokens::ServiceTokens;
 use hyperion_vault_app::shares::Shares;
-use hyperion_vault_app::token_roles::TokenRoles;
 use hyperion_vault_app::tokens::Tokens;
 use hyperion_vault_app::wrapping::Wrapping;
 use hyperion_vault_compat::VaultApi;
@@ -130,7 +129,7 @@ impl Parts {
             policies: Policies::new(Arc::clone(replica), Arc::clone(grants)),
             service_tokens: Arc::new(self.service_tokens()),
             logins,
-            token_roles: TokenRoles::new(settings),
+            auth_settings: settings,
             wrapping: Wrapping::new(Arc::clone(replica), Arc::clone(&self.entropy)),
             readiness: self.readiness(),
             replica: Arc::clone(replica),

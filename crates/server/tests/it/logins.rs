@@ -5,21 +5,29 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use hyperion_vault_app::auth_settings::AuthSettings;
+use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::logins::{
     AppRoleInput, IdentityProvider, KubernetesApi, KubernetesConfigInput, KubernetesRoleInput, LoginError,
-    Logins, Mounted, Origin, ProviderError, ProviderQuestion, SecretIdInput, TokenSettingsInput, UserInput,
-    WhichSecretId,
+    Logins, Mounted, Origin, ProviderError, ProviderQuestion, SecretIdInput, SettingInput,
+    TokenSettingsInput, UserInput,
 };
 use hyperion_vault_app::mounts::Mounts;
+use hyperion_vault_app::policies::Policies;
 use hyperion_vault_app::ports::Consensus;
 use hyperion_vault_app::sealing::Sealing;
 use hyperion_vault_app::service_tokens::{ServiceTokens, Which};
+use hyperion_vault_app::worker::Job;
 use hyperion_vault_audit::Actor;
-use hyperion_vault_core::auth::{AuthMethod, AuthMount, AuthName, AuthSetting, User};
-use hyperion_vault_core::policy::{Acl, CallPermit, Capability, Principal, Role};
+use hyperion_vault_core::auth::{
+    AppRoleSecretId, AuthMethod, AuthMount, AuthName, AuthSetting, MethodSetting, SettingName, User,
+};
+use hyperion_vault_core::policy::call::{self, NewSecretId, SecretIdPath, SecretIdSelector, TokenSelector};
+use hyperion_vault_core::policy::{Acl, ApiCall, Permit, Principal, Role};
+use hyperion_vault_core::policy_name::PolicyName;
 use hyperion_vault_core::service_token::{Accessor, TokenText};
 use hyperion_vault_core::state::command::{PutAuthSetting, RaiseFeatureLevel};
 use hyperion_vault_core::state::table::auth_settings::StoredSetting;
+use hyperion_vault_core::state::table::policies::StoredPolicy;
 use hyperion_vault_core::state::{Command, FEATURE_LEVEL, Outcome};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
@@ -63,7 +71,7 @@ struct Scene {
     node: Node,
     logins: Logins,
     kubernetes: Arc<Kubernetes>,
-    permit: CallPermit,
+    settings: Arc<AuthSettings>,
 }
 
 impl Scene {
@@ -77,12 +85,12 @@ impl Scene {
         let logins = Logins::new(
             Arc::clone(&node.replica),
             Arc::clone(&node.grants),
-            settings,
+            Arc::clone(&settings),
             sealing,
             Arc::new(OsEntropy),
             Arc::clone(&kubernetes) as Arc<_>,
         );
-        Scene { world, node, logins, kubernetes, permit: permit() }
+        Scene { world, node, logins, kubernetes, settings }
     }
 
     /// A method at the path that is called as it.
@@ -99,7 +107,7 @@ impl Scene {
         let (mount_name, setting) = (auth_name(name), AuthSetting::Mount(mount));
         let mut put =
             PutAuthSetting { mount: mount_name, name: AuthName::default(), setting, mac, replaces: None };
-        put.mac = self.node.grants.mac(&put.granted()).unwrap();
+        put.mac = self.node.grants.mac(&put.granted().unwrap()).unwrap();
         assert!(matches!(self.world.disk.apply(Command::PutAuthSetting(put)), Outcome::Applied(_)));
         self.logins.mounted(name).unwrap().unwrap()
     }
@@ -109,13 +117,20 @@ impl Scene {
     }
 }
 
-/// For calls that take no more than some permit.
-fn permit() -> CallPermit {
+fn named<S: MethodSetting>(mounted: &Mounted, name: &str) -> SettingName<S> {
+    SettingName::parse(mounted.name().clone(), name).unwrap()
+}
+
+fn write<S: MethodSetting>(mounted: &Mounted, name: &str) -> Permit<call::WriteSetting<S>> {
+    permit(call::WriteSetting(named(mounted, name)))
+}
+
+fn permit<C: ApiCall>(call: C) -> Permit<C> {
     let role = Role::built_in(Timestamp::from_unix_ms(0)).unwrap();
     let acl = Arc::new(Acl::of_role(&role));
     let fingerprint = TokenFingerprint::from_bytes([0; 32]);
     let admin = Principal { token: token("test"), fingerprint, role: Some(role.name), acl };
-    admin.authorize_call("auth/test", Capability::Update).unwrap()
+    admin.permit(call).unwrap()
 }
 
 fn auth_name(text: &str) -> AuthName {
@@ -137,7 +152,7 @@ fn is_wrong<T>(login: &Result<T, LoginError>) -> bool {
 #[tokio::test]
 async fn a_secret_id_logs_in_as_often_as_it_may() {
     let scene = Scene::new().await;
-    let (mounted, name) = (scene.enabled("approle", AuthMethod::AppRole), auth_name("shop"));
+    let (mounted, name) = (scene.enabled("approle", AuthMethod::AppRole), "shop");
     let audit = || scene.node.audit_context();
     let input = AppRoleInput {
         role_id: Some("shop-id".to_owned()),
@@ -145,10 +160,11 @@ async fn a_secret_id_logs_in_as_often_as_it_may() {
         token: TokenSettingsInput { ttl: Some(Seconds::new(60)), ..TokenSettingsInput::default() },
         ..AppRoleInput::default()
     };
-    scene.logins.write_app_role(&scene.permit, &mounted, &name, &input, &mut audit()).await.unwrap();
+    scene.logins.write_app_role(&write(&mounted, name), &input, &mut audit()).await.unwrap();
     let metadata = vec![("host".to_owned(), "a".to_owned())];
     let made = SecretIdInput { metadata, ..SecretIdInput::default() };
-    let made = scene.logins.make_secret_id(&scene.permit, &mounted, &name, made, &mut audit()).await;
+    let create = permit(call::CreateSecretId(NewSecretId { role: named(&mounted, name), custom: None }));
+    let made = scene.logins.make_secret_id(&create, made, &mut audit()).await;
     let made = made.unwrap().unwrap();
     let origin = from("auth/approle/login", CLIENT);
     // As a program reads it from a file.
@@ -166,17 +182,18 @@ async fn a_secret_id_logs_in_as_often_as_it_may() {
     for wrong in [("shop-id", made.secret_id.as_str()), ("other-id", &made.secret_id), ("shop-id", "wrong")] {
         assert!(is_wrong(&scene.logins.log_in_by_app_role(&mounted, wrong, origin, &mut audit()).await));
     }
-    let which = WhichSecretId::SecretId(&made.secret_id);
-    assert!(scene.logins.find_secret_id(&scene.permit, &mounted, &name, which).unwrap().is_none());
+    let path =
+        SecretIdPath { role: named(&mounted, name), selector: SecretIdSelector::SecretId(&made.secret_id) };
+    assert!(scene.logins.find_secret_id(&permit(call::LookUpSecretId(path))).unwrap().is_none());
 }
 
 #[tokio::test]
 async fn a_password_logs_in_and_the_record_says_who_it_was() {
     let scene = Scene::new().await;
-    let (mounted, name) = (scene.enabled("people", AuthMethod::UserPass), auth_name("Ada"));
+    let (mounted, name) = (scene.enabled("people", AuthMethod::UserPass), "Ada");
     let audit = || scene.node.audit_context();
     let input = UserInput { password: Some(secret("right")), ..UserInput::default() };
-    scene.logins.write_user(&scene.permit, &mounted, &name, input, &mut audit()).await.unwrap();
+    scene.logins.write_user(&write(&mounted, name), input, &mut audit()).await.unwrap();
     let origin = from("auth/people/login/ada", CLIENT);
     let login = |name, password| {
         let mut audit = audit();
@@ -192,7 +209,7 @@ async fn a_password_logs_in_and_the_record_says_who_it_was() {
         assert!(is_wrong(&login(wrong.0, wrong.1).await), "{wrong:?}");
     }
     let renamed = UserInput { password: Some(secret("new")), ..UserInput::default() };
-    scene.logins.write_user(&scene.permit, &mounted, &name, renamed, &mut audit()).await.unwrap();
+    scene.logins.write_user(&write(&mounted, name), renamed, &mut audit()).await.unwrap();
     assert!(is_wrong(&login("ada", "right").await) && login("ada", "new").await.is_ok());
 }
 
@@ -206,7 +223,7 @@ async fn a_token_ends_with_its_user_and_with_its_method() {
     for name in ["ada", "eve"] {
         let token = TokenSettingsInput { period: Some(Seconds::new(10)), ..TokenSettingsInput::default() };
         let input = UserInput { password: Some(secret("right")), token };
-        scene.logins.write_user(&scene.permit, &mounted, &auth_name(name), input, &mut audit).await.unwrap();
+        scene.logins.write_user(&write(&mounted, name), input, &mut audit).await.unwrap();
         let path = format!("auth/people/login/{name}");
         let shown = (name, secret("right"));
         let made = scene.logins.log_in_by_password(&mounted, shown, from(&path, CLIENT), &mut audit).await;
@@ -217,17 +234,24 @@ async fn a_token_ends_with_its_user_and_with_its_method() {
     let settings = Arc::new(AuthSettings::new(Arc::clone(&replica), Arc::clone(&grants)));
     let mounts = Mounts::new(Arc::clone(&replica), Arc::clone(&settings), Arc::new(OsEntropy));
     let tokens = ServiceTokens::new(replica, grants, sealing, Arc::new(OsEntropy), settings);
-    let (ada, eve) = (Which::Token(given[0].as_bytes()), Which::Token(given[1].as_bytes()));
-    assert!(tokens.renew(&scene.permit, &eve, None, &mut audit).await.is_ok());
+    let [ada, eve] =
+        [&given[0], &given[1]].map(|token| permit(call::RenewToken(TokenSelector::Token(token))));
+    assert!(tokens.renew(&eve, None, &[], &mut audit).await.is_ok());
 
-    scene.logins.delete::<User>(&scene.permit, &mounted, &auth_name("eve"), &mut audit).await.unwrap();
+    scene
+        .settings
+        .delete::<User>(&permit(call::DeleteSetting(named(&mounted, "eve"))), &mut audit)
+        .await
+        .unwrap();
     assert!(!scene.is_admitted(&given[1]) && scene.is_admitted(&given[0]));
-    assert!(tokens.renew(&scene.permit, &eve, None, &mut audit).await.is_err());
-    assert!(tokens.renew(&scene.permit, &ada, None, &mut audit).await.is_ok());
-    assert_eq!(tokens.accessors(&scene.permit).unwrap().len(), 1);
+    assert!(tokens.renew(&eve, None, &[], &mut audit).await.is_err());
+    assert!(tokens.renew(&ada, None, &[], &mut audit).await.is_ok());
+    assert_eq!(tokens.accessors(&permit(call::ListAccessors(()))).unwrap().len(), 1);
 
-    mounts.disable(&scene.permit, "people", &mut audit).await.unwrap();
-    assert!(!scene.is_admitted(&given[0]) && tokens.find(&ada).unwrap().is_none());
+    mounts.disable(&permit(call::DisableAuthMethod(auth_name("people"))), &mut audit).await.unwrap();
+    assert!(
+        !scene.is_admitted(&given[0]) && tokens.find(&Which::Token(given[0].as_bytes())).unwrap().is_none()
+    );
 }
 
 /// A service account's token, which nobody has signed: whether it is right, Kubernetes says.
@@ -241,14 +265,15 @@ fn account_token(account: &str) -> String {
 #[tokio::test]
 async fn kubernetes_is_asked_by_the_reviewer_s_token_about_accounts_that_a_role_has() {
     let scene = Scene::new().await;
-    let (mounted, name) = (scene.enabled("kubernetes", AuthMethod::Kubernetes), auth_name("shop"));
+    let (mounted, name) = (scene.enabled("kubernetes", AuthMethod::Kubernetes), "shop");
     let audit = || scene.node.audit_context();
     let config = KubernetesConfigInput {
         host: "https://kubernetes.example".to_owned(),
         reviewer_jwt: Some(secret("eyJ-of-the-reviewer")),
         ..KubernetesConfigInput::default()
     };
-    scene.logins.write_kubernetes_config(&scene.permit, &mounted, &config, &mut audit()).await.unwrap();
+    let configure = permit(call::WriteSetting(SettingName::of_mount(mounted.name().clone())));
+    scene.logins.write_kubernetes_config(&configure, &config, &mut audit()).await.unwrap();
     let rows = scene.world.disk.rows();
     let is_in_a_row =
         |text: &str| rows.values().any(|row| row.windows(text.len()).any(|part| part == text.as_bytes()));
@@ -259,7 +284,7 @@ async fn kubernetes_is_asked_by_the_reviewer_s_token_about_accounts_that_a_role_
         audience: Some("vault".to_owned()),
         ..KubernetesRoleInput::default()
     };
-    scene.logins.write(&scene.permit, &mounted, &name, &role, &mut audit()).await.unwrap();
+    scene.settings.write(&write(&mounted, name), &mut audit(), |old| role.apply(old)).await.unwrap();
     let user = json!({"username": "system:serviceaccount:prod:app", "uid": "7"});
     let origin = from("auth/kubernetes/login", CLIENT);
     let login = |jwt: String| {
@@ -293,7 +318,7 @@ async fn a_user_whose_row_was_altered_can_t_log_in() {
     let mut audit = scene.node.audit_context();
     for (name, password) in [("ada", "right"), ("eve", "own")] {
         let input = UserInput { password: Some(secret(password)), ..UserInput::default() };
-        scene.logins.write_user(&scene.permit, &mounted, &auth_name(name), input, &mut audit).await.unwrap();
+        scene.logins.write_user(&write(&mounted, name), input, &mut audit).await.unwrap();
     }
     let mut rows = scene.world.disk.rows();
     let key_of = |name: &str| rows.keys().find(|key| key.ends_with(name.as_bytes())).unwrap().clone();
@@ -308,4 +333,44 @@ async fn a_user_whose_row_was_altered_can_t_log_in() {
     }
     let eve = ("eve", secret("own"));
     assert!(scene.logins.log_in_by_password(&mounted, eve, origin, &mut audit).await.is_ok());
+}
+
+/// An altered policy was displayed, so an admin who saved an edit signed the altered text.
+#[tokio::test]
+async fn an_altered_policy_is_withheld_and_can_be_replaced() {
+    let scene = Scene::new().await;
+    let policies = Policies::new(Arc::clone(&scene.node.replica), Arc::clone(&scene.node.grants));
+    let path = || PolicyName::parse("shop").unwrap().into();
+    let (read, write) = (permit(call::ReadPolicy(path())), permit(call::WritePolicy(path())));
+    let text = r#"path "secret/data/shop" { capabilities = ["read"] }"#;
+    policies.write(&write, text, &mut scene.node.audit_context()).await.unwrap();
+    let mut rows = scene.world.disk.rows();
+    let key = rows.keys().find(|key| key.ends_with(b"shop")).unwrap().clone();
+    edit(&mut rows, &key, |row: &mut StoredPolicy| row.text = text.replace("shop", "*"));
+    scene.world.disk.overwrite(rows);
+    assert_eq!(policies.read(&read), Err(AppError::internal("altered policy row")));
+    policies.write(&write, text, &mut scene.node.audit_context()).await.unwrap();
+    assert_eq!(policies.read(&read).unwrap().as_deref(), Some(text));
+}
+
+/// The background scan skipped secret IDs.
+#[tokio::test]
+async fn the_mac_scan_finds_an_altered_secret_id() {
+    let scene = Scene::new().await;
+    let mounted = scene.enabled("approle", AuthMethod::AppRole);
+    let mut audit = scene.node.audit_context();
+    scene
+        .logins
+        .write_app_role(&write(&mounted, "shop"), &AppRoleInput::default(), &mut audit)
+        .await
+        .unwrap();
+    let create = permit(call::CreateSecretId(NewSecretId { role: named(&mounted, "shop"), custom: None }));
+    let input = SecretIdInput { uses_max: Some(1), ..SecretIdInput::default() };
+    let made = scene.logins.make_secret_id(&create, input, &mut audit).await.unwrap().unwrap();
+    let mut rows = scene.world.disk.rows();
+    let key = rows.keys().find(|key| key.ends_with(made.grant.accessor.as_bytes())).unwrap().clone();
+    edit(&mut rows, &key, |row: &mut AppRoleSecretId| row.grant.uses_max = None);
+    scene.world.disk.overwrite(rows);
+    scene.node.check.round().await;
+    assert_eq!(scene.world.records().pop().unwrap().name, Some(format!("secret id {}", made.grant.accessor)));
 }

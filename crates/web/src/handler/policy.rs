@@ -5,7 +5,10 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::tokenless_reads;
 use hyperion_vault_audit::Action as Deed;
 use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::policy::{Acl, Capability, Operation, Policy};
+use hyperion_vault_core::policy::call::{
+    DeletePolicy, ListPolicies, PolicyApi, PolicyListRoute, ReadPolicy, WritePolicy,
+};
+use hyperion_vault_core::policy::{Acl, Operation, Policy};
 use hyperion_vault_core::policy_name::PolicyName;
 use hyperion_vault_pipeline::Call;
 
@@ -17,8 +20,6 @@ use crate::notice::{Done, Notice};
 use crate::session::Visitor;
 use crate::view::{Field, Grants, Role};
 
-/// The folder of Vault's API that policies are in.
-const POLICIES: &str = "sys/policies/acl";
 const LIST: &str = "/ui/access?show=policies";
 const EVERYTHING: &str = "# Everything.\n";
 /// What a new one begins with.
@@ -27,7 +28,7 @@ const EXAMPLE: &str = "path \"secret/data/team/*\" {\n  capabilities = [\"read\"
 impl Page {
     /// The names of those that the person may list.
     pub(super) fn policy_names(&self, visitor: &Visitor) -> Result<Vec<String>, AppError> {
-        let permit = visitor.principal.authorize_call(POLICIES, Capability::List);
+        let permit = visitor.principal.permit(ListPolicies(PolicyListRoute::List(PolicyApi::Current)));
         permit.map_or(Ok(Vec::new()), |permit| self.policies.list(&permit))
     }
 
@@ -53,8 +54,8 @@ impl Page {
     }
 
     fn policy_text(&self, visitor: &Visitor, name: &str) -> Result<String, Failure> {
-        let permit = visitor.principal.authorize_call(&format!("{POLICIES}/{name}"), Capability::Read)?;
-        let text = self.policies.read(&permit, &parse_name(name)?)?;
+        let permit = visitor.principal.permit(ReadPolicy(parse_name(name)?.into()))?;
+        let text = self.policies.read(&permit)?;
         Ok(text.ok_or(AppError::NotFound("no such policy"))?)
     }
 
@@ -65,13 +66,13 @@ impl Page {
         text: &str,
         call: &mut Call,
     ) -> Result<(), Failure> {
-        let permit = visitor.principal.authorize_call(&format!("{POLICIES}/{name}"), Capability::Update)?;
         let name = PolicyName::parse(name);
         let name = name.map_err(|error| AppError::Invalid(format!("a name {error}")))?;
-        if !name.can_be_written() {
+        let permit = visitor.principal.permit(WritePolicy(name.into()))?;
+        if !permit.target().name.can_be_written() {
             return Err(AppError::Invalid("this policy is the vault’s own".to_owned()).into());
         }
-        Ok(self.policies.write(&permit, name, text, &mut call.audit).await?)
+        Ok(self.policies.write(&permit, text, &mut call.audit).await?)
     }
 }
 
@@ -112,8 +113,8 @@ pub(crate) async fn act(page: &Page, call: &mut Call) -> Answered {
     }
     call.audit.asks(Deed::PolicyDelete, 303);
     call.audit.about(&name);
-    let permit = visitor.principal.authorize_call(&format!("{POLICIES}/{name}"), Capability::Delete)?;
-    page.policies.delete(&permit, parse_name(&name)?, &mut call.audit).await?;
+    let permit = visitor.principal.permit(DeletePolicy(parse_name(&name)?.into()))?;
+    page.policies.delete(&permit, &mut call.audit).await?;
     page.done(call, &Notice::new(Done::Deleted, &name), LIST)
 }
 

@@ -121,7 +121,9 @@ pub(super) fn record_line(record: &ContentRecord) -> serde_json::Result<Vec<u8>>
         kind: kind.into(),
         name: name.map(Cow::from),
         version,
-        record: STANDARD.encode(record.encode()).into(),
+        record: STANDARD
+            .encode(record.encode().map_err(<serde_json::Error as serde::ser::Error>::custom)?)
+            .into(),
     })
 }
 

@@ -1,8 +1,9 @@
 //! The secret ids of an `AppRole`: made, listed, looked up and revoked.
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AppRole, AppRoleSecretId, AuthName, SecretIdGrant};
-use hyperion_vault_core::policy::CallPermit;
+use hyperion_vault_core::auth::{AppRole, AppRoleSecretId, SecretIdGrant};
+use hyperion_vault_core::policy::Permit;
+use hyperion_vault_core::policy::call::{self, NewSecretId, SecretIdPath, SecretIdSelector};
 use hyperion_vault_core::service_token::{Accessor, TokenMetadata};
 use hyperion_vault_core::state::command::{AddSecretId, RemoveSecretId};
 use hyperion_vault_core::state::table::secret_ids as table;
@@ -11,11 +12,11 @@ use hyperion_vault_core::time::Seconds;
 use hyperion_vault_core::token::TokenFingerprint;
 use zeroize::Zeroizing;
 
+use super::is_within;
 use crate::error::AppError;
-use crate::grants::AlteredRow;
+use crate::logins::Logins;
 use crate::logins::settings::invalid;
 use crate::logins::token_input::{addresses, life};
-use crate::logins::{Logins, Mounted};
 use crate::replica::ChangeError;
 
 /// Fewest bytes of a secret id that somebody chose. Only its hash is stored, which is worth nothing if it can be guessed.
@@ -28,8 +29,6 @@ const PAGE_SECRET_IDS: usize = 1_000;
 /// What is asked of a new secret id. What isn't said is as the role has it.
 #[derive(Default)]
 pub struct SecretIdInput {
-    /// Made at random where none is given.
-    pub chosen: Option<Zeroizing<String>>,
     pub metadata: Vec<(String, String)>,
     pub ttl: Option<Seconds>,
     pub uses_max: Option<u64>,
@@ -43,13 +42,6 @@ pub struct MadeSecretId {
     pub grant: SecretIdGrant,
 }
 
-/// Which secret id a call is about.
-#[derive(Clone, Copy)]
-pub enum WhichSecretId<'a> {
-    SecretId(&'a str),
-    Accessor(&'a str),
-}
-
 impl Logins {
     /// Makes a secret id for a role; `None` if there is no such role.
     ///
@@ -57,24 +49,23 @@ impl Logins {
     /// [`AppError::Invalid`].
     pub async fn make_secret_id(
         &self,
-        permit: &CallPermit,
-        mounted: &Mounted,
-        name: &AuthName,
+        permit: &Permit<call::CreateSecretId<'_>>,
         input: SecretIdInput,
         audit: &mut AuditContext,
     ) -> Result<Option<MadeSecretId>, AppError> {
-        let Some(role) = self.read::<AppRole>(permit, mounted, name)? else { return Ok(None) };
-        let secret_id = match &input.chosen {
+        let NewSecretId { role: name, custom } = permit.target();
+        let Some(role) = self.settings.named(name)? else { return Ok(None) };
+        let secret_id = match *custom {
             Some(chosen) if !(CHOSEN_BYTES_MIN..=CHOSEN_BYTES_MAX).contains(&chosen.len()) => {
                 let rule = format_args!("must have {CHOSEN_BYTES_MIN} to {CHOSEN_BYTES_MAX} bytes");
                 return Err(invalid("secret_id", rule));
             }
-            Some(chosen) => chosen.clone(),
+            Some(chosen) => Zeroizing::new(chosen.to_owned()),
             None => Zeroizing::new(String::from_utf8_lossy(self.sealing.generate().expose()).into_owned()),
         };
         let grant = self.secret_id_grant(&role, &input, &secret_id)?;
-        let mac = self.grants.mac(&grant.granted())?;
-        let (mount, role) = (mounted.name().clone(), name.clone());
+        let mac = self.grants.mac(&grant.granted()?)?;
+        let (mount, role) = (name.mount().clone(), name.name().clone());
         let add = AddSecretId { mount, role, grant: grant.clone(), mac };
         match self.replica.change(Command::AddSecretId(add), audit).await {
             Ok(_) => Ok(Some(MadeSecretId { secret_id, grant })),
@@ -104,9 +95,12 @@ impl Logins {
             return Err(invalid("num_uses", "must not be more than the role's secret_id_num_uses"));
         }
         let metadata = input.metadata.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-        let own = |what, entries: &Option<Vec<String>>| match entries {
-            Some(entries) => addresses(what, entries),
-            None => Ok(None),
+        let own = |field, entries: &Option<Vec<String>>, of_role: &Option<Vec<String>>| {
+            let entries = addresses(field, entries.as_deref().unwrap_or_default())?;
+            if !is_within(entries.as_deref(), of_role.as_deref()) {
+                return Err(invalid(field, "must be a subset of the role's CIDR blocks"));
+            }
+            Ok(entries)
         };
         Ok(SecretIdGrant {
             role: role.id,
@@ -116,8 +110,8 @@ impl Logins {
             metadata: TokenMetadata::parse(metadata).map_err(|error| invalid("metadata", error))?,
             expires_at: ttl.map(|ttl| now.plus(ttl)),
             uses_max,
-            allowed_ips: own("cidr_list", &input.allowed_ips)?,
-            token_allowed_ips: own("token_bound_cidrs", &input.token_allowed_ips)?,
+            allowed_ips: own("cidr_list", &input.allowed_ips, &role.secret_id_allowed_ips)?,
+            token_allowed_ips: own("token_bound_cidrs", &input.token_allowed_ips, &role.token.allowed_ips)?,
         })
     }
 
@@ -127,11 +121,9 @@ impl Logins {
     /// [`AppError`] when the state can't be read.
     pub fn secret_ids(
         &self,
-        permit: &CallPermit,
-        mounted: &Mounted,
-        name: &AuthName,
+        permit: &Permit<call::ListSecretIds>,
     ) -> Result<Option<Vec<Accessor>>, AppError> {
-        let Some(role) = self.read::<AppRole>(permit, mounted, name)? else { return Ok(None) };
+        let Some(role) = self.settings.named(permit.target())? else { return Ok(None) };
         let view = self.replica.view();
         let now = self.replica.now(&view)?;
         let (mut accessors, mut last) = (Vec::new(), None);
@@ -149,21 +141,22 @@ impl Logins {
     /// [`AppError`] when the state can't be read.
     pub fn find_secret_id(
         &self,
-        permit: &CallPermit,
-        mounted: &Mounted,
-        name: &AuthName,
-        which: WhichSecretId<'_>,
+        permit: &Permit<call::LookUpSecretId<'_>>,
     ) -> Result<Option<AppRoleSecretId>, AppError> {
-        let Some(role) = self.read::<AppRole>(permit, mounted, name)? else { return Ok(None) };
+        self.secret_id_at(permit.target())
+    }
+
+    fn secret_id_at(&self, path: &SecretIdPath<'_>) -> Result<Option<AppRoleSecretId>, AppError> {
+        let Some(role) = self.settings.named(&path.role)? else { return Ok(None) };
         let view = self.replica.view();
-        let accessor = match which {
-            WhichSecretId::SecretId(secret_id) => return self.live_secret_id(&view, &role, secret_id),
-            WhichSecretId::Accessor(accessor) => Accessor::parse(accessor),
+        let accessor = match path.selector {
+            SecretIdSelector::SecretId(secret_id) => return self.live_secret_id(&view, &role, secret_id),
+            SecretIdSelector::Accessor(accessor) => Accessor::parse(accessor),
         };
         let Some(accessor) = accessor else { return Ok(None) };
         let now = self.replica.now(&view)?;
         let found = table::get(&*view, role.id, &accessor)?.filter(|found| found.live(now));
-        found.map(|found| self.authentic_secret_id(found)).transpose().map(Option::flatten)
+        found.map(|found| self.grants.authentic(found)).transpose().map(Option::flatten)
     }
 
     /// Revokes a secret id; whether there was one. The tokens that it gave live on.
@@ -172,26 +165,15 @@ impl Logins {
     /// [`AppError`] when the cluster can't take a change.
     pub async fn revoke_secret_id(
         &self,
-        permit: &CallPermit,
-        mounted: &Mounted,
-        name: &AuthName,
-        which: WhichSecretId<'_>,
+        permit: &Permit<call::DestroySecretId<'_>>,
         audit: &mut AuditContext,
     ) -> Result<bool, AppError> {
-        let Some(found) = self.find_secret_id(permit, mounted, name, which)? else { return Ok(false) };
+        let Some(found) = self.secret_id_at(permit.target())? else { return Ok(false) };
         let remove = RemoveSecretId { role: found.grant.role, accessor: found.grant.accessor };
         match self.replica.change(Command::RemoveSecretId(remove), audit).await {
             Ok(_) => Ok(true),
             Err(ChangeError::Refused(Refusal::SecretIdGone)) => Ok(false),
             Err(other) => Err(other.into()),
         }
-    }
-
-    pub(in crate::logins) fn authentic_secret_id(
-        &self,
-        found: AppRoleSecretId,
-    ) -> Result<Option<AppRoleSecretId>, AppError> {
-        let row = || AlteredRow::AuthSetting(format!("secret id {}", found.grant.accessor));
-        Ok(self.grants.vouches(Some(found.mac), &found.grant.granted(), row)?.then_some(found))
     }
 }

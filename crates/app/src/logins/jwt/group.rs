@@ -1,5 +1,7 @@
 //! What the members of an issuer's group have besides what their role gives.
 
+use std::collections::BTreeMap;
+
 use hyperion_vault_core::auth::{AuthName, Group, TokenSettings};
 use hyperion_vault_core::limits::TOKEN_ROLES_MAX;
 use hyperion_vault_core::policy_name::PolicyNames;
@@ -33,17 +35,22 @@ impl SettingInput for GroupInput {
 }
 
 impl Logins {
-    /// What a role gives, with what those groups have that there are.
+    /// Adds the rights of the mapped groups to `settings`, and returns the names of those groups.
     pub(super) fn with_groups(
         &self,
         mounted: &Mounted,
         settings: TokenSettings,
         groups: &[String],
-    ) -> Result<TokenSettings, AppError> {
+    ) -> Result<(TokenSettings, Vec<AuthName>), AppError> {
         let named = groups.iter().take(GROUPS_MAX).filter_map(|name| AuthName::parse(name).ok());
-        let found = named.map(|name| self.setting::<Group>(mounted, &name));
-        let found = found.collect::<Result<Vec<_>, _>>()?;
-        joined(settings, found.into_iter().flatten())
+        let mut mapped = BTreeMap::new();
+        for name in named {
+            if let Some(group) = self.setting::<Group>(mounted, &name)? {
+                mapped.insert(name, group);
+            }
+        }
+        let names = mapped.keys().cloned().collect();
+        Ok((joined(settings, mapped.into_values())?, names))
     }
 }
 

@@ -52,7 +52,7 @@ impl Vault {
 
     fn run(&mut self, command: Command) -> Result<Effect, Refusal> {
         let proposal = Proposal { stamp: self.now(), command, origin: None };
-        let decoded = Proposal::decode(&proposal.encode()).unwrap();
+        let decoded = Proposal::decode(&proposal.encode().unwrap()).unwrap();
         assert_eq!(decoded, proposal);
         match apply(&decoded, &mut self.rows).unwrap() {
             Outcome::Applied(effect) => Ok(effect),
@@ -201,6 +201,7 @@ fn grant(accessor: Accessor) -> TokenGrant {
         parent: None,
         allowed_ips: None,
         token_role: None,
+        groups: None,
         max_ttl: None,
     }
 }

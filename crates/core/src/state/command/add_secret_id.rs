@@ -33,7 +33,7 @@ impl AddSecretId {
         {
             return Ok(Refusal::SecretIdExists.outcome());
         }
-        let is_too_large = self.grant.granted().len() > SERVICE_TOKEN_BYTES_MAX;
+        let is_too_large = self.grant.granted()?.len() > SERVICE_TOKEN_BYTES_MAX;
         if is_too_large || access_counts::get(rows)?.secret_ids >= SECRET_IDS_MAX {
             return Ok(Refusal::TooManySecretIds.outcome());
         }

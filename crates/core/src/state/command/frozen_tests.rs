@@ -81,7 +81,7 @@ impl Cluster {
             return;
         }
         let proposal = Proposal { stamp: Timestamp::from_unix_ms(self.now_ms), command, origin: None };
-        let decoded = Proposal::decode(&proposal.encode()).unwrap();
+        let decoded = Proposal::decode(&proposal.encode().unwrap()).unwrap();
         let outcome = apply(&decoded, &mut self.rows).unwrap();
         self.digest.update([u8::from(matches!(outcome, Outcome::Applied(_)))]);
     }

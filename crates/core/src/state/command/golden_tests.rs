@@ -46,7 +46,7 @@ fn the_commands_of_level_1_are_these_bytes() {
     let encoded: Vec<String> = one_of_each_of_level_1()
         .into_iter()
         .map(|command| Proposal { stamp: STAMP, command, origin: None })
-        .map(|proposal| hex::encode(proposal.encode()))
+        .map(|proposal| hex::encode(proposal.encode().unwrap()))
         .collect();
     assert_eq!(encoded, expected, "\n{}\n", encoded.join("\n"));
 }
@@ -54,14 +54,14 @@ fn the_commands_of_level_1_are_these_bytes() {
 #[test]
 fn what_level_2_adds_is_these_bytes() {
     let expected = lines(include_str!("../../../tests/vectors/commands_level_2.txt"));
-    let encoded = level_2_additions().map(|proposal| hex::encode(proposal.encode()));
+    let encoded = level_2_additions().map(|proposal| hex::encode(proposal.encode().unwrap()));
     assert_eq!(encoded.to_vec(), expected, "\n{}\n", encoded.join("\n"));
 }
 
 #[test]
 fn what_level_3_adds_is_these_bytes() {
     let expected = lines(include_str!("../../../tests/vectors/commands_level_3.txt"));
-    let encoded = level_3_additions().map(|proposal| hex::encode(proposal.encode()));
+    let encoded = level_3_additions().map(|proposal| hex::encode(proposal.encode().unwrap()));
     assert_eq!(encoded.to_vec(), expected, "\n{}\n", encoded.join("\n"));
 }
 
@@ -69,7 +69,7 @@ fn what_level_3_adds_is_these_bytes() {
 fn what_level_4_adds_is_these_bytes() {
     let expected = lines(include_str!("../../../tests/vectors/commands_level_4.txt"));
     let encoded: Vec<String> =
-        level_4_additions().iter().map(|proposal| hex::encode(proposal.encode())).collect();
+        level_4_additions().iter().map(|proposal| hex::encode(proposal.encode().unwrap())).collect();
     assert_eq!(encoded, expected, "\n{}\n", encoded.join("\n"));
     assert!(level_4_additions().iter().all(|proposal| proposal.command.level() == 4));
 }
@@ -78,7 +78,7 @@ fn what_level_4_adds_is_these_bytes() {
 fn what_level_5_adds_is_these_bytes() {
     let expected = lines(include_str!("../../../tests/vectors/commands_level_5.txt"));
     let encoded: Vec<String> =
-        level_5_additions().iter().map(|proposal| hex::encode(proposal.encode())).collect();
+        level_5_additions().iter().map(|proposal| hex::encode(proposal.encode().unwrap())).collect();
     assert_eq!(encoded, expected, "\n{}\n", encoded.join("\n"));
     assert!(level_5_additions().iter().all(|proposal| proposal.command.level() == 5));
 }
@@ -87,7 +87,7 @@ fn what_level_5_adds_is_these_bytes() {
 fn what_level_6_adds_is_these_bytes() {
     let expected = lines(include_str!("../../../tests/vectors/commands_level_6.txt"));
     let encoded: Vec<String> =
-        level_6_additions().iter().map(|proposal| hex::encode(proposal.encode())).collect();
+        level_6_additions().iter().map(|proposal| hex::encode(proposal.encode().unwrap())).collect();
     assert_eq!(encoded, expected, "\n{}\n", encoded.join("\n"));
     assert!(level_6_additions().iter().all(|proposal| proposal.command.level() == 6));
 }
@@ -96,7 +96,7 @@ fn what_level_6_adds_is_these_bytes() {
 fn what_level_8_adds_is_these_bytes() {
     let expected = lines(include_str!("../../../tests/vectors/commands_level_8.txt"));
     let encoded: Vec<String> =
-        level_8_additions().iter().map(|proposal| hex::encode(proposal.encode())).collect();
+        level_8_additions().iter().map(|proposal| hex::encode(proposal.encode().unwrap())).collect();
     assert_eq!(encoded, expected, "\n{}\n", encoded.join("\n"));
     assert!(level_8_additions().iter().all(|proposal| proposal.command.level() == 8));
 }
@@ -141,7 +141,8 @@ fn a_build_that_knows_no_origins_reads_past_one() {
         command: Command,
     }
     for command in one_of_each_of_level_1() {
-        let bytes = Proposal { stamp: STAMP, command: command.clone(), origin: Some(ORIGIN) }.encode();
+        let bytes =
+            Proposal { stamp: STAMP, command: command.clone(), origin: Some(ORIGIN) }.encode().unwrap();
         let read: ProposalOfLevel1 = minicbor::decode(&bytes).unwrap();
         assert_eq!(read, ProposalOfLevel1 { stamp: STAMP, command });
     }

@@ -194,7 +194,7 @@ fn what_level_9_adds_is_these_bytes() {
     let expected = lines(include_str!("../../../tests/vectors/commands_level_9.txt"));
     let written = additions().into_iter().map(|command| Proposal { stamp: STAMP, command, origin: None });
     let written: Vec<_> = written.collect();
-    let encoded: Vec<_> = written.iter().map(|proposal| hex::encode(proposal.encode())).collect();
+    let encoded: Vec<_> = written.iter().map(|proposal| hex::encode(proposal.encode().unwrap())).collect();
     assert_eq!(encoded, expected, "\n{}\n", encoded.join("\n"));
     assert!(written.iter().all(|proposal| proposal.command.level() == HISTORY_SINCE));
     let read = expected.into_iter().map(|line| Proposal::decode(&hex::decode(line).unwrap()).unwrap());
@@ -307,7 +307,7 @@ fn no_command_that_keeps_the_limits_is_larger_than_the_largest() {
         staged(ContentRecord::History(Box::new(history))),
         staged(ContentRecord::Version(Box::new(stored))),
     ] {
-        let bytes = Proposal { stamp: STAMP, command, origin: None }.encode().len();
+        let bytes = Proposal { stamp: STAMP, command, origin: None }.encode().unwrap().len();
         assert!(bytes <= COMMAND_BYTES_MAX, "{bytes}");
     }
 }

@@ -55,7 +55,7 @@ impl Vault {
     /// What is refused changes nothing but the clock.
     fn run(&mut self, command: Command) -> Result<Effect, Refusal> {
         let proposal = Proposal { stamp: self.now(), command, origin: None };
-        let decoded = Proposal::decode(&proposal.encode()).unwrap();
+        let decoded = Proposal::decode(&proposal.encode().unwrap()).unwrap();
         assert_eq!(decoded, proposal);
         let before = self.rows.clone();
         match apply(&decoded, &mut self.rows).unwrap() {

@@ -5,6 +5,7 @@ use minicbor::{Decode, Encode};
 use crate::auth::{AuthName, AuthSetting};
 use crate::grant::GrantMac;
 use crate::limits::{AUTH_SETTING_BYTES_MAX, AUTH_SETTINGS_MAX};
+use crate::state::EncodeError;
 use crate::state::table::auth_settings::{self, StoredSetting};
 use crate::state::table::{access_counts, secret_ids};
 use crate::state::{Effect, Outcome, Refusal, Rows, RowsMut, StateFault};
@@ -29,8 +30,10 @@ pub struct PutAuthSetting {
 
 impl PutAuthSetting {
     /// What the setting will grant, as the bytes that its MAC is over.
-    #[must_use]
-    pub fn granted(&self) -> Vec<u8> {
+    ///
+    /// # Errors
+    /// [`EncodeError`].
+    pub fn granted(&self) -> Result<Vec<u8>, EncodeError> {
         auth_settings::granted(&self.mount, &self.name, &self.setting)
     }
 
@@ -66,7 +69,7 @@ impl PutAuthSetting {
             return Ok(Some(Refusal::AuthSettingChanged));
         }
         let is_full = access_counts::get(rows)?.auth_settings >= AUTH_SETTINGS_MAX;
-        if (old.is_none() && is_full) || self.granted().len() > AUTH_SETTING_BYTES_MAX {
+        if (old.is_none() && is_full) || self.granted()?.len() > AUTH_SETTING_BYTES_MAX {
             return Ok(Some(Refusal::TooManyAuthSettings));
         }
         let AuthSetting::AppRole(role) = &self.setting else { return Ok(None) };

@@ -46,7 +46,7 @@ impl Vault {
 
     fn run(&mut self, command: Command) -> Result<Effect, Refusal> {
         let proposal = Proposal { stamp: Timestamp::from_unix_ms(self.now_ms), command, origin: None };
-        let decoded = Proposal::decode(&proposal.encode()).unwrap();
+        let decoded = Proposal::decode(&proposal.encode().unwrap()).unwrap();
         match apply(&decoded, &mut self.rows).unwrap() {
             Outcome::Applied(effect) => Ok(effect),
             Outcome::Refused(refusal) => Err(refusal),

@@ -5,6 +5,7 @@ use minicbor::{Decode, Encode};
 use super::{Keyed, SEPARATOR, Tag, access_counts, after, key, record, records};
 use crate::auth::{AppRole, AuthKind, AuthName, AuthSetting, SecretsMount};
 use crate::grant::{self, GrantMac};
+use crate::state::{EncodeError, encode_after};
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
 
@@ -28,8 +29,10 @@ pub struct StoredSetting {
 
 impl StoredSetting {
     /// What the row grants, as the bytes that its MAC is over.
-    #[must_use]
-    pub fn granted(&self) -> Vec<u8> {
+    ///
+    /// # Errors
+    /// [`EncodeError`].
+    pub fn granted(&self) -> Result<Vec<u8>, EncodeError> {
         granted(&self.mount, &self.name, &self.setting)
     }
 
@@ -48,9 +51,11 @@ impl StoredSetting {
 }
 
 /// What a setting grants, as the bytes that its MAC is over.
-#[must_use]
-pub fn granted(mount: &AuthName, name: &AuthName, setting: &AuthSetting) -> Vec<u8> {
-    grant::of_record(grant::AUTH_SETTING_LABEL, &(mount, name, setting))
+///
+/// # Errors
+/// [`EncodeError`].
+pub fn granted(mount: &AuthName, name: &AuthName, setting: &AuthSetting) -> Result<Vec<u8>, EncodeError> {
+    encode_after(grant::AUTH_SETTING_LABEL, &(mount, name, setting))
 }
 
 impl Keyed for StoredSetting {

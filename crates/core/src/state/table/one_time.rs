@@ -5,13 +5,15 @@
 use minicbor::{Decode, Encode};
 
 use super::deadlines::{self, Deadline, Ending};
-use super::{Keyed, Tag, key, record};
+use super::{Keyed, Tag, after, key, record, records};
 use crate::service_token::{Accessor, TokenText};
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
 use crate::token::TokenFingerprint;
 
 const TOTALS: &[u8] = b"one-time answers";
+/// Small, because a row can exceed 1 MiB.
+const SCAN_PAGE_ROWS: usize = 32;
 
 /// An answer that is opened once, as stored.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -77,6 +79,22 @@ pub fn totals(rows: &dyn Rows) -> Result<OneTimeTotals, StateFault> {
 /// [`StateFault`].
 pub fn get(rows: &dyn Rows, fingerprint: &TokenFingerprint) -> Result<Option<OneTimeAnswer>, StateFault> {
     record(rows, &key_of(fingerprint))
+}
+
+/// Finds a value by its accessor. Blocking: accessors are not indexed, so this scans the table.
+///
+/// # Errors
+/// [`StateFault`].
+pub fn by_accessor(rows: &dyn Rows, accessor: Accessor) -> Result<Option<OneTimeAnswer>, StateFault> {
+    let mut from = Vec::new();
+    loop {
+        let page: Vec<OneTimeAnswer> = records(rows, &key(Tag::OneTimeAnswers, &[]), &from, SCAN_PAGE_ROWS)?;
+        let Some(last) = page.last() else { return Ok(None) };
+        from = after(last.key());
+        if let Some(found) = page.into_iter().find(|row| row.accessor == accessor) {
+            return Ok(Some(found));
+        }
+    }
 }
 
 /// Puts an answer under a code that has none yet.

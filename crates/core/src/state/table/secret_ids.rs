@@ -65,7 +65,10 @@ pub fn page(
 }
 
 /// At most `limit` secret ids of all roles that come after `last`.
-pub(crate) fn page_of_all(
+///
+/// # Errors
+/// [`StateFault`].
+pub fn page_of_all(
     rows: &dyn Rows,
     last: Option<&AppRoleSecretId>,
     limit: usize,

@@ -40,6 +40,7 @@ fn service_tokens() -> Vec<Command> {
         parent: Some(TokenParent::Named(fingerprint(0))),
         allowed_ips: Some(vec!["10.0.0.0/8".to_owned()]),
         token_role: Some(name("ci")),
+        groups: None,
         max_ttl: None,
         ..grant(accessor(1))
     };
@@ -292,7 +293,8 @@ fn the_commands_that_let_others_in_are_these_bytes() {
     let stamp = Timestamp::from_unix_ms(1_000_000);
     let expected = lines(include_str!("../../../../tests/vectors/access_commands.txt"));
     let proposals = commands().into_iter().map(|command| Proposal { stamp, command, origin: None });
-    let encoded: Vec<String> = proposals.clone().map(|proposal| hex::encode(proposal.encode())).collect();
+    let encoded: Vec<String> =
+        proposals.clone().map(|proposal| hex::encode(proposal.encode().unwrap())).collect();
     assert_eq!(encoded, expected, "\n{}\n", encoded.join("\n"));
     let read = expected.into_iter().map(|line| Proposal::decode(&hex::decode(line).unwrap()).unwrap());
     assert!(read.eq(proposals.clone()));
@@ -317,11 +319,11 @@ fn what_they_leave_is_these_rows() {
 /// What a MAC is over must stay the same for as long as its row does.
 #[test]
 fn what_macs_are_over_is_a_label_and_the_record() {
-    let granted = grant(accessor(1)).granted();
+    let granted = grant(accessor(1)).granted().unwrap();
     assert!(granted.starts_with(b"hyperion-vault service token\0"));
     let (_, record) = granted.split_at(b"hyperion-vault service token\0".len());
     assert_eq!(minicbor::decode::<TokenGrant>(record).unwrap(), grant(accessor(1)));
-    assert!(secret_id(1).granted().starts_with(b"hyperion-vault secret id\0"));
+    assert!(secret_id(1).granted().unwrap().starts_with(b"hyperion-vault secret id\0"));
     let setting = table::auth_settings::granted(&name("a"), &name("b"), &app_role(1, "c"));
     assert!(setting.starts_with(b"hyperion-vault auth setting\0"));
     let put = PutPolicy { name: policy_name("a"), text: String::new(), mac: MAC };

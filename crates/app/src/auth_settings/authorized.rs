@@ -1,0 +1,106 @@
+//! The use cases that all roles, users, groups and auth method configurations share.
+
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::auth::{AuthSetting, MethodSetting, SettingName};
+use hyperion_vault_core::name::RoleName;
+use hyperion_vault_core::policy::{ApiCall, Permit, Principal, call};
+use hyperion_vault_core::state::table::roles;
+
+use super::AuthSettings;
+use crate::error::AppError;
+
+impl AuthSettings {
+    /// Returns the sorted names.
+    ///
+    /// # Errors
+    /// [`AppError`] if the state can't be read.
+    pub fn list<S: MethodSetting>(
+        &self,
+        permit: &Permit<call::ListSettings<S>>,
+    ) -> Result<Vec<String>, AppError> {
+        self.names(permit.target().mount(), S::KIND)
+    }
+
+    /// # Errors
+    /// [`AppError::Internal`] if the row was altered.
+    pub fn read<S: MethodSetting>(
+        &self,
+        permit: &Permit<call::ReadSetting<S>>,
+    ) -> Result<Option<S>, AppError> {
+        self.named(permit.target())
+    }
+
+    /// Authorizes a write against the current state, so that a denied caller gets no validation errors and causes no password
+    /// hashing. The write checks again against the row that it replaces.
+    ///
+    /// # Errors
+    /// [`AppError::Denied`].
+    pub fn permit_write<S: MethodSetting>(
+        &self,
+        caller: &Principal,
+        name: SettingName<S>,
+    ) -> Result<Permit<call::WriteSetting<S>>, AppError> {
+        let permit = caller.permit(call::WriteSetting(name))?;
+        permit.check_write(self.named(permit.target())?.is_some())?;
+        Ok(permit)
+    }
+
+    /// Replaces the setting with the result of `change`, which receives `None` for a new one.
+    ///
+    /// # Errors
+    /// [`AppError::Denied`], or the error of `change`.
+    pub async fn write<S: MethodSetting>(
+        &self,
+        permit: &Permit<call::WriteSetting<S>>,
+        audit: &mut AuditContext,
+        change: impl Fn(Option<S>) -> Result<S, AppError>,
+    ) -> Result<(), AppError> {
+        self.change(permit, audit, change).await
+    }
+
+    /// Deleting a setting that doesn't exist succeeds.
+    ///
+    /// # Errors
+    /// [`AppError`] if the cluster can't commit the change.
+    pub async fn delete<S: MethodSetting>(
+        &self,
+        permit: &Permit<call::DeleteSetting<S>>,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        self.remove(permit.target().mount(), S::KIND, permit.target().name(), audit).await
+    }
+
+    pub(crate) fn named<S: MethodSetting>(&self, name: &SettingName<S>) -> Result<Option<S>, AppError> {
+        self.find(name.mount(), name.name())
+    }
+
+    /// Like [`AuthSettings::write`], also for the calls that change a single field.
+    pub(crate) async fn change<S: MethodSetting>(
+        &self,
+        permit: &Permit<impl ApiCall<Target = SettingName<S>>>,
+        audit: &mut AuditContext,
+        change: impl Fn(Option<S>) -> Result<S, AppError>,
+    ) -> Result<(), AppError> {
+        let make = |old: Option<AuthSetting>| {
+            permit.check_write(old.is_some())?;
+            let old_roles = old.as_ref().map(|old| old.roles().to_vec()).unwrap_or_default();
+            let new = change(old.and_then(S::of))?.into_setting();
+            for role in new.roles().iter().filter(|role| !old_roles.contains(role)) {
+                self.check_assignable(role, permit.caller())?;
+            }
+            Ok(new)
+        };
+        self.put(permit.target().mount(), S::KIND, permit.target().name(), make, audit).await
+    }
+
+    /// An admin role is equivalent to the `root` policy, so the right to manage users or roles is not enough to assign it.
+    fn check_assignable(&self, role: &RoleName, caller: &Principal) -> Result<(), AppError> {
+        let role = self.grants.verified(roles::get(&*self.replica.view(), role)?)?;
+        if role.is_some_and(|role| role.is_admin) && caller.authorize_admin().is_err() {
+            return Err(AppError::Denied {
+                message: "permission denied: only an admin can assign an admin role",
+            });
+        }
+        Ok(())
+    }
+}

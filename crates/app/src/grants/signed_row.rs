@@ -1,0 +1,140 @@
+//! The rows that grant access, and how the MAC of each is verified.
+
+use hyperion_vault_core::auth::AppRoleSecretId;
+use hyperion_vault_core::policy::Role;
+use hyperion_vault_core::service_token::ServiceToken;
+use hyperion_vault_core::state::table::auth_settings::{self, StoredSetting};
+use hyperion_vault_core::state::table::policies::{self, StoredPolicy};
+use hyperion_vault_core::state::table::{roles, secret_ids, service_tokens, tokens};
+use hyperion_vault_core::state::{Rows, StateFault};
+use hyperion_vault_core::token::Token;
+use hyperion_vault_crypto::IntegrityKey;
+
+use super::AlteredRow;
+
+const PAGE_ROWS: usize = 1_000;
+
+/// A row that carries a MAC under the cluster's integrity key.
+pub(crate) trait SignedRow: Sized {
+    /// A row that can't be encoded is not authentic.
+    fn is_authentic(&self, key: &IntegrityKey) -> bool;
+    /// Identifies the row in alarms.
+    fn label(&self) -> AlteredRow;
+    /// Reads the next rows of the table after `last`.
+    fn page(rows: &dyn Rows, last: Option<&Self>) -> Result<Vec<Self>, StateFault>;
+}
+
+/// Scans every table of signed rows.
+pub(super) fn altered_rows(key: &IntegrityKey, rows: &dyn Rows) -> Result<Vec<AlteredRow>, StateFault> {
+    let tables = [
+        scan::<Role>(key, rows)?,
+        scan::<Token>(key, rows)?,
+        scan::<StoredPolicy>(key, rows)?,
+        scan::<ServiceToken>(key, rows)?,
+        scan::<StoredSetting>(key, rows)?,
+        scan::<AppRoleSecretId>(key, rows)?,
+    ];
+    Ok(tables.concat())
+}
+
+fn scan<R: SignedRow>(key: &IntegrityKey, rows: &dyn Rows) -> Result<Vec<AlteredRow>, StateFault> {
+    let mut altered = Vec::new();
+    let mut page = R::page(rows, None)?;
+    while !page.is_empty() {
+        altered.extend(page.iter().filter(|row| !row.is_authentic(key)).map(R::label));
+        page = R::page(rows, page.last())?;
+    }
+    Ok(altered)
+}
+
+impl SignedRow for Role {
+    fn is_authentic(&self, key: &IntegrityKey) -> bool {
+        if self.is_built_in() {
+            // The built-in role has no MAC, so its row must equal the definition.
+            return Role::built_in(self.created_at).as_ref() == Some(self);
+        }
+        self.mac.is_some_and(|mac| key.verify(&self.granted(), &mac))
+    }
+
+    fn label(&self) -> AlteredRow {
+        AlteredRow::Role(self.name.to_string())
+    }
+
+    fn page(rows: &dyn Rows, last: Option<&Self>) -> Result<Vec<Self>, StateFault> {
+        roles::page(rows, last.map(|last| &last.name), PAGE_ROWS)
+    }
+}
+
+impl SignedRow for Token {
+    fn is_authentic(&self, key: &IntegrityKey) -> bool {
+        // Revocation removes the MAC.
+        match self.mac {
+            Some(mac) => self.revoked_at.is_none() && key.verify(&self.granted(), &mac),
+            None => self.revoked_at.is_some(),
+        }
+    }
+
+    fn label(&self) -> AlteredRow {
+        AlteredRow::Token(self.name.to_string())
+    }
+
+    fn page(rows: &dyn Rows, last: Option<&Self>) -> Result<Vec<Self>, StateFault> {
+        tokens::page(rows, last.map(|last| &last.name), PAGE_ROWS)
+    }
+}
+
+impl SignedRow for StoredPolicy {
+    fn is_authentic(&self, key: &IntegrityKey) -> bool {
+        key.verify(&self.granted(), &self.mac)
+    }
+
+    fn label(&self) -> AlteredRow {
+        AlteredRow::Policy(self.name.to_string())
+    }
+
+    fn page(rows: &dyn Rows, last: Option<&Self>) -> Result<Vec<Self>, StateFault> {
+        policies::page(rows, last.map(|last| &last.name), PAGE_ROWS)
+    }
+}
+
+impl SignedRow for ServiceToken {
+    fn is_authentic(&self, key: &IntegrityKey) -> bool {
+        self.grant.granted().is_ok_and(|bytes| key.verify(&bytes, &self.mac))
+    }
+
+    fn label(&self) -> AlteredRow {
+        AlteredRow::ServiceToken(self.grant.accessor.to_string())
+    }
+
+    fn page(rows: &dyn Rows, last: Option<&Self>) -> Result<Vec<Self>, StateFault> {
+        service_tokens::page(rows, last.map(|last| &last.grant.accessor), PAGE_ROWS)
+    }
+}
+
+impl SignedRow for StoredSetting {
+    fn is_authentic(&self, key: &IntegrityKey) -> bool {
+        self.granted().is_ok_and(|bytes| key.verify(&bytes, &self.mac))
+    }
+
+    fn label(&self) -> AlteredRow {
+        AlteredRow::AuthSetting(format!("{}/{}", self.mount, self.name))
+    }
+
+    fn page(rows: &dyn Rows, last: Option<&Self>) -> Result<Vec<Self>, StateFault> {
+        auth_settings::page_of_all(rows, last, PAGE_ROWS)
+    }
+}
+
+impl SignedRow for AppRoleSecretId {
+    fn is_authentic(&self, key: &IntegrityKey) -> bool {
+        self.grant.granted().is_ok_and(|bytes| key.verify(&bytes, &self.mac))
+    }
+
+    fn label(&self) -> AlteredRow {
+        AlteredRow::AuthSetting(format!("secret id {}", self.grant.accessor))
+    }
+
+    fn page(rows: &dyn Rows, last: Option<&Self>) -> Result<Vec<Self>, StateFault> {
+        secret_ids::page_of_all(rows, last, PAGE_ROWS)
+    }
+}

@@ -1,0 +1,220 @@
+//! Values that can be retrieved once: shares and wrapped responses.
+//!
+//! A value is encrypted under a key derived from its code, which is not stored. Neither the disk nor the KMS can decrypt it.
+
+use std::sync::Arc;
+
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::limits::TOKEN_TEXT_BYTES_MAX;
+use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_core::service_token::{Accessor, TokenText};
+use hyperion_vault_core::state::command::{PutOneTime, TakeOneTime};
+use hyperion_vault_core::state::table::one_time::{self, OneTimeAnswer};
+use hyperion_vault_core::state::{Command, Outcome, Refusal, SERVICE_TOKENS_SINCE};
+use hyperion_vault_core::time::{Seconds, Timestamp};
+use hyperion_vault_core::token::TokenFingerprint;
+use hyperion_vault_crypto::{KEY_BYTES, NONCE_BYTES, OneTimeCode, Plaintext};
+use zeroize::Zeroizing;
+
+use crate::error::AppError;
+use crate::replica::{ChangeError, Replica};
+
+/// The creation path that marks a row as a share.
+pub(crate) const SHARE_PATH: &str = "v1/shares";
+
+/// The code of one kind never retrieves a value of the other.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Share,
+    WrappedResponse,
+}
+
+pub struct NewOneTime<'a> {
+    pub content: &'a Plaintext,
+    pub ttl: Seconds,
+    /// The path of the request that produced the value.
+    pub path: &'a str,
+    pub made_by: &'a str,
+    /// The accessor of the token or secret ID inside, if any.
+    pub wrapped_accessor: Option<Accessor>,
+}
+
+/// The metadata of a stored value.
+pub struct OneTimeInfo {
+    pub accessor: Accessor,
+    pub created_at: Timestamp,
+    pub ttl: Seconds,
+    pub path: String,
+    pub wrapped_accessor: Option<Accessor>,
+}
+
+impl OneTimeInfo {
+    pub(crate) fn of(row: &OneTimeAnswer) -> OneTimeInfo {
+        OneTimeInfo {
+            accessor: row.accessor,
+            created_at: row.created_at,
+            ttl: row.expires_at.since(row.created_at),
+            path: row.path.to_string(),
+            wrapped_accessor: row.wrapped_accessor,
+        }
+    }
+}
+
+/// A newly stored value, with the only copy of its code.
+pub struct IssuedOneTime {
+    pub code: Zeroizing<String>,
+    pub info: OneTimeInfo,
+}
+
+/// A decrypted value that is still stored. It must not be disclosed before it is removed.
+pub struct FoundOneTime {
+    pub(crate) row: OneTimeAnswer,
+    pub(crate) content: Plaintext,
+}
+
+pub(crate) struct OneTimeStore {
+    pub replica: Arc<Replica>,
+    pub entropy: Arc<dyn Entropy>,
+    pub kind: Kind,
+}
+
+impl OneTimeStore {
+    /// Stores a value, and atomically removes the one that it `replaces`. Pass no `audit` if the request is recorded as the
+    /// operation that produced the value.
+    pub(crate) async fn put(
+        &self,
+        new: NewOneTime<'_>,
+        replaces: Option<TokenFingerprint>,
+        audit: Option<&mut AuditContext>,
+    ) -> Result<IssuedOneTime, ChangeError> {
+        self.replica.require_level(SERVICE_TOKENS_SINCE).await?;
+        let code = OneTimeCode::filled_by(|bytes| self.entropy.fill(bytes));
+        let answer = self.seal(&code, &new)?;
+        let info = OneTimeInfo { path: new.path.to_owned(), ..OneTimeInfo::of(&answer) };
+        let command = Command::PutOneTime(PutOneTime { answer, replaces });
+        if let Some(audit) = audit {
+            audit.about(&info.accessor.to_string());
+            self.replica.change(command, audit).await?;
+        } else if let Outcome::Refused(refusal) = self.replica.propose_recorded(command).await? {
+            return Err(refusal.into());
+        }
+        Ok(IssuedOneTime { code: shown(&code), info })
+    }
+
+    /// Decrypts the value without removing it, so that a row damaged on this node stays retrievable on the others.
+    pub(crate) async fn find(&self, code: &OneTimeCode) -> Result<Option<FoundOneTime>, AppError> {
+        let fingerprint = TokenFingerprint::of(code.expose());
+        let found = self.replica.consult(|view| {
+            let now = self.replica.now(view)?;
+            let row = one_time::get(&**view, &fingerprint)?;
+            Ok(row.filter(|row| self.is_retrievable(row, now)).ok_or(Refusal::OneTimeGone)?)
+        });
+        let Some(row) = unless_gone(found.await)? else { return Ok(None) };
+        Ok(Some(FoundOneTime { content: code.open(&row.sealed).map_err(AppError::internal)?, row }))
+    }
+
+    pub(crate) async fn find_by_accessor(
+        &self,
+        accessor: Accessor,
+    ) -> Result<Option<OneTimeAnswer>, AppError> {
+        let view = self.replica.view();
+        let now = self.replica.now(&view)?;
+        let found = tokio::task::spawn_blocking(move || one_time::by_accessor(&*view, accessor)).await;
+        Ok(found.map_err(AppError::internal)??.filter(|row| self.is_retrievable(row, now)))
+    }
+
+    /// Removes a value on all nodes. Returns `false` if another request removed it first.
+    pub(crate) async fn remove(
+        &self,
+        row: &OneTimeAnswer,
+        audit: &mut AuditContext,
+    ) -> Result<bool, AppError> {
+        audit.about(&row.accessor.to_string());
+        let command = Command::TakeOneTime(TakeOneTime { fingerprint: row.fingerprint });
+        Ok(unless_gone(self.replica.change(command, audit).await)?.is_some())
+    }
+
+    fn seal(&self, code: &OneTimeCode, new: &NewOneTime<'_>) -> Result<OneTimeAnswer, AppError> {
+        let created_at = self.replica.now(&self.replica.view())?;
+        let (mut nonce, mut accessor) = ([0; NONCE_BYTES], [0; 16]);
+        self.entropy.fill(&mut nonce);
+        self.entropy.fill(&mut accessor);
+        Ok(OneTimeAnswer {
+            fingerprint: TokenFingerprint::of(code.expose()),
+            accessor: Accessor::from_bytes(accessor),
+            sealed: code.seal(nonce, new.content).map_err(AppError::internal)?,
+            created_at,
+            expires_at: created_at.plus(new.ttl),
+            path: truncated(new.path)?,
+            made_by: truncated(new.made_by)?,
+            wrapped_accessor: new.wrapped_accessor,
+        })
+    }
+
+    fn is_retrievable(&self, row: &OneTimeAnswer, now: Timestamp) -> bool {
+        let kind = if row.path.as_str() == SHARE_PATH { Kind::Share } else { Kind::WrappedResponse };
+        kind == self.kind && row.expires_at > now
+    }
+}
+
+/// Turns the refusal for a missing value into `None`.
+pub(crate) fn unless_gone<T>(result: Result<T, ChangeError>) -> Result<Option<T>, AppError> {
+    match result {
+        Err(ChangeError::Refused(Refusal::OneTimeGone)) => Ok(None),
+        other => Ok(Some(other?)),
+    }
+}
+
+fn truncated(text: &str) -> Result<TokenText, AppError> {
+    let (kept, _) = text.split_at(text.floor_char_boundary(TOKEN_TEXT_BYTES_MAX));
+    TokenText::parse(kept).map_err(AppError::internal)
+}
+
+/// Parses a code. Whitespace from pasting is ignored.
+///
+/// # Errors
+/// [`AppError::Invalid`] for what no code can be, which is no guess.
+pub fn parse_code(text: &str) -> Result<OneTimeCode, AppError> {
+    let mut digits = Zeroizing::new(Vec::with_capacity(text.len()));
+    digits.extend(text.bytes().filter(|byte| !byte.is_ascii_whitespace()));
+    let mut bytes = Zeroizing::new([0; KEY_BYTES]);
+    let decoded = hex::decode_to_slice(&*digits, bytes.as_mut_slice());
+    decoded.map_err(|_| {
+        AppError::Invalid(format!(
+            "code must be the {} hexadecimal digits that were handed over",
+            2 * KEY_BYTES
+        ))
+    })?;
+    Ok(OneTimeCode::filled_by(|code| code.copy_from_slice(bytes.as_slice())))
+}
+
+/// Hexadecimal digits: a double click selects all of them, and no chat takes one for formatting.
+fn shown(code: &OneTimeCode) -> Zeroizing<String> {
+    let mut text = Zeroizing::new(String::with_capacity(2 * KEY_BYTES));
+    for byte in code.expose() {
+        let digits = [byte >> 4, byte & 0xf].map(|digit| char::from_digit(digit.into(), 16));
+        text.extend(digits.into_iter().flatten());
+    }
+    text
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_code_is_read_as_it_is_shown_however_it_was_pasted() {
+        let bytes: Vec<u8> = (0..=248).step_by(8).collect();
+        let code = OneTimeCode::filled_by(|code| code.copy_from_slice(&bytes));
+        let text = shown(&code);
+        assert_eq!(text.as_str(), "0008101820283038404850586068707880889098a0a8b0b8c0c8d0d8e0e8f0f8");
+        let (first, second) = text.split_at(31);
+        for pasted in [text.to_string(), format!(" {first}\r\n{second}\n"), text.to_uppercase()] {
+            assert_eq!(parse_code(&pasted).unwrap().expose(), code.expose(), "{pasted}");
+        }
+        for other in ["", &text[1..], "hvt_0123", &"g".repeat(64), &format!("{}00", text.as_str())] {
+            assert!(matches!(parse_code(other), Err(AppError::Invalid(_))), "{other}");
+        }
+    }
+}

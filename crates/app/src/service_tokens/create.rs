@@ -1,0 +1,215 @@
+//! Creates a token from another token: through `auth/token/create`, or as a web UI session.
+
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::auth::TokenRole;
+use hyperion_vault_core::policy::Permit;
+use hyperion_vault_core::policy::call::{CreateToken, TokenKind};
+use hyperion_vault_core::service_token::{
+    Accessor, RENEWAL_CHECKS_SINCE, TokenGrant, TokenMetadata, TokenParent, TokenText,
+};
+use hyperion_vault_core::state::command::IssueServiceToken;
+use hyperion_vault_core::state::table::{meta, policies};
+use hyperion_vault_core::state::{Bearer, Command, Effect, Refusal, ancestors};
+use hyperion_vault_core::time::Seconds;
+use hyperion_vault_core::token::TokenFingerprint;
+use hyperion_vault_core::token_limits::{LimitSources, ParentLimits, RequestedLimits, SYSTEM_TTL_MAX};
+
+use super::rights::Rights;
+use super::{MadeToken, ServiceTokens, capped_warning};
+use crate::auth_settings::auth_name;
+use crate::error::AppError;
+use crate::grants::GrantVerifier;
+use crate::mounts::TOKEN_MOUNT;
+use crate::replica::{ChangeError, Replica};
+use crate::tokens::marked_token;
+
+/// The creation path of web UI sessions. No API request can produce a token with this path.
+pub const SESSION_PATH: &str = "ui/sign-in";
+
+/// The requested properties of a new token.
+#[derive(Debug, Default)]
+pub struct TokenRequest {
+    /// If empty, the token gets the role's allowed policies, or else the parent's policies.
+    pub policies: Vec<String>,
+    pub no_default_policy: bool,
+    /// Needs `sudo`. Ignored with a role, which decides this itself.
+    pub no_parent: bool,
+    pub limits: RequestedLimits,
+    pub is_renewable: Option<bool>,
+    pub display_name: String,
+    pub metadata: Vec<(String, String)>,
+}
+
+/// Who creates a token, and with what authority.
+struct Issuer<'a> {
+    parent: &'a Bearer,
+    kind: &'a TokenKind,
+    path: &'a str,
+    has_sudo: bool,
+}
+
+impl ServiceTokens {
+    /// Creates a token. `parent` is the caller's token.
+    ///
+    /// # Errors
+    /// [`AppError::Invalid`] if the request exceeds what the caller or the role may grant.
+    pub async fn create(
+        &self,
+        permit: &Permit<CreateToken>,
+        parent: &Bearer,
+        request: &TokenRequest,
+        audit: &mut AuditContext,
+    ) -> Result<MadeToken, AppError> {
+        let issuer =
+            Issuer { parent, kind: permit.target(), path: &permit.path(), has_sudo: permit.has_sudo() };
+        let needs_sudo = request.limits.period > Some(Seconds::ZERO)
+            || (request.no_parent && !matches!(issuer.kind, TokenKind::Role(_)));
+        if needs_sudo && !issuer.has_sudo {
+            let message = "root or sudo privileges required to create periodic or orphan token";
+            return Err(AppError::Invalid(message.to_owned()));
+        }
+        self.issue(&issuer, request, audit).await
+    }
+
+    /// Creates a web UI session: a non-renewable child with the parent's rights. Signing in needs no capability.
+    ///
+    /// # Errors
+    /// [`AppError::Invalid`] if `parent` has a use limit.
+    pub async fn begin_session(
+        &self,
+        parent: &Bearer,
+        display_name: String,
+        ttl: Seconds,
+        audit: &mut AuditContext,
+    ) -> Result<MadeToken, AppError> {
+        let limits = RequestedLimits { ttl: Some(ttl), ..RequestedLimits::default() };
+        let request =
+            TokenRequest { limits, display_name, is_renewable: Some(false), ..TokenRequest::default() };
+        let issuer = Issuer { parent, kind: &TokenKind::Child, path: SESSION_PATH, has_sudo: false };
+        self.issue(&issuer, &request, audit).await
+    }
+
+    async fn issue(
+        &self,
+        issuer: &Issuer<'_>,
+        request: &TokenRequest,
+        audit: &mut AuditContext,
+    ) -> Result<MadeToken, AppError> {
+        let token = marked_token(&self.grants, &self.sealing.generate())?;
+        let (grant, warning) = self.grant(issuer, request, TokenFingerprint::of(token.as_bytes()))?;
+        let mut warnings = Vec::from_iter(warning);
+        for name in grant.policies.iter().filter(|name| !name.is_built_in()) {
+            if policies::get(&*self.replica.view(), name)?.is_none() {
+                warnings.push(format!("Policy {:?} does not exist", name.as_str()));
+            }
+        }
+        let command = Command::IssueServiceToken(signed_issue(&self.replica, &self.grants, grant)?);
+        match self.replica.change(command, audit).await {
+            Ok(Effect::ServiceToken(row)) => Ok(MadeToken { token, row: *row, warnings }),
+            Ok(_) => Err(AppError::internal("unexpected result from token command")),
+            Err(ChangeError::Refused(refusal @ Refusal::TokenTooLarge)) => {
+                Err(AppError::Invalid(refusal.to_string()))
+            }
+            Err(other) => Err(other.into()),
+        }
+    }
+
+    /// Returns the new token's grant, and a warning if its TTL was capped.
+    fn grant(
+        &self,
+        issuer: &Issuer<'_>,
+        request: &TokenRequest,
+        fingerprint: TokenFingerprint,
+    ) -> Result<(TokenGrant, Option<String>), AppError> {
+        let now = self.now()?;
+        let role = self.role_for(issuer.kind, request)?;
+        let Rights { policies, roles } = Rights::for_child(issuer.parent, &role, request, issuer.has_sudo)?;
+        let sources = LimitSources {
+            mount: self.token_mount_limits()?,
+            role: &role.token,
+            parent: self.parent_limits(issuer.parent)?,
+            request: request.limits,
+            fallback_ttl: (!policies.are_root()).then_some(SYSTEM_TTL_MAX),
+        };
+        let limits = sources.resolve(now, now)?;
+        let metadata = request.metadata.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+        let display_name = match request.display_name.as_str() {
+            "" => text("display_name", "token")?,
+            name => text("display_name", &format!("token-{name}"))?,
+        };
+        let mut accessor = [0; 16];
+        self.entropy.fill(&mut accessor);
+        let grant = TokenGrant {
+            accessor: Accessor::from_bytes(accessor),
+            fingerprint,
+            policies,
+            roles,
+            created_at: now,
+            path: text("path", issuer.path)?,
+            identity: display_name.clone(),
+            display_name,
+            metadata: TokenMetadata::parse(metadata)
+                .map_err(|error| AppError::Invalid(format!("meta {error}")))?,
+            is_login: false,
+            is_renewable: limits.expires_at.is_some()
+                && role.is_renewable
+                && request.is_renewable != Some(false),
+            expires_at: limits.expires_at,
+            ttl: limits.expires_at.map(|end| end.since(now)),
+            explicit_max_ttl: limits.explicit_max_ttl,
+            max_ttl: limits.max_ttl,
+            period: limits.period,
+            uses_max: limits.uses_max,
+            parent: (!role.is_orphan).then(|| as_parent(issuer.parent)),
+            allowed_ips: role.token.allowed_ips,
+            token_role: if let TokenKind::Role(name) = issuer.kind { Some(name.clone()) } else { None },
+            groups: None,
+        };
+        Ok((grant, capped_warning(&limits, now)))
+    }
+
+    fn role_for(&self, kind: &TokenKind, request: &TokenRequest) -> Result<TokenRole, AppError> {
+        match kind {
+            TokenKind::Child => Ok(TokenRole { is_orphan: request.no_parent, ..TokenRole::unrestricted() }),
+            TokenKind::Orphan => Ok(TokenRole { is_orphan: true, ..TokenRole::unrestricted() }),
+            TokenKind::Role(name) => {
+                let role = self.settings.find(&auth_name(TOKEN_MOUNT)?, name)?;
+                role.ok_or_else(|| AppError::Invalid("unknown role".to_owned()))
+            }
+        }
+    }
+
+    fn parent_limits(&self, parent: &Bearer) -> Result<ParentLimits, AppError> {
+        // A token expires with its ancestors, even if it has no expiry of its own.
+        let line = ancestors(&*self.replica.view(), Some(as_parent(parent)))?;
+        Ok(ParentLimits {
+            expires: line.is_none_or(|line| line.iter().any(|token| token.expires_at().is_some())),
+            has_use_limit: matches!(parent, Bearer::Service(token) if token.grant.uses_max.is_some()),
+        })
+    }
+}
+
+/// Signs a grant in the form that every node of the cluster can verify and enforce.
+pub(crate) fn signed_issue(
+    replica: &Replica,
+    grants: &GrantVerifier,
+    mut grant: TokenGrant,
+) -> Result<IssueServiceToken, AppError> {
+    if meta::feature_level(&*replica.view())? < RENEWAL_CHECKS_SINCE {
+        grant.groups = None;
+    } else {
+        grant.max_ttl = None;
+    }
+    Ok(IssueServiceToken { mac: grants.mac(&grant.granted()?)?, grant })
+}
+
+fn as_parent(token: &Bearer) -> TokenParent {
+    match token {
+        Bearer::Named(token) => TokenParent::Named(token.fingerprint),
+        Bearer::Service(token) => TokenParent::Service(token.grant.accessor),
+    }
+}
+
+fn text(field: &str, text: &str) -> Result<TokenText, AppError> {
+    TokenText::parse(text).map_err(|error| AppError::Invalid(format!("{field} {error}")))
+}

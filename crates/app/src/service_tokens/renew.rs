@@ -1,0 +1,102 @@
+//! Renews a token under the current settings of its mount, role or user.
+
+use std::fmt::Display;
+
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::auth::{TokenRole, TokenSettings};
+use hyperion_vault_core::policy::{Permit, call};
+use hyperion_vault_core::service_token::{ServiceToken, TokenGrant};
+use hyperion_vault_core::state::command::RenewServiceToken;
+use hyperion_vault_core::state::{Bearer, Command, Effect, Refusal, login_is_there};
+use hyperion_vault_core::time::{Seconds, Timestamp};
+use hyperion_vault_core::token_limits::{LimitSources, ParentLimits, RequestedLimits, TokenLimits};
+
+use super::rights::check_role_allows;
+use super::{ServiceTokens, Which, capped_warning};
+use crate::auth_settings::auth_name;
+use crate::error::AppError;
+use crate::logins::{LOGIN_TTL_DEFAULT, PresentedCertificates, current_login_source};
+use crate::mounts::TOKEN_MOUNT;
+use crate::replica::ChangeError;
+
+impl ServiceTokens {
+    /// Sets the token's expiry to `increment` from now, or to its default TTL. Returns the token, and a warning if the TTL was
+    /// capped. `certificates` are the client certificates of the connection.
+    ///
+    /// # Errors
+    /// [`AppError::Invalid`] if the token isn't renewable, or its source would no longer issue it.
+    pub async fn renew(
+        &self,
+        permit: &Permit<call::RenewToken<'_>>,
+        increment: Option<Seconds>,
+        certificates: &PresentedCertificates,
+        audit: &mut AuditContext,
+    ) -> Result<(ServiceToken, Option<String>), AppError> {
+        let bearer = self.find(&Which::selected(*permit.target(), permit.caller())?)?;
+        let bearer = bearer.ok_or_else(|| AppError::Invalid("token not found".to_owned()))?;
+        let now = self.now()?;
+        // The token that restored a backup without its auth method stays valid for a while, but can't be renewed.
+        let has_source = login_is_there(&*self.replica.view(), &bearer, now)?;
+        let grant = match bearer {
+            Bearer::Service(token) if token.grant.is_renewable && has_source => token.grant,
+            _ => return Err(not_renewable()),
+        };
+        let limits = self.renewal_limits(&grant, increment, certificates, now)?;
+        let expires_at = limits.expires_at.ok_or_else(not_renewable)?;
+        let mac = self.grants.mac(&grant.renewed(expires_at).granted()?)?;
+        let renewal = RenewServiceToken { accessor: grant.accessor, expires_at, mac };
+        match self.replica.change(Command::RenewServiceToken(renewal), audit).await {
+            Ok(Effect::ServiceToken(token)) => Ok((*token, capped_warning(&limits, now))),
+            Ok(_) => Err(AppError::internal("unexpected result from token command")),
+            Err(ChangeError::Refused(Refusal::TokenNotRenewable)) => Err(not_renewable()),
+            Err(other) => Err(other.into()),
+        }
+    }
+
+    fn renewal_limits(
+        &self,
+        grant: &TokenGrant,
+        increment: Option<Seconds>,
+        certificates: &PresentedCertificates,
+        now: Timestamp,
+    ) -> Result<TokenLimits, AppError> {
+        let (mount, role) = if grant.is_login {
+            current_login_source(&self.settings, grant, certificates, now)?
+        } else {
+            (self.token_mount_limits()?, self.current_token_settings(grant)?)
+        };
+        // The state machine enforces the maximums stored in the token.
+        let explicit_max_ttl = grant.expires_at_max().map(|end| end.since(grant.created_at));
+        let sources = LimitSources {
+            mount,
+            role: &role,
+            parent: ParentLimits::default(),
+            request: RequestedLimits { ttl: increment, explicit_max_ttl, ..RequestedLimits::default() },
+            fallback_ttl: Some(LOGIN_TTL_DEFAULT),
+        };
+        Ok(sources.resolve(grant.created_at, now)?)
+    }
+
+    /// The settings for a token created by another token: those of its token role, or else its own.
+    fn current_token_settings(&self, grant: &TokenGrant) -> Result<TokenSettings, AppError> {
+        let Some(name) = &grant.token_role else {
+            return Ok(TokenSettings { ttl: grant.ttl, period: grant.period, ..TokenSettings::default() });
+        };
+        let role = self.settings.find::<TokenRole>(&auth_name(TOKEN_MOUNT)?, name)?;
+        let role = role.ok_or_else(|| renewal_refused("its token role no longer exists"))?;
+        if !role.is_renewable {
+            return Err(renewal_refused("its token role is not renewable"));
+        }
+        check_role_allows(&role, grant.policies.as_slice()).map_err(renewal_refused)?;
+        Ok(TokenSettings { ttl: grant.ttl, ..role.token })
+    }
+}
+
+pub(crate) fn renewal_refused(reason: impl Display) -> AppError {
+    AppError::Invalid(format!("cannot renew the token: {reason}"))
+}
+
+/// Vault's clients match this text.
+fn not_renewable() -> AppError {
+    AppError::Invalid("lease is not renewable".to_owned())
+}

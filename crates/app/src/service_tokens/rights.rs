@@ -1,0 +1,109 @@
+//! Decides which policies and roles a token may pass to a token that it creates.
+
+use hyperion_vault_core::auth::TokenRole;
+use hyperion_vault_core::name::RoleName;
+use hyperion_vault_core::policy::{ADMIN_ROLE, DEFAULT_POLICY};
+use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
+use hyperion_vault_core::state::Bearer;
+
+use super::TokenRequest;
+use crate::error::AppError;
+use crate::logins::glob;
+
+pub(super) struct Rights {
+    pub policies: PolicyNames,
+    pub roles: Vec<RoleName>,
+}
+
+impl Rights {
+    fn of(token: &Bearer) -> Rights {
+        let (policies, roles) = match token {
+            Bearer::Named(token) if token.role.as_str() == ADMIN_ROLE => (PolicyNames::root(), Vec::new()),
+            Bearer::Named(token) => (PolicyNames::default(), vec![token.role.clone()]),
+            Bearer::Service(token) => (token.grant.policies.clone(), token.grant.roles.clone()),
+        };
+        Rights { policies, roles }
+    }
+
+    /// The rights of a new token. They exceed the parent's only with `sudo`, or through the role's allowed policies.
+    pub(super) fn for_child(
+        parent: &Bearer,
+        role: &TokenRole,
+        request: &TokenRequest,
+        has_sudo: bool,
+    ) -> Result<Rights, AppError> {
+        let own = Rights::of(parent);
+        let default = policy_name(DEFAULT_POLICY)?;
+        let omits_default = request.no_default_policy || role.token.no_default_policy;
+        let mut names =
+            request.policies.iter().map(|name| policy_name(name)).collect::<Result<Vec<_>, _>>()?;
+        let mut roles = Vec::new();
+        // Named tokens have the default policy implicitly.
+        let holds = |name: &PolicyName| {
+            own.policies.contains(name) || (name.is_default() && matches!(parent, Bearer::Named(_)))
+        };
+        let adds_default = if has_allowlist(role) {
+            if names.is_empty() {
+                names.extend(role.allowed_policies.iter().cloned());
+            }
+            true
+        } else if names.is_empty() {
+            names.extend(own.policies.iter().cloned());
+            roles.clone_from(&own.roles);
+            false
+        } else if has_sudo || names.iter().all(holds) {
+            has_sudo || holds(&default)
+        } else {
+            return Err(AppError::Invalid("child policies must be subset of parent".to_owned()));
+        };
+        if omits_default {
+            names.retain(|name| !name.is_default());
+        } else if adds_default && !is_disallowed(role, &default) {
+            names.push(default);
+        }
+        check_role_allows(role, &names)?;
+        Ok(Rights { policies: normalized(names, own.policies.are_root())?, roles })
+    }
+}
+
+/// `root` replaces all other policies, and only a root token can pass it on.
+fn normalized(names: Vec<PolicyName>, parent_is_root: bool) -> Result<PolicyNames, AppError> {
+    if !names.iter().any(PolicyName::is_root) {
+        return PolicyNames::new(names).map_err(|error| AppError::Invalid(format!("a token {error}")));
+    }
+    let message = "root tokens may not be created without parent token being root";
+    parent_is_root.then(PolicyNames::root).ok_or_else(|| AppError::Invalid(message.to_owned()))
+}
+
+/// Checks policies against a token role's allowed and disallowed lists.
+pub(super) fn check_role_allows(role: &TokenRole, policies: &[PolicyName]) -> Result<(), AppError> {
+    for name in policies {
+        let is_allowed =
+            name.is_default() || matches(&role.allowed_policies, &role.allowed_policies_glob, name);
+        if has_allowlist(role) && !is_allowed {
+            let message =
+                format!("token policies ({:?}) must be subset of the role's allowed policies", name.as_str());
+            return Err(AppError::Invalid(message));
+        }
+        if is_disallowed(role, name) {
+            return Err(AppError::Invalid(format!("the role disallows the policy {:?}", name.as_str())));
+        }
+    }
+    Ok(())
+}
+
+fn has_allowlist(role: &TokenRole) -> bool {
+    role.allowed_policies.iter().chain(role.allowed_policies_glob.iter()).next().is_some()
+}
+
+fn is_disallowed(role: &TokenRole, name: &PolicyName) -> bool {
+    matches(&role.disallowed_policies, &role.disallowed_policies_glob, name)
+}
+
+fn matches(names: &PolicyNames, patterns: &PolicyNames, name: &PolicyName) -> bool {
+    names.contains(name) || patterns.iter().any(|pattern| glob::matches(pattern.as_str(), name.as_str()))
+}
+
+fn policy_name(text: &str) -> Result<PolicyName, AppError> {
+    PolicyName::parse(text).map_err(|error| AppError::Invalid(format!("a policy's name {error}")))
+}

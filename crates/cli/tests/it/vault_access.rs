@@ -1,0 +1,62 @@
+//! Regression tests for ways in which a limited token gained or kept rights through the Vault API.
+
+mod capabilities;
+mod renewal;
+mod token_limits;
+mod wrapping;
+
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use crate::vault::{ADMIN, Vault, expect};
+
+/// A vault with AppRole and userpass enabled.
+struct Api(Vault);
+
+impl Api {
+    async fn start() -> Api {
+        let api = Api(Vault::start(&[("VAULT_READ_AUTH", "token")]));
+        for method in ["approle", "userpass"] {
+            api.set(&format!("sys/auth/{method}"), json!({"type": method})).await;
+        }
+        api
+    }
+
+    async fn send(&self, token: &str, method: &str, path: &str, body: Value, status: u16) -> Value {
+        let request = self.0.request(method.parse::<Method>().unwrap(), &format!("/v1/{path}"));
+        let request = if body.is_null() { request } else { request.json(&body) };
+        expect(request.header("x-vault-token", token), status).await
+    }
+
+    async fn post(&self, token: &str, path: &str, body: Value, status: u16) -> Value {
+        self.send(token, "POST", path, body, status).await
+    }
+
+    async fn set(&self, path: &str, body: Value) {
+        self.post(ADMIN, path, body, 204).await;
+    }
+
+    /// Returns the `auth` object of a token creation, login or renewal.
+    async fn auth(&self, path: &str, body: Value) -> Value {
+        self.post(ADMIN, path, body, 200).await["auth"].take()
+    }
+
+    /// Returns a token with the policy `limited`, which is rewritten to these paths and space-separated capabilities.
+    async fn limited(&self, rules: &[(&str, &str)]) -> String {
+        let rules = rules.iter().map(|(path, granted)| {
+            format!("path {path:?} {{ capabilities = {:?} }}\n", Vec::from_iter(granted.split(' ')))
+        });
+        self.set("sys/policies/acl/limited", json!({"policy": rules.collect::<String>()})).await;
+        token(&self.auth("auth/token/create", json!({"policies": "limited"})).await).to_owned()
+    }
+
+    /// Returns the login body for a new secret ID of the AppRole `shop`, whose role ID must be `shop`.
+    async fn secret_id(&self, options: Value) -> Value {
+        let made = self.post(ADMIN, "auth/approle/role/shop/secret-id", options, 200).await;
+        json!({"role_id": "shop", "secret_id": made["data"]["secret_id"]})
+    }
+}
+
+fn token(auth: &Value) -> &str {
+    auth["client_token"].as_str().unwrap()
+}

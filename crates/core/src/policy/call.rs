@@ -1,0 +1,214 @@
+//! The management calls, each with its target, the capabilities that it needs and the path that it needs them on.
+//!
+//! Each call is a type, so a [`Permit`](super::Permit) for one doesn't compile where another is expected. Operations on
+//! secrets are in [`Operation`](super::Operation).
+
+use super::Capability::{Delete, List, Read, Update};
+use super::Requirement::{CreateOrUpdate, Only, WithSudo};
+use super::{ApiCall, Requirement};
+use crate::auth::{AppRole, AuthKind, AuthName, MethodSetting, SettingName, User};
+use crate::policy_name::PolicyName;
+
+macro_rules! calls {
+    ($($name:ident $(<$generic:tt $(: $bound:ident)?>)? ($binding:pat_param = $target:ty) => $requirement:expr, $path:expr;)+) => {$(
+        pub struct $name $(<$generic>)? (pub $target);
+
+        impl $(<$generic $(: $bound)?>)? ApiCall for $name $(<$generic>)? {
+            type Target = $target;
+
+            fn target(&self) -> &$target {
+                &self.0
+            }
+
+            fn path(&self) -> String {
+                let $binding = &self.0;
+                $path.into()
+            }
+
+            fn requirement(&self) -> Requirement {
+                #[allow(unused_variables, reason = "most requirements don't depend on the target")]
+                let $binding = &self.0;
+                $requirement
+            }
+        }
+    )+};
+}
+
+calls! {
+    ListPolicies(route = PolicyListRoute) => route.requirement(), route.api().path();
+    ReadPolicy(policy = PolicyPath) => Only(Read), policy.path();
+    WritePolicy(policy = PolicyPath) => Only(Update), policy.path();
+    DeletePolicy(policy = PolicyPath) => Only(Delete), policy.path();
+
+    EnableAuthMethod(mount = AuthName) => WithSudo(Update), format!("sys/auth/{mount}");
+    DisableAuthMethod(mount = AuthName) => WithSudo(Delete), format!("sys/auth/{mount}");
+    TuneAuthMethod((route, mount) = (TuneRoute, AuthName)) => WithSudo(Update), format!("{}/{mount}/tune", route.path());
+    TuneSecretsMount(() = ()) => Only(Update), "sys/mounts/secret/tune";
+    WriteKvConfig(() = ()) => Only(Update), "secret/config";
+
+    CreateToken(kind = TokenKind) => Only(Update), kind.path();
+    RenewToken<'a>(token = TokenSelector<'a>) => Only(Update), token.path("renew");
+    RevokeToken<'a>(token = TokenSelector<'a>) => Only(Update), token.path("revoke");
+    ListAccessors(() = ()) => WithSudo(List), "auth/token/accessors";
+    Rewrap(() = ()) => Only(Update), "sys/wrapping/rewrap";
+
+    ListSettings<S: MethodSetting>(all = SettingName<S>) => Only(List), all.path();
+    ReadSetting<S: MethodSetting>(name = SettingName<S>) => Only(Read), name.path();
+    WriteSetting<S: MethodSetting>(name = SettingName<S>) => write_requirement(S::KIND), name.path();
+    DeleteSetting<S: MethodSetting>(name = SettingName<S>) => Only(Delete), name.path();
+    SetUserPassword(user = SettingName<User>) => Only(Update), user.path() + "/password";
+    SetUserPolicies(user = SettingName<User>) => Only(Update), user.path() + "/policies";
+    ReadRoleId(role = SettingName<AppRole>) => Only(Read), role.path() + "/role-id";
+    SetRoleId(role = SettingName<AppRole>) => Only(Update), role.path() + "/role-id";
+    ListSecretIds(role = SettingName<AppRole>) => Only(List), role.path() + "/secret-id";
+    CreateSecretId<'a>(new = NewSecretId<'a>) => Only(Update), new.path();
+    LookUpSecretId<'a>(id = SecretIdPath<'a>) => Only(Update), id.path("lookup");
+    DestroySecretId<'a>(id = SecretIdPath<'a>) => Only(Update), id.path("destroy");
+}
+
+/// As in OpenBao, configurations and certificate roles need `update` even for the first write.
+fn write_requirement(kind: AuthKind) -> Requirement {
+    match kind {
+        AuthKind::JwtConfig | AuthKind::KubernetesConfig | AuthKind::CertificateRole => Only(Update),
+        _ => CreateOrUpdate,
+    }
+}
+
+/// Policies are served under two paths, which are authorized separately.
+#[derive(Clone, Copy)]
+pub enum PolicyApi {
+    Current,
+    Legacy,
+}
+
+impl PolicyApi {
+    fn path(self) -> &'static str {
+        match self {
+            PolicyApi::Current => "sys/policies/acl",
+            PolicyApi::Legacy => "sys/policy",
+        }
+    }
+}
+
+#[derive(Clone, Copy)]
+pub enum PolicyListRoute {
+    List(PolicyApi),
+    /// `GET sys/policy`.
+    LegacyRead,
+}
+
+impl PolicyListRoute {
+    fn api(self) -> PolicyApi {
+        match self {
+            PolicyListRoute::List(api) => api,
+            PolicyListRoute::LegacyRead => PolicyApi::Legacy,
+        }
+    }
+
+    fn requirement(self) -> Requirement {
+        match self {
+            PolicyListRoute::List(_) => Only(List),
+            PolicyListRoute::LegacyRead => Only(Read),
+        }
+    }
+}
+
+pub struct PolicyPath {
+    pub api: PolicyApi,
+    pub name: PolicyName,
+}
+
+impl PolicyPath {
+    fn path(&self) -> String {
+        format!("{}/{}", self.api.path(), self.name)
+    }
+}
+
+impl From<PolicyName> for PolicyPath {
+    fn from(name: PolicyName) -> PolicyPath {
+        PolicyPath { api: PolicyApi::Current, name }
+    }
+}
+
+/// The two paths under which an auth method is tuned.
+#[derive(Clone, Copy)]
+pub enum TuneRoute {
+    Auth,
+    Mounts,
+}
+
+impl TuneRoute {
+    fn path(self) -> &'static str {
+        match self {
+            TuneRoute::Auth => "sys/auth",
+            TuneRoute::Mounts => "sys/mounts/auth",
+        }
+    }
+}
+
+pub enum TokenKind {
+    Child,
+    Orphan,
+    /// Issued under this token role.
+    Role(AuthName),
+}
+
+impl TokenKind {
+    fn path(&self) -> String {
+        match self {
+            TokenKind::Child => "auth/token/create".to_owned(),
+            TokenKind::Orphan => "auth/token/create-orphan".to_owned(),
+            TokenKind::Role(role) => format!("auth/token/create/{role}"),
+        }
+    }
+}
+
+#[derive(Clone, Copy)]
+pub enum TokenSelector<'a> {
+    /// The caller's token.
+    Own,
+    Token(&'a str),
+    Accessor(&'a str),
+}
+
+impl TokenSelector<'_> {
+    fn path(self, action: &str) -> String {
+        match self {
+            TokenSelector::Own => format!("auth/token/{action}-self"),
+            TokenSelector::Token(_) => format!("auth/token/{action}"),
+            TokenSelector::Accessor(_) => format!("auth/token/{action}-accessor"),
+        }
+    }
+}
+
+pub struct NewSecretId<'a> {
+    pub role: SettingName<AppRole>,
+    /// `None` generates a random secret ID.
+    pub custom: Option<&'a str>,
+}
+
+impl NewSecretId<'_> {
+    fn path(&self) -> String {
+        self.role.path() + if self.custom.is_some() { "/custom-secret-id" } else { "/secret-id" }
+    }
+}
+
+#[derive(Clone, Copy)]
+pub enum SecretIdSelector<'a> {
+    SecretId(&'a str),
+    Accessor(&'a str),
+}
+
+pub struct SecretIdPath<'a> {
+    pub role: SettingName<AppRole>,
+    pub selector: SecretIdSelector<'a>,
+}
+
+impl SecretIdPath<'_> {
+    fn path(&self, action: &str) -> String {
+        match self.selector {
+            SecretIdSelector::SecretId(_) => format!("{}/secret-id/{action}", self.role.path()),
+            SecretIdSelector::Accessor(_) => format!("{}/secret-id-accessor/{action}", self.role.path()),
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! Typed permits for management calls. [`call`](super::call) lists the calls and their requirements.
+
+use super::{Acl, Capability, CapabilitySet, Denied, Principal};
+
+/// The capabilities that a call needs on its path.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Requirement {
+    Only(Capability),
+    WithSudo(Capability),
+    /// `create` if the resource doesn't exist, `update` if it does. [`Permit::check_write`] completes the check.
+    CreateOrUpdate,
+}
+
+impl Requirement {
+    /// # Errors
+    /// [`Denied`] if `acl` doesn't meet the requirement on `path`.
+    pub fn check(self, acl: &Acl, path: &str) -> Result<(), Denied> {
+        use Capability::{Create, List, Sudo, Update};
+        let is_met = match self {
+            Requirement::Only(List) => acl.lists(path),
+            Requirement::Only(needed) => acl.permits(path, needed),
+            Requirement::WithSudo(List) => acl.permits_folder(path, CapabilitySet::of(&[List, Sudo])),
+            Requirement::WithSudo(needed) => acl.permits(path, CapabilitySet::of(&[needed, Sudo])),
+            Requirement::CreateOrUpdate => acl.permits(path, Create) || acl.permits(path, Update),
+        };
+        if is_met { Ok(()) } else { Err(Denied) }
+    }
+}
+
+/// One operation on one resource other than a secret.
+pub trait ApiCall {
+    type Target;
+    fn target(&self) -> &Self::Target;
+    /// The canonical path that policies are matched against.
+    fn path(&self) -> String;
+    fn requirement(&self) -> Requirement;
+}
+
+/// Authorizes exactly the call `C`. A use case takes its target from the permit, so it can't act on another resource.
+pub struct Permit<C> {
+    call: C,
+    caller: Principal,
+}
+
+impl Principal {
+    /// # Errors
+    /// [`Denied`] if the token lacks the capabilities for the call.
+    pub fn permit<C: ApiCall>(&self, call: C) -> Result<Permit<C>, Denied> {
+        call.requirement().check(&self.acl, &call.path())?;
+        Ok(Permit { call, caller: self.clone() })
+    }
+}
+
+impl<C: ApiCall> Permit<C> {
+    pub fn target(&self) -> &C::Target {
+        self.call.target()
+    }
+
+    pub fn path(&self) -> String {
+        self.call.path()
+    }
+
+    pub fn caller(&self) -> &Principal {
+        &self.caller
+    }
+
+    pub fn has_sudo(&self) -> bool {
+        self.caller.acl.permits(&self.path(), Capability::Sudo)
+    }
+
+    /// Decides between `create` and `update`. `exists` must describe the row that the write replaces.
+    ///
+    /// # Errors
+    /// [`Denied`] if the token has only the other capability.
+    pub fn check_write(&self, exists: bool) -> Result<(), Denied> {
+        if self.call.requirement() != Requirement::CreateOrUpdate {
+            return Ok(());
+        }
+        let needed = if exists { Capability::Update } else { Capability::Create };
+        Requirement::Only(needed).check(&self.caller.acl, &self.path())
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+    use crate::auth::{AuthName, CertificateRole, MethodSetting, SettingName, User};
+    use crate::name::TokenName;
+    use crate::policy::{Policy, call};
+    use crate::token::TokenFingerprint;
+
+    fn caller(rules: &[(&str, &[&str])]) -> Principal {
+        let rules =
+            rules.iter().map(|(path, granted)| format!("path {path:?} {{ capabilities = {granted:?} }}"));
+        let policy = Policy::parse(&rules.collect::<Vec<_>>().join("\n")).unwrap();
+        let (token, fingerprint) = (TokenName::parse("t").unwrap(), TokenFingerprint::of(b"t"));
+        Principal { token, fingerprint, role: None, acl: Acl::compile(&[], &[&policy]).into() }
+    }
+
+    fn write<S: MethodSetting>(name: &str) -> call::WriteSetting<S> {
+        call::WriteSetting(SettingName::parse(AuthName::parse("m").unwrap(), name).unwrap())
+    }
+
+    #[test]
+    fn a_write_needs_create_or_update_depending_on_existence() {
+        for (capability, exists) in [("create", false), ("update", true)] {
+            let permit = caller(&[("*", &[capability])]).permit(write::<User>("Ada")).unwrap();
+            assert_eq!(permit.path(), "auth/m/users/ada");
+            assert_eq!((permit.check_write(exists), permit.check_write(!exists)), (Ok(()), Err(Denied)));
+        }
+        let permit = caller(&[("*", &["update"])]).permit(write::<CertificateRole>("new")).unwrap();
+        assert_eq!(permit.check_write(false), Ok(()));
+    }
+
+    #[test]
+    fn a_deny_holds_for_every_spelling_of_rule_and_request() {
+        for rule in ["auth/m/users/ada", "auth/m/users/ADA", "auth/m/users/A*"] {
+            let caller = caller(&[("*", &["update"]), (rule, &["deny"])]);
+            assert!(caller.permit(write::<User>("Ada")).is_err(), "{rule}");
+            assert_eq!(caller.acl.capabilities("auth/m/users/aDa"), ["deny"], "{rule}");
+        }
+    }
+
+    #[test]
+    fn sudo_is_needed_in_addition_to_the_capability() {
+        let lists = |granted| caller(&[("auth/token/accessors/", granted)]).permit(call::ListAccessors(()));
+        assert!(lists(&["list", "sudo"]).is_ok() && lists(&["list"]).is_err() && lists(&["sudo"]).is_err());
+        let has_sudo = |granted| caller(&[("*", granted)]).permit(write::<User>("a")).unwrap().has_sudo();
+        assert!(has_sudo(&["update", "sudo"]) && !has_sudo(&["update"]));
+    }
+}

@@ -1,0 +1,39 @@
+//! CBOR encoding for MAC input, log entries and backup records.
+
+use minicbor::Encode;
+
+use super::{StateFault, row};
+
+/// A value could not be encoded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("failed to encode a record as CBOR")]
+pub struct EncodeError;
+
+impl From<EncodeError> for StateFault {
+    fn from(_: EncodeError) -> StateFault {
+        row::corrupt(&[], "record can't be encoded").into()
+    }
+}
+
+/// Returns `prefix` followed by the encoding of `value`.
+pub(crate) fn encode_after(prefix: &[u8], value: &impl Encode<()>) -> Result<Vec<u8>, EncodeError> {
+    let mut bytes = prefix.to_vec();
+    minicbor::encode(value, &mut bytes).map_err(|_| EncodeError)?;
+    Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+
+    use super::*;
+
+    #[test]
+    fn a_failed_encoding_is_an_error_and_not_empty_bytes() {
+        let value = RefCell::new(7_u8);
+        assert_eq!(encode_after(b"a", &value), Ok(vec![b'a', 7]));
+        // minicbor refuses to encode a mutably borrowed cell.
+        let _borrow = value.borrow_mut();
+        assert_eq!(encode_after(b"a", &value), Err(EncodeError));
+    }
+}
