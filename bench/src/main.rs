@@ -19,7 +19,7 @@ use std::path::PathBuf;
 use anyhow::Context;
 use clap::{Parser, Subcommand, ValueEnum};
 
-use part::{growth, one_node, peer, three_nodes};
+use part::{builds, growth, one_node, peer, three_nodes};
 use report::Report;
 use rounds::Pace;
 
@@ -42,6 +42,9 @@ struct RunArguments {
     /// The vault that is measured
     #[arg(long)]
     vault: PathBuf,
+    /// The `--release` build, which the part `builds` compares with `--vault`
+    #[arg(long)]
+    release: Option<PathBuf>,
     /// OpenBao, measured beside it
     #[arg(long)]
     openbao: Option<PathBuf>,
@@ -66,6 +69,7 @@ struct RunArguments {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Part {
+    Builds,
     OneNode,
     ThreeNodes,
     Peer,
@@ -86,6 +90,11 @@ async fn run(arguments: &RunArguments) -> anyhow::Result<()> {
     let pace = Pace { rounds: arguments.rounds, seconds: arguments.seconds };
     let is_wanted = |part| arguments.only.is_empty() || arguments.only.contains(&part);
     let mut report = Report::default();
+    if is_wanted(Part::Builds) {
+        let release = arguments.release.as_deref().context("the part `builds` needs --release")?;
+        report
+            .add(builds::run(&means, release, arguments.openbao.as_deref(), pace).await.context("builds")?)?;
+    }
     if is_wanted(Part::OneNode) {
         report.add(one_node::run(&means, pace).await.context("one node")?)?;
     }

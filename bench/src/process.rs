@@ -1,10 +1,13 @@
 //! What a process has used, by `/proc`.
 
 use std::fs;
+use std::time::Duration;
 
 use anyhow::Context;
 
 pub(crate) const MIB: f64 = 1_048_576.0;
+/// Time for a new process to release its startup memory.
+pub(crate) const IDLE: Duration = Duration::from_secs(10);
 
 /// Units of the times in `/proc/<pid>/stat`, in a second: `USER_HZ`, which Linux holds at this on all its platforms.
 const TICKS_IN_A_SECOND: f64 = 100.0;

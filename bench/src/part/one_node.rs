@@ -1,11 +1,9 @@
 //! One node beside the machine's limits: a bare route, and appends that are synced.
 
-use std::time::Duration;
-
 use tokio::time::sleep;
 
 use crate::aim::{Verdict, cpu_us, p50_us, p99_us, p999_us, per_second, written_bytes};
-use crate::process::{MIB, own_bytes};
+use crate::process::{IDLE, MIB, own_bytes};
 use crate::report::{Fact, Part};
 use crate::rounds::{Case, Pace, Row, measure};
 use crate::servers::{BareRoute, Means, Operation, UPDATED_SECRETS, Vault, tls};
@@ -13,7 +11,6 @@ use crate::servers::{BareRoute, Means, Operation, UPDATED_SECRETS, Vault, tls};
 const CONNECTIONS: [u32; 3] = [1, 16, 64];
 /// Names that reads are spread over.
 const NAMES: u32 = 100_000;
-const IDLE: Duration = Duration::from_secs(10);
 /// Connections that read while as many write.
 const READERS: u32 = 16;
 
@@ -31,7 +28,6 @@ pub(crate) async fn run(means: &Means, pace: Pace) -> anyhow::Result<Part> {
     let home = means.home()?;
     let bare = BareRoute::start(home.path()).await?;
     let vault = Vault::start(means, 1, &[]).await?;
-    // What its start needed is given back after some seconds.
     sleep(IDLE).await;
     let idle_mib = vault.pids()?.into_iter().map(own_bytes).sum::<anyhow::Result<f64>>()? / MIB;
     let synced = Vault::start(means, 1, &[("VAULT_AUDIT_SYNC", "always".to_owned())]).await?;
@@ -60,8 +56,7 @@ pub(crate) async fn run(means: &Means, pace: Pace) -> anyhow::Result<Part> {
     let writes = Operation::Create.load(node, READERS);
     cases.push(vault.case("read beside writes", Operation::Read(1), READERS)?.beside(writes));
     let rows = measure(&cases, &means.script, pace).await?;
-    let mut aims = aims(&rows);
-    aims.push(Verdict::at_most("own memory of an empty, idle vault, MiB", idle_mib, 20.0));
+    let aims = aims(&rows);
     let memory = Fact { what: "own memory of an empty, idle vault".to_owned(), value: idle_mib, unit: "MiB" };
     Ok(Part::new("one node", rows, aims).with(vec![memory]))
 }

@@ -56,7 +56,7 @@ pub(crate) async fn run(means: &Means, program: &Path, nodes: usize, pace: Pace)
     Ok(Part::new(&format!("beside OpenBao, nodes: {nodes}"), rows, aims))
 }
 
-struct OpenBao {
+pub(super) struct OpenBao {
     nodes: Vec<Server>,
     program: PathBuf,
     token: String,
@@ -70,7 +70,7 @@ struct Initialized {
 }
 
 impl OpenBao {
-    async fn start(means: &Means, program: &Path, nodes: usize) -> anyhow::Result<OpenBao> {
+    pub(super) async fn start(means: &Means, program: &Path, nodes: usize) -> anyhow::Result<OpenBao> {
         let mut bao = OpenBao {
             nodes: Vec::new(),
             program: program.to_owned(),
@@ -144,11 +144,11 @@ impl OpenBao {
         succeeded.with_context(|| format!("OpenBao didn't manage {arguments:?}"))?
     }
 
-    fn pids(&self) -> anyhow::Result<Vec<u32>> {
+    pub(super) fn pids(&self) -> anyhow::Result<Vec<u32>> {
         self.nodes.iter().map(Server::pid).collect()
     }
 
-    fn load(&self, operation: Operation) -> anyhow::Result<Load> {
+    pub(super) fn load(&self, operation: Operation) -> anyhow::Result<Load> {
         ensure!(!self.token.is_empty(), "no token");
         let first = self.nodes.first().context("no node")?;
         load_by_vaults_api(operation, &first.address, &self.token)
@@ -156,7 +156,7 @@ impl OpenBao {
 }
 
 /// The same requests, whoever answers them.
-fn load_by_vaults_api(operation: Operation, address: &str, token: &str) -> anyhow::Result<Load> {
+pub(super) fn load_by_vaults_api(operation: Operation, address: &str, token: &str) -> anyhow::Result<Load> {
     let written = format!("{{\"data\":{{\"value\":\"{VALUE}\"}}}}");
     let (method, path, body, numbers) = match operation {
         Operation::ReadWithToken => ("GET", "/v1/secret/data/load/#", String::new(), Numbers::Cycle(1)),
