@@ -16,7 +16,8 @@ use say::say;
 const USAGE: &str = "\
 cargo xtask <task>
 
-  test     check everything, as continuous integration does: format, tidy, clippy, tests, dependencies
+  test     check everything, as continuous integration does: format, tidy, clippy, tests, rustdoc, lint
+  lint     run ruff, mypy and cargo-deny
   fix      format, apply clippy's suggestions, regenerate docs/settings.md and docs/openapi.json
   setup    set up what the tests need beyond Rust, and say what stays missing
   soak     run what is long or random, for hours if need be; --help says what there is
@@ -33,6 +34,7 @@ fn main() -> ExitCode {
     let outcome = match words.as_slice() {
         // `verify` is what it was called before.
         ["test" | "verify"] => task::check(root),
+        ["lint"] => task::lint(root),
         ["fix"] => task::fix(root),
         ["setup"] => task::setup(root),
         ["soak", arguments @ ..] => task::soak(root, arguments),

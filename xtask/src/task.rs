@@ -2,6 +2,8 @@
 
 mod check;
 pub(crate) mod needs;
+mod python;
+mod skipped;
 mod slowest;
 mod soak;
 
@@ -15,6 +17,7 @@ use crate::step::{Step, run_all};
 pub(crate) use check::check;
 pub(crate) use soak::soak;
 
+const BUILD_RELEASE: Step = Step::cargo(&["build", "--locked", "--release"]);
 const BUILD_SHIPPED: Step =
     Step::cargo(&["build", "--locked", "--profile", "dist", "--package", "hyperion-vault"]);
 /// Of the same profile, so that most of what both are made of is built once.
@@ -58,6 +61,12 @@ pub(crate) fn fix(root: &Path) -> anyhow::Result<bool> {
     Ok(stepped)
 }
 
+/// Checks the Python files and the dependencies.
+pub(crate) fn lint(root: &Path) -> anyhow::Result<bool> {
+    needs::meet(needs::LINT_NEEDS, root)?;
+    Ok(python::lint(root)? & check::DENY.run(root)?)
+}
+
 /// Sets up what the tests need.
 pub(crate) fn setup(root: &Path) -> anyhow::Result<bool> {
     needs::meet(needs::NEEDS, root)?;
@@ -67,11 +76,12 @@ pub(crate) fn setup(root: &Path) -> anyhow::Result<bool> {
 /// Measures the vault as it is shipped; `arguments` go to the benchmark.
 pub(crate) fn bench(root: &Path, arguments: &[&str]) -> anyhow::Result<bool> {
     needs::meet(needs::BENCH_NEEDS, root)?;
-    if !run_all(&[BUILD_SHIPPED, BUILD_BENCH], root)? {
+    if !run_all(&[BUILD_RELEASE, BUILD_SHIPPED, BUILD_BENCH], root)? {
         return Ok(false);
     }
     let mut bench = Command::new(root.join("target/dist/hyperion-vault-bench"));
     bench.arg("run").arg("--vault").arg(root.join("target/dist/hyperion-vault"));
+    bench.arg("--release").arg(root.join("target/release/hyperion-vault"));
     bench.arg("--folder").arg(root.join("target/bench")).arg("--json").arg(root.join("target/bench.json"));
     if let Some(peer) = peer(root) {
         bench.arg("--openbao").arg(peer);

@@ -17,6 +17,7 @@ mod names;
 mod purity;
 mod rooms;
 mod secrecy;
+mod skips;
 mod tree;
 
 use std::path::Path;
@@ -40,6 +41,7 @@ const RULES: &[Rule] = &[
     secrecy::check,
     forbidden::check,
     links::check,
+    skips::check,
 ];
 
 /// Checks the tracked files under `root` and prints what it finds; `false` when that is anything.

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use anyhow::Context;
 
-use super::slowest;
+use super::skipped::SkipLog;
+use super::{python, slowest};
 use crate::say::say;
 use crate::step::{Step, timed};
 use crate::tidy;
@@ -28,29 +29,43 @@ const PLAIN_TESTS: Step =
     Step::cargo(&["test", "--workspace", "--locked", "--no-fail-fast", "--lib", "--bins", "--tests"])
         .with_env(LINTS);
 
-const HAS_DENY: Step = Step::cargo(&["deny", "--version"]);
-const DENY: Step = Step::cargo(&["deny", "--workspace", "check"]);
+const DOC: Step =
+    Step::cargo(&["doc", "--workspace", "--locked", "--no-deps", "--document-private-items", "--keep-going"])
+        .with_env(&[("RUSTDOCFLAGS", "-Dwarnings")]);
+
+pub(super) const DENY: Step = Step::new(
+    "target/tools/cargo-deny/bin/cargo-deny",
+    &["--workspace", "--locked", "--log-level=error", "check", "bans", "licenses", "sources"],
+);
+/// Advisories need access to GitHub and change without a commit, so only a user's own cargo-deny checks them.
+const HAS_OWN_DENY: Step = Step::cargo(&["deny", "--version"]);
+const ADVISORIES: Step = Step::cargo(&["deny", "--workspace", "check", "advisories"]);
 
 /// Checks everything and writes nothing but to `target`, and what the tests need on the machine. Prints what each step
 /// took, and the slowest tests.
 pub(crate) fn check(root: &Path) -> anyhow::Result<bool> {
     let needs = SettingUp::start(root)?;
+    let skipped = SkipLog::create(root, "test")?;
     let mut steps = Steps::default();
-    steps.run(FORMAT, root)?;
-    steps.record("cargo xtask tidy", || tidy::run(root))?;
-    let is_built = steps.run(BUILD, root)?;
-    steps.record("cargo xtask setup, rest of", || needs.finish())?;
+    steps.run(FORMAT, root);
+    steps.record("cargo xtask tidy", || tidy::run(root));
+    let is_built = steps.run(BUILD, root);
+    steps.record("cargo xtask setup, rest of", || needs.finish());
     let has_nextest = HAS_NEXTEST.succeeds(root);
     if is_built {
         slowest::forget(root);
-        steps.run(if has_nextest { NEXTEST } else { PLAIN_TESTS }, root)?;
+        let tests = if has_nextest { NEXTEST } else { PLAIN_TESTS };
+        steps.record(&tests.shown(), || tests.run_with(&[], &[skipped.variable()], root));
     } else {
         say("\nno test was run: the build failed, perhaps for a warning alone");
     }
-    if HAS_DENY.succeeds(root) {
-        steps.run(DENY, root)?;
+    steps.run(DOC, root);
+    steps.record("ruff and mypy", || python::lint(root));
+    steps.run(DENY, root);
+    if HAS_OWN_DENY.succeeds(root) {
+        steps.run(ADVISORIES, root);
     } else {
-        say("cargo-deny is not installed: licences and advisories are not checked");
+        say("advisories were not checked: install cargo-deny on the PATH to enable that");
     }
     if is_built
         && has_nextest
@@ -58,7 +73,9 @@ pub(crate) fn check(root: &Path) -> anyhow::Result<bool> {
     {
         say(&format!("the slowest tests can't be told: {error:#}"));
     }
-    Ok(steps.summary())
+    let succeeded = steps.summary();
+    say(&format!("\n{}", skipped.summary()?));
+    Ok(succeeded)
 }
 
 /// What was run, what came of it, and how long it took.
@@ -66,16 +83,19 @@ pub(crate) fn check(root: &Path) -> anyhow::Result<bool> {
 struct Steps(Vec<(String, bool, Duration)>);
 
 impl Steps {
-    fn run(&mut self, step: Step, root: &Path) -> anyhow::Result<bool> {
+    fn run(&mut self, step: Step, root: &Path) -> bool {
         self.record(&step.shown(), || step.run(root))
     }
 
     /// Goes on after a failure, so that one run tells everything.
-    fn record(&mut self, what: &str, work: impl FnOnce() -> anyhow::Result<bool>) -> anyhow::Result<bool> {
+    fn record(&mut self, what: &str, work: impl FnOnce() -> anyhow::Result<bool>) -> bool {
         let (succeeded, took) = timed(work);
-        let succeeded = succeeded?;
+        let succeeded = succeeded.unwrap_or_else(|error| {
+            say(&format!("error: {error:#}"));
+            false
+        });
         self.0.push((what.to_owned(), succeeded, took));
-        Ok(succeeded)
+        succeeded
     }
 
     /// Prints all of them; whether all succeeded.
@@ -122,8 +142,9 @@ mod tests {
     #[test]
     fn a_step_that_fails_fails_the_check_and_not_those_after_it() {
         let mut steps = Steps::default();
-        assert!(!steps.run(Step::new("false", &[]), Path::new("/")).unwrap());
-        assert!(steps.run(Step::new("true", &[]), Path::new("/")).unwrap());
+        assert!(!steps.run(Step::new("false", &[]), Path::new("/")));
+        assert!(!steps.run(Step::new("/no/such/program", &[]), Path::new("/")));
+        assert!(steps.run(Step::new("true", &[]), Path::new("/")));
         assert!(!steps.summary());
     }
 }

@@ -209,13 +209,58 @@ pub(crate) const BENCH_NEEDS: &[Need] = &[
     },
 ];
 
-/// What `cargo xtask soak` needs besides.
-pub(crate) const SOAK_NEEDS: &[Need] = &[package(
+pub(crate) const DEBOOTSTRAP: Need = package(
     "the test of the packages on an old system",
     "debootstrap",
     &["--version"],
     &["-c", apt_get!("debootstrap")],
-)];
+);
+
+/// Succeeds if version `$1` of the Cargo subcommand `$0` is installed.
+const IS_CARGO_TOOL_INSTALLED: &str =
+    r#""target/tools/$0/bin/$0" "${0#cargo-}" --version | grep -qxF "$0 $1""#;
+/// Uses conda-forge's binary where there is one. Otherwise builds without optimization, which would take far longer
+/// than it saves. An interrupted build resumes.
+const INSTALL_CARGO_TOOL: &str = r#"if [ "$2" = conda-forge ] && command -v micromamba; then
+  micromamba create --quiet --yes --prefix "$PWD/target/tools/$0" --channel conda-forge "$0=$1" && exit
+fi
+cargo install "$0@$1" --quiet --locked --force --debug --root "target/tools/$0" --target-dir target/tools/build \
+  --config profile.dev.debug=false --config 'profile.dev.package."*".opt-level=0'"#;
+
+/// A Cargo subcommand, installed as `target/tools/NAME/bin/NAME`.
+macro_rules! cargo_tool {
+    ($name:literal, $version:literal, $source:literal, $used_by:literal) => {
+        Need {
+            what: $name,
+            used_by: $used_by,
+            without: Without::Failing,
+            check: Step::new("sh", &["-c", IS_CARGO_TOOL_INSTALLED, $name, $version]),
+            provide: Some(Step::new("sh", &["-c", INSTALL_CARGO_TOOL, $name, $version, $source])),
+            advice: "installing it requires access to crates.io",
+        }
+    };
+}
+
+const CARGO_DENY: Need = cargo_tool!("cargo-deny", "0.19.0", "conda-forge", "the dependency check");
+pub(crate) const CARGO_MUTANTS: Need =
+    cargo_tool!("cargo-mutants", "27.1.0", "crates.io", "mutation testing");
+pub(crate) const CARGO_SEMVER_CHECKS: Need =
+    cargo_tool!("cargo-semver-checks", "0.51.0", "crates.io", "the client's API check");
+
+const LINTERS_REQUIREMENTS: &str = "xtask/linters.txt";
+const LINTERS_ENVIRONMENT: &str = "target/tools/linters";
+
+const LINTERS: Need = Need {
+    what: "ruff and mypy",
+    used_by: "the Python checks",
+    without: Without::Failing,
+    check: Step::new("sh", &["-c", IS_INSTALLED, LINTERS_REQUIREMENTS, LINTERS_ENVIRONMENT]),
+    provide: Some(Step::new("sh", &["-c", INSTALL, LINTERS_REQUIREMENTS, LINTERS_ENVIRONMENT])),
+    advice: "installing them requires python3 with venv, and PyPI",
+};
+
+/// Prerequisites of `cargo xtask lint`. mypy reads the types of the Vault clients.
+pub(crate) const LINT_NEEDS: &[Need] = &[LINTERS, VAULT_CLIENTS, CARGO_DENY];
 
 /// What `cargo xtask test` needs.
 pub(crate) const NEEDS: &[Need] = &[
@@ -246,7 +291,14 @@ pub(crate) const NEEDS: &[Need] = &[
         &["-c", apt_get!("wireguard-go wireguard-tools")],
     ),
     package("the test of the image for containers", "umoci", &["--version"], &["-c", apt_get!("umoci")]),
-    package("the tests of a clock that is off", "faketime", &["-v"], &["-c", apt_get!("faketime")]),
+    Need {
+        without: Without::Failing,
+        ..package("the tests of released data", "faketime", &["-v"], &["-c", apt_get!("faketime")])
+    },
+    package("the test of a hung disk", "strace", &["-V"], &["-c", apt_get!("strace")]),
+    package("the test of the migration guide", "jq", &["--version"], &["-c", apt_get!("jq")]),
+    package("the tests of systemd files", "systemd-analyze", &["--version"], &["-c", apt_get!("systemd")]),
+    package("the test of Java properties", "javac", &["-version"], &["-c", apt_get!("default-jdk-headless")]),
     Need {
         what: "PostgreSQL 15",
         used_by: "the tests of rotation targets",
@@ -290,6 +342,8 @@ pub(crate) const NEEDS: &[Need] = &[
     VAULT_CLIENTS,
     NODE_VAULT,
     OIDC_PROVIDER,
+    LINTERS,
+    CARGO_DENY,
 ];
 
 /// A program that Debian has a package for; `install` is what `sh` installs it with.
@@ -321,20 +375,28 @@ const fn tool(program: &'static str) -> Need {
     }
 }
 
-/// Provides what is missing, and says loudly what stays so. A test whose need isn't met says itself that it
-/// was skipped, or fails; nothing fails for it here.
+/// Installs missing prerequisites and reports those that remain missing.
 ///
 /// # Errors
-/// When a command that is to provide something can't be started.
+/// If an installer can't be started, or if a prerequisite remains missing and `CI` is `true` or `1`.
 pub(crate) fn meet(needs: &[Need], root: &Path) -> anyhow::Result<()> {
+    let mut missing = Vec::new();
     for need in needs {
         if is_met(need, root)? {
             say(&format!("there: {}", need.what));
         } else {
             let Need { what, used_by, without, advice, .. } = need;
             say(&format!("MISSING: {what}: {used_by} {}; {advice}", without.as_str()));
+            missing.push(*what);
         }
     }
+    #[expect(clippy::disallowed_methods, reason = "configures the test run, not the vault")]
+    let is_ci = matches!(std::env::var("CI").as_deref(), Ok("true" | "1"));
+    anyhow::ensure!(
+        missing.is_empty() || !is_ci,
+        "CI requires every prerequisite; missing: {}",
+        missing.join(", ")
+    );
     Ok(())
 }
 

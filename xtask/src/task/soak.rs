@@ -2,13 +2,15 @@
 //!
 //! Each run is the full form of something of which the check keeps a sample, or holds what the check has no time for.
 
+use std::collections::HashSet;
 use std::fmt::Write;
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
 
-use super::needs;
+use super::needs::{self, NEEDS, Need};
+use super::skipped::SkipLog;
 use crate::say::say;
 use crate::step::{Step, timed};
 
@@ -18,6 +20,7 @@ const RESULT: &str = "target/soak.md";
 struct Soak {
     name: &'static str,
     shows: &'static str,
+    needs: &'static [Need],
     step: Step,
     /// What follows the step's own arguments.
     args: &'static [&'static str],
@@ -26,53 +29,73 @@ struct Soak {
 const TESTS: Step = Step::cargo(&["nextest", "run", "--profile", "soak"]);
 const LONG_TESTS: Step = TESTS.with_env(&[("VAULT_TEST_LONG", "1")]);
 const CLIPPY: Step = Step::cargo(&["clippy", "--workspace", "--locked"]);
+const SEMVER_CHECKS: Step =
+    Step::new("target/tools/cargo-semver-checks/bin/cargo-semver-checks", &["semver-checks"])
+        .with_env(&[("CARGO_PROFILE_DEV_DEBUG", "false")]);
+/// Configured in `.cargo/mutants.toml`. A failing property test kills the mutant, so shrinking it wastes time.
+const MUTANTS: Step = Step::new("target/tools/cargo-mutants/bin/cargo-mutants", &["mutants"]).with_env(&[
+    ("CARGO_INCREMENTAL", "1"),
+    ("CARGO_PROFILE_DEV_DEBUG", "false"),
+    ("PROPTEST_MAX_SHRINK_ITERS", "0"),
+]);
+
+/// The commit of the newest recording in `crates/cli/tests/released`.
+const LATEST_RELEASE: &str = "53bdfd7";
 
 const SOAKS: &[Soak] = &[
     Soak {
         name: "kill",
         shows: "2,000 kills of a vault amid writes lose nothing acknowledged",
+        needs: NEEDS,
         step: TESTS.with_env(&[("VAULT_TEST_ROUNDS", "2000")]),
         args: &["--package", "hyperion-vault", "kill::"],
     },
     Soak {
         name: "crash-images",
         shows: "a kill and a power cut at every moment of a run lose nothing acknowledged",
+        needs: &[],
         step: TESTS,
         args: &["--package", "hyperion-vault-raft", "--run-ignored", "only", "at_every_moment"],
     },
     Soak {
         name: "properties",
         shows: "the properties of core and crypto hold in 20,000 cases each",
+        needs: &[],
         step: TESTS.with_env(&[("PROPTEST_CASES", "20000")]),
         args: &["--package", "hyperion-vault-core", "--package", "hyperion-vault-crypto"],
     },
     Soak {
         name: "clusters",
         shows: "clusters that start up to a minute apart, 100 MB of state, 20 dead leaders, 100 rotations cut short",
+        needs: NEEDS,
         step: LONG_TESTS,
         args: &["--package", "hyperion-vault", "--no-capture", "cluster::"],
     },
     Soak {
         name: "rotation",
         shows: "300 rotations at once overrun no database",
+        needs: NEEDS,
         step: LONG_TESTS,
         args: &["--package", "hyperion-vault", "rotation::crowd"],
     },
     Soak {
         name: "growth",
         shows: "the files of 20,000 secrets take less than four times their rows",
+        needs: &[],
         step: LONG_TESTS,
         args: &["--package", "hyperion-vault-raft", "growth::"],
     },
     Soak {
         name: "volume",
         shows: "a million secrets are backed up and restored within bounds of memory",
+        needs: NEEDS,
         step: LONG_TESTS,
         args: &["--release", "--package", "hyperion-vault", "--no-capture", "backup::volume"],
     },
     Soak {
         name: "load",
         shows: "20,000 secrets and a million logins by 32 clients: files, memory, no request that waits for a worker",
+        needs: NEEDS,
         step: LONG_TESTS,
         args: &[
             "--release",
@@ -86,20 +109,85 @@ const SOAKS: &[Soak] = &[
     Soak {
         name: "trickle",
         shows: "a body that trickles is cut after thirty seconds",
+        needs: NEEDS,
         step: TESTS,
         args: &["--package", "hyperion-vault", "--run-ignored", "only", "a_body_that_trickles"],
     },
     Soak {
         name: "packages",
         shows: "what is shipped installs and starts on Debian 11, the oldest system that it is for",
+        needs: &[needs::DEBOOTSTRAP],
         step: TESTS,
         args: &["--package", "xtask", "--run-ignored", "only", "what_is_shipped"],
     },
     Soak {
         name: "least-features",
         shows: "the vault builds without what is optional, and clippy finds nothing",
+        needs: &[],
         step: CLIPPY,
         args: &["--no-default-features", "--", "--deny", "warnings"],
+    },
+    Soak {
+        name: "corruption",
+        shows: "truncating, zeroing or flipping any region of a node's files ends in recovery or a refusal",
+        needs: &[],
+        step: TESTS,
+        args: &[
+            "--package",
+            "hyperion-vault-raft",
+            "--run-ignored",
+            "only",
+            "--no-capture",
+            "every_corruption",
+        ],
+    },
+    Soak {
+        name: "differential",
+        shows: "200,000 random operations get the same responses as from OpenBao",
+        needs: needs::COMPAT_NEEDS,
+        step: TESTS.with_env(&[("VAULT_TEST_OPERATIONS", "200000")]),
+        args: &[
+            "--release",
+            "--package",
+            "hyperion-vault",
+            "--no-capture",
+            "vault_clients::random_operations",
+        ],
+    },
+    Soak {
+        name: "agreement",
+        shows: "all frontends agree on 500 random policies",
+        needs: &[],
+        step: TESTS.with_env(&[("VAULT_TEST_ROUNDS", "500")]),
+        args: &["--package", "hyperion-vault", "agreement::all_frontends_agree"],
+    },
+    Soak {
+        name: "denied-value",
+        shows: "a denied value appears in no response, in 50 random rounds",
+        needs: &[],
+        step: TESTS.with_env(&[("VAULT_TEST_ROUNDS", "50")]),
+        args: &["--package", "hyperion-vault", "agreement::canary::a_denied_value"],
+    },
+    Soak {
+        name: "semver",
+        shows: "the Rust client has no breaking change since the latest release",
+        needs: &[needs::CARGO_SEMVER_CHECKS],
+        step: SEMVER_CHECKS,
+        args: &[
+            "--package=hyperion-vault-api",
+            "--baseline-rev",
+            LATEST_RELEASE,
+            "--release-type=minor",
+            "--only-explicit-features",
+            "--features=client",
+        ],
+    },
+    Soak {
+        name: "mutants",
+        shows: "tests detect every mutation of the ACL, token limits, allowlist and envelope",
+        needs: &[needs::CARGO_MUTANTS],
+        step: MUTANTS,
+        args: &["--package=hyperion-vault-core", "--package=hyperion-vault-crypto"],
     },
 ];
 
@@ -110,17 +198,19 @@ pub(crate) fn soak(root: &Path, arguments: &[&str]) -> anyhow::Result<bool> {
         return Ok(arguments == ["--help"]);
     };
     let chosen: Vec<&Soak> = SOAKS.iter().filter(|s| names.is_empty() || names.contains(&s.name)).collect();
-    needs::meet(needs::NEEDS, root)?;
-    needs::meet(needs::SOAK_NEEDS, root)?;
+    let mut seen = HashSet::new();
+    let needed = chosen.iter().flat_map(|soak| soak.needs).filter(|need| seen.insert(need.what));
+    needs::meet(&needed.copied().collect::<Vec<_>>(), root)?;
+    let skipped = SkipLog::create(root, "soak")?;
     let seed = seed.unwrap_or_else(seed_of_now).to_string();
-    let seeded = [("VAULT_TEST_SEED", seed.as_str()), ("PROPTEST_RNG_SEED", seed.as_str())];
+    let env = [("VAULT_TEST_SEED", seed.as_str()), ("PROPTEST_RNG_SEED", seed.as_str()), skipped.variable()];
     let mut results = Vec::new();
     for soak in chosen {
         say(&format!("\n{}: {}", soak.name, soak.shows));
-        let (succeeded, took) = timed(|| soak.step.run_with(soak.args, &seeded, root));
+        let (succeeded, took) = timed(|| soak.step.run_with(soak.args, &env, root));
         results.push((soak, succeeded?, took));
     }
-    let table = table(&results, &seed);
+    let table = format!("{}\n{}\n", table(&results, &seed), skipped.summary()?);
     say(&format!("\n{table}"));
     std::fs::write(root.join(RESULT), table).context(RESULT)?;
     Ok(results.iter().all(|(_, succeeded, _)| *succeeded))

@@ -1,37 +1,70 @@
-//! Links between the project's own documents lead somewhere.
+//! Links between the project's documents point to existing files and headings.
+
+use std::collections::HashSet;
 
 use super::finding::Finding;
 use super::tree::{TextFile, Tree};
 
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
-    let documents = tree.texts.iter().filter(|file| file.path.ends_with(".md"));
-    let dead = documents.flat_map(|document| {
-        let links = links(document);
-        links.filter(|(_, target)| !tree.has(&resolve(&document.path, target))).map(|(line, target)| {
-            Finding::new(
-                &document.path,
-                line,
-                format!("`{target}` is not there: mend the link or add the file"),
-            )
-        })
+    let broken = documents(tree).flat_map(|document| {
+        links(document)
+            .filter_map(|(line, link)| Some(Finding::new(&document.path, line, fault(tree, document, link)?)))
     });
-    dead.collect()
+    broken.collect()
 }
 
-/// Targets of `[text](target)` that are files, without anchors, and their lines. Code is passed over.
-fn links(document: &TextFile) -> impl Iterator<Item = (usize, &str)> {
+fn documents(tree: &Tree) -> impl Iterator<Item = &TextFile> {
+    tree.texts.iter().filter(|file| file.path.ends_with(".md"))
+}
+
+/// Returns why `link` is broken, if it is. Anchors are checked only in Markdown files.
+fn fault(tree: &Tree, document: &TextFile, link: &str) -> Option<String> {
+    let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+    let path = if file.is_empty() { document.path.clone() } else { resolve(&document.path, file) };
+    if !tree.has(&path) {
+        return Some(format!("`{file}` is not there: mend the link or add the file"));
+    }
+    let target = documents(tree).find(|target| target.path == path)?;
+    let is_broken = !anchor.is_empty() && !anchors(target).contains(anchor);
+    is_broken.then(|| format!("{path} has no heading `#{anchor}`"))
+}
+
+/// Returns the lines outside code blocks, with their numbers.
+fn prose(document: &TextFile) -> impl Iterator<Item = (&str, usize)> {
     let mut in_code = false;
-    let prose = document.text.lines().zip(1..).filter(move |(line, _)| {
+    document.text.lines().zip(1..).filter(move |(line, _)| {
         let fence = line.trim_start().starts_with("```");
         in_code ^= fence;
         !in_code && !fence
-    });
-    let targets = prose.flat_map(|(line, number)| line.split("](").skip(1).map(move |rest| (number, rest)));
-    targets.filter_map(|(number, rest)| {
-        let target = rest.split([')', ' ', '#']).next()?;
-        let elsewhere = target.is_empty() || target.contains("://") || target.starts_with("mailto:");
-        (!elsewhere).then_some((number, target))
     })
+}
+
+/// Returns the local targets of `[text](target)`, with their line numbers.
+fn links(document: &TextFile) -> impl Iterator<Item = (usize, &str)> {
+    let targets =
+        prose(document).flat_map(|(line, number)| line.split("](").skip(1).map(move |rest| (number, rest)));
+    targets.filter_map(|(number, rest)| {
+        let target = rest.split([')', ' ']).next()?;
+        let is_external = target.contains("://") || target.starts_with("mailto:");
+        (!is_external).then_some((number, target))
+    })
+}
+
+/// Returns the anchors that GitHub generates for the headings. Repeated headings get `-1`, `-2` and so on.
+fn anchors(document: &TextFile) -> HashSet<String> {
+    let headings = prose(document)
+        .filter_map(|(line, _)| line.strip_prefix('#')?.trim_start_matches('#').strip_prefix(' '));
+    let mut anchors = HashSet::new();
+    for heading in headings {
+        let mut slug = heading.trim().to_lowercase().replace(' ', "-");
+        slug.retain(|char| char.is_alphanumeric() || "-_".contains(char));
+        let (mut anchor, mut repeats) = (slug.clone(), 0);
+        while !anchors.insert(anchor) {
+            repeats += 1;
+            anchor = format!("{slug}-{repeats}");
+        }
+    }
+    anchors
 }
 
 /// `target` as seen from the folder of `document`; a leading `/` means the root.
@@ -54,7 +87,7 @@ mod tests {
     use super::*;
 
     fn found(path: &str, text: &str) -> Vec<String> {
-        let tree = Tree::sketch(&[(path, text), ("README.md", ""), ("docs/adr/0001-x.md", "")]);
+        let tree = Tree::sketch(&[(path, text), ("README.md", ""), ("docs/adr/0001-x.md", "## Why")]);
         check(&tree).iter().map(ToString::to_string).collect()
     }
 
@@ -71,10 +104,22 @@ mod tests {
     }
 
     #[test]
+    fn an_anchor_must_match_a_heading_outside_code() {
+        let headings = "# Vault's `kv_get`: a tour\n## Twice\n## Twice\n```sh\n# comment\n```\n";
+        let faults = |link: &str| found("docs/guide.md", &format!("{headings}[a]({link})"));
+        for link in ["#vaults-kv_get-a-tour", "#twice", "guide.md#twice-1"] {
+            assert!(faults(link).is_empty(), "{link}");
+        }
+        for link in ["#comment", "#twice-2", "#why", "adr/0001-x.md#twice"] {
+            assert_eq!(faults(link).len(), 1, "{link}");
+        }
+    }
+
+    #[test]
     fn files_folders_anchors_and_addresses_are_fine() {
         let text =
             "[a](../README.md) [b](adr) [c](adr/) [d](#here) [e](https://example.org/x) [f](/README.md)
-            [g](mailto:a@example.org)\n```\n[h](gone.md)\n```\n";
+            [g](mailto:a@example.org)\n```\n[h](gone.md)\n```\n# Here\n";
         assert!(found("docs/guide.md", text).is_empty());
     }
 }
