@@ -33,6 +33,15 @@ pub struct NodeConfig {
     pub checkpoint_bytes_max: usize,
     /// A snapshot is taken after this many entries, or a multiple while they are few beside the state.
     pub snapshot_every_entries: u64,
+    /// A snapshot is also taken after this many bytes of log, or the size of the last snapshot if that is larger. At
+    /// most half as many stay in the log behind it.
+    pub snapshot_every_bytes: u64,
+    /// The page checksums of a state file up to this size are verified at every start and in every scrub.
+    pub page_check_bytes_max: u64,
+    /// The minimum pause before each scrub.
+    pub scrub_interval: Duration,
+    /// How long a member with unrepairable files waits for healthy peers before it refuses to start.
+    pub rebuild_wait: Duration,
     /// Entries that stay in the log behind a snapshot, for members that are a little late.
     pub log_entries_kept: u64,
     /// Pages of the state that are kept in memory.
@@ -79,6 +88,10 @@ impl NodeConfig {
             checkpoint_interval: Duration::from_secs(5),
             checkpoint_bytes_max: 8 * 1024 * 1024,
             snapshot_every_entries: 4_000,
+            snapshot_every_bytes: 16 * 1024 * 1024,
+            page_check_bytes_max: 64 * 1024 * 1024,
+            scrub_interval: Duration::from_secs(60),
+            rebuild_wait: Duration::from_secs(60),
             log_entries_kept: 1_000,
             state_cache_bytes: 128 * 1024 * 1024,
         }

@@ -56,7 +56,7 @@ mod types;
 
 pub use config::{NodeConfig, RANDOM_ID_BYTES, RandomIds};
 pub use consensus::Leadership;
-pub use disk::{DataDir, DataDirError, DatabaseFile, Disk};
+pub use disk::{DataDir, DataDirError, DatabaseFile, Disk, PresenceCheck, Quarantine};
 pub use fault::{Fault, OnFault};
 pub use identity::{Boot, LineageId};
 pub use limits::{PROPOSAL_BYTES_MAX, PROPOSE_TIMEOUT};
@@ -66,4 +66,4 @@ pub use peers::{ClusterStatus, MemberStatus};
 pub use proposal::ProposeError;
 pub use state::{Applied, StateView};
 pub use stats::{Counter, StorageStats};
-pub use storage::{RecoverError, Recovery, inspect_offline, recover};
+pub use storage::{CheckReport, RecoverError, Recovery, check, inspect_offline, recover};

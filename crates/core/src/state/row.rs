@@ -6,6 +6,8 @@ use minicbor::{Decode, Encode};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::rows::{Rows, RowsMut, StateFault};
+use super::slot::OTHER_SLOT;
+use super::table::{Tag, is_banked};
 
 /// Row format 1: CBOR by `minicbor`, checksum XXH3-64, little-endian.
 const ROW_FORMAT: u8 = 1;
@@ -18,6 +20,26 @@ pub struct CorruptRow {
     /// The tag that the row's key begins with.
     pub table: u8,
     pub what: &'static str,
+}
+
+impl CorruptRow {
+    /// Verifies the checksum of a row as it is stored, in either slot, without decoding its record.
+    #[must_use]
+    pub fn detect(stored_key: &[u8], bytes: &[u8]) -> Option<CorruptRow> {
+        match stored_key.split_first() {
+            // The checksum covers the key without its slot bit.
+            Some((tag, rest)) if tag & OTHER_SLOT != 0 && is_banked(stored_key) => {
+                verified_body(&[&[tag & !OTHER_SLOT], rest].concat(), bytes).err()
+            }
+            _ => verified_body(stored_key, bytes).err(),
+        }
+    }
+
+    /// Whether the row holds a secret or one of its versions. Such a key starts with the secret's name.
+    #[must_use]
+    pub fn is_of_secret(&self) -> bool {
+        self.table == Tag::Secrets as u8 || self.table == Tag::Versions as u8
+    }
 }
 
 pub(super) fn corrupt(key: &[u8], what: &'static str) -> CorruptRow {
@@ -38,12 +60,14 @@ fn encode<T: Encode<()>>(key: &[u8], record: &T) -> Result<Vec<u8>, CorruptRow> 
     Ok(bytes)
 }
 
+fn verified_body<'a>(key: &[u8], bytes: &'a [u8]) -> Result<&'a [u8], CorruptRow> {
+    let (body, sum) = bytes.split_last_chunk::<CHECKSUM_BYTES>().ok_or(corrupt(key, "too short"))?;
+    if *sum == checksum(key, body) { Ok(body) } else { Err(corrupt(key, "checksum")) }
+}
+
 /// Reads the record of a row that stands under `key`.
 pub(super) fn decode<T: for<'b> Decode<'b, ()>>(key: &[u8], bytes: &[u8]) -> Result<T, CorruptRow> {
-    let (body, sum) = bytes.split_last_chunk::<CHECKSUM_BYTES>().ok_or(corrupt(key, "too short"))?;
-    if *sum != checksum(key, body) {
-        return Err(corrupt(key, "checksum"));
-    }
+    let body = verified_body(key, bytes)?;
     let (format, record) = body.split_first().ok_or(corrupt(key, "too short"))?;
     if *format != ROW_FORMAT {
         return Err(corrupt(key, "unknown row format"));

@@ -5,20 +5,24 @@
 //! <dir>/               0700
 //!   vault.redb         0600
 //!   vault.raft.log     0600
+//!   vault.raft.mark    0600, how far the log has been synced
+//!   vault.suspect      present if the next start must verify the whole state file
+//!   vault.damaged/N/   files that a repair has replaced
 //!   vault.snapshots/   0700, files 0600
 //!   vault.lock         held while a process has the files open
 //! ```
 
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use redb::backends::FileBackend;
+use redb::backends::{FileBackend, InMemoryBackend};
 use redb::{Database, StorageBackend};
 
 use super::space::free_bytes;
-use super::{DataDirError, DatabaseFile, Disk};
+use super::{DataDirError, DatabaseFile, Disk, OverlayBackend, PresenceCheck, Quarantine};
 
 const DIRECTORY_MODE: u32 = 0o700;
 const FILE_MODE: u32 = 0o600;
@@ -28,6 +32,11 @@ const LOG_EXTENSION: &str = "raft.log";
 /// The log of format 1.
 const LOG_1_EXTENSION: &str = "raft.redb";
 const SNAPSHOTS_EXTENSION: &str = "snapshots";
+const MARK_EXTENSION: &str = "raft.mark";
+const SUSPECT_EXTENSION: &str = "suspect";
+const QUARANTINE_EXTENSION: &str = "damaged";
+/// A disk that has needed this many repairs needs an operator.
+const QUARANTINES_MAX: u32 = 8;
 const LOCK_EXTENSION: &str = "lock";
 /// A database file under construction; never opened as one.
 const UNFINISHED_SUFFIX: &str = "new";
@@ -73,6 +82,35 @@ impl DataDir {
         }
     }
 
+    /// Whether this state file or its log exists.
+    ///
+    /// # Errors
+    /// [`DataDirError::Io`] if the directory is inaccessible.
+    pub fn exists_beside(state_file: &Path) -> Result<bool, DataDirError> {
+        let exists = |path: &Path| {
+            path.try_exists().map_err(|source| DataDirError::Io { path: path.to_owned(), source })
+        };
+        Ok(exists(state_file)? || exists(&state_file.with_extension(LOG_EXTENSION))?)
+    }
+
+    /// A view of the files that keeps all writes in memory.
+    pub(crate) fn read_only(&self) -> impl Disk {
+        ReadOnlyDir(self)
+    }
+
+    fn new_quarantine(&self) -> io::Result<PathBuf> {
+        let root = self.state_file.with_extension(QUARANTINE_EXTENSION);
+        let mut paths = (1..=QUARANTINES_MAX).map(|number| root.join(number.to_string()));
+        let path = paths.find(|path| !path.exists()).ok_or_else(|| {
+            io::Error::other(format!(
+                "{} already holds {QUARANTINES_MAX} sets of damaged files; check the disk, then remove them",
+                root.display()
+            ))
+        })?;
+        create_directory(&path)?;
+        Ok(path)
+    }
+
     fn file(&self, file: DatabaseFile) -> PathBuf {
         match file {
             DatabaseFile::Log => self.state_file.with_extension(LOG_EXTENSION),
@@ -106,6 +144,64 @@ impl Disk for DataDir {
         }
     }
 
+    fn open_log_mark(&self) -> io::Result<Option<Box<dyn StorageBackend>>> {
+        let path = self.state_file.with_extension(MARK_EXTENSION);
+        if !path.try_exists()? {
+            create_empty(&path)?;
+            // An offline command run by root must not leave a file that the service can't open.
+            let log = fs::metadata(self.file(DatabaseFile::Log))?;
+            if rustix::process::geteuid().is_root() && fs::metadata(&path)?.uid() != log.uid() {
+                std::os::unix::fs::chown(&path, Some(log.uid()), Some(log.gid()))?;
+            }
+        }
+        open_backend(&path).map(Some)
+    }
+
+    fn presence_check(&self) -> io::Result<Option<PresenceCheck>> {
+        let (log, state) = (self.file(DatabaseFile::Log), self.file(DatabaseFile::State));
+        let files = [(inode(&log)?, log), (inode(&state)?, state)];
+        Ok(Some(Box::new(move || {
+            for (opened, path) in &files {
+                if inode(path)? != *opened {
+                    let message = format!("{} was deleted or replaced while in use", path.display());
+                    return Err(io::Error::other(message));
+                }
+            }
+            Ok(())
+        })))
+    }
+
+    fn quarantine(&self, files: Quarantine) -> io::Result<PathBuf> {
+        let target = self.new_quarantine()?;
+        let mut paths = vec![self.state_file.clone()];
+        if files == Quarantine::All {
+            // The log moves after the state and the snapshots, so a crash never leaves them without it.
+            let others = [SNAPSHOTS_EXTENSION, LOG_1_EXTENSION, LOG_EXTENSION, MARK_EXTENSION];
+            paths.extend(others.map(|extension| self.state_file.with_extension(extension)));
+        }
+        for path in paths {
+            if let (true, Some(name)) = (path.try_exists()?, path.file_name()) {
+                fs::rename(&path, target.join(name))?;
+                sync_directory(&target)?;
+                sync_directory(self.directory())?;
+            }
+        }
+        Ok(target)
+    }
+
+    fn set_suspect(&self, is_suspect: bool) -> io::Result<()> {
+        let path = self.state_file.with_extension(SUSPECT_EXTENSION);
+        match (path.try_exists()?, is_suspect) {
+            (false, true) => create_empty(&path),
+            (true, false) => fs::remove_file(path),
+            _ => Ok(()),
+        }
+    }
+
+    fn is_suspect(&self) -> bool {
+        !matches!(self.state_file.with_extension(SUSPECT_EXTENSION).try_exists(), Ok(false))
+    }
+
     fn directory(&self) -> &Path {
         parent(&self.state_file)
     }
@@ -116,6 +212,52 @@ impl Disk for DataDir {
 
     fn free_bytes(&self) -> io::Result<u64> {
         free_bytes(self.directory())
+    }
+}
+
+struct ReadOnlyDir<'a>(&'a DataDir);
+
+impl Disk for ReadOnlyDir<'_> {
+    fn open(&self, file: DatabaseFile) -> io::Result<Box<dyn StorageBackend>> {
+        Ok(open_read_only(&self.0.file(file))?.unwrap_or_else(|| Box::new(InMemoryBackend::new())))
+    }
+
+    fn open_log_1(&self) -> io::Result<Option<Box<dyn StorageBackend>>> {
+        open_read_only(&self.0.state_file.with_extension(LOG_1_EXTENSION))
+    }
+
+    fn open_log_mark(&self) -> io::Result<Option<Box<dyn StorageBackend>>> {
+        open_read_only(&self.0.state_file.with_extension(MARK_EXTENSION))
+    }
+
+    fn directory(&self) -> &Path {
+        self.0.directory()
+    }
+
+    fn snapshots(&self) -> &Path {
+        self.0.snapshots()
+    }
+
+    fn free_bytes(&self) -> io::Result<u64> {
+        self.0.free_bytes()
+    }
+}
+
+fn open_read_only(path: &Path) -> io::Result<Option<Box<dyn StorageBackend>>> {
+    let Some(file) = if_found(File::open(path))? else { return Ok(None) };
+    let backend = FileBackend::new(file).map_err(io::Error::other)?;
+    Ok(Some(Box::new(OverlayBackend::new(Arc::new(backend))?)))
+}
+
+fn inode(path: &Path) -> io::Result<Option<(u64, u64)>> {
+    Ok(if_found(fs::metadata(path))?.map(|metadata| (metadata.dev(), metadata.ino())))
+}
+
+/// Maps "not found" to `None`.
+pub(crate) fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
     }
 }
 

@@ -55,6 +55,15 @@ pub enum DataDirError {
         /// The record and what is wrong with it.
         reason: String,
     },
+    /// Acknowledged data is damaged or missing, and this node has no second copy of it.
+    #[error(
+        "{damage}. This node can't repair that from its own files. A cluster member rebuilds itself once the other \
+         members have a quorum; otherwise move the data directory aside and restore a backup (see docs/recovery.md)"
+    )]
+    Unrepairable {
+        /// The damaged files and records.
+        damage: String,
+    },
     /// The files belong to another node.
     #[error("the data belongs to node {found}, but this node is configured as {configured}")]
     OtherNode {

@@ -7,7 +7,7 @@ use minicbor::{Decode, Encode};
 use redb::{Database, ReadableDatabase, TableDefinition, WriteTransaction};
 
 use super::{DataDirError, DatabaseFile};
-use crate::encoding::Stored;
+use crate::encoding::{RecordError, Stored};
 use crate::fault::Fault;
 
 const MAGIC_BYTES: usize = 8;
@@ -58,11 +58,11 @@ fn magic(file: DatabaseFile) -> [u8; MAGIC_BYTES] {
     }
 }
 
-pub(crate) fn encode(file: DatabaseFile, identity: &DiskIdentity) -> Vec<u8> {
+pub(crate) fn encode(file: DatabaseFile, identity: &DiskIdentity) -> Result<Vec<u8>, RecordError> {
     let mut bytes = magic(file).to_vec();
     bytes.extend_from_slice(&format(file).to_le_bytes());
-    bytes.extend_from_slice(&identity.store(0));
-    bytes
+    bytes.extend_from_slice(&identity.store(0)?);
+    Ok(bytes)
 }
 
 pub(crate) fn decode(file: DatabaseFile, bytes: &[u8]) -> Result<DiskIdentity, DataDirError> {
@@ -97,7 +97,8 @@ pub(crate) fn read(database: &Database, file: DatabaseFile) -> Result<Option<Dis
 /// Writes the header of a new state, in the transaction that makes its tables.
 pub(crate) fn write(transaction: &WriteTransaction, identity: &DiskIdentity) -> Result<(), Fault> {
     let mut table = transaction.open_table(NODE_TABLE).map_err(Fault::state)?;
-    table.insert(HEADER_KEY, encode(DatabaseFile::State, identity).as_slice()).map_err(Fault::state)?;
+    let header = encode(DatabaseFile::State, identity).map_err(|error| Fault::State(error.to_string()))?;
+    table.insert(HEADER_KEY, header.as_slice()).map_err(Fault::state)?;
     Ok(())
 }
 
@@ -112,8 +113,8 @@ mod tests {
     fn headers_are_these_bytes() {
         let log = include_str!("../../tests/vectors/log_header_2.hex").trim();
         let state = include_str!("../../tests/vectors/state_header_1.hex").trim();
-        assert_eq!(hex::encode(encode(DatabaseFile::Log, &IDENTITY)), log);
-        assert_eq!(hex::encode(encode(DatabaseFile::State, &IDENTITY)), state);
+        assert_eq!(hex::encode(encode(DatabaseFile::Log, &IDENTITY).unwrap()), log);
+        assert_eq!(hex::encode(encode(DatabaseFile::State, &IDENTITY).unwrap()), state);
         assert_eq!(decode(DatabaseFile::Log, &hex::decode(log).unwrap()).unwrap(), IDENTITY);
         assert_eq!(decode(DatabaseFile::State, &hex::decode(state).unwrap()).unwrap(), IDENTITY);
     }
@@ -126,13 +127,13 @@ mod tests {
 
     #[test]
     fn one_file_is_not_taken_for_the_other() {
-        let state = encode(DatabaseFile::State, &IDENTITY);
+        let state = encode(DatabaseFile::State, &IDENTITY).unwrap();
         assert!(matches!(decode(DatabaseFile::Log, &state), Err(DataDirError::Foreign { .. })));
     }
 
     #[test]
     fn a_later_format_is_refused_by_number() {
-        let mut later = encode(DatabaseFile::Log, &IDENTITY);
+        let mut later = encode(DatabaseFile::Log, &IDENTITY).unwrap();
         later[MAGIC_BYTES] = 3;
         let refusal = decode(DatabaseFile::Log, &later).unwrap_err();
         assert!(matches!(refusal, DataDirError::Newer { found: 3, supported: 2, .. }), "{refusal}");
@@ -140,7 +141,7 @@ mod tests {
 
     #[test]
     fn a_damaged_identity_is_refused() {
-        let mut damaged = encode(DatabaseFile::Log, &IDENTITY);
+        let mut damaged = encode(DatabaseFile::Log, &IDENTITY).unwrap();
         *damaged.last_mut().unwrap() ^= 1;
         assert!(matches!(decode(DatabaseFile::Log, &damaged), Err(DataDirError::Damaged { .. })));
     }

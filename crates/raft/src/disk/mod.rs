@@ -7,15 +7,17 @@ mod backend;
 pub(crate) mod data_dir;
 mod error;
 pub(crate) mod header;
+mod overlay;
 mod pace;
 pub(crate) mod space;
 
 use std::fmt;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 pub use data_dir::DataDir;
 pub use error::DataDirError;
+pub(crate) use overlay::{OverlayBackend, read_padded};
 pub(crate) use pace::{Breaks, Pace, PacedFile};
 use redb::StorageBackend;
 
@@ -38,6 +40,18 @@ impl fmt::Display for DatabaseFile {
         })
     }
 }
+
+/// The files that [`Disk::quarantine`] moves aside.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Quarantine {
+    /// Only the state file.
+    State,
+    /// The state file, the log and the snapshots.
+    All,
+}
+
+/// Fails once a data file has been deleted or replaced.
+pub type PresenceCheck = Box<dyn Fn() -> io::Result<()> + Send + Sync>;
 
 /// Where a node's files lie. [`DataDir`] in production; tests bring one that records what is written.
 pub trait Disk: Send + Sync {
@@ -63,6 +77,44 @@ pub trait Disk: Send + Sync {
         Ok(())
     }
 
+    /// Opens the file that records how far the log has been synced. Without one, damage to the end of the log looks
+    /// like a torn write.
+    ///
+    /// # Errors
+    /// The operating system's error.
+    fn open_log_mark(&self) -> io::Result<Option<Box<dyn StorageBackend>>> {
+        Ok(None)
+    }
+
+    /// Returns a check that the current log and state files are still in place. It runs after every log sync.
+    ///
+    /// # Errors
+    /// The operating system's error.
+    fn presence_check(&self) -> io::Result<Option<PresenceCheck>> {
+        Ok(None)
+    }
+
+    /// Moves closed, damaged files to a new directory and returns its path.
+    ///
+    /// # Errors
+    /// The operating system's error.
+    fn quarantine(&self, _files: Quarantine) -> io::Result<PathBuf> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// Records whether the next start must verify the whole state file, however large it is.
+    ///
+    /// # Errors
+    /// The operating system's error.
+    fn set_suspect(&self, _is_suspect: bool) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// Returns the value last recorded by [`Disk::set_suspect`]; `true` if it is unknown.
+    fn is_suspect(&self) -> bool {
+        true
+    }
+
     /// The directory of the files, for messages.
     fn directory(&self) -> &Path;
 
@@ -75,4 +127,11 @@ pub trait Disk: Send + Sync {
     /// # Errors
     /// What the operating system said.
     fn free_bytes(&self) -> io::Result<u64>;
+}
+
+/// Runs disk work off the async threads. The work never waits for a task, so an executor may also run it inline.
+pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
+    tokio::task::spawn_blocking(work)
+        .await
+        .map_err(|_| io::Error::other("a disk task panicked or was cancelled"))
 }

@@ -23,7 +23,7 @@ fn membership() -> Membership {
 }
 
 fn assert_golden<T: Stored + PartialEq + Debug>(value: &T, place: u64, golden: &str) {
-    assert_eq!(hex::encode(value.store(place)), golden.trim());
+    assert_eq!(hex::encode(value.store(place).unwrap()), golden.trim());
     assert_eq!(&T::load(&hex::decode(golden.trim()).unwrap(), place).unwrap(), value);
 }
 
@@ -64,7 +64,7 @@ fn a_membership_without_starts_is_still_read() {
 #[test]
 fn a_membership_before_the_cluster_is_formed_comes_back() {
     let none = StoredMembership::default();
-    assert_eq!(StoredMembership::load(&none.store(0), 0).unwrap(), none);
+    assert_eq!(StoredMembership::load(&none.store(0).unwrap(), 0).unwrap(), none);
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn snapshot_meta_is_these_bytes() {
 
 #[test]
 fn every_flipped_bit_of_a_record_is_an_error() {
-    let stored = entry(EntryPayload::Membership(membership())).store(42);
+    let stored = entry(EntryPayload::Membership(membership())).store(42).unwrap();
     for bit in 0..stored.len() * 8 {
         let mut flipped = stored.clone();
         flipped[bit / 8] ^= 1 << (bit % 8);
@@ -104,7 +104,7 @@ fn every_flipped_bit_of_a_record_is_an_error() {
 
 #[test]
 fn a_shortened_record_is_an_error() {
-    let stored = log_id(3, 1, 42).store(0);
+    let stored = log_id(3, 1, 42).store(0).unwrap();
     for len in 0..stored.len() {
         assert!(LogId::load(&stored[..len], 0).is_err(), "{len} bytes");
     }
@@ -112,10 +112,10 @@ fn a_shortened_record_is_an_error() {
 
 #[test]
 fn an_entry_under_the_index_of_another_is_an_error() {
-    assert!(Entry::load(&entry(EntryPayload::Blank).store(42), 43).is_err());
+    assert!(Entry::load(&entry(EntryPayload::Blank).store(42).unwrap(), 43).is_err());
 }
 
 #[test]
 fn a_record_of_another_kind_is_an_error() {
-    assert!(Vote::load(&log_id(3, 1, 1).store(0), 0).is_err());
+    assert!(Vote::load(&log_id(3, 1, 1).store(0).unwrap(), 0).is_err());
 }

@@ -10,11 +10,13 @@ mod entry;
 mod lineage_id;
 mod log_id;
 mod membership;
+mod row;
 mod snapshot_meta;
 mod start_count;
 mod vote;
 
 pub(crate) use log_id::LogIdRecord;
+pub(crate) use row::{DamagedRow, verify_row};
 pub(crate) use start_count::StartCount;
 pub(crate) use vote::VoteRecord;
 
@@ -44,13 +46,13 @@ pub(crate) trait Stored: Sized {
     fn from_record(record: Self::Record) -> Result<Self, &'static str>;
 
     /// The stored bytes; `place` is the index of a log entry, 0 for records of which there is one.
-    fn store(&self, place: u64) -> Vec<u8> {
+    fn store(&self, place: u64) -> Result<Vec<u8>, RecordError> {
         let mut bytes = vec![RECORD_FORMAT];
-        // Writing into a vector can't fail; a failure would leave a record that `load` refuses.
-        let _infallible = minicbor::encode(self.to_record(), &mut bytes);
+        minicbor::encode(self.to_record(), &mut bytes)
+            .map_err(|_| RecordError { record: Self::NAME, what: "record can't be encoded" })?;
         let sum = xxh3_64_with_seed(&bytes, seed(Self::KIND, place));
         bytes.extend_from_slice(&sum.to_le_bytes());
-        bytes
+        Ok(bytes)
     }
 
     fn load(bytes: &[u8], place: u64) -> Result<Self, RecordError> {

@@ -21,6 +21,8 @@ struct Files {
     unsynced: Vec<(usize, Vec<u8>)>,
     /// The log of format 1.
     log_1: Option<Vec<u8>>,
+    /// The sync mark. It survives every crash, which is the strictest case for the log.
+    mark: Option<CrashingDisk>,
     /// Changes that still succeed.
     changes_left: Option<u64>,
 }
@@ -36,6 +38,16 @@ impl CrashingDisk {
         disk
     }
 
+    pub(super) fn with_mark() -> CrashingDisk {
+        let disk = CrashingDisk::default();
+        disk.0.lock().unwrap().mark = Some(CrashingDisk::default());
+        disk
+    }
+
+    pub(super) fn mark(&self) -> Option<CrashingDisk> {
+        self.0.lock().unwrap().mark.clone()
+    }
+
     pub(super) fn fail_after(&self, changes: u64) {
         self.0.lock().unwrap().changes_left = Some(changes);
     }
@@ -43,7 +55,7 @@ impl CrashingDisk {
     /// What is there after the process was killed.
     pub(super) fn after_kill(&self) -> CrashingDisk {
         let files = self.0.lock().unwrap();
-        CrashingDisk::holding(files.log.clone(), files.log_1.clone())
+        CrashingDisk::holding(files.log.clone(), &files)
     }
 
     /// What is there after a power cut, which loses the sectors of unsynced writes that `is_lost` names.
@@ -62,7 +74,7 @@ impl CrashingDisk {
                 from = to;
             }
         }
-        CrashingDisk::holding(log, files.log_1.clone())
+        CrashingDisk::holding(log, &files)
     }
 
     /// Changes a byte of the log.
@@ -91,15 +103,16 @@ impl CrashingDisk {
             let (offset, bytes) = (usize::from_str_radix(offset, 16).unwrap(), hex::decode(bytes).unwrap());
             log[offset..offset + bytes.len()].copy_from_slice(&bytes);
         }
-        CrashingDisk::holding(log, None)
+        CrashingDisk::holding(log, &Files::default())
     }
 
     pub(super) fn has_log_1(&self) -> bool {
         self.0.lock().unwrap().log_1.is_some()
     }
 
-    fn holding(log: Vec<u8>, log_1: Option<Vec<u8>>) -> CrashingDisk {
-        let files = Files { synced: log.clone(), log, log_1, ..Files::default() };
+    fn holding(log: Vec<u8>, before: &Files) -> CrashingDisk {
+        let (log_1, mark) = (before.log_1.clone(), before.mark.as_ref().map(CrashingDisk::after_kill));
+        let files = Files { synced: log.clone(), log, log_1, mark, ..Files::default() };
         CrashingDisk(Arc::new(Mutex::new(files)))
     }
 }
@@ -124,6 +137,10 @@ impl Disk for CrashingDisk {
         storage.set_len(bytes.len() as u64)?;
         storage.write(0, &bytes)?;
         Ok(Some(Box::new(storage)))
+    }
+
+    fn open_log_mark(&self) -> io::Result<Option<Box<dyn StorageBackend>>> {
+        Ok(self.mark().map(|mark| Box::new(mark) as _))
     }
 
     fn remove_log_1(&self) -> io::Result<()> {

@@ -10,16 +10,21 @@ use redb::StorageBackend;
 use super::file_header;
 use super::group::{ChecksumSeed, LogFacts, NewGroup};
 use super::index::EntryIndex;
-use super::recovery;
-use super::segments::{Segments, io_fault, segment_of, start_of};
+use super::mark::SyncMark;
+use super::recovery::{self, LogDamage};
+use super::segments::{Segments, io_fault, next_segment_start, segment_of, start_of};
+use super::tail::after;
 use super::takeover;
 use crate::disk::header::DiskIdentity;
-use crate::disk::{DataDirError, DatabaseFile, Disk, open_storage};
+use crate::disk::{DataDirError, DatabaseFile, Disk, PresenceCheck, open_storage};
 use crate::encoding::Stored;
 use crate::fault::Fault;
 use crate::identity::LineageId;
 use crate::stats::StorageStats;
 use crate::types::{Entry, LogId, Vote};
+
+/// An empty log returns its space to the file system if at least this many segments are free.
+const SHRINK_SEGMENTS_MIN: usize = 4;
 
 /// One change of the log.
 pub(crate) enum LogWrite<'a> {
@@ -50,6 +55,9 @@ pub(crate) struct LogFile {
     /// Where the next group begins.
     end: u64,
     seed: ChecksumSeed,
+    mark: Option<Box<dyn StorageBackend>>,
+    presence: Option<PresenceCheck>,
+    damage: LogDamage,
 }
 
 /// The entries in the file.
@@ -67,14 +75,27 @@ pub(super) struct Layout {
 }
 
 impl LogFile {
-    /// Opens the file; without an identity, it holds nothing yet. A log of format 1 is taken over first.
+    /// Opens the file, and refuses it if entries are missing.
+    #[cfg(test)]
     pub(crate) fn open(
         disk: &dyn Disk,
         stats: &Arc<StorageStats>,
     ) -> Result<(LogFile, Option<DiskIdentity>), DataDirError> {
+        let (mut log, identity) = LogFile::load(disk, stats)?;
+        log.close_gap(None)?;
+        Ok((log, identity))
+    }
+
+    /// Opens the file; without an identity, it is empty. A log of format 1 is migrated first. A log with a gap accepts
+    /// no commit before [`LogFile::close_gap`].
+    pub(crate) fn load(
+        disk: &dyn Disk,
+        stats: &Arc<StorageStats>,
+    ) -> Result<(LogFile, Option<DiskIdentity>), DataDirError> {
+        let failed = |source| DataDirError::Io { path: disk.directory().to_owned(), source };
         let storage = open_storage(disk, DatabaseFile::Log, stats)?;
         let identity = file_header::read(&storage)?;
-        let mut log = LogFile::new(Box::new(storage));
+        let mut log = LogFile::new(Box::new(storage), disk.open_log_mark().map_err(failed)?);
         let identity = match identity {
             Some(identity) => {
                 log.recover_from_disk(&identity)?;
@@ -83,24 +104,52 @@ impl LogFile {
             None => takeover::take_over(disk, &mut log)?,
         };
         // Only now is what it was taken over from no longer needed.
-        disk.remove_log_1()
-            .map_err(|source| DataDirError::Io { path: disk.directory().to_owned(), source })?;
+        disk.remove_log_1().map_err(failed)?;
         Ok((log, identity))
     }
 
-    fn new(storage: Box<dyn StorageBackend>) -> LogFile {
-        let entries = Arc::new(StoredEntries { storage, layout: RwLock::default() });
-        LogFile { entries, facts: LogFacts::default(), end: 0, seed: ChecksumSeed::default() }
+    fn new(storage: Box<dyn StorageBackend>, mark: Option<Box<dyn StorageBackend>>) -> LogFile {
+        LogFile {
+            entries: Arc::new(StoredEntries { storage, layout: RwLock::default() }),
+            facts: LogFacts::default(),
+            end: 0,
+            seed: ChecksumSeed::default(),
+            mark,
+            presence: None,
+            damage: LogDamage::default(),
+        }
     }
 
     fn recover_from_disk(&mut self, identity: &DiskIdentity) -> Result<(), DataDirError> {
         let seed = ChecksumSeed::of(identity);
-        let found = recovery::read_log(&*self.entries.storage, seed)
-            .map_err(|fault| DataDirError::Damaged { file: DatabaseFile::Log, reason: fault.to_string() })?;
+        let mark = self.mark.as_deref().map(|file| SyncMark::read(file, seed)).transpose()?.flatten();
+        let found = recovery::read_log(&*self.entries.storage, seed, mark).map_err(|fault| match fault {
+            Fault::Log(reason) => DataDirError::Damaged { file: DatabaseFile::Log, reason },
+            fault => fault.into(),
+        })?;
         *self.entries.layout_mut() =
             Layout { index: found.index, segments: found.segments, is_closed: false };
-        (self.facts, self.end, self.seed) = (found.facts, found.end, seed);
+        (self.facts, self.end, self.seed, self.damage) = (found.facts, found.end, seed, found.damage);
         Ok(())
+    }
+
+    pub(crate) fn damage(&self) -> &LogDamage {
+        &self.damage
+    }
+
+    /// If the log has a gap, purges it through `applied`, the last entry that is durable in the state file.
+    pub(crate) fn close_gap(&mut self, applied: Option<LogId>) -> Result<(), DataDirError> {
+        let Some(gap) = self.damage.gap else { return Ok(()) };
+        if !gap.is_covered_by(applied) {
+            return Err(DataDirError::Damaged { file: DatabaseFile::Log, reason: gap.to_string() });
+        }
+        self.damage.gap = None;
+        Ok(self.commit(applied.map(LogWrite::Purged).into_iter())?)
+    }
+
+    /// Makes every later commit fail unless `presence` passes after its sync.
+    pub(crate) fn require_presence(&mut self, presence: Option<PresenceCheck>) {
+        self.presence = presence;
     }
 
     /// Makes a new log, in the place of one whose making was cut short. It isn't one before [`LogFile::finish`].
@@ -149,7 +198,7 @@ impl LogFile {
     }
 
     /// For readers.
-    pub(super) fn entries(&self) -> Arc<StoredEntries> {
+    pub(crate) fn entries(&self) -> Arc<StoredEntries> {
         Arc::clone(&self.entries)
     }
 
@@ -161,7 +210,29 @@ impl LogFile {
     pub(crate) fn commit<'a>(&mut self, writes: impl Iterator<Item = LogWrite<'a>>) -> Result<(), Fault> {
         let mut group = NewGroup { facts: self.facts.clone(), truncated_from: None, entries: Vec::new() };
         writes.for_each(|write| write.add_to(&mut group));
+        let purges = group.facts.purged != self.facts.purged;
+        self.write_group(group)?;
+        if purges { self.shrink_if_empty() } else { Ok(()) }
+    }
 
+    /// Moves an empty log to the first free slot and truncates the file. Routine purges keep entries, so this happens
+    /// only on a nearly full disk, after a snapshot is installed, or after a repair.
+    fn shrink_if_empty(&mut self) -> Result<(), Fault> {
+        let layout = self.entries.layout();
+        if layout.index.first().is_some() || layout.segments.free_slots().len() < SHRINK_SEGMENTS_MIN {
+            return Ok(());
+        }
+        drop(layout);
+        self.end = next_segment_start(self.end);
+        self.commit([].into_iter())?;
+        let length = self.entries.layout_mut().segments.trim();
+        self.entries.storage.set_len(length).map_err(io_fault)
+    }
+
+    fn write_group(&mut self, group: NewGroup<'_>) -> Result<(), Fault> {
+        if let Some(gap) = self.damage.gap {
+            return Err(Fault::Log(gap.to_string()));
+        }
         let (storage, position) = (&*self.entries.storage, self.end);
         let needed = self.entries.layout().index.first_group(group.facts.purged, group.truncated_from);
         let oldest_segment = segment_of(needed.unwrap_or(position));
@@ -170,6 +241,7 @@ impl LogFile {
 
         let (entered, pieces) = {
             let mut layout = self.entries.layout_mut();
+            layout.segments.repair(storage)?;
             (layout.segments.enter(position..end), layout.segments.pieces(position..end)?)
         };
         for segment in entered {
@@ -180,12 +252,18 @@ impl LogFile {
             storage.write(piece.file_offset, bytes.get(piece.bytes).unwrap_or_default()).map_err(io_fault)?;
         }
         storage.sync_data().map_err(io_fault)?;
+        if let Some(presence) = &self.presence {
+            presence().map_err(io_fault)?;
+        }
 
         let mut layout = self.entries.layout_mut();
         layout.index.add(position, &written)?;
         layout.segments.release_before(oldest_segment);
+        let next_index = layout.index.end().max(after(group.facts.purged));
+        drop(layout);
         (self.facts, self.end) = (group.facts, end);
-        Ok(())
+        let mark = SyncMark { end, next_index, facts: self.facts.clone() };
+        self.mark.as_deref().map_or(Ok(()), |file| mark.write(file, self.seed))
     }
 
     /// Closes the file and gives back the end of it that nothing is in; whoever still reads is refused.
@@ -195,6 +273,9 @@ impl LogFile {
             let length = layout.segments.trim();
             self.entries.storage.set_len(length).map_err(io_fault)?;
             self.entries.storage.close().map_err(io_fault)?;
+            if let Some(mark) = &self.mark {
+                mark.sync_data().map_err(io_fault)?;
+            }
         }
         Ok(())
     }
@@ -207,6 +288,16 @@ impl StoredEntries {
 
     fn layout_mut(&self) -> RwLockWriteGuard<'_, Layout> {
         self.layout.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// See [`EntryIndex::bytes_between`].
+    pub(crate) fn bytes_between(&self, from: u64, to: u64) -> u64 {
+        self.layout().index.bytes_between(from, to)
+    }
+
+    /// See [`EntryIndex::purge_point`].
+    pub(crate) fn purge_point(&self, to: u64, bytes: u64) -> Option<u64> {
+        self.layout().index.purge_point(to, bytes)
     }
 
     /// The entries of `range`, without a gap; no more than `bytes_max` of records, but at least one.

@@ -26,7 +26,7 @@ pub(super) fn read(storage: &dyn StorageBackend) -> Result<Option<DiskIdentity>,
 
 /// Makes what the file holds a log, durably.
 pub(super) fn write(storage: &dyn StorageBackend, identity: &DiskIdentity) -> Result<(), Fault> {
-    let mut sector = header::encode(DatabaseFile::Log, identity);
+    let mut sector = header::encode(DatabaseFile::Log, identity).map_err(io_fault)?;
     let length = u8::try_from(sector.len()).map_err(|_| Fault::Log("the header is too long".to_owned()))?;
     sector.resize(SECTOR_BYTES - 1, 0);
     sector.push(length);

@@ -152,7 +152,7 @@ proptest! {
     fn the_log_is_the_map_that_its_groups_make(
         lives in prop::collection::vec((prop::collection::vec(step(), 1..12), 1..60_u64, any::<u64>()), 1..5),
     ) {
-        let (mut disk, mut model, mut term) = (CrashingDisk::default(), Model::default(), 1);
+        let (mut disk, mut model, mut term) = (CrashingDisk::with_mark(), Model::default(), 1);
         open(&disk);
         for (steps, changes, seed) in lives {
             let mut log = open(&disk);
@@ -202,17 +202,29 @@ fn a_last_group_that_is_not_whole_was_never_acknowledged_and_is_left_out() {
     disk.damage(disk.find(&[5; 100])[0]);
     let mut log = open(&disk);
     assert_eq!(log.recover().unwrap().last, Some(log_id(1, 4)));
+    assert!(log.damage().torn_tail.is_some());
     log.commit([LogWrite::Append(&[entry(2, 5, 10)])].into_iter()).unwrap();
     assert_eq!(open(&disk).recover().unwrap().last, Some(log_id(2, 5)));
 }
 
 #[test]
-fn every_broken_header_is_refused() {
-    for offset in [0, 9, 20, 511, usize::try_from(FILE_HEADER_BYTES).unwrap()] {
+fn a_broken_file_header_is_refused() {
+    for offset in [0, 9, 20, 511] {
         let disk = five_groups();
         disk.damage(offset);
         assert!(try_open(&disk).is_err(), "opened with another byte at {offset}");
     }
+}
+
+#[test]
+fn a_broken_segment_header_is_reconstructed() {
+    let disk = five_groups();
+    let (intact, offset) = (Model::of(&open(&disk)), usize::try_from(FILE_HEADER_BYTES).unwrap());
+    disk.damage(offset);
+    let mut log = open(&disk);
+    assert_eq!((Model::of(&log), log.damage().repairable.len()), (intact, 1));
+    log.count_start().unwrap();
+    assert!(open(&disk).damage().repairable.is_empty());
 }
 
 #[test]
@@ -234,4 +246,13 @@ fn a_log_of_format_2_is_these_bytes() {
     assert_eq!(written, golden, "the file is now\n{written}");
     let reopened = open(&CrashingDisk::from_hex_without_zeros(golden));
     assert_eq!(Model::of(&reopened), Model::of(&log));
+}
+
+#[test]
+fn a_sync_mark_is_these_bytes() {
+    let disk = CrashingDisk::with_mark();
+    let writes = [LogWrite::Vote(Vote::new_committed(2, 3)), LogWrite::Append(&[entry(2, 1, 5)])];
+    open(&disk).commit(writes.into_iter()).unwrap();
+    let written = disk.mark().unwrap().hex_without_zeros();
+    assert_eq!(written, include_str!("../../tests/vectors/log_mark_1.hex"), "the file is now\n{written}");
 }

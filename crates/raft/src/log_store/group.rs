@@ -91,6 +91,10 @@ impl ChecksumSeed {
         ChecksumSeed(xxh3_64_with_seed(&identity.disk_id, identity.node_id))
     }
 
+    pub(super) fn salted(self, salt: u64) -> ChecksumSeed {
+        ChecksumSeed(self.0 ^ salt)
+    }
+
     fn checksum(self, position: u64, length: [u8; 4], body: &[u8]) -> u64 {
         xxh3_64_with_seed(body, self.0 ^ position ^ (u64::from(u32::from_le_bytes(length)) << 32))
     }
@@ -116,8 +120,9 @@ impl NewGroup<'_> {
         position: u64,
         seed: ChecksumSeed,
     ) -> Result<(Vec<u8>, StoredGroup), Fault> {
-        let records: Vec<Vec<u8>> =
+        let records: Result<Vec<Vec<u8>>, _> =
             self.entries.iter().map(|entry| entry.store(entry.log_id.index)).collect();
+        let records = records.map_err(|error| Fault::Log(error.to_string()))?;
         let too_long = |_| Fault::Log("more is written at once than a group takes".to_owned());
         let lengths: Result<Vec<u32>, _> = records.iter().map(|record| u32::try_from(record.len())).collect();
         let head = GroupHead {
@@ -182,4 +187,11 @@ pub(super) fn read_group(
 /// Whether a group may begin with these bytes.
 pub(super) fn may_begin(bytes: &[u8]) -> bool {
     bytes.starts_with(&MAGIC)
+}
+
+/// Whether `bytes`, which failed verification, start a group written since `oldest_segment` became the oldest. A reused
+/// segment still holds groups from before that.
+pub(super) fn is_torn(bytes: &[u8], oldest_segment: u64) -> bool {
+    let head = minicbor::decode::<GroupHead>(bytes.get(FRAME_BYTES..).unwrap_or_default());
+    may_begin(bytes) && !head.is_ok_and(|head| head.oldest_segment < oldest_segment)
 }

@@ -17,6 +17,10 @@ pub(super) struct Place {
 }
 
 impl Place {
+    fn end(self) -> u64 {
+        self.position().saturating_add(u64::from(self.bytes))
+    }
+
     pub(super) fn position(self) -> u64 {
         self.group.saturating_add(u64::from(self.offset))
     }
@@ -49,6 +53,21 @@ impl EntryIndex {
         let first = self.first.max(after(purged));
         let kept = truncated_from.is_none_or(|from| first < from);
         self.get(first).filter(|_| kept).map(|place| place.group)
+    }
+
+    /// Bytes of the stream taken by the entries from `from` through `to`.
+    pub(super) fn bytes_between(&self, from: u64, to: u64) -> u64 {
+        match (self.get(from.max(self.first)), self.get(to.min(self.end().saturating_sub(1)))) {
+            (Some(first), Some(last)) => last.end().saturating_sub(first.position()),
+            _ => 0,
+        }
+    }
+
+    /// The last entry to purge so that the rest, through `to`, takes at most `bytes`.
+    pub(super) fn purge_point(&self, to: u64, bytes: u64) -> Option<u64> {
+        let kept_from = self.get(to)?.end().saturating_sub(bytes);
+        let purged = self.places.partition_point(|place| place.position() < kept_from) as u64;
+        Some(self.first.saturating_add(purged.checked_sub(1)?))
     }
 
     /// Follows a group at `position` that is on the disk.

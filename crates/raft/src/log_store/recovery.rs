@@ -1,118 +1,218 @@
-//! Reads a log as a start finds it, after whatever ended the last one.
+//! Reads the log at startup and tells a torn write from damage. Writes nothing.
 //!
-//! One group at a time is written and synced, so that a crash leaves at most one that isn't whole: the last. A whole one
-//! after a broken one can only mean that the disk lost what was acknowledged, and the log is refused.
+//! Groups are written and synced one at a time, so a crash can tear only the last. A broken group was synced, and
+//! therefore damaged later, if an intact group follows it or if it lies before the [`SyncMark`].
 
-use std::ops::Range;
+use std::collections::{BTreeMap, BTreeSet};
 
 use redb::StorageBackend;
 
-use super::group::{ALIGNMENT, ChecksumSeed, LogFacts, StoredGroup, may_begin, read_group};
+use super::group::{ALIGNMENT, ChecksumSeed, GroupHead, LogFacts, is_torn};
 use super::index::EntryIndex;
-use super::segments::{Segments, segment_of, start_of};
+use super::mark::SyncMark;
+use super::segments::{Segments, next_segment_start, segment_of, start_of};
+use super::stream::StreamReader;
+use super::tail::after;
 use crate::fault::Fault;
+use crate::types::LogId;
 
-/// What the segments hold.
+/// The intact contents of the log.
 pub(super) struct FoundLog {
     pub(super) facts: LogFacts,
     pub(super) index: EntryIndex,
     pub(super) segments: Segments,
-    /// Where the next group goes.
+    /// Position of the next group.
     pub(super) end: u64,
+    pub(super) damage: LogDamage,
 }
 
-/// The last group that is whole.
-struct LastGroup {
-    facts: LogFacts,
-    oldest_segment: u64,
-    end: u64,
+/// Irregularities found while opening the log.
+#[derive(Debug, Default, Clone)]
+pub(crate) struct LogDamage {
+    /// Damage that cost no entry. The next commit repairs it.
+    pub(crate) repairable: Vec<String>,
+    /// Position of an incomplete last group, which is discarded.
+    pub(crate) torn_tail: Option<u64>,
+    pub(crate) gap: Option<LogGap>,
 }
 
-pub(super) fn read_log(storage: &dyn StorageBackend, seed: ChecksumSeed) -> Result<FoundLog, Fault> {
-    let (mut segments, first_groups) = Segments::read(storage)?;
-    let mut stream = StreamReader { storage, segments: &segments, seed, bytes: Vec::new(), start: 0 };
+/// Synced entries are unreadable.
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+#[error(
+    "the synced group at position {position} is broken, so the log is incomplete before entry {intact_from}"
+)]
+pub(crate) struct LogGap {
+    position: u64,
+    intact_from: u64,
+    /// No intact group follows, so `intact_from` comes from the sync mark.
+    is_at_end: bool,
+}
 
-    let mut last = None;
-    for first_group in first_groups.values().rev() {
-        last = stream.last_group_from(*first_group)?;
-        if last.is_some() {
-            break;
-        }
+impl LogGap {
+    /// Whether a state that has applied the log up to `applied` makes the unreadable entries unnecessary.
+    pub(crate) fn is_covered_by(&self, applied: Option<LogId>) -> bool {
+        // A state that is ahead of the mark proves the mark stale: the true end of the log is unknown.
+        if self.is_at_end { after(applied) == self.intact_from } else { after(applied) >= self.intact_from }
     }
-    let last = last.ok_or_else(|| Fault::Log("no part of it can be read".to_owned()))?;
-    if let Some(position) = stream.find_group(last.end)? {
-        return Err(Fault::Log(format!(
-            "what lies at {} is broken, what follows at {position} is not",
-            last.end
-        )));
-    }
+}
 
-    let mut index = EntryIndex::default();
-    let missing = || Fault::Log(format!("segment {} is missing", last.oldest_segment));
-    let mut position = *first_groups.get(&last.oldest_segment).ok_or_else(missing)?;
-    while position < last.end {
-        let group = stream.group(position)?;
-        let group = group.ok_or_else(|| Fault::Log(format!("the group at {position} is broken")))?;
-        index.add(position, &group)?;
-        position = position.saturating_add(group.bytes);
+pub(super) fn read_log(
+    storage: &dyn StorageBackend,
+    seed: ChecksumSeed,
+    mark: Option<SyncMark>,
+) -> Result<FoundLog, Fault> {
+    let (mut segments, mut first_groups) = Segments::read(storage)?;
+    identify_segments(storage, seed, &mut segments, &mut first_groups)?;
+    if let (None, Some(slot)) = (&mark, segments.unidentified_slot()) {
+        return Err(Fault::Log(format!("damaged header of the segment in slot {slot}")));
+    }
+    let mut stream = StreamReader::new(storage, &segments, seed);
+    let (last, end) = last_group(&mut stream, &first_groups)?;
+    let torn_tail = check_tail(&mut stream, &last, end, segments.cut())?;
+    let mut run = last_run(&mut stream, last.oldest_segment, &first_groups, end)?;
+
+    let mut damage = LogDamage { repairable: segments.damage(), torn_tail, gap: None };
+    let (mut facts, mut next) = (last.facts(), end);
+    let is_at_end = mark.as_ref().is_some_and(|mark| mark.end > end);
+    if is_at_end {
+        run = Run { broken_at: Some(end), ..Run::default() };
+        damage.torn_tail = None;
+    }
+    if let Some(position) = run.broken_at {
+        let intact_from = match (run.first_index, mark) {
+            (Some(index), _) => index,
+            (None, Some(mark)) if mark.end >= end => {
+                // Continuing in a new segment leaves the damaged ones behind.
+                (facts, next) = (mark.facts, next_segment_start(mark.end));
+                mark.next_index
+            }
+            (None, _) => {
+                return Err(Fault::Log(format!("the synced group at position {position} is broken")));
+            }
+        };
+        let is_needed = is_at_end || intact_from > after(facts.purged);
+        damage.gap = is_needed.then_some(LogGap { position, intact_from, is_at_end });
     }
     segments.release_before(last.oldest_segment);
-    Ok(FoundLog { facts: last.facts, index, segments, end: last.end })
+    Ok(FoundLog { facts, index: run.index, segments, end: next, damage })
 }
 
-/// Reads the stream forwards, a segment at a time.
-struct StreamReader<'a> {
-    storage: &'a dyn StorageBackend,
-    segments: &'a Segments,
+/// Reconstructs lost segment headers. A group's checksum depends on its position in the stream, so a group verifies
+/// only if its slot is given the right segment number.
+fn identify_segments(
+    storage: &dyn StorageBackend,
     seed: ChecksumSeed,
-    /// A part of the stream, and where it begins.
-    bytes: Vec<u8>,
-    start: u64,
+    segments: &mut Segments,
+    first_groups: &mut BTreeMap<u64, u64>,
+) -> Result<(), Fault> {
+    for slot in segments.free_slots().clone() {
+        let neighbours =
+            first_groups.keys().flat_map(|number| [number.saturating_sub(1), number.saturating_add(1)]);
+        let candidates: BTreeSet<u64> =
+            neighbours.chain([0]).filter(|number| !segments.contain(*number)).collect();
+        for number in candidates {
+            let start = start_of(number);
+            let earlier = first_groups.values().copied().filter(|position| *position < start).max();
+            let verify = |segments: &Segments| {
+                first_group(&mut StreamReader::new(storage, segments, seed), start, earlier)
+            };
+            if let Some(position) = segments.try_identify(slot, number, verify)? {
+                first_groups.insert(number, position);
+                break;
+            }
+        }
+    }
+    Ok(())
 }
 
-impl StreamReader<'_> {
-    fn last_group_from(&mut self, mut position: u64) -> Result<Option<LastGroup>, Fault> {
-        let mut last = None;
-        while let Some(group) = self.group(position)? {
-            position = position.saturating_add(group.bytes);
-            let (facts, oldest_segment) = (group.head.facts(), group.head.oldest_segment);
-            last = Some(LastGroup { facts, oldest_segment, end: position });
-        }
-        Ok(last)
+/// The first group boundary from `start` on, provided that an intact group overlaps the segment that begins there.
+fn first_group(
+    stream: &mut StreamReader<'_>,
+    start: u64,
+    earlier: Option<u64>,
+) -> Result<Option<u64>, Fault> {
+    let mut position = earlier.unwrap_or(start);
+    while position < start
+        && let Some(group) = stream.group(position)?
+    {
+        position = position.saturating_add(group.bytes);
     }
+    if position > start {
+        return Ok(Some(position));
+    }
+    // Groups before the one found may be broken, so the boundary is the start: they then count as a gap.
+    Ok(stream.search_segment(start)?.map(|_| start))
+}
 
-    fn group(&mut self, position: u64) -> Result<Option<StoredGroup>, Fault> {
-        read_group(position, self.seed, |range| self.read(range))
+/// The last intact group and its end.
+fn last_group(
+    stream: &mut StreamReader<'_>,
+    first_groups: &BTreeMap<u64, u64>,
+) -> Result<(GroupHead, u64), Fault> {
+    for number in first_groups.keys().rev() {
+        let (mut last, mut next) = (None, stream.search_segment(start_of(*number))?);
+        while let Some((position, group)) = next {
+            let end = position.saturating_add(group.bytes);
+            (last, next) = (Some((group.head, end)), stream.next_group(end)?);
+        }
+        if let Some(last) = last {
+            return Ok(last);
+        }
     }
+    Err(Fault::Log("no part of it can be read".to_owned()))
+}
 
-    /// Where the first whole group lies after `position`.
-    fn find_group(&mut self, position: u64) -> Result<Option<u64>, Fault> {
-        let mut part = position;
-        while let Some(bytes) = self.read(part..start_of(segment_of(part).saturating_add(1)))? {
-            for (position, bytes) in (part..).step_by(ALIGNMENT).zip(bytes.chunks(ALIGNMENT)) {
-                if may_begin(bytes) && self.group(position)?.is_some() {
-                    return Ok(Some(position));
-                }
-            }
-            part = part.saturating_add(bytes.len() as u64);
-        }
-        Ok(None)
+/// Returns the position of a torn group after `last`. Fails if a truncation at `cut` may have removed groups.
+fn check_tail(
+    stream: &mut StreamReader<'_>,
+    last: &GroupHead,
+    end: u64,
+    cut: Option<u64>,
+) -> Result<Option<u64>, Fault> {
+    let rest = stream.read(end..next_segment_start(end))?;
+    let is_torn = rest.is_some_and(|rest| is_torn(&rest, last.oldest_segment));
+    // A segment has its full length before any group in it is synced, so no crash explains this cut.
+    let cut = cut.filter(|cut| segment_of(*cut) == segment_of(end.saturating_sub(1)));
+    if cut.is_some_and(|cut| is_torn || cut < end.saturating_add(ALIGNMENT as u64)) {
+        return Err(Fault::Log(format!(
+            "the file was truncated, and entries after position {end} may be missing"
+        )));
     }
+    Ok(is_torn.then_some(end))
+}
 
-    /// `None` where a part of the range is in no segment.
-    fn read(&mut self, range: Range<u64>) -> Result<Option<Vec<u8>>, Fault> {
-        let last = segment_of(range.end.saturating_sub(1));
-        if range.is_empty() || !(segment_of(range.start)..=last).all(|segment| self.segments.contain(segment))
-        {
-            return Ok(None);
+/// Consecutive intact groups.
+#[derive(Default)]
+struct Run {
+    index: EntryIndex,
+    /// Position of the broken group before them.
+    broken_at: Option<u64>,
+    /// These groups alone determine the log from this index on.
+    first_index: Option<u64>,
+}
+
+/// Indexes the groups after the last broken one. Earlier entries are left out, because it may have replaced them.
+fn last_run(
+    stream: &mut StreamReader<'_>,
+    oldest_segment: u64,
+    first_groups: &BTreeMap<u64, u64>,
+    end: u64,
+) -> Result<Run, Fault> {
+    let mut run = Run::default();
+    let start = first_groups.get(&oldest_segment).copied().unwrap_or(start_of(oldest_segment));
+    // A header whose rewrite was torn can point past the first group of its segment.
+    let first = stream.next_group(start_of(oldest_segment))?;
+    let mut expected = first.map_or(start, |(position, _)| position.min(start));
+    while expected < end
+        && let Some((position, group)) = stream.next_group(expected)?
+    {
+        if position != expected {
+            run = Run { broken_at: Some(expected), ..Run::default() };
         }
-        let loaded = self.start..self.start.saturating_add(self.bytes.len() as u64);
-        if range.start < loaded.start || loaded.end < range.end {
-            self.start = range.start;
-            let end = start_of(last.saturating_add(1));
-            self.bytes = self.segments.read_stream(self.storage, range.start..end)?;
-        }
-        let at = |position: u64| usize::try_from(position.saturating_sub(self.start)).unwrap_or(usize::MAX);
-        Ok(self.bytes.get(at(range.start)..at(range.end)).map(<[u8]>::to_vec))
+        let appended = (!group.head.record_bytes.is_empty()).then_some(group.head.first_index);
+        run.first_index = [run.first_index, appended, group.head.truncated_from].into_iter().flatten().min();
+        run.index.add(position, &group)?;
+        expected = position.saturating_add(group.bytes);
     }
+    Ok(run)
 }

@@ -14,6 +14,7 @@ use std::ops::Range;
 use redb::StorageBackend;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use crate::disk::read_padded;
 use crate::fault::Fault;
 
 /// Before the first segment.
@@ -43,18 +44,11 @@ impl SegmentHeader {
         bytes
     }
 
-    /// `None` where no header was ever written.
-    fn decode(bytes: [u8; 24], slot: u64) -> Result<Option<SegmentHeader>, Fault> {
-        if bytes == [0; 24] {
-            return Ok(None);
-        }
+    /// Returns `None` if the header is damaged or was never written.
+    fn decode(bytes: [u8; 24], slot: u64) -> Option<SegmentHeader> {
         let mut fields = bytes.as_chunks().0.iter().map(|field| u64::from_le_bytes(*field));
-        let mut next = || fields.next().unwrap_or_default();
-        let header = SegmentHeader { number: next(), first_group: next() };
-        if next() != header.checksum(slot) {
-            return Err(Fault::Log(format!("damaged header of the segment in slot {slot}")));
-        }
-        Ok(Some(header))
+        let header = SegmentHeader { number: fields.next()?, first_group: fields.next()? };
+        (fields.next()? == header.checksum(slot)).then_some(header)
     }
 
     fn checksum(self, slot: u64) -> u64 {
@@ -74,6 +68,11 @@ pub(super) fn start_of(segment: u64) -> u64 {
     segment.saturating_mul(BODY_BYTES)
 }
 
+/// The start of the segment after the one that holds `position`.
+pub(super) fn next_segment_start(position: u64) -> u64 {
+    start_of(segment_of(position).saturating_add(1))
+}
+
 /// A part of the stream that lies in the file without a gap.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Piece {
@@ -91,6 +90,10 @@ pub(super) struct Segments {
     free: BTreeSet<u64>,
     /// Slots in the file.
     slot_count: u64,
+    /// The file's length, if it ends inside a segment. The missing bytes read as zeros.
+    short_length: Option<u64>,
+    /// Slots whose header must be rewritten; `None` clears a damaged header that couldn't be reconstructed.
+    header_repairs: BTreeMap<u64, Option<SegmentHeader>>,
 }
 
 /// A segment that a write enters.
@@ -106,14 +109,20 @@ impl Segments {
     /// Reads the headers of a file; the segments with the first groups that begin in them, by their numbers.
     pub(super) fn read(storage: &dyn StorageBackend) -> Result<(Segments, BTreeMap<u64, u64>), Fault> {
         let length = storage.len().map_err(io_fault)?;
-        let slot_count = length.saturating_sub(FILE_HEADER_BYTES) / SEGMENT_BYTES;
-        let mut segments = Segments { slot_count, ..Segments::default() };
+        let slot_count = length.saturating_sub(FILE_HEADER_BYTES).div_ceil(SEGMENT_BYTES);
+        let short_length = (length < offset_of(slot_count)).then_some(length);
+        let mut segments = Segments { slot_count, short_length, ..Segments::default() };
         let mut first_groups = BTreeMap::new();
         for slot in 0..slot_count {
             let mut header = [0; 24];
-            storage.read(offset_of(slot), &mut header).map_err(io_fault)?;
-            match SegmentHeader::decode(header, slot)? {
-                None => drop(segments.free.insert(slot)),
+            read_padded(storage, length, offset_of(slot), &mut header).map_err(io_fault)?;
+            match SegmentHeader::decode(header, slot) {
+                None => {
+                    segments.free.insert(slot);
+                    if header != [0; 24] {
+                        segments.header_repairs.insert(slot, None);
+                    }
+                }
                 Some(header) => {
                     if segments.slots.insert(header.number, slot).is_some() {
                         return Err(Fault::Log(format!("segment {} is there twice", header.number)));
@@ -123,6 +132,66 @@ impl Segments {
             }
         }
         Ok((segments, first_groups))
+    }
+
+    pub(super) fn free_slots(&self) -> &BTreeSet<u64> {
+        &self.free
+    }
+
+    /// Numbers of the segments in use, from `first` on.
+    pub(super) fn numbers_from(&self, first: u64) -> impl Iterator<Item = u64> {
+        self.slots.range(first..).map(|(number, _)| *number)
+    }
+
+    /// Assumes that a slot without a header holds segment `number`. `verify` confirms that by returning the
+    /// segment's first group; otherwise the slot stays free.
+    pub(super) fn try_identify(
+        &mut self,
+        slot: u64,
+        number: u64,
+        verify: impl FnOnce(&Segments) -> Result<Option<u64>, Fault>,
+    ) -> Result<Option<u64>, Fault> {
+        self.slots.insert(number, slot);
+        let found = verify(self)?;
+        if let Some(first_group) = found {
+            self.free.remove(&slot);
+            self.header_repairs.insert(slot, Some(SegmentHeader { number, first_group }));
+        } else {
+            self.slots.remove(&number);
+        }
+        Ok(found)
+    }
+
+    /// A slot whose header is damaged and couldn't be reconstructed.
+    pub(super) fn unidentified_slot(&self) -> Option<u64> {
+        self.header_repairs.iter().find_map(|(slot, header)| header.is_none().then_some(*slot))
+    }
+
+    /// The stream position at which a shortened file ends, if it ends in a known segment.
+    pub(super) fn cut(&self) -> Option<u64> {
+        let (length, last) = (self.short_length?, self.slot_count.checked_sub(1)?);
+        let (number, _) = self.slots.iter().find(|(_, slot)| **slot == last)?;
+        Some(start_of(*number).saturating_add(length.saturating_sub(offset_of(last) + HEADER_BYTES)))
+    }
+
+    /// Describes the damage that [`Segments::repair`] fixes.
+    pub(super) fn damage(&self) -> Vec<String> {
+        let missing = self.short_length.map(|length| offset_of(self.slot_count).saturating_sub(length));
+        let short = missing.map(|bytes| format!("the file is {bytes} bytes too short"));
+        let header = |slot: &u64| format!("invalid segment header at offset {}", offset_of(*slot));
+        short.into_iter().chain(self.header_repairs.keys().map(header)).collect()
+    }
+
+    /// Restores the file's length and its segment headers. The caller syncs.
+    pub(super) fn repair(&mut self, storage: &dyn StorageBackend) -> Result<(), Fault> {
+        if self.short_length.take().is_some() {
+            storage.set_len(offset_of(self.slot_count)).map_err(io_fault)?;
+        }
+        while let Some((slot, header)) = self.header_repairs.pop_first() {
+            let bytes = header.map_or([0; 24], |header| header.encode(slot));
+            storage.write(offset_of(slot), &bytes).map_err(io_fault)?;
+        }
+        Ok(())
     }
 
     /// Where the stream's `range` lies.
@@ -152,7 +221,8 @@ impl Segments {
         let mut bytes = vec![0; length(range.start, range.end)];
         for piece in self.pieces(range)? {
             let part = bytes.get_mut(piece.bytes).unwrap_or_default();
-            storage.read(piece.file_offset, part).map_err(io_fault)?;
+            read_padded(storage, self.short_length.unwrap_or(u64::MAX), piece.file_offset, part)
+                .map_err(io_fault)?;
         }
         Ok(bytes)
     }

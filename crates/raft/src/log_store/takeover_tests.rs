@@ -56,18 +56,18 @@ fn log_of_format_1() -> Vec<u8> {
         let mut node = transaction.open_table(NODE_TABLE).unwrap();
         let facts = [
             ("header", header),
-            (VOTE_KEY, Vote::new_committed(4, 2).store(0)),
-            (COMMITTED_KEY, log_id(ENTRIES - 1).store(0)),
-            (PURGED_KEY, log_id(PURGED).store(0)),
-            (STARTS_KEY, StartCount { count: 17 }.store(0)),
-            (LINEAGE_KEY, LineageId([6; 16]).store(0)),
+            (VOTE_KEY, Vote::new_committed(4, 2).store(0).unwrap()),
+            (COMMITTED_KEY, log_id(ENTRIES - 1).store(0).unwrap()),
+            (PURGED_KEY, log_id(PURGED).store(0).unwrap()),
+            (STARTS_KEY, StartCount { count: 17 }.store(0).unwrap()),
+            (LINEAGE_KEY, LineageId([6; 16]).store(0).unwrap()),
         ];
         for (key, value) in facts {
             node.insert(key, value.as_slice()).unwrap();
         }
         let mut entries = transaction.open_table(ENTRIES_TABLE).unwrap();
         for index in PURGED - 10..=ENTRIES {
-            entries.insert(index, entry(index).store(index).as_slice()).unwrap();
+            entries.insert(index, entry(index).store(index).unwrap().as_slice()).unwrap();
         }
     }
     transaction.commit().unwrap();

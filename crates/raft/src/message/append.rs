@@ -29,7 +29,7 @@ impl<C> Encode<C> for Entries {
     fn encode<W: Write>(&self, e: &mut Encoder<W>, _: &mut C) -> Result<(), EncodeError<W::Error>> {
         e.array(self.0.len() as u64)?;
         for entry in &self.0 {
-            e.bytes(&entry.store(0))?;
+            e.bytes(&entry.store(0).map_err(EncodeError::message)?)?;
         }
         Ok(())
     }

@@ -259,7 +259,7 @@ fn more_entries_than_are_sent_at_once_are_refused() {
 #[test]
 fn every_flipped_bit_of_an_entry_is_found() {
     let whole = message(append(two_entries()));
-    let entry = two_entries()[1].store(0);
+    let entry = two_entries()[1].store(0).unwrap();
     let at = whole.windows(entry.len()).position(|window| window == entry).unwrap();
     for bit in 0..entry.len() * 8 {
         let mut flipped = whole.to_vec();

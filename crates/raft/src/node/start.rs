@@ -1,5 +1,7 @@
 //! How a node starts: files, consensus, the way to its peers, and the tasks that run until it stops.
 
+mod compaction;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
@@ -12,6 +14,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
+use self::compaction::Compaction;
 use super::catch_up::{CatchUp, CatchUpStatus};
 use super::consensus_config::consensus_config;
 use super::peer_service::LocalPeerService;
@@ -27,7 +30,7 @@ use crate::proposal::{Proposer, ReadIndex};
 use crate::snapshot::SnapshotDir;
 use crate::state::{FlushPolicy, PendingProposals, StateHandle, StateMachine, StateWriter};
 use crate::stats::StorageStats;
-use crate::storage::{FreeSpace, Storage};
+use crate::storage::{FreeSpace, Scrubber, Storage, marking_suspect, open_or_rebuild};
 use crate::tls::TransportSecurity;
 use crate::transport::network::Network;
 use crate::transport::server::{Listener, serve};
@@ -44,8 +47,9 @@ pub(super) async fn start(
         Some(address) => Some(listen(address).await?),
         None => None,
     };
-    let (stats, latch) = (Arc::new(StorageStats::default()), FaultLatch::new(on_fault));
-    let storage = open_storage(&config, Arc::clone(&disk), &stats).await?;
+    let (stats, latch) =
+        (Arc::new(StorageStats::default()), FaultLatch::new(marking_suspect(&disk, on_fault)));
+    let storage = open_or_rebuild(&config, &disk, &stats).await?;
     // A vote alone, granted to a node that would found the cluster, is no part of its history.
     let has_history = storage.recovered.last.is_some();
     let mut tasks = JoinSet::new();
@@ -83,16 +87,6 @@ async fn listen(address: SocketAddr) -> Result<Listener, StartError> {
     bound.map_err(|error| StartError::Listen { address, reason: error.to_string() })
 }
 
-async fn open_storage(
-    config: &NodeConfig,
-    disk: Arc<dyn Disk>,
-    stats: &Arc<StorageStats>,
-) -> Result<Storage, StartError> {
-    let (config, stats) = (config.clone(), Arc::clone(stats));
-    let opened = tokio::task::spawn_blocking(move || Storage::open(&*disk, &config, &stats)).await;
-    Ok(opened.map_err(|error| StartError::Raft(error.to_string()))??)
-}
-
 /// Consensus, and what it runs on.
 struct Core {
     consensus: Consensus,
@@ -120,6 +114,7 @@ impl Core {
         let policy = FlushPolicy { changes_bytes_max: config.checkpoint_bytes_max };
         let free_space = Arc::new(FreeSpace::new(Arc::clone(stats)));
         free_space.measure(disk);
+        let (health, entries) = (storage.state.health(), storage.log.entries());
         let no_thread = |error: io::Error| StartError::Raft(error.to_string());
         let (state, state_writer) =
             StateWriter::start(storage.state, policy, Arc::clone(stats), Arc::clone(latch))
@@ -137,6 +132,7 @@ impl Core {
         let (snapshots, waiting) = (Arc::clone(&storage.snapshots), Arc::clone(&pending));
         let machine =
             StateMachine::new(state.clone(), snapshots, Arc::clone(stats), Arc::clone(latch), waiting);
+        let scrubber = Scrubber::new(config, storage.verifier, health, machine.snapshot_builder());
         let network = Network::new(Arc::clone(&peers) as Arc<_>);
         let raft = Raft::new(config.node_id, consensus_config, network, log, machine)
             .await
@@ -145,6 +141,16 @@ impl Core {
         follow_membership(&consensus, &peers, tasks);
         follow_log(&consensus, &peers, tasks);
         let snapshots = storage.snapshots;
+        tasks.spawn(scrubber.run(Arc::clone(latch)));
+        let compaction = Compaction {
+            raft: consensus.raft.clone(),
+            log: entries,
+            snapshots: Arc::clone(&snapshots),
+            free_space: Arc::clone(&free_space),
+            stats: Arc::clone(stats),
+            snapshot_every_bytes: config.snapshot_every_bytes,
+        };
+        tasks.spawn(compaction.run());
         Ok(Core {
             consensus,
             state,

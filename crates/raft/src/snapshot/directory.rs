@@ -6,16 +6,17 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use openraft::LogIdOptionExt;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use super::file::{SnapshotFile, VerifiedSnapshot};
 use super::format::SnapshotWriter;
 use super::incoming::IncomingSnapshot;
 use crate::disk::PacedFile;
-use crate::disk::data_dir::{create_directory, private_file, sync_directory};
+use crate::disk::data_dir::{create_directory, if_found, private_file, sync_directory};
 use crate::disk::space::free_bytes;
 use crate::fault::Fault;
-use crate::types::SnapshotMeta;
+use crate::types::{LogId, SnapshotMeta};
 
 const EXTENSION: &str = "hvsnap";
 /// A file under construction; removed when the directory is opened.
@@ -34,22 +35,58 @@ pub(crate) struct SnapshotDir {
     stopping: AtomicBool,
     /// Snapshots that were begun to be received; numbers their files.
     incoming: AtomicU64,
+    /// The log before this index may have been purged, so a snapshot must cover it.
+    required_end: AtomicU64,
+    /// The log is large enough that the next snapshot must not be postponed.
+    is_due: AtomicBool,
 }
 
 impl SnapshotDir {
     /// Makes the directory if it isn't there, and clears what a crash left half-written.
     pub(crate) fn open(path: &Path) -> io::Result<SnapshotDir> {
         create_directory(path)?;
-        let directory = SnapshotDir {
-            path: path.to_owned(),
-            writing: Arc::default(),
-            stopping: AtomicBool::new(false),
-            incoming: AtomicU64::new(0),
-        };
+        let directory = SnapshotDir::at(path);
         for partial in directory.files(PARTIAL_EXTENSION)? {
             fs::remove_file(partial)?;
         }
         Ok(directory)
+    }
+
+    /// Refers to the directory without creating or cleaning it.
+    pub(crate) fn at(path: &Path) -> SnapshotDir {
+        SnapshotDir {
+            path: path.to_owned(),
+            writing: Arc::default(),
+            stopping: AtomicBool::new(false),
+            incoming: AtomicU64::new(0),
+            required_end: AtomicU64::new(0),
+            is_due: AtomicBool::new(false),
+        }
+    }
+
+    /// Records that a snapshot must cover the log through `last`.
+    pub(crate) fn require(&self, last: Option<LogId>) {
+        self.required_end.fetch_max(last.next_index(), Ordering::Relaxed);
+    }
+
+    /// Whether a snapshot through `last` satisfies [`SnapshotDir::require`].
+    pub(crate) fn is_sufficient(&self, last: Option<LogId>) -> bool {
+        last.next_index() >= self.required_end.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_due(&self) {
+        self.is_due.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn take_due(&self) -> bool {
+        self.is_due.swap(false, Ordering::Relaxed)
+    }
+
+    /// The paths of all snapshots, newest first.
+    pub(crate) fn paths(&self) -> io::Result<Vec<PathBuf>> {
+        let mut paths = self.files(EXTENSION)?;
+        paths.sort_by(|a, b| b.cmp(a));
+        Ok(paths)
     }
 
     /// Ends the writing of snapshots, waiting for the one under way to be given up.
@@ -86,6 +123,7 @@ impl SnapshotDir {
 
     /// A file of its own for a snapshot about to be received.
     pub(crate) fn incoming(self: &Arc<Self>) -> io::Result<IncomingSnapshot> {
+        create_directory(&self.path)?;
         let number = self.incoming.fetch_add(1, Ordering::Relaxed);
         let path = self.path.join(format!("incoming-{number}.{PARTIAL_EXTENSION}"));
         let file = private_file().create_new(true).open(&path)?;
@@ -108,10 +146,8 @@ impl SnapshotDir {
 
     /// The newest snapshot whose header can be read.
     pub(crate) fn newest(&self) -> Result<Option<(SnapshotMeta, SnapshotFile)>, Fault> {
-        let mut files = self.files(EXTENSION).map_err(failed)?;
-        files.sort();
-        for path in files.iter().rev() {
-            let file = SnapshotFile::open(path).map_err(failed)?;
+        for path in self.paths().map_err(failed)? {
+            let Some(file) = if_found(SnapshotFile::open(&path)).map_err(failed)? else { continue };
             match file.meta() {
                 Ok(meta) => return Ok(Some((meta, file))),
                 Err(error) => tracing::warn!(path = %path.display(), %error, "snapshot passed over"),
@@ -133,10 +169,11 @@ impl SnapshotDir {
 
     /// Removes every snapshot but that of `meta`.
     pub(crate) fn remove_all_but(&self, meta: &SnapshotMeta) -> Result<(), Fault> {
+        self.require(meta.last_log_id);
         let kept = self.file(meta);
         for path in self.files(EXTENSION).map_err(failed)? {
             if path != kept {
-                fs::remove_file(path).map_err(failed)?;
+                if_found(fs::remove_file(path)).map_err(failed)?;
             }
         }
         Ok(())
@@ -148,6 +185,7 @@ impl SnapshotDir {
         meta: &SnapshotMeta,
         fill: impl FnOnce(&File) -> Result<(), Fault>,
     ) -> Result<SnapshotFile, Fault> {
+        create_directory(&self.path).map_err(failed)?;
         let path = self.file(meta);
         let partial = path.with_extension(PARTIAL_EXTENSION);
         let file = private_file().create(true).truncate(true).open(&partial).map_err(failed)?;
@@ -166,7 +204,7 @@ impl SnapshotDir {
 
     fn files(&self, extension: &str) -> io::Result<Vec<PathBuf>> {
         let mut files = Vec::new();
-        for entry in fs::read_dir(&self.path)? {
+        for entry in if_found(fs::read_dir(&self.path))?.into_iter().flatten() {
             let path = entry?.path();
             if path.extension().is_some_and(|found| found == extension) {
                 files.push(path);

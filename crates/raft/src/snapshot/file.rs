@@ -1,6 +1,6 @@
 //! Handles on snapshot files.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, BufReader, Read};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -10,6 +10,7 @@ use bytes::Bytes;
 
 use super::format::{FormatError, SnapshotReader};
 use super::incoming::PartialFile;
+use crate::disk::data_dir::if_found;
 use crate::fault::Fault;
 use crate::types::SnapshotMeta;
 
@@ -19,6 +20,7 @@ const READ_BUFFER_BYTES: usize = 256 * 1024;
 #[derive(Debug, Clone)]
 pub(crate) struct SnapshotFile {
     file: Arc<File>,
+    path: Arc<Path>,
     /// Where it was received and not yet adopted: the name that it then goes by.
     partial: Option<Arc<PartialFile>>,
 }
@@ -31,11 +33,11 @@ pub(crate) struct VerifiedSnapshot {
 
 impl SnapshotFile {
     pub(crate) fn open(path: &Path) -> io::Result<SnapshotFile> {
-        Ok(SnapshotFile { file: Arc::new(File::open(path)?), partial: None })
+        Ok(SnapshotFile { file: Arc::new(File::open(path)?), path: path.into(), partial: None })
     }
 
     pub(super) fn received(self, partial: PartialFile) -> SnapshotFile {
-        SnapshotFile { file: self.file, partial: Some(Arc::new(partial)) }
+        SnapshotFile { partial: Some(Arc::new(partial)), ..self }
     }
 
     /// Length of the file.
@@ -75,6 +77,17 @@ impl SnapshotFile {
         let meta = reader.meta().clone();
         reader.for_each_row(|_, _| Ok::<(), FormatError>(())).map_err(unusable)?;
         Ok(VerifiedSnapshot { meta, file: self })
+    }
+
+    /// Starts a verification that proceeds in parts.
+    pub(crate) fn begin_verify(&self) -> Result<SnapshotReader<impl Read + use<>>, FormatError> {
+        SnapshotReader::begin(self.reader())
+    }
+
+    /// Deletes a damaged snapshot, so that it is rebuilt from the state.
+    pub(crate) fn discard(&self, damage: &Fault) -> io::Result<()> {
+        tracing::warn!(path = %self.path.display(), %damage, "discarding a damaged snapshot");
+        if_found(fs::remove_file(&self.path)).map(drop)
     }
 
     pub(super) fn reader(&self) -> impl Read + use<> {

@@ -11,7 +11,7 @@ use std::io::{self, Read, Write};
 use hyperion_vault_core::state::RawRow;
 use sha2::{Digest, Sha256};
 
-use crate::encoding::Stored;
+use crate::encoding::{DamagedRow, Stored, verify_row};
 use crate::types::SnapshotMeta;
 
 const MAGIC_BYTES: usize = 8;
@@ -38,6 +38,8 @@ pub(crate) enum FormatError {
     Newer(u32),
     #[error("damaged snapshot: {0}")]
     Damaged(&'static str),
+    #[error("{0}")]
+    Row(DamagedRow),
 }
 
 /// Writes a snapshot row by row.
@@ -50,7 +52,7 @@ pub(super) struct SnapshotWriter<W> {
 impl<W: Write> SnapshotWriter<W> {
     pub(super) fn begin(out: W, meta: &SnapshotMeta) -> io::Result<SnapshotWriter<W>> {
         let mut writer = SnapshotWriter { out, digest: Sha256::new(), rows: 0 };
-        let meta = meta.store(0);
+        let meta = meta.store(0).map_err(io::Error::other)?;
         writer.write(&MAGIC)?;
         writer.write(&SNAPSHOT_FORMAT.to_le_bytes())?;
         writer.write(&length(&meta)?)?;
@@ -89,7 +91,7 @@ fn length(bytes: &[u8]) -> io::Result<[u8; 4]> {
 }
 
 /// Reads a snapshot row by row. Only when the last row was read is it known that all of them were right.
-pub(super) struct SnapshotReader<R> {
+pub(crate) struct SnapshotReader<R> {
     input: R,
     digest: Sha256,
     meta: SnapshotMeta,
@@ -131,6 +133,16 @@ impl<R: Read> SnapshotReader<R> {
         Ok(self.finish()?)
     }
 
+    /// Verifies about `bytes` more. Returns `None` once the whole file is verified.
+    pub(crate) fn verify_part(mut self, mut bytes: usize) -> Result<Option<Self>, FormatError> {
+        while bytes > 0 {
+            let Some((key, value)) = self.next_row()? else { return self.finish().map(|()| None) };
+            bytes = bytes.saturating_sub(key.len()).saturating_sub(value.len());
+            self.last_key = Some(key);
+        }
+        Ok(Some(self))
+    }
+
     fn next_row(&mut self) -> Result<Option<RawRow>, FormatError> {
         let (input, digest) = (&mut self.input, &mut self.digest);
         match read_array(input, digest)? {
@@ -145,6 +157,8 @@ impl<R: Read> SnapshotReader<R> {
         if self.last_key.as_ref().is_some_and(|last| *last >= key) {
             return Err(FormatError::Damaged("rows out of order"));
         }
+        // The file's digest doesn't reveal a row that was already damaged when the snapshot was written.
+        verify_row(&key, &value).map_err(FormatError::Row)?;
         self.rows = self.rows.saturating_add(1);
         Ok(Some((key, value)))
     }

@@ -18,7 +18,12 @@ fn meta() -> SnapshotMeta {
 }
 
 fn rows() -> Vec<(Vec<u8>, Vec<u8>)> {
-    let row = |number: u8| (vec![number, 7], vec![number; usize::from(number)]);
+    let row = |number: u8| {
+        let (key, mut value) = (vec![number, 7], vec![number; usize::from(number)]);
+        let checksum = xxhash_rust::xxh3::xxh3_64_with_seed(&[&key[..], &value].concat(), 2);
+        value.extend(checksum.to_le_bytes());
+        (key, value)
+    };
     (0..20).map(row).collect()
 }
 
@@ -72,6 +77,16 @@ fn a_flipped_bit_anywhere_is_refused() {
         damaged[byte] ^= 1 << (byte % 8);
         assert!(verify(directory.path(), &damaged).is_err(), "byte {byte}");
     }
+}
+
+/// Regression: the digest covered a row that was already damaged, so a healthy node installed it.
+#[test]
+fn a_damaged_row_under_a_valid_digest_is_refused() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut rows = rows();
+    rows[5].1[0] ^= 1;
+    let refusal = verify(directory.path(), &snapshot(&rows)).err().unwrap();
+    assert!(refusal.to_string().contains("damaged row in table 0x05"), "{refusal}");
 }
 
 #[test]

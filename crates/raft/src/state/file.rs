@@ -6,13 +6,14 @@ use redb::{Database, Durability, ReadableDatabase, WriteTransaction};
 
 use super::changes::Changes;
 use super::file_rows::FileRows;
+use super::health::StateHealth;
 use super::rows::ROWS_TABLE;
 use super::view::{StateView, StoredRows};
 use crate::disk::header::{self, DiskIdentity, NODE_TABLE};
 use crate::disk::{
     Breaks, DataDirError, DatabaseFile, Disk, Pace, close_database, open_database, open_storage,
 };
-use crate::encoding::Stored;
+use crate::encoding::{RecordError, Stored};
 use crate::fault::Fault;
 use crate::snapshot::VerifiedSnapshot;
 use crate::stats::StorageStats;
@@ -34,6 +35,7 @@ pub(crate) struct StateFile {
     pace: Arc<Pace>,
     stats: Arc<StorageStats>,
     durable: DurableState,
+    health: Arc<StateHealth>,
 }
 
 /// What a crash can't undo.
@@ -63,6 +65,10 @@ impl StateFile {
         &self.durable
     }
 
+    pub(crate) fn health(&self) -> Arc<StateHealth> {
+        Arc::clone(&self.health)
+    }
+
     /// How much of the machine its flushes may take.
     pub(super) fn pace(&self) -> Arc<Pace> {
         Arc::clone(&self.pace)
@@ -75,6 +81,8 @@ impl StateFile {
         applied: Option<LogId>,
         membership: StoredMembership,
     ) -> Result<(), Fault> {
+        let health = self.health();
+        let _writing = health.lock_file();
         let transaction = self.begin()?;
         let mut table = transaction.open_table(ROWS_TABLE).map_err(Fault::state)?;
         let mut breaks = Breaks::new(&self.pace);
@@ -95,6 +103,8 @@ impl StateFile {
     /// Replaces the whole state by that of a snapshot, durably and in one transaction.
     pub(super) fn install(&mut self, snapshot: VerifiedSnapshot) -> Result<(), Fault> {
         let SnapshotMeta { last_log_id, last_membership } = snapshot.meta().clone();
+        let health = self.health();
+        let _writing = health.lock_file();
         let transaction = self.begin()?;
         transaction.delete_table(ROWS_TABLE).map_err(Fault::state)?;
         let mut table = transaction.open_table(ROWS_TABLE).map_err(Fault::state)?;
@@ -108,7 +118,8 @@ impl StateFile {
 
     /// Closes the file and lets go of its lock; views that are still held can't read any more.
     pub(crate) fn close(self) -> Result<(), Fault> {
-        let StateFile { database, stats, durable, .. } = self;
+        let StateFile { database, stats, durable, health, .. } = self;
+        *health.lock_file() = true;
         drop(durable);
         close_database(database, stats.state_file_bytes.get()).map_err(Fault::state)
     }
@@ -129,7 +140,7 @@ impl StateFile {
     ) -> Result<(), Fault> {
         write_progress(&transaction, applied, &membership)?;
         transaction.commit().map_err(Fault::state)?;
-        self.durable = DurableState { table: open_rows(&self.database)?, applied, membership };
+        self.durable = DurableState { table: open_rows(&self.database, &self.health)?, applied, membership };
         Ok(())
     }
 }
@@ -146,8 +157,9 @@ impl UnopenedState {
     /// Reads how far the log is applied.
     pub(crate) fn recover(self) -> Result<StateFile, Fault> {
         let (applied, membership) = read_progress(&self.database)?;
-        let durable = DurableState { table: open_rows(&self.database)?, applied, membership };
-        Ok(StateFile { database: self.database, pace: self.pace, stats: self.stats, durable })
+        let health = Arc::default();
+        let durable = DurableState { table: open_rows(&self.database, &health)?, applied, membership };
+        Ok(StateFile { database: self.database, pace: self.pace, stats: self.stats, durable, health })
     }
 }
 
@@ -171,10 +183,10 @@ impl DurableState {
     }
 }
 
-fn open_rows(database: &Database) -> Result<Arc<FileRows>, Fault> {
+fn open_rows(database: &Database, health: &Arc<StateHealth>) -> Result<Arc<FileRows>, Fault> {
     let transaction = database.begin_read().map_err(Fault::state)?;
     let table = transaction.open_table(ROWS_TABLE).map_err(Fault::state)?;
-    Ok(Arc::new(FileRows::new(table)))
+    Ok(Arc::new(FileRows::new(table, Arc::clone(health))))
 }
 
 fn write_progress(
@@ -184,20 +196,27 @@ fn write_progress(
 ) -> Result<(), Fault> {
     let mut node = transaction.open_table(NODE_TABLE).map_err(Fault::state)?;
     match applied {
-        Some(applied) => drop(node.insert(APPLIED_KEY, applied.store(0).as_slice()).map_err(Fault::state)?),
+        Some(applied) => drop(
+            node.insert(APPLIED_KEY, applied.store(0).map_err(record_fault)?.as_slice())
+                .map_err(Fault::state)?,
+        ),
         None => drop(node.remove(APPLIED_KEY).map_err(Fault::state)?),
     }
-    node.insert(MEMBERSHIP_KEY, membership.store(0).as_slice()).map_err(Fault::state)?;
+    node.insert(MEMBERSHIP_KEY, membership.store(0).map_err(record_fault)?.as_slice())
+        .map_err(Fault::state)?;
     Ok(())
 }
 
-fn read_progress(database: &Database) -> Result<(Option<LogId>, StoredMembership), Fault> {
+pub(super) fn read_progress(database: &Database) -> Result<(Option<LogId>, StoredMembership), Fault> {
     let transaction = database.begin_read().map_err(Fault::state)?;
     let node = transaction.open_table(NODE_TABLE).map_err(Fault::state)?;
     let applied = node.get(APPLIED_KEY).map_err(Fault::state)?;
     let applied = applied.map(|bytes| LogId::load(bytes.value(), 0)).transpose();
     let membership = node.get(MEMBERSHIP_KEY).map_err(Fault::state)?;
     let membership = membership.map(|bytes| StoredMembership::load(bytes.value(), 0)).transpose();
-    let damaged = |error: crate::encoding::RecordError| Fault::State(error.to_string());
-    Ok((applied.map_err(damaged)?, membership.map_err(damaged)?.unwrap_or_default()))
+    Ok((applied.map_err(record_fault)?, membership.map_err(record_fault)?.unwrap_or_default()))
+}
+
+fn record_fault(error: RecordError) -> Fault {
+    Fault::State(error.to_string())
 }

@@ -3,13 +3,15 @@
 //! A look into the file goes down a tree. Rows that nearly every request needs are kept beside it until the next flush.
 
 use std::collections::BTreeMap;
-use std::sync::{PoisonError, RwLock};
+use std::sync::{Arc, PoisonError, RwLock};
 
 use hyperion_vault_core::state::table::is_read_often;
 use hyperion_vault_core::state::{RawRow, StorageFault};
-use redb::ReadOnlyTable;
+use redb::{ReadOnlyTable, ReadableTableMetadata};
 
+use super::health::StateHealth;
 use super::rows;
+use crate::encoding::verify_row;
 use crate::fault::Fault;
 
 /// Bytes that are kept beside the file. What comes after that is looked up each time.
@@ -19,6 +21,7 @@ pub(super) struct FileRows {
     /// Of a read transaction, opened once.
     table: ReadOnlyTable<&'static [u8], &'static [u8]>,
     kept: RwLock<KeptRows>,
+    health: Arc<StateHealth>,
 }
 
 #[derive(Default)]
@@ -29,23 +32,30 @@ struct KeptRows {
 }
 
 impl FileRows {
-    pub(super) fn new(table: ReadOnlyTable<&'static [u8], &'static [u8]>) -> FileRows {
-        FileRows { table, kept: RwLock::default() }
+    pub(super) fn new(
+        table: ReadOnlyTable<&'static [u8], &'static [u8]>,
+        health: Arc<StateHealth>,
+    ) -> FileRows {
+        FileRows { table, kept: RwLock::default(), health }
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFault> {
         if !is_read_often(key) {
-            return rows::get(&self.table, key);
+            return self.read(key);
         }
         let kept = self.kept.read().unwrap_or_else(PoisonError::into_inner).rows.get(key).cloned();
         if kept.is_some() {
             return Ok(kept);
         }
-        let found = rows::get(&self.table, key)?;
+        let found = self.read(key)?;
         if let Some(value) = &found {
             self.kept.write().unwrap_or_else(PoisonError::into_inner).add(key, value);
         }
         Ok(found)
+    }
+
+    fn read(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFault> {
+        Ok(rows::get(&self.table, key)?.inspect(|value| self.health.observe(key, value)))
     }
 
     pub(super) fn scan(
@@ -54,17 +64,30 @@ impl FileRows {
         to: Option<&[u8]>,
         limit: usize,
     ) -> Result<Vec<RawRow>, StorageFault> {
-        rows::scan(&self.table, from, to, limit)
+        let found = rows::scan(&self.table, from, to, limit)?;
+        found.iter().for_each(|(key, value)| self.health.observe(key, value));
+        Ok(found)
     }
 
-    /// Visits all rows, in order.
+    /// Visits all rows in order. Fails if one is damaged, misplaced or missing, so damage is never copied.
     pub(super) fn for_each<E: From<Fault>>(
         &self,
         mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), E>,
     ) -> Result<(), E> {
+        let (mut count, mut previous) = (0_u64, Vec::new());
         for row in self.table.range::<&[u8]>(..).map_err(Fault::state)? {
             let (key, value) = row.map_err(Fault::state)?;
-            visit(key.value(), value.value())?;
+            let (key, value) = (key.value(), value.value());
+            verify_row(key, value).map_err(|row| Fault::State(row.to_string()))?;
+            if previous.as_slice() >= key {
+                return Err(Fault::State("rows are out of order".to_owned()).into());
+            }
+            key.clone_into(&mut previous);
+            count = count.saturating_add(1);
+            visit(key, value)?;
+        }
+        if count != self.table.len().map_err(Fault::state)? {
+            return Err(Fault::State("rows are missing".to_owned()).into());
         }
         Ok(())
     }

@@ -10,6 +10,7 @@ use openraft::type_config::alias::SnapshotOf;
 
 use super::pending::{Applied, PendingProposals};
 use super::writer::StateHandle;
+use crate::disk::blocking;
 use crate::fault::{Fault, FaultLatch};
 use crate::snapshot::{SnapshotDir, SnapshotFile};
 use crate::stats::StorageStats;
@@ -54,6 +55,15 @@ impl StateMachine {
         StateMachine { state, snapshots, stats, latch, pending, bytes_since_snapshot: 0, lacks_space: false }
     }
 
+    pub(crate) fn snapshot_builder(&self) -> SnapshotBuilder {
+        SnapshotBuilder {
+            state: self.state.clone(),
+            snapshots: Arc::clone(&self.snapshots),
+            stats: Arc::clone(&self.stats),
+            latch: Arc::clone(&self.latch),
+        }
+    }
+
     fn complete_pending(&self, response: &Response) {
         if let Some(AppliedProposal { origin: Some(origin), outcome }) = &response.proposal {
             let applied = Applied { log_index: response.log_index, outcome: outcome.clone() };
@@ -63,7 +73,7 @@ impl StateMachine {
 
     /// Whether a snapshot will fit on the disk. One that doesn't would end the node, while the log can go on.
     fn has_space(&mut self) -> bool {
-        let needed = self.stats.state_file_bytes.get().saturating_add(SNAPSHOT_RESERVE_BYTES);
+        let needed = space_needed(&self.stats);
         let lacks_space = !self.snapshots.has_space(needed);
         if lacks_space && !self.lacks_space {
             tracing::warn!(needed_bytes = needed, "no room for a snapshot: it is put off, and the log grows");
@@ -71,6 +81,12 @@ impl StateMachine {
         self.lacks_space = lacks_space;
         !lacks_space
     }
+}
+
+/// A small state needs only a small reserve, so a disk that the log has nearly filled can still be compacted.
+fn space_needed(stats: &StorageStats) -> u64 {
+    let state_bytes = stats.state_file_bytes.get();
+    state_bytes.saturating_add(state_bytes.min(SNAPSHOT_RESERVE_BYTES))
 }
 
 /// Entries that are applied together, and what waits for each.
@@ -142,9 +158,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     /// is put off until that is worth it, so that a large state isn't written anew for a handful of entries, and
     /// until there is room for it.
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
-        let worth_it =
-            self.bytes_since_snapshot.saturating_mul(SNAPSHOT_LOG_PART) >= self.snapshots.newest_bytes();
-        let wanted = force || (worth_it && self.has_space());
+        let worth_it = self.snapshots.take_due()
+            || self.bytes_since_snapshot.saturating_mul(SNAPSHOT_LOG_PART) >= self.snapshots.newest_bytes();
+        let wanted = force || (worth_it && !self.state.health.is_degraded() && self.has_space());
         if !wanted {
             return None;
         }
@@ -153,12 +169,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
-        SnapshotBuilder {
-            state: self.state.clone(),
-            snapshots: Arc::clone(&self.snapshots),
-            stats: Arc::clone(&self.stats),
-            latch: Arc::clone(&self.latch),
-        }
+        self.snapshot_builder()
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, received: SnapshotFile) -> io::Result<()> {
@@ -177,10 +188,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<StateSnapshot>> {
-        let snapshots = Arc::clone(&self.snapshots);
-        let newest =
-            tokio::task::spawn_blocking(move || snapshots.newest()).await.map_err(io::Error::other)?;
-        Ok(newest.map_err(Fault::into_io)?.map(|(meta, snapshot)| StateSnapshot { meta, snapshot }))
+        self.snapshot_builder().current().await
     }
 }
 
@@ -193,6 +201,35 @@ pub(crate) struct SnapshotBuilder {
 }
 
 impl SnapshotBuilder {
+    /// Returns the newest snapshot, rebuilding it first if it has been deleted or discarded.
+    pub(crate) async fn current(&mut self) -> io::Result<Option<StateSnapshot>> {
+        let mut newest = self.newest().await?;
+        if !self.is_sufficient(newest.as_ref()) {
+            // A snapshot in progress may have replaced the file while the directory was read.
+            let _lock = self.snapshots.lock().await;
+            newest = self.newest().await?;
+        }
+        if self.is_sufficient(newest.as_ref()) {
+            return Ok(newest);
+        }
+        tracing::warn!("no usable snapshot covers the purged log; rebuilding it from the state");
+        self.build_snapshot().await.map(Some)
+    }
+
+    pub(crate) fn has_space(&self) -> bool {
+        self.snapshots.has_space(space_needed(&self.stats))
+    }
+
+    async fn newest(&self) -> io::Result<Option<StateSnapshot>> {
+        let snapshots = Arc::clone(&self.snapshots);
+        let newest = blocking(move || snapshots.newest()).await?.map_err(Fault::into_io)?;
+        Ok(newest.map(|(meta, snapshot)| StateSnapshot { meta, snapshot }))
+    }
+
+    fn is_sufficient(&self, snapshot: Option<&StateSnapshot>) -> bool {
+        self.snapshots.is_sufficient(snapshot.and_then(|snapshot| snapshot.meta.last_log_id))
+    }
+
     /// A snapshot that can't be written ends the node; one that was given up for the node's end doesn't.
     fn failed(&self, fault: Fault) -> io::Error {
         if self.snapshots.is_stopping() { fault.into_io() } else { self.latch.raise(fault).into_io() }

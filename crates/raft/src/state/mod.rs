@@ -9,10 +9,12 @@ mod changes;
 mod file;
 mod file_rows;
 mod flushes;
+mod health;
 mod live;
 mod machine;
 mod pending;
 mod rows;
+mod verify;
 mod view;
 mod writer;
 
@@ -22,8 +24,10 @@ mod model_tests;
 
 pub(crate) use applier::{FlushPolicy, flush_bytes_max};
 pub(crate) use file::StateFile;
-pub(crate) use machine::StateMachine;
+pub(crate) use health::StateHealth;
+pub(crate) use machine::{SnapshotBuilder, StateMachine};
 pub use pending::Applied;
 pub(crate) use pending::{PendingProposal, PendingProposals};
+pub(crate) use verify::{RowScan, StateSummary, StateVerifier};
 pub use view::StateView;
 pub(crate) use writer::{StateHandle, StateWriter};

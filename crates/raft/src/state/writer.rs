@@ -17,6 +17,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::applier::{Applier, FlushPolicy};
 use super::file::{DurableState, StateFile};
 use super::flushes::Flushes;
+use super::health::StateHealth;
 use super::live::LiveState;
 use super::view::StateView;
 use crate::fault::{Fault, FaultLatch};
@@ -61,6 +62,7 @@ pub(crate) struct StateHandle {
     commands: mpsc::Sender<StateCommand>,
     applier: SharedApplier,
     latch: Arc<FaultLatch>,
+    pub(super) health: Arc<StateHealth>,
     view: Arc<ArcSwap<StateView>>,
     durable: watch::Receiver<Option<u64>>,
     applied: watch::Receiver<Option<u64>>,
@@ -155,12 +157,20 @@ impl StateWriter {
         let live = LiveState::new(durable, stats).map_err(Fault::into_io)?;
         let ((durable, durable_seen), (applied, applied_seen)) =
             (watch::channel(index), watch::channel(index));
+        let health = file.health();
         let flushes = Flushes::new(file, commands.downgrade());
         let view = live.view();
         let applier = Arc::new(Mutex::new(Some(Applier::new(live, flushes, (durable, applied), policy))));
         let work = WriteLoop { applier: Arc::clone(&applier), commands: waiting, latch: Arc::clone(&latch) };
-        let handle =
-            StateHandle { commands, applier, latch, view, durable: durable_seen, applied: applied_seen };
+        let handle = StateHandle {
+            commands,
+            applier,
+            latch,
+            health,
+            view,
+            durable: durable_seen,
+            applied: applied_seen,
+        };
         let thread = thread::Builder::new().name("state".to_owned()).spawn(move || work.run())?;
         Ok((handle.clone(), StateWriter { handle, thread }))
     }

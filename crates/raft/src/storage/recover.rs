@@ -57,7 +57,7 @@ pub enum RecoverError {
 /// [`RecoverError`].
 pub fn recover(disk: &dyn Disk, lineage_id: [u8; 16]) -> Result<Recovery, RecoverError> {
     let stats = Arc::new(StorageStats::default());
-    let (mut log, log_identity) = LogFile::open(disk, &stats)?;
+    let (mut log, log_identity) = LogFile::load(disk, &stats)?;
     let (state, state_identity) = StateFile::open(disk, STATE_CACHE_BYTES, &stats)?;
     let identity = match (log_identity, state_identity) {
         (Some(log), Some(state)) if log == state => log,
@@ -67,6 +67,7 @@ pub fn recover(disk: &dyn Disk, lineage_id: [u8; 16]) -> Result<Recovery, Recove
     };
     let state = state.recover()?;
     let view = state.durable().view()?;
+    log.close_gap(view.applied())?;
     let written = log.recover()?;
     let last = written.last.max(view.applied()).ok_or(RecoverError::NoCluster)?;
     let members = last_membership(&log, &written, view.applied())?

@@ -14,10 +14,12 @@ use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+use super::connection::CallError;
 use super::limits::{SNAPSHOT_CHUNK_BYTES, SNAPSHOT_CHUNKS_AHEAD};
 use super::network::Exchange;
 use super::replication::stream_of;
-use crate::message::{SnapshotHeader, frame};
+use crate::disk::blocking;
+use crate::message::{Rejection, SnapshotHeader, frame};
 use crate::snapshot::SnapshotFile;
 use crate::types::{TypeConfig, Vote};
 
@@ -31,7 +33,7 @@ pub(super) async fn send(
 ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
     let bytes = file.bytes().map_err(|error| unreadable(&error))?;
     let header = frame::call(exchange.caller(), SnapshotHeader { vote, bytes });
-    let (pieces, reading) = read_ahead(file);
+    let (pieces, reading) = read_ahead(file.clone());
     let progress = Arc::new(Notify::new());
     let body = with_progress(stream::iter([header]).chain(pieces), Arc::clone(&progress));
     let response = tokio::select! {
@@ -43,15 +45,19 @@ pub(super) async fn send(
     match response {
         Ok(response) => Ok(response),
         Err(error) => {
-            // What this node can't read from its own disk is no fault of the peer's.
-            if reading.is_finished()
-                && let Ok(Err(error)) = reading.await
-            {
-                return Err(unreadable(&error));
+            let is_unreadable = reading.is_finished() && matches!(reading.await, Ok(Err(_)));
+            if is_unreadable || matches!(error, CallError::Rejected(Rejection::Malformed(_))) {
+                discard_if_damaged(file).await.map_err(|error| unreadable(&error))?;
             }
             Err(RPCError::into(exchange.failed(error, RPCTypes::InstallSnapshot, stall_max)))
         }
     }
+}
+
+/// Deletes the local file if it caused the failure. The next attempt then builds a new one.
+async fn discard_if_damaged(file: SnapshotFile) -> io::Result<()> {
+    let check = move || file.clone().verify().map(drop).or_else(|damage| file.discard(&damage));
+    blocking(check).await?
 }
 
 /// The pieces of the file, a few of them read before they are asked for.

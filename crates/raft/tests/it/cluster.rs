@@ -1,12 +1,13 @@
 //! Several nodes of one cluster in one process, over real sockets.
 
+mod damage;
 mod disks;
 mod membership;
 
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -16,7 +17,9 @@ use hyperion_vault_core::state::table::{meta, secrets};
 use hyperion_vault_core::state::{Command, FEATURE_LEVEL, Outcome};
 use hyperion_vault_fixtures::port::drawn_socket;
 use hyperion_vault_fixtures::wait::until;
-use hyperion_vault_raft::{Applied, DataDir, DatabaseFile, Disk, Node, NodeConfig, ProposeError};
+use hyperion_vault_raft::{
+    Applied, DataDir, DatabaseFile, Disk, Node, NodeConfig, ProposeError, Quarantine, StartError,
+};
 use redb::StorageBackend;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep, timeout};
@@ -34,6 +37,10 @@ struct DiskOfSetSpace {
 impl Disk for DiskOfSetSpace {
     fn open(&self, file: DatabaseFile) -> io::Result<Box<dyn StorageBackend>> {
         self.files.open(file)
+    }
+
+    fn quarantine(&self, files: Quarantine) -> io::Result<PathBuf> {
+        self.files.quarantine(files)
     }
 
     fn directory(&self) -> &Path {
@@ -92,6 +99,10 @@ impl TestCluster {
     }
 
     async fn start(&mut self, id: u64) {
+        self.try_start(id, SOON).await.unwrap();
+    }
+
+    async fn try_start(&mut self, id: u64, rebuild_wait: Duration) -> Result<(), StartError> {
         self.starts += 1;
         let mut config = NodeConfig::new(id, [self.starts; 40]);
         config.address = self.peers[&id].clone();
@@ -99,11 +110,13 @@ impl TestCluster {
         config.peers = self.peers.clone();
         config.snapshot_every_entries = 200;
         config.log_entries_kept = 50;
+        config.rebuild_wait = rebuild_wait;
         let files = DataDir::open(self.directories[&id].path()).unwrap();
         let free_bytes = self.free_bytes.entry(id).or_insert_with(|| Arc::new(AtomicU64::new(u64::MAX)));
         let disk = Arc::new(DiskOfSetSpace { files, free_bytes: Arc::clone(free_bytes) });
-        let node = Node::start(config, disk, clock(), Arc::new(|_| {})).await.unwrap();
+        let node = Node::start(config, disk, clock(), Arc::new(|_| {})).await?;
         self.running.insert(id, node);
+        Ok(())
     }
 
     async fn stop(&mut self, id: u64) {

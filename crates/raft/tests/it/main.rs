@@ -2,10 +2,14 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
 mod cluster;
+mod compaction;
 mod crash_images;
+mod damage;
 mod data_dir;
+mod files;
 mod fixture;
 mod growth;
 mod node;
 mod recording_disk;
 mod restart;
+mod scrub;

@@ -1,0 +1,30 @@
+//! Verifies stored rows of the replicated state.
+
+use std::fmt;
+
+use hyperion_vault_core::limits::SECRET_NAME_BYTES_MAX;
+use hyperion_vault_core::state::CorruptRow;
+
+/// A row that fails its checksum.
+#[derive(Debug, Clone)]
+pub(crate) struct DamagedRow {
+    row: CorruptRow,
+    /// The secret that it belongs to. Other keys are not reported, because they can contain token fingerprints.
+    pub(crate) secret: Option<String>,
+}
+
+pub(crate) fn verify_row(key: &[u8], value: &[u8]) -> Result<(), DamagedRow> {
+    let Some(row) = CorruptRow::detect(key, value) else { return Ok(()) };
+    let name = key.iter().skip(1).take(SECRET_NAME_BYTES_MAX).take_while(|byte| **byte != 0);
+    let name: Vec<u8> = name.copied().collect();
+    Err(DamagedRow { row, secret: row.is_of_secret().then(|| String::from_utf8_lossy(&name).into_owned()) })
+}
+
+impl fmt::Display for DamagedRow {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.secret {
+            Some(name) => write!(f, "{} (secret {name:?})", self.row),
+            None => write!(f, "{}", self.row),
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! Verifies the state file as it is on disk, bypassing the node's page cache. Blocks, and never writes to the file.
+
+use std::io;
+use std::ops::Bound;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use redb::{Database, ReadableDatabase, ReadableTableMetadata, StorageBackend};
+
+use super::file::read_progress;
+use super::health::StateHealth;
+use super::rows::ROWS_TABLE;
+use crate::disk::header::{self, DiskIdentity};
+use crate::disk::{DataDirError, DatabaseFile, Disk, OverlayBackend};
+use crate::encoding::{DamagedRow, verify_row};
+use crate::types::LogId;
+
+const CACHE_BYTES: usize = 1024 * 1024;
+/// A scan stops after this many damaged rows.
+const DAMAGED_ROWS_MAX: usize = 100;
+const REDB_MAGIC: [u8; 4] = *b"redb";
+const SECTOR_BYTES: u64 = 512;
+
+#[derive(Clone)]
+pub(crate) struct StateVerifier {
+    file: Arc<dyn StorageBackend>,
+    health: Arc<StateHealth>,
+}
+
+#[derive(Debug, Default, Clone, Copy)]
+pub(crate) struct StateSummary {
+    /// `None` if the file is empty.
+    pub(crate) identity: Option<DiskIdentity>,
+    pub(crate) applied: Option<LogId>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct RowScan {
+    pub(crate) rows: u64,
+    pub(crate) damaged: Vec<DamagedRow>,
+    /// The last key read, if the scan stopped before the end of the table.
+    pub(crate) resume_after: Option<Vec<u8>>,
+}
+
+impl StateVerifier {
+    pub(crate) fn open(disk: &dyn Disk, health: Arc<StateHealth>) -> io::Result<StateVerifier> {
+        Ok(StateVerifier { file: disk.open(DatabaseFile::State)?.into(), health })
+    }
+
+    pub(crate) fn file_bytes(&self) -> io::Result<u64> {
+        self.file.len()
+    }
+
+    /// Whether neither the first bytes nor the length suggest that the file ever was a database.
+    pub(crate) fn is_foreign(&self) -> io::Result<bool> {
+        let (length, mut magic) = (self.file.len()?, REDB_MAGIC);
+        if length >= magic.len() as u64 && !length.is_multiple_of(SECTOR_BYTES) {
+            self.file.read(0, &mut magic)?;
+        }
+        Ok(magic != REDB_MAGIC)
+    }
+
+    /// Reads the header and the applied index. With `check_pages`, first verifies the checksum of every page in use.
+    pub(crate) fn summary(&self, check_pages: bool) -> Result<StateSummary, DataDirError> {
+        self.with_database(check_pages, |database| {
+            let identity = header::read(database, DatabaseFile::State)?;
+            let progress = identity.map(|_| read_progress(database)).transpose().map_err(damaged)?;
+            Ok(StateSummary { identity, applied: progress.and_then(|(applied, _)| applied) })
+        })
+    }
+
+    /// Verifies the checksums and the order of about `bytes` of rows after the key `after`.
+    pub(crate) fn scan(&self, after: Option<&[u8]>, mut bytes: usize) -> Result<RowScan, DataDirError> {
+        self.with_database(false, |database| {
+            let table = database.begin_read().map_err(damaged)?.open_table(ROWS_TABLE).map_err(damaged)?;
+            let (mut scan, mut previous) = (RowScan::default(), after.map(<[u8]>::to_vec));
+            let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+            for row in table.range::<&[u8]>(range).map_err(damaged)? {
+                let (key, value) = row.map_err(damaged)?;
+                let (key, value) = (key.value(), value.value());
+                match verify_row(key, value) {
+                    Err(row) => scan.damaged.push(row),
+                    Ok(()) if previous.as_deref() >= Some(key) => {
+                        return Err(damaged("rows are out of order"));
+                    }
+                    Ok(()) => {
+                        key.clone_into(previous.get_or_insert_default());
+                        bytes = bytes.saturating_sub(key.len()).saturating_sub(value.len());
+                    }
+                }
+                scan.rows = scan.rows.saturating_add(1);
+                if bytes == 0 || scan.damaged.len() >= DAMAGED_ROWS_MAX {
+                    return Ok(RowScan { resume_after: Some(key.to_vec()), ..scan });
+                }
+            }
+            if after.is_none() && scan.rows != table.len().map_err(damaged)? {
+                return Err(damaged("rows are missing"));
+            }
+            Ok(scan)
+        })
+    }
+
+    fn with_database<T>(
+        &self,
+        check_pages: bool,
+        read: impl FnOnce(&Database) -> Result<T, DataDirError>,
+    ) -> Result<T, DataDirError> {
+        let is_closed = self.health.lock_file();
+        if *is_closed {
+            return Err(DataDirError::Unreadable { file: DatabaseFile::State, reason: "closed".to_owned() });
+        }
+        let open_and_read = || {
+            let overlay = OverlayBackend::new(Arc::clone(&self.file)).map_err(damaged)?;
+            let mut builder = redb::Builder::new();
+            builder.set_cache_size(CACHE_BYTES).set_check_integrity_on_open(check_pages);
+            read(&builder.create_with_backend(overlay).map_err(damaged)?)
+        };
+        // redb may panic on a page that it has not verified.
+        catch_unwind(AssertUnwindSafe(open_and_read)).unwrap_or_else(|_| Err(damaged("a page is malformed")))
+    }
+}
+
+fn damaged(reason: impl ToString) -> DataDirError {
+    DataDirError::Damaged { file: DatabaseFile::State, reason: reason.to_string() }
+}

@@ -1,0 +1,51 @@
+//! The log is compacted by size, however few entries it has.
+
+use hyperion_vault_fixtures::wait::until;
+use hyperion_vault_raft::{Node, NodeConfig};
+
+use crate::files::filler;
+use crate::fixture::*;
+use crate::recording_disk::RecordingDisk;
+
+const MIB: u64 = 1 << 20;
+
+/// Adds about 1 MB to the log and nothing to the state. Returns the last index.
+async fn churn(node: &Node) -> u64 {
+    for command in filler() {
+        node.propose(command).await.unwrap();
+    }
+    node.applied_index()
+}
+
+/// Regression: only entries were counted, so a few hundred large ones filled the disk.
+#[tokio::test]
+async fn large_entries_are_compacted_although_no_single_run_writes_enough() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut written = Vec::new();
+    for _ in 0..12 {
+        let node = start(NodeConfig { snapshot_every_bytes: 2 * MIB, ..config() }, directory.path()).await;
+        written.push(churn(&node).await);
+        let outdated = written.iter().rev().nth(4).copied();
+        until("old entries are purged", async || (node.status().purged_index >= outdated).then_some(()))
+            .await;
+        assert!(node.stats().log_file_bytes.get() < 8 * MIB);
+        node.shutdown().await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn the_log_returns_its_space_when_the_disk_is_nearly_full() {
+    let disk = RecordingDisk::new();
+    let node = disk.start(config()).await;
+    for _ in 0..10 {
+        churn(&node).await;
+    }
+    node.propose(create(2, 10)).await.unwrap();
+    let expected = rows(&node.view());
+    disk.set_free_bytes(30 * MIB);
+    until("the log shrinks", async || (node.stats().log_file_bytes.get() < 2 * MIB).then_some(())).await;
+    node.shutdown().await.unwrap();
+    let node = disk.start(config()).await;
+    assert_eq!(rows(&node.view()), expected);
+    node.shutdown().await.unwrap();
+}

@@ -1,0 +1,127 @@
+//! A node with damaged files recovers everything that it acknowledged, or refuses to start.
+
+use std::fs;
+use std::path::Path;
+
+use crate::files::*;
+use crate::fixture::*;
+
+async fn assert_refused(directory: &Path, finding: &str) {
+    let before = read_files(directory);
+    let refusal = recovered_rows(directory).await.map(drop).unwrap_err().to_string();
+    assert!(refusal.contains(finding) && refusal.contains("restore"), "{refusal}");
+    assert!(!check_files(directory).unwrap().is_complete);
+    let after = read_files(directory);
+    assert!(before.iter().all(|(path, bytes)| after[path] == *bytes), "the refused start changed a file");
+}
+
+/// The killed node with its sync mark, and without one as earlier releases leave it.
+fn with_and_without_mark(node: &SmallNode) -> [tempfile::TempDir; 2] {
+    let copies = [write_files(&node.killed), write_files(&node.killed)];
+    fs::remove_file(copies[1].path().join(MARK)).unwrap();
+    copies
+}
+
+/// Regression: the whole last segment was silently dropped.
+#[tokio::test]
+async fn a_log_that_is_one_byte_short_loses_nothing() {
+    let node = SmallNode::new().await;
+    for copy in with_and_without_mark(&node) {
+        edit(&copy.path().join(LOG), |log| log.truncate(log.len() - 1));
+        node.assert_repaired(copy.path(), "too short").await;
+    }
+}
+
+/// Regression: the segment was treated as free.
+#[tokio::test]
+async fn a_zeroed_segment_header_loses_nothing() {
+    let node = SmallNode::new().await;
+    for offset in SEGMENTS {
+        for copy in with_and_without_mark(&node) {
+            edit(&copy.path().join(LOG), |log| log[offset..offset + 512].fill(0));
+            node.assert_repaired(copy.path(), "segment header").await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_log_truncated_among_its_entries_is_refused() {
+    let node = SmallNode::new().await;
+    for copy in with_and_without_mark(&node) {
+        edit(&copy.path().join(LOG), |log| log.truncate(offsets(log, 17)[0]));
+        assert_refused(copy.path(), "truncated").await;
+    }
+    let copy = write_files(&node.killed);
+    edit(&copy.path().join(LOG), |log| log.truncate(SEGMENTS[1]));
+    assert_refused(copy.path(), "incomplete before entry").await;
+}
+
+#[tokio::test]
+async fn a_flipped_bit_in_the_only_copy_of_an_entry_is_refused() {
+    let node = SmallNode::new().await;
+    for number in [12, 19] {
+        let copy = write_files(&node.killed);
+        flip_secret(&copy.path().join(LOG), number);
+        assert_refused(copy.path(), "incomplete before entry").await;
+    }
+}
+
+#[tokio::test]
+async fn without_the_sync_mark_a_damaged_last_write_is_discarded_as_torn() {
+    let [_, copy] = with_and_without_mark(&SmallNode::new().await);
+    flip_secret(&copy.path().join(LOG), 19);
+    assert!(check_files(copy.path()).unwrap().has_torn_tail);
+    let earlier: Vec<_> = (0..19).map(findable).collect();
+    assert_eq!(recovered_rows(copy.path()).await.unwrap(), apply_all(&earlier));
+}
+
+/// Regression: the node never started again, although its state had the entry.
+#[tokio::test]
+async fn a_flipped_bit_in_an_applied_entry_loses_nothing() {
+    let node = SmallNode::new().await;
+    for (files, number) in [(&node.killed, 8), (&node.stopped, 12), (&node.stopped, 19)] {
+        let copy = write_files(files);
+        flip_secret(&copy.path().join(LOG), number);
+        node.assert_repaired(copy.path(), "is broken").await;
+        // The repair also restored the second copy.
+        fs::remove_file(copy.path().join(STATE)).unwrap();
+        node.assert_repaired(copy.path(), "missing or empty").await;
+    }
+}
+
+#[tokio::test]
+async fn a_damaged_row_is_named_and_rebuilt_and_its_file_is_kept() {
+    let node = SmallNode::new().await;
+    let copy = write_files(&node.killed);
+    flip_secret(&copy.path().join(STATE), 3);
+    let damaged = fs::read(copy.path().join(STATE)).unwrap();
+    node.assert_repaired(copy.path(), &secret_name(3).to_string()).await;
+    assert!(fs::read(copy.path().join("vault.damaged/1").join(STATE)).unwrap() == damaged);
+}
+
+#[tokio::test]
+async fn a_node_that_has_lost_both_copies_is_refused() {
+    let node = SmallNode::new().await;
+    for (lost, finding) in [([STATE].as_slice(), "hvsnap"), (&[STATE, LOG], "log is missing")] {
+        let copy = write_files(&node.stopped);
+        flip_secret(&snapshot_path(copy.path()), 3);
+        lost.iter().for_each(|name| fs::remove_file(copy.path().join(name)).unwrap());
+        assert_refused(copy.path(), finding).await;
+    }
+}
+
+/// Regression: writes went to the unlinked files and were acknowledged.
+#[tokio::test]
+async fn no_write_is_acknowledged_after_a_data_file_is_deleted_or_replaced() {
+    for (name, is_replaced) in [(LOG, false), (STATE, false), (LOG, true)] {
+        let directory = tempfile::tempdir().unwrap();
+        let node = start(config(), directory.path()).await;
+        node.propose(create(1, 10)).await.unwrap();
+        fs::remove_file(directory.path().join(name)).unwrap();
+        if is_replaced {
+            fs::write(directory.path().join(name), b"").unwrap();
+        }
+        assert!(node.propose(create(2, 10)).await.is_err());
+        assert!(fault_of(&node).await.contains(&format!("{name} was deleted or replaced")));
+    }
+}
