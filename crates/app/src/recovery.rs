@@ -13,10 +13,10 @@ use hyperion_vault_core::state::command::RecoverAdmin;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_kms::{KeyProvider, KmsError};
-use hyperion_vault_raft::{DataDir, DataDirError, RecoverError, inspect_offline, recover};
+use hyperion_vault_raft::{DataDir, DataDirError, Disk, RecoverError, check, inspect_offline, recover};
 use zeroize::Zeroizing;
 
-pub use hyperion_vault_raft::Recovery;
+pub use hyperion_vault_raft::{CheckReport, Recovery};
 
 use crate::grants::open_integrity_key;
 use crate::tokens::new_token;
@@ -55,6 +55,26 @@ pub fn recover_node(state_file: &Path, entropy: &dyn Entropy) -> Result<Recovery
     let mut lineage = [0; 16];
     entropy.fill(&mut lineage);
     Ok(recover(&DataDir::beside(state_file)?, lineage)?)
+}
+
+/// Verifies the files of the stopped node with this state file, without changing them. If they are damaged, the next
+/// start verifies them all and repairs what it can. Blocks.
+///
+/// # Errors
+/// [`RecoveryError`] if the files can't be examined. Damage is part of the report.
+pub fn check_node(state_file: &Path) -> Result<CheckReport, RecoveryError> {
+    if !DataDir::exists_beside(state_file)? {
+        return Err(RecoveryError::Missing(state_file.display().to_string()));
+    }
+    let files = DataDir::beside(state_file)?;
+    let report = check(&files)?;
+    if !report.damage.is_empty() {
+        // A normal start doesn't read all of a large state file or of the snapshot.
+        files
+            .set_suspect(true)
+            .map_err(|source| DataDirError::Io { path: files.directory().to_owned(), source })?;
+    }
+    Ok(report)
 }
 
 /// Makes a new admin token for the cluster of the node with this state file, which isn't running. It counts once the node was

@@ -1,7 +1,9 @@
 //! `hyperion-vault cluster`: the members, and what is done to the files of a node that isn't running.
 
+mod check;
+
 use std::io::{self, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use clap::{Args, Subcommand};
@@ -33,6 +35,7 @@ enum ClusterCommand {
     Promote(members::PromoteArgs),
     Remove(members::RemoveArgs),
     StepDown(members::StepDownArgs),
+    Check(check::CheckArgs),
     Recover(RecoverArgs),
     RecoverAdmin(recover_admin::RecoverAdminArgs),
 }
@@ -61,16 +64,22 @@ pub(crate) fn run(args: &ClusterArgs) -> anyhow::Result<()> {
         ClusterCommand::Promote(args) => members::promote(args),
         ClusterCommand::Remove(args) => members::remove(args),
         ClusterCommand::StepDown(args) => members::step_down(args),
+        ClusterCommand::Check(args) => check::run(args),
         ClusterCommand::Recover(args) => recover(args),
         ClusterCommand::RecoverAdmin(args) => recover_admin::run(args),
     }
 }
 
-fn recover(args: &RecoverArgs) -> anyhow::Result<()> {
+/// The state file in `data_dir`, honouring `VAULT_DB_PATH` as the server does.
+fn state_file_in(data_dir: &Path) -> PathBuf {
     let db_path = environment()
         .find(|(name, _)| name == settings_table::DB_PATH.name)
         .map(|(_, path)| PathBuf::from(path));
-    let state_file = state_file(&args.data_dir, db_path.as_deref());
+    state_file(data_dir, db_path.as_deref())
+}
+
+fn recover(args: &RecoverArgs) -> anyhow::Result<()> {
+    let state_file = state_file_in(&args.data_dir);
     let what = format!(
         "The node at {} becomes a cluster of one.\nWhat was acknowledged without this node is lost, and the other \
          members can't come back with\ntheir data. Do this only when a majority of them is lost for good.",

@@ -1,5 +1,7 @@
 //! `hyperion-vault cluster recover` on the files of one node.
 
+mod check;
+
 use std::path::Path;
 use std::process::{Command, Output};
 

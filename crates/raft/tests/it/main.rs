@@ -3,6 +3,7 @@
 
 mod cluster;
 mod compaction;
+mod corruption_sweep;
 mod crash_images;
 mod damage;
 mod data_dir;
