@@ -7,14 +7,18 @@
 //! acknowledged is there whichever node is asked next. Where no node has come so far, the cluster began anew, as after a
 //! restore on empty disks: then the state is asked for as the cluster has it now, and the index begins anew too.
 //!
+//! Secret writes carry an idempotency key if the cluster supports that, and are then retried in all these cases.
+//!
 //! What an answer says of secrets is read into memory that is wiped. The buffers of the connection are not.
 
 mod config;
 mod endpoints;
 mod error;
 mod history;
+mod idempotency;
 mod login;
 mod path;
+mod refusal;
 mod retry;
 mod session;
 mod stream;
@@ -38,18 +42,16 @@ pub use session::Login;
 pub use stream::{Download, RestoreOptions, Upload};
 
 use crate::backup::{RestoreEffects, RestorePlan, RestorePreview};
-use crate::error::{ErrorBody, ErrorList};
 use crate::json;
 use crate::material::MERGE_PATCH_MEDIA_TYPE;
 use crate::wiped::Wiped;
+use idempotency::{IDEMPOTENCY_KEY, KeySupport, KeyedWrite, is_gateway_failure};
 use path::Path;
+use refusal::refusal;
 use retry::{AnswerTime, RetryPolicy, RetryState};
 use session::Session;
 
 const JSON_MEDIA_TYPE: &str = "application/json";
-const TEXT_MEDIA_TYPE: &str = "text/plain";
-/// Longest reason that is taken from a plain text, which may be a proxy's.
-const REASON_CHARS_MAX: usize = 1_000;
 const X_VAULT_INDEX: &str = "x-vault-index";
 /// Of a 503: the change may still be made.
 const X_VAULT_UNCONFIRMED: &str = "x-vault-unconfirmed";
@@ -75,6 +77,7 @@ struct Shared {
     preferred: AtomicUsize,
     /// The highest `X-Vault-Index` seen.
     index: AtomicU64,
+    key_support: KeySupport,
 }
 
 /// A request with a body of JSON, or none.
@@ -82,6 +85,7 @@ struct ApiRequest {
     method: Method,
     path: Path,
     is_repeatable: bool,
+    takes_key: bool,
     takes_consistency: bool,
     answer_time: AnswerTime,
     body: Option<Zeroizing<Vec<u8>>>,
@@ -96,13 +100,34 @@ impl ApiRequest {
     /// What is replicated.
     fn read(path: Path) -> ApiRequest {
         let (method, answer_time) = (Method::GET, AnswerTime::Read);
-        ApiRequest { method, path, is_repeatable: true, takes_consistency: true, answer_time, body: None }
+        ApiRequest {
+            method,
+            path,
+            is_repeatable: true,
+            takes_key: false,
+            takes_consistency: true,
+            answer_time,
+            body: None,
+        }
     }
 
     /// Not asked again where it may have been carried out.
     fn once(method: Method, path: Path) -> ApiRequest {
         let answer_time = AnswerTime::Change;
-        ApiRequest { method, path, is_repeatable: false, takes_consistency: false, answer_time, body: None }
+        ApiRequest {
+            method,
+            path,
+            is_repeatable: false,
+            takes_key: false,
+            takes_consistency: false,
+            answer_time,
+            body: None,
+        }
+    }
+
+    /// A write whose endpoint honours idempotency keys.
+    fn keyed(method: Method, path: Path) -> ApiRequest {
+        ApiRequest { takes_key: true, ..ApiRequest::once(method, path) }
     }
 
     fn allow_long(self) -> ApiRequest {
@@ -131,6 +156,7 @@ struct RetryableRequest<'a> {
     path: Path,
     /// Asking twice is as good as once.
     is_repeatable: bool,
+    keyed: Option<&'a KeyedWrite>,
     /// `?consistency=` may be asked for, and isn't yet.
     takes_consistency: bool,
     answer_time: AnswerTime,
@@ -186,7 +212,13 @@ impl Client {
         let (http, addresses, authorization) = config.build()?;
         let (preferred, index) = (AtomicUsize::new(0), AtomicU64::new(0));
         Ok(Client {
-            shared: Arc::new(Shared { http, addresses, preferred, index }),
+            shared: Arc::new(Shared {
+                http,
+                addresses,
+                preferred,
+                index,
+                key_support: KeySupport::default(),
+            }),
             retry_policy,
             authorization,
             session: None,
@@ -286,18 +318,25 @@ impl Client {
     }
 
     async fn ask(&self, request: ApiRequest) -> Result<Response, ClientError> {
-        let ApiRequest { method, path, is_repeatable, takes_consistency, answer_time, body } = request;
+        let ApiRequest { method, path, is_repeatable, takes_key, takes_consistency, answer_time, body } =
+            request;
+        let keyed = if takes_key { self.keyed_write().await } else { None };
         let media_type = if method == Method::PATCH { MERGE_PATCH_MEDIA_TYPE } else { JSON_MEDIA_TYPE };
         let body = || body.as_ref().map(|bytes| (media_type, wiped(bytes)));
         self.send(&RetryableRequest {
             method,
             path,
             is_repeatable,
+            keyed: keyed.as_ref(),
             takes_consistency,
             answer_time,
             body: &body,
         })
         .await
+        .map_err(|error| match &keyed {
+            Some(keyed) => keyed.final_error(error),
+            None => error,
+        })
     }
 
     /// Asks node after node until one answers, or it has been tried for too long.
@@ -312,6 +351,10 @@ impl Client {
                         return accepted(answer).await;
                     };
                     session.forget(refused).await;
+                    // Keys are scoped to the token, so a new token would apply the write again.
+                    if call.keyed.is_some_and(KeyedWrite::may_be_applied) {
+                        return accepted(answer).await;
+                    }
                     (authorization, is_renewed) = (self.authorization().await?, true);
                     continue;
                 }
@@ -343,15 +386,21 @@ impl Client {
         for turn in 0..addresses.len() {
             let at = (first + turn) % addresses.len();
             let Some(address) = addresses.get(at) else { continue };
+            if call.keyed.is_some_and(KeyedWrite::is_expired) {
+                return Err(ClientError::Unreachable(failed.unreached));
+            }
             let within = retries.answer_within(call.answer_time);
             let attempt = self.attempt(address, call, freshness, (within, authorization)).await;
             failed.is_reached |= !matches!(attempt, AttemptOutcome::Refused(_));
+            if let (AttemptOutcome::Broken(why), Some(keyed)) = (&attempt, call.keyed) {
+                keyed.note_unconfirmed(address, why);
+            }
             match attempt {
                 AttemptOutcome::Answered(answer) => {
                     self.shared.preferred.store(at, Ordering::Relaxed);
                     return Ok(Round::Answered(answer));
                 }
-                AttemptOutcome::Broken(why) if !call.is_repeatable => {
+                AttemptOutcome::Broken(why) if !call.is_repeatable && call.keyed.is_none() => {
                     return Err(ClientError::Unconfirmed { address: address.clone(), why });
                 }
                 AttemptOutcome::Refused(why) | AttemptOutcome::Broken(why) => {
@@ -386,6 +435,9 @@ impl Client {
         if let Some(authorization) = authorization {
             request = request.header(AUTHORIZATION, authorization.clone());
         }
+        if let Some(keyed) = call.keyed {
+            request = request.header(IDEMPOTENCY_KEY, &keyed.key);
+        }
         if let Some((media_type, body)) = (call.body)() {
             request = request.header(CONTENT_TYPE, media_type).body(body);
         }
@@ -402,7 +454,11 @@ impl Client {
             Ok(answer) if is_held_to_index && answer.status() == StatusCode::PRECONDITION_FAILED => {
                 AttemptOutcome::Behind(Box::new(refusal(answer).await))
             }
+            Ok(answer) if call.keyed.is_some() && is_gateway_failure(answer.status()) => {
+                AttemptOutcome::Broken(refusal(answer).await.to_string())
+            }
             Ok(answer) => {
+                self.shared.key_support.note(&answer);
                 self.note_index(&answer, freshness);
                 judge(answer, call.is_repeatable).await
             }
@@ -445,7 +501,15 @@ fn restore_call<'a>(
 ) -> RetryableRequest<'a> {
     let (method, path) = (Method::POST, Path::of("/v1/restore").with(&options.query(dry_run)));
     let answer_time = AnswerTime::Upload;
-    RetryableRequest { method, path, is_repeatable: dry_run, takes_consistency: false, answer_time, body }
+    RetryableRequest {
+        method,
+        path,
+        is_repeatable: dry_run,
+        keyed: None,
+        takes_consistency: false,
+        answer_time,
+        body,
+    }
 }
 
 fn header<'a>(answer: &'a Response, name: &str) -> Option<&'a str> {
@@ -454,33 +518,6 @@ fn header<'a>(answer: &'a Response, name: &str) -> Option<&'a str> {
 
 async fn accepted(answer: Response) -> Result<Response, ClientError> {
     if answer.status().is_success() { Ok(answer) } else { Err(refusal(answer).await) }
-}
-
-async fn refusal(answer: Response) -> ClientError {
-    let status = answer.status().as_u16();
-    let request_id = header(&answer, X_REQUEST_ID).map(str::to_owned);
-    let is_text =
-        header(&answer, CONTENT_TYPE.as_str()).is_some_and(|kind| kind.starts_with(TEXT_MEDIA_TYPE));
-    let body = read(answer).await.ok();
-    let message = body.and_then(|bytes| reason(&bytes, is_text));
-    let message = message.unwrap_or_else(|| "no reason was given".to_owned());
-    ClientError::Refused { status, message, request_id }
-}
-
-/// What a refusal says: as JSON, or as plain text, as `/readyz` does.
-fn reason(body: &[u8], is_text: bool) -> Option<String> {
-    if let Ok(body) = serde_json::from_slice::<ErrorBody>(body) {
-        return Some(body.error);
-    }
-    // As logins say it.
-    if let Ok(body) = serde_json::from_slice::<ErrorList>(body) {
-        return body.errors.into_iter().next();
-    }
-    let text = std::str::from_utf8(body).ok().filter(|_| is_text)?;
-    // It may be shown on a terminal.
-    let shown = |character: char| if character.is_control() { ' ' } else { character };
-    let text: String = text.trim().chars().take(REASON_CHARS_MAX).map(shown).collect();
-    (!text.is_empty()).then_some(text)
 }
 
 async fn read_json<T: DeserializeOwned>(answer: Response) -> Result<T, ClientError> {
@@ -515,21 +552,4 @@ async fn read(mut answer: Response) -> Result<Zeroizing<Vec<u8>>, ClientError> {
         whole.take(chunk);
     }
     Ok(whole.into_bytes())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// `status` showed of a node that isn't ready that it gave no reason.
-    #[test]
-    fn a_refusal_gives_its_reason_as_json_or_as_text() {
-        let reason = |body: &str, is_text| reason(body.as_bytes(), is_text);
-        assert_eq!(reason(r#"{"error":"no such secret"}"#, false).as_deref(), Some("no such secret"));
-        assert_eq!(reason(r#"{"errors":["wrong"]}"#, false).as_deref(), Some("wrong"));
-        assert_eq!(reason("no leader is known\n", true).as_deref(), Some("no leader is known"));
-        assert_eq!(reason("a\u{1b}[2J", true).as_deref(), Some("a [2J"));
-        assert_eq!(reason("<html>", false), None);
-        assert_eq!(reason("", true), None);
-    }
 }

@@ -1,7 +1,9 @@
 //! Who is let in: tokens, readers' addresses, lockout.
 
 mod allowlist;
+mod idempotency;
 mod lockouts;
+mod replication;
 mod role_acls;
 mod service_acls;
 mod token_uses;

@@ -152,6 +152,7 @@ impl From<ProposeError> for AppError {
             ProposeError::TooLarge { .. } => {
                 AppError::Invalid("the change is too large for one log entry".to_owned())
             }
+            ProposeError::Unencodable => AppError::internal(error),
             ProposeError::NotYetSupported { .. } => AppError::Conflict(error.to_string()),
             ProposeError::NoQuorum | ProposeError::Halted => {
                 AppError::Unconfirmed { detail: error.to_string() }

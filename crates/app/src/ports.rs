@@ -30,6 +30,29 @@ pub trait Consensus: Send + Sync + 'static {
     /// be applied later.
     async fn propose(&self, command: Command) -> Result<Outcome, ProposeError>;
 
+    /// Like [`Consensus::propose`], waiting at most `limit`.
+    ///
+    /// # Errors
+    /// [`ProposeError`].
+    async fn propose_within(&self, command: Command, limit: Duration) -> Result<Outcome, ProposeError> {
+        tokio::time::timeout(limit, self.propose(command)).await.unwrap_or(Err(ProposeError::NoQuorum))
+    }
+
+    /// Returns an index that covers every acknowledged change, or `None` if no leader provides one within `limit`.
+    async fn try_read_index(&self, limit: Duration) -> Option<u64> {
+        tokio::time::timeout(limit, self.barrier()).await.ok()?.ok().map(|()| self.applied_index())
+    }
+
+    /// Whether this node is the only member, so that its state is always current.
+    fn is_alone(&self) -> bool {
+        false
+    }
+
+    /// Time since this node last confirmed that it had applied every acknowledged change.
+    fn staleness(&self) -> Duration {
+        Duration::MAX
+    }
+
     /// Waits until the view of this node shows everything that was acknowledged anywhere before the call; bounded
     /// in time.
     ///

@@ -1,6 +1,8 @@
 //! This node's replica of the state: views of it, the time that it is judged by, and the one way to change
 //! it.
 
+pub mod request;
+
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -11,12 +13,13 @@ use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::state::table::rewrap::Pass;
 use hyperion_vault_core::state::{
-    Command, Effect, FIRST_FEATURE_LEVEL, Outcome, Refusal, StateFault, preview,
+    CONDITIONS_SINCE, Command, Effect, FIRST_FEATURE_LEVEL, Outcome, Refusal, StateFault, preview,
 };
 use hyperion_vault_core::time::Timestamp;
 use tokio::sync::{Mutex, MutexGuard, watch};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
+use self::request::Basis;
 use crate::error::AppError;
 use crate::ports::{Consensus, ProposeError, View};
 
@@ -26,6 +29,10 @@ const NAME_LOCKS: usize = 1_024;
 const LEVEL_WAIT_MAX: Duration = Duration::from_secs(3);
 /// How often it looks.
 const LEVEL_LOOK_INTERVAL: Duration = Duration::from_millis(50);
+/// How long a read waits for this node to catch up. Below the 5 s after which clients try another node.
+const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(3);
+/// Shorter waits for a lock are not counted against a request's deadline.
+const LOCK_WAIT_IGNORED: Duration = Duration::from_millis(100);
 
 /// This node's replica.
 pub struct Replica {
@@ -36,6 +43,7 @@ pub struct Replica {
     /// Counts the changes after which something may be due earlier than it was.
     schedule_changes: watch::Sender<u64>,
     prepared: OnceLock<()>,
+    conditions_supported: OnceLock<()>,
 }
 
 /// Why a change was not made.
@@ -106,6 +114,7 @@ impl Replica {
             grants_lock: Mutex::new(()),
             schedule_changes: watch::Sender::new(0),
             prepared: OnceLock::new(),
+            conditions_supported: OnceLock::new(),
         }
     }
 
@@ -137,7 +146,8 @@ impl Replica {
     /// # Errors
     /// [`AppError::Behind`] after `limit`.
     pub async fn wait_applied(&self, index: u64, limit: Duration) -> Result<(), AppError> {
-        let applied = self.consensus.wait_applied(index, limit).await;
+        let applied =
+            request::charged(self.consensus.wait_applied(index, limit.min(request::wait_left()))).await;
         if applied { Ok(()) } else { Err(AppError::Behind { applied: self.applied_index() }) }
     }
 
@@ -147,8 +157,58 @@ impl Replica {
     /// # Errors
     /// [`AppError::Unavailable`] when no leader and quorum say so in time.
     pub async fn barrier(&self) -> Result<(), AppError> {
-        let passed = self.consensus.barrier().await;
+        let passed = request::charged(timeout(request::wait_left(), self.consensus.barrier())).await;
+        let passed = passed.unwrap_or(Err(ProposeError::NoQuorum));
         passed.map_err(|error| AppError::unavailable("no quorum to ask for the latest state now", error))
+    }
+
+    /// A barrier for reads, which continue without a leader. Returns `false` if there is none.
+    ///
+    /// # Errors
+    /// [`AppError::Unavailable`] if the leader has changes that this node does not apply in time.
+    pub async fn catch_up(&self) -> Result<bool, AppError> {
+        let (started, limit) = (Instant::now(), request::wait_left().min(CATCH_UP_WAIT_MAX));
+        let Some(index) = request::charged(self.consensus.try_read_index(limit)).await else {
+            return Ok(false);
+        };
+        let applied = self.wait_applied(index, limit.saturating_sub(started.elapsed())).await;
+        applied.map_err(|error| {
+            AppError::unavailable("this node is behind the leader; try another node", error)
+        })?;
+        Ok(true)
+    }
+
+    /// Catches up if the current request found nothing in a possibly stale state. Returns whether to look again.
+    ///
+    /// # Errors
+    /// See [`Replica::catch_up`].
+    pub async fn catch_up_after_miss(&self) -> Result<bool, AppError> {
+        Ok(request::basis() == Some(Basis::Local) && self.catch_up().await?)
+    }
+
+    /// See [`Consensus::is_alone`].
+    #[must_use]
+    pub fn is_alone(&self) -> bool {
+        self.consensus.is_alone()
+    }
+
+    /// See [`Consensus::staleness`].
+    #[must_use]
+    pub fn staleness(&self) -> Duration {
+        self.consensus.staleness()
+    }
+
+    /// Whether every member supports conditional commands. The feature level never decreases, so `true` is cached.
+    ///
+    /// # Errors
+    /// [`StateFault`].
+    pub fn supports_conditions(&self) -> Result<bool, StateFault> {
+        if self.conditions_supported.get().is_none()
+            && meta::feature_level(&*self.view())? >= CONDITIONS_SINCE
+        {
+            self.conditions_supported.get_or_init(|| ());
+        }
+        Ok(self.conditions_supported.get().is_some())
     }
 
     /// Looks at the state for what a change rests on. A no of this node's view is only believed when it still is
@@ -163,7 +223,9 @@ impl Replica {
         // The view must not be kept while waiting: it would keep the state's old pages.
         let found = look(&self.view());
         // Damage doesn't go away by waiting.
-        if matches!(found, Ok(_) | Err(ChangeError::Failed(AppError::Internal { .. }))) {
+        if matches!(found, Ok(_) | Err(ChangeError::Failed(AppError::Internal { .. })))
+            || request::basis() == Some(Basis::Current)
+        {
             return found;
         }
         self.barrier().await?;
@@ -185,12 +247,22 @@ impl Replica {
         // The hash only spreads names over locks: no result depends on it.
         let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(name);
         let index = usize::try_from(hash % (NAME_LOCKS as u64)).unwrap_or_default();
-        Some(self.name_locks.get(index)?.lock().await)
+        Some(self.lock(self.name_locks.get(index)?).await)
     }
 
     /// Keeps this node's other changes of roles and tokens away.
     pub(crate) async fn lock_grants(&self) -> MutexGuard<'_, ()> {
-        self.grants_lock.lock().await
+        self.lock(&self.grants_lock).await
+    }
+
+    /// While the cluster is unavailable, the holder is waiting for it, so the wait counts against this request's deadline too.
+    async fn lock<'a>(&self, lock: &'a Mutex<()>) -> MutexGuard<'a, ()> {
+        let started = Instant::now();
+        let guard = lock.lock().await;
+        if started.elapsed() > LOCK_WAIT_IGNORED && self.consensus.check_ready().is_err() {
+            request::charge(started.elapsed());
+        }
+        guard
     }
 
     /// Makes one change: sees what would come of it, records it, proposes it. Another node's change can come first, and the
@@ -199,12 +271,13 @@ impl Replica {
     /// # Errors
     /// [`ChangeError`]. A refusal, foreseen or not, changed nothing.
     pub async fn change(&self, command: Command, audit: &mut AuditContext) -> Result<Effect, ChangeError> {
+        let command = request::add_conditions(command)?;
         self.reach_level(command.level()).await?;
         let foreseen = self.consult(|view| self.foresee(&command, view)).await?;
         note(&foreseen, audit);
         audit.record_before_change().await?;
-        let schedules = schedules(&command);
-        let outcome = self.consensus.propose(command).await?;
+        let schedules = schedules(command.inner());
+        let outcome = self.propose(command).await?;
         if schedules {
             self.schedule_changes.send_modify(|changes| *changes = changes.wrapping_add(1));
         }
@@ -261,10 +334,19 @@ impl Replica {
     /// # Errors
     /// [`AppError`].
     pub(crate) async fn propose_recorded(&self, command: Command) -> Result<Outcome, AppError> {
+        let command = request::add_conditions(command)?;
         self.reach_level(command.level()).await?;
         // What meets damage is refused here: in the log it would halt every node that applies it.
         preview(&command, self.clock.now(), &*self.view())?;
-        Ok(self.consensus.propose(command).await?)
+        self.propose(command).await
+    }
+
+    async fn propose(&self, command: Command) -> Result<Outcome, AppError> {
+        let limit = request::wait_left();
+        if limit.is_zero() {
+            return Err(ProposeError::NoLeader.into());
+        }
+        request::committed(request::charged(self.consensus.propose_within(command, limit)).await?)
     }
 
     /// Wakes when something may have become due earlier than it was.

@@ -8,6 +8,7 @@ mod map;
 mod move_copy;
 mod next_material;
 mod read;
+mod replay;
 mod rotate;
 mod tag;
 mod versioned;

@@ -26,6 +26,8 @@ pub struct AuditContext {
     success_status: Option<u16>,
     /// How it was last recorded to have ended, and at which version.
     recorded: Option<(Completion, Option<u64>)>,
+    /// The next change repeats one that may already be recorded.
+    is_restarted: bool,
 }
 
 impl AuditContext {
@@ -62,7 +64,7 @@ impl AuditContext {
             outcome: Outcome::Ok,
             detail: None,
         };
-        AuditContext { log, event, success_status: None, recorded: None }
+        AuditContext { log, event, success_status: None, recorded: None, is_restarted: false }
     }
 
     /// What is asked for, and the status that success will have.
@@ -148,7 +150,13 @@ impl AuditContext {
     /// [`AuditError`]: the change must not be made.
     pub async fn record_before_change(&mut self) -> Result<(), AuditError> {
         let end = Completion { status: self.success_status, outcome: Outcome::Ok };
-        self.record(end).await
+        if std::mem::take(&mut self.is_restarted) { self.finish(end).await } else { self.record(end).await }
+    }
+
+    /// Discards the result of an attempt that changed nothing, before the operation runs again.
+    pub fn restart(&mut self) {
+        (self.event.detail, self.event.version) = (None, None);
+        self.is_restarted = true;
     }
 
     /// Records how it ended, unless that is what was recorded already.

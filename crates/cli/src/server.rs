@@ -15,6 +15,7 @@ use hyperion_vault_server::config::{
 };
 use hyperion_vault_server::dev::DevVault;
 use hyperion_vault_server::hardening::harden_process;
+use hyperion_vault_server::log_filter::ConsensusLogThrottle;
 use hyperion_vault_server::server::Server;
 use hyperion_vault_telemetry::log_format::WithRequestId;
 use hyperion_vault_telemetry::output::{LogWriter, StderrThread, flush_log, say};
@@ -113,8 +114,13 @@ fn start_log(settings: &Log) -> anyhow::Result<Option<Traces>> {
         // It would be reported on the very stream that failed, by a panic.
         .log_internal_errors(false);
     let log = match settings.format {
-        LogFormat::Text => log.map_event_format(|text| WithRequestId(text.with_ansi(is_coloured))).boxed(),
-        LogFormat::Json => log.json().map_event_format(WithRequestId).boxed(),
+        LogFormat::Text => log
+            .map_event_format(|text| WithRequestId(text.with_ansi(is_coloured)))
+            .map_event_format(ConsensusLogThrottle::new)
+            .boxed(),
+        LogFormat::Json => {
+            log.json().map_event_format(WithRequestId).map_event_format(ConsensusLogThrottle::new).boxed()
+        }
     };
     let traces = settings.otlp_endpoint.as_deref().map(Traces::start).transpose()?;
     // Without the hint, every line that isn't logged would be made up first.

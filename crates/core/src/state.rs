@@ -28,9 +28,9 @@ pub use command::{Command, Origin, Proposal, UnreadableProposal};
 pub use encode::EncodeError;
 pub(crate) use encode::encode_after;
 pub use feature_level::{
-    ANCHORS_SINCE, FEATURE_LEVEL, FIRST_FEATURE_LEVEL, HISTORY_SINCE, KNOWN_TOKENS_SINCE, ORIGINS_SINCE,
-    PROOFS_SINCE, RESTORE_SINCE, REVOCATIONS_SINCE, REWRAP_SINCE, RULES_SINCE, SERVICE_TOKENS_SINCE,
-    SETTLED_ROTATION_SINCE, TARGETS_SINCE, UnsupportedLevel,
+    ANCHORS_SINCE, CONDITIONS_SINCE, FEATURE_LEVEL, FIRST_FEATURE_LEVEL, HISTORY_SINCE, KNOWN_TOKENS_SINCE,
+    ORIGINS_SINCE, PROOFS_SINCE, RESTORE_SINCE, REVOCATIONS_SINCE, REWRAP_SINCE, RULES_SINCE,
+    SERVICE_TOKENS_SINCE, SETTLED_ROTATION_SINCE, TARGETS_SINCE, UnsupportedLevel,
 };
 pub use login_source::{login_is_there, login_mount, login_role, login_stands, logins_stand};
 pub use outcome::{Effect, Outcome, Refusal};

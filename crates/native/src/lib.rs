@@ -10,6 +10,7 @@ mod deletion;
 mod description;
 pub mod endpoints;
 mod error;
+mod idempotency;
 mod if_match;
 mod kms;
 mod lockouts;
@@ -71,6 +72,9 @@ impl Frontend for NativeApi {
     }
 
     fn answer<'a>(&'a self, endpoint: Endpoint, call: &'a mut Call) -> BoxFuture<'a, Answered> {
+        if idempotency::ENDPOINTS.contains(&endpoint) && call.has_idempotency_key() {
+            return Box::pin(idempotency::write_once(self, endpoint, call));
+        }
         endpoints::answer(self, endpoint, call)
     }
 

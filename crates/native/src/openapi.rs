@@ -303,6 +303,9 @@ impl Described {
         if TAKES_IF_MATCH.contains(&route.endpoint) {
             operation = operation.parameter(if_match());
         }
+        if crate::idempotency::ENDPOINTS.contains(&route.endpoint) {
+            operation = operation.parameter(idempotency_key());
+        }
         for parameter in self.query {
             operation = operation.parameter(parameter);
         }
@@ -370,6 +373,16 @@ fn if_match() -> Parameter {
         .parameter_in(ParameterIn::Header)
         .required(Required::False)
         .description(Some("Only if the secret is still at the version of this ETag"))
+        .schema(Some(text_schema()))
+        .build()
+}
+
+fn idempotency_key() -> Parameter {
+    ParameterBuilder::new()
+        .name("Idempotency-Key")
+        .parameter_in(ParameterIn::Header)
+        .required(Required::False)
+        .description(Some("Retries with the same key and token within 10 minutes are applied once"))
         .schema(Some(text_schema()))
         .build()
 }

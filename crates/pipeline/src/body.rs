@@ -26,6 +26,15 @@ pub struct BodyLimits {
     pub total_max: Duration,
 }
 
+impl BodyLimits {
+    /// For an unwanted body that directly follows its headers.
+    pub(crate) const DRAIN: BodyLimits = BodyLimits {
+        bytes_max: RESERVED_BYTES_MAX,
+        idle_max: Duration::from_millis(100),
+        total_max: Duration::from_millis(100),
+    };
+}
+
 impl Default for BodyLimits {
     fn default() -> BodyLimits {
         BodyLimits {

@@ -3,11 +3,11 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use axum::body::Body;
-use axum::http::header::CONTENT_TYPE;
+use axum::body::{Body, HttpBody};
+use axum::http::header::{CONTENT_TYPE, EXPECT};
 use axum::http::request::Parts;
 use axum::http::uri::{Authority, PathAndQuery};
-use axum::http::{Extensions, HeaderMap};
+use axum::http::{Extensions, HeaderMap, Method};
 use hyperion_vault_api::json;
 use hyperion_vault_app::authentication::UsedToken;
 use hyperion_vault_app::error::AppError;
@@ -18,7 +18,7 @@ use hyperion_vault_http::serve::{Peer, PeerCertificates};
 use serde::de::DeserializeOwned;
 use zeroize::Zeroizing;
 
-use crate::body::{BodyLimits, read_body};
+use crate::body::{BodyError, BodyLimits, read_body};
 use crate::caller::Guard;
 use crate::error::RequestError;
 use crate::freshness::Consistency;
@@ -40,6 +40,7 @@ pub struct Call {
     pub headers: HeaderMap,
     /// The certificates that the client showed, if it is connected itself.
     pub certificates: Option<PeerCertificates>,
+    pub(crate) method: Method,
     pub(crate) guard: Arc<Guard>,
     pub(crate) token: Option<ShownToken>,
     /// Its token and what that may do, where the request was counted as a use of it.
@@ -52,6 +53,9 @@ pub struct Call {
     target: Option<PathAndQuery>,
     query: Option<String>,
     body: Option<Body>,
+    /// Whether the body may be read again, by a restarted handler or after it was hashed.
+    pub(crate) keeps_body: bool,
+    kept_body: Option<Result<Zeroizing<Vec<u8>>, BodyError>>,
 }
 
 impl Call {
@@ -68,6 +72,7 @@ impl Call {
             parameter: String::new(),
             certificates: own_certificates(&head.extensions, client),
             headers: head.headers,
+            method: head.method,
             guard,
             token,
             used_token: None,
@@ -76,6 +81,8 @@ impl Call {
             target: head.uri.path_and_query().cloned(),
             query: head.uri.query().map(str::to_owned),
             body: Some(body),
+            keeps_body: false,
+            kept_body: None,
         }
     }
 
@@ -84,7 +91,8 @@ impl Call {
     /// # Errors
     /// [`RequestError`] says what is wrong with it, and never what was in it.
     pub async fn json<T: DeserializeOwned>(&mut self) -> Result<T, RequestError> {
-        let body = read_body(self.body_of(JSON_MEDIA_TYPE)?, BodyLimits::default()).await?;
+        self.check_media_type(JSON_MEDIA_TYPE)?;
+        let body = self.bytes().await?;
         if is_plain(&body) {
             return Ok(json::parse(&body)?);
         }
@@ -96,7 +104,8 @@ impl Call {
     /// # Errors
     /// [`RequestError`].
     pub async fn text(&mut self, media_type: &'static str) -> Result<Zeroizing<String>, RequestError> {
-        let body = read_body(self.body_of(media_type)?, BodyLimits::default()).await?;
+        self.check_media_type(media_type)?;
+        let body = self.bytes().await?;
         Ok(decode_text(&body)?)
     }
 
@@ -105,10 +114,15 @@ impl Call {
     /// # Errors
     /// [`RequestError::MediaType`].
     pub fn body_of(&mut self, media_type: &'static str) -> Result<Body, RequestError> {
+        self.check_media_type(media_type)?;
+        Ok(self.body.take().unwrap_or_default())
+    }
+
+    fn check_media_type(&self, media_type: &'static str) -> Result<(), RequestError> {
         if !single(&self.headers, &CONTENT_TYPE).is_some_and(|given| is_of_type(given, media_type)) {
             return Err(RequestError::MediaType { expected: media_type });
         }
-        Ok(self.body.take().unwrap_or_default())
+        Ok(())
     }
 
     /// The body, whatever media type it says it is of. Can be read once.
@@ -116,7 +130,19 @@ impl Call {
     /// # Errors
     /// [`RequestError::Body`].
     pub async fn bytes(&mut self) -> Result<Zeroizing<Vec<u8>>, RequestError> {
-        Ok(read_body(self.body.take().unwrap_or_default(), BodyLimits::default()).await?)
+        if let Some(kept) = &self.kept_body {
+            return Ok(kept.clone()?);
+        }
+        let body = read_body(self.body.take().unwrap_or_default(), BodyLimits::default()).await;
+        self.kept_body = self.keeps_body.then(|| body.clone());
+        Ok(body?)
+    }
+
+    /// Discards a small body that the handler did not read. Returns `false` if unread bytes remain.
+    pub(crate) async fn drain_body(&mut self) -> bool {
+        let Some(body) = self.body.take().filter(|body| !body.is_end_stream()) else { return true };
+        // Reading would send `100 Continue`.
+        !self.headers.contains_key(EXPECT) && read_body(body, BodyLimits::DRAIN).await.is_ok()
     }
 
     /// Path and query as they were sent: what leads a browser here again.

@@ -1,16 +1,20 @@
-//! How current the state must be that a request is answered from. It is made sure of before anything of the state is looked
-//! at, the caller's token included: a client that asks for what was acknowledged elsewhere may hold a token that was issued
-//! there, or one that was revoked there.
+//! Keeps requests from acting on stale state: before the token is checked, and again after a handler whose result is not
+//! conclusive.
 
 use std::time::Duration;
 
-use axum::http::{HeaderMap, HeaderName};
+use axum::http::{HeaderMap, HeaderName, StatusCode};
+use axum::response::Response;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::replica::request::{self, Basis};
+use hyperion_vault_core::state::table::meta;
 
 use crate::call::Call;
+use crate::error::RequestError;
 use crate::pipeline::Pipeline;
 use crate::query::{parse_number, single};
-use crate::route::Freshness;
+use crate::route::{Freshness, Route};
+use crate::strategy::Strategy;
 
 /// On each answer, how far the log was applied that it was made from; on a request, how far it must be.
 pub(crate) const X_VAULT_INDEX: HeaderName = HeaderName::from_static("x-vault-index");
@@ -47,18 +51,20 @@ impl Pipeline {
     /// # Errors
     /// [`AppError::Unavailable`] and [`AppError::Behind`] when it hasn't in time; [`AppError::Invalid`] when what is asked for
     /// can't be read.
-    pub(crate) async fn make_fresh(
+    pub(crate) async fn make_fresh<E: Sync>(
         &self,
-        freshness: Freshness,
+        route: &Route<E>,
         takes_foreign_index: bool,
         call: &mut Call,
     ) -> Result<(), AppError> {
+        let freshness = route.freshness;
         if freshness == Freshness::Unneeded && !call.has_token() {
+            request::set_basis(Basis::LocalOnly);
             return Ok(());
         }
         let default =
             if freshness == Freshness::Latest { Consistency::Linearizable } else { self.read_consistency };
-        let consistency = call.take_consistency()?.unwrap_or(default);
+        let requested = call.take_consistency()?;
         let index = match asked_index(&call.headers) {
             Err(_) if takes_foreign_index => None,
             asked => asked?,
@@ -67,10 +73,96 @@ impl Pipeline {
         if let Some(index) = index {
             self.replica.wait_applied(index, INDEX_WAIT_MAX).await?;
         }
-        if freshness.takes_consistency() && consistency == Consistency::Linearizable {
-            self.replica.barrier().await?;
-        }
+        let strategy = match Strategy::of(route) {
+            Strategy::LocalFirst | Strategy::CatchUp if requested == Some(Consistency::Local) => {
+                Strategy::Local
+            }
+            strategy => strategy,
+        };
+        let basis =
+            if freshness.takes_consistency() && requested.unwrap_or(default) == Consistency::Linearizable {
+                self.replica.barrier().await?;
+                Basis::Current
+            } else {
+                self.establish_basis(strategy, call).await?
+            };
+        request::set_basis(basis);
+        call.keeps_body = basis != Basis::Current;
         Ok(())
+    }
+
+    async fn establish_basis(&self, strategy: Strategy, call: &mut Call) -> Result<Basis, AppError> {
+        if self.replica.is_alone() {
+            return Ok(Basis::Current);
+        }
+        let token_needs_current = self.guard.access.needs_current_state(call.token())?;
+        match strategy {
+            Strategy::Optimistic if !token_needs_current && self.replica.supports_conditions()? => {
+                Ok(Basis::Optimistic { settings_revision: meta::settings_revision(&*self.replica.view())? })
+            }
+            Strategy::Optimistic | Strategy::Barrier => self.replica.barrier().await.map(|()| Basis::Current),
+            _ => self.basis_of_read(strategy, token_needs_current).await,
+        }
+    }
+
+    async fn basis_of_read(&self, strategy: Strategy, token_needs_current: bool) -> Result<Basis, AppError> {
+        let bound = self.read_staleness_max.filter(|_| strategy != Strategy::Diagnostic);
+        let is_too_stale = || bound.is_some_and(|bound| self.replica.staleness() > bound);
+        if strategy != Strategy::CatchUp && !token_needs_current && !is_too_stale() {
+            return Ok(if strategy == Strategy::LocalFirst { Basis::Local } else { Basis::LocalOnly });
+        }
+        match self.replica.catch_up().await {
+            Ok(true) => Ok(Basis::Current),
+            _ if is_too_stale() => Err(AppError::unavailable(
+                "this node's state is older than VAULT_READ_STALENESS_MAX_SECS allows; try another node",
+                "staleness bound exceeded",
+            )),
+            Err(behind) if token_needs_current => Err(behind),
+            Err(_) => Ok(Basis::Local),
+            Ok(false) => Ok(Basis::LocalOnly),
+        }
+    }
+
+    /// Catches up if the handler's result may be due to stale state, and returns whether the handler must run again. That
+    /// never happens after a change was applied, which makes the basis current.
+    ///
+    /// `started_at` is the applied index from before the basis was established.
+    pub(crate) async fn must_restart(&self, result: ResultKind, started_at: u64) -> Result<bool, AppError> {
+        match request::basis() {
+            Some(Basis::Rejected) => return self.replica.barrier().await.map(|()| true),
+            Some(Basis::Optimistic { .. }) if result != ResultKind::Final => self.replica.barrier().await?,
+            _ if result == ResultKind::Miss && self.replica.catch_up_after_miss().await? => {}
+            _ => return Ok(false),
+        }
+        Ok(self.replica.applied_index() != started_at)
+    }
+}
+
+/// How a handler's result depends on the state.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ResultKind {
+    /// A malformed request, a token that was never issued, or a server error: newer state would not help.
+    Final,
+    /// Something was not found or not permitted.
+    Miss,
+    Other,
+}
+
+impl ResultKind {
+    pub(crate) fn of(result: &Result<Response, RequestError>, call: &Call) -> ResultKind {
+        let status = match result {
+            Ok(response) => response.status(),
+            Err(RequestError::App(AppError::Unauthenticated { .. })) if !call.has_token() => {
+                return ResultKind::Final;
+            }
+            Err(error @ RequestError::App(cause)) if !cause.may_be_guess() => error.status(),
+            Err(_) => return ResultKind::Final,
+        };
+        match status {
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::NOT_FOUND => ResultKind::Miss,
+            status if status.is_server_error() => ResultKind::Final,
+            _ => ResultKind::Other,
+        }
     }
 }
 

@@ -25,6 +25,11 @@ pub trait Frontend: Send + Sync + 'static {
         bearer(headers)
     }
 
+    /// Whether a request to this endpoint counts against its token's use limit.
+    fn spends_token_use(&self, _endpoint: Self::Endpoint) -> bool {
+        true
+    }
+
     /// Whether a request may show an `X-Vault-Index` that no node of this vault gave: a client that changed over keeps that of
     /// its old server.
     fn takes_foreign_index(&self) -> bool {

@@ -12,10 +12,12 @@ mod error;
 mod freshness;
 mod frontend;
 mod host;
+mod idempotency;
 mod pipeline;
 pub mod query;
 mod route;
 pub mod router;
+mod strategy;
 mod token;
 mod trace;
 

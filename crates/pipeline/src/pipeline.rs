@@ -3,16 +3,18 @@
 use std::net::IpAddr;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::Request;
-use axum::http::header::{CACHE_CONTROL, HeaderName, X_CONTENT_TYPE_OPTIONS};
+use axum::http::header::{CACHE_CONTROL, CONNECTION, HeaderName, X_CONTENT_TYPE_OPTIONS};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, Version};
 use axum::response::Response;
 use futures::FutureExt;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::replica::Replica;
+use hyperion_vault_app::replica::request::{self, Basis};
 use hyperion_vault_audit::{AuditContext, AuditLog, Completion, Outcome};
 use hyperion_vault_core::client_address::{ProxyTrust, resolve};
 use hyperion_vault_http::serve::Peer;
@@ -24,10 +26,10 @@ use tracing::Instrument;
 use crate::call::Call;
 use crate::caller::Guard;
 use crate::error::{RequestError, refuse};
-use crate::freshness::{Consistency, X_VAULT_INDEX};
+use crate::freshness::{Consistency, ResultKind, X_VAULT_INDEX};
 use crate::frontend::Frontend;
 use crate::route::{Admission, Matched, Route};
-use crate::trace;
+use crate::{idempotency, trace};
 
 const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 const X_FORWARDED_FOR: &str = "x-forwarded-for";
@@ -40,6 +42,8 @@ pub struct Pipeline {
     pub replica: Arc<Replica>,
     /// Of a read that doesn't say.
     pub read_consistency: Consistency,
+    /// Reads fail once this node's state may be older than this.
+    pub read_staleness_max: Option<Duration>,
     pub audit_log: Arc<AuditLog>,
     pub metrics: Arc<Metrics>,
     pub request_ids: RequestIds,
@@ -82,6 +86,7 @@ impl Pipeline {
         let known = client.as_ref().copied().unwrap_or(peer.ip());
         let audit = AuditContext::of_request(Arc::clone(&self.audit_log), request_id.to_owned(), known);
         let token = frontend.token(&request.0.headers);
+        let is_http1 = request.0.version < Version::HTTP_2;
         let mut call = Call::new(Arc::clone(&self.guard), known, audit, token, request);
         let route = named.map(|matched| call.name(matched));
         if let Ok(probe) = &route
@@ -91,10 +96,16 @@ impl Pipeline {
             return answered.unwrap_or_else(|error| refuse(frontend, &error));
         }
         let answered = match client {
-            Ok(_) => self.admit(frontend, route, &mut call).await,
+            Ok(_) => request::scope(self.admit(frontend, route, &mut call)).await,
             Err(error) => Err(error.into()),
         };
-        self.record(frontend, call, answered).await
+        // An unread body ends an HTTP/1 connection, and the client must not send its next request there.
+        let closes = is_http1 && !call.drain_body().await;
+        let mut response = self.record(frontend, call, answered).await;
+        if closes {
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        }
+        response
     }
 
     async fn admit<F: Frontend>(
@@ -103,18 +114,40 @@ impl Pipeline {
         route: Result<&'static Route<F::Endpoint>, RequestError>,
         call: &mut Call,
     ) -> Result<Response, RequestError> {
-        let known = route.as_ref().ok().copied();
-        if let Some(route) = known {
-            self.make_fresh(route.freshness, frontend.takes_foreign_index(), call).await?;
+        let route = match route {
+            Ok(route) => route,
+            Err(unrouted) => {
+                self.check_lockout(None, call)?;
+                return Err(unrouted);
+            }
+        };
+        let started_at = self.replica.applied_index();
+        self.make_fresh(route, frontend.takes_foreign_index(), call).await?;
+        self.check_lockout(Some(route.admission), call)?;
+        let mut answered = self.run_handler(frontend, route.endpoint, call).await;
+        let kind = ResultKind::of(&answered, call);
+        if self.must_restart(kind, started_at).await? {
+            request::set_basis(Basis::Current);
+            call.audit.restart();
+            answered = self.run_handler(frontend, route.endpoint, call).await;
         }
-        self.check_lockout(known.map(|route| route.admission), call)?;
-        call.used_token = self.guard.access.count_use(call.token.as_deref(), call.client).await?;
-        let answered = AssertUnwindSafe(frontend.answer(route?.endpoint, call)).catch_unwind().await;
-        let answered = answered.unwrap_or_else(|_| Err(AppError::internal("a handler panicked").into()));
         if matches!(&answered, Err(RequestError::App(error)) if error.may_be_guess()) {
             self.guard.lockouts.record_failure(call.client);
         }
         answered
+    }
+
+    async fn run_handler<F: Frontend>(
+        &self,
+        frontend: &F,
+        endpoint: F::Endpoint,
+        call: &mut Call,
+    ) -> Result<Response, RequestError> {
+        if call.used_token.is_none() && frontend.spends_token_use(endpoint) {
+            call.used_token = self.guard.access.count_use(call.token.as_deref(), call.client).await?;
+        }
+        let answered = AssertUnwindSafe(frontend.answer(endpoint, call)).catch_unwind().await;
+        answered.unwrap_or_else(|_| Err(AppError::internal("a handler panicked").into()))
     }
 
     /// Of a client that is locked out, only what can't be a guess is listened to: many may share its address.
@@ -157,6 +190,9 @@ impl Pipeline {
         headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
         // Read now that the answer is made, so that it is never lower than what the answer shows.
         headers.insert(X_VAULT_INDEX, HeaderValue::from(self.replica.applied_index()));
+        if self.replica.supports_conditions() == Ok(true) {
+            idempotency::advertise(headers);
+        }
         if let Ok(value) = HeaderValue::from_str(request_id) {
             headers.insert(X_REQUEST_ID, value);
         }

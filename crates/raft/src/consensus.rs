@@ -1,5 +1,7 @@
 //! The handle on consensus, and the leader as far as this node knows.
 
+mod progress;
+
 use std::sync::Arc;
 
 use openraft::async_runtime::watch::WatchReceiver;
@@ -7,6 +9,7 @@ use openraft::metrics::RaftServerMetrics;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use self::progress::Progress;
 use crate::fault::{Fault, FaultLatch};
 use crate::state::StateMachine;
 use crate::types::{StoredMembership, TypeConfig};
@@ -40,6 +43,7 @@ impl Leadership {
 #[derive(Clone)]
 pub(crate) struct Consensus {
     pub(crate) raft: Raft,
+    pub(crate) progress: Arc<Progress>,
     /// Closed when consensus ends.
     leadership: watch::Receiver<Leadership>,
     latch: Arc<FaultLatch>,
@@ -56,7 +60,7 @@ impl Consensus {
                 sender.send_if_modified(|known| std::mem::replace(known, current) != current);
             }
         });
-        Consensus { raft, leadership, latch }
+        Consensus { raft, progress: Arc::default(), leadership, latch }
     }
 
     pub(crate) fn node_id(&self) -> u64 {

@@ -97,6 +97,53 @@ impl Node {
         Box::pin(self.proposer.propose(command))
     }
 
+    /// Like [`Node::propose`], with the caller's time limit.
+    ///
+    /// # Errors
+    /// [`ProposeError`].
+    pub fn propose_within(
+        &self,
+        command: Command,
+        limit: Duration,
+    ) -> BoxFuture<'_, Result<Applied, ProposeError>> {
+        Box::pin(self.proposer.propose_within(command, limit))
+    }
+
+    /// Returns an index that covers every change acknowledged before this call. Returns `None` after `limit`, or as soon
+    /// as this node is known to be cut off from the leader.
+    pub fn try_read_index(&self, limit: Duration) -> BoxFuture<'_, Option<u64>> {
+        Box::pin(async move {
+            let mut is_cut_off = self.consensus.progress.is_cut_off.subscribe();
+            tokio::select! {
+                biased;
+                _ = is_cut_off.wait_for(|is_cut_off| *is_cut_off) => None,
+                index = timeout(limit, self.read_index.get()) => index.ok()?.ok(),
+            }
+        })
+    }
+
+    /// Whether this node leads a cluster without other members, so that its state is always current.
+    #[must_use]
+    pub fn is_alone(&self) -> bool {
+        self.consensus.membership().membership().nodes().map(|(id, _)| *id).eq([self.node_id()])
+            && self.is_leader()
+    }
+
+    /// Time since this node last confirmed that it had applied every acknowledged change.
+    #[must_use]
+    pub fn staleness(&self) -> Duration {
+        self.consensus.progress.staleness()
+    }
+
+    /// Checks that this node receives, stores and applies the leader's commits.
+    ///
+    /// # Errors
+    /// A message for operators.
+    pub fn check_progress(&self) -> Result<(), &'static str> {
+        self.consensus.progress.check_disk()?;
+        if self.is_alone() { Ok(()) } else { self.consensus.progress.check_replication() }
+    }
+
     /// Makes the next [`Node::view`] linearizable: waits until this node has applied everything that was
     /// acknowledged, by whichever node, before this was called. Answers the index that this is.
     ///

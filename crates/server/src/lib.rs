@@ -6,4 +6,5 @@ pub mod adapters;
 pub mod config;
 pub mod dev;
 pub mod hardening;
+pub mod log_filter;
 pub mod server;

@@ -1,6 +1,7 @@
 //! The composition root: the one place that names every adapter, and the order in which a node starts and stops.
 
 mod backups;
+mod file_limit;
 mod frontends;
 mod keys;
 mod node;
@@ -308,6 +309,7 @@ impl Parts {
         self.warn_of_tokenless_reads(&settings, &stop);
         let sweeper = tokio::spawn(keys::sweep(Arc::clone(&self.keys)));
         let limits = ConnectionLimits {
+            connections_max: file_limit::raise_for_connections(),
             idle_max: Duration::from_secs(settings.idle_max.get()),
             ..ConnectionLimits::behind(&settings.access.proxies)
         };

@@ -29,7 +29,7 @@ impl Client {
     /// `POST /v1/secrets`.
     pub async fn create_secret(&self, request: &CreateSecretRequest) -> Result<SecretValue, ClientError> {
         let call =
-            ApiRequest::once(Method::POST, Path::of("/v1/secrets")).with(write::create_secret(request));
+            ApiRequest::keyed(Method::POST, Path::of("/v1/secrets")).with(write::create_secret(request));
         read_json(self.ask(call).await?).await
     }
 
@@ -48,13 +48,13 @@ impl Client {
         is_applied: bool,
     ) -> Result<SecretMetadata, ClientError> {
         let query: &[_] = if is_applied { &[("apply", "false")] } else { &[] };
-        let call = ApiRequest::once(Method::PUT, Path::secret(name)?.with(query));
+        let call = ApiRequest::keyed(Method::PUT, Path::secret(name)?.with(query));
         read_json(self.ask(call.with(write::update_secret(request))).await?).await
     }
 
     /// `DELETE /v1/secrets/{name}`.
     pub async fn delete_secret(&self, name: &str) -> Result<(), ClientError> {
-        self.ask(ApiRequest::once(Method::DELETE, Path::secret(name)?)).await.map(drop)
+        self.ask(ApiRequest::keyed(Method::DELETE, Path::secret(name)?)).await.map(drop)
     }
 
     /// `POST /v1/secrets/{name}/rotate`.

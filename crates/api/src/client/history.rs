@@ -85,7 +85,7 @@ impl Client {
         options: &PutOptions,
     ) -> Result<SecretMaterial, ClientError> {
         let body = write::create_material(name, material, options)?;
-        let call = ApiRequest::once(Method::POST, Path::of("/v1/secrets")).with(body);
+        let call = ApiRequest::keyed(Method::POST, Path::of("/v1/secrets")).with(body);
         read_json::<MaterialAnswer>(self.ask(call).await?).await?.into_material()
     }
 
@@ -97,13 +97,13 @@ impl Client {
         options: &PutOptions,
     ) -> Result<SecretMetadata, ClientError> {
         let body = write::update_material(material, options)?;
-        read_json(self.ask(ApiRequest::once(Method::PUT, Path::secret(name)?).with(body)).await?).await
+        read_json(self.ask(ApiRequest::keyed(Method::PUT, Path::secret(name)?).with(body)).await?).await
     }
 
     /// `PATCH /v1/secrets/{name}`: `patch` is an object with the members of a map that get another value.
     pub async fn patch_map(&self, name: &str, patch: &SecretText) -> Result<SecretMetadata, ClientError> {
         let body = Zeroizing::new(patch.expose().as_bytes().to_vec());
-        read_json(self.ask(ApiRequest::once(Method::PATCH, Path::secret(name)?).with(body)).await?).await
+        read_json(self.ask(ApiRequest::keyed(Method::PATCH, Path::secret(name)?).with(body)).await?).await
     }
 
     /// `GET /v1/versions/{name}?past=true`: all that is known of its versions.
@@ -119,13 +119,13 @@ impl Client {
     /// `DELETE /v1/secrets/{name}?recoverable=true`.
     pub async fn delete_recoverably(&self, name: &str) -> Result<(), ClientError> {
         let path = Path::secret(name)?.with(&[("recoverable", "true")]);
-        self.ask(ApiRequest::once(Method::DELETE, path)).await.map(drop)
+        self.ask(ApiRequest::keyed(Method::DELETE, path)).await.map(drop)
     }
 
     /// `DELETE /v1/secrets/{name}?version=`: removes one past version for good.
     pub async fn delete_version(&self, name: &str, version: u64) -> Result<(), ClientError> {
         let path = Path::secret(name)?.with(&[("version", &version.to_string())]);
-        self.ask(ApiRequest::once(Method::DELETE, path)).await.map(drop)
+        self.ask(ApiRequest::keyed(Method::DELETE, path)).await.map(drop)
     }
 
     /// `POST /v1/secrets/{name}/undelete`; `id` as [`Client::deleted_secrets`] tells it, else the one that was deleted last.
@@ -190,7 +190,7 @@ impl Client {
     pub async fn undelete_version(&self, name: &str, version: u64) -> Result<SecretMetadata, ClientError> {
         let path = Path::secret(name)?.then("/undelete").with(&[("version", &version.to_string())]);
         let body = write::open(&json!(UndeleteRequest::default()));
-        read_json(self.ask(ApiRequest::once(Method::POST, path).with(body)).await?).await
+        read_json(self.ask(ApiRequest::keyed(Method::POST, path).with(body)).await?).await
     }
 
     async fn do_to_secret(
@@ -199,7 +199,7 @@ impl Client {
         verb: &'static str,
         body: &serde_json::Value,
     ) -> Result<SecretMetadata, ClientError> {
-        let call = ApiRequest::once(Method::POST, Path::secret(name)?.then(verb)).with(write::open(body));
+        let call = ApiRequest::keyed(Method::POST, Path::secret(name)?.then(verb)).with(write::open(body));
         read_json(self.ask(call).await?).await
     }
 }

@@ -135,17 +135,27 @@ impl Secrets {
         &self,
         permits: Vec<SecretPermit>,
     ) -> Result<Vec<Option<OpenedSecret>>, AppError> {
+        let opened = self.read_batch_locally(&permits).await?;
+        if opened.iter().any(Option::is_none) && self.replica.catch_up_after_miss().await? {
+            return self.read_batch_locally(&permits).await;
+        }
+        Ok(opened)
+    }
+
+    async fn read_batch_locally(
+        &self,
+        permits: &[SecretPermit],
+    ) -> Result<Vec<Option<OpenedSecret>>, AppError> {
         let view = self.replica.view();
         let all = Vec::with_capacity(permits.len());
-        let opened = stream::iter(permits)
-            .map(|permit| {
-                // Looked up when its turn comes: versions can be large.
-                let stored = self.stored_current(&view, &permit);
-                async {
-                    match stored? {
-                        Some(stored) => Ok(Some(self.open_boxed(stored).await?)),
-                        None => Ok(None),
-                    }
+        // Looked up lazily, because versions can be large.
+        let mut permits = permits.iter();
+        let stored = std::iter::from_fn(|| Some(self.stored_current(&view, permits.next()?)));
+        let opened = stream::iter(stored)
+            .map(|stored| async {
+                match stored? {
+                    Some(stored) => Ok(Some(self.open_boxed(stored).await?)),
+                    None => Ok(None),
                 }
             })
             .buffered(UNWRAPS_AT_ONCE)
@@ -166,6 +176,19 @@ impl Secrets {
     /// # Errors
     /// [`AppError`] when a version can't be opened.
     pub async fn verify(&self, permit: SecretPermit, value: &Plaintext) -> Result<VerifyOutcome, AppError> {
+        match self.verify_locally(&permit, value).await? {
+            VerifyOutcome::Invalid if self.replica.catch_up_after_miss().await? => {
+                self.verify_locally(&permit, value).await
+            }
+            outcome => Ok(outcome),
+        }
+    }
+
+    async fn verify_locally(
+        &self,
+        permit: &SecretPermit,
+        value: &Plaintext,
+    ) -> Result<VerifyOutcome, AppError> {
         let view = self.replica.view();
         let Some(secret) = secrets::get(&*view, permit.name_for(Action::Read)?)? else {
             return Ok(VerifyOutcome::Invalid);

@@ -14,6 +14,8 @@ mod consistency;
 mod disk_loss;
 mod formation;
 mod hand_over_once;
+mod idempotency;
+mod lagging;
 mod leader_loss;
 mod levels;
 mod membership;
@@ -21,7 +23,9 @@ mod network;
 mod partition;
 mod pause;
 mod quorum_loss;
+mod readiness;
 mod recovery;
+mod resources;
 mod rewrap;
 mod rolling_restart;
 mod rotation;
@@ -82,7 +86,7 @@ impl Cluster {
     async fn severable(members: u64) -> Option<Cluster> {
         let cluster = Cluster::prepare(members);
         if !cluster.network.can_cut() {
-            println!("SKIPPED: cutting a network needs root, iproute2 and nftables");
+            hyperion_vault_fixtures::prerequisite::skip("root, iproute2 and nftables");
             return None;
         }
         drop(cluster);

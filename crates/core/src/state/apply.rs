@@ -2,11 +2,11 @@
 //! once however often they are proposed.
 
 use super::command::{Command, Origin, Proposal};
-use super::feature_level::ORIGINS_SINCE;
+use super::feature_level::{CONDITIONS_SINCE, ORIGINS_SINCE};
 use super::overlay::Overlay;
 use super::rows::{Rows, RowsMut, StateFault};
 use super::slot::InSlot;
-use super::table::{meta, sessions};
+use super::table::{meta, receipts, sessions};
 use super::{Outcome, Refusal};
 use crate::time::Timestamp;
 
@@ -23,7 +23,14 @@ pub fn apply(proposal: &Proposal, stored: &mut dyn RowsMut) -> Result<Outcome, S
     if repeats(proposal.origin, rows)? {
         return Ok(Refusal::AppliedBefore.outcome());
     }
-    dispatch(&proposal.command, now, rows)
+    let outcome = dispatch(&proposal.command, now, rows)?;
+    if matches!(outcome, Outcome::Applied(_))
+        && proposal.command.may_change_settings()
+        && meta::feature_level(rows)? >= CONDITIONS_SINCE
+    {
+        meta::advance_settings_revision(rows)?;
+    }
+    Ok(outcome)
 }
 
 /// Whether a change of this origin was applied before. If not, it is noted, whatever comes of it: what was
@@ -49,7 +56,11 @@ pub fn preview(command: &Command, now: Timestamp, rows: &dyn Rows) -> Result<Out
     dispatch(command, now, &mut Overlay::over(rows))
 }
 
-fn dispatch(command: &Command, now: Timestamp, rows: &mut dyn RowsMut) -> Result<Outcome, StateFault> {
+pub(super) fn dispatch(
+    command: &Command,
+    now: Timestamp,
+    rows: &mut dyn RowsMut,
+) -> Result<Outcome, StateFault> {
     match command {
         Command::InitializeCluster(command) => command.apply(now, rows),
         Command::Bootstrap(command) => command.apply(now, rows),
@@ -75,7 +86,12 @@ fn dispatch(command: &Command, now: Timestamp, rows: &mut dyn RowsMut) -> Result
         Command::PromoteVersion(command) => command.apply(now, rows),
         Command::FailRotation(command) => command.apply(now, rows),
         Command::HastenRotation(command) => command.apply(now, rows),
-        Command::AnchorAuditHead(command) => command.apply(now, rows),
+        Command::Conditional(command) => command.apply(now, rows),
+        Command::AnchorAuditHead(command) => {
+            // Anchoring is periodic, so receipts are removed even if no further keyed write arrives.
+            receipts::sweep(rows, now)?;
+            command.apply(now, rows)
+        }
         Command::BeginRestore(command) => command.apply(now, rows),
         Command::StageRecords(command) => command.apply(now, rows),
         Command::SwitchRestore(command) => command.apply(now, rows),

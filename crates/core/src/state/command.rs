@@ -10,6 +10,7 @@ mod begin_restore;
 mod begin_rewrap;
 mod bootstrap;
 mod change_versions;
+mod conditional;
 mod confirm_version;
 mod create_role;
 mod create_secret;
@@ -74,6 +75,7 @@ pub use begin_restore::BeginRestore;
 pub use begin_rewrap::BeginRewrap;
 pub use bootstrap::{BOOTSTRAP_TOKEN_NAME, Bootstrap, live_admin_exists};
 pub use change_versions::ChangeVersions;
+pub use conditional::Conditional;
 pub use confirm_version::ConfirmVersion;
 pub use create_role::CreateRole;
 pub use create_secret::CreateSecret;
@@ -245,6 +247,8 @@ pub enum Command {
     RemoveSecretId(#[n(0)] RemoveSecretId),
     #[n(74)]
     LoginWithSecretId(#[n(0)] LoginWithSecretId),
+    #[n(80)]
+    Conditional(#[n(0)] Conditional),
 }
 
 /// A command, the time it was stamped with, and who wants it applied once: what stands in the log.

@@ -8,7 +8,10 @@
 pub const FIRST_FEATURE_LEVEL: u32 = 1;
 
 /// The highest level that this build can decode and apply.
-pub const FEATURE_LEVEL: u32 = 9;
+pub const FEATURE_LEVEL: u32 = 10;
+
+/// The first level with conditional commands: the settings revision and idempotency keys.
+pub const CONDITIONS_SINCE: u32 = 10;
 
 /// The level from which on a proposal with an origin is applied once only; below it, origins say nothing.
 pub const ORIGINS_SINCE: u32 = 2;

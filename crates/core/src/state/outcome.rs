@@ -160,6 +160,10 @@ pub enum Refusal {
     LiveAdminExists,
     #[error("the change was applied before, or is too old to tell")]
     AppliedBefore,
+    #[error("permissions or settings changed while the request was processed; retry it")]
+    SettingsChanged,
+    #[error("a write with this idempotency key was already applied")]
+    IdempotencyKeyUsed,
     #[error("no such policy")]
     PolicyNotFound,
     #[error("what a built-in policy grants can't be changed")]

@@ -12,6 +12,7 @@ pub mod meta;
 pub mod one_time;
 pub mod policies;
 pub mod purge_due;
+pub mod receipts;
 pub mod restore;
 pub mod revocation_list;
 pub mod revocations;
@@ -71,6 +72,8 @@ pub enum Tag {
     AppRoleIds = 42,
     SecretIds = 43,
     SecretIdFingerprints = 44,
+    Receipts = 48,
+    ReceiptQueue = 49,
 }
 
 impl Tag {

@@ -52,7 +52,7 @@ pub(super) fn parse_new(
 }
 
 /// `is_applied`: the target has the material already.
-pub(super) fn parse_change(
+pub(crate) fn parse_change(
     body: UpdateSecretBody,
     name: &SecretName,
     principal: &Principal,
@@ -177,7 +177,7 @@ fn plain(text: Option<SecretText>) -> Option<Plaintext> {
 }
 
 /// `?apply=false`: the target has the material already.
-pub(super) fn parse_is_applied(call: &Call) -> Result<bool, AppError> {
+pub(crate) fn parse_is_applied(call: &Call) -> Result<bool, AppError> {
     let [apply] = call.query(["apply"])?;
     match apply.as_deref() {
         None | Some("true") => Ok(false),

@@ -88,7 +88,7 @@ fn version(ListedVersion { metadata, state }: &ListedVersion) -> Option<VersionA
     Some(VersionAnswer { entry, current: state == history::VersionState::Current })
 }
 
-pub(super) fn value(status: StatusCode, opened: OpenedSecret) -> Answered {
+pub(crate) fn value(status: StatusCode, opened: OpenedSecret) -> Answered {
     let version = VersionTag::of(&opened.secret.id, opened.version);
     let bytes = wire(opened)?.to_json().map_err(AppError::internal)?;
     Ok(tagged(answer::secret_json(status, bytes), version))

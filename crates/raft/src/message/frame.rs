@@ -38,7 +38,7 @@ pub(super) use sent_as_it_is;
 
 sent_as_it_is!(());
 
-/// A frame can't be read.
+/// A frame can't be decoded or encoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct FrameError(pub(crate) &'static str);
@@ -69,7 +69,7 @@ enum AnswerRecord<T> {
 }
 
 /// The first frame of a call; the only one of most.
-pub(crate) fn call<T: WireMessage>(caller: Caller, body: T) -> Bytes {
+pub(crate) fn call<T: WireMessage>(caller: Caller, body: T) -> Result<Bytes, FrameError> {
     encode(&CallRecord { caller, body: body.into_record() })
 }
 
@@ -78,7 +78,7 @@ pub(crate) fn read_call<T: WireMessage>(frame: &[u8]) -> Result<(Caller, T), Fra
     Ok((record.caller, T::from_record(record.body).map_err(FrameError)?))
 }
 
-pub(crate) fn answer<T: WireMessage>(answer: Result<T, Rejection>) -> Bytes {
+pub(crate) fn answer<T: WireMessage>(answer: Result<T, Rejection>) -> Result<Bytes, FrameError> {
     encode(&match answer {
         Ok(body) => AnswerRecord::Answered(body.into_record()),
         Err(rejection) => AnswerRecord::Rejected(rejection),
@@ -93,7 +93,7 @@ pub(crate) fn read_answer<T: WireMessage>(frame: &[u8]) -> Result<T, AnswerError
 }
 
 /// A frame that follows the first.
-pub(crate) fn message<T: WireMessage>(message: T) -> Bytes {
+pub(crate) fn message<T: WireMessage>(message: T) -> Result<Bytes, FrameError> {
     encode(&message.into_record())
 }
 
@@ -101,11 +101,10 @@ pub(crate) fn read_message<T: WireMessage>(frame: &[u8]) -> Result<T, FrameError
     T::from_record(decode(frame)?).map_err(FrameError)
 }
 
-fn encode<T: Encode<()>>(record: &T) -> Bytes {
+fn encode<T: Encode<()>>(record: &T) -> Result<Bytes, FrameError> {
     let mut frame = vec![FRAME_FORMAT];
-    // Writing into a vector can't fail; a failure would leave a frame that no node can read.
-    let _infallible = minicbor::encode(record, &mut frame);
-    Bytes::from(frame)
+    minicbor::encode(record, &mut frame).map_err(|_| FrameError("failed to encode a frame"))?;
+    Ok(Bytes::from(frame))
 }
 
 fn decode<'b, T: Decode<'b, ()>>(frame: &'b [u8]) -> Result<T, FrameError> {

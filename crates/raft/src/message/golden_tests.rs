@@ -69,13 +69,13 @@ fn heartbeat() -> HeartbeatResponse {
 
 /// The call with this body is the golden bytes, and they are the call.
 fn assert_call<T: WireMessage + Clone + Debug + PartialEq>(body: T, golden: &str) {
-    let frame = call(caller(), body.clone());
+    let frame = call(caller(), body.clone()).unwrap();
     assert_eq!(hex::encode(&frame), golden.trim());
     assert_eq!(read_call::<T>(&frame).unwrap(), (caller(), body));
 }
 
 fn assert_answer<T: WireMessage + Clone + Debug + PartialEq>(body: T, golden: &str) {
-    let frame = answer(Ok(body.clone()));
+    let frame = answer(Ok(body.clone())).unwrap();
     assert_eq!(hex::encode(&frame), golden.trim());
     assert_eq!(read_answer::<T>(&frame), Ok(body));
 }
@@ -94,7 +94,7 @@ fn a_call_without_a_body_is_these_bytes() {
 #[test]
 fn the_call_of_a_node_that_belongs_to_no_cluster_is_these_bytes() {
     let fresh = Caller { lineage_id: None, to_boot: None, ..caller() };
-    let frame = call(fresh.clone(), ());
+    let frame = call(fresh.clone(), ()).unwrap();
     assert_eq!(hex::encode(&frame), golden!("call_fresh_1").trim());
     assert_eq!(read_call::<()>(&frame).unwrap(), (fresh, ()));
 }
@@ -121,7 +121,7 @@ fn a_question_and_its_reply_are_these_bytes() {
 #[test]
 fn an_append_is_these_bytes() {
     let request = append(two_entries());
-    let frame = message(request.clone());
+    let frame = message(request.clone()).unwrap();
     assert_eq!(hex::encode(&frame), golden!("append_1").trim());
     let read: AppendEntriesRequest<TypeConfig> = read_message(&frame).unwrap();
     assert_eq!(format!("{read:?}"), format!("{request:?}"));
@@ -201,7 +201,7 @@ fn rejections_are_these_bytes() {
         (Rejection::DiskFull, golden!("rejected_no_room_1")),
     ];
     for (rejection, golden) in rejections {
-        let frame = answer::<()>(Err(rejection.clone()));
+        let frame = answer::<()>(Err(rejection.clone())).unwrap();
         assert_eq!(hex::encode(&frame), golden.trim(), "{rejection}");
         assert_eq!(read_answer::<()>(&frame), Err(AnswerError::Rejected(rejection)));
     }
@@ -209,14 +209,14 @@ fn rejections_are_these_bytes() {
 
 #[test]
 fn the_reason_of_another_node_is_not_repeated() {
-    let frame = answer::<()>(Err(Rejection::Malformed("a reason")));
+    let frame = answer::<()>(Err(Rejection::Malformed("a reason"))).unwrap();
     let rejection = Rejection::Malformed("the callee can't read it");
     assert_eq!(read_answer::<()>(&frame), Err(rejection.into()));
 }
 
 #[test]
 fn a_frame_of_another_format_says_nothing() {
-    let mut frame = call(caller(), ()).to_vec();
+    let mut frame = call(caller(), ()).unwrap().to_vec();
     frame[0] = 2;
     assert_eq!(read_call::<()>(&frame), Err(FrameError("unknown frame format")));
     assert_eq!(read_call::<()>(&[]), Err(FrameError("empty frame")));
@@ -224,7 +224,7 @@ fn a_frame_of_another_format_says_nothing() {
 
 #[test]
 fn bytes_after_a_frame_are_refused() {
-    let mut frame = call(caller(), ()).to_vec();
+    let mut frame = call(caller(), ()).unwrap().to_vec();
     frame.push(0);
     assert_eq!(read_call::<()>(&frame), Err(FrameError("bytes after a frame")));
 }
@@ -233,7 +233,7 @@ fn bytes_after_a_frame_are_refused() {
 #[test]
 fn entries_that_do_not_follow_each_other_are_refused() {
     let read = |entries| {
-        let read = read_message::<AppendEntriesRequest<TypeConfig>>(&message(append(entries)));
+        let read = read_message::<AppendEntriesRequest<TypeConfig>>(&message(append(entries)).unwrap());
         read.map(drop)
     };
     let [first, second] = two_entries().try_into().unwrap();
@@ -249,7 +249,7 @@ fn more_entries_than_are_sent_at_once_are_refused() {
     let blank = |index| Entry { log_id: log_id(index), payload: EntryPayload::Blank };
     let read = |count: u64| {
         let entries = (42..42 + count).map(blank).collect();
-        read_message::<AppendEntriesRequest<TypeConfig>>(&message(append(entries)))
+        read_message::<AppendEntriesRequest<TypeConfig>>(&message(append(entries)).unwrap())
             .map(|read| read.entries.len())
     };
     assert_eq!(read(256), Ok(256));
@@ -258,7 +258,7 @@ fn more_entries_than_are_sent_at_once_are_refused() {
 
 #[test]
 fn every_flipped_bit_of_an_entry_is_found() {
-    let whole = message(append(two_entries()));
+    let whole = message(append(two_entries())).unwrap();
     let entry = two_entries()[1].store(0).unwrap();
     let at = whole.windows(entry.len()).position(|window| window == entry).unwrap();
     for bit in 0..entry.len() * 8 {
@@ -273,7 +273,7 @@ fn every_flipped_bit_of_an_entry_is_found() {
 fn a_length_beyond_the_frame_takes_no_memory() {
     // An append whose entries claim to be 2^60, and a version that claims to be 2^60 bytes long.
     for claim in [[0x9b, 0x10, 0, 0, 0, 0, 0, 0, 0], [0x7b, 0x10, 0, 0, 0, 0, 0, 0, 0]] {
-        for frame in [message(append(two_entries())), answer(Ok(heartbeat()))] {
+        for frame in [message(append(two_entries())).unwrap(), answer(Ok(heartbeat())).unwrap()] {
             for at in 1..frame.len() {
                 let mut hostile = frame[..at].to_vec();
                 hostile.extend_from_slice(&claim);
@@ -318,10 +318,10 @@ proptest! {
         cut in any::<prop::sample::Index>(),
     ) {
         let frames = [
-            message(append(two_entries())),
-            answer(Ok(heartbeat())),
-            call(caller(), MemberChange::Add { node_id: 4, address: "d:4".to_owned() }),
-            answer::<()>(Err(Rejection::OtherNode { here: 1, meant: 2 })),
+            message(append(two_entries())).unwrap(),
+            answer(Ok(heartbeat())).unwrap(),
+            call(caller(), MemberChange::Add { node_id: 4, address: "d:4".to_owned() }).unwrap(),
+            answer::<()>(Err(Rejection::OtherNode { here: 1, meant: 2 })).unwrap(),
         ];
         let mut frame = frames[which].to_vec();
         for (at, byte) in damage {

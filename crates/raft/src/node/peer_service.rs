@@ -132,7 +132,12 @@ impl PeerService for LocalPeerService {
 
     async fn append(&self, caller: Caller, appends: Appends) -> Result<Appended, Rejection> {
         self.admit(&caller, Call::Append).await?;
-        let appended = self.consensus.raft.stream_append(appends);
+        let progress = Arc::clone(&self.consensus.progress);
+        let appended = self.consensus.raft.stream_append(appends).inspect(move |appended| {
+            if matches!(appended, Ok(Ok(_))) {
+                progress.note_replicated();
+            }
+        });
         Ok(Box::pin(appended.map(|appended| appended.map_err(|_| Rejection::Halted))))
     }
 

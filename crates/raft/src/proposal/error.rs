@@ -16,6 +16,9 @@ pub enum ProposeError {
         /// Length of the encoded command.
         bytes: usize,
     },
+    /// The command could not be encoded. Nothing was changed.
+    #[error("failed to encode the command")]
+    Unencodable,
     /// Not every member of the cluster can apply such a command yet. Nothing was changed.
     #[error("the cluster is at feature level {level}, and this change needs {needed}: upgrade all nodes")]
     NotYetSupported {

@@ -1,6 +1,7 @@
 //! What any node may ask of the leader: to commit a command, and for the index that makes a read linearizable.
 
 mod error;
+mod probe;
 mod proposer;
 mod read_index;
 

@@ -2,6 +2,7 @@
 //! answer was lost, because the state machine applies one origin once.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use hyperion_vault_core::ports::Clock;
@@ -62,8 +63,16 @@ pub(crate) struct Proposer {
 impl Proposer {
     /// See [`Node::propose`](crate::Node::propose).
     pub(crate) async fn propose(&self, command: Command) -> Result<Applied, ProposeError> {
+        self.propose_within(command, PROPOSE_TIMEOUT).await
+    }
+
+    pub(crate) async fn propose_within(
+        &self,
+        command: Command,
+        limit: Duration,
+    ) -> Result<Applied, ProposeError> {
         let mut submission = self.submission(command)?;
-        let applied = timeout(PROPOSE_TIMEOUT, self.submit(&mut submission)).await;
+        let applied = timeout(limit, self.submit(&mut submission)).await;
         match applied {
             Ok(Ok(Applied { outcome: Outcome::Refused(Refusal::AppliedBefore), .. })) => {
                 // Its first entry came with a snapshot: it was applied, but its outcome isn't known here.
@@ -81,8 +90,7 @@ impl Proposer {
         if command.level() > level {
             return Err(ProposeError::NotYetSupported { needed: command.level(), level });
         }
-        // Encoding into a vector has no way to fail.
-        let encoded = Bytes::from(minicbor::to_vec(&command).unwrap_or_default());
+        let encoded = Bytes::from(minicbor::to_vec(&command).map_err(|_| ProposeError::Unencodable)?);
         let bytes = encoded.len().saturating_add(PROPOSAL_OVERHEAD_BYTES);
         if bytes > PROPOSAL_BYTES_MAX {
             return Err(ProposeError::TooLarge { bytes });
@@ -170,7 +178,7 @@ impl Proposer {
         let proposal = Proposal { stamp: self.clock.now(), command, origin: Some(origin) };
         let Ok(encoded) = proposal.encode().inspect_err(|error| tracing::error!(%error, "proposal dropped"))
         else {
-            return WriteResult::Failed(ProposeError::Halted);
+            return WriteResult::Failed(ProposeError::Unencodable);
         };
         if !self.free_space.take(encoded.len()) {
             // The reconciler is about to hand over to a node that has space.

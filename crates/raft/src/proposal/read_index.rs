@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{LEADER_CALL_TIMEOUT, ProposeError, RETRY_PAUSE};
+use super::{LEADER_CALL_TIMEOUT, ProposeError, RETRY_PAUSE, probe};
 use crate::consensus::Consensus;
 use crate::limits::PROPOSE_TIMEOUT;
 use crate::message::LeaderResponse;
@@ -30,11 +30,14 @@ pub(crate) struct ReadIndex {
 }
 
 impl ReadIndex {
-    /// Spawns into `tasks` what answers the reads.
+    /// Spawns the task that serves read indexes, and the progress probes.
     pub(crate) fn start(consensus: Consensus, peers: Arc<PeerTable>, tasks: &mut JoinSet<()>) -> ReadIndex {
         let (requests, waiting) = mpsc::channel(WAITING_READS_MAX);
-        tasks.spawn(serve(consensus, peers, waiting));
-        ReadIndex { requests }
+        tasks.spawn(serve(consensus.clone(), peers, waiting));
+        let read_index = ReadIndex { requests };
+        tasks.spawn(probe::watch_log_syncs(consensus.clone()));
+        tasks.spawn(probe::watch_commits(consensus, read_index.clone()));
+        read_index
     }
 
     /// An index that covers everything acknowledged before this was called.

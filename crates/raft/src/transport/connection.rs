@@ -163,7 +163,7 @@ impl Connection {
         question: Q,
         limit: Duration,
     ) -> Result<A, CallError> {
-        let frame = frame::call(caller, question);
+        let frame = frame::call(caller, question).map_err(|error| Rejection::Malformed(error.0))?;
         let asked = async { only_answer(self.open(call, stream::iter([frame])).await?).await };
         timeout(limit, asked).await.unwrap_or(Err(CallError::TimedOut))
     }

@@ -103,7 +103,7 @@ impl GrpcService {
         }
     }
 
-    async fn one_answer(&self, call: Call, frames: Streaming<Bytes>) -> Bytes {
+    async fn one_answer(&self, call: Call, frames: Streaming<Bytes>) -> Result<Bytes, frame::FrameError> {
         let node = &self.node;
         match call {
             Call::Heartbeat => self.handle(frames, |caller, ()| node.heartbeat(caller)).await,
@@ -128,7 +128,7 @@ impl GrpcService {
         &self,
         mut frames: Streaming<Bytes>,
         handle: impl FnOnce(Caller, Q) -> F,
-    ) -> Bytes
+    ) -> Result<Bytes, frame::FrameError>
     where
         Q: WireMessage,
         A: WireMessage,
@@ -217,10 +217,13 @@ fn appends(frames: Streaming<Bytes>, unreadable: Arc<OnceLock<&'static str>>) ->
 }
 
 /// The answer of a call; `open` is held until it is written or given up.
-fn respond(frames: impl Stream<Item = Bytes> + Send + 'static, open: Arc<()>) -> Response<Body> {
+fn respond(
+    frames: impl Stream<Item = Result<Bytes, frame::FrameError>> + Send + 'static,
+    open: Arc<()>,
+) -> Response<Body> {
     let frames = frames.map(move |frame| {
         let _held = &open;
-        Ok(frame)
+        frame.map_err(|error| Status::internal(error.0))
     });
     let mut response =
         Response::new(Body::new(EncodeBody::new_server(FrameCodec, frames, None, Default::default(), None)));

@@ -41,8 +41,9 @@ impl Replication {
     ) -> Result<Replication, RPCError<TypeConfig>> {
         // The caller, and as many appends as may be under way: there is always room.
         let (to_send, sent) = mpsc::channel(APPENDS_UNDER_WAY_MAX.saturating_add(1));
-        let _has_room = to_send.try_send(frame::call(exchange.caller(), ()));
-        let _has_room = to_send.try_send(frame::message(first));
+        for frame in [frame::call(exchange.caller(), ()), frame::message(first)] {
+            let _has_room = to_send.try_send(frame.map_err(|error| Unreachable::new(&error))?);
+        }
         let called = timeout(stall_max, exchange.connection().append(stream_of(sent)));
         let answers = called.await.unwrap_or(Err(CallError::TimedOut));
         let answers = answers.map_err(|error| exchange.failed(error, RPCTypes::AppendEntries, stall_max))?;
@@ -73,7 +74,11 @@ impl Replication {
             tokio::select! {
                 biased;
                 answer = self.answers.next() => return self.receive(answer),
-                append = appends.next(), if may_send => self.send(append),
+                append = appends.next(), if may_send => {
+                    if let Err(error) = self.send(append) {
+                        return Some(Err(Unreachable::new(&error).into()));
+                    }
+                }
                 () = sleep_until(self.deadline), if self.under_way > 0 => {
                     return Some(Err(self.exchange.timed_out(RPCTypes::AppendEntries, self.stall_max)));
                 }
@@ -81,17 +86,18 @@ impl Replication {
         }
     }
 
-    fn send(&mut self, append: Option<Append>) {
+    fn send(&mut self, append: Option<Append>) -> Result<(), frame::FrameError> {
         let (Some(append), Some(to_send)) = (append, &self.to_send) else {
             self.to_send = None;
-            return;
+            return Ok(());
         };
         // It fails only where the call has ended, which the answers tell.
-        let _ended = to_send.try_send(frame::message(append));
+        let _ended = to_send.try_send(frame::message(append)?);
         if self.under_way == 0 {
             self.deadline = Instant::now() + self.stall_max;
         }
         self.under_way = self.under_way.saturating_add(1);
+        Ok(())
     }
 
     fn receive(&mut self, answer: Option<Result<Bytes, tonic::Status>>) -> Option<Appended> {

@@ -32,7 +32,8 @@ pub(super) async fn send(
     stall_max: Duration,
 ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
     let bytes = file.bytes().map_err(|error| unreadable(&error))?;
-    let header = frame::call(exchange.caller(), SnapshotHeader { vote, bytes });
+    let header = frame::call(exchange.caller(), SnapshotHeader { vote, bytes })
+        .map_err(|error| openraft::errors::Unreachable::new(&error))?;
     let (pieces, reading) = read_ahead(file.clone());
     let progress = Arc::new(Notify::new());
     let body = with_progress(stream::iter([header]).chain(pieces), Arc::clone(&progress));

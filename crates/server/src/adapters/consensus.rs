@@ -6,11 +6,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use hyperion_vault_app::ports::{Consensus, ProposeError, View};
 use hyperion_vault_core::state::{Command, Outcome};
-use hyperion_vault_raft::{CatchUpStatus, Node};
+use hyperion_vault_raft::{CatchUpStatus, Node, PROPOSE_TIMEOUT};
 use tracing::Instrument;
-
-/// A leader that was not heard for so long is as good as none.
-const LEADER_HEARD_WITHIN: Duration = Duration::from_secs(2);
 
 /// The consensus of this process's node.
 pub struct RaftConsensus(pub Arc<Node>);
@@ -28,13 +25,30 @@ impl Consensus for RaftConsensus {
     }
 
     async fn propose(&self, command: Command) -> Result<Outcome, ProposeError> {
-        let proposed = self.0.propose(command).instrument(tracing::debug_span!("propose")).await;
+        self.propose_within(command, PROPOSE_TIMEOUT).await
+    }
+
+    async fn propose_within(&self, command: Command, limit: Duration) -> Result<Outcome, ProposeError> {
+        let proposed =
+            self.0.propose_within(command, limit).instrument(tracing::debug_span!("propose")).await;
         proposed.map(|applied| applied.outcome)
     }
 
     async fn barrier(&self) -> Result<(), ProposeError> {
         let passed = self.0.barrier().instrument(tracing::debug_span!("barrier")).await;
         passed.map(|_| ())
+    }
+
+    async fn try_read_index(&self, limit: Duration) -> Option<u64> {
+        self.0.try_read_index(limit).instrument(tracing::debug_span!("barrier")).await
+    }
+
+    fn is_alone(&self) -> bool {
+        self.0.is_alone()
+    }
+
+    fn staleness(&self) -> Duration {
+        self.0.staleness()
     }
 
     async fn wait_applied(&self, index: u64, limit: Duration) -> bool {
@@ -62,19 +76,13 @@ impl Consensus for RaftConsensus {
             return Err("no leader is known".to_owned());
         }
         let cluster = self.0.cluster();
+        if cluster.members.iter().all(|member| member.node_id != self.0.node_id()) {
+            return Err("this node is not a member of the cluster".to_owned());
+        }
         if !cluster.quorum {
             return Err("no quorum: a majority of the members can't be reached".to_owned());
         }
-        if self.0.is_leader() {
-            return Ok(());
-        }
-        // A leader is known as such until there is another, dead or alive.
-        let leader = cluster.members.iter().find(|member| Some(member.node_id) == cluster.leader);
-        match leader.map(|leader| leader.last_contact) {
-            Some(Some(ago)) if ago <= LEADER_HEARD_WITHIN => Ok(()),
-            Some(_) => Err("the leader is not heard".to_owned()),
-            None => Err("no leader is known".to_owned()),
-        }
+        Ok(self.0.check_progress()?)
     }
 
     fn check_disk_room(&self) -> Result<(), String> {

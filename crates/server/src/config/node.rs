@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use hyperion_vault_app::cluster::HostPort;
 use hyperion_vault_pipeline::Consistency;
 
 use super::environment::Environment;
 use super::error::shown;
-use super::settings_table::{NODE_ID, PEERS, READ_CONSISTENCY};
+use super::settings_table::{NODE_ID, PEERS, READ_CONSISTENCY, READ_STALENESS_MAX_SECS};
 
 /// Members that a cluster can be formed of. Each looks at every other several times a second.
 pub const PEERS_MAX: usize = 32;
@@ -22,6 +23,8 @@ pub struct Node {
     pub peers: BTreeMap<u64, HostPort>,
     /// How current a read is that doesn't say.
     pub read_consistency: Consistency,
+    /// How long a cut-off node serves reads. `None`: without limit.
+    pub read_staleness_max: Option<Duration>,
     /// The level of commands that a debug build is told to stop at, to stand for an earlier one.
     pub pretended_feature_level: Option<u32>,
 }
@@ -33,6 +36,8 @@ impl Node {
             id,
             peers: read_peers(env, id),
             read_consistency: env.choice(&READ_CONSISTENCY, Consistency::parse),
+            read_staleness_max: Some(Duration::from_secs(env.number(&READ_STALENESS_MAX_SECS)))
+                .filter(|limit| !limit.is_zero()),
             pretended_feature_level: env.pretended_feature_level(),
         }
     }

@@ -403,6 +403,12 @@ pub const READ_CONSISTENCY: Setting = Setting {
     default: Default::Is("local"),
     doc: "`local`: a read answers from what this node has. `linearizable`: the node first fetches everything that was acknowledged before. A request can choose with `?consistency=`.",
 };
+pub const READ_STALENESS_MAX_SECS: Setting = Setting {
+    name: "VAULT_READ_STALENESS_MAX_SECS",
+    values: Values::Number { min: 0, max: DAY_SECS },
+    default: Default::Is("0"),
+    doc: "Seconds that a node keeps serving reads after it last confirmed that its state is current. After that, reads get 503. 0 means no limit.",
+};
 pub const LOG: Setting = Setting {
     name: "VAULT_LOG",
     values: Values::Text("filter, such as `info,hyperion_vault_raft=debug`"),
@@ -478,6 +484,7 @@ pub const TABLE: &[&Setting] = &[
     &RAFT_TLS_KEY,
     &RAFT_TLS_CA,
     &READ_CONSISTENCY,
+    &READ_STALENESS_MAX_SECS,
     &LOG,
     &LOG_FORMAT,
     &OTLP_ENDPOINT,

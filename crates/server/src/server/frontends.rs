@@ -169,6 +169,7 @@ impl Parts {
             proxies: access.proxies,
             replica: Arc::clone(&self.replica),
             read_consistency: settings.node.read_consistency,
+            read_staleness_max: settings.node.read_staleness_max,
             audit_log: Arc::clone(&self.audit_log),
             metrics: Arc::clone(&self.metrics),
             request_ids: self.request_ids.clone(),

@@ -1,9 +1,10 @@
 //! One member's clock is an hour off. Nothing rotates or expires early or late, whether that member leads or not, and
 //! an operator sees it.
 
-use std::path::Path;
 use std::time::Duration;
 
+use hyperion_vault_fixtures::faketime;
+use hyperion_vault_fixtures::prerequisite::skip;
 use reqwest::Method;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
@@ -11,8 +12,6 @@ use tokio::time::{Instant, sleep};
 use super::{Cluster, until};
 use crate::vault::expect;
 
-/// Where Debian's package puts it.
-const LIBRARY: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1";
 const HOUR_MS: i64 = 3_600_000;
 /// How exactly a member's clock is known.
 const SKEW_SLACK_MS: i64 = 5_000;
@@ -30,18 +29,15 @@ async fn a_clock_an_hour_behind_rotates_and_expires_nothing_late() {
 }
 
 async fn with_clock_off(offset: &str, skew_ms: i64) {
-    if !Path::new(LIBRARY).exists() {
-        println!("SKIPPED: setting a member's clock wrong needs Debian's faketime");
-        return;
-    }
+    let Some(environment) = faketime::environment(offset) else { return skip("faketime") };
     let mut cluster = Cluster::prepare(3);
     let off = 3;
     for id in 1..=3 {
         cluster.set(id, "VAULT_ROTATION_POLL_SECS", "1");
     }
-    cluster.set(off, "LD_PRELOAD", LIBRARY);
-    cluster.set(off, "FAKETIME", offset);
-    cluster.set(off, "DONT_FAKE_MONOTONIC", "1");
+    for (name, value) in environment {
+        cluster.set(off, name, &value);
+    }
     cluster.start_all().await;
     cluster.expect_one_cluster().await;
 

@@ -20,9 +20,11 @@ const CLIENTS_HOST: u8 = 254;
 /// Drops what comes from an address in `silenced`. Without an answer and without an error: the worse kind of cut.
 const CUT_RULES: &str = "table inet cuts {
     set silenced { type ipv4_addr; }
+    set blocked { type inet_service; }
     chain input {
         type filter hook input priority 0;
         ip saddr @silenced drop
+        tcp dport @blocked reject with tcp reset
     }
 }";
 
@@ -116,6 +118,15 @@ impl Network {
         assert!(self.can_cut, "loopback can't be cut");
         let address = self.node_host(from);
         nft(&self.namespace(to), &format!("add element inet cuts silenced {{ {address} }}"));
+    }
+
+    /// Resets inbound connections to a node's Raft port. It receives no entries, but can still call the leader.
+    pub(super) fn block_raft_port(&self, id: u64) {
+        nft(&self.namespace(id), &format!("add element inet cuts blocked {{ {} }}", super::RAFT_PORT));
+    }
+
+    pub(super) fn unblock_raft_port(&self, id: u64) {
+        nft(&self.namespace(id), "flush set inet cuts blocked");
     }
 
     /// Pulls a node's cable to the others, which it notices.
@@ -243,11 +254,10 @@ for _ in range(5):
     }
 
     #[test]
-    #[allow(clippy::print_stderr, reason = "a test says what it leaves out")]
     fn a_cut_is_one_way_or_both_and_heals() {
         let mut network = Network::new();
         if !network.can_cut() {
-            eprintln!("SKIPPED: network namespaces and nftables need root; cuts were not tested");
+            hyperion_vault_fixtures::prerequisite::skip("root, iproute2 and nftables");
             return;
         }
         network.add_node(1);

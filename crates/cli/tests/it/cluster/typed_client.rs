@@ -5,10 +5,11 @@ use std::time::Duration;
 use hyperion_vault_api::client::{Client, ClientConfig, ClientError};
 use hyperion_vault_api::secrets::{CreateSecretRequest, Kind, MaterialText, SecretValue};
 use hyperion_vault_api::text::SecretText;
+use hyperion_vault_core::state::FEATURE_LEVEL;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
-use super::Cluster;
+use super::{Cluster, until};
 use crate::vault::ADMIN;
 
 fn text(text: &str) -> SecretText {
@@ -90,19 +91,26 @@ async fn without_a_majority_it_comes_back_as_it_is_told_and_says_in_the_end_what
     assert!(matches!(&nobody, ClientError::Unreachable(tried) if tried.len() == 2), "{nobody}");
 }
 
-/// A change without a majority may yet be made. It was asked for again, and so overwrote what somebody else had written
-/// meanwhile.
+/// A write that reaches a leader without a quorum may still be applied. Its retries must not fail because the secret exists.
+/// Takes the 5 s of the first attempt.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_change_that_may_yet_be_made_is_not_asked_for_again() {
+async fn an_unconfirmed_write_is_retried_until_the_quorum_returns_and_applies_once() {
     let mut cluster = Cluster::start_within_reach(3).await;
+    cluster
+        .wait_status("the level is raised", |status| status.feature_level() == Some(FEATURE_LEVEL.into()))
+        .await;
     let leader = cluster.leader().await;
     let others = cluster.others(&[leader]);
-    create(&client(&cluster, &[leader], 20), "before").await.unwrap();
-    let asked = client(&cluster, &[leader, leader], 60);
+    let client = client(&cluster, &[leader], 60);
+    create(&client, "before").await.unwrap();
     others.iter().for_each(|id| cluster.kill(*id));
-    let begun = Instant::now();
-    let unconfirmed = create(&asked, "during").await.map(drop).unwrap_err();
-    assert!(matches!(unconfirmed, ClientError::Unconfirmed { .. }), "{unconfirmed}");
-    assert!(begun.elapsed() < Duration::from_secs(15), "asked once: {:?}", begun.elapsed());
-    assert_eq!(value_of(&asked.read_secret("before", None).await.unwrap()), "before");
+    let restore_quorum = async {
+        until("an attempt fails", async || {
+            cluster.nodes[&leader].log().contains("take a change now").then_some(())
+        })
+        .await;
+        cluster.start_node(others[0]).await;
+    };
+    let (created, ()) = tokio::join!(create(&client, "during"), restore_quorum);
+    assert_eq!(created.unwrap().version, 1);
 }

@@ -8,14 +8,17 @@ use crate::name::{Author, SecretName};
 use crate::secret::SealedVersion;
 use crate::state::content::ContentRecord;
 use crate::state::feature_level::{
-    ANCHORS_SINCE, FIRST_FEATURE_LEVEL, HISTORY_SINCE, KNOWN_TOKENS_SINCE, PROOFS_SINCE, RESTORE_SINCE,
-    REWRAP_SINCE, RULES_SINCE, SERVICE_TOKENS_SINCE, TARGETS_SINCE,
+    ANCHORS_SINCE, CONDITIONS_SINCE, FIRST_FEATURE_LEVEL, HISTORY_SINCE, KNOWN_TOKENS_SINCE, PROOFS_SINCE,
+    RESTORE_SINCE, REWRAP_SINCE, RULES_SINCE, SERVICE_TOKENS_SINCE, TARGETS_SINCE,
 };
 
 impl Command {
     /// The feature level that the cluster must have reached before the command may be proposed.
     #[must_use]
     pub fn level(&self) -> u32 {
+        if let Command::Conditional(conditional) = self {
+            return conditional.command.level().max(self.first_level());
+        }
         if self.needs_history() { HISTORY_SINCE } else { self.first_level() }
     }
 
@@ -78,6 +81,7 @@ impl Command {
             | Command::PromoteVersion(_)
             | Command::FailRotation(_)
             | Command::HastenRotation(_) => TARGETS_SINCE,
+            Command::Conditional(_) => CONDITIONS_SINCE,
             Command::AnchorAuditHead(_) => ANCHORS_SINCE,
             Command::BeginRestore(_)
             | Command::StageRecords(_)

@@ -14,6 +14,7 @@ const CLUSTER: &[u8] = b"cluster";
 const COUNTS: &[u8] = b"counts";
 const INTEGRITY_KEY: &[u8] = b"integrity key";
 const BANK: &[u8] = b"bank";
+const SETTINGS_REVISION: &[u8] = b"settings revision";
 
 /// Whether the fact of this name is one of the content: the counts alone are.
 pub(super) fn is_banked(name: &[u8]) -> bool {
@@ -78,6 +79,19 @@ pub struct Counts {
 /// [`StateFault`].
 pub fn clock(rows: &dyn Rows) -> Result<Timestamp, StateFault> {
     Ok(row::get(rows, &key(Tag::Meta, &[CLOCK]))?.unwrap_or(Timestamp::EPOCH))
+}
+
+/// Counts the applied commands that may have changed permissions or settings.
+///
+/// # Errors
+/// [`StateFault`].
+pub fn settings_revision(rows: &dyn Rows) -> Result<u64, StateFault> {
+    Ok(row::get(rows, &key(Tag::Meta, &[SETTINGS_REVISION]))?.unwrap_or(0))
+}
+
+pub(crate) fn advance_settings_revision(rows: &mut dyn RowsMut) -> Result<(), StateFault> {
+    let next = settings_revision(rows)?.wrapping_add(1);
+    row::put(rows, &key(Tag::Meta, &[SETTINGS_REVISION]), &next)
 }
 
 /// The cluster's identity; absent before its first command.

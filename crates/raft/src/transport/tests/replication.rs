@@ -42,7 +42,7 @@ async fn the_longest_append_fits() {
     // What the log gives at once: 2 MiB of entries. The longest entry is a little more than half of that.
     let mut longest = append(0, 1024 * 1024);
     longest.entries.push(entry(1, 1024 * 1024));
-    let encoded = crate::message::frame::message(longest.clone()).len();
+    let encoded = crate::message::frame::message(longest.clone()).unwrap().len();
     assert!(encoded < APPEND_BYTES_MAX, "{encoded}");
     let answers = replicate(&mut sender, stream::iter([longest])).await.unwrap();
     assert_eq!(answers, [Ok(Ok(Some(log_id(1))))]);

@@ -88,7 +88,7 @@ async fn a_snapshot_that_makes_no_progress_is_given_up() {
 
 /// Sends frames as they are.
 async fn send_frames(callee: &Callee, pieces: Vec<Bytes>, announced: u64) -> Result<(), CallError> {
-    let header = frame::call(caller(), SnapshotHeader { vote: leader(), bytes: announced });
+    let header = frame::call(caller(), SnapshotHeader { vote: leader(), bytes: announced }).unwrap();
     let to = callee.connection(TransportSecurity::Plain);
     let sent = to.snapshot(futures::stream::iter([header]).chain(futures::stream::iter(pieces))).await;
     sent.map(drop)

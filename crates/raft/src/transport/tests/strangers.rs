@@ -69,7 +69,7 @@ async fn a_message_of_four_gibibytes_is_refused_at_its_length() {
     stream.write_all(&bytes).await.unwrap();
     let mut answer = [0; 4096];
     let mut heard = Vec::new();
-    let rejected = frame::answer::<()>(Err(Rejection::Malformed("unreadable message")));
+    let rejected = frame::answer::<()>(Err(Rejection::Malformed("unreadable message"))).unwrap();
     while !heard.windows(rejected.len()).any(|window| window == rejected) {
         let read = timeout(CALL_TIMEOUT, stream.read(&mut answer)).await.expect("an answer").unwrap();
         assert_ne!(read, 0, "closed without an answer: {heard:02x?}");
@@ -91,10 +91,10 @@ async fn a_frame_that_says_nothing_is_rejected_and_nothing_is_done() {
 
     // The same after a caller that was admitted: what came before it counts, what comes after it doesn't.
     let frames_sent = [
-        frame::call(caller(), ()),
-        frame::message(append(0, 10)),
+        frame::call(caller(), ()).unwrap(),
+        frame::message(append(0, 10)).unwrap(),
         Bytes::from_static(&[0xff; 100]),
-        frame::message(append(1, 10)),
+        frame::message(append(1, 10)).unwrap(),
     ];
     let answers: Vec<_> = to.append(futures::stream::iter(frames_sent)).await.unwrap().collect().await;
     assert_eq!(answers.len(), 2, "{answers:?}");

@@ -1,0 +1,55 @@
+//! Converts error responses to [`ClientError`].
+
+use reqwest::Response;
+use reqwest::header::CONTENT_TYPE;
+
+use super::{ClientError, X_REQUEST_ID, header, read};
+use crate::error::{ErrorBody, ErrorList};
+
+const TEXT_MEDIA_TYPE: &str = "text/plain";
+/// Longest reason that is taken from a plain text, which may be a proxy's.
+const REASON_CHARS_MAX: usize = 1_000;
+
+pub(super) async fn refusal(answer: Response) -> ClientError {
+    let status = answer.status().as_u16();
+    let request_id = header(&answer, X_REQUEST_ID).map(str::to_owned);
+    let is_text =
+        header(&answer, CONTENT_TYPE.as_str()).is_some_and(|kind| kind.starts_with(TEXT_MEDIA_TYPE));
+    let body = read(answer).await.ok();
+    let message = body.and_then(|bytes| reason(&bytes, is_text));
+    let message = message.unwrap_or_else(|| "no reason was given".to_owned());
+    ClientError::Refused { status, message, request_id }
+}
+
+/// What a refusal says: as JSON, or as plain text, as `/readyz` does.
+fn reason(body: &[u8], is_text: bool) -> Option<String> {
+    if let Ok(body) = serde_json::from_slice::<ErrorBody>(body) {
+        return Some(body.error);
+    }
+    // As logins say it.
+    if let Ok(body) = serde_json::from_slice::<ErrorList>(body) {
+        return body.errors.into_iter().next();
+    }
+    let text = std::str::from_utf8(body).ok().filter(|_| is_text)?;
+    // It may be shown on a terminal.
+    let shown = |character: char| if character.is_control() { ' ' } else { character };
+    let text: String = text.trim().chars().take(REASON_CHARS_MAX).map(shown).collect();
+    (!text.is_empty()).then_some(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `status` showed of a node that isn't ready that it gave no reason.
+    #[test]
+    fn a_refusal_gives_its_reason_as_json_or_as_text() {
+        let reason = |body: &str, is_text| reason(body.as_bytes(), is_text);
+        assert_eq!(reason(r#"{"error":"no such secret"}"#, false).as_deref(), Some("no such secret"));
+        assert_eq!(reason(r#"{"errors":["wrong"]}"#, false).as_deref(), Some("wrong"));
+        assert_eq!(reason("no leader is known\n", true).as_deref(), Some("no leader is known"));
+        assert_eq!(reason("a\u{1b}[2J", true).as_deref(), Some("a [2J"));
+        assert_eq!(reason("<html>", false), None);
+        assert_eq!(reason("", true), None);
+    }
+}

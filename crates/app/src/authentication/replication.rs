@@ -1,0 +1,27 @@
+//! Tokens that can't be judged from a possibly stale state.
+
+use hyperion_vault_core::state::table::{service_tokens, token_fingerprints};
+use hyperion_vault_core::token::TokenFingerprint;
+
+use super::Authenticator;
+use crate::error::AppError;
+use crate::tokens::was_issued;
+
+impl Authenticator {
+    /// Whether this node should catch up before it authenticates `token`: the cluster issued it but its row is missing
+    /// here, or using it is itself a change. Grants nothing, so the row's MAC is not checked.
+    ///
+    /// # Errors
+    /// [`AppError`] if the state can't be read.
+    pub fn needs_current_state(&self, token: Option<&[u8]>) -> Result<bool, AppError> {
+        let Some(token) = token else { return Ok(false) };
+        let (view, fingerprint) = (self.replica.view(), TokenFingerprint::of(token));
+        if token_fingerprints::get(&*view, &fingerprint)?.is_some() {
+            return Ok(false);
+        }
+        Ok(match service_tokens::by_fingerprint(&*view, &fingerprint)? {
+            Some(row) => row.grant.uses_max.is_some(),
+            None => was_issued(&self.grants, token),
+        })
+    }
+}

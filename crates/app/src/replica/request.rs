@@ -1,0 +1,113 @@
+//! Per-request state that [`Replica`](super::Replica) enforces for every use case: how current the request's reads are, how
+//! long it may still wait for the cluster, and its idempotency key.
+//!
+//! The state is task-local, so a use case can't forget to pass it on. Workers run without it.
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use hyperion_vault_core::state::command::Conditional;
+use hyperion_vault_core::state::table::receipts::IdempotencyKey;
+use hyperion_vault_core::state::{Command, Outcome, Refusal};
+use hyperion_vault_raft::PROPOSE_TIMEOUT;
+use tokio::time::Instant;
+
+use crate::error::AppError;
+
+tokio::task_local! {
+    static REQUEST: RefCell<Request>;
+}
+
+struct Request {
+    basis: Basis,
+    wait_left: Duration,
+    key: Option<IdempotencyKey>,
+}
+
+/// How current the state is from which a request makes its decisions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Basis {
+    /// Possibly stale. No change can be proposed, and a miss is confirmed with the leader.
+    Local,
+    /// Like `Local`, but a miss is final.
+    LocalOnly,
+    /// Possibly stale. A versioned write can be proposed, conditional on this revision.
+    Optimistic { settings_revision: u64 },
+    /// A change was rejected because the state may have been stale. The request must restart after a barrier.
+    Rejected,
+    /// Includes every change that was acknowledged before the request arrived.
+    Current,
+}
+
+/// Runs one request, starting at [`Basis::Local`].
+pub fn scope<F: Future>(work: F) -> impl Future<Output = F::Output> {
+    REQUEST.scope(RefCell::new(Request { basis: Basis::Local, wait_left: PROPOSE_TIMEOUT, key: None }), work)
+}
+
+fn with<T>(access: impl FnOnce(&mut Request) -> T) -> Option<T> {
+    REQUEST.try_with(|request| access(&mut request.borrow_mut())).ok()
+}
+
+/// Returns `None` outside a request.
+#[must_use]
+pub fn basis() -> Option<Basis> {
+    with(|request| request.basis)
+}
+
+/// Declares the basis of the handler that is about to run. Only the pipeline calls this.
+pub fn set_basis(basis: Basis) {
+    with(|request| request.basis = basis);
+}
+
+/// Makes the request's secret writes conditional on `key` being unused.
+pub fn set_idempotency_key(key: IdempotencyKey) {
+    with(|request| request.key = Some(key));
+}
+
+/// How long the request may still wait for the cluster. Time spent on its body or on the KMS does not count.
+pub(super) fn wait_left() -> Duration {
+    with(|request| request.wait_left).unwrap_or(PROPOSE_TIMEOUT)
+}
+
+pub(super) fn charge(waited: Duration) {
+    with(|request| request.wait_left = request.wait_left.saturating_sub(waited));
+}
+
+/// Counts the duration of `wait` against the request's deadline.
+pub(super) async fn charged<T>(wait: impl Future<Output = T>) -> T {
+    let started = Instant::now();
+    let result = wait.await;
+    charge(started.elapsed());
+    result
+}
+
+/// Adds the request's conditions to a command, or rejects it if it may rest on stale state.
+pub(super) fn add_conditions(command: Command) -> Result<Command, AppError> {
+    let Some((basis, key)) = with(|request| (request.basis, request.key)) else { return Ok(command) };
+    let settings_revision = match basis {
+        Basis::Current => None,
+        Basis::Optimistic { settings_revision } if command.is_versioned_write() => Some(settings_revision),
+        _ => return Err(reject()),
+    };
+    if settings_revision.is_none() && key.is_none() {
+        return Ok(command);
+    }
+    Ok(Command::Conditional(Conditional { command: Box::new(command), settings_revision, key }))
+}
+
+/// Takes note of a committed command.
+pub(super) fn committed(outcome: Outcome) -> Result<Outcome, AppError> {
+    match outcome {
+        Outcome::Refused(Refusal::SettingsChanged) => return Err(reject()),
+        Outcome::Refused(_) => {}
+        Outcome::Applied(_) => set_basis(Basis::Current),
+    }
+    // The cluster is making progress, and a restore or a move needs many commands.
+    with(|request| request.wait_left = PROPOSE_TIMEOUT);
+    Ok(outcome)
+}
+
+fn reject() -> AppError {
+    set_basis(Basis::Rejected);
+    AppError::unavailable("this node's state may be stale; retry the request", "change without a barrier")
+}

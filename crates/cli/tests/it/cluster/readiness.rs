@@ -1,0 +1,98 @@
+//! A node that no longer applies the leader's commits used to stay ready and honour revoked tokens.
+
+use std::io::{BufRead, BufReader};
+use std::process::{Child, Command, Stdio};
+
+use hyperion_vault_fixtures::prerequisite::has;
+use reqwest::Method;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::lagging::Pair;
+use super::{ANSWER_MAX, Cluster, until};
+use crate::vault::{ADMIN, Vault, expect};
+
+async fn expect_unready_in_time(cluster: &Cluster, id: u64) {
+    let started = Instant::now();
+    until("the node is not ready", async || (!cluster.is_ready(id).await).then_some(())).await;
+    assert!(started.elapsed() < ANSWER_MAX, "ready for {:?}", started.elapsed());
+    expect(cluster.request(id, Method::GET, "/v1/sys/health"), 503).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_with_a_blocked_raft_port_is_not_ready_even_without_writes() {
+    let Some(pair) = Pair::start().await else { return };
+    pair.at_leader("POST secret/data/app", json!({"data": {}})).await;
+    pair.stop_replication().await;
+    expect_unready_in_time(&pair.cluster, pair.follower).await;
+    expect(pair.at_follower(ADMIN, "GET secret/data/app", Value::Null), 200).await;
+    pair.cluster.network.unblock_raft_port(pair.follower);
+    pair.cluster.wait_ready(pair.follower).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removed_node_is_not_ready_and_stops_reading_at_the_staleness_bound() {
+    let mut cluster = Cluster::prepare(3);
+    (1..=3).for_each(|id| cluster.set(id, "VAULT_READ_STALENESS_MAX_SECS", "1"));
+    cluster.start_all().await;
+    cluster.expect_one_cluster().await;
+    let leader = cluster.leader().await;
+    let [removed, kept] = cluster.others(&[leader])[..] else { unreachable!() };
+    let secret = json!({"name": "app", "kind": "manual", "value": "v"});
+    expect(cluster.admin(removed, Method::POST, "/v1/secrets").json(&secret), 201).await;
+    expect(cluster.admin(leader, Method::DELETE, &format!("/v1/admin/cluster/nodes/{removed}")), 204).await;
+    expect_unready_in_time(&cluster, removed).await;
+    for path in ["/v1/secrets/app", "/v1/secrets/app?consistency=local", "/v1/secret/data/app"] {
+        until("reads are refused", async || {
+            let response = cluster.admin(removed, Method::GET, path).send().await.unwrap();
+            response.text().await.unwrap().contains("VAULT_READ_STALENESS_MAX_SECS").then_some(())
+        })
+        .await;
+        expect(cluster.admin(kept, Method::GET, path), 200).await;
+    }
+    assert!(cluster.status(removed).await.is_some(), "diagnostics remain available");
+}
+
+/// Delays the syncs of a node's Raft log until it is dropped.
+struct HungDisk(Child);
+
+impl HungDisk {
+    fn attach(node: &Vault) -> HungDisk {
+        let mut strace = Command::new("strace");
+        strace.args(["-f", "-o", "/dev/null", "-e", "inject=fsync,fdatasync:delay_enter=60s"]);
+        for file in std::fs::read_dir(node.data_dir()).unwrap() {
+            strace.arg("-P").arg(file.unwrap().path());
+        }
+        let mut child = strace.args(["-p", &node.pid().to_string()]).stderr(Stdio::piped()).spawn().unwrap();
+        let mut lines = BufReader::new(child.stderr.as_mut().unwrap()).lines();
+        assert!(lines.any(|line| line.unwrap().contains("attached")), "strace failed to attach");
+        HungDisk(child)
+    }
+}
+
+impl Drop for HungDisk {
+    fn drop(&mut self) {
+        self.0.kill().unwrap();
+        self.0.wait().unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_or_a_single_node_with_a_hung_disk_is_not_ready() {
+    if !has("strace") {
+        return;
+    }
+    let check = async |members| {
+        let Some(cluster) = Cluster::severable(members).await else { return };
+        let leader = cluster.leader().await;
+        let node = cluster.others(&[leader]).pop().unwrap_or(leader);
+        let disk = HungDisk::attach(&cluster.nodes[&node]);
+        tokio::spawn(
+            cluster.admin(leader, Method::POST, "/v1/secret/data/a").json(&json!({"data": {}})).send(),
+        );
+        expect_unready_in_time(&cluster, node).await;
+        drop(disk);
+        cluster.wait_ready(node).await;
+    };
+    tokio::join!(check(1), check(3));
+}

@@ -1,0 +1,92 @@
+//! The settings revision and idempotency keys.
+
+#![allow(clippy::unwrap_used)]
+
+use std::collections::BTreeMap;
+
+use super::*;
+use crate::name::SecretName;
+use crate::secret::SecretId;
+use crate::state::command::{DeleteSecret, InitializeCluster, RaiseFeatureLevel, SetHistory};
+use crate::state::table::Tag;
+use crate::state::{CONDITIONS_SINCE, Proposal, apply};
+
+type Table = BTreeMap<Vec<u8>, Vec<u8>>;
+
+fn run(rows: &mut Table, secs: u64, command: Command) -> Result<(), Refusal> {
+    let proposal = Proposal { stamp: Timestamp::from_unix_ms(secs * 1_000), command, origin: None };
+    match apply(&proposal, rows).unwrap() {
+        Outcome::Applied(_) => Ok(()),
+        Outcome::Refused(refusal) => Err(refusal),
+    }
+}
+
+fn at_level(level: u32) -> Table {
+    let mut rows = Table::new();
+    run(&mut rows, 0, Command::InitializeCluster(InitializeCluster { cluster_id: [1; 16] })).unwrap();
+    run(&mut rows, 0, Command::RaiseFeatureLevel(RaiseFeatureLevel { level })).unwrap();
+    rows
+}
+
+fn create_metadata(name: &str) -> Command {
+    Command::SetHistory(SetHistory {
+        name: SecretName::parse(name).unwrap(),
+        id: SecretId::from_bytes([2; 16]),
+        creates: true,
+        versions_max: None,
+        requires_check_and_set: Some(true),
+        delete_after: None,
+        custom_metadata: None,
+    })
+}
+
+fn delete(name: &str) -> Command {
+    Command::DeleteSecret(DeleteSecret { name: SecretName::parse(name).unwrap() })
+}
+
+fn conditional(command: Command, settings_revision: Option<u64>, id: Option<u8>) -> Command {
+    let key = id.map(|id| IdempotencyKey { id: [id; 32], request: [9; 32] });
+    Command::Conditional(Conditional { command: Box::new(command), settings_revision, key })
+}
+
+#[test]
+fn a_write_that_was_authorized_before_a_settings_change_is_refused() {
+    let mut rows = at_level(CONDITIONS_SINCE);
+    run(&mut rows, 0, create_metadata("a")).unwrap();
+    assert_eq!(run(&mut rows, 0, conditional(delete("a"), Some(0), None)), Err(Refusal::SettingsChanged));
+    assert_eq!(run(&mut rows, 0, conditional(delete("a"), Some(1), None)), Ok(()));
+}
+
+#[test]
+fn no_revision_is_stored_while_older_members_remain() {
+    let mut rows = at_level(CONDITIONS_SINCE - 1);
+    run(&mut rows, 0, create_metadata("a")).unwrap();
+    assert_eq!(meta::settings_revision(&rows), Ok(0));
+}
+
+#[test]
+fn a_key_applies_once_until_its_receipt_expires() {
+    let mut rows = at_level(CONDITIONS_SINCE);
+    let keyed = |name, id| conditional(delete(name), None, Some(id));
+    assert_eq!(run(&mut rows, 0, keyed("a", 1)), Err(Refusal::SecretNotFound), "leaves no receipt");
+    for (name, id) in [("a", 1), ("b", 2)] {
+        run(&mut rows, 0, create_metadata(name)).unwrap();
+        run(&mut rows, 0, keyed(name, id)).unwrap();
+    }
+    run(&mut rows, 0, create_metadata("a")).unwrap();
+    assert_eq!(run(&mut rows, 599, keyed("a", 1)), Err(Refusal::IdempotencyKeyUsed));
+    assert_eq!(run(&mut rows, 600, keyed("a", 1)), Ok(()));
+    let count = |tag: Tag| rows.keys().filter(|key| key.starts_with(&[tag as u8])).count();
+    assert_eq!((count(Tag::Receipts), count(Tag::ReceiptQueue)), (1, 2), "expired rows are removed");
+}
+
+#[test]
+fn the_encoding_is_stable_and_does_not_nest() {
+    let command = conditional(delete("a"), Some(7), Some(1));
+    let bytes = minicbor::to_vec(&command).unwrap();
+    let golden = format!("821850818382058181616107825820{}5820{}", "01".repeat(32), "09".repeat(32));
+    assert_eq!(hex::encode(&bytes), golden);
+    assert_eq!(minicbor::decode::<Command>(&bytes).unwrap(), command);
+    let nested = minicbor::to_vec(conditional(command, None, None)).unwrap();
+    assert!(minicbor::decode::<Command>(&nested).is_err());
+}

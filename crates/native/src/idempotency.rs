@@ -1,0 +1,79 @@
+//! Applies a secret write with an `Idempotency-Key` once, and responds to its retries from the receipt.
+
+use axum::http::StatusCode;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::replica::request::set_idempotency_key;
+use hyperion_vault_app::secrets::Secrets;
+use hyperion_vault_core::policy::{Action, Operation};
+use hyperion_vault_core::state::table::receipts::Receipt;
+use hyperion_vault_pipeline::{Call, answer};
+
+use crate::endpoints::{self, Endpoint};
+use crate::secrets::{request, response};
+use crate::{Answered, NativeApi};
+
+/// The endpoints that honour the header.
+pub(crate) const ENDPOINTS: [Endpoint; 8] = [
+    Endpoint::CreateSecret,
+    Endpoint::UpdateSecret,
+    Endpoint::PatchSecret,
+    Endpoint::DeleteSecret,
+    Endpoint::RollBackSecret,
+    Endpoint::UndeleteSecret,
+    Endpoint::MoveSecret,
+    Endpoint::CopySecret,
+];
+
+pub(crate) async fn write_once(native: &NativeApi, endpoint: Endpoint, call: &mut Call) -> Answered {
+    let Some(key) = call.idempotency_key().await? else {
+        return endpoints::answer(native, endpoint, call).await;
+    };
+    set_idempotency_key(key);
+    let receipt = match native.secrets.receipt(&key)? {
+        Some(receipt) => receipt,
+        None => match endpoints::answer(native, endpoint, call).await {
+            // A concurrent attempt with the same key may have caused the refusal.
+            Err(error) if error.status().is_client_error() => native.secrets.receipt(&key)?.ok_or(error)?,
+            result => return result,
+        },
+    };
+    replay(&native.secrets, endpoint, receipt, call).await
+}
+
+/// Authorizes again before it reveals anything, because the token may have lost permissions.
+async fn replay(secrets: &Secrets, endpoint: Endpoint, receipt: Receipt, call: &mut Call) -> Answered {
+    let (principal, name) = (call.principal()?, receipt.secret.name.clone());
+    call.audit.about(name.as_str());
+    call.audit.version(receipt.secret.current.get());
+    call.audit.detail("idempotent replay");
+    let secret = match endpoint {
+        Endpoint::DeleteSecret => return Ok(answer::no_content()),
+        Endpoint::CreateSecret => {
+            let permit = principal.authorize(Action::Create, &name)?;
+            return response::value(StatusCode::CREATED, secrets.replay_create(permit, receipt).await?);
+        }
+        Endpoint::UpdateSecret => {
+            let is_applied = request::parse_is_applied(call)?;
+            let change = request::parse_change(call.json().await?, &name, &principal, None, is_applied)?;
+            let permit = principal.authorize_all(&change.operations(), &name)?;
+            secrets.replay_update(permit, change, receipt, &mut call.audit).await?
+        }
+        _ => {
+            principal.authorize(operation_on_result(endpoint, call)?, &name)?;
+            receipt.secret
+        }
+    };
+    Ok(response::metadata(&secrets.describe(secret)?))
+}
+
+/// The operation that the write performed on the secret whose metadata it returns.
+fn operation_on_result(endpoint: Endpoint, call: &Call) -> Result<Operation, AppError> {
+    Ok(match endpoint {
+        Endpoint::PatchSecret => Operation::Patch,
+        Endpoint::RollBackSecret => Operation::Update,
+        Endpoint::MoveSecret | Endpoint::CopySecret => Operation::Create,
+        Endpoint::UndeleteSecret if call.query(["version"])? == [None] => Operation::Restore,
+        Endpoint::UndeleteSecret => Operation::UndeleteVersions,
+        _ => return Err(AppError::internal("endpoint has no replay")),
+    })
+}

@@ -1,0 +1,48 @@
+//! Chooses how a route is protected from stale state. Anything not known to be a read gets a barrier.
+
+use hyperion_vault_audit::Action;
+
+use crate::route::Route;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Strategy {
+    /// Concerns this node, and must respond promptly while the cluster is broken.
+    Diagnostic,
+    /// Reads the local state, because the client requested `consistency=local`.
+    Local,
+    /// Reads the local state, and catches up before reporting a miss or a denial.
+    LocalFirst,
+    /// Catches up first if there is a leader.
+    CatchUp,
+    /// Writes without a barrier. The state machine refuses the write if it rests on stale state.
+    Optimistic,
+    /// Fails unless a barrier succeeds first.
+    Barrier,
+}
+
+impl Strategy {
+    pub(crate) fn of<E>(route: &Route<E>) -> Strategy {
+        let is_read = matches!(route.method, "GET" | "HEAD" | "LIST");
+        // Forms of the web UI merge stored values in the handler, which the state machine can't validate.
+        let is_api = route.path.starts_with("/v1/");
+        match route.action {
+            Action::LogIn | Action::SessionBegin => Strategy::Barrier,
+            Action::MetricsRead | Action::LockoutList | Action::LockoutLift => Strategy::Diagnostic,
+            Action::ClusterRead if is_read => Strategy::Diagnostic,
+            Action::SecretRead if is_read => Strategy::LocalFirst,
+            Action::SecretBatchRead | Action::SecretVerify => Strategy::LocalFirst,
+            Action::SecretCreate | Action::SecretUpdate | Action::SecretPatch if is_api => {
+                Strategy::Optimistic
+            }
+            // Reads that are sent as POST.
+            Action::SecretRead
+            | Action::TokenRead
+            | Action::TokenCapabilities
+            | Action::AnswerLookUp
+            | Action::ClusterRead
+            | Action::BackupTake => Strategy::CatchUp,
+            _ if is_read => Strategy::CatchUp,
+            _ => Strategy::Barrier,
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! Evidence that this node keeps applying the leader's commits.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// A node is not ready after this long without progress. With the probe interval, that stays below 5 s.
+const STALL_MAX: Duration = Duration::from_secs(3);
+
+/// Updated by the probe and by the leader's appends.
+#[derive(Default)]
+pub(crate) struct Progress {
+    times: Mutex<Times>,
+    /// Whether repeated probes obtained no read index.
+    pub(crate) is_cut_off: watch::Sender<bool>,
+}
+
+#[derive(Default)]
+struct Times {
+    current_at: Option<Instant>,
+    replicated_at: Option<Instant>,
+    sync_pending_since: Option<Instant>,
+}
+
+impl Progress {
+    /// Every change that was acknowledged before `at` is applied here.
+    pub(crate) fn note_current(&self, at: Instant) {
+        let mut times = self.times();
+        times.current_at = times.current_at.max(Some(at));
+    }
+
+    /// This node accepted an append from the leader, or is the confirmed leader.
+    pub(crate) fn note_replicated(&self) {
+        self.times().replicated_at = Some(Instant::now());
+    }
+
+    /// `has_advanced`: whether a log sync completed since the previous call.
+    pub(crate) fn note_sync(&self, is_pending: bool, has_advanced: bool) {
+        let mut times = self.times();
+        let since = times.sync_pending_since.filter(|_| !has_advanced);
+        times.sync_pending_since = is_pending.then(|| since.unwrap_or_else(Instant::now));
+    }
+
+    /// An upper bound on the age of the oldest change that this node has not applied.
+    pub(crate) fn staleness(&self) -> Duration {
+        self.times().current_at.map_or(Duration::MAX, |at| at.elapsed())
+    }
+
+    pub(crate) fn check_disk(&self) -> Result<(), &'static str> {
+        if self.times().sync_pending_since.is_some_and(|since| since.elapsed() > STALL_MAX) {
+            return Err("the disk is not completing writes to the Raft log");
+        }
+        Ok(())
+    }
+
+    pub(crate) fn check_replication(&self) -> Result<(), &'static str> {
+        if self.times().replicated_at.is_none_or(|at| at.elapsed() > STALL_MAX) {
+            return Err("no replication from a leader: check this node's membership, Raft port and disk");
+        }
+        if self.staleness() > STALL_MAX {
+            return Err("this node is not applying the leader's commits");
+        }
+        Ok(())
+    }
+
+    fn times(&self) -> MutexGuard<'_, Times> {
+        self.times.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,62 @@
+//! Measures this node's progress with a periodic read barrier.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use openraft::async_runtime::watch::WatchReceiver;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::ReadIndex;
+use crate::consensus::Consensus;
+
+const PROBE_INTERVAL: Duration = Duration::from_millis(500);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// One failure may be an election or a pause of this process.
+const CUT_OFF_AFTER_FAILURES: u32 = 2;
+/// Read indexes that are remembered until they are applied.
+const UNAPPLIED_PROBES_MAX: usize = 128;
+
+pub(super) async fn watch_commits(consensus: Consensus, read_index: ReadIndex) {
+    let progress = &consensus.progress;
+    let (mut unapplied, mut failures) = (VecDeque::new(), 0_u32);
+    loop {
+        let started = Instant::now();
+        if let Ok(Ok(index)) = timeout(PROBE_TIMEOUT, read_index.get()).await {
+            failures = 0;
+            unapplied.truncate(UNAPPLIED_PROBES_MAX - 1);
+            unapplied.push_back((started, index));
+            if consensus.is_leader() {
+                progress.note_replicated();
+            }
+        } else {
+            failures = failures.saturating_add(1);
+        }
+        progress.is_cut_off.send_replace(failures >= CUT_OFF_AFTER_FAILURES);
+        while let Some(&(requested_at, index)) = unapplied.front() {
+            let wait = consensus.raft.wait(Some(PROBE_INTERVAL));
+            if wait.applied_index_at_least(Some(index), "progress probe").await.is_err() {
+                break;
+            }
+            progress.note_current(requested_at);
+            unapplied.pop_front();
+            if started.elapsed() > PROBE_TIMEOUT {
+                break;
+            }
+        }
+        sleep_until(started + PROBE_INTERVAL).await;
+    }
+}
+
+/// A leader with a hung disk commits nothing, so its barriers still succeed. This detects the stalled sync itself.
+pub(super) async fn watch_log_syncs(consensus: Consensus) {
+    let (metrics, syncs) = (consensus.raft.data_metrics(), consensus.raft.watch_log_progress());
+    let mut previous = None;
+    loop {
+        let appended = metrics.borrow_watched().last_log;
+        // `None` directly after a vote was saved.
+        let synced = syncs.get().and_then(|point| point.last_log_id);
+        consensus.progress.note_sync(synced.is_some() && synced < appended, synced != previous);
+        previous = synced;
+        sleep(PROBE_INTERVAL).await;
+    }
+}

@@ -1,0 +1,28 @@
+//! Divides the open-file limit between API connections and everything else.
+
+use hyperion_vault_http::serve::CONNECTIONS_MAX;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+/// Descriptors that API clients can't take: 256 for the Raft port, the rest for storage, the audit log and outgoing
+/// connections.
+const RESERVED_FILES: usize = 512;
+
+/// Raises the soft limit to the hard limit, and returns how many API connections fit.
+pub(super) fn raise_for_connections() -> usize {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
+        tracing::warn!(%error, "failed to raise the open-file limit");
+    }
+    let files = getrlimit(Resource::Nofile).current.and_then(|files| usize::try_from(files).ok());
+    let Some(files) = files else { return CONNECTIONS_MAX };
+    let connections_max = (files - RESERVED_FILES.min(files / 2)).min(CONNECTIONS_MAX);
+    if connections_max < CONNECTIONS_MAX {
+        let needed = CONNECTIONS_MAX + RESERVED_FILES;
+        tracing::warn!(
+            files,
+            connections_max,
+            "the open-file limit restricts API connections; raise it to {needed}"
+        );
+    }
+    connections_max
+}
