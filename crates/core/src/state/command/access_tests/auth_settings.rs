@@ -44,7 +44,7 @@ pub(super) fn secret_id(byte: u8) -> SecretIdGrant {
 /// The MAC of a setting tells one from another, as the real one does.
 fn mac_of(mount: &str, called: &str, setting: &AuthSetting) -> GrantMac {
     let granted = auth_settings::granted(&name(mount), &name(called), setting);
-    GrantMac::from_bytes(*TokenFingerprint::of(&granted).as_bytes())
+    GrantMac::from_bytes(*TokenFingerprint::of(&granted.unwrap()).as_bytes())
 }
 
 impl Vault {

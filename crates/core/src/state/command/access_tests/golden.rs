@@ -325,7 +325,7 @@ fn what_macs_are_over_is_a_label_and_the_record() {
     assert_eq!(minicbor::decode::<TokenGrant>(record).unwrap(), grant(accessor(1)));
     assert!(secret_id(1).granted().unwrap().starts_with(b"hyperion-vault secret id\0"));
     let setting = table::auth_settings::granted(&name("a"), &name("b"), &app_role(1, "c"));
-    assert!(setting.starts_with(b"hyperion-vault auth setting\0"));
+    assert!(setting.unwrap().starts_with(b"hyperion-vault auth setting\0"));
     let put = PutPolicy { name: policy_name("a"), text: String::new(), mac: MAC };
     assert!(put.granted().starts_with(b"hyperion-vault policy\0"));
 }
