@@ -95,3 +95,15 @@ def test_a_version_whose_life_has_not_ended_is_read(root: Caller, path: str) -> 
     root.put(f"secret/metadata/{path}", {"delete_version_after": "1h"}).expect_nothing()
     version = root.put(f"secret/data/{path}", {"data": {"a": 1}}).expect_data(VERSION.but(deletion_time=TIME))
     root.get(f"secret/data/{path}").expect_data({"data": {"a": 1}, "metadata": version})
+
+
+def test_a_lower_version_limit_applies_at_the_next_write(root: Caller, path: str) -> None:
+    """Versions beyond the new limit looked erased, although they were still stored."""
+    for _ in range(3):
+        root.put(f"secret/data/{path}", {"data": {}}).expect_status(200)
+    root.put(f"secret/metadata/{path}", {"max_versions": 1}).expect_nothing()
+    root.get(f"secret/data/{path}?version=1").expect_status(200)
+    root.get(f"secret/metadata/{path}").expect_data(METADATA.but(max_versions=1, oldest_version=0))
+    root.put(f"secret/data/{path}", {"data": {}}).expect_status(200)
+    root.get(f"secret/data/{path}?version=3").expect_missing()
+    root.get(f"secret/metadata/{path}").expect_data(METADATA.but(max_versions=1, oldest_version=4))

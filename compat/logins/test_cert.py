@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import pytest
 
-from caller import Caller
+from caller import Caller, token_of
 from pattern import having, like
 from pki import Pki
 from shapes import AUTH, ROLE_TOKEN, TOKEN, holding, policies
@@ -66,3 +66,10 @@ def test_a_role_comes_back_as_it_was_made(by_tls: ByTls, role: str) -> None:
 def test_everything_else_does_without_a_certificate(by_tls: ByTls) -> None:
     by_tls(None).get("auth/token/lookup-self").expect_status(200)
     by_tls("client").get("auth/token/lookup-self").expect_status(200)
+
+
+def test_a_token_renews_only_with_its_certificate(by_tls: ByTls, role: str) -> None:
+    token = token_of(by_tls("client").with_token(None).post("auth/cert/login", {"name": role}))
+    for certificate in (None, "stranger"):
+        by_tls(certificate).with_token(token).post("auth/token/renew-self").expect_status(400, 500)
+    by_tls("client").with_token(token).post("auth/token/renew-self").expect_status(200)

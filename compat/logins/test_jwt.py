@@ -12,6 +12,7 @@ from pattern import having
 from pki import Pki
 from services import Issuer
 from shapes import AUTH, ROLE_TOKEN, TOKEN, VERSION, holding, policies
+from target import by_target
 
 
 @pytest.fixture
@@ -148,3 +149,18 @@ def test_hvac_logs_in(root: Caller, issuer: Issuer, role: str) -> None:
     client = hvac.Client(url=root.address)
     client.token = client.auth.jwt.jwt_login(role, issuer.token())["auth"]["client_token"]
     assert client.is_authenticated()
+
+
+def test_a_token_stops_renewing_when_its_group_is_removed(
+    root: Caller, nobody: Caller, issuer: Issuer, role: str, policy: str
+) -> None:
+    """Another group that grants the same policy must not keep it alive."""
+    changed, renewed = by_target(openbao=(404, 200), vault=(204, 400), because="OpenBao maps groups to identities")
+    _make(root, role, bound_audiences="vault", groups_claim="groups", token_policies=[])
+    for group in (role, f"{role}-other"):
+        root.post(f"auth/jwt/group/{group}", {"token_policies": policy}).expect_status(changed)
+    login = nobody.post("auth/jwt/login", {"role": role, "jwt": issuer.token(groups=[role])})
+    member = root.with_token(token_of(login))
+    member.post("auth/token/renew-self").expect_status(200)
+    root.delete(f"auth/jwt/group/{role}").expect_status(changed)
+    member.post("auth/token/renew-self").expect_status(renewed)

@@ -20,6 +20,7 @@ use hyperion_vault_pipeline::{Call, Frontend, Matched, RequestError, ShownToken,
 use percent_encoding::percent_decode_str;
 
 use crate::asked::Asked;
+use crate::operation::Operation;
 use crate::query::asks_for_list;
 use crate::reply::{Replied, Reply};
 use crate::route::{Endpoint, resolve};
@@ -89,6 +90,15 @@ impl Frontend for VaultApi {
             None if headers.contains_key(AUTHORIZATION) => bearer(headers),
             None => None,
         }
+    }
+
+    /// `bao kv` looks up the mount before every command, and clients send their current token with a login.
+    fn spends_token_use(&self, endpoint: Endpoint) -> bool {
+        use Operation::{BeginSignOn, FinishSignOn, LogIn, LogInByPassword, LookUpWrapping, ReadMount};
+        !matches!(
+            endpoint.operation,
+            ReadMount | LookUpWrapping | LogIn | LogInByPassword | BeginSignOn | FinishSignOn
+        )
     }
 
     fn takes_foreign_index(&self) -> bool {

@@ -159,7 +159,7 @@ fn changed(mut role: TokenRole, fields: &Fields<'_>) -> Result<TokenRole, AppErr
 }
 
 fn policy_names(names: &[String]) -> Result<PolicyNames, AppError> {
-    let names = names.iter().map(|name| PolicyName::parse(name));
+    let names = names.iter().map(|name| PolicyName::parse(name.trim()));
     let names = names.collect::<Result<Vec<_>, _>>();
     let names = names.map_err(|error| AppError::Invalid(format!("a policy's name {error}")))?;
     PolicyNames::new(names).map_err(|error| AppError::Invalid(format!("a role {error}")))

@@ -17,6 +17,7 @@ use crate::envelope::{Envelope, to_be_wrapped, to_json};
 use crate::error::invalid;
 use crate::fields::Fields;
 use crate::reply::{Content, Json, Replied, Reply};
+use crate::route::Verb;
 
 const X_VAULT_WRAP_TTL: HeaderName = HeaderName::from_static("x-vault-wrap-ttl");
 /// The longest life of a wrapped answer.
@@ -50,10 +51,11 @@ pub(crate) async fn wrapped(
     let mut content = to_be_wrapped(data, auth, &reply.warnings);
     let content = Plaintext::from(std::mem::take(&mut *content));
     let made_by = call.audit.author().map(|author| author.to_string()).unwrap_or_default();
+    let path = if asked.verb == Verb::List { format!("{}/", asked.path) } else { asked.path.clone() };
     let new = NewOneTime {
         content: &content,
         ttl: life,
-        path: &asked.path,
+        path: &path,
         made_by: &made_by,
         wrapped_accessor: accessor,
     };

@@ -64,8 +64,9 @@ impl TokenSettingsInput {
 }
 
 pub(super) fn policies(names: &[String]) -> Result<PolicyNames, AppError> {
-    let names =
-        names.iter().map(|name| PolicyName::parse(name).map_err(|error| invalid("a policy's name", error)));
+    let names = names
+        .iter()
+        .map(|name| PolicyName::parse(name.trim()).map_err(|error| invalid("a policy's name", error)));
     let names = PolicyNames::new(names.collect::<Result<Vec<_>, _>>()?);
     let names = names.map_err(|error| invalid("token_policies", error))?;
     if names.are_root() {

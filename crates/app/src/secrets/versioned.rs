@@ -304,10 +304,9 @@ impl Secrets {
     }
 }
 
-/// KV v2 counts the current version among those that it keeps.
+/// The next write enforces an explicit limit, so every stored version is shown. The default stores one more than KV v2 shows.
 fn shown_versions(settings: &HistorySettings, mount: &SecretsMount) -> u64 {
-    let past = settings.versions_max.max(mount.versions_max);
-    past.map_or(SHOWN_DEFAULT, |past| u64::from(past.get()) + 1)
+    if settings.versions_max.or(mount.versions_max).is_some() { u64::MAX } else { SHOWN_DEFAULT }
 }
 
 /// Whether a version is one of the last `shown`, and no pending one.

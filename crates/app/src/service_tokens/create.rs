@@ -48,6 +48,25 @@ struct Issuer<'a> {
     has_sudo: bool,
 }
 
+impl Issuer<'_> {
+    fn token_path(&self, role: &TokenRole) -> Result<TokenText, AppError> {
+        match &role.path_suffix {
+            Some(suffix) => text("path", &format!("{}/{suffix}", self.path)),
+            None => text("path", self.path),
+        }
+    }
+
+    /// Authentication enforces the CIDRs of all ancestors. A child copies its parent's so that lookups show them.
+    fn bound_cidrs(&self, role: TokenRole) -> Option<Vec<String>> {
+        match (self.kind, self.parent) {
+            (TokenKind::Child, Bearer::Service(parent)) if !role.is_orphan => {
+                parent.grant.allowed_ips.clone()
+            }
+            _ => role.token.allowed_ips,
+        }
+    }
+}
+
 impl ServiceTokens {
     /// Creates a token. `parent` is the caller's token.
     ///
@@ -145,7 +164,7 @@ impl ServiceTokens {
             policies,
             roles,
             created_at: now,
-            path: text("path", issuer.path)?,
+            path: issuer.token_path(&role)?,
             identity: display_name.clone(),
             display_name,
             metadata: TokenMetadata::parse(metadata)
@@ -161,7 +180,7 @@ impl ServiceTokens {
             period: limits.period,
             uses_max: limits.uses_max,
             parent: (!role.is_orphan).then(|| as_parent(issuer.parent)),
-            allowed_ips: role.token.allowed_ips,
+            allowed_ips: issuer.bound_cidrs(role),
             token_role: if let TokenKind::Role(name) = issuer.kind { Some(name.clone()) } else { None },
             groups: None,
         };

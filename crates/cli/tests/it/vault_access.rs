@@ -1,6 +1,7 @@
 //! Regression tests for ways in which a limited token gained or kept rights through the Vault API.
 
 mod capabilities;
+mod openbao_parity;
 mod renewal;
 mod token_limits;
 mod wrapping;

@@ -72,7 +72,12 @@ impl Metadata<'_> {
             custom_metadata: texts(&settings.custom_metadata),
             delete_version_after: duration::go(settings.delete_after.unwrap_or(Seconds::ZERO)),
             max_versions: shown_max(settings.versions_max),
-            oldest_version: versions.first().map_or(0, |version| version.number.get()),
+            // Zero until a version has been pruned.
+            oldest_version: versions
+                .first()
+                .map(|oldest| oldest.number.get())
+                .filter(|n| *n > 1)
+                .unwrap_or(0),
             updated_time: rfc3339(secret.updated_at),
             versions: versions
                 .iter()

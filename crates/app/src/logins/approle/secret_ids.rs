@@ -63,7 +63,10 @@ impl Logins {
             Some(chosen) => Zeroizing::new(chosen.to_owned()),
             None => Zeroizing::new(String::from_utf8_lossy(self.sealing.generate().expose()).into_owned()),
         };
-        let grant = self.secret_id_grant(&role, &input, &secret_id)?;
+        let mut grant = self.secret_id_grant(&role, &input, &secret_id)?;
+        if let Some(max_ttl) = self.settings.mount(name.mount())?.and_then(|mount| mount.max_ttl) {
+            grant.expires_at = grant.expires_at.map(|end| end.min(grant.created_at.plus(max_ttl)));
+        }
         let mac = self.grants.mac(&grant.granted()?)?;
         let (mount, role) = (name.mount().clone(), name.name().clone());
         let add = AddSecretId { mount, role, grant: grant.clone(), mac };

@@ -1,0 +1,72 @@
+//! Regression tests for faults that the differential test against OpenBao found.
+
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::{Api, token};
+use crate::vault::{ADMIN, expect};
+
+async fn look_up(api: &Api, auth: &Value) -> Value {
+    api.post(ADMIN, "auth/token/lookup", json!({"token": token(auth)}), 200).await["data"].take()
+}
+
+/// `bao kv get` failed with a one-use token, because its mount lookup spent the use.
+#[tokio::test]
+async fn mount_lookups_and_logins_spend_no_token_use() {
+    let api = Api::start().await;
+    api.limited(&[("secret/data/*", "read")]).await;
+    api.post(ADMIN, "secret/data/db", json!({"data": {}}), 200).await;
+    api.set("auth/approle/role/shop", json!({"role_id": "shop"})).await;
+    let auth = api.auth("auth/token/create", json!({"policies": "limited", "num_uses": 1})).await;
+    let once = token(&auth);
+    api.post(once, "auth/approle/login", api.secret_id(json!({})).await, 200).await;
+    api.post(once, "sys/wrapping/lookup", json!({"token": "unknown"}), 400).await;
+    for status in [200, 403] {
+        api.send(once, "GET", "sys/internal/ui/mounts/secret/db", Value::Null, status).await;
+        api.send(once, "GET", "secret/data/db", Value::Null, status).await;
+    }
+}
+
+/// A space before a name in `disallowed_policies` made the entry ineffective.
+#[tokio::test]
+async fn policy_names_in_lists_are_trimmed() {
+    let api = Api::start().await;
+    api.set("auth/token/roles/ci", json!({"disallowed_policies": [" ops"]})).await;
+    for name in ["ops", "ops "] {
+        api.post(ADMIN, "auth/token/create/ci", json!({"policies": [name]}), 400).await;
+    }
+    api.set("auth/approle/role/shop", json!({"role_id": "shop", "token_policies": [" ops"]})).await;
+    let auth = api.auth("auth/approle/login", api.secret_id(json!({})).await).await;
+    assert_eq!(auth["policies"], json!(["default", "ops"]));
+}
+
+#[tokio::test]
+async fn lookup_shows_the_path_suffix_and_inherited_cidrs() {
+    let api = Api::start().await;
+    api.set("auth/token/roles/ci", json!({"path_suffix": "rev-1", "token_bound_cidrs": "127.0.0.0/24"}))
+        .await;
+    let parent = api.auth("auth/token/create/ci", json!({})).await;
+    assert_eq!(look_up(&api, &parent).await["path"], "auth/token/create/ci/rev-1");
+    let child = api.post(token(&parent), "auth/token/create", json!({}), 200).await;
+    assert_eq!(look_up(&api, &child["auth"]).await["bound_cidrs"], json!(["127.0.0.0/24"]));
+}
+
+#[tokio::test]
+async fn the_tuned_maximum_bounds_the_ttl_of_a_secret_id() {
+    let api = Api::start().await;
+    api.set("auth/approle/role/shop", json!({})).await;
+    api.set("sys/auth/approle/tune", json!({"max_lease_ttl": 3600})).await;
+    for (requested, granted) in [(7200, 3600), (600, 600), (0, 0)] {
+        let made = api.post(ADMIN, "auth/approle/role/shop/secret-id", json!({"ttl": requested}), 200).await;
+        assert_eq!(made["data"]["secret_id_ttl"], granted);
+    }
+}
+
+/// A recipient that checks the creation path could not tell a wrapped list from a wrapped read.
+#[tokio::test]
+async fn the_creation_path_of_a_wrapped_list_ends_with_a_slash() {
+    let api = Api::start().await;
+    let request = api.0.request(Method::GET, "/v1/sys/policies/acl?list=true");
+    let wrapped = expect(request.header("x-vault-token", ADMIN).header("x-vault-wrap-ttl", "60"), 200).await;
+    assert_eq!(wrapped["wrap_info"]["creation_path"], "sys/policies/acl/");
+}
