@@ -35,7 +35,7 @@ class Server:
 
 
 @contextlib.contextmanager
-def openbao(home: Path, pki: Pki) -> Iterator[Server]:
+def openbao(home: Path, pki: Pki, settings: Mapping[str, str] | None = None) -> Iterator[Server]:
     """OpenBao's development server, in memory."""
     token = secrets.token_hex(16)
     for attempt in range(1, STARTS_MAX + 1):
@@ -50,7 +50,7 @@ def openbao(home: Path, pki: Pki) -> Iterator[Server]:
         command = [str(bao_program()), "server", "-dev", f"-config={configuration}", *options]
         address = f"http://127.0.0.1:{plain}"
         try:
-            with _running(command, {}, home, _started(address)):
+            with _running(command, settings or {}, home, _started(address)):
                 yield Server(address, f"https://127.0.0.1:{tls}", token)
                 return
         except StartError:
@@ -67,6 +67,7 @@ def vault(program: Path, home: Path, pki: Pki, *, with_tls: bool) -> Iterator[Se
         "VAULT_LOCAL_MASTER_KEY": base64.b64encode(secrets.token_bytes(32)).decode(),
         "VAULT_BOOTSTRAP_TOKEN": token,
         "VAULT_ALLOWED_IPS": "127.0.0.0/8",
+        "VAULT_READ_AUTH": "token",
         # The tests ask with wrong tokens, more often than the lockout allows.
         "VAULT_AUTH_MAX_FAILURES": "0",
         "VAULT_API_LISTEN": "127.0.0.1:0",

@@ -1,0 +1,76 @@
+"""The command line: `PYTHONPATH=compat python -m differential --help`."""
+
+import argparse
+import sys
+import time
+from pathlib import Path
+
+from . import environment, routes
+from .search import search
+from .session import Difference, Session, Statistics
+from .shrink import shrink
+from .step import Step, load, save
+
+TARGET = Path(__file__).resolve().parents[2] / "target"
+SHRINK_SECS_MAX = 60
+# A run of this length fails if its operations are too shallow to show much.
+DEPTH_CHECK_OPERATIONS_MIN = 2000
+ALLOWED_SHARE_MIN = 0.35
+
+
+def main() -> int:
+    arguments = _parser().parse_args()
+    if arguments.replay:
+        return _replay(arguments.program, load(arguments.replay))
+    if problems := routes.problems():
+        print(*problems, sep="\n")
+        return 1
+    statistics, failures = search(arguments.program, arguments.seed, arguments.operations)
+    print(statistics)
+    if failures:
+        _report(arguments.program, *failures[0])
+        return 1
+    if arguments.operations >= DEPTH_CHECK_OPERATIONS_MIN and statistics.allowed_share < ALLOWED_SHARE_MIN:
+        print("too few operations of limited tokens succeeded: check the generators")
+        return 1
+    return 0
+
+
+def _report(program: Path, seed: int, steps: list[Step], difference: Difference) -> None:
+    with environment.start(program) as (pair, _):
+        deadline = time.monotonic() + SHRINK_SECS_MAX
+
+        def fails(candidate: list[Step]) -> bool:
+            found = Session(pair, Statistics()).run(candidate) if time.monotonic() < deadline else None
+            return found is not None and found.signature == difference.signature
+
+        steps = shrink(steps, fails)
+    file = TARGET / f"differential/{seed}.jsonl"
+    save(steps, file)
+    print(f"\nshrunk to {len(steps)} steps; run them again with --replay {file}")
+    _replay(program, steps)
+
+
+def _replay(program: Path, steps: list[Step]) -> int:
+    with environment.start(program) as (pair, _):
+        session = Session(pair, Statistics())
+        difference = session.run(steps)
+    print(*session.steps, difference or "no unexplained difference", sep="\n")
+    return int(difference is not None)
+
+
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(
+        prog="differential",
+        description="Starts OpenBao and this vault, sends both the same random requests, and compares the responses.",
+        formatter_class=argparse.ArgumentDefaultsHelpFormatter,
+    )
+    parser.add_argument("--program", type=Path, default=TARGET / "debug/hyperion-vault", help="the vault's binary")
+    parser.add_argument("--seed", type=int, default=0, help="seed of the first sequence; later ones count up from it")
+    parser.add_argument("--operations", type=int, default=3500, help="run whole sequences until this many are done")
+    parser.add_argument("--replay", type=Path, help="run a saved sequence instead")
+    return parser
+
+
+if __name__ == "__main__":
+    sys.exit(main())

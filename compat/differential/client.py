@@ -1,0 +1,83 @@
+"""Sends steps to one server, translating between symbols and that server's credentials."""
+
+import json
+from collections.abc import Mapping
+from typing import Any
+
+from .connection import Connection
+from .step import ROOT, Object, Response, Step
+
+# Where a response contains a credential, and the kind of symbol that it gets.
+CREDENTIALS = (
+    ("auth", "client_token", "token"),
+    ("auth", "accessor", "token_accessor"),
+    ("wrap_info", "token", "wrapping"),
+    ("wrap_info", "accessor", "wrapping_accessor"),
+    ("data", "secret_id", "secret_id"),
+    ("data", "secret_id_accessor", "secret_id_accessor"),
+    ("data", "role_id", "role_id"),
+)
+
+
+class Client:
+    """Keeps one connection per source address. `send` and `receive` are separate so both servers work at once."""
+
+    def __init__(self, address: str, root_token: str) -> None:
+        self._address = address
+        self._root_token = root_token
+        self._connections: dict[str, Connection] = {}
+        self._values = {ROOT: root_token}
+        self._symbols = {root_token: ROOT}
+
+    def close(self) -> None:
+        """Drops all connections and symbols. The client can be used again."""
+        while self._connections:
+            self._connections.popitem()[1].close()
+        self._values = {ROOT: self._root_token}
+        self._symbols = {self._root_token: ROOT}
+
+    def call(self, step: Step) -> Response:
+        self.send(step)
+        return self.receive(step)
+
+    def send(self, step: Step) -> None:
+        method, query = step.method, step.query
+        if step.alternate_form and method == "LIST":
+            method, query = "GET", "list=true"
+        elif step.alternate_form and method == "POST":
+            method = "PUT"
+        target = f"/v1/{step.spelling or step.path}{'?' if query else ''}{query}"
+        body = "" if step.body is None else json.dumps(_substitute(step.body, self._values))
+        if step.source not in self._connections or self._connections[step.source].closed:
+            self._connections[step.source] = Connection(self._address, step.source)
+        self._connections[step.source].send(method, target, self._headers(step), body.encode())
+
+    def receive(self, step: Step) -> Response:
+        status, content = self._connections[step.source].receive()
+        body: Object = json.loads(content) if content.startswith(b"{") else {}
+        for section, field, kind in CREDENTIALS:
+            value = (body.get(section) or {}).get(field)
+            if value and value not in self._symbols:
+                symbol = f"${kind}:{step.number}"
+                self._symbols[value], self._values[symbol] = symbol, value
+        return Response(status, _substitute(body, self._symbols))
+
+    def _headers(self, step: Step) -> dict[str, str]:
+        headers = {"X-Vault-Request": "true"}
+        if token := self._values.get(step.caller, step.caller):
+            headers |= {"Authorization": f"Bearer {token}"} if step.alternate_form else {"X-Vault-Token": token}
+        if step.wrap_ttl:
+            headers["X-Vault-Wrap-TTL"] = step.wrap_ttl
+        if step.method == "PATCH":
+            headers["Content-Type"] = "application/merge-patch+json"
+        return headers
+
+
+def _substitute(value: Any, replacements: Mapping[str, str]) -> Any:
+    if isinstance(value, str):
+        return replacements.get(value, value)
+    if isinstance(value, dict):
+        return {key: _substitute(item, replacements) for key, item in value.items()}
+    if isinstance(value, list):
+        return [_substitute(item, replacements) for item in value]
+    return value

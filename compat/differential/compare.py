@@ -1,0 +1,74 @@
+"""Reduces a response to the properties that both servers must agree on."""
+
+import re
+from typing import Any
+
+from .step import HOUR_SECS, Exchange, Object, Response, Step
+
+# These describe the server itself, or an auth method of which only the access rules are tested.
+STATUS_ONLY = re.compile(r"sys/(health|seal-status|leader|mounts)|auth/token/accessors|auth/(jwt|kubernetes|cert)/.*")
+# Identifiers and descriptions that each server chooses itself, and OpenBao's fields for features that the vault lacks.
+IGNORED = frozenset(
+    {
+        *("accessor", "uuid", "description", "entity_id", "deprecation_status", "error"),
+        *("running_plugin_version", "current_metadata_version", "modified", "last_renewal", "last_renewal_time"),
+    }
+)
+# These count down while the test runs.
+REMAINING_SECS = frozenset({"ttl", "lease_duration"})
+# Lists whose order has no meaning.
+UNORDERED = re.compile(r".*(policies|policies_glob|cidrs|cidr_list)")
+ZERO_TIME = "0001-01-01T00:00:00Z"
+
+Mismatches = dict[str, tuple[Any, Any]]
+
+
+def mismatches(exchange: Exchange) -> Mismatches:
+    """Returns OpenBao's and the vault's value of each property that differs."""
+    openbao, vault = (_properties(exchange.step, response) for response in (exchange.openbao, exchange.vault))
+    if openbao["status"] != vault["status"]:
+        return {"status": exchange.statuses}
+    if openbao == vault:
+        return {}
+    pairs = {name: (openbao.get(name), vault.get(name)) for name in sorted(openbao | vault)}
+    return {name: pair for name, pair in pairs.items() if pair[0] != pair[1]}
+
+
+def _properties(step: Step, response: Response) -> Object:
+    # A warning turns 204 into 200, and warnings aren't compared.
+    properties: Object = {"status": 200 if response.ok else response.status}
+    if not STATUS_ONLY.fullmatch(step.path):
+        for section in ("data", "auth", "wrap_info"):
+            _flatten(section, response.section(section), properties)
+    if step.path.startswith("sys/polic"):
+        # OpenBao's counter for check-and-set of policies.
+        properties.pop("data.version", None)
+    if "data.keys" in properties and not step.path.startswith("secret/"):
+        properties["data.keys"] = sorted(properties["data.keys"])
+    return properties
+
+
+def _flatten(prefix: str, fields: Object, into: Object) -> None:
+    """Omits empty values, which clients treat as absent ones, except within a secret."""
+    for name, value in fields.items():
+        if name == "data" and value is not None:
+            into[f"{prefix}.{name}"] = value
+        elif not value or name in IGNORED:
+            continue
+        elif isinstance(value, dict):
+            _flatten(f"{prefix}.{name}", value, into)
+        else:
+            into[f"{prefix}.{name}"] = _normalize(name, value)
+
+
+def _normalize(name: str, value: Any) -> Any:
+    if name.endswith("_time") or name == "wrapped_accessor":
+        return value != ZERO_TIME
+    if name in REMAINING_SECS:
+        return round(value / HOUR_SECS) * HOUR_SECS
+    if name == "token_policies":
+        # OpenBao normalizes a role's policy names at login, the vault when it stores them.
+        return sorted({item.lower() for item in value})
+    if isinstance(value, list) and UNORDERED.fullmatch(name):
+        return sorted({item.removesuffix("/32") for item in value})
+    return value

@@ -1,0 +1,47 @@
+"""Reads by the root token after each step, so that a difference in state is reported at the step that caused it."""
+
+import re
+from collections.abc import Iterator
+
+from .step import ROOT, Exchange, Step
+from .world import World, subject
+
+# The path of a write, and the path that shows its result.
+READ_BACK = tuple(
+    (re.compile(written), read)
+    for written, read in (
+        (r"secret/\w+/(.+)", r"secret/metadata/\1"),
+        (r"(secret/config|sys/polic.+|sys/.+/tune|auth/token/roles/.+)", r"\1"),
+        (r"(auth/userpass/users/[^/]+).*", r"\1"),
+        (r"(auth/approle/role/[^/]+)", r"\1"),
+        (r"(auth/approle/role/[^/]+)(/role-id)?", r"\1/role-id"),
+    )
+)
+
+
+def probes(exchange: Exchange, world: World) -> Iterator[Step]:
+    step, response = exchange.step, exchange.openbao
+    for token in dict.fromkeys(_affected_tokens(exchange, world)):
+        yield Step("POST", "auth/token/lookup", {"token": token}, number=step.number)
+    if subject(step) in world.wrappings:
+        yield Step("POST", "sys/wrapping/lookup", {"token": subject(step)}, number=step.number)
+    secret_id = response.section("data").get("secret_id") or step.field("secret_id")
+    for role, secret_ids in world.secret_ids.items():
+        if secret_id in secret_ids and role in world.role_ids:
+            yield Step("POST", f"{role}/secret-id/lookup", {"secret_id": secret_id}, number=step.number)
+    if response.ok and step.method not in ("GET", "LIST"):
+        for written, read in READ_BACK:
+            if match := written.fullmatch(step.path):
+                yield Step("GET", match.expand(read), number=step.number)
+
+
+def _affected_tokens(exchange: Exchange, world: World) -> Iterator[str]:
+    step, response = exchange.step, exchange.openbao
+    if step.caller in world.tokens and world.issued[step.caller]["num_uses"]:
+        yield step.caller
+    if (token := response.section("auth").get("client_token")) and token != ROOT:
+        yield token
+    if response.ok and step.path.startswith("auth/token/revoke"):
+        yield from world.with_descendants({subject(step)})
+    if response.ok and step.method == "DELETE":
+        yield from world.with_descendants({token for token in world.tokens if world.source(token) == step.path})

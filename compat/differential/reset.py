@@ -1,0 +1,48 @@
+"""Returns a server to the state in which every sequence starts. This is much faster than restarting it."""
+
+from urllib.parse import quote
+
+from .client import Client
+from .step import Object, Step
+
+BUILT_IN_POLICIES = ("default", "root")
+
+
+class ResetError(Exception):
+    """A server refused a cleanup request."""
+
+
+def reset(client: Client) -> None:
+    client.close()
+    own = _call(client, "GET", "auth/token/lookup-self")["accessor"]
+    for accessor in _keys(client, "auth/token/accessors"):
+        if accessor != own:
+            # Fails if the token was revoked with its parent.
+            client.call(Step("POST", "auth/token/revoke-accessor", {"accessor": accessor}))
+    for mount in _call(client, "GET", "sys/auth"):
+        if mount != "token/":
+            _call(client, "DELETE", f"sys/auth/{mount.rstrip('/')}")
+    for folder in ("sys/policies/acl/", "auth/token/roles/", "secret/metadata/"):
+        _empty(client, folder)
+    _call(client, "POST", "secret/config", {"max_versions": 0, "cas_required": False, "delete_version_after": "0s"})
+    for mount in ("auth/token", "secret"):
+        _call(client, "POST", f"sys/mounts/{mount}/tune", {"default_lease_ttl": "768h", "max_lease_ttl": "768h"})
+
+
+def _empty(client: Client, folder: str) -> None:
+    for key in _keys(client, folder):
+        if key.endswith("/"):
+            _empty(client, folder + key)
+        elif key not in BUILT_IN_POLICIES:
+            _call(client, "DELETE", folder + key)
+
+
+def _keys(client: Client, folder: str) -> list[str]:
+    return list(_call(client, "LIST", folder).get("keys", []))
+
+
+def _call(client: Client, method: str, path: str, body: Object | None = None) -> Object:
+    response = client.call(Step(method, quote(path), body))
+    if not response.ok and (method, response.status) != ("LIST", 404):
+        raise ResetError(f"{method} {path} returned {response.status}: {response.error}")
+    return response.section("data")

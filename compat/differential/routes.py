@@ -1,0 +1,64 @@
+"""Compares the routes in the vault's source with those that have a generator."""
+
+import itertools
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+from .generators import AREAS
+
+SOURCE = Path(__file__).resolve().parents[2] / "crates/compat/src"
+METHODS = {"Read": "GET", "List": "LIST", "Write": "POST", "Patch": "PATCH", "Delete": "DELETE"}
+VERB = rf"\(\s*(?:Verb::)?({'|'.join(METHODS)}),\s*"
+# `row(Read, "/v1/sys/mounts/{}", …)` in route.rs.
+TABLE_ROW = re.compile(VERB + r'"/v1/(\w[^"]*)"')
+# `(Read, ["role", name]) => …` in the module of an auth method.
+MANAGEMENT_ARM = re.compile(VERB + r"\[([^\]]*)\]")
+# `(AuthMethod::AppRole, [LOGIN])` in auth.rs.
+LOGIN_ARM = re.compile(r"\(AuthMethod::(\w+), \[LOGIN([^\]]*)\]")
+
+EXEMPT = {
+    # OpenBao maps groups through its identity store instead.
+    "LIST auth/jwt/group",
+    *(f"{method} auth/jwt/group/{{}}" for method in ("GET", "POST", "DELETE")),
+    # These need an external issuer. The examples in compat/logins run them against both servers.
+    *(f"POST auth/{method}/login" for method in ("jwt", "kubernetes", "certificate")),
+    "POST auth/{}/oidc/auth_url",
+    "GET auth/{}/oidc/callback",
+}
+
+
+def generated() -> set[str]:
+    return {generator.route for area in AREAS for generator in area.generators}
+
+
+def problems(source: Path = SOURCE) -> list[str]:
+    """Checks both directions, so the test also fails if the source changes into a form that isn't recognized."""
+    served, covered = set(_served(source)), generated() | EXEMPT
+    return [f"{route} has no generator in compat/differential/generators" for route in sorted(served - covered)] + [
+        f"{route} was not found in {source}" for route in sorted(covered - served)
+    ]
+
+
+def _served(source: Path) -> Iterator[str]:
+    for verb, pattern in TABLE_ROW.findall(_code(source / "route.rs")):
+        yield f"{METHODS[verb]} {pattern.replace('{*}', '{}')}"
+    for module in (source / "auth").glob("*.rs"):
+        for verb, segments in MANAGEMENT_ARM.findall(_code(module)):
+            yield from _expand(f"{METHODS[verb]} auth/{module.stem}", segments)
+    dispatcher = _code(source / "auth.rs")
+    for method, segments in LOGIN_ARM.findall(dispatcher):
+        yield from _expand(f"POST auth/{method.lower()}/login", segments)
+    for verb, segments in MANAGEMENT_ARM.findall(dispatcher):
+        # The other arms only classify routes that were found above.
+        if "LOGIN" not in segments and ".." not in segments:
+            yield from _expand(f"{METHODS[verb]} auth", segments)
+
+
+def _expand(prefix: str, slice_pattern: str) -> Iterator[str]:
+    segments = (re.findall(r'"([^"]+)"', part) or ["{}"] for part in slice_pattern.split(",") if part.strip())
+    return ("/".join(path) for path in itertools.product([prefix], *segments))
+
+
+def _code(file: Path) -> str:
+    return file.read_text().partition("#[cfg(test)]")[0]

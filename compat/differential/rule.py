@@ -1,0 +1,87 @@
+"""The form of an entry in the list of deliberate differences, and the ways to continue a sequence after one."""
+
+import re
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from typing import Any
+
+from .step import ROOT, Exchange, Object, Step
+from .world import World, subject
+
+
+@dataclass(frozen=True)
+class Case:
+    """One property that differs, with OpenBao's and the vault's value."""
+
+    exchange: Exchange
+    world: World
+    name: str
+    openbao: Any
+    vault: Any
+
+    @property
+    def step(self) -> Step:
+        return self.exchange.step
+
+    def at(self, path: str) -> bool:
+        return re.fullmatch(path, self.step.path) is not None
+
+    def openbao_says(self, error: str) -> bool:
+        return self.name == "status" and re.search(error, self.exchange.openbao.error) is not None
+
+    def vault_says(self, error: str) -> bool:
+        return self.name == "status" and re.search(error, self.exchange.vault.error) is not None
+
+    def is_probe_after(self, error: str) -> bool:
+        return not self.step.route and re.search(error, self.world.last_error) is not None
+
+    def statuses(self, openbao: int, *vault: int) -> bool:
+        return self.name == "status" and self.openbao == openbao and self.vault in vault
+
+    @property
+    def token_role(self) -> Object:
+        """The settings of the token role with which the step creates a token, or an empty object."""
+        return (
+            self.world.settings.get(self.step.path.replace("/create/", "/roles/"), {})
+            if self.at("auth/token/create/.+")
+            else {}
+        )
+
+    @property
+    def source(self) -> Object:
+        """The current settings of the role or user of the token that the step acts on."""
+        return self.world.settings.get(self.world.source(subject(self.step)), {})
+
+
+# Returns the requests that make the states equal again when sent to both servers, or `None` to end the sequence.
+Recovery = Callable[[Case], list[Step] | None]
+
+
+@dataclass(frozen=True)
+class Rule:
+    name: str
+    applies: Callable[[Case], bool]
+    recovery: Recovery
+
+
+def state_is_equal(_: Case) -> list[Step]:
+    return []
+
+
+def end_sequence(_: Case) -> None:
+    return None
+
+
+def repeat_as_root(case: Case) -> list[Step]:
+    return [replace(case.step, caller=ROOT)]
+
+
+def discard(case: Case) -> list[Step]:
+    """Revokes the token and the secret ID that the step issued or acted on."""
+    step = case.step
+    issues = case.at(r"auth/token/create.*|auth/(approle|userpass)/.*")
+    token = f"${'wrapping' if step.wrap_ttl else 'token'}:{step.number}" if issues else subject(step)
+    body = {"secret_id": step.field("secret_id") or f"$secret_id:{step.number}"}
+    roles = case.world.role_ids if case.at("auth/approle/.*") else {}
+    revocation = Step("POST", "auth/token/revoke", {"token": token})
+    return [revocation, *(Step("POST", f"{role}/secret-id/destroy", body) for role in roles)]

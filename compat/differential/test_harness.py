@@ -1,0 +1,70 @@
+"""Tests of the harness itself. They need no server."""
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+from differential import routes
+from differential.compare import mismatches
+from differential.deliberate import RULES
+from differential.rule import Case
+from differential.sequence import generate
+from differential.shrink import shrink
+from differential.step import Exchange, Object, Response, Step, load, save
+from differential.world import World
+
+
+@pytest.mark.parametrize(
+    ("file", "code", "route"),
+    [
+        ("route.rs", 'row(Read, "/v1/secret/subkeys/{*}", O::ReadSubkeys),', "GET secret/subkeys/{}"),
+        ("auth/approle.rs", '(Write, ["role", name, "tidy"]) => tidy(),', "POST auth/approle/role/{}/tidy"),
+        ("auth.rs", "(AuthMethod::Ldap, [LOGIN, name]) => log_in(),", "POST auth/ldap/login/{}"),
+    ],
+)
+def test_a_route_without_a_generator_is_reported(tmp_path: Path, file: str, code: str, route: str) -> None:
+    shutil.copytree(routes.SOURCE, tmp_path, dirs_exist_ok=True)
+    (tmp_path / file).write_text(code + (tmp_path / file).read_text())
+    [problem] = routes.problems(tmp_path)
+    assert problem.startswith(f"{route} has no generator")
+
+
+def test_a_sequence_depends_on_its_seed_and_survives_saving(tmp_path: Path) -> None:
+    first, again, other = (list(generate(seed, World(), "")) for seed in (1, 1, 2))
+    save(first, tmp_path / "steps")
+    assert load(tmp_path / "steps") == again != other
+
+
+def test_shrinking_keeps_only_the_steps_and_fields_that_matter() -> None:
+    def fails(steps: list[Step]) -> bool:
+        return any(step.number == 17 and step.field("ttl") for step in steps)
+
+    steps = [Step("POST", "a", {"ttl": 1, "period": 2}, spelling="A", number=number) for number in range(50)]
+    assert shrink(steps, fails) == [Step("POST", "a", {"ttl": 1}, number=17), Step("POST", "a", {}, number=49)]
+
+
+def _unexplained(path: str, openbao: Response, vault: Response) -> bool:
+    exchange = Exchange(Step("POST", path), openbao, vault)
+    cases = (Case(exchange, World(), name, *values) for name, values in mismatches(exchange).items())
+    return any(not any(rule.applies(case) for rule in RULES) for case in cases)
+
+
+@pytest.mark.parametrize("path", ["auth/token/create/ci", "auth/approle/login", "auth/token/renew"])
+@pytest.mark.parametrize(
+    "wider", [{"policies": ["a", "b"]}, {"lease_duration": 7200}, {"num_uses": 3}, {"orphan": True}]
+)
+def test_a_token_with_more_rights_is_a_difference(path: str, wider: Object) -> None:
+    auth = {"policies": ["a"], "lease_duration": 3600, "num_uses": 2}
+    assert _unexplained(path, Response(200, {"auth": auth}), Response(200, {"auth": auth | wider}))
+
+
+@pytest.mark.parametrize("status", [400, 403, 500])
+def test_accepting_a_refused_request_is_a_difference(status: int) -> None:
+    for route in routes.generated():
+        assert _unexplained(route.split()[1], Response(status, {}), Response(200, {})), route
+
+
+def test_elapsed_time_is_no_difference() -> None:
+    early, late = (Response(200, {"data": {"ttl": ttl}}) for ttl in (3600, 3000))
+    assert not _unexplained("auth/token/lookup", early, late)

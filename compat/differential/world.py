@@ -1,0 +1,120 @@
+"""What exists during a sequence, learned from the responses. It guides generation and narrows the exceptions."""
+
+from dataclasses import dataclass, field
+from ipaddress import ip_address, ip_network
+
+from .step import ROOT, Exchange, Object, Response, Step
+
+
+@dataclass
+class World:
+    # Credentials that are probably still valid, by symbol.
+    tokens: list[str] = field(default_factory=list)
+    wrappings: list[str] = field(default_factory=list)
+    # Tokens and wrapping tokens that were revoked or used up.
+    stale: list[str] = field(default_factory=list)
+    # The `auth` section with which each token was issued.
+    issued: dict[str, Object] = field(default_factory=dict)
+    # The step that issued each token.
+    origins: dict[str, Step] = field(default_factory=dict)
+    # Tokens whose role or user was deleted after the login.
+    sourceless: set[str] = field(default_factory=set)
+    # Callers of requests that got 403.
+    refused: set[str] = field(default_factory=set)
+    # The number of the last step that wrote to each role or user.
+    written: dict[str, int] = field(default_factory=dict)
+    # OpenBao's error for the last operation. Probes don't count.
+    last_error: str = ""
+    # The last lookup of each token. From the vault, because OpenBao omits limits that come from a token role.
+    lookups: dict[str, Object] = field(default_factory=dict)
+    # What the root token last read at each path below `auth/`.
+    settings: dict[str, Object] = field(default_factory=dict)
+    # By the path of their AppRole role.
+    role_ids: dict[str, str] = field(default_factory=dict)
+    secret_ids: dict[str, list[str]] = field(default_factory=dict)
+    # The names and numbers of KV versions that were undeleted.
+    undeleted: set[tuple[str, str]] = field(default_factory=set)
+    version_limit_changed: bool = False
+
+    def observe(self, exchange: Exchange) -> None:
+        step, response = exchange.step, exchange.openbao
+        if response.ok:
+            self._add(step, response)
+            self._note_kv_change(step)
+        if response.status == 403:
+            self.refused.add(step.caller)
+        if step.path == "auth/token/lookup" and exchange.vault.ok:
+            self.lookups[subject(step)] = exchange.vault.section("data")
+        if step.path == "auth/token/lookup" and step.caller == ROOT and not response.ok:
+            self.retire(subject(step))
+        if step.route:
+            self.last_error = response.error
+        if step.path in ("sys/wrapping/unwrap", "sys/wrapping/rewrap") and response.ok:
+            self.retire(subject(step))
+
+    def source(self, token: str) -> str:
+        """Returns the path of the role or user that a token was issued for, or an empty string."""
+        path = self.origins[token].path if token in self.origins else ""
+        if path == "auth/approle/login":
+            return f"auth/approle/role/{self.issued[token]['metadata']['role_name']}"
+        source = path.replace("/create/", "/roles/").replace("/login/", "/users/")
+        return "" if source == path else source
+
+    def source_changed(self, token: str) -> bool:
+        return token in self.origins and self.written.get(self.source(token), 0) > self.origins[token].number
+
+    def ancestor_excludes(self, token: str, address: str) -> bool:
+        while token in self.origins and not self.issued[token]["orphan"]:
+            token = self.origins[token].caller
+            if not covers(self.lookups.get(token, {}).get("bound_cidrs"), address):
+                return True
+        return False
+
+    def with_descendants(self, tokens: set[str]) -> list[str]:
+        """Returns these tokens and all that were created from them, orphans included, in the order of creation."""
+        family = set(tokens)
+        for token, origin in self.origins.items():
+            # The creator of an unwrapped token is unknown.
+            if origin.caller in family or (family and origin.path == "sys/wrapping/unwrap"):
+                family.add(token)
+        return [token for token in self.tokens if token in family]
+
+    def _add(self, step: Step, response: Response) -> None:
+        auth, data = response.section("auth"), response.section("data")
+        if (token := auth.get("client_token")) and token not in self.issued:
+            self.issued[token] = auth
+            self.origins[token] = step
+            self.tokens.append(token)
+        if step.method == "DELETE" and not step.path.startswith("auth/token/"):
+            self.sourceless |= {token for token in self.tokens if self.source(token) == step.path}
+        if step.method == "GET" and step.caller == ROOT and step.path.startswith("auth/"):
+            self.settings[step.path] = data
+        if wrapping := response.section("wrap_info").get("token"):
+            self.wrappings.append(wrapping)
+        if step.method == "POST":
+            self.written[step.path.removesuffix("/policies")] = step.number
+        role = step.path.rpartition("/")[0]
+        if "role_id" in data:
+            self.role_ids[role] = data["role_id"]
+        if "secret_id" in data:
+            self.secret_ids.setdefault(role, []).append(data["secret_id"])
+
+    def _note_kv_change(self, step: Step) -> None:
+        self.version_limit_changed |= step.field("max_versions") is not None
+        if (name := step.path.removeprefix("secret/undelete/")) != step.path:
+            self.undeleted |= {(name, str(version)) for version in step.field("versions")}
+
+    def retire(self, symbol: str) -> None:
+        for valid in (self.tokens, self.wrappings):
+            if symbol in valid:
+                valid.remove(symbol)
+                self.stale.append(symbol)
+
+
+def covers(cidrs: list[str] | None, address: str) -> bool:
+    return not cidrs or any(ip_address(address) in ip_network(cidr) for cidr in cidrs)
+
+
+def subject(step: Step) -> str:
+    """Returns the token that a step acts on: the one that its body names, or else the caller's."""
+    return str(step.field("token") or step.field("accessor") or step.caller).replace("_accessor:", ":")
