@@ -249,7 +249,16 @@ fn open_read_only(path: &Path) -> io::Result<Option<Box<dyn StorageBackend>>> {
     Ok(Some(Box::new(OverlayBackend::new(Arc::new(backend))?)))
 }
 
+/// The file's device and inode numbers.
 fn inode(path: &Path) -> io::Result<Option<(u64, u64)>> {
+    // Once a file's timestamps have been read, Linux updates them on its next write, which slows the following sync.
+    #[cfg(target_os = "linux")]
+    {
+        use rustix::fs::{AtFlags, CWD, StatxFlags, makedev, statx};
+        if let Ok(file) = statx(CWD, path, AtFlags::empty(), StatxFlags::INO) {
+            return Ok(Some((makedev(file.stx_dev_major, file.stx_dev_minor), file.stx_ino)));
+        }
+    }
     Ok(if_found(fs::metadata(path))?.map(|metadata| (metadata.dev(), metadata.ino())))
 }
 
