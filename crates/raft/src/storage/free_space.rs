@@ -10,6 +10,7 @@ use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::disk::Disk;
+use crate::limits::PROPOSAL_BYTES_MAX;
 use crate::state::flush_bytes_max;
 use crate::stats::StorageStats;
 
@@ -27,12 +28,18 @@ pub(crate) struct FreeSpace {
     stats: Arc<StorageStats>,
     left_bytes: AtomicU64,
     is_full: AtomicBool,
+    is_low: AtomicBool,
 }
 
 impl FreeSpace {
     /// Nothing is free before the first [`FreeSpace::measure`].
     pub(crate) fn new(stats: Arc<StorageStats>) -> FreeSpace {
-        FreeSpace { stats, left_bytes: AtomicU64::new(0), is_full: AtomicBool::new(false) }
+        FreeSpace {
+            stats,
+            left_bytes: AtomicU64::new(0),
+            is_full: AtomicBool::new(false),
+            is_low: AtomicBool::new(false),
+        }
     }
 
     /// Takes the space for a proposal of this many bytes; `false` when there is none.
@@ -47,12 +54,19 @@ impl FreeSpace {
         self.is_full.load(Ordering::Relaxed)
     }
 
+    /// Whether the last measurement left too little for the largest proposal.
+    pub(crate) fn is_low(&self) -> bool {
+        self.is_low.load(Ordering::Relaxed)
+    }
+
     /// Asks the disk. One that can't tell counts as empty: writing will tell.
     pub(crate) fn measure(&self, disk: &dyn Disk) {
         let free = disk.free_bytes().unwrap_or(u64::MAX);
         let state_bytes = self.stats.state_file_bytes.get();
         let reserve = DISK_RESERVE_BYTES.saturating_add(flush_bytes_max(state_bytes));
         self.left_bytes.store(free.saturating_sub(reserve), Ordering::Relaxed);
+        let largest = (PROPOSAL_BYTES_MAX as u64).saturating_mul(DISK_BYTES_PER_BYTE);
+        self.is_low.store(free.saturating_sub(reserve) < largest, Ordering::Relaxed);
         self.set_full(free, reserve);
     }
 

@@ -42,7 +42,8 @@ async fn the_log_returns_its_space_when_the_disk_is_nearly_full() {
     }
     node.propose(create(2, 10)).await.unwrap();
     let expected = rows(&node.view());
-    disk.set_free_bytes(30 * MIB);
+    // Just above the reserve: large writes are refused, so the disk never becomes full.
+    disk.set_free_bytes(38 * MIB);
     until("the log shrinks", async || (node.stats().log_file_bytes.get() < 2 * MIB).then_some(())).await;
     node.shutdown().await.unwrap();
     let node = disk.start(config()).await;

@@ -20,6 +20,8 @@ use crate::types::TypeConfig;
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// A requested snapshot may be postponed for lack of space. The request is repeated after this time.
 const SNAPSHOT_RETRY: Duration = Duration::from_secs(2);
+/// On a nearly full disk every write makes a snapshot due. This limits their rate.
+const LOW_SPACE_PAUSE: Duration = Duration::from_secs(1);
 
 pub(super) struct Compaction {
     pub(super) raft: Raft,
@@ -52,12 +54,15 @@ impl Compaction {
         let Ok(snapshot_bytes) = blocking(move || snapshots.newest_bytes()).await else {
             return Err(Fatal::Stopped);
         };
-        let limit = if self.free_space.is_full() { 0 } else { self.snapshot_every_bytes.max(snapshot_bytes) };
+        let limit = if self.free_space.is_low() { 0 } else { self.snapshot_every_bytes.max(snapshot_bytes) };
         if let Some(index) = snapshot.and_then(|last| self.log.purge_point(last.index, limit / 2)) {
             self.raft.trigger().purge_log(index).await?;
         }
         let uncovered = snapshot.map_or(0, |last| last.index.saturating_add(1));
         if applied.is_some_and(|applied| self.log.bytes_between(uncovered, applied.index) > limit) {
+            if limit == 0 {
+                sleep(LOW_SPACE_PAUSE).await;
+            }
             self.snapshots.set_due();
             self.raft.trigger().snapshot().await?;
             let wait = self.raft.wait(Some(SNAPSHOT_RETRY));
