@@ -84,7 +84,7 @@ struct TailArgs {
     /// How many
     #[arg(short = 'n', long, value_name = "COUNT", default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..=1_000))]
     lines: u16,
-    /// Only of this token, or system:<worker>
+    /// Only of this token, or `system:<worker>`
     #[arg(long)]
     actor: Option<String>,
     /// Only about this secret, role or token

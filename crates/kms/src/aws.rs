@@ -1,7 +1,7 @@
 //! AWS KMS, by its official SDK. A key is asked for in the region that its name says, or at a replica near by.
 //!
 //! By which credentials it is asked, where and through which endpoint is the SDK's own matter: it reads `AWS_*`, the profile,
-//! or the machine's metadata service. What it retries by itself is turned off; [`RetryingKeyProvider`](crate::ResilientKeys) does
+//! or the machine's metadata service. What it retries by itself is turned off; [`RetryingKeyProvider`](crate::RetryingKeyProvider) does
 //! that for every provider.
 
 mod credentials;
