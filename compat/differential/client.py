@@ -57,7 +57,8 @@ class Client:
         body: Object = json.loads(content) if content.startswith(b"{") else {}
         for section, field, kind in CREDENTIALS:
             value = (body.get(section) or {}).get(field)
-            if value and value not in self._symbols:
+            # A custom secret ID can be issued again, and then gets a new symbol.
+            if value and (value not in self._symbols or value == step.field(field)):
                 symbol = f"${kind}:{step.number}"
                 self._symbols[value], self._values[symbol] = symbol, value
         return Response(status, _substitute(body, self._symbols))
