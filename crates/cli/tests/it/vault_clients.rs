@@ -12,6 +12,7 @@ fn python() -> Command {
     python
 }
 
+#[expect(clippy::print_stdout, reason = "a long run reports its statistics")]
 fn assert_succeeds(command: &mut Command) {
     let (succeeded, output) = said(command);
     assert!(succeeded, "{output}");
