@@ -96,7 +96,7 @@ fn a_deleted_secret_leaves_its_name_and_comes_back_as_it_was() {
     vault.create_as("db/pw", 1, |create| create.grace_period = Seconds::new(60)).unwrap();
     vault.create("db/pw2", 9).unwrap();
     (2..=3).for_each(|mark| drop(vault.write("db/pw", mark).unwrap()));
-    let (before, accepted) = (vault.rows.clone(), vault.accepted("db/pw"));
+    let (mut before, accepted) = (vault.rows.clone(), vault.accepted("db/pw"));
     let hidden = vault.hide("db/pw").unwrap();
     vault.check();
     assert_eq!((vault.names(), vault.deleted("db/pw")), (vec!["db/pw2".to_owned()], vec![hidden.clone()]));
@@ -106,6 +106,8 @@ fn a_deleted_secret_leaves_its_name_and_comes_back_as_it_was() {
     );
     assert_eq!(kept.hidden.unwrap().by, Some(Author::parse("ada").unwrap()));
     vault.undelete(&hidden).unwrap();
+    // Hiding and undeleting each advance the revision.
+    (0..2).for_each(|_| meta::advance_settings_revision(&mut before).unwrap());
     assert_eq!((vault.rows == before, vault.accepted("db/pw")), (true, accepted));
 }
 
@@ -167,7 +169,7 @@ fn a_deleted_secret_is_removed_for_good_when_its_time_is_over_and_not_before() {
     assert_eq!(vault.purge(), [hidden]);
     assert!(vault.purge().is_empty());
     vault.check();
-    assert_eq!(vault.rows.len(), empty);
+    assert_eq!(vault.rows.len(), empty + 1, "only the settings revision remains");
 }
 
 /// All nodes would wait for as long as it takes to write it.
