@@ -147,7 +147,9 @@ def tuning_needs_sudo(case: Case) -> bool:
 
 @_rule()
 def own_token(case: Case) -> bool:
-    """`read` allows `lookup-self` by POST too, and a token's last use can query its capabilities."""
+    """`read` allows `lookup-self` by POST too, and a token's last use can query its capabilities or revoke it."""
+    if case.at("auth/token/revoke-accessor") and subject(case.step) == case.step.caller:
+        return case.statuses(400, 204) and case.openbao_says("token not found")
     if case.step.route == "POST auth/token/lookup-self":
         return case.statuses(403, 200) and case.openbao_says("error occurred")
     return case.at("sys/capabilities-self") and case.statuses(400, 200) and case.openbao_says("invalid token")
