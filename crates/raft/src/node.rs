@@ -92,7 +92,7 @@ impl Node {
     /// the future doesn't take the command back.
     ///
     /// # Errors
-    /// [`ProposeError`], within [`PROPOSE_TIMEOUT`](crate::PROPOSE_TIMEOUT).
+    /// [`ProposeError`], within [`PROPOSE_TIMEOUT`].
     pub fn propose(&self, command: Command) -> BoxFuture<'_, Result<Applied, ProposeError>> {
         Box::pin(self.proposer.propose(command))
     }
@@ -148,7 +148,7 @@ impl Node {
     /// acknowledged, by whichever node, before this was called. Answers the index that this is.
     ///
     /// # Errors
-    /// [`ProposeError`], within [`PROPOSE_TIMEOUT`](crate::PROPOSE_TIMEOUT) and a little.
+    /// [`ProposeError`], within [`PROPOSE_TIMEOUT`] and a little.
     pub fn barrier(&self) -> BoxFuture<'_, Result<u64, ProposeError>> {
         let reached = async {
             let index = self.read_index.get().await?;

@@ -77,7 +77,7 @@ pub enum Tag {
 }
 
 impl Tag {
-    /// The tables that make up the content: see [`bank`](super::bank).
+    /// The tables that make up the content: see [`slot`](super::slot).
     const SLOTTED: [Tag; 24] = [
         Tag::Secrets,
         Tag::Versions,
