@@ -1,4 +1,4 @@
-//! Consensus in memory: nodes that share a log, of which a test says who leads, what has a quorum and who lags behind.
+//! An in-memory consensus implementation in which tests control leadership, quorum and replication lag.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,17 +12,17 @@ use hyperion_vault_core::state::{Command, Outcome, Proposal, apply};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_fixtures::clock::START_MS;
 
-/// Rows as the disk has them.
+/// Encoded rows, as stored on disk.
 pub type Table = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// No member's.
+/// A node ID that belongs to no member.
 const NOBODY: u64 = 0;
 
-/// One node's part in consensus. What is said of the cluster counts for all of its members.
+/// One node of a mock cluster. Leadership and quorum settings are shared by all members.
 pub struct Member {
     id: u64,
     cluster: Arc<Cluster>,
-    /// What this node has seen; without it, it sees everything at once.
+    /// The local state of a lagging node. If `None`, the node sees every change immediately.
     seen: Option<Mutex<Applied>>,
     barriers: AtomicU64,
 }
@@ -30,21 +30,21 @@ pub struct Member {
 struct Cluster {
     applied: Mutex<Applied>,
     leader: AtomicU64,
-    /// Changes that have a quorum yet; without a number all do.
+    /// Number of proposals accepted before quorum is lost. `None` means unlimited.
     changes_left: Mutex<Option<usize>>,
     before_change: Mutex<Option<Box<dyn Fn() + Send>>>,
-    /// The rows after each change, where a test wants them.
+    /// Snapshots taken after each change, if enabled.
     kept: Mutex<Option<Vec<Arc<Table>>>>,
 }
 
-/// The state, and the entry of the log that made it so.
+/// The state and its last applied log index.
 #[derive(Clone, Default)]
 struct Applied {
     rows: Arc<Table>,
     index: u64,
 }
 
-/// Node 1, which is alone and leads.
+/// Creates a single-node cluster with node 1 as leader.
 impl Default for Member {
     fn default() -> Member {
         let cluster = Cluster {
@@ -59,31 +59,30 @@ impl Default for Member {
 }
 
 impl Member {
-    /// Another node of the same cluster.
+    /// Returns another node in the same cluster.
     #[must_use]
     pub fn peer(&self, id: u64) -> Member {
         Member { id, cluster: Arc::clone(&self.cluster), seen: None, barriers: AtomicU64::new(0) }
     }
 
-    /// The same node, which from now on sees what others change only when it has to: by a barrier, or by having a
-    /// change of its own applied.
+    /// Makes this node lag. It then catches up only on a read barrier or when its own proposal is applied.
     #[must_use]
     pub fn lagging(self) -> Member {
         let seen = self.cluster.applied.lock().unwrap().clone();
         Member { seen: Some(Mutex::new(seen)), ..self }
     }
 
-    /// Lets this node lead. No other one does then.
+    /// Makes this node the leader.
     pub fn lead(&self) {
         self.cluster.leader.store(self.id, Ordering::Relaxed);
     }
 
-    /// Another node leads, and nobody asks it for anything; or this one does.
+    /// Makes this node a follower if `follows` is true, otherwise the leader.
     pub fn follows(&self, follows: bool) {
         self.cluster.leader.store(if follows { NOBODY } else { self.id }, Ordering::Relaxed);
     }
 
-    /// The quorum is lost after so many changes, or never.
+    /// Loses quorum after the given number of proposals. `None` restores quorum.
     pub fn lose_quorum_after(&self, changes: Option<usize>) {
         *self.cluster.changes_left.lock().unwrap() = changes;
     }
@@ -92,22 +91,22 @@ impl Member {
         self.lose_quorum_after((!has).then_some(0));
     }
 
-    /// Calls this when a change is proposed, before anything comes of it.
+    /// Sets a hook that runs before each proposal is processed.
     pub fn before_change(&self, call: impl Fn() + Send + 'static) {
         *self.cluster.before_change.lock().unwrap() = Some(Box::new(call));
     }
 
-    /// How often this node made sure that it is not behind.
+    /// Returns the number of read barriers this node has requested.
     pub fn barriers(&self) -> u64 {
         self.barriers.load(Ordering::Relaxed)
     }
 
-    /// Makes a change past all nodes.
+    /// Applies a command directly to the shared state, bypassing the quorum check.
     pub fn apply(&self, command: Command) -> Outcome {
         let cluster = &*self.cluster;
         let mut applied = cluster.applied.lock().unwrap();
         let rows: &mut Table = Arc::make_mut(&mut applied.rows);
-        // No two changes are of one moment.
+        // Keep timestamps strictly increasing.
         let stamp = START_MS.max(meta::clock(rows).unwrap().as_unix_ms() + 1);
         let proposal = Proposal { stamp: Timestamp::from_unix_ms(stamp), command, origin: None };
         let outcome = apply(&proposal, rows).unwrap();
@@ -118,27 +117,27 @@ impl Member {
         outcome
     }
 
-    /// An entry of the log that changes no row.
+    /// Advances the applied index without changing any rows.
     pub fn apply_nothing(&self) {
         self.cluster.applied.lock().unwrap().index += 1;
     }
 
-    /// A copy of all rows.
+    /// Returns a copy of all rows.
     pub fn rows(&self) -> Table {
         Table::clone(&self.cluster.applied.lock().unwrap().rows)
     }
 
-    /// Puts other rows in their place, as anybody with access to the disk can.
+    /// Replaces all rows, simulating direct modification of the disk.
     pub fn overwrite(&self, rows: Table) {
         self.cluster.applied.lock().unwrap().rows = Arc::new(rows);
     }
 
-    /// Keeps the rows as they are after each change from now on.
+    /// Starts taking a snapshot after each change.
     pub fn keep_changes(&self) {
         self.cluster.kept.lock().unwrap().get_or_insert_default();
     }
 
-    /// What was kept.
+    /// Returns the snapshots taken since `keep_changes` was called.
     pub fn kept(&self) -> Vec<Arc<Table>> {
         self.cluster.kept.lock().unwrap().clone().expect("`keep_changes` comes first")
     }

@@ -1,4 +1,4 @@
-//! The use case of the nodes' anchored audit heads.
+//! Reads the audit log heads that nodes have anchored in the replicated state.
 
 use std::sync::Arc;
 
@@ -8,7 +8,6 @@ use hyperion_vault_core::state::table::audit_heads::{self, AnchoredHead};
 use crate::error::AppError;
 use crate::replica::Replica;
 
-/// Reads what was anchored.
 pub struct AuditHeads {
     replica: Arc<Replica>,
 }
@@ -19,10 +18,7 @@ impl AuditHeads {
         AuditHeads { replica }
     }
 
-    /// The kept heads of each node, by node, the oldest first.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Returns the retained heads grouped by node, oldest first.
     pub fn all(&self, _: AdminPermit) -> Result<Vec<Vec<AnchoredHead>>, AppError> {
         let view = self.replica.view();
         let nodes = audit_heads::nodes(&*view)?.into_iter();

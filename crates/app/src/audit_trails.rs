@@ -1,7 +1,7 @@
-//! The audit trails of all nodes as one: each node keeps its own, and answers the others from it.
+//! Searches the audit logs of all nodes and merges the results.
 //!
-//! What is asked and answered travels as JSON, as the records stand in the trail. The node that a person asks has checked
-//! what they may see; another node answers members of the cluster alone.
+//! Nodes exchange queries and records as JSON. The node that receives the client's request authorizes it; its peers
+//! accept queries only from cluster members.
 
 mod cursor;
 mod own;
@@ -21,21 +21,21 @@ pub use own::OwnTrail;
 use crate::error::AppError;
 use crate::ports::Peers;
 
-/// A node that hasn't answered within this is named as silent.
+/// A node that does not respond within this time is reported as unreachable.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(3);
 
-/// What the trails hold of what was asked for.
+/// One page of search results.
 #[derive(Debug, Default)]
 pub struct FoundRecords {
-    /// The newest first. Each says its node.
+    /// Matching records from all nodes, newest first.
     pub records: Vec<Record>,
-    /// Where to go on; absent at the end of all trails.
+    /// Cursor for the next page, or `None` if all logs are exhausted.
     pub next: Option<Cursor>,
-    /// The nodes that didn't answer: what they have is missing.
+    /// Nodes that did not respond. Their records are missing from the results.
     pub silent: Vec<u64>,
 }
 
-/// What one node asks of another.
+/// An audit query sent to another node.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Question {
@@ -47,26 +47,26 @@ enum Question {
     },
 }
 
-/// How far back a trail is looked through for records that are rare.
+/// How far back to scan a log when few records match.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Depth {
-    /// As little as one look takes.
+    /// Scan a single page.
     Lately,
-    /// So far that somebody who pages through it isn't kept waiting.
+    /// Scan several pages, bounded to keep interactive paging responsive.
     #[default]
     Far,
 }
 
-/// What one trail holds, the newest first.
+/// One page of a single node's log, newest first.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct TrailPage {
     records: Vec<Record>,
-    /// Where to go on; absent at its end.
+    /// Exclusive upper bound of the next page, or `None` at the end of the log.
     next_before: Option<u64>,
 }
 
-/// The trails of the cluster, as this node reaches them.
+/// Queries the local audit log and those of all peers.
 pub struct AuditTrails {
     own: OwnTrail,
     peers: Arc<dyn Peers>,
@@ -79,10 +79,10 @@ impl AuditTrails {
         AuditTrails { own: OwnTrail::new(own), peers, node_id }
     }
 
-    /// The newest records of all nodes that match, from where `cursor` left off.
+    /// Returns the newest matching records from all nodes, starting at `cursor`.
     ///
     /// # Errors
-    /// [`AppError::Unavailable`] when this node's own trail can't be read.
+    /// [`AppError::Unavailable`] if the local log cannot be read.
     pub async fn search(
         &self,
         _: AdminPermit,
@@ -92,27 +92,17 @@ impl AuditTrails {
         self.of_all(query, cursor, Depth::Far).await
     }
 
-    /// The newest records of all nodes that match, as far as they are from lately: what a screen shows beside other
-    /// things, and asks for often.
-    ///
-    /// # Errors
-    /// As [`AuditTrails::search`].
+    /// Searches only recent records, which is cheap enough for the web UI to do on every page load.
     pub async fn lately(&self, permit: AdminPermit, query: &Query) -> Result<Vec<Record>, AppError> {
         Ok(self.found_lately(permit, query).await?.records)
     }
 
-    /// The same, with what tells whether there may be more: older ones, or those of a silent node.
-    ///
-    /// # Errors
-    /// As [`AuditTrails::search`].
+    /// Searches recent records, and also reports whether older records remain or a node did not respond.
     pub async fn found_lately(&self, _: AdminPermit, query: &Query) -> Result<FoundRecords, AppError> {
         self.of_all(query, &Cursor::default(), Depth::Lately).await
     }
 
-    /// What somebody read lately, for that very person.
-    ///
-    /// # Errors
-    /// As [`AuditTrails::search`].
+    /// Returns the recent secret reads of `actor`. Takes no permit, so `actor` must be the caller.
     pub async fn read_by(&self, actor: &str, limit: usize) -> Result<Vec<Record>, AppError> {
         let actor = Some(actor.to_owned());
         let query = Query { actor, actions: vec![Action::SecretRead], limit, ..Query::default() };

@@ -1,4 +1,4 @@
-//! Reading and writing what mounts, login methods and their roles are set to. A row that isn't what the vault wrote says nothing.
+//! Stores the settings of mounts, auth methods and their roles. Rows that fail MAC verification are rejected.
 
 mod authorized;
 
@@ -15,12 +15,12 @@ use crate::error::AppError;
 use crate::grants::GrantVerifier;
 use crate::replica::{ChangeError, Replica};
 
-/// Settings read from the state at once.
+/// Page size for scanning settings.
 const PAGE_SETTINGS: usize = 1_000;
-/// How often a setting is made anew because another node changed it meanwhile.
+/// Maximum attempts at a write that conflicts with concurrent changes.
 const PUT_TRIES_MAX: usize = 5;
 
-/// What the use cases of mounts and login methods read and write their settings by.
+/// Settings storage shared by mounts and auth methods.
 pub struct AuthSettings {
     replica: Arc<Replica>,
     grants: Arc<GrantVerifier>,
@@ -33,7 +33,7 @@ impl AuthSettings {
     }
 
     /// # Errors
-    /// [`AppError::Internal`] for a row that was altered.
+    /// [`AppError::Internal`] if the row was tampered with.
     pub(crate) fn get(
         &self,
         mount: &AuthName,
@@ -61,10 +61,7 @@ impl AuthSettings {
         Ok(self.get(mount, S::KIND, name)?.and_then(S::of))
     }
 
-    /// The names of all settings of a kind, in order.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Returns the sorted names of all settings of one kind.
     pub(crate) fn names(&self, mount: &AuthName, kind: AuthKind) -> Result<Vec<String>, AppError> {
         let view = self.replica.view();
         let (mut names, mut last) = (Vec::new(), None);
@@ -76,10 +73,7 @@ impl AuthSettings {
         }
     }
 
-    /// Every mount of a login method that was enabled, by name.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Returns all enabled auth mounts, sorted by name.
     pub(crate) fn mounts(&self) -> Result<Vec<StoredSetting>, AppError> {
         let view = self.replica.view();
         let (mut mounts, mut last) = (Vec::new(), None);
@@ -123,10 +117,7 @@ impl AuthSettings {
         Err(AppError::unavailable("the setting is being changed by many at once", "settings conflict"))
     }
 
-    /// Deletes a setting, if there is one.
-    ///
-    /// # Errors
-    /// [`AppError`] when the cluster can't take a change.
+    /// Deletes a setting if it exists.
     async fn remove(
         &self,
         mount: &AuthName,
@@ -145,10 +136,7 @@ impl AuthSettings {
     }
 }
 
-/// The name of a mount, role or user.
-///
-/// # Errors
-/// [`AppError::Invalid`].
+/// Parses the name of a mount, role or user.
 pub fn auth_name(text: &str) -> Result<AuthName, AppError> {
     AuthName::parse(text).map_err(|error| AppError::Invalid(format!("the name {error}")))
 }

@@ -42,48 +42,47 @@ use crate::error::AppError;
 use crate::grants::GrantVerifier;
 use crate::replica::Replica;
 
-/// Backups that a node reads out at once: each keeps the pages of its moment from being used again.
+/// Maximum concurrent backups per node. Each one prevents the database from reusing the pages of its view.
 const BACKUPS_MAX: usize = 4;
 
-/// What backups and restores are made with.
 pub struct BackupDependencies {
     pub replica: Arc<Replica>,
     pub grants: Arc<GrantVerifier>,
     pub keys: Arc<dyn KeyProvider>,
     pub entropy: Arc<dyn Entropy>,
-    /// Where an upload is kept while it is checked and staged.
+    /// Directory that holds uploads while they are verified and staged.
     pub spool_dir: PathBuf,
 }
 
-/// What can be done about backups.
+/// Creates and restores backups.
 pub struct Backups {
     dependencies: BackupDependencies,
     taking: Arc<Semaphore>,
     restoring: Mutex<()>,
 }
 
-/// What is to be restored of a backup.
+/// The scope and options of a restore.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RestoreRequest {
-    /// Only secrets whose names begin so; absent: everything.
+    /// Restores only secrets with this name prefix. `None` restores everything.
     prefix: Option<String>,
-    /// Tokens that were revoked since the backup count again.
+    /// Reinstates tokens that were revoked after the backup.
     revive_tokens: bool,
     overrides: RestoreOverrides,
 }
 
-/// What is refused unless it is asked for.
+/// Safety checks that the caller can override.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RestoreOverrides {
-    /// Also values that key management says it can't open.
+    /// Allows restoring values that the KMS cannot decrypt.
     pub unreadable: bool,
-    /// Another cluster's backup, in the place of the secrets that are here.
+    /// Allows another cluster's backup to replace existing secrets.
     pub other_cluster: bool,
 }
 
 impl RestoreRequest {
     /// # Errors
-    /// [`AppError::Invalid`] for a prefix that no name has, and where one asks for tokens that it leaves out.
+    /// [`AppError::Invalid`] if the prefix is malformed or is combined with `revive_tokens`.
     pub fn parse(
         prefix: Option<String>,
         revive_tokens: bool,
@@ -95,7 +94,7 @@ impl RestoreRequest {
                     "revive_tokens can't go with prefix: tokens stay as they are".to_owned(),
                 ));
             }
-            // What a name can begin with, a name with one more letter shows.
+            // A prefix is valid if appending a letter gives a valid name.
             SecretName::parse(&format!("{prefix}a"))
                 .map_err(|error| AppError::Invalid(format!("prefix {error}")))?;
             if prefix.is_empty() {
@@ -122,10 +121,7 @@ impl Backups {
         Backups { dependencies, taking: Arc::new(Semaphore::new(BACKUPS_MAX)), restoring: Mutex::new(()) }
     }
 
-    /// What a backup that is taken now would be called.
-    ///
-    /// # Errors
-    /// [`AppError::Unavailable`] while none can be taken.
+    /// Returns the name that a backup taken now would have.
     pub(crate) fn next_name(&self) -> Result<BackupName, AppError> {
         self.dependencies.grants.check_in_force()?;
         let (view, log_index) = self.dependencies.replica.view_at();
@@ -133,10 +129,7 @@ impl Backups {
         Ok(BackupName::new(&cluster.id, self.dependencies.replica.now(&view)?, log_index))
     }
 
-    /// Takes a backup into a file without a name.
-    ///
-    /// # Errors
-    /// As [`Backups::stream`], and when the disk doesn't take it.
+    /// Writes a backup to an anonymous temporary file.
     pub(crate) async fn spool(&self) -> Result<(BackupName, SpooledBackup), AppError> {
         let snapshot = self.snapshot()?;
         let (name, directory) = (snapshot.name(), self.dependencies.spool_dir.clone());
@@ -146,10 +139,7 @@ impl Backups {
         Ok((name, written.await.map_err(AppError::internal)?.map_err(AppError::internal)?))
     }
 
-    /// Receives what is to be restored.
-    ///
-    /// # Errors
-    /// As [`SpooledBackup::receive`].
+    /// Spools an uploaded backup to disk. See [`SpooledBackup::receive`].
     pub async fn receive<E>(
         &self,
         upload: impl Stream<Item = Result<Bytes, E>>,

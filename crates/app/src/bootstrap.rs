@@ -1,7 +1,8 @@
-//! What a start makes sure of, once this node has a state: that the cluster has its identity and an integrity key,
-//! that this node can open that key, and that there is a first admin.
+//! Startup initialization: creates the cluster ID and integrity key, unwraps that key, and installs the first admin
+//! token.
 //!
-//! Requests are let in as soon as the first is so. Tokens count once all is: before, what they may do can't be told.
+//! Requests are accepted once the ID and key exist. Tokens are accepted only after all steps complete, because their
+//! permissions cannot be verified earlier.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -28,14 +29,13 @@ use crate::ports::View;
 use crate::recovery::admin_order;
 use crate::replica::{ChangeError, Replica};
 
-/// The worker that a start is in the audit log.
+/// Worker name for startup actions in the audit log.
 const START: &str = "start";
-/// How often a start looks whether it can go on.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
-/// After a try that failed. No token counts meanwhile, so it stays short.
+/// Kept short because no token is accepted until startup succeeds.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(5));
 
-/// What is still to be done of a start.
+/// Runs the initialization steps that need the replicated state.
 pub struct ClusterBootstrap {
     pub replica: Arc<Replica>,
     pub grants: Arc<GrantVerifier>,
@@ -43,15 +43,15 @@ pub struct ClusterBootstrap {
     pub audit_log: Arc<AuditLog>,
     pub request_ids: RequestIds,
     pub entropy: Arc<dyn Entropy>,
-    /// The first admin token that the node was given.
+    /// Fingerprint of the configured initial admin token.
     pub bootstrap_token: Option<TokenFingerprint>,
-    /// Where an order for a new admin token may lie.
+    /// Path of the admin recovery file, which may not exist.
     pub admin_order: PathBuf,
-    /// Whether the master key is another one at each start, and opens nothing from before.
+    /// Whether the master key is generated at each start, and so cannot decrypt data from earlier runs.
     pub ephemeral_master_key: bool,
 }
 
-/// Why a start isn't done. Messages are for people.
+/// An initialization failure. The messages are shown to operators.
 #[derive(Debug, thiserror::Error)]
 pub enum BootstrapError {
     #[error("the cluster's integrity key can't be made: {0}")]
@@ -73,7 +73,7 @@ pub enum BootstrapError {
 }
 
 impl BootstrapError {
-    /// Whether it is all about keys. Reads that need no token go on without them.
+    /// Returns whether the failure concerns the integrity key, which unauthenticated reads do not need.
     #[must_use]
     pub fn is_about_keys(&self) -> bool {
         !matches!(self, BootstrapError::Failed(_))
@@ -94,8 +94,7 @@ impl From<StateFault> for BootstrapError {
 }
 
 impl ClusterBootstrap {
-    /// Does it as soon as it can be done, however long that takes: the others may come hours later, and so may key
-    /// management.
+    /// Retries until initialization succeeds. Other nodes or the KMS may take hours to become available.
     pub async fn run_until_done(self) {
         let (throttle, mut failures) = (LogThrottle::default(), 0_u32);
         loop {
@@ -111,9 +110,7 @@ impl ClusterBootstrap {
         }
     }
 
-    /// # Errors
-    /// [`BootstrapError`] when something could not be done. That somebody else came first, or that the vault has an
-    /// admin, is none.
+    /// Makes one initialization attempt. It is not an error if a step is already done or an admin already exists.
     pub async fn run(&self) -> Result<(), BootstrapError> {
         let outcome = self.run_steps().await;
         match &outcome {
@@ -128,7 +125,7 @@ impl ClusterBootstrap {
         let cluster_id = self.cluster_id().await?;
         let wrapped = self.integrity_key(&cluster_id).await?;
         if is_new {
-            // Below the level, a write leaves no history, and a new vault's first writes are to have theirs.
+            // Raise the feature level first, so that a new vault records history from its first write.
             self.replica.reach_level(FEATURE_LEVEL).await?;
         }
         self.replica.note_prepared();
@@ -141,8 +138,8 @@ impl ClusterBootstrap {
         Ok(())
     }
 
-    /// Issues the admin token that was ordered on the files of this node while it stood still. What isn't an order of
-    /// somebody who had the integrity key changes nothing, and stops nothing.
+    /// Issues the admin token requested by offline recovery. A recovery file that is not signed with the integrity key
+    /// is logged and ignored.
     async fn follow_admin_order(&self) -> Result<(), BootstrapError> {
         let order = match admin_order::read(&self.admin_order) {
             Ok(None) => return Ok(()),
@@ -164,7 +161,7 @@ impl ClusterBootstrap {
             Ok(Ensured::AlreadyDone) => {}
             Ok(Ensured::Refused(refusal)) => tracing::error!("no admin token was recovered: {refusal}"),
             Err(error) if error.is_unavailability() => return Err(error.into()),
-            // Such as a cluster with members of an earlier version. The next start tries again.
+            // For example, some members run an older version. The next start retries.
             Err(error) => {
                 tracing::error!(detail = error.detail(), "no admin token is recovered yet: {error}");
                 return Ok(());
@@ -183,7 +180,7 @@ impl ClusterBootstrap {
         }
     }
 
-    /// The cluster's identity. If it has none, the leader gives it one; the others wait until they see it.
+    /// Returns the cluster ID. If there is none, the leader generates it while the followers wait.
     async fn cluster_id(&self) -> Result<[u8; 16], BootstrapError> {
         loop {
             if let Some(cluster) = meta::cluster(&*self.replica.view())? {
@@ -200,11 +197,11 @@ impl ClusterBootstrap {
         }
     }
 
-    /// The cluster's integrity key, as it is stored. If it has none, the leader makes it; the others wait until they
-    /// see it. A state that should have one and doesn't is given none, but reads of it go on.
+    /// Returns the wrapped integrity key. In a new cluster, the leader generates it while the followers wait. If
+    /// existing data lacks its key, no key is generated, but reads are still served.
     async fn integrity_key(&self, cluster_id: &[u8; 16]) -> Result<WrappedIntegrityKey, BootstrapError> {
         loop {
-            // Not kept while waiting: a view keeps the state's old pages.
+            // Drop the view before waiting, because it pins old database pages.
             match integrity_key_state(&self.replica.view())? {
                 IntegrityKeyState::Installed(key) => return Ok(key),
                 IntegrityKeyState::Missing => {
@@ -222,7 +219,7 @@ impl ClusterBootstrap {
     }
 
     async fn install_integrity_key(&self, cluster_id: &[u8; 16]) -> Result<(), BootstrapError> {
-        // Of before the data key is made: what is learnt afterwards need not be older than the wrap.
+        // Read the epoch before generating the key, because a later epoch could be newer than the wrapping.
         let known = rewrap::get(&*self.replica.view())?.map(|rewrap| rewrap.target);
         let made = make_integrity_key(&*self.keys, known, cluster_id).await;
         let key = made.map_err(BootstrapError::KeyNotMade)?;
@@ -233,7 +230,7 @@ impl ClusterBootstrap {
         }
     }
 
-    /// A refusal is logged and stops nothing: the vault has an admin.
+    /// Installs the bootstrap token. A rejection is logged and does not stop startup.
     async fn take_bootstrap_token(&self, fingerprint: TokenFingerprint) -> Result<(), BootstrapError> {
         if self.was_revoked(&fingerprint)? {
             tracing::warn!("VAULT_BOOTSTRAP_TOKEN was not taken: {}", Refusal::TokenKnown);
@@ -255,15 +252,15 @@ impl ClusterBootstrap {
         Ok(())
     }
 
-    /// Whether it is a token of before that somebody revoked. The state machine refuses it too, from a level on that a cluster
-    /// which was just upgraded hasn't reached yet.
+    /// Returns whether this is a revoked token that was never used for bootstrap. The state machine also rejects these,
+    /// but only at a feature level that a freshly upgraded cluster may not have reached.
     fn was_revoked(&self, fingerprint: &TokenFingerprint) -> Result<bool, StateFault> {
         let view = self.replica.view();
         let was_taken = bootstraps::taken_at(&*view, fingerprint)?.is_some();
         Ok(!was_taken && revocations::get(&*view, fingerprint)?.is_some())
     }
 
-    /// Whether this bootstrap token was revoked, and no other admin token counts either.
+    /// Returns whether the bootstrap token was revoked and no valid admin token remains.
     fn is_without_admin(&self, fingerprint: &TokenFingerprint) -> Result<bool, StateFault> {
         let view = self.replica.view();
         let was_revoked = revocations::get(&*view, fingerprint)?.is_some();
@@ -297,23 +294,22 @@ impl ClusterBootstrap {
     }
 }
 
-/// How making sure of a change ended.
+/// The outcome of an idempotent initialization step.
 enum Ensured {
     Changed,
     AlreadyDone,
     Refused(Refusal),
 }
 
-/// What a state has of an integrity key.
 enum IntegrityKeyState {
     Installed(WrappedIntegrityKey),
-    /// None, and nothing either that one would have been needed for.
+    /// There is no key, and no data that requires one.
     NotYet,
-    /// None, where there is what can't have come about without one.
+    /// There is no key, although existing data requires one.
     Missing,
 }
 
-/// Looks at the rows themselves: their counts stand on the same disk, for anybody to change.
+/// Inspects the rows rather than their counters, which anyone with disk access could alter.
 fn integrity_key_state(view: &View) -> Result<IntegrityKeyState, StateFault> {
     if let Some(key) = meta::integrity_key(&**view)? {
         return Ok(IntegrityKeyState::Installed(key));

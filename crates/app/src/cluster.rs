@@ -1,4 +1,4 @@
-//! The use cases of the cluster itself: who its members are, and how they are changed.
+//! Cluster status and membership changes.
 
 mod host_port;
 
@@ -16,11 +16,11 @@ use crate::replica::Replica;
 
 pub use host_port::{HostPort, HostPortError};
 
-/// How long a node waits to hear of a leader that another knows already.
+/// How long to wait for this node to learn the new leader after a step-down.
 const SUCCESSOR_KNOWN_WITHIN: Duration = Duration::from_secs(1);
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
-/// What can be done with the cluster.
+/// Manages cluster membership.
 pub struct Cluster {
     replica: Arc<Replica>,
     membership: Arc<dyn Membership>,
@@ -29,20 +29,18 @@ pub struct Cluster {
 /// The cluster as this node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterOverview {
-    /// Of the commands that are used.
+    /// The active feature level, which determines the commands that may be proposed.
     pub feature_level: u32,
     pub status: ClusterStatus,
     /// Whether any policy has been written.
     pub has_policies: bool,
 }
 
-/// A node as an operator names it: not 0.
+/// A non-zero node ID.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NodeId(u64);
 
 impl NodeId {
-    /// # Errors
-    /// [`AppError::Invalid`] for 0.
     pub fn new(id: u64) -> Result<NodeId, AppError> {
         if id == 0 {
             Err(AppError::Invalid("the id of a node is at least 1".to_owned()))
@@ -93,10 +91,10 @@ impl Cluster {
         })
     }
 
-    /// Adds a node that runs and waits to be let in. It follows and doesn't vote.
+    /// Adds a running node that is waiting to join, as a non-voting learner.
     ///
     /// # Errors
-    /// [`AppError::Conflict`] says why it can't be added.
+    /// [`AppError::Conflict`] if the node cannot join, for example because its ID is in use.
     pub async fn add(&self, _: AdminPermit, new: NewNode, audit: &mut AuditContext) -> Result<(), AppError> {
         self.foresee(|status| match member(status, new.id) {
             None => Ok(()),
@@ -107,10 +105,10 @@ impl Cluster {
         self.change(change, audit).await
     }
 
-    /// Gives a node that follows its vote, once it has caught up.
+    /// Promotes a learner to a voter.
     ///
     /// # Errors
-    /// [`AppError::NotFound`]; [`AppError::Conflict`]; [`AppError::Unavailable`] while it has not caught up.
+    /// [`AppError::Unavailable`] if the node has not caught up.
     pub async fn promote(
         &self,
         _: AdminPermit,
@@ -121,10 +119,10 @@ impl Cluster {
         self.change(MemberChange::Promote { node_id: node.get() }, audit).await
     }
 
-    /// Takes a node out of the cluster.
+    /// Removes a node from the cluster.
     ///
     /// # Errors
-    /// [`AppError::NotFound`]; [`AppError::Conflict`] when what is left would have no quorum, unless forced.
+    /// [`AppError::Conflict`] if the remaining nodes would lack a quorum, unless `force` is set.
     pub async fn remove(
         &self,
         _: AdminPermit,
@@ -136,10 +134,10 @@ impl Cluster {
         self.change(MemberChange::Remove { node_id: node.get(), force }, audit).await
     }
 
-    /// Has another voter lead, and answers who does.
+    /// Transfers leadership and returns the new leader, if known.
     ///
     /// # Errors
-    /// [`AppError::Conflict`] when there is no other.
+    /// [`AppError::Conflict`] if there is no other voter.
     pub async fn step_down(&self, _: AdminPermit, audit: &mut AuditContext) -> Result<Option<u64>, AppError> {
         self.foresee(has_successor).await?;
         let former = self.membership.status().leader;
@@ -147,7 +145,7 @@ impl Cluster {
         Ok(self.successor_of(former).await)
     }
 
-    /// Who leads after `former`. The node that answers need not be the one that handed over or took it.
+    /// Waits for a leader other than `former`. This node may not have taken part in the transfer.
     async fn successor_of(&self, former: Option<u64>) -> Option<u64> {
         let known_by = Instant::now() + SUCCESSOR_KNOWN_WITHIN;
         loop {
@@ -159,8 +157,8 @@ impl Cluster {
         }
     }
 
-    /// Looks whether the change can be one. A no is only believed when it still is one with everything applied that
-    /// was acknowledged by now: the members may have been changed by way of another node.
+    /// Checks a precondition. A failure is rechecked after a read barrier, because the membership may have been changed
+    /// through another node.
     async fn foresee(&self, judge: impl Fn(&ClusterStatus) -> Result<(), AppError>) -> Result<(), AppError> {
         if judge(&self.membership.status()).is_ok() {
             return Ok(());

@@ -1,4 +1,4 @@
-//! Moments at which a test has a debug build stand still, to kill it right there. A release build has none.
+//! Failpoints that pause a debug build so that a test can kill it at a known step. Disabled in release builds.
 
 /// Goes on at once, but for a debug build whose environment names this step of the operation: that one never does.
 #[expect(clippy::disallowed_methods, reason = "no setting: a release build doesn't look")]

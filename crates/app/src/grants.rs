@@ -1,11 +1,10 @@
-//! Whether what grants something is what the vault wrote: the cluster's integrity key, opened, and what it vouches for.
+//! Signs and verifies the rows that grant access, using the cluster's integrity key.
 //!
-//! A row that makes somebody an admin can be written by anybody who can write a node's disk. So a role or a token grants only
-//! what the MAC in its row is over, and the key of that MAC is wrapped by key management. Until this node has that key, no
-//! token counts here. A row that isn't authentic counts as none, and the log and the audit log say so.
+//! Anyone with write access to a node's disk could forge an admin role or token. Each such row therefore carries a MAC
+//! whose key is wrapped by the KMS. A node accepts no tokens until it has unwrapped that key. A row that fails
+//! verification grants nothing, and is reported in the server log and the audit log.
 //!
-//! Not found out is a row that was authentic once: an older one of the same name, put back, is believed again. So is a row
-//! that is gone.
+//! This does not detect a deleted row, or a rollback to an older row that was once valid.
 
 mod key;
 mod mark;
@@ -27,29 +26,29 @@ use hyperion_vault_telemetry::throttle::LogThrottle;
 use crate::error::AppError;
 use crate::ports::View;
 
-/// All that a caller learns while no token counts.
+/// The error shown to clients until tokens can be verified.
 const CLOSED: &str = "key management unavailable: roles and tokens can't be checked yet";
 
-/// What vouches for roles and tokens on this node. Closed at first.
+/// Signs and verifies grants on this node. Unavailable until it receives the integrity key.
 #[derive(Default)]
 pub struct GrantVerifier {
     key: OnceLock<IntegrityKey>,
     in_force: AtomicBool,
-    /// Why the latest try to put it in force failed.
+    /// The most recent initialization error.
     fault: Mutex<Option<String>>,
     altered: AtomicU64,
     throttle: LogThrottle,
 }
 
-/// A row that was altered, by its name.
+/// Identifies a row that failed MAC verification.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AlteredRow {
     Role(String),
     Token(String),
     Policy(String),
-    /// By its accessor.
+    /// Identified by accessor.
     ServiceToken(String),
-    /// Of a login method: by its mount and its own name.
+    /// Identified by mount and setting name.
     AuthSetting(String),
 }
 
@@ -65,7 +64,7 @@ impl AlteredRow {
         }
     }
 
-    /// What the audit log says of it.
+    /// Returns the `detail` value for the audit record.
     #[must_use]
     pub fn detail(&self) -> &'static str {
         match self {
@@ -79,52 +78,48 @@ impl AlteredRow {
 }
 
 impl GrantVerifier {
-    /// Grants can be made and checked from here on; the first key is the one that stays.
+    /// Installs the integrity key. Later calls have no effect.
     pub fn open(&self, key: IntegrityKey) {
         self.key.get_or_init(|| key);
     }
 
-    /// Tokens count from here on.
+    /// Starts accepting tokens.
     pub(crate) fn put_in_force(&self) {
         *self.fault.lock().unwrap_or_else(PoisonError::into_inner) = None;
         self.in_force.store(true, Ordering::Release);
     }
 
-    /// Tokens don't count yet, for this reason.
+    /// Records why tokens cannot be verified yet.
     pub(crate) fn note_fault(&self, reason: String) {
         *self.fault.lock().unwrap_or_else(PoisonError::into_inner) = Some(reason);
     }
 
-    /// Why the latest try to have tokens count failed, for people; absent before any, and once they do.
+    /// Returns the most recent initialization error, or `None` before the first failure and after success.
     #[must_use]
     pub fn fault(&self) -> Option<String> {
         self.fault.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Whether tokens count on this node.
+    /// Returns whether this node accepts tokens.
     #[must_use]
     pub fn are_in_force(&self) -> bool {
         self.in_force.load(Ordering::Acquire)
     }
 
-    /// # Errors
-    /// [`AppError::Unavailable`] while no token counts.
+    /// Fails with [`AppError::Unavailable`] until this node accepts tokens.
     pub(crate) fn check_in_force(&self) -> Result<(), AppError> {
         if self.are_in_force() { Ok(()) } else { Err(self.closed()) }
     }
 
-    /// The MAC over what a row is to grant.
+    /// Computes the MAC of an encoded grant.
     ///
     /// # Errors
-    /// [`AppError::Unavailable`] before the integrity key is open.
+    /// [`AppError::Unavailable`] until the integrity key is installed.
     pub fn mac(&self, granted: &[u8]) -> Result<GrantMac, AppError> {
         Ok(self.key()?.mac(granted))
     }
 
-    /// As [`IntegrityKey::code_for`].
-    ///
-    /// # Errors
-    /// [`AppError::Unavailable`] before the integrity key is open.
+    /// Calls [`IntegrityKey::code_for`]. Fails until the integrity key is installed.
     pub(crate) fn code_for(&self, place: &[u8]) -> Result<OneTimeCode, AppError> {
         Ok(self.key()?.code_for(place))
     }
@@ -138,7 +133,7 @@ impl GrantVerifier {
         Ok(())
     }
 
-    /// Whether these are the bytes of a token that this vault issued, whatever became of it.
+    /// Returns whether this vault issued the token, even if it has since expired or been revoked.
     pub(crate) fn is_marked(&self, token: &[u8; TOKEN_BYTES]) -> bool {
         self.key.get().is_some_and(|key| mark::is_marked(key, token))
     }
@@ -185,7 +180,7 @@ impl GrantVerifier {
         Ok(altered?)
     }
 
-    /// How many rows were found altered when all were last looked at.
+    /// Returns the number of altered rows found by the last full scan.
     #[must_use]
     pub fn altered(&self) -> u64 {
         self.altered.load(Ordering::Relaxed)
@@ -200,7 +195,7 @@ impl GrantVerifier {
         AppError::unavailable(CLOSED, reason)
     }
 
-    /// Rows come to be used often: one line for each now and then is enough.
+    /// Logs an altered row. Throttled per row, because every request may hit it.
     fn alarm(&self, row: &AlteredRow) {
         let (name, what) = (row.name(), row.detail());
         if self.throttle.allows(&format!("{what} {name}")) {

@@ -1,7 +1,6 @@
-//! The use cases of the vault, whichever API they are asked through: who may do what, how values are sealed, how the state is
-//! read and changed, and what the vault does of itself.
+//! The vault's use cases, shared by all frontends: authorization, encryption, state changes and background workers.
 //!
-//! Start with `secrets.rs`, then `replica.rs`, the one way to change anything, and `authentication.rs`, who is let in.
+//! Start with `secrets.rs`, then read `replica.rs`, which handles every state change, and `authentication.rs`.
 
 pub mod audit_heads;
 pub mod audit_trails;

@@ -1,7 +1,6 @@
-//! A key provider that says in the log what its operator has to mend.
+//! Logs key provider errors that need an operator's attention.
 //!
-//! A denied permission or a disabled key fails every request alike. That is worth one line now and then, with the
-//! reason in it, and not one a request.
+//! A missing permission or a disabled key fails every request in the same way, so the log messages are throttled.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -10,7 +9,7 @@ use hyperion_vault_crypto::{DataKey, EncryptionContext};
 use hyperion_vault_kms::{CurrentKey, GeneratedDataKey, KeyProvider, KmsError, WrappedDataKey};
 use hyperion_vault_telemetry::throttle::LogThrottle;
 
-/// Any provider, with what is wrong about its set-up logged.
+/// Wraps a key provider and logs its configuration errors.
 pub struct LoggingKeyProvider<P> {
     provider: P,
     throttle: LogThrottle,
@@ -24,13 +23,13 @@ impl<P: KeyProvider> LoggingKeyProvider<P> {
         LoggingKeyProvider { provider, throttle: LogThrottle::default(), sealing_key_id: Mutex::default() }
     }
 
-    /// The provider behind it.
+    /// Returns the wrapped provider.
     #[must_use]
     pub fn provider(&self) -> &P {
         &self.provider
     }
 
-    /// The master key that new data keys were last seen to be wrapped under; absent before there was any.
+    /// Returns the ID of the master key that wrapped the most recently generated data key, if any.
     #[must_use]
     pub fn sealing_key_id(&self) -> Option<String> {
         self.sealing_key_id.lock().unwrap_or_else(PoisonError::into_inner).clone()

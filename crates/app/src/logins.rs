@@ -1,7 +1,7 @@
-//! The use cases of logins: what the methods are set to, and the tokens that they give to those who show who they are.
+//! Auth methods: their configuration, and the logins that exchange credentials for tokens.
 //!
-//! Each method has a file: what a role or a user is made of, and the login itself. A login ends in one replicated command,
-//! which issues a service token. `settings.rs` has what all methods store alike, `issue.rs` what all tokens have alike.
+//! Each method has a module with its role or user settings and its login flow. A successful login issues a service
+//! token in one replicated command. `settings.rs` and `issue.rs` contain the shared code.
 
 mod approle;
 mod certificate;
@@ -49,7 +49,7 @@ use crate::sealing::Sealing;
 use jwt::IssuerKeys;
 use passwords::Passwords;
 
-/// What can be done with login methods.
+/// Configures auth methods and handles logins.
 pub struct Logins {
     replica: Arc<Replica>,
     grants: Arc<GrantVerifier>,
@@ -64,23 +64,23 @@ pub struct Logins {
     refusals: LogThrottle,
 }
 
-/// Where a login comes from.
+/// The request context of a login.
 #[derive(Debug, Clone, Copy)]
 pub struct Origin<'a> {
-    /// The call, such as `auth/approle/login`.
+    /// The request path, such as `auth/approle/login`.
     pub path: &'a str,
     pub client: IpAddr,
-    /// Where the token is the session of somebody at a browser: how long it lives at most, and where nothing else is said.
+    /// The default and maximum TTL, if the token is for a browser session.
     pub session_max: Option<Seconds>,
 }
 
-/// Why a login gives no token.
+/// A failed login.
 #[derive(Debug, thiserror::Error)]
 pub enum LoginError {
-    /// A name and a secret, of which one is wrong: nobody is told which. It may be a guess.
+    /// The name or secret is wrong. The error does not say which, and counts as a possible guess.
     #[error("{0}")]
     WrongCredentials(&'static str),
-    /// Who it is may not log in, or doesn't show who it is. Says what failed, and nothing of what was shown.
+    /// The credential is missing or not accepted. Names the failed check without quoting the credential.
     #[error("{reason}")]
     NotAdmitted { detail: &'static str, reason: String },
     #[error("{0}")]
@@ -90,7 +90,7 @@ pub enum LoginError {
 }
 
 impl LoginError {
-    /// `detail` are the fixed words of the audit log.
+    /// `detail` is the stable value written to the audit log.
     fn not_admitted(detail: &'static str, reason: impl Into<String>) -> LoginError {
         LoginError::NotAdmitted { detail, reason: reason.into() }
     }

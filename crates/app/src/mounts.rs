@@ -1,4 +1,4 @@
-//! The use cases of mounts: the secrets' own, which there always is, and those that login methods are enabled at.
+//! Manages the built-in KV mount and the mounts of auth methods.
 
 use std::sync::Arc;
 
@@ -18,26 +18,26 @@ use crate::auth_settings::{AuthSettings, auth_name};
 use crate::error::AppError;
 use crate::replica::Replica;
 
-/// Where tokens are made. It is always there.
+/// The built-in token auth mount, which cannot be disabled.
 pub const TOKEN_MOUNT: &str = "token";
-/// Tells the accessor of that mount from the cluster's id, which it is made of.
+/// XOR mask that derives the token mount's accessor from the cluster ID.
 const TOKEN_ACCESSOR_MASK: u8 = 0x5a;
 
-/// What can be done with mounts.
+/// Enables, tunes and disables mounts.
 pub struct Mounts {
     replica: Arc<Replica>,
     settings: Arc<AuthSettings>,
     entropy: Arc<dyn Entropy>,
 }
 
-/// A login method with the name of its mount.
+/// An auth method and its mount name.
 #[derive(Debug, Clone)]
 pub struct NamedMount {
     pub name: String,
     pub mount: AuthMount,
 }
 
-/// What becomes of a login method's mount; absent fields stay as they are.
+/// An update to a mount. `None` leaves a field unchanged.
 #[derive(Debug, Clone, Default)]
 pub struct MountChange {
     pub default_ttl: Option<Seconds>,
@@ -51,19 +51,13 @@ impl Mounts {
         Mounts { replica, settings, entropy }
     }
 
-    /// What holds for all secrets.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Returns the settings of the KV mount.
     pub fn secrets(&self) -> Result<SecretsMount, AppError> {
         let mount = auth_name(SECRETS_MOUNT_NAME)?;
         Ok(secrets_settings(self.settings.get(&mount, AuthKind::SecretsMount, &AuthName::default())?))
     }
 
-    /// Changes what holds for all secrets.
-    ///
-    /// # Errors
-    /// [`AppError`] when the cluster can't take a change.
+    /// Updates the KV configuration, which applies to all secrets.
     pub async fn configure_kv(
         &self,
         _: &Permit<call::WriteKvConfig>,
@@ -74,9 +68,6 @@ impl Mounts {
     }
 
     /// Changes the description and lease TTLs of the KV mount.
-    ///
-    /// # Errors
-    /// [`AppError`] if the cluster can't commit the change.
     pub async fn tune_secrets(
         &self,
         _: &Permit<call::TuneSecretsMount>,
@@ -105,10 +96,7 @@ impl Mounts {
         self.settings.put(&mount, AuthKind::SecretsMount, &AuthName::default(), make, audit).await
     }
 
-    /// All login methods, by the names of their mounts.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Returns all auth methods, sorted by mount name.
     pub fn logins(&self) -> Result<Vec<NamedMount>, AppError> {
         let found = self.settings.mounts()?.into_iter().filter_map(|found| match found.setting {
             AuthSetting::Mount(mount) => Some(NamedMount { name: found.mount.to_string(), mount }),
@@ -122,10 +110,7 @@ impl Mounts {
         Ok(mounts)
     }
 
-    /// The login method at a mount, if one is.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Returns the auth method mounted at `name`, if any.
     pub fn login(&self, name: &str) -> Result<Option<AuthMount>, AppError> {
         let Ok(mount) = AuthName::parse(name) else { return Ok(None) };
         match self.settings.mount(&mount)? {
@@ -161,10 +146,10 @@ impl Mounts {
         self.settings.put(name, AuthKind::Mount, &AuthName::default(), make, audit).await
     }
 
-    /// Changes a login method's mount.
+    /// Updates the description and TTLs of an auth mount.
     ///
     /// # Errors
-    /// [`AppError::Invalid`] when there is none.
+    /// [`AppError::Invalid`] if the mount does not exist.
     pub async fn tune(
         &self,
         permit: &Permit<call::TuneAuthMethod>,
@@ -184,10 +169,10 @@ impl Mounts {
         self.settings.put(name, AuthKind::Mount, &AuthName::default(), make, audit).await
     }
 
-    /// Disables a login method, with all that is set below it. None of its tokens counts from then on.
+    /// Disables an auth method, deletes its settings and invalidates its tokens.
     ///
     /// # Errors
-    /// [`AppError::Invalid`] for that of the tokens.
+    /// [`AppError::Invalid`] for the token mount.
     pub async fn disable(
         &self,
         permit: &Permit<call::DisableAuthMethod>,
@@ -205,7 +190,7 @@ impl Mounts {
         }
     }
 
-    /// As every vault has it from its start.
+    /// Returns the default configuration of the token mount.
     fn token_mount(&self) -> Result<AuthMount, AppError> {
         let id = meta::cluster(&*self.replica.view())?.map(|cluster| cluster.id).unwrap_or_default();
         Ok(AuthMount {
@@ -226,7 +211,7 @@ fn secrets_settings(found: Option<AuthSetting>) -> SecretsMount {
 }
 
 fn changed(mount: AuthMount, change: &MountChange) -> Result<AuthMount, AppError> {
-    // No time at all is the vault's own.
+    // A TTL of zero selects the system default.
     let life =
         |new: Option<Seconds>, old| new.map_or(old, |new| Some(new).filter(|new| *new > Seconds::ZERO));
     let changed = AuthMount {

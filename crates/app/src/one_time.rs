@@ -170,10 +170,10 @@ fn truncated(text: &str) -> Result<TokenText, AppError> {
     TokenText::parse(kept).map_err(AppError::internal)
 }
 
-/// Parses a code. Whitespace from pasting is ignored.
+/// Parses a code, ignoring whitespace from pasting.
 ///
 /// # Errors
-/// [`AppError::Invalid`] for what no code can be, which is no guess.
+/// [`AppError::Invalid`] if the code is malformed. This does not count as a failed guess.
 pub fn parse_code(text: &str) -> Result<OneTimeCode, AppError> {
     let mut digits = Zeroizing::new(Vec::with_capacity(text.len()));
     digits.extend(text.bytes().filter(|byte| !byte.is_ascii_whitespace()));
@@ -188,7 +188,7 @@ pub fn parse_code(text: &str) -> Result<OneTimeCode, AppError> {
     Ok(OneTimeCode::filled_by(|code| code.copy_from_slice(bytes.as_slice())))
 }
 
-/// Hexadecimal digits: a double click selects all of them, and no chat takes one for formatting.
+/// Uses hex, so that a double click selects the whole code and chat apps do not treat any of it as markup.
 fn shown(code: &OneTimeCode) -> Zeroizing<String> {
     let mut text = Zeroizing::new(String::with_capacity(2 * KEY_BYTES));
     for byte in code.expose() {

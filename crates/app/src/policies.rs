@@ -1,4 +1,4 @@
-//! The use cases of policies: texts in Vault's language that say what a token may do.
+//! Manages ACL policies written in Vault's policy language.
 
 use std::sync::Arc;
 
@@ -14,10 +14,9 @@ use crate::error::AppError;
 use crate::grants::GrantVerifier;
 use crate::replica::{ChangeError, Replica};
 
-/// Policies read from the state at once.
+/// Page size for scanning policies.
 const PAGE_POLICIES: usize = 1_000;
 
-/// What can be done with policies. Each takes the permit of the call that asked for it.
 pub struct Policies {
     replica: Arc<Replica>,
     grants: Arc<GrantVerifier>,
@@ -29,10 +28,7 @@ impl Policies {
         Policies { replica, grants }
     }
 
-    /// The names of all, the built-in ones included, which come last.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Returns all policy names, with the built-in policies last.
     pub fn list(&self, _: &Permit<call::ListPolicies>) -> Result<Vec<String>, AppError> {
         let view = self.replica.view();
         let (mut names, mut last) = (Vec::new(), None);
@@ -47,7 +43,7 @@ impl Policies {
         Ok(names)
     }
 
-    /// A policy's text as it was sent; absent where there is none.
+    /// Returns the policy's original text, or `None` if it does not exist.
     ///
     /// # Errors
     /// [`AppError::Internal`] if the row was altered. Its text is withheld, because saving an edit would sign it.
@@ -61,10 +57,10 @@ impl Policies {
         Ok(text.or_else(|| name.is_default().then(|| Policy::built_in_default().text().to_owned())))
     }
 
-    /// Writes a policy. Living tokens have it at once.
+    /// Creates or replaces a policy. The change applies to existing tokens immediately.
     ///
     /// # Errors
-    /// [`AppError::Invalid`] names the line that can't be enforced.
+    /// [`AppError::Invalid`] with the line number if the policy is invalid or unsupported.
     pub async fn write(
         &self,
         permit: &Permit<call::WritePolicy>,
@@ -78,10 +74,10 @@ impl Policies {
         self.change(Command::PutPolicy(put), audit).await
     }
 
-    /// Deletes a policy, if there is one.
+    /// Deletes a policy if it exists.
     ///
     /// # Errors
-    /// [`AppError::Invalid`] for a built-in one.
+    /// [`AppError::Invalid`] for a built-in policy.
     pub async fn delete(
         &self,
         permit: &Permit<call::DeletePolicy>,

@@ -1,4 +1,4 @@
-//! Whether this node can serve: what `/readyz` answers.
+//! The readiness check behind `/readyz`.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use crate::grants::GrantVerifier;
 use crate::replica::Replica;
 use crate::sealing::Sealing;
 
-/// Looks at everything that serving takes.
+/// Checks every component needed to serve requests.
 pub struct Readiness {
     replica: Arc<Replica>,
     grants: Arc<GrantVerifier>,
@@ -27,10 +27,9 @@ impl Readiness {
         Readiness { replica, grants, sealing, audit_log }
     }
 
-    /// # Errors
-    /// The first reason why not, for people; nothing in it is secret.
+    /// Returns the first reason that the node is not ready. The message contains no secrets.
     pub async fn check(&self) -> Result<(), String> {
-        // Why the start doesn't come to its end says more than that it hasn't.
+        // Report a startup error first, because it is more specific than the checks below.
         if let Some(fault) = self.grants.fault() {
             return Err(fault);
         }

@@ -1,7 +1,7 @@
-//! The use cases of re-wrapping: moving every data key onto the newest material of the current master key.
+//! Rewraps all data keys under the latest version of the current master key.
 //!
-//! Which key that is, and whether a pass is running, is part of the replicated state. Any node begins a pass; the
-//! leader's worker runs it (`worker/rewrap.rs`).
+//! The target key and the running pass are part of the replicated state. Any node can start a pass, and the leader's
+//! worker runs it (`worker/rewrap.rs`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,7 @@ use crate::error::AppError;
 use crate::ports::{ProposeError, View};
 use crate::replica::{ChangeError, Replica};
 
-/// How long the caller that asked for a pass waits for its end.
+/// How long a request waits for its pass to finish.
 const PASS_WAIT_MAX: Duration = Duration::from_secs(600);
 /// How often it is looked for.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
@@ -32,7 +32,7 @@ const LATEST_WAIT_MAX: Duration = Duration::from_secs(2);
 /// Where to look for the end of a pass that nobody waits for any more.
 const GOES_ON: &str = "the pass goes on; GET /v1/admin/kms/rewrap/status tells how it ends";
 
-/// What can be done about re-wrapping.
+/// Starts rewrap passes and reports their progress.
 pub struct RewrapPasses {
     replica: Arc<Replica>,
     keys: Arc<dyn KeyProvider>,
@@ -40,21 +40,20 @@ pub struct RewrapPasses {
     stop: CancellationToken,
 }
 
-/// How far re-wrapping is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RewrapProgress {
-    /// Whether the vault looks for rotations of itself.
+    /// Whether the vault polls the KMS for key rotations.
     pub enabled: bool,
-    /// Absent before there was a reason for any pass.
+    /// The replicated rewrap state, or `None` if no pass has been needed yet.
     pub agreed: Option<Rewrap>,
-    /// Before the master keys of before can go.
+    /// Data keys that must be rewrapped before the old master keys can be retired.
     pub pending: Pending,
-    /// The newest that the KMS knows, or, while it can't be asked, the state.
+    /// The latest rotation according to the KMS, or to the state if the KMS is unavailable.
     pub latest_rotation_at: Option<Timestamp>,
 }
 
 impl RewrapPasses {
-    /// `stop` tells those who wait that this node ends.
+    /// `stop` interrupts waiting requests when the node shuts down.
     #[must_use]
     pub fn new(
         replica: Arc<Replica>,
@@ -65,19 +64,19 @@ impl RewrapPasses {
         RewrapPasses { replica, keys, enabled, stop }
     }
 
-    /// Begins a pass over all data keys and waits for its end.
+    /// Starts a pass over all data keys and waits for it to finish.
     ///
     /// # Errors
-    /// [`AppError::Conflict`] while another one is running, or while a member is of a version that knows of none;
-    /// [`AppError::Unavailable`] when the KMS can't be asked, or the pass takes longer than anybody waits.
+    /// [`AppError::Conflict`] if a pass is running or a member is too old to support rewrapping.
+    /// [`AppError::Unavailable`] if the KMS is unreachable or the wait times out.
     pub async fn force(&self, _: AdminPermit, audit: &mut AuditContext) -> Result<EndedPass, AppError> {
         self.replica.reach_level(REWRAP_SINCE).await?;
-        // Not worth a call to the KMS.
+        // Check first to avoid an unnecessary KMS call.
         self.replica.consult(may_begin).await?;
         let current = self.keys.current_key().await?;
         let pending = rewrap::pending_under(&*self.replica.view(), Some(&current.key_id))?;
         let rotation_at = match current.rotated_at {
-            // "Nothing was to be done" would be a guess.
+            // Without the rotation time, we cannot be sure that nothing needs rewrapping.
             Err(untold) if pending.is_nothing() => return Err(untold.into()),
             rotated_at => rotated_at.unwrap_or_default(),
         };
@@ -92,7 +91,7 @@ impl RewrapPasses {
         }
     }
 
-    /// Waits in this node's view, whichever node runs the pass and leads by then.
+    /// Polls the local state until the pass finishes, so leader changes do not affect the wait.
     async fn end_of(&self, number: u64, audit: &mut AuditContext) -> Result<EndedPass, AppError> {
         let until = Instant::now() + PASS_WAIT_MAX;
         loop {
@@ -111,10 +110,7 @@ impl RewrapPasses {
         }
     }
 
-    /// How far re-wrapping is, without a look at any version.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Reports progress without scanning secret versions.
     pub async fn progress(&self, _: AdminPermit) -> Result<RewrapProgress, AppError> {
         let asked = timeout(LATEST_WAIT_MAX, self.keys.current_key()).await;
         let (key_id, rotated_at) = match asked {
@@ -132,7 +128,7 @@ impl RewrapPasses {
         Ok(RewrapProgress { enabled: self.enabled, agreed, pending, latest_rotation_at })
     }
 
-    /// Sealing tells which key seals, without the permission that its rotations take.
+    /// Finds the current key ID by generating a data key, which needs no permission to list rotations.
     async fn sealing_key_id(&self) -> Option<String> {
         let context = EncryptionContext::for_probe();
         let made = timeout(LATEST_WAIT_MAX, self.keys.generate_data_key(&context)).await;
@@ -140,7 +136,7 @@ impl RewrapPasses {
     }
 }
 
-/// Whether a pass can begin, as far as the state says.
+/// Checks that the cluster supports rewrapping and that no pass is running.
 fn may_begin(view: &View) -> Result<(), ChangeError> {
     let level = meta::feature_level(&**view)?;
     if level < REWRAP_SINCE {

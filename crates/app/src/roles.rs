@@ -1,4 +1,4 @@
-//! The use cases of roles.
+//! Creates, updates and deletes roles.
 
 use std::sync::Arc;
 
@@ -16,10 +16,9 @@ use crate::grants::GrantVerifier;
 use crate::ports::View;
 use crate::replica::{ChangeError, Replica};
 
-/// How often rules are set anew because another node replaced the role meanwhile.
+/// Maximum attempts to set rules while other nodes replace the role concurrently.
 const SET_RULES_TRIES_MAX: usize = 5;
 
-/// What can be done with roles.
 pub struct Roles {
     replica: Arc<Replica>,
     grants: Arc<GrantVerifier>,
@@ -59,27 +58,24 @@ impl Roles {
         changed_role(self.replica.change(Command::CreateRole(create), audit).await?)
     }
 
-    /// All roles, by name. One whose row was altered is left out: what it says isn't so.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Returns all roles sorted by name, omitting those that fail MAC verification.
     pub fn list(&self, _: AdminPermit) -> Result<Vec<Role>, AppError> {
         let roles = roles::all(&*self.replica.view())?.into_iter();
         roles.filter_map(|role| self.grants.authentic(role).transpose()).collect()
     }
 
     /// # Errors
-    /// [`AppError::NotFound`]; [`AppError::Internal`] when its row was altered.
+    /// [`AppError::NotFound`] if the role does not exist, or [`AppError::Internal`] if its row was altered.
     pub fn read(&self, _: AdminPermit, name: &RoleName, audit: &mut AuditContext) -> Result<Role, AppError> {
         let role = roles::get(&*self.replica.view(), name)?.ok_or(Refusal::RoleNotFound)?;
         self.authentic(role, audit)
     }
 
-    /// Replaces the rules of a role; what its tokens may do changes with them at once.
+    /// Replaces a role's rules. The change applies to its tokens immediately.
     ///
     /// # Errors
-    /// [`AppError::NotFound`]; [`AppError::Conflict`] for the built-in role; [`AppError::Internal`] when its row was
-    /// altered, which must not be vouched for.
+    /// [`AppError::Conflict`] for the built-in role, or [`AppError::Internal`] if the row was altered and must not be
+    /// re-signed.
     pub async fn set_rules(
         &self,
         _: AdminPermit,
@@ -93,7 +89,7 @@ impl Roles {
             let role = self.replica.consult(|view| found(view, &name)).await?;
             let set_rules = self.vouched_for(role, rules.clone(), audit)?;
             match self.replica.change(Command::SetRules(set_rules), audit).await {
-                // By now this node has seen what came first: another role of the name, or none.
+                // The role was replaced or deleted concurrently. This node has now applied that change, so retry.
                 Err(ChangeError::Refused(Refusal::RoleNotFound)) => {}
                 other => return changed_role(other?),
             }
@@ -102,7 +98,7 @@ impl Roles {
     }
 
     /// # Errors
-    /// [`AppError::NotFound`]; [`AppError::Conflict`] for the built-in role and for one with unrevoked tokens.
+    /// [`AppError::Conflict`] if the role is built in or has unrevoked tokens.
     pub async fn delete(
         &self,
         _: AdminPermit,
@@ -113,8 +109,7 @@ impl Roles {
         changed_role(self.replica.change(Command::DeleteRole(DeleteRole { name }), audit).await?).map(|_| ())
     }
 
-    /// The command that gives the role these rules. The MAC is over the whole role: the rest of it must be
-    /// what the vault wrote.
+    /// Builds the signed command. The MAC covers the whole role, so the existing row is verified first.
     fn vouched_for(
         &self,
         role: Role,
@@ -142,7 +137,7 @@ fn found(view: &View, name: &RoleName) -> Result<Role, ChangeError> {
     Ok(roles::get(&**view, name)?.ok_or(Refusal::RoleNotFound)?)
 }
 
-/// The role that a command on roles leaves behind, or left.
+/// Extracts the created, updated or deleted role from a command's effect.
 fn changed_role(effect: Effect) -> Result<Role, AppError> {
     match effect {
         Effect::Role(role) => Ok(*role),

@@ -1,5 +1,5 @@
-//! Material into sealed versions and back: a data key from the key provider, a nonce, the envelope. The one
-//! place where plaintext meets what goes into the state.
+//! Envelope encryption of secret values, using data keys from the key provider. Every secret version is encrypted here
+//! before it enters the replicated state.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use zeroize::Zeroizing;
 use crate::error::AppError;
 use crate::ports::View;
 
-/// Seals and opens, and makes the random bytes that either needs.
+/// Encrypts and decrypts secret versions, and generates random values.
 pub struct Sealing {
     keys: Arc<dyn KeyProvider>,
     entropy: Arc<dyn Entropy>,
@@ -29,7 +29,7 @@ impl Sealing {
         Sealing { keys, entropy }
     }
 
-    /// A new identity for a new secret.
+    /// Generates a random secret ID.
     #[must_use]
     pub(crate) fn new_id(&self) -> SecretId {
         let mut bytes = [0; 16];
@@ -37,7 +37,7 @@ impl Sealing {
         SecretId::from_bytes(bytes)
     }
 
-    /// A new random value: 32 bytes in base64url, 43 characters.
+    /// Generates 32 random bytes, encoded as 43 base64url characters.
     #[must_use]
     pub fn generate(&self) -> Plaintext {
         let mut random = Zeroizing::new([0; GENERATED_RANDOM_BYTES]);
@@ -45,7 +45,7 @@ impl Sealing {
         generated_value(&random)
     }
 
-    /// New random material of a secret: as its generator says, or as everybody's.
+    /// Generates a secret value with `generator`, or in the default format if there is none.
     #[must_use]
     pub(crate) fn generate_with(&self, generator: Option<&Generator>) -> Plaintext {
         match generator {
@@ -73,7 +73,7 @@ impl Sealing {
         place: &AssociatedData<'_>,
         material: &Material,
     ) -> Result<SealedVersion, AppError> {
-        // What is known before the data key is made is older than the wrap. What is learnt afterwards need not be.
+        // Read the epoch before generating the key, because a later epoch could be newer than the wrapping.
         let known = rewrap::get(&**view)?.map(|rewrap| rewrap.target);
         let plaintext = material.encode().map_err(AppError::internal)?;
         let context = EncryptionContext::for_version(place.name, place.version);
@@ -86,11 +86,10 @@ impl Sealing {
         Ok(SealedVersion { wrapped_rotation_at: known.and_then(|known| known.rotation_at), ..sealed })
     }
 
-    /// Opens what was sealed as `version` of the secret.
+    /// Decrypts a version of the secret.
     ///
-    /// # Errors
-    /// [`AppError`] when key management can't unwrap the data key, or when what is sealed was altered,
-    /// belongs elsewhere, or isn't what the secret's format says.
+    /// Fails if the KMS cannot unwrap the data key, if the ciphertext was modified or belongs to another version, or if
+    /// the value does not match the secret's format.
     pub async fn open(
         &self,
         secret: &Secret,
@@ -110,10 +109,7 @@ impl Sealing {
         Ok(material)
     }
 
-    /// Whether key management can be used now.
-    ///
-    /// # Errors
-    /// [`KmsError`] says why not.
+    /// Checks that the KMS is usable.
     pub async fn health(&self) -> Result<(), KmsError> {
         self.keys.health().await
     }

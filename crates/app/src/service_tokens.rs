@@ -1,5 +1,4 @@
-//! The use cases of service tokens: made with another token, renewed, revoked, looked up, each by the permit of the call that
-//! asked for it.
+//! Creates, renews, revokes and looks up service tokens.
 
 mod create;
 mod listing;
@@ -36,10 +35,9 @@ use crate::mounts::TOKEN_MOUNT;
 use crate::replica::{ChangeError, Replica};
 use crate::sealing::Sealing;
 
-/// Tokens read from the state at once.
+/// Page size for scanning tokens.
 const PAGE_TOKENS: usize = 1_000;
 
-/// What can be done with service tokens.
 pub struct ServiceTokens {
     replica: Arc<Replica>,
     grants: Arc<GrantVerifier>,
@@ -48,20 +46,20 @@ pub struct ServiceTokens {
     settings: Arc<AuthSettings>,
 }
 
-/// A token that was just made: the only time that it is shown.
+/// A newly issued token. Its value cannot be retrieved again.
 pub struct MadeToken {
     pub token: Zeroizing<String>,
     pub row: ServiceToken,
-    /// What isn't as it was asked for.
+    /// Describes any differences from the request, such as a capped TTL.
     pub warnings: Vec<String>,
 }
 
-/// Which token a call is about.
+/// Identifies the token to operate on.
 pub enum Which<'a> {
     Token(&'a [u8]),
     Fingerprint(TokenFingerprint),
     Accessor(Accessor),
-    /// Of a token that a person made: its name is its accessor.
+    /// A named token, whose name serves as its accessor.
     Name(TokenName),
 }
 
@@ -76,10 +74,7 @@ impl<'a> Which<'a> {
         }
     }
 
-    /// The token that an accessor names.
-    ///
-    /// # Errors
-    /// [`AppError::Invalid`] for what is no accessor.
+    /// Parses a service token accessor or a token name.
     pub fn by_accessor(text: &str) -> Result<Which<'static>, AppError> {
         if let Some(accessor) = Accessor::parse(text) {
             return Ok(Which::Accessor(accessor));
@@ -100,10 +95,7 @@ impl ServiceTokens {
         ServiceTokens { replica, grants, sealing, entropy, settings }
     }
 
-    /// A token that counts, of either kind; `None` for any other.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Looks up a valid named or service token.
     pub fn find(&self, which: &Which<'_>) -> Result<Option<Bearer>, AppError> {
         let view = self.replica.view();
         let now = self.replica.now(&view)?;
@@ -117,7 +109,7 @@ impl ServiceTokens {
                 tokens::get(&*view, name)?.filter(|token| token.live(now)).map(Box::new).map(Bearer::Named)
             }
         };
-        // What was altered is nobody's: a renewal would vouch for it. Nor does one go on whose user or role is gone.
+        // Ignore altered rows, which a renewal would re-sign, and tokens whose user or role no longer exists.
         match found {
             Some(bearer)
                 if self.grants.is_authentic_bearer(&bearer)? && login_stands(&*view, &bearer, now)? =>
@@ -128,18 +120,12 @@ impl ServiceTokens {
         }
     }
 
-    /// The time that lives are counted by.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Returns the cluster time used for token expiry.
     pub fn now(&self) -> Result<Timestamp, AppError> {
         Ok(self.replica.now(&self.replica.view())?)
     }
 
-    /// The accessors of all that count.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Returns the accessors of all live service tokens.
     pub fn accessors(&self, _: &Permit<call::ListAccessors>) -> Result<Vec<Accessor>, AppError> {
         let view = self.replica.view();
         let now = self.replica.now(&view)?;
@@ -157,10 +143,7 @@ impl ServiceTokens {
         }
     }
 
-    /// Revokes a token with all that descend from it; whether there was one.
-    ///
-    /// # Errors
-    /// [`AppError`] when the cluster can't take a change.
+    /// Revokes a token and its descendants. Returns whether the token existed.
     pub async fn revoke(
         &self,
         permit: &Permit<call::RevokeToken<'_>>,
@@ -170,9 +153,6 @@ impl ServiceTokens {
     }
 
     /// Revokes the caller's web UI session. Signing out needs no capability.
-    ///
-    /// # Errors
-    /// [`AppError`] if the cluster can't commit the change.
     pub async fn end_session(&self, caller: &Principal, audit: &mut AuditContext) -> Result<(), AppError> {
         self.revoke_token(&Which::Fingerprint(caller.fingerprint), audit).await.map(drop)
     }

@@ -1,4 +1,4 @@
-//! Shares: values that a person hands over through a one-time code.
+//! Shares: values passed to another person through a one-time code.
 
 use std::sync::Arc;
 
@@ -16,9 +16,7 @@ use crate::error::AppError;
 use crate::one_time::{IssuedOneTime, Kind, NewOneTime, OneTimeStore, SHARE_PATH};
 use crate::replica::Replica;
 
-/// Longest life of a share.
 const LIFETIME_MAX: Seconds = Seconds::new(7 * 86_400);
-/// That of one whose maker doesn't say.
 const LIFETIME_DEFAULT: Seconds = Seconds::new(86_400);
 
 /// A value to be shared.
@@ -28,8 +26,6 @@ pub struct NewShare {
 }
 
 impl NewShare {
-    /// # Errors
-    /// [`AppError::Invalid`] names the field and the rule.
     pub fn parse(value: Plaintext, lifetime: Option<Seconds>) -> Result<NewShare, AppError> {
         if value.is_empty() || value.len() > MATERIAL_BYTES_MAX {
             return Err(AppError::Invalid(format!("value must have from 1 to {MATERIAL_BYTES_MAX} bytes")));
@@ -43,7 +39,7 @@ impl NewShare {
     }
 }
 
-/// What the one who shares a value hands on.
+/// The code to send to the recipient, and its expiry time.
 pub struct Share {
     pub code: Zeroizing<String>,
     pub expires_at: Timestamp,
@@ -57,10 +53,10 @@ impl Shares {
         Shares(OneTimeStore { replica, entropy, kind: Kind::Share })
     }
 
-    /// Seals a value and answers with its code, this once. Any token that counts may.
+    /// Encrypts a value and returns the only copy of its code. Any valid token may create a share.
     ///
     /// # Errors
-    /// [`AppError::Conflict`] when too much waits to be opened.
+    /// [`AppError::Conflict`] if the storage limit for unopened values is reached.
     pub async fn create(
         &self,
         maker: &Principal,
@@ -78,24 +74,21 @@ impl Shares {
         Ok(Share { code, expires_at: info.created_at.plus(info.ttl) })
     }
 
-    /// The share that the code opens; absent where there is none, or none any more. The caller counts that as a guess.
-    ///
-    /// # Errors
-    /// [`AppError::Unavailable`] when it can't be made sure of.
+    /// Looks up a share by code. The caller must count `None` as a failed guess.
     pub async fn find(&self, code: &OneTimeCode) -> Result<Option<FoundOneTime>, AppError> {
         self.0.find(code).await
     }
 
-    /// Takes the share out of the state, of all nodes at once, and only then answers with its value.
+    /// Removes the share from the replicated state and then returns its value.
     ///
     /// # Errors
-    /// [`AppError::NotFound`] when another was first.
+    /// [`AppError::NotFound`] if another request opened it first.
     pub async fn open(&self, found: FoundOneTime, audit: &mut AuditContext) -> Result<Plaintext, AppError> {
         self.0.remove(&found.row, audit).await?.then_some(found.content).ok_or_else(not_valid)
     }
 }
 
-/// What the holder of a code that opens nothing is told, whatever the reason.
+/// The error for an unknown, expired or used code. It does not reveal which.
 #[must_use]
 pub fn not_valid() -> AppError {
     AppError::NotFound("the code is not valid or was used already")

@@ -10,9 +10,6 @@ pub const WARNING: &str = "Policies do not restrict reads through the native API
     every secret without a token. Set VAULT_READ_AUTH=token on every node to enforce them.";
 
 /// Whether any policy has been written.
-///
-/// # Errors
-/// [`AppError`] if the state can't be read.
 pub fn has_policies(replica: &Replica) -> Result<bool, AppError> {
     Ok(!policies::page(&*replica.view(), None, 1)?.is_empty())
 }

@@ -1,4 +1,4 @@
-//! The use cases of tokens.
+//! Issues, lists and revokes named tokens.
 
 use std::sync::Arc;
 
@@ -24,10 +24,9 @@ use crate::ports::View;
 use crate::replica::{ChangeError, Replica};
 use crate::sealing::Sealing;
 
-/// What every token begins with, so that programs that scan for secrets recognise a leaked one.
+/// Lets secret scanners recognize leaked tokens.
 const TOKEN_PREFIX: &str = "hvt_";
 
-/// What can be done with tokens.
 pub struct Tokens {
     replica: Arc<Replica>,
     sealing: Arc<Sealing>,
@@ -43,8 +42,6 @@ pub struct NewToken {
 }
 
 impl NewToken {
-    /// # Errors
-    /// [`AppError::Invalid`] names the field and the rule.
     pub fn parse(
         name: TokenName,
         role: RoleName,
@@ -84,10 +81,10 @@ impl Tokens {
         Tokens { replica, sealing, grants }
     }
 
-    /// Issues a token and answers with it, this once.
+    /// Issues a token and returns it. It cannot be retrieved again.
     ///
     /// # Errors
-    /// [`AppError::Invalid`] when there is no such role; [`AppError::Conflict`] when an unrevoked token has the
+    /// [`AppError::Invalid`] if the role does not exist, or [`AppError::Conflict`] if an unrevoked token has the same
     /// name.
     pub async fn issue(
         &self,
@@ -128,7 +125,7 @@ impl Tokens {
         }
     }
 
-    /// Removes those that have counted no longer for the longest time.
+    /// Removes a batch of expired or revoked tokens, oldest first.
     async fn make_room(&self) -> Result<(), AppError> {
         let view = self.replica.view();
         let now = self.replica.now(&view)?;
@@ -139,19 +136,16 @@ impl Tokens {
         Ok(())
     }
 
-    /// All tokens, revoked ones included, by name. One whose row was altered is left out: what it says isn't so.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Returns all tokens sorted by name, including revoked ones but omitting those that fail MAC verification.
     pub fn list(&self, _: AdminPermit) -> Result<Vec<Token>, AppError> {
         let tokens = tokens::all(&*self.replica.view())?.into_iter();
         tokens.filter_map(|token| self.grants.authentic(token).transpose()).collect()
     }
 
-    /// Revokes a token, for this node's requests at once; also one whose row was altered.
+    /// Revokes a token, even if its row was altered. Takes effect on this node immediately.
     ///
     /// # Errors
-    /// [`AppError::NotFound`], also for one that is revoked already.
+    /// [`AppError::NotFound`] if the token does not exist or is already revoked.
     pub async fn revoke(
         &self,
         _: AdminPermit,
@@ -166,7 +160,7 @@ impl Tokens {
     }
 }
 
-/// Tokens that have counted no longer for so long, those for the longest time first. Blocking: it reads every token.
+/// Returns tokens that expired or were revoked at least `period` ago, oldest first. Blocks while it scans all tokens.
 pub(crate) fn stale_for(view: &View, now: Timestamp, period: Seconds) -> Result<Vec<TokenName>, StateFault> {
     let all = tokens::all(&**view)?.into_iter();
     let since = all.filter_map(|token| Some((token.stale_since(now)?, token.name)));
@@ -175,7 +169,7 @@ pub(crate) fn stale_for(view: &View, now: Timestamp, period: Seconds) -> Result<
     Ok(stale.into_iter().map(|(_, name)| name).collect())
 }
 
-/// Whether this is a token that the vault issued, though no row says so any more.
+/// Returns whether this vault issued the token, even if its row has been removed.
 pub(crate) fn was_issued(grants: &GrantVerifier, token: &[u8]) -> bool {
     let mut bytes = Zeroizing::new([0; TOKEN_BYTES]);
     let text = token.strip_prefix(TOKEN_PREFIX.as_bytes());
@@ -183,7 +177,7 @@ pub(crate) fn was_issued(grants: &GrantVerifier, token: &[u8]) -> bool {
     decoded == Some(TOKEN_BYTES) && grants.is_marked(&bytes)
 }
 
-/// The token of these random bytes, but for those that make it recognisable.
+/// Builds a token from `random`, replacing the last bytes with this vault's mark.
 pub(crate) fn marked_token(
     grants: &GrantVerifier,
     random: &Plaintext,
@@ -195,7 +189,7 @@ pub(crate) fn marked_token(
     Ok(prefixed(&generated_value(&bytes)))
 }
 
-/// 32 random bytes, in base64url behind the prefix.
+/// Generates a token: the prefix followed by 32 random bytes in base64url.
 pub(crate) fn new_token(entropy: &dyn Entropy) -> Zeroizing<String> {
     let mut random = Zeroizing::new([0; GENERATED_RANDOM_BYTES]);
     entropy.fill(random.as_mut_slice());
@@ -205,7 +199,7 @@ pub(crate) fn new_token(entropy: &dyn Entropy) -> Zeroizing<String> {
 fn prefixed(random: &Plaintext) -> Zeroizing<String> {
     let mut token = Zeroizing::new(String::with_capacity(TOKEN_PREFIX.len() + random.len()));
     token.push_str(TOKEN_PREFIX);
-    // The generated text is base64url: nothing is lost here.
+    // The text is base64url, so the conversion is lossless.
     token.push_str(&String::from_utf8_lossy(random.expose()));
     token
 }

@@ -1,4 +1,4 @@
-//! What the vault does of itself, most of it on the node that leads.
+//! Background workers. Most run only on the leader.
 
 mod access_sweep;
 mod audit_anchor;

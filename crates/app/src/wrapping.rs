@@ -55,9 +55,6 @@ impl Wrapping {
     }
 
     /// Returns `None` unless `selector` names a valid wrapping token.
-    ///
-    /// # Errors
-    /// [`AppError`] if the state can't be read.
     pub async fn look_up(&self, selector: TokenSelector<'_>) -> Result<Option<OneTimeInfo>, AppError> {
         Ok(self.select(selector).await?.as_ref().map(OneTimeInfo::of))
     }
@@ -72,9 +69,6 @@ impl Wrapping {
     }
 
     /// Revokes a wrapping token. Returns `false` if the permit doesn't name one.
-    ///
-    /// # Errors
-    /// [`AppError`] if the cluster can't commit the change.
     pub async fn revoke(
         &self,
         permit: &Permit<call::RevokeToken<'_>>,
@@ -85,9 +79,6 @@ impl Wrapping {
     }
 
     /// Revokes a wrapping token for its holder. Returns `false` if `token` isn't one.
-    ///
-    /// # Errors
-    /// [`AppError`] if the cluster can't commit the change.
     pub async fn revoke_own(&self, token: &str, audit: &mut AuditContext) -> Result<bool, AppError> {
         let Some(found) = self.find(token).await? else { return Ok(false) };
         self.0.remove(&found.row, audit).await

@@ -1,5 +1,4 @@
-//! The words of the trail: what was asked for and how it ended. Stored in files that outlive the program, so
-//! a word may be added but never changed or used for something else.
+//! Audit actions and outcomes. Their names are persisted, so existing names must never be changed or reused.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,14 +6,14 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// A word that is not one of the words of the trail.
+/// An error parsing an action or outcome name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("not an {of} of the audit log")]
 pub struct UnknownWord {
     of: &'static str,
 }
 
-/// An enum whose variants are each stored as one fixed word.
+/// Defines an enum whose variants are serialized as fixed strings.
 macro_rules! words {
     ($(#[$doc:meta])* $name:ident, $of:literal: $($variant:ident = $word:literal,)+) => {
         $(#[$doc])*
@@ -24,10 +23,10 @@ macro_rules! words {
         }
 
         impl $name {
-            /// Every word, in the order of their declaration.
+            /// All variants, in declaration order.
             pub const ALL: &'static [$name] = &[$($name::$variant,)+];
 
-            /// The word as it stands in a record.
+            /// Returns the name used in audit records.
             #[must_use]
             pub const fn as_str(self) -> &'static str {
                 match self {
@@ -53,7 +52,7 @@ macro_rules! words {
 }
 
 words! {
-    /// What was asked for.
+    /// The requested operation.
     Action, "action":
     SecretCreate = "secret.create",
     SecretList = "secret.list",
@@ -147,7 +146,7 @@ words! {
 }
 
 words! {
-    /// How it ended.
+    /// The result of an operation.
     Outcome, "outcome":
     Ok = "ok",
     Invalid = "invalid",

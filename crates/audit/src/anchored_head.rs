@@ -1,4 +1,4 @@
-//! Whether a trail on the disk is the one that is known to have been there.
+//! Checks the on-disk log against a previously anchored head.
 
 use std::fs::File;
 use std::io::{self, BufReader, Seek};
@@ -23,7 +23,7 @@ pub fn contains_head(active: &Path, head: &Head, begins_by: u64) -> io::Result<b
     if first_seq.is_none_or(|first_seq| first_seq > begins_by) {
         return Ok(false);
     }
-    // The record stands in the last segment that begins before it, or else in the active file.
+    // The record is in the last segment that starts at or before it, or in the active file.
     let segment = segments.iter().rev().find(|segment| segment.first_seq <= head.seq);
     if let Some(segment) = segment
         && let Some(found) = find(&File::open(&segment.path)?, head)?
@@ -33,7 +33,7 @@ pub fn contains_head(active: &Path, head: &Head, begins_by: u64) -> io::Result<b
     Ok(newest.map(|newest| find(&newest, head)).transpose()?.flatten().unwrap_or(false))
 }
 
-/// The number of the first record of a file; absent when it begins with none.
+/// Returns the file's first sequence number, or `None` if the file does not start with a record.
 fn first_seq(file: &File) -> io::Result<Option<u64>> {
     Ok(match ForwardLines::new(BufReader::new(file)).next()? {
         Some(Line::Whole(line)) => seq_of(line),
@@ -41,7 +41,7 @@ fn first_seq(file: &File) -> io::Result<Option<u64>> {
     })
 }
 
-/// Whether the record of this number is the one that is looked for; absent when the file has none of this number.
+/// Returns whether record `head.seq` has the expected hash, or `None` if it is not in this file.
 fn find(mut file: &File, head: &Head) -> io::Result<Option<bool>> {
     file.rewind()?;
     let mut lines = ForwardLines::new(BufReader::new(file));

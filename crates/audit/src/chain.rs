@@ -1,4 +1,4 @@
-//! One record to one line and back: format version 1.
+//! Encoding and verification of hash-chained log lines (format version 1).
 //!
 //! ```text
 //! {"v":1,"seq":7,…,"detail":null,"prev":"<64 hex>","hash":"<64 hex>"}\n
@@ -6,9 +6,8 @@
 //! ```
 //!
 //! `hash` = SHA-256(label ‖ previous hash, 32 bytes ‖ hashed bytes); the first record's `prev` is all zeros.
-//! The hash covers the bytes of the line as they stand, so checking it needs no JSON canonicalisation. All
-//! bytes of a line are printable ASCII: whatever a client sent is escaped, and so can't end a line, colour a
-//! terminal or reverse the direction of the text.
+//! The hash covers the raw bytes of the line, so verification needs no JSON canonicalization. Lines contain only
+//! printable ASCII. Client input is escaped and cannot inject newlines, terminal escapes or bidirectional overrides.
 
 use std::fmt;
 use std::io::{self, Write};
@@ -21,25 +20,25 @@ use sha2::{Digest, Sha256};
 use super::error::LineError;
 use super::record::{FORMAT_VERSION, Record, TEXT_CHARS_MAX};
 
-/// Separates these hashes from any other use of SHA-256 in the system.
+/// Domain separator for record hashes.
 const LABEL: &[u8] = b"hyperion-vault audit record v1\0";
 const PREV_OPEN: &[u8] = br#","prev":""#;
 const HASH_OPEN: &[u8] = br#","hash":""#;
 const HASH_CLOSE: &[u8] = br#""}"#;
 const HEX_BYTES: usize = 64;
 
-/// Longest line, without its end, in bytes. A longer one was not written by this program.
+/// Maximum line length in bytes, excluding the newline. The writer never exceeds it.
 pub(super) const LINE_BYTES_MAX: usize = 448 << 10;
 
-/// Texts that a caller has a hand in: request id, actor, name.
+/// Number of client-influenced text fields: request ID, actor and name.
 const CALLER_TEXTS: usize = 3;
-/// A character outside the basic plane is escaped as two `\uXXXX`.
+/// A character outside the Basic Multilingual Plane is escaped as a `\uXXXX` surrogate pair.
 const ESCAPED_CHAR_BYTES_MAX: usize = 12;
-/// What a byte of a name becomes at most: a character of two is escaped as `\uXXXX`.
+/// Worst-case expansion per byte of a name: a two-byte character becomes `\uXXXX`.
 const ESCAPED_NAME_BYTE_BYTES_MAX: usize = 3;
-/// What is around the name and the version of a secret of a batch.
+/// JSON overhead of each secret in a batch.
 const BATCH_SECRET_FRAME_BYTES: usize = br#"{"name":"","version":},"#.len();
-/// Those of the largest version.
+/// Decimal digits in the largest version number.
 const VERSION_DIGITS_MAX: usize = u64::MAX.ilog10() as usize + 1;
 const _: () = assert!(
     CALLER_TEXTS * (TEXT_CHARS_MAX + 1) * ESCAPED_CHAR_BYTES_MAX
@@ -52,12 +51,12 @@ const _: () = assert!(
     "the longest record with all its fixed members has to fit a line"
 );
 
-/// The hash of one record, and through it of all before.
+/// A record's hash, which also commits to all earlier records.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Hash([u8; 32]);
 
 impl Hash {
-    /// What the first record of a log names as the one before it.
+    /// The `prev` hash of the first record.
     pub const ZERO: Hash = Hash([0; 32]);
 
     #[must_use]
@@ -108,7 +107,7 @@ impl<'de> Deserialize<'de> for Hash {
     }
 }
 
-/// The end of a chain: the number and the hash of its last record.
+/// The sequence number and hash of the last record in a chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
     pub seq: u64,
@@ -116,14 +115,13 @@ pub struct Head {
 }
 
 impl Head {
-    /// The head of a log without records.
+    /// The head of an empty log.
     pub const GENESIS: Head = Head { seq: 0, hash: Hash::ZERO };
 }
 
-/// Appends `record` to `out` as the line that follows `prev`, its end included, and returns the new head.
+/// Chains `record` to `prev`, appends it to `out` as a newline-terminated line and returns the new head.
 ///
-/// # Errors
-/// When the record can't be encoded; `out` may then hold a part of the line.
+/// If encoding fails, `out` may contain a partial line.
 pub fn seal(record: &Record, prev: &Hash, out: &mut Vec<u8>) -> io::Result<Head> {
     let start = out.len();
     record.serialize(&mut serde_json::Serializer::with_formatter(&mut *out, AsciiFormatter))?;
@@ -139,7 +137,7 @@ pub fn seal(record: &Record, prev: &Hash, out: &mut Vec<u8>) -> io::Result<Head>
     Ok(Head { seq: record.seq, hash })
 }
 
-/// A line whose hash is right, by what ties it to its neighbours.
+/// The chain fields of a line whose hash has been verified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Link {
     pub seq: u64,
@@ -148,17 +146,14 @@ pub struct Link {
 }
 
 impl Link {
-    /// The head of a log that ends here.
+    /// Returns the head of a log that ends with this record.
     #[must_use]
     pub const fn head(&self) -> Head {
         Head { seq: self.seq, hash: self.hash }
     }
 }
 
-/// Checks one line, without its end, against its own hash.
-///
-/// # Errors
-/// [`LineError`]: it is not a line of a known format, or it was changed.
+/// Verifies the format and hash of a single line. `line` must not include the newline.
 pub fn check(line: &[u8]) -> Result<Link, LineError> {
     let (version, seq) = leading_members(line).ok_or(LineError::Malformed)?;
     if version != u64::from(FORMAT_VERSION) {
@@ -171,7 +166,7 @@ pub fn check(line: &[u8]) -> Result<Link, LineError> {
     Ok(Link { seq, prev, hash })
 }
 
-/// The number of the record on `line`, unchecked.
+/// Parses a line's sequence number without verifying its hash.
 pub(super) fn seq_of(line: &[u8]) -> Option<u64> {
     leading_members(line).map(|(_, seq)| seq)
 }
@@ -181,7 +176,7 @@ fn link_hash(prev: &Hash, hashed: &[u8]) -> Hash {
     Hash(digest.into())
 }
 
-/// The hashed bytes, `prev` and `hash` of a line.
+/// Splits a line into its hashed bytes, `prev` and `hash`.
 fn split(line: &[u8]) -> Option<(&[u8], Hash, Hash)> {
     let (rest, hash) = line.strip_suffix(HASH_CLOSE)?.split_last_chunk::<HEX_BYTES>()?;
     let hashed = rest.strip_suffix(HASH_OPEN)?;
@@ -190,14 +185,14 @@ fn split(line: &[u8]) -> Option<(&[u8], Hash, Hash)> {
     Some((hashed, Hash::from_hex(prev)?, Hash::from_hex(hash)?))
 }
 
-/// The format version and the number, which open each line of every format version.
+/// Parses the format version and sequence number, which come first in every format version.
 fn leading_members(line: &[u8]) -> Option<(u64, u64)> {
     let (version, rest) = number(line.strip_prefix(br#"{"v":"#)?)?;
     let (seq, _) = number(rest.strip_prefix(br#","seq":"#)?)?;
     Some((version, seq))
 }
 
-/// The number before the first comma, and what follows from there.
+/// Parses the number before the first comma and returns it with the remaining input.
 fn number(text: &[u8]) -> Option<(u64, &[u8])> {
     let comma = text.iter().position(|byte| *byte == b',')?;
     let (digits, rest) = text.split_at_checked(comma)?;

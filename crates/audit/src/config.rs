@@ -1,41 +1,41 @@
-//! What the audit log is configured by.
+//! Audit log configuration.
 
 use std::path::PathBuf;
 
-/// Size at which the active file becomes a segment, in bytes, when nothing else is set.
+/// Default size at which the active file is rotated, in bytes.
 pub const SEGMENT_BYTES_MAX_DEFAULT: u64 = 64 << 20;
-/// Segments kept beside the active file, when nothing else is set.
+/// Default number of rotated segments to retain.
 pub const SEGMENTS_MAX_DEFAULT: u32 = 64;
 
-/// How far a record has got when [`append`](super::AuditLog::append) returns.
+/// The durability of a record when [`append`](super::AuditLog::append) returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum AuditSync {
-    /// To the operating system: it outlives the process. It is on the disk within 50 ms, so a crash of the
-    /// machine can lose the records of that span.
+    /// Written to the OS, so it survives a process crash. Synced within 50 ms, so a power failure can lose the most
+    /// recent records.
     #[default]
     Batch,
-    /// To the disk: it outlives the machine's power.
+    /// Synced to disk, so it survives a power failure.
     Always,
 }
 
 /// The configuration of one node's audit log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AuditConfig {
-    /// The active file. Segments and the lock file lie beside it.
+    /// Path of the active file. Segments and the lock file are in the same directory.
     pub path: PathBuf,
     pub sync: AuditSync,
-    /// Size at which the active file becomes a segment, in bytes. One group of records may go beyond it.
+    /// Size at which the active file is rotated, in bytes. A single batch of records may exceed it.
     pub segment_bytes_max: u64,
-    /// Segments kept beside the active file; the oldest is removed for a new one. 0 keeps all.
+    /// Number of rotated segments to retain, or 0 to retain all of them.
     pub segments_max: u32,
-    /// Whether somebody anchors the trail. Then no segment is removed before it was anchored from where on records are kept.
+    /// Whether the log is anchored. If so, deleting a segment waits until the new retention boundary has been anchored.
     pub is_anchored: bool,
-    /// Whether each record is printed on standard output too.
+    /// Whether records are also written to stdout.
     pub is_forwarded: bool,
 }
 
 impl AuditConfig {
-    /// The defaults, for a log at `path`.
+    /// Returns the default configuration for a log at `path`.
     #[must_use]
     pub fn at(path: impl Into<PathBuf>) -> AuditConfig {
         AuditConfig {

@@ -1,30 +1,28 @@
-//! The file operations that can fail under a running log, in one place so that tests can make each of them
-//! fail at each moment.
+//! File operations behind a trait, so that tests can inject failures.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
 
-/// Only the vault's own user reads the trail.
+/// Only the vault's user may access the log.
 const FILE_MODE: u32 = 0o600;
 const DIRECTORY_MODE: u32 = 0o700;
 
 pub(super) trait Disk: Send + Sync + 'static {
-    /// Makes an empty file to append to; durably, so that a crash can't lose the file itself. An empty file
-    /// that is there already, left by an attempt that failed half-way, is as good.
+    /// Durably creates an empty file for appending. Reuses an empty file left by a failed attempt.
     fn create(&self, path: &Path) -> io::Result<File>;
-    /// Appends all of `bytes`, in one call to the operating system where it takes them in one.
+    /// Appends all of `bytes`, in a single system call if possible.
     fn append(&self, file: &File, bytes: &[u8]) -> io::Result<()>;
-    /// Takes back everything after the first `len` bytes.
+    /// Truncates the file to `len` bytes.
     fn cut(&self, file: &File, len: u64) -> io::Result<()>;
-    /// Returns once all that was written, and the length, is on the disk.
+    /// Syncs the file's data and length to disk.
     fn sync(&self, file: &File) -> io::Result<()>;
-    /// Gives a file another, unused name; durably. Doing again what failed half-way is fine.
+    /// Durably renames a file without overwriting `to`. Safe to retry after a partial failure.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 }
 
-/// The operating system's.
+/// The real file system.
 pub(super) struct OsDisk;
 
 impl Disk for OsDisk {
@@ -50,7 +48,7 @@ impl Disk for OsDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        // Nobody else may write here (the lock), so looking first is not a race.
+        // The lock file excludes other writers, so checking before renaming is not a race.
         match (from.try_exists()?, to.try_exists()?) {
             (true, true) => return Err(io::ErrorKind::AlreadyExists.into()),
             (false, true) => {}
@@ -60,7 +58,7 @@ impl Disk for OsDisk {
     }
 }
 
-/// The directory that `path` lies in.
+/// Returns the parent directory of `path`, or `.` if it has none.
 pub(super) fn directory(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
@@ -69,13 +67,13 @@ pub(super) fn create_directory(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(directory(path))
 }
 
-/// Opens an existing file to go on appending to it.
+/// Opens an existing file for appending.
 pub(super) fn reopen(path: &Path) -> io::Result<File> {
     OpenOptions::new().append(true).read(true).open(path)
 }
 
-/// Opens the lock file, which is made once and never removed: removing it would let two processes lock two
-/// files of one name.
+/// Opens or creates the lock file. It is never deleted, because two processes could then lock different inodes at the
+/// same path.
 pub(super) fn open_lock(path: &Path) -> io::Result<File> {
     OpenOptions::new().create(true).truncate(false).write(true).mode(FILE_MODE).open(path)
 }

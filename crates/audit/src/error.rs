@@ -1,4 +1,4 @@
-//! What can go wrong with the trail.
+//! Audit log errors.
 
 use std::fmt;
 use std::io;
@@ -6,15 +6,15 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
-/// What the log was doing when it failed.
+/// The operation that failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
     Encode,
     Write,
-    /// Taking back what a failed write left in the file.
+    /// Truncating a partial write.
     Cut,
     Sync,
-    /// Making a new active file, or moving a full one aside.
+    /// Creating a new active file or renaming a full one.
     Rotate,
 }
 
@@ -30,12 +30,12 @@ impl fmt::Display for Step {
     }
 }
 
-/// The record is not in the log, or not surely: refuse the request.
+/// A record could not be confirmed as written. The caller must reject the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum AuditError {
     #[error("audit log: {step} failed: {kind}")]
     Failed { step: Step, kind: io::ErrorKind },
-    /// The disk doesn't answer. The record may still be written later.
+    /// The write timed out. The record may still be written later.
     #[error("audit log: the disk does not answer")]
     Stalled,
     #[error("audit log: closed")]
@@ -48,7 +48,7 @@ impl AuditError {
     }
 }
 
-/// What is wrong with one line, seen by itself.
+/// An error validating a single line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum LineError {
     #[error("this is not a record")]
@@ -59,7 +59,7 @@ pub enum LineError {
     WrongHash,
 }
 
-/// The log can't be opened, and so the server can't start.
+/// An error opening the log, which prevents the server from starting.
 #[derive(Debug, Error)]
 pub enum AuditOpenError {
     #[error("audit log {}: {doing}: {source}", path.display())]
@@ -68,10 +68,10 @@ pub enum AuditOpenError {
     Locked { path: PathBuf },
     #[error("audit log {}: not a regular file", path.display())]
     NotAFile { path: PathBuf },
-    /// Somebody edited the end of the log, or the disk did. Going on would bury that under new records.
+    /// A record was modified or corrupted. Appending would hide the damage behind new records.
     #[error("audit log {}:{line}: {fault}; move the log aside to start a new one", path.display())]
     Damaged { path: PathBuf, line: u64, fault: LineError },
-    /// More at the end than a crash can leave there.
+    /// The file has more unterminated trailing data than a crash could leave.
     #[error("audit log {}: the last {bytes} bytes hold no end of a line", path.display())]
     Garbage { path: PathBuf, bytes: u64 },
 }

@@ -1,5 +1,5 @@
-//! What the log promises when the disk fails: whatever fails and whenever, the records that were answered
-//! with a success are in the log, those that were refused are not, and the chain is whole.
+//! Disk fault injection tests. After any failure, the log must contain every acknowledged record and no rejected
+//! record, and the hash chain must be intact.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -20,18 +20,18 @@ use super::{
     Action, Actor, AuditConfig, AuditError, AuditLog, AuditSync, Event, Outcome, Query, Step, query, verify,
 };
 
-/// A disk of which some operations fail: a write half-way, a sync by losing all that was not synced before
-/// — and, as Linux does, by succeeding the next time as if nothing had been lost.
+/// A disk with injectable failures. A failed write is partial. A failed sync loses all unsynced data and, as on Linux,
+/// the next sync succeeds without reporting the loss.
 #[derive(Default)]
 struct FaultyDisk {
     failing: Mutex<Failing>,
     /// Synced bytes by inode.
     synced: Mutex<HashMap<u64, u64>>,
-    /// No sync ends while this is locked.
+    /// Syncs block while this lock is held.
     busy: tokio::sync::Mutex<()>,
 }
 
-/// Until the log has synced what it wrote: what fails after it doesn't hit the sync in the background.
+/// Waits for the first background sync, so that faults injected afterwards do not affect it.
 async fn synced(log: &AuditLog) {
     while log.stats().syncs < 1 {
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -41,12 +41,12 @@ async fn synced(log: &AuditLog) {
 /// Which operations fail.
 #[derive(Default)]
 struct Failing {
-    /// Only those of this name, and only those are counted; none means all.
+    /// If set, only operations with this name are counted and can fail.
     only: Option<&'static str>,
-    /// By their number.
+    /// Indexes of the operations that fail.
     numbers: Range<usize>,
     met: usize,
-    /// A write that fails has written everything nevertheless.
+    /// If set, a failing write still writes all of its bytes.
     writes_whole: bool,
 }
 
@@ -83,7 +83,7 @@ impl FaultyDisk {
     fn lose_unsynced(&self, file: &File) {
         let found = file.metadata().unwrap();
         let synced = self.synced.lock().unwrap().get(&found.ino()).copied().unwrap_or(0);
-        // Through another handle: one that appends can't write elsewhere.
+        // Use a second handle, because an append-mode handle cannot write at an offset.
         let path = format!("/proc/self/fd/{}", file.as_raw_fd());
         let pages = OpenOptions::new().write(true).open(path).unwrap();
         let lost = usize::try_from(found.len().saturating_sub(synced)).unwrap();
@@ -154,14 +154,14 @@ fn open(disk: &Arc<FaultyDisk>, config: AuditConfig) -> AuditLog {
     AuditLog::open_on(disk, config, SetClock::new(), 1).unwrap()
 }
 
-/// Names on the records of requests, the oldest first.
+/// Returns the secret names in the log, oldest first.
 fn recorded(path: &Path) -> Vec<String> {
     let page = query(path, &Query { limit: 1_000, ..Query::default() }).unwrap();
     assert_eq!((page.next_before, page.unreadable), (None, 0));
     page.records.into_iter().rev().filter_map(|record| record.name).collect()
 }
 
-/// Appends `count` events, one after the other; returns the names of those that were not refused.
+/// Appends `count` events sequentially and returns the names of those that succeeded.
 async fn append_all(log: &AuditLog, count: usize) -> Vec<String> {
     let mut accepted = Vec::new();
     for number in 0..count {
@@ -173,7 +173,7 @@ async fn append_all(log: &AuditLog, count: usize) -> Vec<String> {
     accepted
 }
 
-/// Fails `run` operations from each operation on, in turn.
+/// Injects `run` consecutive failures at each starting position in turn.
 async fn sweep(sync: AuditSync, run: usize) {
     const EVENTS: usize = 24;
     let mut refusals = 0;
@@ -296,7 +296,7 @@ async fn what_a_failed_write_left_in_the_file_is_not_shown_as_recorded() {
     assert_eq!((page.records.len(), page.records[0].name.as_deref()), (1, Some("before")));
 }
 
-/// The new file is no better than the old one until a sync of it has succeeded.
+/// The replacement file cannot be trusted until it has been synced.
 #[tokio::test]
 async fn records_written_again_are_synced_before_anything_else_is_answered() {
     let directory = tempfile::tempdir().unwrap();
@@ -304,7 +304,7 @@ async fn records_written_again_are_synced_before_anything_else_is_answered() {
     let path = config.path.clone();
     let disk = FaultyDisk::failing(0..0);
     let log = open(&disk, config);
-    // The sync in the background fails, that of the file cut back succeeds, that of the new file fails.
+    // The background sync fails, the truncated file syncs successfully, and then the new file's sync fails.
     disk.fail(Failing { only: Some("sync"), numbers: 0..1, ..Failing::default() });
     log.append(event("lost by the disk".to_owned())).await.unwrap();
     while log.stats().syncs < 1 {

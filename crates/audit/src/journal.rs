@@ -1,20 +1,20 @@
-//! The active file, and what is done when the disk fails under it.
+//! Writes to the active file and recovers from disk failures.
 //!
-//! Invariants, whatever fails and whenever:
-//! - Lines that were accepted stand in the files once, whole and in order; lines that were refused don't.
-//! - Only the active file may hold bytes that are not on the disk: a file is synced before it is moved aside.
+//! These invariants hold across all failures:
 //!
-//! **A failed write** may leave a part of its lines. It is cut off; until that succeeds nothing is written.
+//! - Accepted lines are stored exactly once, complete and in order. Rejected lines are not stored.
+//! - Only the active file can contain unsynced data. A file is synced before it is rotated.
 //!
-//! **A failed sync** says nothing about which pages were lost, and the kernel may from then on take them for
-//! clean. So neither the file nor another sync of it is believed any more: the accepted lines that were not
-//! known to be synced are kept in memory, the file is cut back to its last synced length and moved aside, and
-//! the lines are written to a new file ahead of anything else, with a sync before the next answer. Until all
-//! of that has succeeded everything is refused. In `always` mode the group whose sync failed is refused.
+//! **A failed write** may leave partial lines. Further writes are rejected until those have been truncated.
 //!
-//! **A file that is no longer where it was, or not as long as it was left,** was touched by somebody else (a
-//! log rotator, an intruder). The log goes on in a new file, with a record that says so: were it only to go on with the next
-//! request, a restart before would find nothing to go on from. Verification names what is missing.
+//! **A failed sync** may lose pages that the kernel then marks clean, so retrying it proves nothing. Instead, the file
+//! is truncated to its last synced length and rotated. The unsynced lines, which are kept in memory, are written to a
+//! new file and synced before the next acknowledgement. Appends fail until this succeeds. In `always` mode, the batch
+//! whose sync failed is rejected.
+//!
+//! **An externally moved or resized file** indicates a log rotation tool or an intruder. Logging continues in a new
+//! file that starts with a recovery record. That record is written without waiting for a request, so that a restart can
+//! find the chain's head. Verification reports any missing records.
 
 use std::fs::{self, File};
 use std::io;
@@ -29,7 +29,7 @@ use super::retention::Retention;
 use super::segment::Segment;
 use super::syncer::Syncer;
 
-/// Accepted bytes that may wait for a sync. At this point writing waits for the disk after all.
+/// Maximum amount of unsynced data. Beyond this, writes block on a sync.
 pub(super) const UNSYNCED_BYTES_MAX: usize = 8 << 20;
 
 /// The file that is being written.
@@ -43,17 +43,17 @@ pub(super) struct Active {
 }
 
 impl Active {
-    /// A file of `len` bytes, all on the disk.
+    /// Wraps a file whose `len` bytes are all synced.
     pub(super) fn new(file: File, first_seq: u64, len: u64) -> Active {
         Active { file: Arc::new(file), first_seq, len, is_dirty: false }
     }
 
-    /// Number of its first record, be it written or to come.
+    /// Returns the sequence number of the first record, which may not have been written yet.
     pub(super) fn first_seq(&self) -> u64 {
         self.first_seq
     }
 
-    /// Whether `path` still leads to this file, and to nothing but what was written here.
+    /// Returns whether `path` still refers to this file and has the expected length.
     fn is_at(&self, path: &Path) -> io::Result<bool> {
         let own = self.file.metadata()?;
         match fs::metadata(path) {
@@ -69,12 +69,11 @@ pub(super) struct Journal {
     disk: Arc<dyn Disk>,
     syncer: Syncer,
     retention: Retention,
-    /// None between moving a file aside and making the next one.
+    /// `None` between rotating a file and creating the next one.
     active: Option<Active>,
-    /// Accepted lines that are not known to be on the disk, the oldest first.
+    /// Accepted lines that are not yet known to be synced, oldest first.
     unsynced: Vec<u8>,
-    /// How many bytes of `unsynced`, from its start, stand at the end of the active file. The rest, if any,
-    /// has to be written again.
+    /// Length of the prefix of `unsynced` that is in the active file. The remainder must be rewritten.
     in_file: usize,
 }
 
@@ -108,7 +107,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Brings everything accepted to the disk.
+    /// Syncs all accepted lines.
     pub(super) fn flush(&mut self) -> Result<(), AuditError> {
         self.syncer.flush()?;
         let (synced, _) = self.syncer.progress();
@@ -123,10 +122,8 @@ impl Journal {
         !self.unsynced.is_empty() || self.active.as_ref().is_some_and(is_touched)
     }
 
-    /// Brings the file to a state that can be written to, and says whether that took leaving one that somebody else touched.
-    ///
-    /// # Errors
-    /// Nothing can be written now. Trying again is safe and may succeed.
+    /// Recovers from earlier failures so that the journal is writable. Returns `true` if it abandoned an externally
+    /// modified file. Safe to retry on error.
     pub(super) fn settle(&mut self) -> Result<bool, AuditError> {
         let (synced, failed) = self.syncer.progress();
         self.forget_synced(synced);
@@ -146,7 +143,7 @@ impl Journal {
         }
     }
 
-    /// Gives up a file whose sync failed, keeping in it what was synced before.
+    /// Truncates a file whose sync failed to its synced length, then rotates it.
     fn retire(&mut self, synced: u64) -> Result<(), AuditError> {
         let Some(active) = &mut self.active else { return Ok(()) };
         self.disk.cut(&active.file, synced).map_err(AuditError::at(Step::Cut))?;
@@ -185,7 +182,7 @@ impl Journal {
         Ok(true)
     }
 
-    /// Moves a full file aside, and waits for the disk when too much is waiting for it.
+    /// Rotates the file if it is full, and syncs if too much data is pending.
     fn make_room(&mut self, lines_len: usize) -> Result<(), AuditError> {
         let len = self.active.as_ref().map_or(0, |active| active.len);
         let coming = (self.carried().len() + lines_len) as u64;
@@ -199,7 +196,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Turns the active file, whose lines are synced, into a segment.
+    /// Renames the active file to a segment, or deletes it if it is empty. The file must be synced.
     fn move_aside(&mut self) -> Result<(), AuditError> {
         let Some(active) = &self.active else { return Ok(()) };
         let path = &self.config.path;
@@ -225,7 +222,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Accepted lines that a file given up does not hold.
+    /// Returns the accepted lines that must be rewritten because their file was retired.
     fn carried(&self) -> &[u8] {
         self.unsynced.get(self.in_file..).unwrap_or_default()
     }
@@ -250,7 +247,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Takes back the acceptance of the last `lines_len` bytes, after the sync that they waited for failed.
+    /// Rolls back the last `lines_len` bytes after their sync failed.
     fn reject(&mut self, lines_len: usize) {
         self.unsynced.truncate(self.unsynced.len().saturating_sub(lines_len));
         self.in_file = self.in_file.min(self.unsynced.len());

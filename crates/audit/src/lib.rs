@@ -1,29 +1,28 @@
-//! The audit trail of this node: who did what, from where, when, and how it ended.
+//! The node's audit log, which records the actor, client address, time and outcome of each operation.
 //!
-//! An append-only file of JSON Lines in which each record is chained to the one before by SHA-256. Nothing
-//! is answered and nothing is changed before its record is written: [`AuditLog::append`] either returns
-//! after the record was handed to the operating system (or the disk, see [`AuditSync`]), or it says
-//! [`AuditError`] and the caller refuses the request.
+//! The log is an append-only JSON Lines file with a SHA-256 hash chain. A record is written before any response is sent
+//! or change is made. [`AuditLog::append`] returns once the record has reached the OS or the disk (see [`AuditSync`]).
+//! If it returns an [`AuditError`], the caller must reject the request.
 //!
-//! | file | what it is about |
+//! | File | Purpose |
 //! |---|---|
-//! | `action.rs`, `record.rs` | what a record says |
-//! | `chain.rs` | one record to one line, and back: format version 1 |
-//! | `context.rs` | what the log is told of one operation, gathered on its way |
-//! | `log.rs` | the handle that the use cases hold |
-//! | `queue.rs` | what waits for the writer, and when it is woken |
-//! | `writer.rs` | the thread that chains and answers, a group at a time |
-//! | `journal.rs`, `syncer.rs`, `disk.rs` | the active file: write, sync, rotate, and what a failure does |
-//! | `retention.rs` | which old files go, and when |
-//! | `recovery.rs` | opening a log that was left behind |
-//! | `segment.rs`, `lines.rs` | names of files, lines of files |
-//! | `query.rs`, `seek.rs` | paging back through the trail |
-//! | `verify.rs` | proving that nobody edited it |
-//! | `anchored_head.rs` | whether a record that was anchored still stands in it |
-//! | `stdout_copy.rs` | each line once more, on standard output |
+//! | `action.rs`, `record.rs` | record contents |
+//! | `chain.rs` | line format and hash chain |
+//! | `context.rs` | per-operation audit context |
+//! | `log.rs` | public handle |
+//! | `queue.rs` | the writer's job queue |
+//! | `writer.rs` | writer thread and group commit |
+//! | `journal.rs`, `syncer.rs`, `disk.rs` | writing, syncing, rotation and failure handling |
+//! | `retention.rs` | deletion of old segments |
+//! | `recovery.rs` | crash recovery at startup |
+//! | `segment.rs`, `lines.rs` | file naming and line readers |
+//! | `query.rs`, `seek.rs` | paginated queries |
+//! | `verify.rs` | tamper detection |
+//! | `anchored_head.rs` | checks against an anchored head |
+//! | `stdout_copy.rs` | forwarding to stdout |
 //!
-//! What lies on the disk: the active file at `VAULT_AUDIT_PATH`, full segments beside it as
-//! `<path>.<first seq, 20 digits>`, and `<path>.lock`, which keeps a second process out.
+//! The active file is at `VAULT_AUDIT_PATH`. Rotated segments are named `<path>.<first seq, 20 digits>`, and
+//! `<path>.lock` prevents a second process from writing.
 
 mod action;
 mod anchored_head;

@@ -1,4 +1,4 @@
-//! Lines of a file, forwards and backwards, in constant memory.
+//! Forward and reverse line readers with bounded memory use.
 
 use std::fs::File;
 use std::io::{self, BufRead, Read};
@@ -6,20 +6,20 @@ use std::os::unix::fs::FileExt;
 
 use super::chain::LINE_BYTES_MAX;
 
-/// Read in one go when reading backwards, in bytes.
+/// Block size for reading backwards.
 const BLOCK_BYTES: usize = 64 << 10;
 
-/// One line, without its end.
+/// A line, excluding its newline.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Line<'a> {
     Whole(&'a [u8]),
-    /// The file ends before the line does.
+    /// A final line with no terminating newline.
     Torn(&'a [u8]),
-    /// Longer than [`LINE_BYTES_MAX`]: no line of this log.
+    /// The line exceeds [`LINE_BYTES_MAX`], so it cannot be a valid record.
     TooLong,
 }
 
-/// Lines from the first to the last.
+/// Reads lines in file order.
 pub(super) struct ForwardLines<R> {
     reader: R,
     buffer: Vec<u8>,
@@ -30,7 +30,7 @@ impl<R: BufRead> ForwardLines<R> {
         ForwardLines { reader, buffer: Vec::new() }
     }
 
-    /// None at the end of the file.
+    /// Returns the next line, or `None` at the end of the file.
     pub(super) fn next(&mut self) -> io::Result<Option<Line<'_>>> {
         let limit = LINE_BYTES_MAX + 1;
         self.buffer.clear();
@@ -44,23 +44,23 @@ impl<R: BufRead> ForwardLines<R> {
     }
 }
 
-/// Lines from the last to the first.
+/// Reads lines in reverse order.
 pub(super) struct BackwardLines<'a> {
     file: &'a File,
-    /// Where in the file the buffer starts.
+    /// File offset of the buffer.
     start: u64,
     buffer: Vec<u8>,
-    /// What is still to be given out is `buffer[..end]`, and in the file what lies before `start`.
+    /// The unread data is the file before `start`, followed by `buffer[..end]`.
     end: usize,
 }
 
 impl<'a> BackwardLines<'a> {
-    /// The lines of the first `len` bytes of `file`.
+    /// Creates a reader over the first `len` bytes of `file`.
     pub(super) fn new(file: &'a File, len: u64) -> BackwardLines<'a> {
         BackwardLines { file, start: len, buffer: Vec::new(), end: 0 }
     }
 
-    /// None at the start of the file.
+    /// Returns the previous line, or `None` at the start of the file.
     pub(super) fn next(&mut self) -> io::Result<Option<Line<'_>>> {
         while self.end == 0 {
             if self.start == 0 {
@@ -76,10 +76,10 @@ impl<'a> BackwardLines<'a> {
         Ok(Some(line.strip_suffix(b"\n").map_or(Line::Torn(line), Line::Whole)))
     }
 
-    /// Where in the buffer the last line starts; none when it was too long, and then it has been skipped.
+    /// Returns the buffer offset of the last line. If the line is too long, skips it and returns `None`.
     fn start_of_last_line(&mut self) -> io::Result<Option<usize>> {
         loop {
-            // The last byte is the line's own end.
+            // Exclude the line's own newline.
             let body = self.buffer.get(..self.end.saturating_sub(1)).unwrap_or_default();
             if let Some(before) = last_line_end(body) {
                 return Ok(Some(before));
@@ -132,7 +132,7 @@ pub(super) fn end_of_last_line(file: &File, len: u64, within: u64) -> io::Result
     Ok((start == 0).then_some(0))
 }
 
-/// The position behind the last end of a line.
+/// Returns the offset just past the last newline.
 fn last_line_end(bytes: &[u8]) -> Option<usize> {
     bytes.iter().rposition(|byte| *byte == b'\n').map(|at| at + 1)
 }

@@ -1,4 +1,4 @@
-//! The handle on the audit log.
+//! The public audit log handle.
 
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
@@ -25,38 +25,38 @@ use super::stdout_copy::StdoutCopy;
 use super::syncer::Syncer;
 use super::writer::Writer;
 
-/// Records that wait to be written. Further ones wait for a place, in the order they came.
+/// Queue capacity. When the queue is full, callers wait in FIFO order.
 const QUEUE_RECORDS_MAX: usize = 4_096;
-/// How long a record may take before its request is refused, in milliseconds.
+/// Append timeout, after which the request is rejected.
 pub(super) const APPEND_WAIT_MS_MAX: u64 = 5_000;
 
-/// A record that is written.
+/// Confirms that a record was written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Appended {
-    /// Its number on this node.
+    /// The record's sequence number on this node.
     pub seq: u64,
 }
 
-/// What the log has done since it was opened.
+/// Counters since the log was opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct AuditStats {
-    /// Records written, the log's own included.
+    /// Records written, including recovery records.
     pub records: u64,
-    /// Writes that brought them to the operating system.
+    /// Batches written.
     pub groups: u64,
-    /// Syncs that brought those to the disk.
+    /// Sync operations performed.
     pub syncs: u64,
-    /// Time that those took.
+    /// Total time spent syncing.
     pub sync_time: Duration,
-    /// Attempts to write that failed; each refused all the records of its group.
+    /// Failed write attempts. Each failure rejects an entire batch.
     pub failures: u64,
-    /// Times that the trail was found not to be the one that was anchored.
+    /// Number of times the log did not match its anchored head.
     pub breaks: u64,
-    /// Records that standard output didn't take.
+    /// Records dropped from the stdout copy.
     pub unprinted: u64,
 }
 
-/// The audit log of this node, open for writing. One process can hold it at a time.
+/// The node's audit log, opened for exclusive writing.
 pub struct AuditLog {
     path: PathBuf,
     clock: Arc<dyn Clock>,
@@ -66,12 +66,10 @@ pub struct AuditLog {
 }
 
 impl AuditLog {
-    /// Opens the log of node `node_id`, or makes it. A torn last line, left by a crash in the middle of a
-    /// write, is cut off, and a record says so.
+    /// Opens or creates the log for `node_id`. If a crash left a partial last line, truncates it and writes a recovery
+    /// record.
     ///
-    /// # Errors
-    /// [`AuditOpenError`]: the files can't be used, are in use, or end in something that this log did not
-    /// write.
+    /// Fails if the files are inaccessible, are locked by another process or end with corrupt data.
     pub fn open(
         config: AuditConfig,
         clock: Arc<dyn Clock>,
@@ -115,13 +113,10 @@ impl AuditLog {
         Ok(AuditLog { path, clock, queue, queue_slot: Arc::new(Semaphore::new(QUEUE_RECORDS_MAX)), shared })
     }
 
-    /// Records `event`; returns when the record is as safe as the configuration asks for. Records stand in
-    /// the order in which the calls came.
+    /// Appends `event` and waits for the configured durability. Records are written in call order.
     ///
-    /// Dropping the future does not take the event back.
-    ///
-    /// # Errors
-    /// [`AuditError`]: there is no record, or (only [`AuditError::Stalled`]) none yet.
+    /// Dropping the future does not cancel a queued write. On error the record was not written, although after
+    /// [`AuditError::Stalled`] it may still be written later.
     pub async fn append(&self, event: Event) -> Result<Appended, AuditError> {
         let wait = Duration::from_millis(APPEND_WAIT_MS_MAX);
         let submitted = tokio::time::timeout(wait, self.submit(event));
@@ -131,36 +126,33 @@ impl AuditLog {
 
     async fn submit(&self, event: Event) -> Result<Appended, AuditError> {
         let closed = || AuditError::Closed;
-        // Waiting for a place may let others by when it is not needed: tokio makes a task pause now and then.
-        // With a full queue there is no place to take, so nobody gets past those who wait.
+        // Try the synchronous path first, because tokio's cooperative scheduling could yield and reorder callers. It
+        // fails when the queue is full, so it cannot overtake waiters.
         let queue_slot = match Arc::clone(&self.queue_slot).try_acquire_owned() {
             Ok(queue_slot) => queue_slot,
             Err(_) => Arc::clone(&self.queue_slot).acquire_owned().await.map_err(|_| closed())?,
         };
         let (answer, answered) = oneshot::channel();
         let wake = self.queue.put(Job::Append(PendingRecord { event, answer, queue_slot }))?;
-        // Other operations on this thread that have something to record put it down now.
+        // Let other tasks on this thread add their records to the batch.
         tokio::task::yield_now().await;
         drop(wake);
         answered.await.map_err(|_| closed())?
     }
 
-    /// Whether the log can be written now, by the last attempt. After a failure it is tried again every
-    /// second, so this recovers without a request.
-    ///
-    /// # Errors
-    /// Why it can't.
+    /// Returns an error if the last write failed or the writer is stalled. The writer retries every second, so health
+    /// recovers without further requests.
     pub fn health(&self) -> Result<(), AuditError> {
         self.shared.health(self.clock.now())
     }
 
-    /// The last record.
+    /// Returns the sequence number and hash of the last record.
     #[must_use]
     pub fn head(&self) -> Head {
         self.shared.head()
     }
 
-    /// Records that wait to be written.
+    /// Returns the number of queued records.
     #[must_use]
     pub fn queued(&self) -> usize {
         QUEUE_RECORDS_MAX.saturating_sub(self.queue_slot.available_permits())
@@ -171,55 +163,46 @@ impl AuditLog {
         self.shared.stats()
     }
 
-    /// A page of the log, the newest record first. See [`query`].
-    ///
-    /// # Errors
-    /// When the files can't be read.
+    /// Returns a page of records, newest first. See [`query`].
     pub async fn query(&self, mut asked: Query) -> std::io::Result<Page> {
-        // What is being written just now may yet be taken back.
+        // Exclude in-flight records, which may still be rolled back.
         let end = self.head().seq.saturating_add(1);
         asked.before = Some(asked.before.map_or(end, |before| before.min(end)));
         let path = self.path.clone();
         tokio::task::spawn_blocking(move || query(&path, &asked)).await.map_err(std::io::Error::other)?
     }
 
-    /// The last record, once it and all before it are on the disk.
-    ///
-    /// # Errors
-    /// When they can't be brought there.
+    /// Syncs the log to disk and returns its head.
     pub async fn synced_head(&self) -> Result<Head, AuditError> {
         let (answer, answered) = oneshot::channel();
         drop(self.queue.put(Job::Sync(answer))?);
         answered.await.map_err(|_| AuditError::Closed)?
     }
 
-    /// Number of the oldest record that is to be kept. Older ones go after [`release`](Self::release).
+    /// Returns the sequence number of the oldest record to retain. Older records can be deleted after
+    /// [`release`](Self::release).
     #[must_use]
     pub fn kept_from(&self) -> u64 {
         self.shared.retention_mark.from()
     }
 
-    /// The records before `seq` may be removed for their age: it is known elsewhere that they are not kept.
+    /// Allows records before `seq` to be deleted. Call this once that retention boundary has been anchored.
     pub fn release(&self, seq: u64) {
         self.shared.retention_mark.release(seq);
     }
 
-    /// The active file.
+    /// Returns the path of the active file.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The trail was found not to be the one that was anchored.
+    /// Counts a mismatch between the log and its anchored head.
     pub fn note_break(&self) {
         self.shared.note_break();
     }
 
-    /// Writes and syncs what is waiting, and lets go of the files. Every later [`append`](Self::append) is
-    /// refused.
-    ///
-    /// # Errors
-    /// When what is waiting can't be brought to the disk.
+    /// Writes and syncs pending records, then closes the files. Later calls to [`append`](Self::append) fail.
     pub async fn close(&self) -> Result<(), AuditError> {
         let (answer, answered) = oneshot::channel();
         drop(self.queue.put(Job::Close(answer))?);

@@ -1,4 +1,4 @@
-//! Paging back through the trail, the newest record first, in constant memory.
+//! Paginated audit queries, newest record first, with bounded memory use.
 
 use std::fs::File;
 use std::io::{self, BufReader};
@@ -16,47 +16,47 @@ use super::seek::end_of_records_before;
 use super::segment::{Segment, open, segments};
 use super::unix_ms;
 
-/// Records on a page when nothing else is asked for.
+/// Default page size.
 pub const PAGE_RECORDS_DEFAULT: usize = 100;
-/// Most records on a page.
+/// Maximum page size.
 pub const PAGE_RECORDS_MAX: usize = 1_000;
-/// Bytes of records that one call looks through. A rare match may need several calls.
+/// Maximum bytes scanned per call. Finding a rare match may take several calls.
 const SCAN_BYTES_MAX: u64 = 16 << 20;
-/// How far the clock may have been set back and the search by time still finds everything, in milliseconds:
-/// records are in the order they were written, and their times nearly so.
+/// Largest backward clock step that time filters tolerate. Records are in write order, so their timestamps are only
+/// approximately sorted.
 const CLOCK_STEP_MS_MAX: u64 = 60 * 60 * 1_000;
 
-/// What to look for. Every condition that is set has to hold.
+/// A record filter. All conditions that are set must match.
 ///
-/// Nodes send it to each other as JSON, without the numbers, which count in one trail alone.
+/// Sent between nodes as JSON, without the sequence numbers, which are specific to one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Query {
-    /// Not before this time.
+    /// Start time, inclusive.
     #[serde(rename = "from_unix_ms", with = "unix_ms")]
     pub from: Option<Timestamp>,
-    /// Before this time.
+    /// End time, exclusive.
     #[serde(rename = "to_unix_ms", with = "unix_ms")]
     pub to: Option<Timestamp>,
-    /// As it stands in the record; see [`Actor::into_text`](super::Actor::into_text).
+    /// Exact actor name, as formatted by [`Actor::into_text`](super::Actor::into_text).
     pub actor: Option<String>,
-    /// Part of the actor, in any case; empty is everybody.
+    /// Case-insensitive substring of the actor. Empty matches all records.
     pub actor_part: String,
-    /// A name that the record is about, alone or among others.
+    /// Exact resource name. Also matches secrets within a batch.
     pub name: Option<String>,
-    /// Part of such a name, in any case, or the beginning of the client's address; empty is everything.
+    /// Case-insensitive substring of a resource name, or a prefix of the client address. Empty matches all records.
     pub about: String,
-    /// Any of these; all where there are none.
+    /// Actions to include. Empty matches all actions.
     pub actions: Vec<Action>,
-    /// As above.
+    /// Outcomes to include. Empty matches all outcomes.
     pub outcomes: Vec<Outcome>,
-    /// Only records numbered below this: the [`Page::next_before`] of the page before.
+    /// Exclusive upper bound on the sequence number. Use the previous page's [`Page::next_before`].
     #[serde(skip)]
     pub before: Option<u64>,
-    /// Only records numbered above this. Older ones are not even read.
+    /// Exclusive lower bound on the sequence number. The scan stops here.
     #[serde(skip)]
     pub after: Option<u64>,
-    /// Records on the page; 1 to [`PAGE_RECORDS_MAX`], others are taken as the nearest of these.
+    /// Page size, clamped to between 1 and [`PAGE_RECORDS_MAX`].
     pub limit: usize,
 }
 
@@ -90,12 +90,12 @@ impl Query {
             && (self.about.is_empty() || is_about(record, &self.about))
     }
 
-    /// Whether nothing older can match either.
+    /// Returns whether `record` is so old that no earlier record can match.
     fn ends_at(&self, record: &Record) -> bool {
         self.from.is_some_and(|from| from.ms_since(record.time) > CLOCK_STEP_MS_MAX)
     }
 
-    /// Whether the record is one that was seen before, as are all older ones.
+    /// Returns whether `seq` is at or below the `after` bound.
     fn is_seen(&self, seq: u64) -> bool {
         self.after.is_some_and(|after| seq <= after)
     }
@@ -115,31 +115,28 @@ fn is_about(record: &Record, part: &str) -> bool {
         || record.client.is_some_and(|client| client.to_string().starts_with(part))
 }
 
-/// Whether the record is about `name`, alone or among others.
+/// Returns whether the record refers to `name`, directly or within a batch.
 fn names(record: &Record, name: &str) -> bool {
     record.name.as_deref() == Some(name) || record.secrets.iter().any(|among| among.name == name)
 }
 
-/// A page of the trail.
+/// A page of query results.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Page {
-    /// The newest first.
+    /// Matching records, newest first.
     pub records: Vec<Record>,
-    /// Where to go on; none at the end of the trail. A page can be short, even empty, and not the last.
+    /// Cursor for the next page, or `None` on the last page. A short or empty page is not necessarily the last.
     pub next_before: Option<u64>,
-    /// The newest record that was looked at, be it here or not; 0 when there was none.
+    /// Highest sequence number scanned, whether or not it matched, or 0 if none were scanned.
     pub newest: u64,
-    /// Lines on the way that are not, or no longer, records of this log. More than 0: verify the log.
+    /// Number of malformed or modified lines encountered. If nonzero, the log should be verified.
     pub unreadable: u64,
 }
 
-/// A page of the log at `active`, be it written at the moment or not. Blocks on the disk.
-///
-/// # Errors
-/// When the files can't be read.
+/// Queries the log at `active`. Performs blocking I/O. Safe to call while the log is being written.
 pub fn query(active: &Path, query: &Query) -> io::Result<Page> {
-    // The active file first: should it be moved aside meanwhile, it is among the segments and known by its
-    // first record. The other way round it could be missed.
+    // Open the active file before listing segments, so that a concurrent rotation cannot hide it. If it also appears as
+    // a segment, its first sequence number identifies the duplicate.
     let newest = open(active)?;
     let newest_first_seq = newest.as_ref().map(first_record).transpose()?.flatten().map(|first| first.seq);
     let mut walk = Walk::new(query);
@@ -176,7 +173,7 @@ impl<'a> Walk<'a> {
         }
         match open(&segment.path)? {
             Some(file) => self.file(&file, Some(segment.first_seq)),
-            // Removed for its age since the segments were listed, and so are all before it.
+            // Retention deleted this segment after it was listed, so all older ones are gone too.
             None => Ok(ControlFlow::Break(())),
         }
     }
@@ -200,7 +197,7 @@ impl<'a> Walk<'a> {
         Ok(ControlFlow::Continue(()))
     }
 
-    /// Whether all of a file was written after the time asked for.
+    /// Returns whether the entire file is newer than the query's time range.
     fn is_too_new(&self, file: &File) -> io::Result<bool> {
         let Some(to) = self.query.to else { return Ok(false) };
         let first = first_record(file)?;

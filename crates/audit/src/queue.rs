@@ -1,8 +1,7 @@
-//! What waits for the writer.
+//! The writer thread's job queue.
 //!
-//! A record is put down first, and the writer is woken once all other operations that were about to put one down have done so:
-//! one waking, one group and one write then serve all requests that came together. Woken by each record, the writer took
-//! the processor from the very requests that were about to join it.
+//! Enqueuing a record and waking the writer are separate steps, so concurrent requests can share one wakeup and one
+//! write. Waking the writer for each record would preempt the requests that are about to join the batch.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -15,14 +14,14 @@ use super::error::AuditError;
 use super::log::Appended;
 use super::record::Event;
 
-/// Records of one group.
+/// Maximum number of records per batch.
 const GROUP_RECORDS_MAX: usize = 512;
 
-/// One event, and the operation that waits for its record.
+/// A queued event and the channel for its result.
 pub(super) struct PendingRecord {
     pub(super) event: Event,
     pub(super) answer: oneshot::Sender<Result<Appended, AuditError>>,
-    /// Its place in the queue.
+    /// Holds queue capacity until the record has been processed.
     pub(super) queue_slot: OwnedSemaphorePermit,
 }
 
@@ -32,26 +31,26 @@ pub(super) struct PendingRecord {
 )]
 pub(super) enum Job {
     Append(PendingRecord),
-    /// Brings everything to the disk and tells the head.
+    /// Syncs the log and returns its head.
     Sync(oneshot::Sender<Result<Head, AuditError>>),
     Close(oneshot::Sender<Result<(), AuditError>>),
 }
 
-/// What the writer finds to do.
+/// The writer's next unit of work.
 pub(super) enum Work {
     Group(Vec<PendingRecord>),
     Sync(oneshot::Sender<Result<Head, AuditError>>),
     Close(oneshot::Sender<Result<(), AuditError>>),
-    /// Nobody holds the log any more.
+    /// The log handle was dropped.
     Abandoned,
-    /// Nothing, for as long as it was willing to wait.
+    /// No job arrived before the timeout.
     Quiet,
 }
 
-/// The end at which jobs are put down.
+/// The sending half of the queue.
 pub(super) struct Queue(Arc<Shared>);
 
-/// The writer's end.
+/// The receiving half of the queue.
 pub(super) struct Jobs(Arc<Shared>);
 
 #[derive(Default)]
@@ -63,10 +62,10 @@ struct Shared {
 #[derive(Default)]
 struct State {
     jobs: VecDeque<Job>,
-    /// There are jobs that the writer is to take now.
+    /// Set when the writer should process the queued jobs.
     is_due: bool,
     is_abandoned: bool,
-    /// The writer takes no more.
+    /// Set when the writer has exited.
     has_ended: bool,
 }
 
@@ -76,7 +75,7 @@ pub(super) fn queue() -> (Queue, Jobs) {
 }
 
 impl Queue {
-    /// Puts a job behind the others. The writer is woken when what this returns is dropped.
+    /// Enqueues a job. Dropping the returned guard wakes the writer.
     pub(super) fn put(&self, job: Job) -> Result<Wake<'_>, AuditError> {
         let mut state = self.0.lock();
         if state.has_ended {
@@ -95,7 +94,7 @@ impl Drop for Queue {
     }
 }
 
-/// Wakes the writer when it is dropped, unless somebody did so for the same jobs.
+/// Wakes the writer on drop, unless it has already been woken for these jobs.
 pub(super) struct Wake<'a>(&'a Shared);
 
 impl Drop for Wake<'_> {
@@ -110,7 +109,7 @@ impl Drop for Wake<'_> {
 }
 
 impl Jobs {
-    /// What there is to do next. Waits for it, no longer than `timeout`.
+    /// Waits up to `timeout` for the next unit of work.
     pub(super) fn next(&self, timeout: Duration) -> Work {
         let mut state = self.0.lock();
         while !state.is_due && !state.is_abandoned {
@@ -128,13 +127,13 @@ impl Drop for Jobs {
     fn drop(&mut self) {
         let mut state = self.0.lock();
         state.has_ended = true;
-        // The operations that wait for one of them learn of it by this.
+        // Dropping the jobs closes their reply channels, which notifies the callers.
         state.jobs.clear();
     }
 }
 
 impl State {
-    /// The first job, and the records behind it if it is one.
+    /// Dequeues either one control job or a batch of consecutive records.
     fn take(&mut self) -> Work {
         let mut group = Vec::new();
         while group.len() < GROUP_RECORDS_MAX {

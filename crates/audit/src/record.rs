@@ -1,4 +1,4 @@
-//! What a record says. There is no member for a value, and none may be added.
+//! Audit record types. Records must never have a field for secret values.
 
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -13,31 +13,31 @@ use super::rfc3339;
 /// Version of the line format that this program writes.
 pub const FORMAT_VERSION: u32 = 1;
 
-/// Longest text of a caller in one member, in characters. Longer than the longest legal name of anything, so
-/// only a name that was refused is ever cut.
+/// Maximum length of a client-supplied field, in characters. Exceeds all name limits, so only invalid names are
+/// truncated.
 pub(super) const TEXT_CHARS_MAX: usize = 512;
-/// Stands at the end of a text that was cut: with it that is longer than any legal name, and equals none.
+/// Appended to truncated text. The result is too long to equal any valid name.
 const CUT_MARK: char = '…';
-/// How an anonymous caller stands in a record.
+/// Actor name for unauthenticated callers.
 const ANONYMOUS: &str = "anonymous";
-/// Stands before the name of a worker, and before that of a token that could be taken for somebody else.
+/// Actor prefixes for background workers and for tokens with ambiguous names.
 const WORKER_MARK: &str = "system:";
 const TOKEN_MARK: &str = "token:";
 
-/// Who asked.
+/// The initiator of an operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Actor {
-    /// The holder of the token of this name.
+    /// A caller authenticated with the named token.
     Token(String),
-    /// A caller that didn't prove who it is.
+    /// An unauthenticated caller.
     Anonymous,
-    /// A worker of the vault itself, by its name.
+    /// The named background worker.
     System(&'static str),
 }
 
 impl Actor {
-    /// As it stands in a record: the token's name, `anonymous`, or `system:<worker>`. A token whose name
-    /// could be taken for one of the others stands as `token:<name>`: nobody may hide behind a name.
+    /// Formats the actor as the token name, `anonymous` or `system:<worker>`. Ambiguous token names are written as
+    /// `token:<name>` to prevent impersonation.
     #[must_use]
     pub fn into_text(self) -> String {
         match self {
@@ -49,12 +49,12 @@ impl Actor {
     }
 }
 
-/// Whether the name of a token could be taken for what another actor is called.
+/// Returns whether a token name could be mistaken for another actor.
 fn is_ambiguous(name: &str) -> bool {
     name == ANONYMOUS || name.starts_with(WORKER_MARK) || name.starts_with(TOKEN_MARK)
 }
 
-/// Whether two texts name the same actor. Older records have `token:` before every name with a colon.
+/// Compares actor names, allowing for older records that prefix `token:` to every name containing a colon.
 pub(super) fn is_same_actor(one: &str, other: &str) -> bool {
     without_needless_mark(one) == without_needless_mark(other)
 }
@@ -63,61 +63,60 @@ fn without_needless_mark(actor: &str) -> &str {
     actor.strip_prefix(TOKEN_MARK).filter(|name| !is_ambiguous(name)).unwrap_or(actor)
 }
 
-/// One of the secrets that a batch asked for. Its name is parsed in an [`Event`], a text in a [`Record`].
+/// One secret in a batch request. `Name` is a parsed name in an [`Event`] and a string in a [`Record`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BatchSecret<Name> {
     pub name: Name,
-    /// The version that the answer revealed; none of a secret that wasn't there, and none when the batch was
-    /// refused.
+    /// The version accessed, or `None` if the secret was not found or the batch was rejected.
     pub version: Option<u64>,
 }
 
-/// A pass of re-wrapping, and how far it had come.
+/// Progress of a rewrap pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PassRecord {
-    /// Counts the passes of the cluster, from 1.
+    /// Cluster-wide pass number, starting at 1.
     pub number: u64,
-    /// Versions that were looked at.
+    /// Number of versions examined.
     pub scanned: u64,
     pub rewrapped: u64,
     pub failed: u64,
 }
 
-/// What a caller of the log knows: everything but what the log itself adds.
+/// The caller-supplied fields of a record. The log adds the sequence number, time and node ID.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
-    /// The `X-Request-Id` of the answer.
+    /// The response's `X-Request-Id`.
     pub request_id: String,
     pub actor: Actor,
-    /// Address of the client; none for what the vault does of itself.
+    /// Client address, or `None` for background operations.
     pub client: Option<IpAddr>,
     pub action: Action,
-    /// Name of the secret, role or token; as it was sent, so it can be any text.
+    /// Name of the secret, role or token, exactly as sent by the client and not validated.
     pub name: Option<String>,
-    /// The secrets that a batch asked for, all of them, in the order asked; at most `BATCH_NAMES_MAX`.
+    /// The secrets in a batch, in request order. At most `BATCH_NAMES_MAX`.
     pub secrets: Vec<BatchSecret<SecretName>>,
-    /// Version of the secret; none for a batch.
+    /// Secret version, or `None` for a batch.
     pub version: Option<u64>,
-    /// The pass of re-wrapping that it began or ended.
+    /// The rewrap pass that the operation started or finished.
     pub pass: Option<PassRecord>,
-    /// HTTP status of the answer; none for what the vault does of itself.
+    /// HTTP response status, or `None` for background operations.
     pub status: Option<u16>,
     pub outcome: Outcome,
-    /// Why, in a few fixed words. Static, so that nothing a client sent can get in.
+    /// A short reason for the outcome. Static so that it cannot contain client input.
     pub detail: Option<&'static str>,
 }
 
-/// One record, without its place in the chain. The order of the members is the order on the line.
+/// An audit record without its chain hashes. Fields are serialized in declaration order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     /// Format version of the line.
     pub v: u32,
-    /// Number of the record on this node: 1, 2, 3, without gaps.
+    /// Per-node sequence number, starting at 1, with no gaps.
     pub seq: u64,
-    /// When it was written, on this node's clock.
+    /// Write time, according to the node's local clock.
     #[serde(with = "rfc3339")]
     pub time: Timestamp,
-    /// The node that wrote it.
+    /// ID of the node that wrote the record.
     pub node: u64,
     pub request_id: String,
     /// See [`Actor::into_text`].
@@ -125,11 +124,9 @@ pub struct Record {
     pub client: Option<IpAddr>,
     pub action: Action,
     pub name: Option<String>,
-    /// Not on the line when there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub secrets: Vec<BatchSecret<String>>,
     pub version: Option<u64>,
-    /// Not on the line when there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pass: Option<PassRecord>,
     pub status: Option<u16>,
@@ -138,7 +135,7 @@ pub struct Record {
 }
 
 impl Record {
-    /// The record of `event` as number `seq` of `node`. Texts longer than a line may hold are cut.
+    /// Builds a record from `event`, truncating overlong text fields.
     #[must_use]
     pub fn of(event: Event, seq: u64, time: Timestamp, node: u64) -> Record {
         Record {
@@ -160,7 +157,7 @@ impl Record {
         }
     }
 
-    /// The log's own record that something was mended.
+    /// Builds an `audit.recovered` record.
     pub(super) fn recovered(detail: Cow<'static, str>, seq: u64, time: Timestamp, node: u64) -> Record {
         let event = Event {
             request_id: String::new(),
@@ -213,7 +210,7 @@ mod tests {
         assert_eq!(text_of_token("token:deploy"), "token:token:deploy");
     }
 
-    /// It stood there as `token:github/…`, and nobody found it by the name that the manual says.
+    /// Regression test: login actors were recorded as `token:github/…` and could not be found by their documented name.
     #[test]
     fn whoever_logged_in_is_found_by_name_in_old_records_and_new_ones() {
         let job = "github/repo:org/shop:ref:refs/heads/main";

@@ -1,4 +1,4 @@
-//! Opening a log that an earlier process left behind, however it ended.
+//! Reopens an existing log after a shutdown or crash.
 
 use std::fs::{File, TryLockError};
 use std::io::{BufReader, Read};
@@ -11,21 +11,21 @@ use super::journal::{Active, UNSYNCED_BYTES_MAX};
 use super::lines::{BackwardLines, ForwardLines, Line, end_of_last_line};
 use super::segment::{lock_path, segments};
 
-/// More than one interrupted write can leave without an end of a line, in bytes.
+/// Upper bound on the unterminated data that an interrupted write can leave.
 const TORN_BYTES_MAX: u64 = 2 * UNSYNCED_BYTES_MAX as u64;
 
-/// A log to go on with.
+/// The state needed to resume writing.
 pub(super) struct Recovered {
-    /// Held as long as the log is written.
+    /// Exclusive lock, held while the log is open.
     pub(super) lock: File,
-    /// None when there is no active file: the log is new, or the process ended between two files.
+    /// `None` if the log is new or the previous process exited during rotation.
     pub(super) active: Option<Active>,
     pub(super) head: Head,
-    /// Bytes of a torn line that were cut off.
+    /// Size of the partial line that was truncated, if any.
     pub(super) cut_bytes: u64,
 }
 
-/// Locks the log at `path` and finds where to go on.
+/// Locks the log at `path`, truncates any partial line and finds the chain's head.
 pub(super) fn recover(path: &Path) -> Result<Recovered, AuditOpenError> {
     create_directory(path).map_err(AuditOpenError::io(path, "the directory can't be made"))?;
     let lock = lock(path)?;
@@ -61,7 +61,7 @@ fn open_active(path: &Path) -> Result<Option<File>, AuditOpenError> {
     }
 }
 
-/// Cuts off what a crash in the middle of a write left, brings the rest to the disk and returns its length.
+/// Truncates a partial last line, syncs the file and returns its new length.
 fn cut_torn_line(path: &Path, file: &File, len: u64) -> Result<u64, AuditOpenError> {
     let end = end_of_last_line(file, len, TORN_BYTES_MAX)
         .map_err(AuditOpenError::io(path, "can't be read"))?
@@ -73,7 +73,7 @@ fn cut_torn_line(path: &Path, file: &File, len: u64) -> Result<u64, AuditOpenErr
     Ok(end)
 }
 
-/// The head by the last line of a file; none when it has no lines.
+/// Reads the head from a file's last line. Returns `None` if the file is empty.
 fn head_of(path: &Path, file: &File, len: u64) -> Result<Option<Head>, AuditOpenError> {
     let mut lines = BackwardLines::new(file, len);
     let last = lines.next().map_err(AuditOpenError::io(path, "can't be read"))?;
@@ -88,8 +88,8 @@ fn head_of(path: &Path, file: &File, len: u64) -> Result<Option<Head>, AuditOpen
     }
 }
 
-/// The head by the newest segment that holds lines. Somebody emptied those after it: their records are gone, and verification
-/// says so, but their numbers are not given again.
+/// Reads the head from the newest non-empty segment. If newer segments were emptied, numbering resumes after the start
+/// of the newest one, and verification reports the loss.
 fn head_of_segments(path: &Path) -> Result<Head, AuditOpenError> {
     let all = segments(path).map_err(AuditOpenError::io(path, "the segments can't be listed"))?;
     let Some(newest) = all.last() else { return Ok(Head::GENESIS) };
@@ -120,7 +120,7 @@ fn first_seq(path: &Path) -> Result<u64, AuditOpenError> {
     })
 }
 
-/// The number of the last line, for a person who has to look at it.
+/// Counts the file's lines, to report the position of a damaged record.
 fn count_lines(path: &Path) -> Result<u64, AuditOpenError> {
     let file = File::open(path).map_err(AuditOpenError::io(path, "can't be read"))?;
     let mut ends = 0;

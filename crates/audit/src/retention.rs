@@ -1,7 +1,8 @@
-//! How long records are kept: the oldest full files go, once it is known elsewhere from where on records are kept.
+//! Deletes old segments once the retention boundary has been anchored.
 //!
-//! Otherwise anybody with access to this disk could remove the beginning of the trail, and it would look like age. So it is
-//! first said what is to be kept ([`RetentionMark::from`]), and removed once that was anchored ([`RetentionMark::release`]).
+//! Without anchoring, an attacker with disk access could delete the start of the log and make it look like normal
+//! retention. The log therefore publishes the boundary first ([`RetentionMark::from`]) and deletes segments after it
+//! has been anchored ([`RetentionMark::release`]).
 
 use std::collections::VecDeque;
 use std::fs;
@@ -14,31 +15,31 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use super::config::AuditConfig;
 use super::segment::segments;
 
-/// Old files wait to be released until they take so much, in bytes, or as much as those that are kept. Then the oldest goes all
-/// the same: a full disk would end all service, and a trail that begins too late raises an alarm at most.
+/// Expired segments awaiting release may use this much space, or as much as the retained segments if that is more.
+/// Beyond that, the oldest is deleted anyway: a full disk causes an outage, while early deletion only raises an alert.
 const WAITING_BYTES: u64 = 64 << 20;
 /// What the operating system counts a file's space in.
 const BLOCK_BYTES: u64 = 512;
 
-/// From where on records are kept, to be anchored.
+/// The retention boundary, shared with the anchoring worker.
 pub(super) struct RetentionMark {
     from: AtomicU64,
     released: AtomicU64,
 }
 
 impl RetentionMark {
-    /// Nothing is removed before it is released, or, where nobody anchors the trail, at once.
+    /// If `is_anchored` is false, expired segments are deleted without waiting for release.
     pub(super) fn new(is_anchored: bool) -> RetentionMark {
         let released = if is_anchored { 0 } else { u64::MAX };
         RetentionMark { from: AtomicU64::new(1), released: AtomicU64::new(released) }
     }
 
-    /// Number of the oldest record that is to be kept.
+    /// Returns the sequence number of the oldest record to retain.
     pub(super) fn from(&self) -> u64 {
         self.from.load(Ordering::Relaxed)
     }
 
-    /// The records before `seq` may be removed.
+    /// Allows records before `seq` to be deleted.
     pub(super) fn release(&self, seq: u64) {
         self.released.store(seq, Ordering::Relaxed);
     }
@@ -46,18 +47,18 @@ impl RetentionMark {
 
 pub(super) struct Retention {
     active: PathBuf,
-    /// Full files to keep; 0 keeps all.
+    /// Number of segments to retain, or 0 to retain all of them.
     segments_max: usize,
-    /// Full files beyond those, while they wait to be released.
+    /// Maximum number of additional segments awaiting release.
     waiting_max: usize,
-    /// The number of the first record of each file, the oldest first, the active one's last. What was there at the start and
-    /// what was written since, not what lies there: somebody could put files there to have others removed.
+    /// First sequence number of each file, oldest first, ending with the active file. Tracked in memory after startup,
+    /// so that planting files in the directory cannot cause real segments to be deleted.
     files: VecDeque<u64>,
     retention_mark: Arc<RetentionMark>,
 }
 
 impl Retention {
-    /// Of the log as it was found; `active_first_seq` is the first record of its active file, if there is one.
+    /// Scans the existing segments. `active_first_seq` is the active file's first sequence number, if that file exists.
     pub(super) fn open(
         config: &AuditConfig,
         active_first_seq: Option<u64>,
@@ -74,16 +75,16 @@ impl Retention {
         Ok(retention)
     }
 
-    /// A new active file begins with record `first_seq`.
+    /// Registers a new active file that starts at `first_seq`, and deletes expired segments.
     pub(super) fn begin(&mut self, first_seq: u64) {
-        // One that was given up empty began with the same.
+        // A discarded empty file may have had the same first sequence number.
         while self.files.pop_back_if(|last| *last >= first_seq).is_some() {}
         self.files.push_back(first_seq);
         self.remove_old();
         self.tell();
     }
 
-    /// Full files beyond those to keep.
+    /// Returns the number of segments over the retention limit.
     fn excess(&self) -> usize {
         let full = self.files.len().saturating_sub(1);
         if self.segments_max == 0 { 0 } else { full.saturating_sub(self.segments_max) }
@@ -95,7 +96,7 @@ impl Retention {
         }
     }
 
-    /// A failure costs only space, so it refuses nothing.
+    /// Deletes expired segments. Failures only waste disk space, so they are logged and otherwise ignored.
     fn remove_old(&mut self) {
         while let (Some(&next), excess @ 1..) = (self.files.get(1), self.excess()) {
             let is_released = next <= self.retention_mark.released.load(Ordering::Relaxed);
@@ -116,14 +117,13 @@ fn remove_before(active: &Path, seq: u64) -> io::Result<()> {
     old.try_for_each(|segment| fs::remove_file(segment.path))
 }
 
-/// The numbers of the first records of the full files that were found, the oldest first. Those that would have fitted into one
-/// count as one: the log leaves none like that, and splitting its files, or putting empty ones among them, must not be a
-/// way to have others removed.
+/// Returns the first sequence number of each segment, oldest first. Adjacent files that would fit in one segment count
+/// as one, so that splitting files or adding empty ones cannot trigger deletion.
 fn full_files(active: &Path, bytes_max: u64) -> io::Result<VecDeque<u64>> {
     let (mut files, mut bytes) = (VecDeque::new(), 0_u64);
     for segment in segments(active)? {
         let found = fs::metadata(&segment.path)?;
-        // A hole has a length, and takes no space.
+        // Do not count holes in sparse files.
         let len = found.len().min(found.blocks().saturating_mul(BLOCK_BYTES));
         bytes = bytes.saturating_add(len);
         if files.is_empty() || bytes > bytes_max {
@@ -139,7 +139,7 @@ fn full_files(active: &Path, bytes_max: u64) -> io::Result<VecDeque<u64>> {
 mod tests {
     use super::*;
 
-    /// An outage of the cluster must not fill the disk.
+    /// A cluster outage must not fill the disk.
     #[test]
     fn only_so_many_old_files_wait_while_nothing_can_be_anchored() {
         let directory = tempfile::tempdir().unwrap();

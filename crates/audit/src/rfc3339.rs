@@ -1,5 +1,4 @@
-//! Points in time as the records' text: RFC 3339, UTC, exactly three digits of the second, which keeps the text
-//! sortable.
+//! Serializes timestamps as RFC 3339 in UTC. Fixed millisecond precision keeps the strings sortable.
 
 use std::fmt;
 

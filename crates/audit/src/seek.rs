@@ -1,4 +1,4 @@
-//! Finding a record by its number inside one file, by halving: numbers only grow along a file.
+//! Binary search by sequence number within a log file.
 
 use std::fs::File;
 use std::io;
@@ -6,11 +6,11 @@ use std::os::unix::fs::FileExt;
 
 use super::chain::{LINE_BYTES_MAX, seq_of};
 
-/// Enough for the rest of one line and a whole one after it.
+/// Large enough for a partial line followed by a complete one.
 const WINDOW_BYTES: usize = 2 * (LINE_BYTES_MAX + 1);
 
-/// Where in the first `len` bytes of `file` the records numbered below `before` end. None when the lines on
-/// the way can't be read as records.
+/// Returns the end offset of the records numbered below `before`, searching the first `len` bytes. Returns `None` if it
+/// encounters a malformed line.
 pub(super) fn end_of_records_before(file: &File, len: u64, before: u64) -> io::Result<Option<u64>> {
     // Lines that start before `low` are below `before`; lines that start at `high` or later are not.
     let (mut low, mut high) = (0, len);
@@ -26,7 +26,7 @@ pub(super) fn end_of_records_before(file: &File, len: u64, before: u64) -> io::R
 }
 
 enum Probe {
-    /// The first line that starts at the position asked for or later.
+    /// The first line that starts at or after the probed offset.
     Line {
         start: u64,
         end: u64,
@@ -36,10 +36,10 @@ enum Probe {
     Damaged,
 }
 
-/// `known_start` is where some line starts, at or before `from`.
+/// Finds the first line at or after `from`. `known_start` must be the start of a line, at or before `from`.
 fn line_from(file: &File, len: u64, known_start: u64, from: u64) -> io::Result<Probe> {
     let at_start = from == known_start;
-    // The byte before tells whether a line starts right here.
+    // Include the preceding byte to detect a line that starts exactly at `from`.
     let window_start = if at_start { from } else { from - 1 };
     let window = read_window(file, len, window_start)?;
     let skipped = if at_start { Some(0) } else { line_end(&window) };
@@ -65,7 +65,7 @@ fn read_window(file: &File, len: u64, start: u64) -> io::Result<Vec<u8>> {
     Ok(window)
 }
 
-/// The position behind the first end of a line.
+/// Returns the offset just past the first newline.
 fn line_end(bytes: &[u8]) -> Option<usize> {
     bytes.iter().position(|byte| *byte == b'\n').map(|at| at + 1)
 }

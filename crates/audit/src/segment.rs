@@ -1,4 +1,4 @@
-//! The files of a log and their names.
+//! Naming and listing of log files.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
@@ -13,32 +13,32 @@ use super::disk::directory;
 /// like numbers.
 const SEQ_DIGITS: usize = 20;
 
-/// A full file that was moved aside.
+/// A rotated log file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Segment {
-    /// Number of its first record, by its name.
+    /// First sequence number, according to the file name.
     pub(super) first_seq: u64,
     pub(super) path: PathBuf,
 }
 
 impl Segment {
-    /// The segment of the log at `active` whose first record is `first_seq`.
+    /// Builds the path of the segment that starts at `first_seq`.
     pub(super) fn new(active: &Path, first_seq: u64) -> Segment {
         Segment { first_seq, path: with_suffix(active, &format!(".{first_seq:0SEQ_DIGITS$}")) }
     }
 }
 
-/// The files of a log at one moment, be it written meanwhile or not.
+/// A snapshot of a log's files that is consistent under concurrent rotation.
 pub(super) struct Files {
-    /// The oldest first.
+    /// Rotated segments, oldest first.
     pub(super) segments: Vec<Segment>,
-    /// The active file, opened, for it may be moved aside at any time; absent when there is none.
+    /// The active file, if any. Held open because it may be renamed at any time.
     pub(super) newest: Option<File>,
 }
 
 impl Files {
     pub(super) fn of(active: &Path) -> io::Result<Files> {
-        // In this order: moved aside in between, the active file is among the segments, and nothing is missed.
+        // Open the active file before listing segments, so that a concurrent rotation cannot hide it.
         let newest = open(active)?;
         let mut segments = segments(active)?;
         let is_newest = |segment: &Segment| newest.as_ref().is_some_and(|file| is_at(file, &segment.path));
@@ -54,7 +54,7 @@ fn is_at(file: &File, path: &Path) -> bool {
     file.metadata().map(place).is_ok_and(|own| fs::metadata(path).map(place).is_ok_and(|found| found == own))
 }
 
-/// Opens a file, if it is there.
+/// Opens a file, returning `None` if it does not exist.
 pub(super) fn open(path: &Path) -> io::Result<Option<File>> {
     match File::open(path) {
         Ok(file) => Ok(Some(file)),
@@ -63,12 +63,12 @@ pub(super) fn open(path: &Path) -> io::Result<Option<File>> {
     }
 }
 
-/// The file whose lock keeps a second writer out.
+/// Returns the path of the writer's lock file.
 pub(super) fn lock_path(active: &Path) -> PathBuf {
     with_suffix(active, ".lock")
 }
 
-/// The segments of the log at `active`, the oldest first.
+/// Lists the segments of the log at `active`, oldest first.
 pub(super) fn segments(active: &Path) -> io::Result<Vec<Segment>> {
     let stem = active.file_name().ok_or(io::ErrorKind::InvalidInput)?;
     let mut found = Vec::new();

@@ -1,4 +1,4 @@
-//! What the writer's thread tells those who hold the log.
+//! State shared between the writer thread and the log handle.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,12 +12,12 @@ use super::log::{APPEND_WAIT_MS_MAX, AuditStats};
 use super::retention::RetentionMark;
 use super::stdout_copy::StdoutCopy;
 
-/// Instead of the time since when the writer is at work: it waits for work.
+/// Value of `busy_since_ms` while the writer is idle.
 const IDLE: u64 = u64::MAX;
 
 pub(super) struct Shared {
     head: Mutex<Head>,
-    /// Why the last attempt to write failed; none after one that succeeded.
+    /// The last write error, cleared by a successful write.
     failure: Mutex<Option<AuditError>>,
     busy_since_ms: AtomicU64,
     records: AtomicU64,
@@ -26,11 +26,11 @@ pub(super) struct Shared {
     breaks: AtomicU64,
     pub(super) syncs: Arc<Syncs>,
     pub(super) retention_mark: Arc<RetentionMark>,
-    /// Where each line is printed once more.
+    /// Set if records are also written to stdout.
     pub(super) forward: Option<StdoutCopy>,
 }
 
-/// How many syncs there were, and how long they took.
+/// Number and total duration of syncs.
 #[derive(Default)]
 pub(super) struct Syncs {
     count: AtomicU64,
@@ -77,13 +77,13 @@ impl Shared {
         self.groups.fetch_add(u64::from(records > 0), Ordering::Relaxed);
     }
 
-    /// Says whether this is news.
+    /// Records a failure. Returns `true` if the log was previously healthy.
     pub(super) fn failed(&self, error: AuditError) -> bool {
         self.failures.fetch_add(u64::from(error != AuditError::Closed), Ordering::Relaxed);
         lock(&self.failure).replace(error).is_none()
     }
 
-    /// Says whether this is news.
+    /// Clears the failure. Returns `true` if there was one.
     pub(super) fn recovered(&self) -> bool {
         lock(&self.failure).take().is_some()
     }

@@ -1,4 +1,4 @@
-//! The thread that brings the active file to the disk, so that a write need not wait for it.
+//! Syncs the active file on a background thread, so that writes need not wait for the disk.
 
 use std::fs::File;
 use std::io;
@@ -12,11 +12,11 @@ use super::disk::Disk;
 use super::error::{AuditError, Step};
 use super::shared::Syncs;
 
-/// How long writes are gathered for one sync, from the first of them. With what a sync itself takes it has
-/// to stay under the 50 ms that [`AuditSync::Batch`](super::AuditSync::Batch) promises.
+/// Delay between the first unsynced write and the sync. Together with the sync itself, this must stay within the 50 ms
+/// documented for [`AuditSync::Batch`](super::AuditSync::Batch).
 const GATHER: Duration = Duration::from_millis(25);
 
-/// How far the file that is written now has come.
+/// Write and sync progress of the active file.
 #[derive(Default)]
 struct State {
     file: Option<Arc<File>>,
@@ -24,8 +24,8 @@ struct State {
     written: u64,
     /// Bytes known to be on the disk.
     synced: u64,
-    /// After a failed sync the kernel may call the lost pages clean, so that a second sync would succeed and
-    /// prove nothing. A failure therefore stays until another file is attached.
+    /// Stays set until another file is attached. After a failed sync the kernel may mark lost pages as clean, so a
+    /// retry could falsely succeed.
     failed: Option<io::ErrorKind>,
     urgent: bool,
     stopping: bool,
@@ -49,7 +49,7 @@ pub(super) struct Syncer {
 }
 
 impl Syncer {
-    /// `syncs` counts the syncs done.
+    /// Spawns the sync thread, which reports its statistics to `syncs`.
     pub(super) fn start(disk: Arc<dyn Disk>, syncs: Arc<Syncs>) -> io::Result<Syncer> {
         let shared = Arc::new(Shared::default());
         let worker = Arc::clone(&shared);
@@ -59,30 +59,30 @@ impl Syncer {
         Ok(Syncer { shared, thread: Some(thread) })
     }
 
-    /// From now on it is about `file`, whose first `len` bytes are on the disk.
+    /// Switches to `file`, whose first `len` bytes are already synced.
     pub(super) fn attach(&self, file: Arc<File>, len: u64) {
         let mut state = self.shared.lock();
         *state = State { file: Some(file), written: len, synced: len, ..State::default() };
     }
 
-    /// The file is now `len` bytes long.
+    /// Records the file's new length and schedules a sync.
     pub(super) fn wrote(&self, len: u64) {
         let mut state = self.shared.lock();
         let was_due = state.is_due();
         state.written = len;
-        // While a sync is due the thread is awake, or gathers and is to sleep on.
+        // If a sync was already due, the thread is either running or batching and needs no wakeup.
         if !was_due {
             self.shared.changed.notify_all();
         }
     }
 
-    /// Bytes known to be on the disk, and the failure since when there are no more.
+    /// Returns the synced length and the sync error, if any.
     pub(super) fn progress(&self) -> (u64, Option<io::ErrorKind>) {
         let state = self.shared.lock();
         (state.synced, state.failed)
     }
 
-    /// Waits until all that was written is on the disk.
+    /// Blocks until all written data has been synced.
     pub(super) fn flush(&self) -> Result<(), AuditError> {
         let mut state = self.shared.lock();
         state.urgent = true;
@@ -98,7 +98,7 @@ impl Syncer {
 }
 
 impl Drop for Syncer {
-    /// Syncs what is still due, then ends the thread.
+    /// Syncs pending data and joins the thread.
     fn drop(&mut self) {
         self.shared.lock().stopping = true;
         self.shared.changed.notify_all();
@@ -122,7 +122,7 @@ impl Shared {
         }
     }
 
-    /// The file and how many bytes of it a sync that starts now covers; none when it is time to end.
+    /// Waits until a sync is due, then returns the file and its written length. Returns `None` on shutdown.
     fn wait_for_work(&self) -> Option<(Arc<File>, u64)> {
         let state = self.lock();
         let state = self

@@ -1,4 +1,4 @@
-//! Points in time as milliseconds since 1970, as nodes send them to each other.
+//! Serializes optional timestamps as Unix milliseconds for messages between nodes.
 
 use hyperion_vault_core::time::Timestamp;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

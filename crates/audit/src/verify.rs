@@ -1,9 +1,8 @@
-//! Proving that the trail is whole: every record there, unchanged, in its place. Reads each file once (a
-//! moved line is looked for to the end of its file), in constant memory.
+//! Verifies that no audit record is missing, modified or out of order, in a single pass with bounded memory.
 //!
-//! What the files alone can't prove: that their end was not cut off at a line, and that they were not all
-//! written anew. For that, give a head that was kept elsewhere. Segments removed for their age leave a log
-//! that starts later; [`Summary::first_seq`] says where, and whether it was age, only the anchored heads tell.
+//! The files alone cannot reveal truncation at a line boundary or a complete rewrite. Detecting those requires a head
+//! stored elsewhere. Retention moves the start of the log ([`Summary::first_seq`]), and only anchored heads can
+//! distinguish that from malicious deletion.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -19,38 +18,37 @@ use super::error::LineError;
 use super::lines::{ForwardLines, Line};
 use super::segment::{Files, Segment};
 
-/// Times that the files are listed anew because one was removed for its age before it was read.
+/// Maximum number of attempts when retention deletes a segment during verification.
 const LISTINGS_MAX: usize = 16;
-/// Times that the end of a line is looked for that may be being written.
+/// Maximum number of times to poll for an in-progress write to finish its line.
 const LINE_END_LOOKS_MAX: usize = 25;
-/// The pause between two of these looks.
 const LINE_END_LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
-/// A log that is whole.
+/// The result of a successful verification.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Summary {
-    /// The oldest record still kept; 1 when none was removed for its age, or there is none yet.
+    /// Oldest retained sequence number. 1 if the log is empty or nothing has been deleted.
     pub first_seq: u64,
-    /// The newest record; 0 when there is none.
+    /// Newest sequence number, or 0 if the log is empty.
     pub last_seq: u64,
     pub head: Head,
-    /// Files beside the active one.
+    /// Number of rotated segments.
     pub segments: u64,
 }
 
-/// The first place where a log is not whole.
+/// The first integrity failure found in a log.
 #[derive(Debug, Error)]
 #[error("{}:{line}: record {seq}: {what}", file.display())]
 pub struct VerifyError {
     pub file: PathBuf,
-    /// From 1.
+    /// Line number, starting at 1.
     pub line: u64,
-    /// The record that should stand here.
+    /// The sequence number expected on this line.
     pub seq: u64,
     pub what: Damage,
 }
 
-/// What is wrong at that place.
+/// The kind of integrity failure.
 #[derive(Debug, Error)]
 pub enum Damage {
     #[error("{0}")]
@@ -81,11 +79,9 @@ pub enum Damage {
     Unreadable(#[from] io::Error),
 }
 
-/// Verifies the log whose active file is `active`, and, given heads that were kept elsewhere, that this log
-/// is the one they were the heads of. It may be written meanwhile: what comes later is left out. Blocks on the disk.
+/// Verifies the log at `active` and checks it against the `expected` heads, stopping at the first error.
 ///
-/// # Errors
-/// The first [`VerifyError`].
+/// Performs blocking I/O. Safe to call while the log is being written, but newer records may not be checked.
 pub fn verify(active: &Path, expected: impl IntoIterator<Item = Head>) -> Result<Summary, VerifyError> {
     let mut expected: Vec<_> = expected.into_iter().collect();
     expected.sort_by_key(|head| head.seq);
@@ -99,7 +95,7 @@ pub fn verify(active: &Path, expected: impl IntoIterator<Item = Head>) -> Result
     verify_listed(active, &expected)
 }
 
-/// Verifies the files that are there now. One that is removed before it is read can't be.
+/// Verifies the current set of files. Fails if a segment is deleted before it is read.
 fn verify_listed(active: &Path, expected: &[Head]) -> Result<Summary, VerifyError> {
     let unreadable =
         |error| VerifyError { file: active.to_owned(), line: 0, seq: 0, what: Damage::Unreadable(error) };
@@ -119,8 +115,8 @@ fn verify_listed(active: &Path, expected: &[Head]) -> Result<Summary, VerifyErro
     Ok(Summary { first_seq: walk.first_seq, last_seq: head.seq, head, segments: segments.len() as u64 })
 }
 
-/// The length of a file that may be being written, without a line that is not whole yet. One that doesn't become whole
-/// counts: it was cut.
+/// Returns the file's length, waiting briefly for an in-progress write to finish its line. A line that stays incomplete
+/// is included, so that it is reported as truncated.
 #[expect(clippy::disallowed_methods, reason = "verifying blocks, and is no work for the runtime")]
 fn written_len(file: &File) -> io::Result<u64> {
     for _ in 0..LINE_END_LOOKS_MAX {
@@ -137,15 +133,14 @@ fn written_len(file: &File) -> io::Result<u64> {
     Ok(file.metadata()?.len())
 }
 
-/// The way through the files, up to a line.
+/// Verification state at the current line.
 struct Walk {
-    /// Heads that are still ahead, the oldest first.
+    /// Expected heads not yet reached, oldest first.
     expected: VecDeque<Head>,
     newest_expected: Option<Head>,
-    /// The last record that was found to be right.
+    /// The last verified record.
     head: Head,
-    /// The hash that the next record has to name; none before the first record of a log whose beginning was
-    /// removed for its age.
+    /// Expected `prev` hash of the next record. `None` at the start of a log whose oldest segments were deleted.
     prev: Option<Hash>,
     first_seq: u64,
     line: u64,
@@ -200,7 +195,7 @@ impl Walk {
         self.file(active, file.take(len), false)
     }
 
-    /// The records before `first_seq` were removed for their age.
+    /// Starts at `first_seq`, assuming that retention deleted the earlier records.
     fn start_at(&mut self, first_seq: u64) {
         self.first_seq = first_seq;
         self.head.seq = first_seq.saturating_sub(1);
@@ -224,7 +219,7 @@ impl Walk {
         }
     }
 
-    /// Whether a record that is right in itself is right where it stands.
+    /// Checks that a valid record has the expected sequence number and previous hash.
     fn place(
         &mut self,
         link: &Link,
@@ -253,7 +248,7 @@ impl Walk {
         self.compare(link)
     }
 
-    /// Compares with the heads that were kept elsewhere.
+    /// Checks a record against the expected heads.
     fn compare(&mut self, link: &Link) -> Result<(), Damage> {
         while let Some(expected) = self.expected.pop_front_if(|expected| expected.seq <= link.seq) {
             let is_other = (link.seq == expected.seq && link.hash != expected.hash)
@@ -277,7 +272,7 @@ impl Walk {
     }
 }
 
-/// Whether record `seq` stands further on in the same file.
+/// Returns whether record `seq` appears later in the file.
 fn stands_in(rest: &mut ForwardLines<impl io::BufRead>, seq: u64) -> io::Result<bool> {
     while let Some(line) = rest.next()? {
         if let Line::Whole(line) = line

@@ -1,5 +1,5 @@
-//! The thread that numbers, chains, writes and answers. What waits together becomes one group: one write, and in
-//! `always` mode one sync, for all of them.
+//! The writer thread, which numbers, chains, writes and acknowledges records. Queued records are committed as a batch
+//! with one write and, in `always` mode, one sync.
 
 use std::borrow::Cow;
 use std::fs::File;
@@ -17,11 +17,11 @@ use super::queue::{Jobs, PendingRecord, Work};
 use super::record::{Event, Record};
 use super::shared::Shared;
 
-/// How often a log that can't be written is tried again when no request does so, and a quiet one is looked after.
+/// How often an idle writer retries after a failure and checks for external modification.
 const TEND_INTERVAL: Duration = Duration::from_secs(1);
-/// The record with which a log goes on that refused records before.
+/// Detail of the recovery record written after a write failure.
 const WRITABLE_AGAIN: &str = "writing had failed; requests were refused until now";
-/// The record with which a log goes on whose file is not as it was left.
+/// Detail of the recovery record written after an external modification.
 const TOUCHED: &str = "the file was moved or cut by somebody else; records may be missing";
 
 pub(super) struct Writer {
@@ -30,13 +30,13 @@ pub(super) struct Writer {
     pub(super) clock: Arc<dyn Clock>,
     pub(super) node: u64,
     pub(super) shared: Arc<Shared>,
-    /// What the log itself has to record ahead of anything else.
+    /// Detail of a recovery record to write before any other record.
     pub(super) note: Option<Cow<'static, str>>,
     pub(super) lock: File,
 }
 
 impl Writer {
-    /// Works until the log is closed or nobody holds it any more.
+    /// Processes jobs until the log is closed or dropped.
     pub(super) fn run(mut self, jobs: &Jobs) {
         loop {
             match jobs.next(TEND_INTERVAL) {
@@ -50,7 +50,7 @@ impl Writer {
         }
     }
 
-    /// Mends what can be mended, and writes what the log itself has to say.
+    /// Repairs the journal and writes any pending recovery record.
     pub(super) fn tend(&mut self) {
         self.commit(Vec::new());
     }
@@ -67,12 +67,12 @@ impl Writer {
         self.shared.end();
         let first_seq = self.head.seq.saturating_sub(waiting.len() as u64).saturating_add(1);
         for ((answer, _room), seq) in waiting.into_iter().zip(first_seq..) {
-            // Nobody waits any more when the request was given up; its record stands all the same.
+            // The receiver is gone if the request was cancelled. Its record remains in the log.
             let _ = answer.send(committed.map(|_| Appended { seq }));
         }
     }
 
-    /// Chains and writes; the head is where it was when this fails.
+    /// Chains and writes `events`, and returns the new head without updating `self.head`.
     fn write(&mut self, events: Vec<Event>) -> Result<Head, AuditError> {
         if self.journal.settle()? {
             self.note.get_or_insert(Cow::Borrowed(TOUCHED));

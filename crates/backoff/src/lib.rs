@@ -1,8 +1,8 @@
-//! How long to wait before something that failed is tried again: longer after each failure in a row, up to a limit.
+//! Capped exponential backoff.
 
 use std::time::Duration;
 
-/// Pauses that double.
+/// A retry delay that doubles after each consecutive failure, up to a maximum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Backoff {
     first: Duration,
@@ -15,7 +15,7 @@ impl Backoff {
         Backoff { first, max }
     }
 
-    /// The pause after so many failures in a row; none before the first.
+    /// Returns the delay after `failures` consecutive failures, or zero if there were none.
     #[must_use]
     pub fn pause(&self, failures: u32) -> Duration {
         let Some(doublings) = failures.checked_sub(1) else { return Duration::ZERO };

@@ -1,49 +1,45 @@
-//! Whose address a request comes from: the peer's, or what trusted proxies say in `X-Forwarded-For`.
+//! Resolves the client address from the peer address and `X-Forwarded-For`.
 //!
-//! Each proxy appends the address it was called from, so the header reads from the client on the left to the
-//! last hop on the right, and only what trusted proxies wrote can be believed. It is therefore read from the
-//! right. What stands further left than the first hop that isn't a trusted proxy was written by strangers and
-//! decides nothing, whatever it is: some proxies write `unknown` for their clients. On the way there one entry that is
-//! no address refuses the whole header.
+//! Each proxy appends the address of its own peer, and only entries added by trusted proxies are reliable. The header
+//! is therefore read from right to left, stopping at the first address that is not a trusted proxy. An invalid entry up
+//! to that point rejects the whole header. Entries further left are untrusted and never parsed, which matters because
+//! some proxies report their clients as `unknown`.
 
 use std::net::{IpAddr, SocketAddr};
 
 use crate::allowlist::Allowlist;
 
-/// Entries of all `X-Forwarded-For` headers of one request that are looked at.
+/// Maximum number of `X-Forwarded-For` entries examined per request, across all headers.
 pub const FORWARDED_HOPS_MAX: usize = 64;
 
-/// Whose `X-Forwarded-For` is believed.
+/// Which peers are trusted to set `X-Forwarded-For`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum ProxyTrust {
-    /// Nobody's: the client is the peer.
+    /// Ignore the header and use the peer address.
     #[default]
     Nobody,
-    /// The direct peer's, whoever it is; no other proxy is known. The client is the rightmost entry, the one
-    /// that the peer itself appended.
+    /// Trust only the direct peer, whatever its address. The client is the rightmost entry, which that peer appended.
     Peer,
-    /// That of these proxies and no others. A list that permits nobody trusts nobody.
+    /// Trust only the listed proxies. An empty list trusts none.
     Proxies(Allowlist),
 }
 
-/// The `X-Forwarded-For` of a trusted proxy can't be read, so that the client is not known.
+/// A trusted proxy sent an invalid `X-Forwarded-For` header, so the client address is unknown.
 ///
-/// Such a request is refused, and should not be counted as a failure of the peer: the peer is the proxy of
-/// everybody else.
+/// Reject the request, but don't count it towards a lockout of the peer: other clients share that proxy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
     "X-Forwarded-For doesn't say within {FORWARDED_HOPS_MAX} IP addresses from the right who the client is"
 )]
 pub struct UnreadableForwardedFor;
 
-/// The address that a request is judged by, an IPv4-mapped one as IPv4.
+/// Returns the client address of a request, converting IPv4-mapped addresses to IPv4.
 ///
-/// `forwarded_for` has the values of all `X-Forwarded-For` headers in the order received. An entry is `ip`,
-/// `ip:port`, `[v6]` or `[v6]:port`. Without any header the client is the peer; when every hop is a trusted
-/// proxy it is the leftmost, the first known.
+/// `forwarded_for` holds all `X-Forwarded-For` values in the order received. Each entry is `ip`, `ip:port`, `[v6]` or
+/// `[v6]:port`. Without the header, the client is the peer. If every hop is a trusted proxy, the client is the leftmost
+/// entry.
 ///
-/// # Errors
-/// [`UnreadableForwardedFor`] when the header counts and can't be read. Deny the request.
+/// Fails if the header is trusted but invalid, in which case the caller must deny the request.
 pub fn resolve(
     peer: IpAddr,
     forwarded_for: &[&[u8]],
@@ -67,7 +63,7 @@ pub fn resolve(
     }
 }
 
-/// From the last one to the first.
+/// Iterates over the entries from right to left.
 fn hops(forwarded_for: &[&[u8]]) -> impl Iterator<Item = Result<IpAddr, UnreadableForwardedFor>> {
     let entries = forwarded_for.iter().rev().flat_map(|value| value.rsplit(|byte| *byte == b','));
     entries
@@ -138,7 +134,7 @@ mod tests {
         assert_client(PROXY, &["127.0.0.1, 10.0.0.7, 198.51.100.1"], &proxies(), "198.51.100.1");
     }
 
-    /// A client behind a proxy of its own that hides it was denied everything.
+    /// Regression test: clients behind their own anonymizing proxy were always denied.
     #[test]
     fn what_decides_nothing_need_not_be_readable() {
         for left in ["unknown", "nonsense", "", "_hidden, \"198.51.100.9\""] {
@@ -236,7 +232,7 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever a client sends, an honest proxy's own entry is what counts.
+        /// The entry appended by a trusted proxy takes precedence over anything the client sends.
         #[test]
         fn no_prefix_forges_a_client(forged in proptest::collection::vec("[0-9a-f:., \\[\\]]{0,24}", 0..4)) {
             let mut headers: Vec<&[u8]> = forged.iter().map(|header| header.as_bytes()).collect();

@@ -1,4 +1,4 @@
-//! How the material of an automatic secret is generated, where its owner says so.
+//! Custom rules for generating the values of automatic secrets.
 
 use minicbor::{Decode, Encode};
 
@@ -6,7 +6,8 @@ use crate::limits::{
     GENERATED_CHARS_MAX, GENERATED_CHARS_MIN, GENERATED_ENTROPY_BITS_MIN, GENERATED_SETS_MAX,
 };
 
-/// Characters drawn at random, each by itself, from an alphabet; some of them, at places drawn at random, from a part of it.
+/// Describes a string of independently chosen random characters. Required character sets are satisfied at random
+/// positions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Generator {
     length: u32,
@@ -14,7 +15,7 @@ pub struct Generator {
     required: Vec<String>,
 }
 
-/// Why a generator is refused.
+/// An invalid generator configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum GeneratorError {
     #[error("generator.length must be from {GENERATED_CHARS_MIN} to {GENERATED_CHARS_MAX}")]
@@ -34,10 +35,7 @@ pub enum GeneratorError {
 }
 
 impl Generator {
-    /// `length` characters of `alphabet`, in which each stands once.
-    ///
-    /// # Errors
-    /// [`GeneratorError`] says which rule is broken.
+    /// Creates a generator for `length` characters from `alphabet`, which must not contain duplicates.
     pub fn new(length: u32, alphabet: &str) -> Result<Generator, GeneratorError> {
         if !(GENERATED_CHARS_MIN..=GENERATED_CHARS_MAX).contains(&length) {
             return Err(GeneratorError::Length);
@@ -51,10 +49,7 @@ impl Generator {
         Generator { length, alphabet: alphabet.to_owned(), required: Vec::new() }.unless_guessable()
     }
 
-    /// With at least one character of each of these sets in every value, as the rules of many systems ask for.
-    ///
-    /// # Errors
-    /// [`GeneratorError`] says which rule is broken.
+    /// Requires at least one character from each set in every value, as many password policies do.
     pub fn requiring<'s>(
         mut self,
         sets: impl IntoIterator<Item = &'s str>,
@@ -73,39 +68,40 @@ impl Generator {
         if has_entropy(&self) { Ok(self) } else { Err(GeneratorError::Guessable) }
     }
 
-    /// Whether it says what members of a lower level than [`RULES_SINCE`](crate::state::RULES_SINCE) can't read.
+    /// Whether the generator has required sets, which nodes below [`RULES_SINCE`](crate::state::RULES_SINCE) can't
+    /// decode.
     #[must_use]
     pub const fn has_rules(&self) -> bool {
         !self.required.is_empty()
     }
 
-    /// Parts of the alphabet of which every value has a character each; at most [`GENERATED_SETS_MAX`].
+    /// Returns the required subsets of the alphabet, at most [`GENERATED_SETS_MAX`].
     pub fn required(&self) -> impl Iterator<Item = &str> {
         self.required.iter().map(String::as_str)
     }
 
-    /// How many characters a value has.
+    /// Length of a generated value, in characters.
     #[must_use]
     pub fn length(&self) -> u32 {
         self.length
     }
 
-    /// The characters that a value is made of: 2 to 94, each once.
+    /// Returns the alphabet, which has 2 to 94 distinct characters.
     #[must_use]
     pub fn alphabet(&self) -> &str {
         &self.alphabet
     }
 }
 
-/// Whether any of the ASCII characters stands there twice.
+/// Whether an ASCII string contains duplicate characters.
 fn repeats(text: &str) -> bool {
     let mut seen = [false; 128];
     text.bytes()
         .any(|byte| seen.get_mut(usize::from(byte)).is_none_or(|before| std::mem::replace(before, true)))
 }
 
-/// Whether a value is one of at least 2 to the power of [`GENERATED_ENTROPY_BITS_MIN`], even to who knows the places of the
-/// characters that are required.
+/// Whether values have at least [`GENERATED_ENTROPY_BITS_MIN`] bits of entropy, even if the positions of the required
+/// characters are known.
 fn has_entropy(generator: &Generator) -> bool {
     let enough = 1_u128 << GENERATED_ENTROPY_BITS_MIN;
     let free =
@@ -194,7 +190,7 @@ mod tests {
                 "{sets:?}"
             );
         }
-        // Eight of sixteen characters are known.
+        // Eight of the sixteen characters would be predictable.
         assert_eq!(generator().requiring(["!"; GENERATED_SETS_MAX]), Err(GeneratorError::Guessable));
         let bytes = minicbor::to_vec(&ruled).unwrap();
         assert_eq!(minicbor::decode::<Generator>(&bytes).unwrap(), ruled);

@@ -1,5 +1,4 @@
-//! What is known of a secret's versions, the material apart: who made each and when, which are still accepted, which are kept,
-//! and what became of the others.
+//! Version history: the author, timestamps and state of each version of a secret, and its retention settings.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +14,7 @@ use crate::rotation::expired;
 use crate::secret::{SealedVersion, Secret, SecretKind, Version, VersionNumber};
 use crate::time::{Seconds, Timestamp};
 
-/// Why a setting of a history is refused. What was submitted is not repeated.
+/// An invalid history setting. Messages never include the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum HistoryError {
     #[error("versions_max must be at most {PAST_VERSIONS_MAX}")]
@@ -36,19 +35,17 @@ pub enum HistoryError {
     Value,
 }
 
-/// How many past versions of a secret are kept: 0 to [`PAST_VERSIONS_MAX`].
+/// Number of past versions to retain, from 0 to [`PAST_VERSIONS_MAX`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct VersionsMax(u8);
 
 impl VersionsMax {
-    /// # Errors
-    /// [`HistoryError::TooManyVersions`].
     pub fn parse(number: u64) -> Result<VersionsMax, HistoryError> {
         let fits = u8::try_from(number).ok().filter(|number| *number <= PAST_VERSIONS_MAX);
         fits.map(VersionsMax).ok_or(HistoryError::TooManyVersions)
     }
 
-    /// What a secret of this kind keeps where nothing else is said.
+    /// Returns the default limit for secrets of `kind`.
     #[must_use]
     pub const fn default_of(kind: SecretKind) -> VersionsMax {
         match kind {
@@ -79,8 +76,7 @@ impl<'b, C> Decode<'b, C> for VersionsMax {
     }
 }
 
-/// # Errors
-/// A life of zero, or over [`PERIOD_MAX`].
+/// Checks that a version lifetime is nonzero and at most [`PERIOD_MAX`].
 pub fn check_life(life: Seconds) -> Result<Seconds, HistoryError> {
     match life {
         Seconds::ZERO => Err(HistoryError::LifeZero),
@@ -89,15 +85,12 @@ pub fn check_life(life: Seconds) -> Result<Seconds, HistoryError> {
     }
 }
 
-/// Short texts that go with a secret, for people and their tools. They are not sealed.
+/// User-defined key-value pairs attached to a secret. They are not encrypted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CustomMetadata(BTreeMap<String, String>);
 
 impl CustomMetadata {
-    /// Of a key that stands there twice the last value counts.
-    ///
-    /// # Errors
-    /// [`HistoryError`] says which limit is passed.
+    /// Validates the entries against the size limits. For duplicate keys, the last value wins.
     pub fn parse<'t>(
         texts: impl IntoIterator<Item = (&'t str, &'t str)>,
     ) -> Result<CustomMetadata, HistoryError> {
@@ -117,7 +110,7 @@ impl CustomMetadata {
         Ok(CustomMetadata(metadata))
     }
 
-    /// Keys and values, by key.
+    /// Iterates over the entries in key order.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &str)> {
         self.0.iter().map(|(key, value)| (key.as_str(), value.as_str()))
     }
@@ -127,10 +120,7 @@ impl CustomMetadata {
         self.0.is_empty()
     }
 
-    /// With the texts of `set` in it, and without those of the keys in `removed`.
-    ///
-    /// # Errors
-    /// [`HistoryError::TooManyKeys`].
+    /// Returns a copy with the `removed` keys dropped and `set` inserted. Fails if the result has too many keys.
     pub fn merged(&self, set: &CustomMetadata, removed: &[String]) -> Result<CustomMetadata, HistoryError> {
         let kept = self.iter().filter(|(key, _)| !removed.iter().any(|removed| removed == key));
         CustomMetadata::parse(kept.chain(set.iter()))
@@ -163,17 +153,17 @@ impl<'b, C> Decode<'b, C> for CustomMetadata {
     }
 }
 
-/// What its owner says of a secret's versions.
+/// Per-secret versioning settings.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct HistorySettings {
-    /// Past versions that are kept; absent: as many as for each secret of the kind.
+    /// Past versions to retain. `None` uses the mount setting or the default for the secret's kind.
     #[n(0)]
     pub versions_max: Option<VersionsMax>,
-    /// New material is taken only from a caller who says which version it follows. The proposer sees to that: a command names
-    /// the version in any case.
+    /// Whether clients must specify the expected current version when writing. Enforced by the proposer, since commands
+    /// always carry an expected version.
     #[n(1)]
     pub requires_check_and_set: bool,
-    /// Each version is deleted this long after it was made. Of manual secrets only.
+    /// Time after which each version is deleted. Applies to manual secrets only.
     #[n(2)]
     pub delete_after: Option<Seconds>,
     #[n(3)]
@@ -181,7 +171,7 @@ pub struct HistorySettings {
 }
 
 impl HistorySettings {
-    /// How long a version lives that is made now: as the secret says, and no longer than all of the mount do.
+    /// Returns the lifetime of a new version: the shorter of the secret's and the mount's `delete_after`.
     #[must_use]
     pub fn life(&self, kind: SecretKind, mount: &SecretsMount) -> Option<Seconds> {
         let of_mount = mount.delete_after.filter(|_| kind == SecretKind::Manual);
@@ -189,7 +179,7 @@ impl HistorySettings {
     }
 }
 
-/// A secret's settings, and what is known of each version that is stored or was destroyed.
+/// A secret's versioning settings and the metadata of its stored and destroyed versions.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct History {
     #[n(0)]
@@ -201,60 +191,59 @@ pub struct History {
     pub versions: Vec<VersionMetadata>,
 }
 
-/// What is known of a version.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct VersionMetadata {
     #[n(0)]
     pub number: VersionNumber,
     #[n(1)]
     pub created_at: Timestamp,
-    /// Absent where nobody said who did.
+    /// `None` if no author was recorded.
     #[n(2)]
     pub author: Option<Author>,
-    /// When its grace ends, or has ended; absent until it is superseded.
+    /// End of the grace period. `None` until the version is superseded.
     #[n(3)]
     pub expires_at: Option<Timestamp>,
-    /// From then on it is deleted. May lie ahead.
+    /// Time at which deletion takes effect. May be in the future.
     #[n(4)]
     pub deleted_at: Option<Timestamp>,
     #[n(5)]
     pub ciphertext_bytes: u64,
-    /// That its grace has ended was dealt with: it stands no more among those that will expire.
+    /// Whether the end of the grace period has been processed, removing the version from the expiry index.
     #[n(6)]
     pub has_expired: bool,
-    /// Nothing is stored of it but this.
+    /// Whether the value has been erased, leaving only this metadata.
     #[n(7)]
     pub is_destroyed: bool,
-    /// Who deleted or destroyed it.
+    /// The user who deleted or destroyed the version.
     #[n(8)]
     pub deleted_by: Option<Author>,
 }
 
-/// What can be done with a version at some moment.
+/// The lifecycle state of a version at a given time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum VersionState {
-    /// Stored, and not current yet.
+    /// Stored but not yet current.
     Pending,
-    /// What a read answers with.
+    /// Returned by reads that don't specify a version.
     Current,
-    /// Superseded, and accepted for a while.
+    /// Superseded but still within its grace period.
     InGrace,
-    /// Superseded, and kept to be read by its number.
+    /// Superseded and readable only by version number.
     Past,
-    /// Not to be read, until it is undeleted.
+    /// Unreadable until undeleted.
     Deleted,
-    /// Gone for good.
+    /// Permanently erased.
     Destroyed,
 }
 
 impl VersionState {
-    /// Whether its value is one that the secret has: what `verify` asks.
+    /// Whether `verify` accepts the version's value.
     #[must_use]
     pub const fn is_accepted(self) -> bool {
         matches!(self, VersionState::Current | VersionState::InGrace)
     }
 
-    /// Whether it can be read by its number. Who may read a past one, the caller decides.
+    /// Whether the version can be read by number. The caller must authorize access to past versions.
     #[must_use]
     pub const fn is_readable(self) -> bool {
         matches!(self, VersionState::Current | VersionState::InGrace | VersionState::Past)
@@ -283,7 +272,7 @@ impl VersionMetadata {
         }
     }
 
-    /// Of a version of which nobody knows more than its own row says.
+    /// Derives metadata from the version row, for secrets with no stored history.
     pub(crate) fn told_by(number: VersionNumber, version: &Version) -> VersionMetadata {
         VersionMetadata {
             expires_at: version.expires_at,
@@ -291,7 +280,7 @@ impl VersionMetadata {
         }
     }
 
-    /// What can be done with it at `now`. Reads, `verify`, lists and removal all go by this answer.
+    /// Returns the state at `now`. Reads, `verify`, listings and cleanup all use this definition.
     #[must_use]
     pub fn state(&self, secret: &Secret, now: Timestamp) -> VersionState {
         if self.is_destroyed {
@@ -309,24 +298,23 @@ impl VersionMetadata {
         }
     }
 
-    /// Whether its turn is over, deleted or not: what `versions_max` counts.
+    /// Whether the version is superseded and out of grace, even if deleted. Such versions count towards `versions_max`.
     pub(crate) fn is_past(&self, secret: &Secret, now: Timestamp) -> bool {
         let is_over = match self.expires_at {
             Some(at) => at <= now,
-            // Only what the secret's target may have stays without an end.
+            // Only fallbacks, which the target may still use, stay valid indefinitely.
             None => !secret.fallbacks().contains(&self.number),
         };
         self.number < secret.current && (self.is_destroyed || self.has_expired || is_over)
     }
 
-    /// When its grace will have to be ended.
+    /// Returns the end of the grace period, unless the expiry has already been processed.
     pub(crate) fn due_at(&self) -> Option<Timestamp> {
         self.expires_at.filter(|_| !self.has_expired)
     }
 }
 
 impl History {
-    /// What is known of a version.
     #[must_use]
     pub fn version(&self, number: VersionNumber) -> Option<&VersionMetadata> {
         self.versions.iter().find(|version| version.number == number)
@@ -336,20 +324,20 @@ impl History {
         self.versions.iter_mut().find(|version| version.number == number)
     }
 
-    /// Past versions that are kept.
+    /// Returns the effective number of past versions to retain.
     #[must_use]
     pub fn versions_max(&self, kind: SecretKind, mount: &SecretsMount) -> VersionsMax {
         let of_mount = mount.versions_max.filter(|_| kind == SecretKind::Manual);
         self.settings.versions_max.max(of_mount).unwrap_or(VersionsMax::default_of(kind))
     }
 
-    /// Of all stored versions together.
+    /// Total ciphertext size of all stored versions.
     #[must_use]
     pub fn ciphertext_bytes(&self) -> u64 {
         self.versions.iter().map(|version| version.ciphertext_bytes).fold(0, u64::saturating_add)
     }
 
-    /// The past versions that are too many, oldest first.
+    /// Returns the past versions that exceed the retention limit, oldest first.
     pub(crate) fn surplus(
         &self,
         secret: &Secret,
@@ -362,7 +350,7 @@ impl History {
         past
     }
 
-    /// From when on a read can't answer with the current version.
+    /// Returns the time at which the current version becomes unreadable, if any.
     pub(crate) fn unreadable_from(&self, current: VersionNumber) -> Option<Timestamp> {
         match self.version(current) {
             Some(version) if !version.is_destroyed => version.deleted_at,

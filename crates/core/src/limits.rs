@@ -1,137 +1,132 @@
-//! Every maximum of the domain, with its unit in the name. A limit that belongs to one adapter (a queue, a
-//! connection pool) stands in that adapter's configuration instead.
+//! Domain limits, with units in their names. Adapter limits such as queue and pool sizes belong in the adapter's
+//! configuration.
 
 use crate::time::Seconds;
 
-/// Longest secret name, in bytes of UTF-8.
+/// Maximum length of a secret name, in UTF-8 bytes.
 pub const SECRET_NAME_BYTES_MAX: usize = 512;
-/// Longest secret name before level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE), in bytes.
+/// Maximum length of a secret name below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
 pub const FIRST_SECRET_NAME_BYTES_MAX: usize = 255;
-/// Longest role or token name, in bytes (names are ASCII).
+/// Maximum length of a role or token name. These names are ASCII.
 pub const GRANT_NAME_BYTES_MAX: usize = 128;
-/// Longest description, in characters.
+/// Maximum length of a description, in characters.
 pub const DESCRIPTION_CHARS_MAX: usize = 1_024;
-/// Longest username or password, each, in bytes; before level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE) also the
-/// longest value.
+/// Maximum length of a username or password. Below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE), this
+/// also limits opaque values.
 pub const MATERIAL_BYTES_MAX: usize = 65_536;
-/// Longest opaque value, and longest map as JSON, in bytes.
+/// Maximum size of an opaque value or a JSON-encoded map.
 pub const VALUE_BYTES_MAX: usize = 1024 * 1024;
-/// Largest command, encoded: the longest value, or a record of a backup that holds it, with all that can stand beside it.
-/// What carries commands has to take as much.
+/// Maximum size of an encoded command: the largest value or backup record, plus overhead. Any transport for commands
+/// must accept this size.
 pub const COMMAND_BYTES_MAX: usize = VALUE_BYTES_MAX + 128 * 1024;
-/// Longest interval, grace period or token lifetime: ten years of 365.25 days.
+/// Maximum rotation interval, grace period or token lifetime: ten years of 365.25 days.
 pub const PERIOD_MAX: Seconds = Seconds::new(10 * 31_557_600);
-/// Versions of one secret that may be stored at once beside past ones: the current one and those in grace.
+/// Maximum number of stored versions per secret, excluding past versions.
 pub const STORED_VERSIONS_MAX: u64 = 256;
-/// Past versions that a secret can keep.
+/// Maximum number of past versions per secret.
 pub const PAST_VERSIONS_MAX: u8 = 100;
-/// Past versions that a manual secret keeps where nothing else is said. An automatic one keeps none: old passwords are worth
-/// nothing.
+/// Past versions retained by default for manual secrets. Automatic secrets default to none, since old passwords are
+/// useless.
 pub const PAST_VERSIONS_DEFAULT: u8 = 10;
-/// Longest name of who made a version, in bytes.
+/// Maximum length of a version's author name.
 pub const AUTHOR_BYTES_MAX: usize = 256;
-/// Texts of a secret's custom metadata.
+/// Maximum number of custom metadata entries per secret.
 pub const CUSTOM_METADATA_KEYS_MAX: usize = 64;
-/// Longest key of custom metadata, in bytes.
 pub const CUSTOM_METADATA_KEY_BYTES_MAX: usize = 128;
-/// Longest value of custom metadata, in bytes.
 pub const CUSTOM_METADATA_VALUE_BYTES_MAX: usize = 512;
-/// Bytes of all versions of a secret that one command gives another name: nothing else is applied meanwhile. The most past
-/// versions with the longest values fit, and some more in their grace period.
+/// Maximum total size of the versions that one command renames, since it blocks other commands while it runs. Fits a
+/// full history of maximum-size values plus some versions in their grace period.
 pub const MOVED_BYTES_MAX: u64 = 128 * 1024 * 1024;
-/// Bytes of versions after which one command removes no further deleted secret.
+/// A purge command stops after the secret that brings the removed version data to this size.
 pub const PURGED_BYTES_MAX: u64 = 32 * 1024 * 1024;
-/// Secrets that one batch read may ask for.
+/// Maximum number of secrets in a batch read.
 pub const BATCH_NAMES_MAX: usize = 256;
-/// Bytes of the answer to one batch read: the most names with the largest usernames and passwords fit, as long
-/// as they need no escapes.
+/// Maximum size of a batch read response. Fits a full batch of maximum-length usernames and passwords, provided they
+/// need no escaping.
 pub const BATCH_ANSWER_BYTES_MAX: usize = 40 * 1024 * 1024;
-/// Items on one page of a list; also what is answered when no limit is asked for.
+/// Maximum and default page size for listings.
 pub const PAGE_ITEMS_MAX: usize = 10_000;
-/// Roles of a cluster.
+/// Maximum number of roles per cluster.
 pub const ROLES_MAX: u64 = 10_000;
-/// Rules of one role.
+/// Maximum number of rules per role.
 pub const ROLE_RULES_MAX: usize = 256;
-/// Tokens of a cluster, revoked ones included.
+/// Maximum number of named tokens per cluster, including revoked ones.
 pub const TOKENS_MAX: u64 = 100_000;
-/// Addresses and networks in one token's own allowlist.
+/// Maximum number of addresses and networks in a token's allowlist.
 pub const TOKEN_ALLOWED_IPS_MAX: usize = 64;
-/// Versions that one command removes, and tokens that one command marks as used.
+/// Maximum number of items in a batch command, such as versions to remove or tokens to mark as used.
 pub const COMMAND_ITEMS_MAX: usize = 256;
-/// Longest path pattern of a rule, in bytes: a name and the closing `*`.
+/// Maximum length of a rule's path pattern: a secret name plus a trailing `*`.
 pub const PATH_PATTERN_BYTES_MAX: usize = SECRET_NAME_BYTES_MAX + 1;
-/// Hosts of one rotation target.
+/// Maximum number of hosts per rotation target.
 pub const TARGET_HOSTS_MAX: usize = 16;
-/// Longest name of a host, in bytes (RFC 1035, section 2.3.4, without the closing dot).
+/// Maximum length of a host name, excluding the trailing dot (RFC 1035, section 2.3.4).
 pub const HOST_NAME_BYTES_MAX: usize = 253;
-/// Longest name of a role or database in PostgreSQL, in bytes: its `NAMEDATALEN` less the closing zero.
+/// Maximum length of a PostgreSQL role or database name: `NAMEDATALEN` minus the NUL terminator.
 pub const DATABASE_IDENTIFIER_BYTES_MAX: usize = 63;
-/// Fewest characters of a generated value.
+/// Minimum length of a generated value.
 pub const GENERATED_CHARS_MIN: u32 = 8;
-/// Most characters of a generated value.
+/// Maximum length of a generated value.
 pub const GENERATED_CHARS_MAX: u32 = 1_024;
-/// Sets of characters that each generated value must have one of.
+/// Maximum number of required character sets per generator.
 pub const GENERATED_SETS_MAX: usize = 8;
-/// Least entropy of a generated value, in bits: what can't be guessed while it is looked up online.
+/// Minimum entropy of a generated value, chosen to resist online guessing.
 pub const GENERATED_ENTROPY_BITS_MIN: u32 = 64;
-/// Longest that one attempt to apply a new password counts as running. Its worker gives up before; whoever takes over
-/// doesn't wait for it.
+/// How long an attempt to apply a password is considered in progress. The worker times out sooner, and a new attempt
+/// can replace it without waiting.
 pub const ATTEMPT_MAX: Seconds = Seconds::new(60);
-/// Versions of a secret that are kept since its target may have them.
+/// Maximum number of versions retained because the rotation target may still use them.
 pub const FALLBACK_VERSIONS_MAX: usize = 8;
-/// Longest pause after a failed rotation, in milliseconds.
+/// Maximum retry delay after a failed rotation.
 pub const RETRY_AFTER_MS_MAX: u64 = 600_000;
-/// Anchored heads of one node's audit trail that are kept: with one a minute, those of 17 hours of requests.
+/// Maximum number of anchored audit heads per node. At one per minute, this covers 17 hours of activity.
 pub const AUDIT_HEADS_PER_NODE_MAX: usize = 1_024;
-/// Trails of one node that any head is kept of. A node has one, and another for each time that anchored records were gone.
+/// Maximum number of audit trails tracked per node. A node starts a new trail whenever it loses anchored records.
 pub const AUDIT_TRAILS_PER_NODE_MAX: usize = 64;
-/// Records that one command of a restore stages.
+/// Maximum number of records staged by one restore command.
 pub const STAGED_RECORDS_MAX: usize = 1_024;
-/// Bytes of them, encoded; a single larger one is staged alone. The largest has the longest value.
+/// Maximum encoded size of the records staged by one command. A larger record is staged on its own.
 pub const STAGED_BYTES_MAX: usize = 256 * 1024;
-/// Rows that one command removes of what a restore left over.
+/// Maximum number of leftover restore rows removed by one command.
 pub const SWEPT_ROWS_MAX: usize = 2_048;
-/// Secrets under the prefix of a restore that is confined to one, since a single command replaces them.
+/// Maximum number of secrets in a prefix restore, which replaces them all in one command.
 pub const PREFIX_RESTORE_SECRETS_MAX: usize = 10_000;
-/// Bytes of their versions: nothing else is applied while they are put in place.
+/// Maximum total size of the versions in a prefix restore, which blocks other commands while it copies them.
 pub const PREFIX_RESTORE_BYTES_MAX: usize = 32 * 1024 * 1024;
-/// Longest name of a policy, in bytes.
 pub const POLICY_NAME_BYTES_MAX: usize = 128;
-/// Policies of a cluster.
+/// Maximum number of policies per cluster.
 pub const POLICIES_MAX: u64 = 10_000;
-/// Bytes of the texts of all policies.
+/// Maximum combined size of all policy documents.
 pub const POLICIES_BYTES_MAX: u64 = 64 * 1024 * 1024;
-/// Policies that one token has.
+/// Maximum number of policies per token.
 pub const TOKEN_POLICIES_MAX: usize = 256;
-/// Service tokens of a cluster, those of logins included.
+/// Maximum number of service tokens per cluster, including login tokens.
 pub const SERVICE_TOKENS_MAX: u64 = 1_000_000;
-/// What one of them is made of, encoded.
+/// Maximum encoded size of a service token's grant.
 pub const SERVICE_TOKEN_BYTES_MAX: usize = 16 * 1024;
-/// Tokens that one descends from, each from the next.
+/// Maximum length of a token's parent chain.
 pub const TOKEN_ANCESTORS_MAX: usize = 16;
-/// Roles of the vault's own API that one service token has.
+/// Maximum number of native API roles per service token.
 pub const TOKEN_ROLES_MAX: usize = 16;
-/// Longest text that says what a service token is, whose, and where it was made, each, in bytes.
+/// Maximum length of a service token's display name, identity or creation path.
 pub const TOKEN_TEXT_BYTES_MAX: usize = 256;
-/// Texts of one token's metadata.
+/// Maximum number of metadata entries per token.
 pub const TOKEN_METADATA_KEYS_MAX: usize = 64;
-/// Longest key of a token's metadata, in bytes.
 pub const TOKEN_METADATA_KEY_BYTES_MAX: usize = 128;
-/// Longest value of a token's metadata, in bytes.
 pub const TOKEN_METADATA_VALUE_BYTES_MAX: usize = 512;
-/// Tokens and the like that one command removes of what counts no longer.
+/// Batch size for commands that remove stale tokens and other access records.
 pub const SWEPT_ACCESS_MAX: usize = 1_024;
-/// Answers that are opened once and wait for it.
+/// Maximum number of unopened one-time responses.
 pub const ONE_TIME_ANSWERS_MAX: u64 = 100_000;
-/// Bytes of one of them, sealed: an answer with the largest secret fits.
+/// Maximum size of a sealed one-time response. Fits a response containing the largest secret.
 pub const ONE_TIME_BYTES_MAX: usize = 1024 * 1024 + 64 * 1024;
-/// Bytes of all of them.
+/// Maximum combined size of all one-time responses.
 pub const ONE_TIME_ANSWERS_BYTES_MAX: u64 = 256 * 1024 * 1024;
-/// Longest name of a login method's mount, role, user or group, in bytes.
+/// Maximum length of an auth mount, role, user or group name.
 pub const AUTH_NAME_BYTES_MAX: usize = 256;
-/// Settings of all login methods: roles, users and groups.
+/// Maximum number of settings (such as roles, users and groups) across all auth methods.
 pub const AUTH_SETTINGS_MAX: u64 = 50_000;
-/// One of them, encoded: a chain of certificates fits.
+/// Maximum encoded size of an auth setting. Fits a certificate chain.
 pub const AUTH_SETTING_BYTES_MAX: usize = 64 * 1024;
-/// Secret ids of all roles.
+/// Maximum number of secret IDs across all roles.
 pub const SECRET_IDS_MAX: u64 = 1_000_000;

@@ -1,20 +1,17 @@
-//! Lockout arithmetic: how many failures lock a client address out, and for how long.
+//! Tracks failures and lockouts per client address.
 //!
-//! IPv4 is counted by address, an IPv4-mapped address as IPv4, IPv6 by /64: the smallest network a site gets
-//! (RFC 6177), in which one client owns every address.
+//! IPv4 and IPv4-mapped clients are tracked by address. IPv6 clients are tracked by /64, the smallest site allocation
+//! (RFC 6177), because one client can control every address in it.
 //!
-//! # Bounded memory
+//! # Memory bounds
 //!
-//! Failing clients and locked ones stand in two tables of at most `entries_max` each. A full one makes room:
+//! Failures and lockouts are kept in separate tables of at most `entries_max` clients each. When full, the failure
+//! table evicts the client whose last failure is oldest, and the lockout table evicts the lockout that expires first.
 //!
-//! - among the failing, the client whose last failure is the longest ago is forgotten;
-//! - among the locked, the client that would be free the soonest is let go.
-//!
-//! Nobody gains by filling them. A failure never displaces a locked client, so that flooding frees nobody; to
-//! be pushed out of the locked table, a client needs `entries_max` other addresses to be locked out after it,
-//! at `failures_max` failures each. To have its own failures forgotten it needs `entries_max` other addresses
-//! to fail, each of which is worth more guesses than the ones it wins back. And nobody is locked out for the
-//! failures of another: there is no wider network, and no rule for a full table, that a stranger could trip.
+//! Filling the tables doesn't help an attacker. Evicting a lockout requires `entries_max` other addresses to be locked
+//! out after it, at `failures_max` failures each. Resetting a failure count requires `entries_max` other addresses,
+//! each of which already allows more guesses than the reset would. Other clients are unaffected, because lockouts never
+//! widen to a larger network and a full table blocks no one.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::net::IpAddr;
@@ -23,57 +20,55 @@ use ipnet::IpNet;
 
 use crate::time::{Seconds, Timestamp};
 
-/// Most failures that may be asked for before a lockout: each is remembered by its time, 8 bytes. A higher
-/// `failures_max` counts as this.
+/// Upper bound to which `failures_max` is clamped, because each failure stores an 8-byte timestamp.
 pub const LOCKOUT_FAILURES_LIMIT: u32 = 100;
 
-/// Network bits that tell one client from another.
+/// Prefix length that identifies a client.
 const IPV4_CLIENT_BITS: u8 = 32;
 const IPV6_CLIENT_BITS: u8 = 64;
 
-/// Entries of each table that are over and that one failure drops.
+/// Maximum number of expired entries pruned from each table per recorded failure.
 const ENDED_DROPPED_MAX: usize = 4;
 
-/// When a client is locked out.
+/// Lockout thresholds and table size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LockoutConfig {
-    /// Failures count for this long.
+    /// Length of the sliding window in which failures are counted.
     pub window: Seconds,
-    /// Failures within the window that lock a client out; 0 turns lockout off.
+    /// Number of failures within the window that triggers a lockout. 0 disables lockouts.
     pub failures_max: u32,
     /// How long a lockout lasts.
     pub lockout: Seconds,
-    /// Failing clients remembered at once, and as many locked ones; at least 1.
+    /// Capacity of each of the failure and lockout tables. Clamped to at least 1.
     pub entries_max: usize,
 }
 
-/// The client is locked out: every request is refused without a look at it.
+/// The client is locked out, and its request must be rejected without processing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("too many failures; try again in {} seconds", .retry_after.get())]
 pub struct LockedOut {
-    /// Until the lockout ends, rounded up.
+    /// Time until the lockout expires, rounded up.
     pub retry_after: Seconds,
 }
 
-/// One lockout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Lockout {
-    /// Whom it concerns: one IPv4 address (/32) or one IPv6 network (/64).
+    /// The locked-out IPv4 address (/32) or IPv6 network (/64).
     pub client: IpNet,
-    /// The first moment at which it no longer holds.
+    /// End of the lockout (exclusive).
     pub until: Timestamp,
 }
 
-/// The failures and lockouts of one node.
+/// Node-local failure and lockout state.
 #[derive(Debug)]
 pub struct Lockouts {
     config: LockoutConfig,
-    /// Times of each failing client's failures, oldest first, at most `failures_max`.
+    /// Failure timestamps per client, oldest first, at most `failures_max` each.
     failures: HashMap<IpNet, VecDeque<Timestamp>>,
-    /// The clients of `failures` by their last failure.
+    /// Index of `failures`, ordered by most recent failure.
     failures_by_last: BTreeSet<(Timestamp, IpNet)>,
     locked: HashMap<IpNet, Timestamp>,
-    /// The clients of `locked` by the end of their lockout.
+    /// Index of `locked`, ordered by expiry.
     locked_by_end: BTreeSet<(Timestamp, IpNet)>,
 }
 
@@ -93,10 +88,7 @@ impl Lockouts {
         }
     }
 
-    /// Whether `client` may be listened to.
-    ///
-    /// # Errors
-    /// [`LockedOut`] with the time left.
+    /// Fails with the remaining lockout time if `client` is locked out.
     pub fn check(&self, client: IpAddr, now: Timestamp) -> Result<(), LockedOut> {
         match self.locked.get(&client_network(client)) {
             Some(until) if now < *until => Err(LockedOut { retry_after: until.since(now) }),
@@ -104,8 +96,8 @@ impl Lockouts {
         }
     }
 
-    /// Counts a failure of `client`; the answer is the lockout that it brought about. A client that is locked
-    /// out already is neither counted nor locked out longer.
+    /// Records a failure and returns the lockout it triggered, if any. Failures during a lockout are ignored and don't
+    /// extend it.
     pub fn record_failure(&mut self, client: IpAddr, now: Timestamp) -> Option<Lockout> {
         if self.config.failures_max == 0 || self.check(client, now).is_err() {
             return None;
@@ -119,14 +111,14 @@ impl Lockouts {
         Some(self.lock(client, now))
     }
 
-    /// All lockouts that hold at `now`, the one that ends first in front.
+    /// Returns the active lockouts, ordered by expiry.
     #[must_use]
     pub fn list(&self, now: Timestamp) -> Vec<Lockout> {
         let holding = self.locked_by_end.iter().filter(|(until, _)| now < *until);
         holding.map(|(until, client)| Lockout { client: *client, until: *until }).collect()
     }
 
-    /// Frees `client`, for IPv6 its whole /64, and forgets its failures. Says whether it was locked out.
+    /// Clears the lockout and failures of `client` (its whole /64 for IPv6). Returns whether it was locked out.
     pub fn lift(&mut self, client: IpAddr, now: Timestamp) -> bool {
         let was_locked = self.check(client, now).is_err();
         let client = client_network(client);
@@ -135,7 +127,7 @@ impl Lockouts {
         was_locked
     }
 
-    /// Adds one failure and answers how many there are within the window.
+    /// Adds a failure and returns the number of failures within the window.
     fn count_failure(&mut self, client: IpNet, now: Timestamp) -> usize {
         let mut times = self.forget_failures(client);
         while times.front().is_some_and(|time| time.plus(self.config.window) <= now) {
@@ -202,7 +194,7 @@ impl Lockouts {
     }
 }
 
-/// What a client is counted by.
+/// Returns the network under which `client` is tracked.
 fn client_network(client: IpAddr) -> IpNet {
     let client = client.to_canonical();
     let bits = if client.is_ipv6() { IPV6_CLIENT_BITS } else { IPV4_CLIENT_BITS };

@@ -1,4 +1,4 @@
-//! What locks a client out, what frees it, and what a full table can't be made to do.
+//! Tests for lockout thresholds, expiry and eviction.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
@@ -27,7 +27,7 @@ fn nth(number: u32) -> IpAddr {
     Ipv4Addr::from(0x0a00_0000 + number).into()
 }
 
-/// Fails until locked out; answers the lockout.
+/// Records failures until the client is locked out, and returns the lockout.
 fn lock_out(lockouts: &mut Lockouts, client: IpAddr, now: Timestamp) -> Lockout {
     (0..CONFIG.failures_max).find_map(|_| lockouts.record_failure(client, now)).unwrap()
 }
@@ -202,7 +202,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     proptest::collection::vec(step, 1..120)
 }
 
-/// The same by plain lists, with neither index nor limit.
+/// Reference implementation using unbounded lists with no indexes.
 #[derive(Default)]
 struct Model {
     failures: Vec<(u32, u64)>,

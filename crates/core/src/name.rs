@@ -1,4 +1,4 @@
-//! Names, parsed once at the border. Behind it nothing checks them again.
+//! Validated name types. Names are parsed once at the API boundary and trusted afterwards.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use crate::limits::{
     AUTHOR_BYTES_MAX, FIRST_SECRET_NAME_BYTES_MAX, GRANT_NAME_BYTES_MAX, SECRET_NAME_BYTES_MAX,
 };
 
-/// Why a text is not a name. The text itself is not repeated.
+/// An invalid name. Messages never include the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
     #[error("must not be empty")]
@@ -30,8 +30,6 @@ macro_rules! name_type {
         pub struct $name(String);
 
         impl $name {
-            /// # Errors
-            /// [`NameError`] says which rule the text breaks.
             pub fn parse(text: &str) -> Result<$name, NameError> {
                 $check(text)?;
                 Ok($name(text.to_owned()))
@@ -68,58 +66,56 @@ macro_rules! name_type {
 }
 
 name_type!(
-    /// The name of a role: 1 to 128 of `A-Z a-z 0-9 - _ .`.
+    /// A role name: 1 to 128 characters from `A-Z a-z 0-9 - _ .`.
     RoleName,
     check_grant_name
 );
 name_type!(
-    /// The name of a token (never the token): 1 to 128 of `A-Z a-z 0-9 - _ .`.
+    /// A token's name, not its secret value: 1 to 128 characters from `A-Z a-z 0-9 - _ .`.
     TokenName,
     check_grant_name
 );
 
 name_type!(
-    /// Who made a version: the name of a token, or who a login was. 1 to 256 bytes without control characters.
+    /// The token name or login identity that wrote a version: 1 to 256 bytes without control characters.
     Author,
     check_author
 );
 
-/// Stands between the name and the id of a hidden secret. No name has it.
+/// Separates the name from the ID in a hidden name. Never valid in a visible name.
 const HIDDEN_MARK: char = '\u{1}';
-/// Hexadecimal digits of an id.
+/// Length of the hex-encoded ID in a hidden name.
 const HIDDEN_ID_DIGITS: usize = 32;
 
-/// The name of a secret: 1 to 512 bytes of UTF-8 without control characters and `*`, in segments that are neither empty nor
-/// dots. Case counts, and nothing is normalised.
+/// A secret name: 1 to 512 bytes of UTF-8 without control characters or `*`. Segments must not be empty, `.` or `..`.
+/// Names are case-sensitive and are not normalized.
 ///
-/// A secret that is deleted and kept, or still being copied, stands in the rows under a *hidden name*: its own with its id
-/// behind it, so that any number of them can stand beside the one that has the name. No request can name it, since
-/// [`SecretName::parse`] takes none. To everybody but the rows it is called as before: [`SecretName::as_str`] and `Display`
-/// leave the id out, and so its versions open, rules cover it and people know it.
+/// Soft-deleted secrets and unfinished copies are stored under a *hidden name*, which appends the secret's ID so that
+/// they can coexist with a live secret of the same name. [`SecretName::parse`] rejects hidden names, so requests can't
+/// address them. [`SecretName::as_str`] and `Display` omit the ID, so decryption, access rules and output all use the
+/// original name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SecretName(String);
 
 impl SecretName {
-    /// # Errors
-    /// [`NameError`] says which rule the text breaks.
     pub fn parse(text: &str) -> Result<SecretName, NameError> {
         check_secret_name(text)?;
         Ok(SecretName(text.to_owned()))
     }
 
-    /// What the secret is called, hidden or not: what its versions are sealed for.
+    /// Returns the name without any hidden ID. Sealed versions are bound to this string.
     #[must_use]
     pub fn as_str(&self) -> &str {
         self.0.split_once(HIDDEN_MARK).map_or(&self.0, |(name, _)| name)
     }
 
-    /// The name under which a secret of this name and `id` is hidden.
+    /// Returns the hidden name for the secret with this name and `id`.
     #[must_use]
     pub fn hidden(&self, id: &[u8; 16]) -> SecretName {
         SecretName(format!("{}{:032x}", self.hidden_prefix(), u128::from_be_bytes(*id)))
     }
 
-    /// The name that a hidden secret had, or is to have.
+    /// Returns the name with any hidden ID removed.
     #[must_use]
     pub fn visible(&self) -> SecretName {
         SecretName(self.as_str().to_owned())
@@ -130,17 +126,17 @@ impl SecretName {
         self.0.contains(HIDDEN_MARK)
     }
 
-    /// The name as the keys of rows have it.
+    /// Returns the form used in row keys, including any hidden ID.
     pub(crate) fn as_stored(&self) -> &str {
         &self.0
     }
 
-    /// What all hidden names of this one begin with.
+    /// Returns the prefix shared by all hidden forms of this name.
     pub(crate) fn hidden_prefix(&self) -> String {
         format!("{}{HIDDEN_MARK}", self.as_str())
     }
 
-    /// Whether builds below level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE) can read it.
+    /// Whether builds below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE) can decode this name.
     pub(crate) fn is_of_first_kind(&self) -> bool {
         self.0.len() <= FIRST_SECRET_NAME_BYTES_MAX && is_of_first_alphabet(&self.0)
     }
@@ -163,7 +159,7 @@ impl<C> minicbor::Encode<C> for SecretName {
 }
 
 impl<'b, C> minicbor::Decode<'b, C> for SecretName {
-    /// Takes hidden names too, in the one form that they are given.
+    /// Also accepts hidden names, but only in canonical form.
     fn decode(d: &mut minicbor::Decoder<'b>, _: &mut C) -> Result<SecretName, minicbor::decode::Error> {
         let text = d.str()?;
         let name = match text.split_once(HIDDEN_MARK) {
@@ -239,12 +235,12 @@ fn is_grant_name_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.')
 }
 
-/// Whether a character may stand in a secret's name; a rule's path is made of the same ones.
+/// Whether a character is allowed in secret names and rule paths.
 pub(crate) fn is_secret_name_char(character: char) -> bool {
     character != '*' && !character.is_control()
 }
 
-/// Whether all characters are such as names, and paths of rules, had before level
+/// Whether `text` uses only the characters allowed in names and rule paths below feature level
 /// [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
 pub(crate) fn is_of_first_alphabet(text: &str) -> bool {
     text.bytes().all(|byte| is_grant_name_byte(byte) || byte == b'/')
@@ -281,7 +277,7 @@ mod tests {
         }
     }
 
-    /// Members of an earlier build halt over a name that they can't read.
+    /// Nodes running an older build halt on a name they can't decode.
     #[test]
     fn names_that_earlier_builds_read_are_told_from_others() {
         for first in ["a", "Prod/db-1/pass_word.v2", &"x".repeat(255)] {

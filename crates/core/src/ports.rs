@@ -1,4 +1,4 @@
-//! The ports through which time and randomness reach the house. This crate names them and calls neither.
+//! Traits for injecting time and randomness. This crate defines them but never calls them.
 
 use crate::time::Timestamp;
 
@@ -7,8 +7,8 @@ pub trait Clock: Send + Sync + 'static {
     fn now(&self) -> Timestamp;
 }
 
-/// A source of cryptographically secure random bytes. An implementation that can't deliver must stop the
-/// process rather than return.
+/// A source of cryptographically secure random bytes. On failure, implementations must terminate the process rather
+/// than return.
 pub trait Entropy: Send + Sync + 'static {
     fn fill(&self, bytes: &mut [u8]);
 }

@@ -1,4 +1,4 @@
-//! When a secret is due, how long what it supersedes stays valid, and how far a rotation is that takes several steps.
+//! Rotation schedules, grace periods and the progress of multi-step rotations.
 
 use minicbor::{Decode, Encode};
 use xxhash_rust::xxh3::xxh3_64;
@@ -8,7 +8,7 @@ use crate::name::SecretName;
 use crate::secret::VersionNumber;
 use crate::time::{Seconds, Timestamp};
 
-/// Why a rotation setting is refused.
+/// An invalid rotation setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RotationError {
     #[error("rotation_interval_secs must be greater than 0")]
@@ -23,31 +23,32 @@ pub enum RotationError {
     IntervalOnManual,
 }
 
-/// How the rotations of a secret go.
+/// The rotation status of a secret.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct RotationProgress {
-    /// Present while the version after the current one is stored, and its password perhaps applied.
+    /// Set while the next version is stored but not yet current. Its password may already be applied.
     #[n(0)]
     pub pending: Option<PendingVersion>,
     #[n(1)]
     pub last_attempt_at: Option<Timestamp>,
-    /// Why the last attempt failed; absent after one that didn't.
+    /// Cause of the last failure. Cleared on success.
     #[n(2)]
     pub last_fault: Option<RotationFault>,
-    /// Attempts that failed since the last one that didn't.
+    /// Number of consecutive failed attempts.
     #[n(3)]
     pub failures: u32,
-    /// Present while there is something to be tried again, or for the first time.
+    /// Set while a first attempt or a retry is scheduled.
     #[n(4)]
     pub next_attempt_at: Option<Timestamp>,
-    /// Versions that the target may have, oldest first: the current one was given by somebody and not yet seen to log in
-    /// there. They stay until one is. At most `FALLBACK_VERSIONS_MAX`; absent: none.
+    /// Versions that the target may still use, oldest first, at most `FALLBACK_VERSIONS_MAX`. Retained after a user
+    /// supplies a password, until a login to the target verifies a newer version.
     #[n(5)]
     pub fallbacks: Option<Vec<VersionNumber>>,
 }
 
 impl RotationProgress {
-    /// What is left once what was pending or failed is of no account.
+    /// Returns a copy without the pending version and failures. If there are fallbacks, schedules verification for
+    /// `now`.
     #[must_use]
     pub fn begun_anew(&self, now: Timestamp) -> RotationProgress {
         RotationProgress {
@@ -58,8 +59,8 @@ impl RotationProgress {
         }
     }
 
-    /// Whether the target may have the pending password. A refused login comes before any change, and after the target
-    /// was asked for that password.
+    /// Whether the target may already use the pending password. A rejected login rules this out: it happens after the
+    /// pending password has been tried and before any change is made.
     #[must_use]
     pub fn may_be_applied(&self) -> bool {
         let was_tried = self.pending.as_ref().is_some_and(|pending| pending.attempts > 0);
@@ -67,15 +68,15 @@ impl RotationProgress {
     }
 }
 
-/// A version that is stored and not yet current: its number is the one after the current version's.
+/// A version that is stored but not yet current. Its number is the current version's plus one.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PendingVersion {
     #[n(0)]
     pub prepared_at: Timestamp,
-    /// Attempts to apply it that were begun. The database may have it as soon as there is one.
+    /// Number of attempts started. Once nonzero, the database may be using this password.
     #[n(1)]
     pub attempts: u32,
-    /// While the last attempt may be running, and nobody else may decide about the version.
+    /// Deadline of the running attempt. Until then, updates must not replace the version or change the target.
     #[n(2)]
     pub attempt_until: Option<Timestamp>,
 }
@@ -131,7 +132,7 @@ pub enum RotationFault {
 }
 
 impl RotationFault {
-    /// Every fault, its word in metrics, and what happened and what to do about it.
+    /// Every fault with its metric label and user-facing message.
     pub const ALL: [(RotationFault, &'static str, &'static str); 18] = [
         (RotationFault::Internal, "internal", "an internal error, which the leader's log tells of"),
         (RotationFault::KeyManagement, "key_management", "key management is unavailable"),
@@ -177,19 +178,19 @@ impl RotationFault {
         (RotationFault::Changed, "changed", "the secret was changed at the same time"),
     ];
 
-    /// A word for metrics.
+    /// Returns the metric label value.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         self.entry().1
     }
 
-    /// What happened, for people, without anything secret.
+    /// Returns a user-facing message that contains no secrets.
     #[must_use]
     pub fn message(self) -> &'static str {
         self.entry().2
     }
 
-    /// Whether something can't be asked now, and nothing has said no.
+    /// Whether a dependency was unavailable, as opposed to rejecting the request.
     #[must_use]
     pub fn is_unavailability(self) -> bool {
         matches!(
@@ -208,13 +209,13 @@ impl RotationFault {
     }
 }
 
-/// Share of the interval over which rotations that are due in the same instant are spread.
+/// Rotation jitter is limited to the interval divided by this value.
 const SPREAD_OF_INTERVAL: u64 = 20;
-/// Longest delay by which they are spread, in milliseconds.
+/// Upper bound on rotation jitter.
 const SPREAD_MS_MAX: u64 = 60_000;
 
-/// How much later than it is due a scheduled rotation begins, so that many which are due in one instant don't load a
-/// database in one instant: under a twentieth of the interval and under a minute. The same on every node.
+/// Returns the jitter for a scheduled rotation, so that secrets due at the same time don't overload a database. The
+/// delay is less than both 5% of the interval and one minute, and is the same on every node.
 #[must_use]
 pub fn spread_ms(name: &SecretName, due_at: Timestamp, interval: Seconds) -> u64 {
     let max = (interval.get().saturating_mul(1_000) / SPREAD_OF_INTERVAL).min(SPREAD_MS_MAX);
@@ -222,21 +223,20 @@ pub fn spread_ms(name: &SecretName, due_at: Timestamp, interval: Seconds) -> u64
     if max == 0 { 0 } else { place % max }
 }
 
-/// First pause after a failed rotation, in milliseconds; it doubles with each further one.
+/// Initial retry delay, which doubles with each failure.
 const RETRY_MS_FIRST: u64 = 1_000;
-/// Longest pause before it is spread, in milliseconds.
+/// Maximum retry delay before jitter.
 const RETRY_MS_MAX: u64 = 300_000;
 
-/// When a rotation is tried again that failed `failures` times before: after a pause that doubles up to five minutes,
-/// a quarter shorter or longer as `random` says, so that what failed together isn't tried again together.
+/// Returns the retry delay given the number of earlier `failures`. Uses exponential backoff capped at five minutes,
+/// with ±25% jitter from `random` to avoid synchronized retries.
 #[must_use]
 pub fn retry_after_ms(failures: u32, random: u64) -> u64 {
     let pause = RETRY_MS_FIRST.saturating_mul(1 << failures.min(16)).min(RETRY_MS_MAX);
     pause - pause / 4 + random % (pause / 2 + 1)
 }
 
-/// # Errors
-/// An interval of zero, or over [`PERIOD_MAX`].
+/// Checks that a rotation interval is nonzero and at most [`PERIOD_MAX`].
 pub fn check_interval(interval: Seconds) -> Result<Seconds, RotationError> {
     match interval {
         Seconds::ZERO => Err(RotationError::IntervalZero),
@@ -245,19 +245,18 @@ pub fn check_interval(interval: Seconds) -> Result<Seconds, RotationError> {
     }
 }
 
-/// # Errors
-/// A grace period over [`PERIOD_MAX`].
+/// Checks that a grace period is at most [`PERIOD_MAX`].
 pub fn check_grace(grace: Seconds) -> Result<Seconds, RotationError> {
     if grace > PERIOD_MAX { Err(RotationError::GraceTooLong) } else { Ok(grace) }
 }
 
-/// The next scheduled rotation, counted from the last change of the material or of the schedule.
+/// Returns the next rotation time, where `from` is the last change to the value or schedule.
 #[must_use]
 pub fn next_rotation(interval: Option<Seconds>, from: Timestamp) -> Option<Timestamp> {
     interval.map(|interval| from.plus(interval))
 }
 
-/// Whether something that expires at `expires_at` has expired: at that very millisecond it has.
+/// Whether `expires_at` is at or before `now`. `None` never expires.
 #[must_use]
 pub fn expired(expires_at: Option<Timestamp>, now: Timestamp) -> bool {
     expires_at.is_some_and(|at| at <= now)

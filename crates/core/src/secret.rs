@@ -1,4 +1,4 @@
-//! A secret, its versions and the sealed form in which alone it is stored, sent and backed up.
+//! Secrets and their versions. Values are stored, replicated and backed up only in sealed form.
 
 use minicbor::{Decode, Encode};
 
@@ -10,8 +10,8 @@ use crate::target::Target;
 use crate::time::{Seconds, Timestamp};
 use crate::wrap::WrapEpoch;
 
-/// The random identity of one secret. A later secret of the same name has another one, which is what keeps
-/// a sealed version of the old from opening under the new.
+/// A secret's random ID. Recreating a secret assigns a new ID, so old versions can't be decrypted as part of the new
+/// secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 #[cbor(transparent)]
 pub struct SecretId(#[cbor(n(0), with = "minicbor::bytes")] [u8; 16]);
@@ -28,17 +28,17 @@ impl SecretId {
     }
 }
 
-/// Most bytes of ciphertext before level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE): username and password at their
-/// longest, what tells them apart, and the tag.
+/// Maximum ciphertext size below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE): a maximum-length
+/// username and password, their framing and the authentication tag.
 const FIRST_CIPHERTEXT_BYTES_MAX: usize = 2 * MATERIAL_BYTES_MAX + 6 + 16;
 
-/// The number of a version: 1 for the first, one more with each change of the material.
+/// A version number. Starts at 1 and increases each time the value changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(transparent)]
 pub struct VersionNumber(#[n(0)] u64);
 
 impl VersionNumber {
-    /// No version's: what is current of a secret that has none yet.
+    /// Placeholder for the current version of a secret that has no versions yet.
     pub const NONE: VersionNumber = VersionNumber(0);
 
     /// The version that a secret is created with.
@@ -54,36 +54,35 @@ impl VersionNumber {
         self.0
     }
 
-    /// The version after this one.
     #[must_use]
     pub const fn next(self) -> VersionNumber {
         VersionNumber(self.0.saturating_add(1))
     }
 }
 
-/// Who changes the material.
+/// How a secret's value is updated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum SecretKind {
-    /// People.
+    /// Updated by clients.
     #[n(0)]
     Manual,
-    /// The vault, on a schedule.
+    /// Rotated by the vault on a schedule.
     #[n(1)]
     Automatic,
 }
 
-/// What the material is; fixed at creation.
+/// The structure of a secret's value, fixed at creation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum SecretFormat {
-    /// One string.
+    /// A single string.
     #[n(0)]
     Opaque,
     /// A username and a password, sealed together.
     #[n(1)]
     UserPass,
-    /// A JSON object; of manual secrets only. From level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE) on.
+    /// A JSON object, for manual secrets only. Requires feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
     #[n(2)]
     Map,
 }
@@ -99,8 +98,6 @@ pub struct Description(#[n(0)] String);
 pub struct DescriptionTooLong;
 
 impl Description {
-    /// # Errors
-    /// [`DescriptionTooLong`].
     pub fn parse(text: &str) -> Result<Description, DescriptionTooLong> {
         if text.chars().count() > DESCRIPTION_CHARS_MAX {
             return Err(DescriptionTooLong);
@@ -114,14 +111,14 @@ impl Description {
     }
 }
 
-/// Sealed material: everything that opening it takes, but the master key. What binds it to its name, number
-/// and secret is computed by who opens it and is not stored.
+/// An encrypted value and everything needed to decrypt it except the master key. The associated data that binds it to a
+/// name, version and secret ID is recomputed on decryption, not stored.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SealedVersion {
     /// Format of the envelope.
     #[n(0)]
     pub envelope_format: u8,
-    /// The master key that wrapped the data key, in the KMS's own words.
+    /// KMS identifier of the master key that wrapped the data key.
     #[n(1)]
     pub kms_key_id: String,
     /// The data key, wrapped by the KMS.
@@ -130,39 +127,39 @@ pub struct SealedVersion {
     /// XChaCha20-Poly1305 nonce, 24 random bytes.
     #[cbor(n(3), with = "minicbor::bytes")]
     pub nonce: [u8; 24],
-    /// Ciphertext and its 16 bytes of tag.
+    /// Ciphertext followed by the 16-byte authentication tag.
     #[cbor(n(4), with = "minicbor::bytes")]
     pub ciphertext: Vec<u8>,
-    /// The newest rotation of the master key that is known to be no later than the wrap; absent when none is known.
+    /// Time of the latest known master key rotation at or before wrapping, if any.
     #[n(5)]
     pub wrapped_rotation_at: Option<Timestamp>,
 }
 
 impl SealedVersion {
-    /// By what its data key is wrapped.
+    /// Returns the master key epoch in which the data key was wrapped.
     #[must_use]
     pub fn epoch(&self) -> WrapEpoch {
         WrapEpoch { kms_key_id: self.kms_key_id.clone(), rotation_at: self.wrapped_rotation_at }
     }
 
-    /// Whether builds below level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE) could have sealed as much.
+    /// Whether the ciphertext fits the size limit below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
     pub(crate) fn is_of_first_kind(&self) -> bool {
         self.ciphertext.len() <= FIRST_CIPHERTEXT_BYTES_MAX
     }
 }
 
-/// Why a secret has a hidden name, since when, and until when it is kept.
+/// Retention details for a soft-deleted secret or an unfinished copy.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Hidden {
     #[n(0)]
     pub since: Timestamp,
-    /// Who deleted it.
+    /// The user who deleted the secret.
     #[n(1)]
     pub by: Option<Author>,
-    /// Then it is removed for good.
+    /// Time at which the secret becomes due for purging.
     #[n(2)]
     pub until: Timestamp,
-    /// It was never seen: a copy that is still being made.
+    /// Whether this is an unfinished copy rather than a deleted secret.
     #[n(3)]
     pub is_copy: bool,
 }
@@ -180,57 +177,57 @@ pub struct Secret {
     pub format: SecretFormat,
     #[n(4)]
     pub description: Option<Description>,
-    /// The version that a read answers with; [`VersionNumber::NONE`] where there was none yet.
+    /// The version that reads return by default, or [`VersionNumber::NONE`] if none has been written.
     #[n(5)]
     pub current: VersionNumber,
-    /// Versions stored, past and pending ones included.
+    /// Number of stored versions, including past and pending ones.
     #[n(6)]
     pub stored_versions: u64,
-    /// Present exactly when the kind is automatic.
+    /// Set if and only if the secret is automatic.
     #[n(7)]
     pub rotation_interval: Option<Seconds>,
     #[n(8)]
     pub grace_period: Seconds,
-    /// Present exactly when the kind is automatic.
+    /// Set if and only if the secret is automatic.
     #[n(9)]
     pub next_rotation_at: Option<Timestamp>,
     #[n(10)]
     pub created_at: Timestamp,
     #[n(11)]
     pub updated_at: Timestamp,
-    /// Where each rotation applies the new password; only on an automatic userpass secret.
+    /// The database to which rotations apply the new password. Only for automatic userpass secrets.
     #[n(12)]
     pub target: Option<Target>,
-    /// How new material is made; absent: as every secret's.
+    /// Rules for generating new values. `None` uses the default generator.
     #[n(13)]
     pub generator: Option<Generator>,
-    /// Absent until the first rotation that is known of.
+    /// `None` until rotation activity is first recorded.
     #[n(14)]
     pub rotation: Option<RotationProgress>,
-    /// From then on there is no current version to read: it is deleted, destroyed, or there was none. May lie ahead. A copy
-    /// of what the secret's history says, so that a read needs no more than this row.
+    /// Time from which the current version is unreadable because it is deleted, destroyed or missing. May be in the
+    /// future. Cached here so that reads don't have to load the history.
     #[n(15)]
     pub unreadable_from: Option<Timestamp>,
-    /// Present exactly when its name is a hidden one.
+    /// Set if and only if `name` is a hidden name.
     #[n(16)]
     pub hidden: Option<Hidden>,
 }
 
 impl Secret {
-    /// Whether a read answers with its current version at `now`.
+    /// Whether the current version can be read at `now`.
     #[must_use]
     pub fn is_readable(&self, now: Timestamp) -> bool {
         self.hidden.is_none() && !expired(self.unreadable_from, now)
     }
 
-    /// Whether it is deleted as a whole, and kept to be brought back.
+    /// Whether the whole secret is soft-deleted.
     #[must_use]
     pub fn is_deleted(&self) -> bool {
         self.hidden.as_ref().is_some_and(|hidden| !hidden.is_copy)
     }
 
-    /// When the worker is to look after it: the next attempt where one is to be made again, else the next rotation. What is
-    /// deleted isn't rotated.
+    /// Returns when the rotation worker should next process this secret: the scheduled attempt if there is one,
+    /// otherwise the next rotation. Deleted secrets are never due.
     #[must_use]
     pub fn due_at(&self) -> Option<Timestamp> {
         if self.hidden.is_some() || self.unreadable_from.is_some() {
@@ -239,8 +236,8 @@ impl Secret {
         self.rotation.as_ref().and_then(|rotation| rotation.next_attempt_at).or(self.next_rotation_at)
     }
 
-    /// As it is when it is brought back at `now`: its schedule begins there, and what was to be tried again waits for that. A
-    /// deleted one is kept for as long again.
+    /// Restarts the rotation schedule at `now` and defers any retry to the next rotation. For a hidden secret, also
+    /// restarts the retention period.
     #[must_use]
     pub fn scheduled_anew(mut self, now: Timestamp) -> Secret {
         self.next_rotation_at = next_rotation(self.rotation_interval, now);
@@ -253,14 +250,14 @@ impl Secret {
         self
     }
 
-    /// Versions that the target may have beside the current one, which nobody has seen to log in there yet.
+    /// Returns the versions that the target may still use while the current version is unverified.
     #[must_use]
     pub fn fallbacks(&self) -> &[VersionNumber] {
         self.rotation.as_ref().and_then(|rotation| rotation.fallbacks.as_deref()).unwrap_or_default()
     }
 
-    /// The number of the next version where somebody gives it as what the target has. A pending one that the target may
-    /// have keeps its own.
+    /// Returns the version number for a user-supplied target password. Skips the pending version's number if that
+    /// version may have been applied.
     #[must_use]
     pub fn adopted_number(&self) -> VersionNumber {
         let next = self.current.next();
@@ -268,22 +265,22 @@ impl Secret {
         if is_taken { next.next() } else { next }
     }
 
-    /// The version that is stored and not yet current.
+    /// Returns the version awaiting promotion, if any.
     #[must_use]
     pub fn pending(&self) -> Option<&PendingVersion> {
         self.rotation.as_ref().and_then(|rotation| rotation.pending.as_ref())
     }
 }
 
-/// One version of a secret, as stored.
+/// A stored version of a secret.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Version {
     #[n(0)]
     pub sealed: SealedVersion,
     #[n(1)]
     pub created_at: Timestamp,
-    /// When its grace ends; absent while the version is pending or current. In the rows of a secret that has a history it
-    /// says nothing: what [`versions`](crate::state::table::versions) finds has the time from there.
+    /// End of the grace period, or `None` while the version is pending or current. If the secret has a history, the
+    /// stored field is ignored and [`versions`](crate::state::table::versions) fills it in from the history.
     #[n(2)]
     pub expires_at: Option<Timestamp>,
 }

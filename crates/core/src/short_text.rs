@@ -1,9 +1,8 @@
-//! Short texts that people and their tools give: limited in bytes, and free of control characters, so that a line of a log
-//! stays one line.
+//! Length-limited user-supplied strings. Control characters are rejected to prevent log injection.
 
 use std::fmt;
 
-/// Why a text is none of these. The text itself is not repeated.
+/// An invalid short string. Messages never include the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ShortTextError {
     #[error("must not be empty")]
@@ -14,13 +13,11 @@ pub enum ShortTextError {
     ControlCharacter,
 }
 
-/// A text of at most `BYTES_MAX` bytes of UTF-8 without control characters; it may be empty.
+/// A possibly empty string of at most `BYTES_MAX` bytes without control characters.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ShortText<const BYTES_MAX: usize>(String);
 
 impl<const BYTES_MAX: usize> ShortText<BYTES_MAX> {
-    /// # Errors
-    /// [`ShortTextError`] says which rule the text breaks.
     pub fn parse(text: &str) -> Result<ShortText<BYTES_MAX>, ShortTextError> {
         if text.len() > BYTES_MAX {
             return Err(ShortTextError::TooLong { max: BYTES_MAX });

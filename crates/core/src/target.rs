@@ -1,5 +1,5 @@
-//! Where a rotation applies a new password: the description of a PostgreSQL target, parsed once at the border
-//! and stored with its secret. It holds names and addresses, never a credential.
+//! PostgreSQL rotation targets. A target is validated at the API boundary and stored with its secret. It contains names
+//! and addresses but no credentials.
 
 mod host;
 mod identifier;
@@ -11,9 +11,9 @@ pub use self::identifier::{DatabaseIdentifier, IdentifierError};
 use crate::limits::TARGET_HOSTS_MAX;
 use crate::name::{NameError, SecretName};
 
-/// The database that is connected to when none is named: one that every server has.
+/// The default database, which standard PostgreSQL installations create.
 const DATABASE_DEFAULT: &str = "postgres";
-/// The one strategy that has a name; without it each rotation changes the same role.
+/// The only named strategy. By default, every rotation updates the same role.
 const STRATEGY_ALTERNATING: &str = "alternating";
 
 /// Where and how a new password is applied.
@@ -21,14 +21,14 @@ const STRATEGY_ALTERNATING: &str = "alternating";
 pub struct Target {
     #[n(0)]
     pub kind: TargetKind,
-    /// At least one, at most [`TARGET_HOSTS_MAX`], no two the same. The primary is found among them each time.
+    /// Between 1 and [`TARGET_HOSTS_MAX`] distinct hosts. The primary is discovered on each attempt.
     #[n(1)]
     pub hosts: Vec<DatabaseHost>,
     #[n(2)]
     pub database: DatabaseIdentifier,
     #[n(3)]
     pub roles: TargetRoles,
-    /// The userpass secret to log in with; without it, the rotating secret itself.
+    /// The userpass secret to log in with. Defaults to the secret being rotated.
     #[n(4)]
     pub login_secret: Option<SecretName>,
     #[n(5)]
@@ -48,7 +48,7 @@ pub enum TargetKind {
 }
 
 impl TargetKind {
-    /// Every kind and its text on the wire.
+    /// Every kind with its API name.
     pub const ALL: [(TargetKind, &'static str); 2] =
         [(TargetKind::Postgres, "postgres"), (TargetKind::PgReplica, "pg_replica")];
 
@@ -63,50 +63,49 @@ impl TargetKind {
     }
 }
 
-/// Whose password is changed.
+/// Selects the database role whose password is changed.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum TargetRoles {
-    /// The role that the secret's username names.
+    /// The role matching the secret's username.
     #[n(0)]
     Username,
-    /// This role, whatever the username is.
+    /// A fixed role, regardless of the username.
     #[n(1)]
     One(#[n(0)] DatabaseIdentifier),
-    /// Of two different roles the one that isn't in use, so that clients with the old credential work through
-    /// the whole grace period.
+    /// Alternates between two roles, updating the inactive one so that old credentials keep working throughout the
+    /// grace period.
     #[n(2)]
     Alternating(#[n(0)] DatabaseIdentifier, #[n(1)] DatabaseIdentifier),
 }
 
-/// How the connection to the database is protected: libpq's words and their meanings.
+/// TLS mode for database connections, following libpq's `sslmode`.
 ///
-/// The default is [`SslMode::Require`] and not libpq's `prefer`, of which PostgreSQL's own documentation says
-/// that it "makes no sense from a security point of view": whoever is on the path could have a new password sent
-/// in the clear. `verify-full` would be better still, but can't work before its authorities are set up.
+/// The default is [`SslMode::Require`] rather than libpq's `prefer`, which lets an on-path attacker force a new
+/// password to be sent in plaintext. `verify-full` is stronger, but requires CA certificates to be configured first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Encode, Decode)]
 #[cbor(index_only)]
 pub enum SslMode {
-    /// No TLS: for a network that is protected otherwise, such as WireGuard.
+    /// No TLS. For networks secured by other means, such as WireGuard.
     #[n(0)]
     Disable,
-    /// TLS where the server offers it. Protects from nobody who can alter traffic.
+    /// Uses TLS if the server offers it. Gives no protection against active attackers.
     #[n(1)]
     Prefer,
-    /// TLS, with any certificate. SCRAM is bound to it (RFC 5929) where the server can do that, by which a server that
-    /// isn't the one the password belongs to is found out without any certificate of an authority.
+    /// Requires TLS but accepts any certificate. If the server supports it, SCRAM channel binding (RFC 5929) detects
+    /// impersonation without a CA.
     #[default]
     #[n(2)]
     Require,
-    /// TLS, with a certificate of one of the authorities that are set up, whatever name it has.
+    /// Requires a certificate signed by a configured CA, without checking the host name.
     #[n(3)]
     VerifyCa,
-    /// TLS, with a certificate of one of the authorities that are set up, for the name of the host.
+    /// Requires a certificate that is signed by a configured CA and matches the host name.
     #[n(4)]
     VerifyFull,
 }
 
 impl SslMode {
-    /// Every mode and its text on the wire.
+    /// Every mode with its API name.
     pub const ALL: [(SslMode, &'static str); 5] = [
         (SslMode::Disable, "disable"),
         (SslMode::Prefer, "prefer"),
@@ -126,7 +125,7 @@ impl SslMode {
     }
 }
 
-/// A description as it was submitted, nothing of it checked. Fields are called as in the HTTP API.
+/// An unvalidated target, with fields corresponding to those of the HTTP API.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct TargetText<'a> {
     pub kind: &'a str,
@@ -139,7 +138,7 @@ pub struct TargetText<'a> {
     pub sslmode: Option<&'a str>,
 }
 
-/// Why a text describes no target. Names the field; what was submitted is not repeated.
+/// An invalid target. Messages name the field but never include the input.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TargetError {
     #[error("target.type must be one of postgres, pg_replica")]
@@ -167,8 +166,7 @@ pub enum TargetError {
 }
 
 impl Target {
-    /// # Errors
-    /// [`TargetError`] names the first field that is wrong.
+    /// Validates a target, reporting the first invalid field.
     pub fn parse(text: &TargetText<'_>) -> Result<Target, TargetError> {
         Ok(Target {
             kind: TargetKind::parse(text.kind).ok_or(TargetError::Kind)?,
@@ -187,7 +185,7 @@ impl Target {
         })
     }
 
-    /// Whether builds below level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE) can read it.
+    /// Whether builds below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE) can decode this target.
     pub(crate) fn is_of_first_kind(&self) -> bool {
         self.login_secret.as_ref().is_none_or(SecretName::is_of_first_kind)
     }

@@ -1,5 +1,5 @@
-//! Text that people save or type, whatever their editor wrote it as: UTF-8 with or without a byte-order mark, and UTF-16
-//! with one. What is exact bytes, such as a key in binary, doesn't go through here.
+//! Decodes user-edited text files: UTF-8 with an optional byte-order mark (BOM), or UTF-16 with a BOM. Not for binary
+//! data such as raw keys.
 
 use std::string::FromUtf8Error;
 
@@ -10,10 +10,10 @@ const UTF_16_LE_MARK: &[u8] = b"\xff\xfe";
 const UTF_16_BE_MARK: &[u8] = b"\xfe\xff";
 const UTF_32_LE_MARK: &[u8] = b"\xff\xfe\0\0";
 const UTF_32_BE_MARK: &[u8] = b"\0\0\xfe\xff";
-/// Most bytes of UTF-8 that one unit of UTF-16 becomes.
+/// Maximum number of UTF-8 bytes per UTF-16 code unit.
 const UTF_8_BYTES_PER_UNIT_MAX: usize = 3;
 
-/// Why bytes are no text, to stand behind the name of the file. Nothing of the bytes is repeated.
+/// A text decoding error. Messages are worded to follow a file name and never include the contents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum TextFileError {
     #[error("is not UTF-8 text from byte {offset} on: save it as UTF-8")]
@@ -26,10 +26,7 @@ pub enum TextFileError {
     Utf32,
 }
 
-/// The text without its byte-order mark. It is wiped when it is dropped, for it may hold a secret.
-///
-/// # Errors
-/// [`TextFileError`] names what else the bytes are.
+/// Decodes text and strips the BOM. The result is zeroized on drop because it may contain a secret.
 pub fn decode(bytes: &[u8]) -> Result<Zeroizing<String>, TextFileError> {
     if bytes.starts_with(UTF_32_LE_MARK) || bytes.starts_with(UTF_32_BE_MARK) {
         return Err(TextFileError::Utf32);
@@ -48,18 +45,15 @@ pub fn decode(bytes: &[u8]) -> Result<Zeroizing<String>, TextFileError> {
     String::from_utf8(text.to_vec()).map(Zeroizing::new).map_err(|error| not_utf_8(error, skipped))
 }
 
-/// The bytes of a PEM file without byte-order marks, of which one that was joined out of several has some in the middle. The
-/// notes around a certificate may be in any encoding, so that they are no reason to refuse it.
-///
-/// # Errors
-/// [`TextFileError`] names what else the bytes are.
+/// Decodes a PEM file and strips all BOMs, including those left mid-file by concatenation. Tolerates invalid UTF-8,
+/// since comments around a certificate may use any encoding.
 pub fn decode_pem(bytes: &[u8]) -> Result<Zeroizing<Vec<u8>>, TextFileError> {
     let mut pem = match decode(bytes) {
         Ok(text) => Zeroizing::new(text.as_bytes().to_vec()),
         Err(TextFileError::NotUtf8 { .. }) => Zeroizing::new(bytes.to_vec()),
         Err(error) => return Err(error),
     };
-    // In place: the bytes only become fewer, so no copy stays behind.
+    // Edit in place to avoid leaving an unzeroized copy.
     while let Some(at) = pem.windows(UTF_8_MARK.len()).position(|bytes| bytes == UTF_8_MARK) {
         pem.drain(at..at + UTF_8_MARK.len());
     }
@@ -77,7 +71,7 @@ fn decode_utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Zeroizing<Str
     if !rest.is_empty() {
         return Err(TextFileError::NotUtf16);
     }
-    // Room for all of it, so that no growing text leaves a copy behind.
+    // Reserve the full capacity so that reallocation can't leave an unzeroized copy.
     let mut text = Zeroizing::new(String::with_capacity(pairs.len() * UTF_8_BYTES_PER_UNIT_MAX));
     for character in char::decode_utf16(pairs.iter().copied().map(unit)) {
         text.push(character.map_err(|_| TextFileError::NotUtf16)?);
@@ -85,7 +79,8 @@ fn decode_utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Zeroizing<Str
     Ok(text)
 }
 
-/// Whether each second byte is zero and no other: English text in UTF-16, which would pass for UTF-8 as it is.
+/// Detects UTF-16 without a BOM by its alternating zero bytes. ASCII text in that encoding would otherwise pass as
+/// valid UTF-8.
 fn is_unmarked_utf_16(bytes: &[u8]) -> bool {
     let (pairs, rest) = bytes.as_chunks::<2>();
     let is_all = |is_letter: fn(&[u8; 2]) -> bool| pairs.iter().all(is_letter);

@@ -1,4 +1,4 @@
-//! Points and spans of time as values. Nothing here knows what time it is.
+//! Timestamp and duration types. This module never reads a clock.
 
 use minicbor::{Decode, Encode};
 
@@ -8,7 +8,6 @@ use minicbor::{Decode, Encode};
 pub struct Timestamp(#[n(0)] u64);
 
 impl Timestamp {
-    /// The Unix epoch.
     pub const EPOCH: Timestamp = Timestamp(0);
 
     #[must_use]
@@ -21,38 +20,37 @@ impl Timestamp {
         self.0
     }
 
-    /// This much later; stops at the end of representable time.
+    /// Adds a duration, saturating on overflow.
     #[must_use]
     pub const fn plus(self, span: Seconds) -> Timestamp {
         Timestamp(self.0.saturating_add(span.0.saturating_mul(1_000)))
     }
 
-    /// So many milliseconds later; stops at the end of representable time.
+    /// Adds milliseconds, saturating on overflow.
     #[must_use]
     pub const fn plus_ms(self, ms: u64) -> Timestamp {
         Timestamp(self.0.saturating_add(ms))
     }
 
-    /// Milliseconds from `earlier` to here; 0 when `earlier` is later.
+    /// Returns the milliseconds elapsed since `earlier`, saturating at zero.
     #[must_use]
     pub const fn ms_since(self, earlier: Timestamp) -> u64 {
         self.0.saturating_sub(earlier.0)
     }
 
-    /// Whole seconds from `earlier` to here, rounded up; 0 when `earlier` is later.
+    /// Returns the seconds elapsed since `earlier`, rounded up and saturating at zero.
     #[must_use]
     pub const fn since(self, earlier: Timestamp) -> Seconds {
         Seconds(self.ms_since(earlier).div_ceil(1_000))
     }
 }
 
-/// A span of time in whole seconds.
+/// A duration in whole seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Encode, Decode)]
 #[cbor(transparent)]
 pub struct Seconds(#[n(0)] u64);
 
 impl Seconds {
-    /// No time at all.
     pub const ZERO: Seconds = Seconds(0);
 
     #[must_use]

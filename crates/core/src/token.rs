@@ -1,4 +1,4 @@
-//! Tokens, of which the vault keeps only a fingerprint. The token itself has no type here.
+//! Named tokens. The vault stores only a fingerprint, never the token itself.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -13,13 +13,13 @@ use crate::name::{RoleName, TokenName};
 use crate::rotation::expired;
 use crate::time::Timestamp;
 
-/// SHA-256 of a token. Comparison takes the same time whatever the bytes are.
+/// SHA-256 hash of a token, compared in constant time.
 #[derive(Clone, Copy, Encode, Decode)]
 #[cbor(transparent)]
 pub struct TokenFingerprint(#[cbor(n(0), with = "minicbor::bytes")] [u8; 32]);
 
 impl TokenFingerprint {
-    /// The fingerprint of a token as it stands behind `Bearer `.
+    /// Hashes a token, given without the `Bearer ` prefix.
     #[must_use]
     pub fn of(token: &[u8]) -> TokenFingerprint {
         TokenFingerprint(Sha256::digest(token).into())
@@ -50,7 +50,7 @@ impl fmt::Debug for TokenFingerprint {
     }
 }
 
-/// A token, as stored.
+/// The stored record of a named token.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Token {
     #[n(0)]
@@ -67,18 +67,18 @@ pub struct Token {
     pub revoked_at: Option<Timestamp>,
     #[n(6)]
     pub expires_at: Option<Timestamp>,
-    /// Addresses and networks it may be used from, as given; absent: from anywhere.
+    /// Allowed client addresses and networks, as submitted. `None` allows any address.
     #[n(7)]
     pub allowed_ips: Option<Vec<String>>,
-    /// Over [`Token::granted`]; absent once the token is revoked, and where none was given: such a row grants nothing.
+    /// MAC over [`Token::granted`], cleared on revocation. A token without a MAC grants nothing.
     #[n(8)]
     pub mac: Option<GrantMac>,
-    /// Whether the vault recognises the token itself as one that it issued, also once this row is gone. Absent: it doesn't.
+    /// Whether the vault can recognize the token as its own after this row is removed. `None` means false.
     #[n(9)]
     pub is_marked: Option<bool>,
 }
 
-/// Why a known token doesn't count.
+/// The reason a known token was rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum TokenRefusal {
     #[error("token is revoked")]
@@ -90,31 +90,27 @@ pub enum TokenRefusal {
 }
 
 impl Token {
-    /// What the row grants, as the bytes that its MAC is over.
+    /// Returns the MAC input for the token.
     #[must_use]
     pub fn granted(&self) -> Vec<u8> {
         let allowed_ips = self.allowed_ips.as_deref();
         grant::of_token(&self.name, &self.fingerprint, &self.role, self.expires_at, allowed_ips)
     }
 
-    /// Since when it doesn't count any more; absent while it does.
+    /// Returns when the token expired or was revoked, whichever came first, or `None` if it is still valid.
     #[must_use]
     pub fn stale_since(&self, now: Timestamp) -> Option<Timestamp> {
         let expired_at = self.expires_at.filter(|at| *at <= now);
         self.revoked_at.into_iter().chain(expired_at).min()
     }
 
-    /// Neither revoked nor expired.
+    /// Whether the token is neither revoked nor expired.
     #[must_use]
     pub fn live(&self, now: Timestamp) -> bool {
         self.revoked_at.is_none() && !expired(self.expires_at, now)
     }
 
-    /// Whether the token counts for a request from `client` at `now`. An allowlist of its own that can't be
-    /// read admits nobody.
-    ///
-    /// # Errors
-    /// [`TokenRefusal`] says why not.
+    /// Checks that the token is valid for a request from `client` at `now`. A malformed allowlist denies all addresses.
     pub fn admits(&self, client: IpAddr, now: Timestamp) -> Result<(), TokenRefusal> {
         if self.revoked_at.is_some() {
             return Err(TokenRefusal::Revoked);
@@ -130,7 +126,7 @@ impl Token {
     }
 }
 
-/// Whether a token that may be used from `entries` may be used from `client`.
+/// Whether the allowlist `entries` is valid and permits `client`.
 pub(crate) fn allows(entries: &[String], client: IpAddr) -> bool {
     Allowlist::parse(&entries.join(",")).is_ok_and(|list| list.permits(client))
 }

@@ -1,29 +1,29 @@
-//! By what a data key is wrapped.
+//! Identifies the master key and rotation used to wrap a data key.
 
 use minicbor::{Decode, Encode};
 use sha2::{Digest, Sha256};
 
 use crate::time::Timestamp;
 
-/// Ends in a byte that no label contains.
+/// Domain separation label, NUL-terminated so that it can't be a prefix of another label.
 const LABEL: &[u8] = b"hyperion-vault wrap epoch\0";
 
-/// A master key, between two of its rotations: what one material of it wrapped.
+/// A master key during the period between two of its rotations.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct WrapEpoch {
-    /// The master key, in the KMS's own words.
+    /// KMS identifier of the master key.
     #[n(0)]
     pub kms_key_id: String,
-    /// The newest of its rotations that is known to be no later than the wrap; absent when none is known.
+    /// Time of the latest known master key rotation at or before wrapping, if any.
     #[n(1)]
     pub rotation_at: Option<Timestamp>,
 }
 
-/// Stands for an epoch in the keys of rows: 16 bytes, and no two epochs with the same.
+/// A unique, fixed-size epoch identifier for use in row keys.
 pub type WrapEpochId = [u8; 16];
 
 impl WrapEpoch {
-    /// The first half of a SHA-256.
+    /// Returns the SHA-256 hash of the epoch, truncated to 16 bytes.
     #[must_use]
     pub fn id(&self) -> WrapEpochId {
         let at = self.rotation_at.map(|at| at.as_unix_ms().to_be_bytes());
@@ -39,7 +39,7 @@ impl WrapEpoch {
     }
 }
 
-/// SHA-256 of a wrapped data key: tells it from every other.
+/// Returns the SHA-256 hash that identifies a wrapped data key.
 #[must_use]
 pub fn wrapped_fingerprint(wrapped: &[u8]) -> [u8; 32] {
     Sha256::digest(wrapped).into()

@@ -1,13 +1,15 @@
-//! What a sealed version is bound to.
+//! AEAD associated data for sealed secret versions.
 
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::secret::{SecretId, VersionNumber};
 
-/// Keeps this use of the AEAD apart from every other; ends in a byte that no label contains.
+/// Domain separator. The trailing NUL ensures that no label is a prefix of another.
 const DOMAIN: &[u8] = b"hyperion-vault sealed version\0";
 
-/// Where a sealed version belongs. Computed by whoever seals or opens, from what it asked for; never stored
-/// and never read from beside the ciphertext. A row that was moved therefore doesn't open.
+/// Identifies the secret version that a ciphertext belongs to.
+///
+/// Always computed from the request and never read from storage, so a ciphertext copied to another row fails to
+/// decrypt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AssociatedData<'a> {
     pub secret_id: &'a SecretId,

@@ -1,8 +1,8 @@
-//! XChaCha20-Poly1305 (draft-irtf-cfrg-xchacha-03), the only cipher of the vault. A nonce of 192 bits may be
-//! drawn at random without a thought for collisions.
+//! XChaCha20-Poly1305 (draft-irtf-cfrg-xchacha-03), the vault's only cipher. Its 192-bit nonces are long enough to
+//! generate randomly with negligible collision risk.
 //!
-//! The draft builds it from HChaCha20 and the ChaCha20-Poly1305 of RFC 8439. The latter is that of aws-lc, which TLS uses
-//! too: it is as quick for a short secret as for a long one, without a flag for the compiler.
+//! The construction combines HChaCha20 with ChaCha20-Poly1305 (RFC 8439). The latter comes from aws-lc, which is
+//! already used for TLS and performs well on both short and long inputs without special compiler flags.
 
 use aws_lc_rs::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use chacha20::{R20, hchacha};
@@ -12,21 +12,21 @@ use crate::key_bytes::KEY_BYTES;
 
 /// Length of a nonce, in bytes.
 pub const NONCE_BYTES: usize = 24;
-/// What the tag adds to the plaintext, in bytes.
+/// Length of the authentication tag, in bytes.
 pub const TAG_BYTES: usize = 16;
 
-/// Nothing more can be said: not to tell one cause from another is part of the cipher's security.
+/// Deliberately opaque, because distinguishing failure causes could leak information.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct CipherRefused;
 
-/// Answers the ciphertext and its tag. Refuses only what is longer than the cipher can take (256 GiB).
+/// Returns the ciphertext with the tag appended. Fails only if the plaintext exceeds the cipher's 256 GiB limit.
 pub(crate) fn encrypt(
     key: &[u8; KEY_BYTES],
     nonce: &[u8; NONCE_BYTES],
     associated_data: &[u8],
     plaintext: &[u8],
 ) -> Result<Vec<u8>, CipherRefused> {
-    // Room for the tag from the start: growing would leave a copy of the plaintext behind.
+    // Reserve space for the tag up front. Reallocating would leave a copy of the plaintext in freed memory.
     let mut buffer = Zeroizing::new(Vec::with_capacity(plaintext.len() + TAG_BYTES));
     buffer.extend_from_slice(plaintext);
     let (key, nonce) = derive(key, nonce)?;
@@ -35,8 +35,8 @@ pub(crate) fn encrypt(
     Ok(std::mem::take(&mut *buffer))
 }
 
-/// Answers the plaintext, to be wiped by the caller. Refuses whatever was not encrypted under the same key,
-/// nonce and associated data, in full.
+/// Returns the plaintext, which the caller must zeroize. Fails if the ciphertext was modified, or if the key, nonce or
+/// associated data do not match.
 pub(crate) fn decrypt(
     key: &[u8; KEY_BYTES],
     nonce: &[u8; NONCE_BYTES],
@@ -51,8 +51,8 @@ pub(crate) fn decrypt(
     Ok(std::mem::take(&mut *buffer))
 }
 
-/// The key and the nonce of RFC 8439, made as section 2.3 of the draft has it. aws-lc wipes its copy of the key when that
-/// is dropped.
+/// Derives the RFC 8439 key and nonce as specified in section 2.3 of the draft. aws-lc zeroizes its copy of the key on
+/// drop.
 fn derive(key: &[u8; KEY_BYTES], nonce: &[u8; NONCE_BYTES]) -> Result<(LessSafeKey, Nonce), CipherRefused> {
     let (mut hashed, mut rest) = ([0; 16], [0; 12]);
     let (first, last) = nonce.split_at(hashed.len());
@@ -69,7 +69,7 @@ fn derive(key: &[u8; KEY_BYTES], nonce: &[u8; NONCE_BYTES]) -> Result<(LessSafeK
 mod tests {
     use super::*;
 
-    /// Appendix A of the draft, from `tests/vectors/xchacha20poly1305_draft.txt`.
+    /// Reads one field of the test vector from appendix A of the draft.
     fn draft(name: &str) -> Vec<u8> {
         let file = include_str!("../tests/vectors/xchacha20poly1305_draft.txt");
         let value = file.lines().find_map(|line| line.strip_prefix(name)?.trim_start().strip_prefix("= "));

@@ -1,28 +1,27 @@
-//! The key of one sealed version.
+//! Per-version data encryption keys.
 
 use zeroize::ZeroizeOnDrop;
 
 use crate::key_bytes::{KEY_BYTES, KeyBytes};
 
-/// A data key (DEK): 32 bytes that seal one version and nothing else. Wiped when dropped.
+/// A 32-byte data encryption key (DEK) for a single secret version. Zeroized on drop.
 #[derive(ZeroizeOnDrop)]
 pub struct DataKey(KeyBytes);
 
 impl DataKey {
-    /// Copies the key. The caller wipes the bytes it was made from.
+    /// Copies the key from `bytes`, which the caller must zeroize.
     #[must_use]
     pub fn from_bytes(bytes: &[u8; KEY_BYTES]) -> DataKey {
         DataKey::filled_by(|key| key.copy_from_slice(bytes))
     }
 
-    /// A key that `fill` writes where it will stay, so that no other copy ever exists. `fill` must write all
-    /// of it.
+    /// Initializes the key in place to avoid leaving copies in memory. `fill` must write the entire buffer.
     #[must_use]
     pub fn filled_by(fill: impl FnOnce(&mut [u8; KEY_BYTES])) -> DataKey {
         DataKey(KeyBytes::filled_by(fill))
     }
 
-    /// The key itself. Don't copy it into anything that isn't wiped.
+    /// Returns the raw key. Any copy must be zeroized after use.
     #[must_use]
     pub fn expose(&self) -> &[u8; KEY_BYTES] {
         self.0.expose()

@@ -1,4 +1,4 @@
-//! The envelope: one version's plaintext, sealed under a data key of its own.
+//! Envelope encryption: each secret version is encrypted under its own data key.
 
 use hyperion_vault_core::secret::SealedVersion;
 
@@ -7,40 +7,38 @@ use crate::cipher::{self, NONCE_BYTES};
 use crate::data_key::DataKey;
 use crate::plaintext::Plaintext;
 
-/// The format of what [`seal`] writes: XChaCha20-Poly1305, tag at the end, associated data as in
-/// [`AssociatedData`], plaintext as in [`Material`](crate::Material).
+/// Format version written by [`seal`]: XChaCha20-Poly1305 over an encoded [`Material`](crate::Material), authenticated
+/// with [`AssociatedData`], with the tag appended.
 pub const ENVELOPE_FORMAT: u8 = 1;
 
-/// A sealed plaintext, without the wrapped key that opening it takes.
+/// An encrypted value, without its wrapped data key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Sealed {
     pub format: u8,
     pub nonce: [u8; NONCE_BYTES],
-    /// As long as the plaintext, and 16 bytes of tag.
+    /// The encrypted bytes followed by a 16-byte tag.
     pub ciphertext: Vec<u8>,
 }
 
-/// The plaintext is longer than the cipher can take (256 GiB).
+/// The plaintext exceeds the cipher's 256 GiB limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("plaintext is too long to be sealed")]
 pub struct SealError;
 
-/// Why a sealed version doesn't open.
+/// An error decrypting a sealed version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
-    /// Written by a later release, or damaged.
+    /// The data is corrupt or was written by a newer release.
     #[error("envelope format {0} is not known")]
     UnknownFormat(u8),
-    /// Another key, another place or changed bytes. Which of them can't be told.
+    /// Authentication failed. A wrong key, wrong associated data and a modified ciphertext are indistinguishable.
     #[error("sealed version was altered or belongs elsewhere")]
     Refused,
 }
 
-/// Seals `plaintext` for the place that `associated_data` names. The key is used up: each seals once. `nonce`
-/// is random.
+/// Encrypts `plaintext` and binds it to `associated_data`. Consumes the key to prevent reuse. `nonce` must be random.
 ///
-/// # Errors
-/// [`SealError`], which no plaintext within the vault's limits meets.
+/// Cannot fail for plaintexts within the vault's size limits.
 pub fn seal(
     key: DataKey,
     nonce: [u8; NONCE_BYTES],
@@ -53,10 +51,7 @@ pub fn seal(
     Ok(Sealed { format: ENVELOPE_FORMAT, nonce, ciphertext })
 }
 
-/// Opens what was sealed under `key` for the place that `associated_data` names.
-///
-/// # Errors
-/// [`OpenError`]. Never another plaintext than the one that was sealed.
+/// Authenticates and decrypts a version that was sealed with the same `key` and `associated_data`.
 pub fn open(
     key: &DataKey,
     sealed: &SealedVersion,
@@ -72,7 +67,7 @@ pub fn open(
 }
 
 impl Sealed {
-    /// The record to store: with the data key, as `kms_key_id` wrapped it.
+    /// Builds the stored record by attaching the wrapped data key and the ID of the KMS key that wrapped it.
     #[must_use]
     pub fn with_wrapped_key(self, kms_key_id: String, wrapped_data_key: Vec<u8>) -> SealedVersion {
         SealedVersion {

@@ -1,4 +1,4 @@
-//! Material that the vault makes itself.
+//! Random generation of secret values and passwords.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -9,20 +9,20 @@ use crate::plaintext::Plaintext;
 /// Random bytes in a generated value.
 pub const GENERATED_RANDOM_BYTES: usize = 32;
 
-/// A new value or password: `random` in base64url without padding (RFC 4648 §5), 43 characters. `random` comes
-/// from the operating system's generator.
+/// Encodes `random` as 43 characters of unpadded base64url (RFC 4648 §5). `random` must come from the OS random number
+/// generator.
 #[must_use]
 pub fn generated_value(random: &Zeroizing<[u8; GENERATED_RANDOM_BYTES]>) -> Plaintext {
     Plaintext::from(URL_SAFE_NO_PAD.encode(random.as_slice()))
 }
 
-/// A new value of `length` characters, each drawn from `alphabet` by itself and as likely as any other. `fill` gives
-/// bytes of the operating system's generator; those that would favour some characters are thrown away.
+/// Generates `length` characters, sampled independently and uniformly from `alphabet`. `fill` must supply bytes from
+/// the OS random number generator. Rejection sampling avoids modulo bias.
 ///
-/// `alphabet` is 2 to 256 characters of ASCII, each once.
+/// `alphabet` must contain at least two ASCII characters and no duplicates.
 #[must_use]
 pub fn generated_from(alphabet: &[u8], length: usize, mut fill: impl FnMut(&mut [u8])) -> Plaintext {
-    // So many of the 256 values of a byte are a whole number of alphabets.
+    // The largest multiple of the alphabet size that does not exceed 256.
     let fair = 256 - 256 % alphabet.len().max(1);
     let mut value = Zeroizing::new(Vec::with_capacity(length));
     let mut random = Zeroizing::new([0; GENERATED_RANDOM_BYTES]);
@@ -50,14 +50,14 @@ pub fn generated_with<'r>(
     }
     let free = length.saturating_sub(value.len());
     value.extend_from_slice(generated_from(alphabet, free, &mut fill).expose());
-    // Fisher and Yates: every order is as likely as any other.
+    // Fisher-Yates shuffle.
     for last in (1..value.len()).rev() {
         value.swap(last, drawn_below(last + 1, &mut fill));
     }
     Plaintext::from(value.as_slice())
 }
 
-/// A number below `limit`, which is at most 65,536.
+/// Returns a uniformly distributed number in `0..limit`. `limit` must not exceed 65,536.
 fn drawn_below(limit: usize, mut fill: impl FnMut(&mut [u8])) -> usize {
     const VALUES: usize = 1 << 16;
     let fair = VALUES - VALUES % limit.max(1);
@@ -77,7 +77,7 @@ mod tests {
 
     use super::*;
 
-    /// Every value of a byte once, over and over.
+    /// Returns a generator that cycles through all byte values.
     fn counting() -> impl FnMut(&mut [u8]) {
         let mut next = 0_u8;
         move |bytes| {
@@ -93,7 +93,7 @@ mod tests {
         for size in [2_u8, 10, 62, 94] {
             let alphabet: Vec<u8> = (b'!'..b'!' + size).collect();
             let fair = 256 - 256 % usize::from(size);
-            // As many characters as come of three rounds of all bytes.
+            // This length consumes three full cycles of the generator.
             let value = generated_from(&alphabet, 3 * fair, counting());
             let mut counts = BTreeMap::new();
             for character in value.expose() {
@@ -104,7 +104,7 @@ mod tests {
         }
     }
 
-    /// One digit and one special character were asked for, and some passwords never had them.
+    /// Regression test: some passwords lacked a required digit or special character.
     #[test]
     fn what_is_required_is_there_wherever() {
         let mut fill = counting();

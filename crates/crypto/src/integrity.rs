@@ -1,4 +1,4 @@
-//! The key that vouches for the rows which grant something.
+//! The integrity key, which authenticates stored roles and tokens.
 
 use hkdf::Hkdf;
 use hmac::{Hmac, KeyInit, Mac};
@@ -10,13 +10,13 @@ use crate::data_key::DataKey;
 use crate::key_bytes::{KEY_BYTES, KeyBytes};
 use crate::one_time::OneTimeCode;
 
-/// Keeps this use of the data key apart from every other.
+/// HKDF label for deriving the MAC key.
 const MAC_KEY_LABEL: &[u8] = b"hyperion-vault integrity key: grants, v1";
-/// Before what a key is made for. No MAC over a grant is over bytes that begin so.
+/// Domain separator for deriving sealing keys. No encoded grant starts with this prefix.
 const SEALING_LABEL: &[u8] = b"hyperion-vault sealing, v1\0";
 
-/// Makes and verifies the MACs of a cluster's roles and tokens: HMAC-SHA256 (RFC 2104) under a key that HKDF-SHA256
-/// derives from a data key. Wiped when dropped.
+/// Computes and verifies MACs for a cluster's roles and tokens. Uses HMAC-SHA256 (RFC 2104) with a key derived from a
+/// data key by HKDF-SHA256. Zeroized on drop.
 #[derive(ZeroizeOnDrop)]
 pub struct IntegrityKey(KeyBytes);
 
@@ -34,13 +34,13 @@ impl IntegrityKey {
         IntegrityKey(KeyBytes::filled_by(fill))
     }
 
-    /// The MAC over what a row grants.
+    /// Computes the MAC of an encoded grant.
     #[must_use]
     pub fn mac(&self, granted: &[u8]) -> GrantMac {
         GrantMac::from_bytes(self.hmac(granted).finalize().into_bytes().into())
     }
 
-    /// Whether `mac` is that of what a row grants. Takes the same time for every MAC.
+    /// Verifies the MAC of an encoded grant in constant time.
     #[must_use]
     pub fn verify(&self, granted: &[u8], mac: &GrantMac) -> bool {
         self.hmac(granted).verify_slice(mac.as_bytes()).is_ok()

@@ -1,15 +1,15 @@
-//! Where the bytes of a key live: on the heap, in one place, until they are wiped.
+//! Heap-allocated key storage that is zeroized on drop.
 
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
-/// Length of every key of this crate, in bytes: XChaCha20-Poly1305 takes 256 bits.
+/// Length of all keys in this crate, in bytes. XChaCha20-Poly1305 uses 256-bit keys.
 pub const KEY_BYTES: usize = 32;
 
-/// A key. Boxed, so that moving it moves a pointer and leaves no copy behind on the stack.
+/// Key bytes, boxed so that moves leave no copies on the stack.
 pub(crate) struct KeyBytes(Box<[u8; KEY_BYTES]>);
 
 impl KeyBytes {
-    /// A key that `fill` writes in place.
+    /// Allocates a key and initializes it in place with `fill`.
     pub(crate) fn filled_by(fill: impl FnOnce(&mut [u8; KEY_BYTES])) -> KeyBytes {
         let mut key = KeyBytes(Box::new([0; KEY_BYTES]));
         fill(&mut key.0);

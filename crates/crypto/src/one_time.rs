@@ -1,5 +1,5 @@
-//! Answers that are opened once: sealed under a key that is made from the code which opens them. The code is nowhere but with
-//! the one who was given it, so that neither who has the disk nor key management opens any.
+//! Encryption of one-time values under a key derived from their access code. Only the recipient has the code, so access
+//! to the disk or the KMS is not enough to decrypt them.
 
 use hkdf::Hkdf;
 use sha2::Sha256;
@@ -10,39 +10,38 @@ use crate::envelope::{OpenError, SealError};
 use crate::key_bytes::{KEY_BYTES, KeyBytes};
 use crate::plaintext::Plaintext;
 
-/// The format of what [`OneTimeCode::seal`] writes, and its first byte:
+/// Format version written by [`OneTimeCode::seal`] as the first byte of its output:
 ///
 /// ```text
 /// format u8 | nonce, 24 bytes | ciphertext, as long as the plaintext | tag, 16 bytes
 /// ```
 pub const ONE_TIME_FORMAT: u8 = 1;
 
-/// Keeps this use of the code apart from every other.
+/// HKDF label for deriving the encryption key from the code.
 const KEY_LABEL: &[u8] = b"hyperion-vault one-time answer: key, v1";
-/// Keeps this use of the AEAD apart from every other; ends in a byte that no label contains.
+/// Domain separator. The trailing NUL ensures that no label is a prefix of another.
 const DOMAIN: &[u8] = b"hyperion-vault one-time answer\0";
 
-/// What opens one answer: 32 random bytes. Wiped when dropped.
+/// A random 32-byte code that decrypts a one-time value. Zeroized on drop.
 #[derive(ZeroizeOnDrop)]
 pub struct OneTimeCode(KeyBytes);
 
 impl OneTimeCode {
-    /// A code that `fill` writes where it will stay. `fill` must write all of it, at random or from what somebody shows.
+    /// Initializes the code in place. `fill` must write the entire buffer, with random bytes or a client-supplied code.
     #[must_use]
     pub fn filled_by(fill: impl FnOnce(&mut [u8; KEY_BYTES])) -> OneTimeCode {
         OneTimeCode(KeyBytes::filled_by(fill))
     }
 
-    /// The code itself. Don't copy it into anything that isn't wiped.
+    /// Returns the raw code. Any copy must be zeroized after use.
     #[must_use]
     pub fn expose(&self) -> &[u8; KEY_BYTES] {
         self.0.expose()
     }
 
-    /// Seals what the code is to open. `nonce` is random.
+    /// Encrypts `plaintext` under this code. `nonce` must be random.
     ///
-    /// # Errors
-    /// [`SealError`], which no plaintext within the vault's limits meets.
+    /// Cannot fail for plaintexts within the vault's size limits.
     pub fn seal(&self, nonce: [u8; NONCE_BYTES], plaintext: &Plaintext) -> Result<Vec<u8>, SealError> {
         let bound_to = associated_data(ONE_TIME_FORMAT);
         let ciphertext = cipher::encrypt(self.key().expose(), &nonce, &bound_to, plaintext.expose())
@@ -50,10 +49,7 @@ impl OneTimeCode {
         Ok([[ONE_TIME_FORMAT].as_slice(), nonce.as_slice(), ciphertext.as_slice()].concat())
     }
 
-    /// Opens what was sealed for this code.
-    ///
-    /// # Errors
-    /// [`OpenError`]. Never another plaintext than the one that was sealed.
+    /// Authenticates and decrypts a value that was sealed with this code.
     pub fn open(&self, sealed: &[u8]) -> Result<Plaintext, OpenError> {
         let (format, rest) = sealed.split_first().ok_or(OpenError::Refused)?;
         if *format != ONE_TIME_FORMAT {

@@ -1,4 +1,4 @@
-//! How secret material lies in the plaintext that is sealed.
+//! Binary encoding of a secret value before encryption.
 //!
 //! ```text
 //! opaque:   format u8 = 1 | kind u8 = 0 | value, to the end
@@ -6,7 +6,7 @@
 //! map:      format u8 = 1 | kind u8 = 2 | JSON object, to the end
 //! ```
 //!
-//! Username and password are one plaintext, so that neither can be swapped for that of another version.
+//! The username and password are encrypted together so that neither can be swapped in from another version.
 
 use hyperion_vault_core::secret::SecretFormat;
 
@@ -17,19 +17,19 @@ const OPAQUE: u8 = 0;
 const USER_PASS: u8 = 1;
 const MAP: u8 = 2;
 
-/// The material of one version, in the clear.
+/// The unencrypted value of a secret version.
 pub enum Material {
     Opaque(Plaintext),
     UserPass {
         username: Plaintext,
         password: Plaintext,
     },
-    /// A JSON object, as it was written.
+    /// A JSON object, stored verbatim.
     Map(Plaintext),
 }
 
-/// Why an opened plaintext is not material. As it was authentic, this is a release that doesn't know the
-/// format, or a defect.
+/// An error encoding or decoding a payload. Payloads are authenticated before decoding, so a decoding error indicates a
+/// newer format or a bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PayloadError {
     #[error("payload ends early")]
@@ -38,13 +38,13 @@ pub enum PayloadError {
     UnknownFormat(u8),
     #[error("payload kind {0} is not known")]
     UnknownKind(u8),
-    /// Only a username over 4 GiB, far beyond the vault's limits.
+    /// The username exceeds 4 GiB, far beyond the vault's limits.
     #[error("username is too long")]
     TooLong,
 }
 
 impl Material {
-    /// What the material is, to be compared with what the secret should be.
+    /// Returns the value's format, for checking against the secret's declared format.
     #[must_use]
     pub fn format(&self) -> SecretFormat {
         match self {
@@ -54,7 +54,7 @@ impl Material {
         }
     }
 
-    /// Bytes of all that is secret in it.
+    /// Returns the total size of the secret data, in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
         match self {
@@ -63,10 +63,7 @@ impl Material {
         }
     }
 
-    /// The plaintext to seal.
-    ///
-    /// # Errors
-    /// [`PayloadError::TooLong`].
+    /// Encodes the value for encryption. Fails only with [`PayloadError::TooLong`].
     pub fn encode(&self) -> Result<Plaintext, PayloadError> {
         match self {
             Material::Opaque(value) => Ok(concat(&[&[PAYLOAD_FORMAT, OPAQUE], value.expose()])),
@@ -104,7 +101,7 @@ fn decode_user_pass(body: &[u8]) -> Result<Material, PayloadError> {
     Ok(Material::UserPass { username: username.into(), password: password.into() })
 }
 
-/// One buffer of the final size from the start: growing would leave copies behind.
+/// Concatenates `parts` with a single allocation. Reallocating would leave copies in freed memory.
 fn concat(parts: &[&[u8]]) -> Plaintext {
     let mut bytes = Vec::with_capacity(parts.iter().map(|part| part.len()).sum());
     for part in parts {

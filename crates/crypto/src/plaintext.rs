@@ -1,14 +1,14 @@
-//! Secret bytes in the clear.
+//! A buffer for unencrypted secret data.
 
 use subtle::{Choice, ConstantTimeEq};
 use zeroize::{ZeroizeOnDrop, Zeroizing};
 
-/// Secret bytes of any length. Wiped when dropped, spare capacity included.
+/// Secret bytes of any length. Zeroized on drop, including spare capacity.
 #[derive(ZeroizeOnDrop)]
 pub struct Plaintext(Zeroizing<Vec<u8>>);
 
 impl Plaintext {
-    /// The bytes themselves. Don't copy them into anything that isn't wiped.
+    /// Returns the raw bytes. Any copy must be zeroized after use.
     #[must_use]
     pub fn expose(&self) -> &[u8] {
         &self.0
@@ -26,14 +26,14 @@ impl Plaintext {
     }
 }
 
-/// Takes the buffer over; what it was copied from is the caller's to wipe.
+/// Takes ownership of the buffer. The caller must zeroize any other copies.
 impl From<Vec<u8>> for Plaintext {
     fn from(bytes: Vec<u8>) -> Plaintext {
         Plaintext(Zeroizing::new(bytes))
     }
 }
 
-/// Takes the buffer over; what it was copied from is the caller's to wipe.
+/// Takes ownership of the buffer. The caller must zeroize any other copies.
 impl From<String> for Plaintext {
     fn from(text: String) -> Plaintext {
         Plaintext::from(text.into_bytes())
@@ -46,7 +46,7 @@ impl From<&[u8]> for Plaintext {
     }
 }
 
-/// The time depends on the lengths, never on the bytes.
+/// Comparison time depends only on the lengths, not on the contents.
 impl ConstantTimeEq for Plaintext {
     fn ct_eq(&self, other: &Plaintext) -> Choice {
         self.0.ct_eq(other.0.as_slice())

@@ -1,4 +1,4 @@
-//! Data keys under a master key that this process holds, for key management without a service.
+//! Wraps data keys under a local master key, for deployments without an external KMS.
 
 use std::fmt::Write as _;
 
@@ -11,7 +11,7 @@ use crate::data_key::DataKey;
 use crate::encryption_context::EncryptionContext;
 use crate::key_bytes::{KEY_BYTES, KeyBytes};
 
-/// The format of what [`wrap`] writes, and its first byte:
+/// Format version written by [`wrap`] as the first byte of its output:
 ///
 /// ```text
 /// format u8 | nonce, 24 bytes | encrypted key, 32 bytes | tag, 16 bytes
@@ -21,19 +21,19 @@ pub const WRAP_FORMAT: u8 = 1;
 /// Length of a wrapped key, in bytes.
 const WRAPPED_BYTES: usize = 1 + NONCE_BYTES + KEY_BYTES + TAG_BYTES;
 
-/// Keeps this use of the AEAD apart from every other; ends in a byte that no label contains.
+/// Domain separator. The trailing NUL ensures that no label is a prefix of another.
 const DOMAIN: &[u8] = b"hyperion-vault wrapped data key\0";
 
-/// HKDF labels. What is derived under one says nothing about what is derived under another.
+/// HKDF labels. Values derived with different labels are independent.
 const WRAPPING_KEY_LABEL: &[u8] = b"hyperion-vault master key: wrapping key, v1";
 const KEY_ID_LABEL: &[u8] = b"hyperion-vault master key: id, v1";
 const CLUSTER_SECRET_LABEL: &[u8] = b"hyperion-vault master key: cluster secret, v1";
 
-/// Bytes of a master key's id, before they are written in hex.
+/// Length of a master key ID in bytes, before hex encoding.
 const KEY_ID_BYTES: usize = 8;
 
-/// What is derived from a local master key of 32 random bytes: the key that wraps data keys, the id to know it
-/// by, and a secret for who shares the key. The master key itself is not kept.
+/// The wrapping key, key ID and cluster secret derived from a random 32-byte master key. The master key itself is not
+/// retained.
 #[derive(ZeroizeOnDrop)]
 pub struct MasterKey {
     wrapping_key: KeyBytes,
@@ -42,28 +42,27 @@ pub struct MasterKey {
     id: String,
 }
 
-/// The cipher refused to wrap. It never does for a key's 32 bytes.
+/// Encrypting a data key failed. This cannot happen for a 32-byte key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("data key can't be wrapped")]
 pub struct WrapError;
 
-/// Why a wrapped key doesn't unwrap.
+/// An error unwrapping a data key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum UnwrapError {
-    /// Empty or not as long as a wrapped key is.
     #[error("wrapped data key has the wrong length")]
     Length,
-    /// Written by a later release, or damaged.
+    /// The data is corrupt or was written by a newer release.
     #[error("wrapped data key has the unknown format {0}")]
     UnknownFormat(u8),
-    /// Another master key, another context or changed bytes. Compare [`MasterKey::key_id`] with the id stored
-    /// beside the wrapped key to tell the first from the rest.
+    /// Authentication failed because of a wrong master key, a wrong context or modified data. To detect a wrong master
+    /// key, compare [`MasterKey::key_id`] with the stored key ID.
     #[error("wrapped data key was altered or belongs elsewhere")]
     Refused,
 }
 
 impl MasterKey {
-    /// Derives from the master key. The caller wipes the bytes.
+    /// Derives the subkeys from `master_key`, which the caller must zeroize.
     #[must_use]
     pub fn from_bytes(master_key: &[u8; KEY_BYTES]) -> MasterKey {
         let hkdf = Hkdf::<Sha256>::new(None, master_key);
@@ -76,24 +75,21 @@ impl MasterKey {
         }
     }
 
-    /// `local:` and 16 hexadecimal digits. Equal for equal master keys, and says nothing about them.
+    /// Returns `local:` followed by 16 hex digits. The ID is deterministic and does not reveal the key.
     #[must_use]
     pub fn key_id(&self) -> &str {
         &self.id
     }
 
-    /// What all nodes of a cluster have in common that hold this master key, and by which they know each other.
-    /// It unwraps nothing, and says nothing about what does.
+    /// Returns the shared secret that nodes with this master key use to authenticate each other. It is independent of
+    /// the wrapping key.
     #[must_use]
     pub fn cluster_secret(&self) -> &[u8; KEY_BYTES] {
         self.cluster_secret.expose()
     }
 }
 
-/// Wraps `data_key` for `context`. `nonce` is random.
-///
-/// # Errors
-/// [`WrapError`], which is not met in practice.
+/// Wraps `data_key` and binds it to `context`. `nonce` must be random.
 pub fn wrap(
     master_key: &MasterKey,
     nonce: [u8; NONCE_BYTES],
@@ -110,10 +106,7 @@ pub fn wrap(
     Ok(wrapped)
 }
 
-/// Unwraps what was wrapped under the same master key for the same context.
-///
-/// # Errors
-/// [`UnwrapError`]. Never another key than the one that was wrapped.
+/// Authenticates and decrypts a data key that was wrapped with the same master key and context.
 pub fn unwrap(
     master_key: &MasterKey,
     wrapped: &[u8],

@@ -1,4 +1,4 @@
-//! What a file holds: texts under keys.
+//! Key-value entries read from or written to a file.
 
 use std::fmt;
 
@@ -10,23 +10,23 @@ use zeroize::Zeroizing;
 
 use crate::limits::{ENTRIES_MAX, KEY_BYTES_MAX};
 
-/// Texts under keys, in the order of the file. They are wiped when they are dropped; what the parsers of JSON and CSV copied
-/// on their way to them isn't.
+/// An ordered map of keys to values. Values are zeroized on drop, but temporary copies made by the JSON and CSV parsers
+/// are not.
 #[derive(Default)]
 pub struct Entries(IndexMap<String, Entry>);
 
-/// One text.
+/// A value and its source information.
 pub struct Entry {
     text: Zeroizing<String>,
-    /// Whether it is the notation of what is no text in JSON.
+    /// Whether `text` is the JSON encoding of a non-string value.
     is_json: bool,
-    /// Whether it is the base64 of bytes that are no text.
+    /// Whether `text` is base64-encoded binary data.
     is_base64: bool,
     line: Option<usize>,
     remarks: Vec<Remark>,
 }
 
-/// What a preview should say of an entry.
+/// A warning about an entry, shown in import previews.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Remark {
     Variable,
@@ -35,7 +35,7 @@ pub enum Remark {
     LastBlank,
 }
 
-/// Why an entry can't be added.
+/// An error inserting an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum EntryError {
     #[error("is there already{}", on_line(*first))]
@@ -51,7 +51,7 @@ fn on_line(line: Option<usize>) -> String {
 }
 
 impl Remark {
-    /// For people.
+    /// Returns a human-readable description.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
@@ -64,8 +64,7 @@ impl Remark {
 }
 
 impl Entries {
-    /// # Errors
-    /// [`EntryError`] says why there is no place for it.
+    /// Inserts a string value. Fails if the key is invalid or a duplicate, or if the entry limit is reached.
     pub fn insert(&mut self, key: &str, text: Zeroizing<String>) -> Result<(), EntryError> {
         self.insert_entry(key.to_owned(), Entry::new(text))
     }
@@ -103,7 +102,7 @@ impl Entries {
         self.0.shift_remove(key)
     }
 
-    /// Each with its key.
+    /// Iterates over keys and entries in insertion order.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &Entry)> {
         self.0.iter().map(|(key, entry)| (key.as_str(), entry))
     }
@@ -114,7 +113,7 @@ impl Entries {
     }
 }
 
-/// The keys alone.
+/// Prints only the keys.
 impl fmt::Debug for Entries {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_set().entries(self.0.keys()).finish()
@@ -126,7 +125,7 @@ impl Entry {
         Entry { text, is_json: false, is_base64: false, line: None, remarks: Vec::new() }
     }
 
-    /// `text` is a number, a list or whatever else JSON tells from a text, in its notation.
+    /// Creates an entry from the JSON encoding of a non-string value.
     pub(crate) fn of_json(text: Zeroizing<String>) -> Entry {
         Entry { is_json: true, ..Entry::new(text) }
     }
@@ -139,23 +138,23 @@ impl Entry {
         Entry { remarks, ..self }
     }
 
-    /// The text itself. A number is as it was written, a list or an object in JSON, and `null` is empty.
+    /// Returns the value as text. Numbers keep their original formatting, arrays and objects are JSON-encoded, and
+    /// `null` is empty.
     #[must_use]
     pub fn text(&self) -> &str {
         if self.is_json && *self.text == "null" { "" } else { &self.text }
     }
 
-    /// Its notation in JSON, unless it is a text there.
+    /// Returns the JSON encoding of a non-string value, or `None` for a string.
     pub(crate) fn json(&self) -> Option<&str> {
         self.is_json.then_some(self.text.as_str())
     }
 
-    /// Whether the text is the base64 of bytes that are none.
     pub(crate) fn is_base64(&self) -> bool {
         self.is_base64
     }
 
-    /// Where it begins in the file, from 1.
+    /// Returns the 1-based line number where the entry starts.
     #[must_use]
     pub fn line(&self) -> Option<usize> {
         self.line

@@ -33,7 +33,7 @@ const ZIP_BEGINNING: &[u8] = b"PK\x03\x04";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tool {
-    /// HashiCorp's or OpenBao.
+    /// HashiCorp Vault or OpenBao.
     Vault,
     Infisical,
     Doppler,
@@ -50,18 +50,18 @@ pub struct Import {
 
 #[derive(Debug)]
 pub struct ImportedSecret {
-    /// Unique, and below what the caller puts it in. Empty where the export doesn't name it.
+    /// Unique path, relative to the import destination. Empty if the export has no path.
     pub path: String,
-    /// Of a login: `username`, `password`, `totp`, `url`, `notes`, and the fields that were added to it.
+    /// For a login: `username`, `password`, `totp`, `url`, `notes` and any custom fields.
     pub fields: Entries,
 }
 
-/// Something that isn't among the secrets.
+/// An item or field that was not imported.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeftOut {
-    /// Of the secret that it belongs to, or would be.
+    /// Path of the affected secret.
     pub path: String,
-    /// A part of it; nothing for all of it.
+    /// The skipped field, or `None` if the whole item was skipped.
     pub field: Option<String>,
     pub reason: Reason,
 }
@@ -70,21 +70,21 @@ pub struct LeftOut {
 pub enum Reason {
     Deleted,
     Empty,
-    /// Older passwords.
+    /// Password history.
     History,
-    /// Tags, comments and the like.
+    /// Metadata such as tags and comments.
     Description,
-    /// Only its name is in the export.
+    /// An attachment whose contents are not in the export.
     File,
-    /// To another field or item.
+    /// A link to another field or item.
     Reference,
     Passkey,
-    /// The tool adds it to each export.
+    /// A value that the tool adds to every export.
     OfTheTool,
 }
 
 impl Reason {
-    /// For people.
+    /// Returns a human-readable description.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
@@ -100,10 +100,7 @@ impl Reason {
     }
 }
 
-/// Reads what a tool exported, unencrypted.
-///
-/// # Errors
-/// [`ReadError`] names line, key and cause, as far as there are any.
+/// Parses an unencrypted export from `tool`.
 pub fn import(tool: Tool, bytes: &[u8]) -> Result<Import, ReadError> {
     if bytes.starts_with(ZIP_BEGINNING) {
         return Err(ReadErrorCause::Archive.into());

@@ -1,4 +1,5 @@
-//! JSON. A number stays as it was written, and a nested value is one entry, in its notation without blanks between.
+//! JSON reader and writer. Numbers keep their original formatting, and a nested value becomes one entry of compact
+//! JSON.
 
 use std::fmt::{self, Write};
 
@@ -17,10 +18,10 @@ pub(crate) fn read(text: &str) -> Result<Tree, ReadError> {
     Reader { text, offset: 0, line: 1, values: 0 }.tree(whole, 0)
 }
 
-/// `part` begins on `line`.
+/// Parses a fragment that starts on `line` of the document.
 fn parse<'a, T: Deserialize<'a>>(part: &'a str, line: usize) -> Result<T, ReadError> {
     serde_json::from_str(part).map_err(|error| {
-        // Of the faults of the syntax alone: others repeat what they found.
+        // Pass through only syntax errors. Data errors quote the input, which may be secret.
         let what = if error.is_data() { "unexpected value".to_owned() } else { error.to_string() };
         let what = what.rsplit_once(" at line ").map_or(what.as_str(), |(what, _)| what);
         ReadError::at(line + error.line().saturating_sub(1), ReadErrorCause::Json(what.to_owned()))
@@ -29,7 +30,7 @@ fn parse<'a, T: Deserialize<'a>>(part: &'a str, line: usize) -> Result<T, ReadEr
 
 struct Reader<'a> {
     text: &'a str,
-    /// How far lines are counted.
+    /// Byte offset up to which newlines have been counted.
     offset: usize,
     line: usize,
     values: usize,
@@ -66,7 +67,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The line on which `part` of the text begins. The parts come in their order.
+    /// Returns the line on which `part` starts. Must be called with subslices of the input in document order.
     fn line_of(&mut self, part: &str) -> usize {
         let offset = part.as_ptr().addr().saturating_sub(self.text.as_ptr().addr());
         if let Some(passed) = self.text.as_bytes().get(self.offset..offset) {
@@ -77,7 +78,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// All members of an object, those with the same key too.
+/// An object's key-value pairs, including duplicate keys.
 struct RawMembers<'a>(Vec<(String, &'a RawValue)>);
 
 impl<'de> Deserialize<'de> for RawMembers<'de> {
@@ -120,7 +121,8 @@ pub(crate) fn write(entries: &Entries) -> GrowingText {
     out
 }
 
-/// A text in JSON's notation, which is YAML's too: what YAML takes for a line's end or for no text is escaped.
+/// Appends a quoted string that is valid in both JSON and YAML, escaping characters that YAML treats as line breaks or
+/// non-printable.
 pub(crate) fn push_quoted(out: &mut GrowingText, text: &str) {
     out.push('"');
     for character in text.chars() {

@@ -1,4 +1,4 @@
-//! Manifests of Kubernetes' Secrets.
+//! Kubernetes Secret manifests.
 
 use std::fmt::Write;
 
@@ -15,7 +15,7 @@ use crate::tree::{Members, Tree};
 use crate::write::WriteError;
 use crate::yaml;
 
-/// What a Secret's manifest holds, decoded; any other document as it is.
+/// Returns the decoded data of a Secret manifest. Documents that are not Kubernetes manifests are returned unchanged.
 pub(crate) fn unwrapped(mut tree: Tree) -> Result<Tree, ReadError> {
     if tree.text_of("apiVersion").is_none() || tree.text_of("kind").is_none() {
         return Ok(tree);
@@ -44,11 +44,11 @@ fn decoded(value: &Tree) -> Option<Zeroizing<String>> {
     let base64 = match value {
         Tree::Text(text) => text.as_str(),
         value if value.is_null() => "",
-        // Only digits: a number to YAML.
+        // YAML parses all-digit base64 as a number.
         Tree::Literal(text) => text,
         _ => return None,
     };
-    // Manifests written by hand break it into lines.
+    // Handwritten manifests may wrap base64 across lines.
     let base64: Zeroizing<Vec<u8>> =
         Zeroizing::new(base64.bytes().filter(|byte| !byte.is_ascii_whitespace()).collect());
     match String::from_utf8(STANDARD.decode(&*base64).ok()?) {
@@ -86,7 +86,7 @@ pub(crate) fn write(entries: &Entries, name: &str) -> Result<GrowingText, WriteE
     if bytes > KUBERNETES_SECRET_BYTES_MAX { Err(WriteError::KubernetesSize) } else { Ok(out) }
 }
 
-/// A subdomain of RFC 1123.
+/// Checks that `name` is an RFC 1123 subdomain.
 fn is_name(name: &str) -> bool {
     let is_label = |label: &str| {
         !label.is_empty()

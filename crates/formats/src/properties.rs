@@ -1,7 +1,7 @@
-//! Properties of Java, as `java.util.Properties` reads and writes them: `=`, `:` or a blank behind the key, escapes with a
-//! backslash, lines that go on behind one. A blank at the end of a value belongs to it.
+//! Java properties files, compatible with `java.util.Properties`. Supports `=`, `:` and whitespace separators,
+//! backslash escapes and line continuations. Trailing whitespace is part of the value.
 //!
-//! What is written is ASCII, so that it is the same to readers of Latin-1 and of UTF-8.
+//! Output is ASCII, so it reads the same as Latin-1 or UTF-8.
 
 use std::fmt::Write;
 use std::str::Chars;
@@ -37,13 +37,13 @@ pub(crate) fn read(text: &str) -> Result<Entries, ReadError> {
     Ok(entries)
 }
 
-/// The line without its last backslash, if that isn't escaped itself.
+/// Strips an unescaped trailing backslash. Returns `None` if the line is not continued.
 fn continued(line: &str) -> Option<&str> {
     let backslashes = line.len() - line.trim_end_matches('\\').len();
     line.strip_suffix('\\').filter(|_| backslashes % 2 == 1)
 }
 
-/// Key and value, as they are escaped.
+/// Splits a line into key and value without unescaping them.
 fn split(line: &str) -> (&str, &str) {
     let mut is_escaped = false;
     let end = line.find(|character: char| {
@@ -77,7 +77,7 @@ fn unescaped(text: &str) -> Result<GrowingText, ReadErrorCause> {
     Ok(out)
 }
 
-/// Behind `\u`. What is beyond U+FFFF takes two of them, as in UTF-16.
+/// Parses the digits after `\u`. Characters above U+FFFF use a UTF-16 surrogate pair.
 fn unicode(characters: &mut Chars<'_>) -> Option<char> {
     let first = unit(characters)?;
     let is_half = (0xd800..0xdc00).contains(&first);
@@ -103,14 +103,14 @@ pub(crate) fn write(entries: &Entries) -> GrowingText {
         push_escaped(&mut out, key, |character, _| matches!(character, ' ' | '=' | ':' | '#' | '!'));
         out.push('=');
         let last = entry.text().chars().count().saturating_sub(1);
-        // Blanks at the ends: the first wouldn't count, the last is what editors take away.
+        // Escape leading spaces, which parsers skip, and trailing spaces, which editors strip.
         push_escaped(&mut out, entry.text(), |character, at| character == ' ' && (at == 0 || at == last));
         out.push('\n');
     }
     out
 }
 
-/// `is_special` is asked of each character with its place.
+/// `is_special` receives a character and its index, and returns whether to escape it.
 fn push_escaped(out: &mut GrowingText, text: &str, is_special: impl Fn(char, usize) -> bool) {
     for (at, character) in text.chars().enumerate() {
         match character {

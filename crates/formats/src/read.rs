@@ -1,4 +1,4 @@
-//! From the bytes of a file to its entries.
+//! Format detection and parsing of input files.
 
 use hyperion_vault_core::text_file::decode;
 use zeroize::Zeroizing;
@@ -9,7 +9,7 @@ use crate::read_error::{ReadError, ReadErrorCause};
 use crate::text::with_line_feeds;
 use crate::{env, json, kubernetes, properties, yaml};
 
-/// What a file is written in. A manifest of a Kubernetes Secret is JSON or YAML, and is read as what it holds.
+/// An input file format. Kubernetes Secret manifests are detected within JSON and YAML, and their data is extracted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InputFormat {
     Env,
@@ -19,7 +19,7 @@ pub enum InputFormat {
 }
 
 impl InputFormat {
-    /// What a file of this name is, such as `.env.local`, `app.env` or `config/secrets.yml`.
+    /// Detects the format from a file name such as `.env.local`, `app.env` or `config/secrets.yml`.
     #[must_use]
     pub fn of_file(name: &str) -> Option<InputFormat> {
         let name = name.rsplit(['/', '\\']).next().unwrap_or(name).to_ascii_lowercase();
@@ -32,7 +32,8 @@ impl InputFormat {
         }
     }
 
-    /// By the first line that says something. A key with a dot is one of Java's, for no variable has any.
+    /// Detects the format from the first non-blank, non-comment line. A dotted key implies Java properties, since
+    /// variable names have no dots.
     fn of_content(text: &str) -> Option<InputFormat> {
         let is_said = |line: &&str| !line.is_empty() && !line.starts_with(['#', ';', '!']);
         let Some(line) = text.lines().map(str::trim).find(is_said) else { return Some(InputFormat::Env) };
@@ -52,13 +53,10 @@ impl InputFormat {
     }
 }
 
-/// Reads a whole file, whatever its editor saved it as. Without a format, the content says which it is.
+/// Parses a UTF-8 or UTF-16 file with any line endings. Detects the format from the content if `format` is `None`.
 ///
-/// Variables such as `$HOME` are never expanded: a password may hold them. [`Entry::remarks`](crate::Entry::remarks) says
-/// where there are any.
-///
-/// # Errors
-/// [`ReadError`] names line, key and cause.
+/// Variables such as `$HOME` are never expanded, since they may be part of a password. They are reported in
+/// [`Entry::remarks`](crate::Entry::remarks).
 pub fn read(bytes: &[u8], format: Option<InputFormat>) -> Result<Entries, ReadError> {
     entries(&text(bytes)?, format)
 }

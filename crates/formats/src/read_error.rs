@@ -1,4 +1,4 @@
-//! Why a file isn't read.
+//! Parse errors.
 
 use std::fmt;
 
@@ -9,10 +9,10 @@ use crate::limits::{FILE_BYTES_MAX, NESTING_LEVELS_MAX, REPEATED_BYTES_MAX, VALU
 
 const MIB: usize = 1024 * 1024;
 
-/// Where a file can't be read and why, to stand behind its name. Nothing of a value is repeated.
+/// A parse error and its location, to be displayed after the file name. Never includes a value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReadError {
-    /// From 1.
+    /// Line number, starting at 1.
     pub line: Option<usize>,
     pub key: Option<String>,
     pub cause: ReadErrorCause,
@@ -86,7 +86,7 @@ impl ReadError {
         cause: impl Into<ReadErrorCause>,
     ) -> ReadError {
         let cause = cause.into();
-        // A key that can't be one may be anything, a value too.
+        // Omit an invalid key, because it may actually be a secret value.
         let key = (cause != ReadErrorCause::Entry(EntryError::Key)).then(|| key.to_owned());
         ReadError { line: line.into(), key, cause }
     }

@@ -1,10 +1,10 @@
-//! Secret text that is put together piece by piece.
+//! String handling that leaves no copies of secrets in freed memory.
 
 use std::fmt;
 
 use zeroize::Zeroizing;
 
-/// Text that leaves no copy behind when it grows, and is wiped when it is dropped.
+/// A string builder that zeroizes its old buffer when it grows, and its contents on drop.
 #[derive(Default)]
 pub(crate) struct GrowingText(Zeroizing<String>);
 
@@ -39,7 +39,7 @@ impl fmt::Write for GrowingText {
     }
 }
 
-/// With `\n` at the end of each line, whatever system it was saved on.
+/// Converts CRLF and CR line endings to LF.
 pub(crate) fn with_line_feeds(text: Zeroizing<String>) -> Zeroizing<String> {
     if !text.contains('\r') {
         return text;

@@ -1,4 +1,4 @@
-//! A JSON or YAML document, with the lines of its keys.
+//! A parsed JSON or YAML document with line numbers for its keys.
 
 use indexmap::IndexMap;
 use indexmap::map::Entry as Place;
@@ -9,17 +9,17 @@ use crate::json;
 use crate::read_error::{ReadError, ReadErrorCause};
 use crate::text::GrowingText;
 
-/// A value, and all that is within it.
+/// A JSON or YAML value.
 #[derive(Clone)]
 pub(crate) enum Tree {
     Text(Zeroizing<String>),
-    /// A number, `true`, `false` or `null`, as it was written, which is JSON.
+    /// A number, `true`, `false` or `null`, stored as JSON source text.
     Literal(Zeroizing<String>),
     List(Vec<Tree>),
     Map(Members),
 }
 
-/// In the order of the document.
+/// The entries of a map, in document order.
 #[derive(Clone, Default)]
 pub(crate) struct Members(IndexMap<String, Member>);
 
@@ -43,12 +43,12 @@ impl Members {
         }
     }
 
-    /// Each key with its line and value.
+    /// Iterates over `(key, line, value)` tuples.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, usize, &Tree)> {
         self.0.iter().map(|(key, member)| (key.as_str(), member.line, &member.value))
     }
 
-    /// The same, taken out.
+    /// Consumes the map and yields owned `(key, line, value)` tuples.
     pub(crate) fn into_parts(self) -> impl Iterator<Item = (String, usize, Tree)> {
         self.0.into_iter().map(|(key, member)| (key, member.line, member.value))
     }
@@ -59,19 +59,19 @@ impl Tree {
         Tree::Literal(Zeroizing::new("null".to_owned()))
     }
 
-    /// What is under this key; nothing where this is no map.
+    /// Returns the value for `key`, or `None` if it is missing or `self` is not a map.
     pub(crate) fn get(&self, key: &str) -> Option<&Tree> {
         let Tree::Map(members) = self else { return None };
         members.0.get(key).map(|member| &member.value)
     }
 
-    /// The same, taken out.
+    /// Removes and returns the value for `key`.
     pub(crate) fn take(&mut self, key: &str) -> Option<Tree> {
         let Tree::Map(members) = self else { return None };
         members.0.shift_remove(key).map(|member| member.value)
     }
 
-    /// The text under this key, if it is one.
+    /// Returns the value for `key` if it is a string.
     pub(crate) fn text_of(&self, key: &str) -> Option<&str> {
         match self.get(key) {
             Some(Tree::Text(text)) => Some(text),
@@ -79,7 +79,7 @@ impl Tree {
         }
     }
 
-    /// The list under this key, or an empty one.
+    /// Returns the value for `key` if it is a list, or an empty slice otherwise.
     pub(crate) fn list_of(&self, key: &str) -> &[Tree] {
         match self.get(key) {
             Some(Tree::List(items)) => items,
@@ -91,10 +91,8 @@ impl Tree {
         matches!(self, Tree::Literal(literal) if **literal == "null")
     }
 
-    /// A value that isn't a text is one entry in the notation of JSON.
-    ///
-    /// # Errors
-    /// When this is no map, or has a key that no entry can have.
+    /// Converts a map to entries, encoding non-string values as JSON. Fails on an invalid key, or if the document is
+    /// neither a map nor empty.
     pub(crate) fn into_entries(self) -> Result<Entries, ReadError> {
         let mut entries = Entries::default();
         match self {
@@ -104,7 +102,7 @@ impl Tree {
                     inserted.map_err(|error| ReadError::of(&key, line, error))?;
                 }
             }
-            // A document without content.
+            // An empty document has no entries.
             tree if tree.is_null() => {}
             _ => return Err(ReadErrorCause::NotAMap.into()),
         }

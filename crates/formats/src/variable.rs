@@ -1,8 +1,8 @@
-//! From what a vault calls a secret to what a program calls it: the name of an environment variable.
+//! Maps secret names and keys to environment variable names.
 
 use std::collections::HashMap;
 
-/// Why something has no variable.
+/// An error deriving a variable name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum VariableError {
     #[error(
@@ -13,32 +13,28 @@ pub enum VariableError {
     Clash { name: String, other: String, variable: String },
 }
 
-/// The variables of one environment, each for one source.
+/// Assigns environment variable names and detects collisions.
 ///
 /// ```text
 /// app/staging/db-password   DB_PASSWORD
-/// http_proxy, of a map      http_proxy
+/// http_proxy (map key)      http_proxy
 /// spring.datasource.url     SPRING_DATASOURCE_URL
 /// ```
 #[derive(Debug, Default)]
 pub struct Variables {
-    /// What each is for.
+    /// Maps each assigned variable to its secret name or key.
     sources: HashMap<String, String>,
 }
 
 impl Variables {
-    /// For a secret: the last part of its name, in capitals.
-    ///
-    /// # Errors
-    /// [`VariableError`] names the secret, and the other one in a clash.
+    /// Assigns a variable named after the secret's last path segment, in uppercase. Fails if the result is invalid or
+    /// already assigned.
     pub fn of_secret(&mut self, name: &str) -> Result<String, VariableError> {
         self.claim(name, converted(name.rsplit('/').next().unwrap_or(name)))
     }
 
-    /// For a key of a map, which stays as it is where it can: it may come from a `.env`.
-    ///
-    /// # Errors
-    /// [`VariableError`] names the key, and the other one in a clash.
+    /// Assigns a variable for a map key. Keys that are valid variable names are unchanged, since they may come from a
+    /// `.env` file. Fails if the result is invalid or already assigned.
     pub fn of_key(&mut self, key: &str) -> Result<String, VariableError> {
         self.claim(key, if is_variable(key) { key.to_owned() } else { converted(key) })
     }
@@ -62,7 +58,7 @@ fn converted(name: &str) -> String {
     name.chars().map(letter).collect()
 }
 
-/// Whether every shell and program takes it: letters, digits and `_`, and no digit first.
+/// Checks for a portable variable name: ASCII letters, digits and `_`, not starting with a digit.
 pub(crate) fn is_variable(name: &str) -> bool {
     !name.is_empty()
         && !name.starts_with(|first: char| first.is_ascii_digit())

@@ -1,4 +1,4 @@
-//! From entries to what a program or a cluster takes.
+//! Serializes entries in the supported output formats.
 
 use zeroize::Zeroizing;
 
@@ -11,28 +11,29 @@ use crate::{env, json, kubernetes, properties, yaml};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OutputFormat<'a> {
-    /// A `.env`, for shells, Docker Compose, systemd and the libraries called dotenv.
+    /// A `.env` file for shells, Docker Compose, systemd and dotenv libraries.
     Env,
-    /// What `docker run --env-file` takes: quotes would belong to the value.
+    /// A file for `docker run --env-file`, which does not support quoting.
     DockerEnv,
-    /// An object. What was no text in JSON or YAML isn't one here.
+    /// A JSON object. Non-string values read from JSON or YAML keep their types.
     Json,
     Yaml,
-    /// Properties of Java.
+    /// A Java properties file.
     Properties,
-    /// The manifest of a Secret of this name, for `kubectl apply`.
+    /// A Kubernetes Secret manifest for `kubectl apply`.
     KubernetesSecret {
         name: &'a str,
     },
-    /// What a provider of Docker Compose prints, so that the services that depend on it get the variables under these very
-    /// names: messages of the type `rawsetenv`, of Compose 5.2 and later.
+    /// Docker Compose provider messages of type `rawsetenv` (Compose 5.2 and later), which pass variables to dependent
+    /// services under their exact names.
     ComposeProvider,
 }
 
-/// What was written.
+/// Serialized output and any portability warnings.
 pub struct Written {
     pub text: Zeroizing<String>,
-    /// What some programs would read differently, for want of a notation that all of them share. Only a `.env` has any.
+    /// Values that some programs would parse incorrectly because no portable quoting exists. Only applies to `.env`
+    /// output.
     pub misread: Vec<Misread>,
 }
 
@@ -42,7 +43,7 @@ pub struct Misread {
     pub by: Program,
 }
 
-/// What reads a `.env`.
+/// A program that parses `.env` files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Program {
     Shell,
@@ -52,7 +53,7 @@ pub enum Program {
     DotenvForNode,
 }
 
-/// Why entries can't be said in a format.
+/// The entries cannot be represented in the requested format.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WriteError {
     #[error("{key} is no name of a variable: those have letters of A-Z, digits and _, and no digit first")]
@@ -74,7 +75,7 @@ pub enum WriteError {
 }
 
 impl Program {
-    /// For people.
+    /// Returns a human-readable name.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
@@ -87,10 +88,7 @@ impl Program {
     }
 }
 
-/// Writes all of them, in their order.
-///
-/// # Errors
-/// [`WriteError`] names the key that the format has no notation for.
+/// Serializes all entries in order. Fails if `format` cannot represent one of them.
 pub fn write(entries: &Entries, format: OutputFormat<'_>) -> Result<Written, WriteError> {
     let is_text_alone = !matches!(format, OutputFormat::KubernetesSecret { .. });
     if let Some((key, _)) = entries.iter().find(|(_, entry)| is_text_alone && entry.is_base64()) {
@@ -108,7 +106,7 @@ pub fn write(entries: &Entries, format: OutputFormat<'_>) -> Result<Written, Wri
     Ok(Written { text: text.finish(), misread: Vec::new() })
 }
 
-/// Whether a process can have this in its environment.
+/// Checks that the key and value form a valid environment variable.
 pub(crate) fn check_variable(key: &str, text: &str) -> Result<(), WriteError> {
     if !is_variable(key) {
         return Err(WriteError::NotAVariable { key: key.to_owned() });
@@ -121,7 +119,7 @@ fn docker_env(entries: &Entries) -> Result<GrowingText, WriteError> {
     for (key, entry) in entries.iter() {
         let text = entry.text();
         check_variable(key, text)?;
-        // Go's scanner takes the last carriage return for a part of the line's end.
+        // Go's scanner strips a trailing carriage return as part of the line ending.
         if text.contains('\n') || text.ends_with('\r') {
             return Err(WriteError::LineBreak { key: key.to_owned() });
         }

@@ -1,6 +1,6 @@
-//! YAML. A nested value is one entry in the notation of JSON. `yes`, `0123` and dates are the texts that they look like.
+//! YAML reader and writer. A nested value becomes one JSON-encoded entry. `yes`, `0123` and dates are read as strings.
 //!
-//! The parser gives events with their lines and repeats nothing by itself: aliases are copied here, within a limit.
+//! The event parser does not expand aliases, so this module does, subject to a size limit.
 
 use std::collections::HashMap;
 
@@ -15,9 +15,9 @@ use crate::read_error::{ReadError, ReadErrorCause};
 use crate::text::GrowingText;
 use crate::tree::{Members, Tree};
 
-/// What a value takes besides its text, roughly.
+/// Approximate memory overhead per value.
 const VALUE_BYTES: usize = 64;
-/// What isn't a text without quotes, in YAML 1.1 or 1.2.
+/// Words that YAML 1.1 or 1.2 parses as booleans or null unless quoted.
 const WORDS: [&str; 9] = ["true", "false", "yes", "no", "on", "off", "y", "n", "null"];
 
 pub(crate) fn read(text: &str) -> Result<Tree, ReadError> {
@@ -31,7 +31,7 @@ pub(crate) fn read(text: &str) -> Result<Tree, ReadError> {
             | Event::DocumentStart { .. }
             | Event::DocumentEnd { .. }
             | Event::StreamEnd { .. } => {}
-            // `---` at the end of a file begins no document.
+            // A trailing `---` does not count as a second document.
             Event::Scalar { style: ScalarStyle::Plain { implicit: true, .. }, .. } if document.is_some() => {}
             _ if document.is_some() => return Err(ReadError::at(line, ReadErrorCause::SeveralDocuments)),
             _ => document = Some(reader.tree(event, line, 0)?),
@@ -43,7 +43,7 @@ pub(crate) fn read(text: &str) -> Result<Tree, ReadError> {
 fn located(next: ParseResult<'_>) -> Result<(Event<'_>, usize), ReadError> {
     let (event, span) = next.map_err(|error| {
         let what = match error.kind() {
-            // Its own message repeats the character, which may be the first of a value.
+            // The parser's message quotes the character, which may be part of a secret.
             ErrorKind::UnexpectedCharacter { .. } => "a value that begins so must be in quotes".to_owned(),
             kind => kind.to_string(),
         };
@@ -54,14 +54,14 @@ fn located(next: ParseResult<'_>) -> Result<(Event<'_>, usize), ReadError> {
 
 struct Reader<'a> {
     events: Parser<'a, StrInput<'a>>,
-    /// By the parser's numbers.
+    /// Anchored values by anchor ID.
     anchored: HashMap<usize, Tree>,
     values: usize,
     repeated_bytes: usize,
 }
 
 impl<'a> Reader<'a> {
-    /// Within a list or a map, where the parser has an event for each beginning.
+    /// Returns the next event inside a sequence or mapping, where the end of the input is an error.
     fn next(&mut self) -> Result<(Event<'a>, usize), ReadError> {
         let next = self.events.next();
         located(next.ok_or(ReadErrorCause::Yaml("it ends too early".to_owned()))?)
@@ -129,7 +129,7 @@ impl<'a> Reader<'a> {
     }
 
     fn repeated(&mut self, anchor: usize, line: usize) -> Result<Tree, ReadError> {
-        // The parser knows every anchor before its value is whole.
+        // The parser rejects undefined anchors, so a missing entry means that the anchored value is still being parsed.
         let within_itself = || ReadErrorCause::Yaml("an alias stands within what it repeats".to_owned());
         let tree = self.anchored.remove(&anchor).ok_or_else(|| ReadError::at(line, within_itself()))?;
         let copy = self.copy(&tree, line);
@@ -155,7 +155,7 @@ fn bytes_of(tree: &Tree) -> usize {
         }
 }
 
-/// Only what JSON would write in the same way is anything but a text.
+/// Treats a scalar as a string unless it is an unquoted null, JSON boolean or JSON number.
 fn scalar(text: Zeroizing<String>, style: ScalarStyle, tag: Option<&Tag>) -> Tree {
     let is_text =
         !matches!(style, ScalarStyle::Plain { .. }) || tag.and_then(Tag::core_suffix) == Some("str");
@@ -173,7 +173,7 @@ fn is_number(text: &str) -> bool {
         && serde_json::from_str::<&RawValue>(text).is_ok()
 }
 
-/// Each text in quotes: without them, readers differ on what is one.
+/// Quotes all string values, because parsers disagree about the types of plain scalars.
 pub(crate) fn write(entries: &Entries) -> GrowingText {
     let mut out = GrowingText::default();
     for (key, entry) in entries.iter() {

@@ -1,4 +1,4 @@
-//! How many connections there are, of all clients together and of each.
+//! Global and per-client connection limits.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -7,10 +7,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// What one client has for itself at the least (RFC 6177 §2): by single addresses it would be 2^64 clients.
+/// IPv6 clients are grouped by /64, because one client usually controls at least that much (RFC 6177 §2).
 const CLIENT_PREFIX_BITS: u32 = 64;
 
-/// Slots for connections.
 pub(super) struct ConnectionSlots {
     all: Arc<Semaphore>,
     clients: Arc<Clients>,
@@ -22,16 +21,16 @@ impl ConnectionSlots {
         ConnectionSlots { all: Arc::new(Semaphore::new(connections_max)), clients: Arc::new(clients) }
     }
 
-    /// Waits for a place among all.
+    /// Waits until the global limit allows another connection.
     pub(super) async fn next(&self) -> FreeSlot {
         loop {
-            // The semaphore is never closed, so that this can't fail.
+            // Cannot fail: the semaphore is never closed.
             let Ok(permit) = Arc::clone(&self.all).acquire_owned().await else { continue };
             return self.slot(permit);
         }
     }
 
-    /// A place among all, if there is one.
+    /// Returns a slot without waiting, or `None` if the global limit is reached.
     pub(super) fn free(&self) -> Option<FreeSlot> {
         Arc::clone(&self.all).try_acquire_owned().ok().map(|permit| self.slot(permit))
     }
@@ -41,14 +40,14 @@ impl ConnectionSlots {
     }
 }
 
-/// A place that is nobody's yet.
+/// A reserved slot that has not been assigned to a client yet.
 pub(super) struct FreeSlot {
     permit: OwnedSemaphorePermit,
     clients: Arc<Clients>,
 }
 
 impl FreeSlot {
-    /// The place for this client, or nothing when it has as many as it may. `address` is to be canonical.
+    /// Assigns the slot to a client, or returns `None` if that client is at its limit. `address` must be canonical.
     pub(super) fn take(self, address: IpAddr) -> Option<ConnectionSlot> {
         let client = client_of(address);
         let mut taken = self.clients.taken();
@@ -62,7 +61,7 @@ impl FreeSlot {
     }
 }
 
-/// A connection's place, free again when this is dropped.
+/// A slot held by a connection and released on drop.
 pub(super) struct ConnectionSlot {
     _permit: OwnedSemaphorePermit,
     client: IpAddr,
@@ -80,7 +79,7 @@ impl Drop for ConnectionSlot {
     }
 }
 
-/// The slots that each client has taken. Holds no client without one, so never more than there are slots.
+/// Connection counts per client. Entries are removed at zero, so the global limit bounds the map's size.
 struct Clients {
     each_max: usize,
     taken: Mutex<HashMap<IpAddr, usize>>,
@@ -88,12 +87,12 @@ struct Clients {
 
 impl Clients {
     fn taken(&self) -> MutexGuard<'_, HashMap<IpAddr, usize>> {
-        // Nothing that holds the lock can panic half way.
+        // Poisoning is harmless: no critical section can panic midway.
         self.taken.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// What counts as one client: an IPv4 address, or the network of an IPv6 address.
+/// Returns the key for the per-client limit: the IPv4 address, or the IPv6 /64 prefix.
 fn client_of(address: IpAddr) -> IpAddr {
     match address {
         IpAddr::V4(_) => address,

@@ -1,7 +1,7 @@
-//! How long the head of an HTTP/1 request may take, from its first byte on.
+//! Timeout for HTTP/1 request headers, measured from their first byte.
 //!
-//! `hyper` has a limit for it too, but counts the time between two requests in, in which a client that keeps its connection
-//! owes nothing.
+//! The header timeout in `hyper` includes the idle time between requests, so it would close keep-alive connections
+//! early.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -11,39 +11,39 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::idle::Activity;
 
-/// How an HTTP/2 connection begins (RFC 9113, section 3.4).
+/// The HTTP/2 connection preface (RFC 9113, section 3.4).
 const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// Watches what is read of a connection.
+/// Tracks reads on a connection to detect incomplete request headers.
 pub(super) struct HeaderTimer {
     max: Duration,
     activity: Activity,
-    /// As much of [`HTTP2_PREFACE`] as was read; absent once it is known to be another protocol.
+    /// Number of [`HTTP2_PREFACE`] bytes matched so far, or `None` after a mismatch.
     preface_bytes: Option<usize>,
-    /// The head that isn't whole yet; before the first byte of all, the silence.
+    /// The headers being received. Also set while a new connection waits for its first byte.
     unfinished: Option<PartialHeader>,
 }
 
 struct PartialHeader {
     since: Instant,
-    /// Requests there were before it.
+    /// Number of earlier requests on the connection.
     requests: u64,
-    /// Made once there is something to wait for: most heads come whole.
+    /// Allocated lazily, because most headers arrive in a single read.
     timer: Option<Pin<Box<Sleep>>>,
 }
 
 impl HeaderTimer {
-    /// Of a connection that begins now, whose requests `activity` knows of.
+    /// Starts the timer for a new connection.
     pub(super) fn start(max: Duration, activity: Activity) -> HeaderTimer {
         HeaderTimer { max, activity, preface_bytes: Some(0), unfinished: Some(PartialHeader::new(0)) }
     }
 
-    /// These bytes came.
+    /// Records bytes read from the connection.
     pub(super) fn note(&mut self, bytes: &[u8]) {
         let is_first = self.preface_bytes == Some(0);
         self.preface_bytes = self.preface_bytes.and_then(|known| follow_preface(known, bytes));
         if self.preface_bytes == Some(HTTP2_PREFACE.len()) {
-            // Its frames come between requests too, and it has pings.
+            // HTTP/2 sends frames between requests, and pings already detect dead peers.
             self.unfinished = None;
             return;
         }
@@ -54,7 +54,7 @@ impl HeaderTimer {
         }
     }
 
-    /// Ready once a head takes too long. To be asked when nothing more has come.
+    /// Returns `Ready` once the header timeout has expired. Call this when a read is pending.
     pub(super) fn poll_late(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let requests = self.activity.requests().0;
         let Some(head) = self.unfinished.as_mut().filter(|head| head.requests == requests) else {
@@ -72,7 +72,7 @@ impl PartialHeader {
     }
 }
 
-/// How much of the preface was read with these bytes, of which nothing counts behind its end.
+/// Returns the total number of preface bytes matched, or `None` on a mismatch. Ignores bytes after the preface.
 fn follow_preface(known: usize, bytes: &[u8]) -> Option<usize> {
     let rest = HTTP2_PREFACE.get(known..)?;
     let (expected, came) = (rest.iter().take(bytes.len()), bytes.iter().take(rest.len()));

@@ -1,6 +1,6 @@
-//! How long a connection has had no open request.
+//! Tracks how long a connection has had no request in flight.
 //!
-//! Pings don't count: an HTTP/2 peer that answers them and asks for nothing would keep its connection for ever.
+//! Pings do not count as activity. Otherwise an HTTP/2 peer could keep an unused connection open indefinitely.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -8,32 +8,31 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
-/// The open requests of one connection. Clones speak of the same connection.
+/// Shared handle to the request counters of one connection.
 #[derive(Clone)]
 pub(super) struct Activity(Arc<Shared>);
 
 struct Shared {
     state: Mutex<State>,
-    /// Told of the first request.
+    /// Notified on the first request.
     first: Notify,
 }
 
 struct State {
-    /// Requests there were so far.
+    /// Total number of requests started.
     begun: u64,
     open: usize,
-    /// When the last request ended, or the connection began.
+    /// Time of the last completed request or streamed frame. Initially the time the connection was opened.
     idle_since: Instant,
 }
 
 impl Activity {
-    /// Of a connection that begins now.
     pub(super) fn start() -> Activity {
         let state = State { begun: 0, open: 0, idle_since: Instant::now() };
         Activity(Arc::new(Shared { state: Mutex::new(state), first: Notify::new() }))
     }
 
-    /// A request is open until what this returns is dropped.
+    /// Counts a request as in flight until the returned guard is dropped.
     pub(super) fn open(&self) -> OpenRequest {
         let mut state = self.state();
         state.open += 1;
@@ -45,25 +44,25 @@ impl Activity {
         OpenRequest(self.clone())
     }
 
-    /// Ends at the first request of the connection; at once if it was there.
+    /// Waits until the connection has received at least one request.
     pub(super) async fn begun(&self) {
         if self.state().begun == 0 {
             self.0.first.notified().await;
         }
     }
 
-    /// How many requests there were, and whether one is open.
+    /// Returns the total request count and whether any request is in flight.
     pub(super) fn requests(&self) -> (u64, bool) {
         let state = self.state();
         (state.begun, state.open > 0)
     }
 
-    /// Something of an answer was taken that is written as it comes.
+    /// Resets the idle timer. Called for each frame of a streaming response.
     pub(super) fn goes_on(&self) {
         self.state().idle_since = Instant::now();
     }
 
-    /// Ends when no request has been open for `idle_max`, of which only what lies after this call counts.
+    /// Waits until the connection has been idle for `idle_max`. Idle time before the call is ignored.
     pub(super) async fn idle_for(&self, idle_max: Duration) {
         let from = Instant::now();
         loop {
@@ -81,12 +80,12 @@ impl Activity {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // Two numbers that are never half written.
+        // Poisoning is harmless: the counters are never left partially updated.
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// An open request, from the end of its headers until its answer is there to be written.
+/// Guard for an in-flight request, held from the end of its headers until its response is ready.
 pub(super) struct OpenRequest(Activity);
 
 impl Drop for OpenRequest {

@@ -1,4 +1,4 @@
-//! The API's socket: bound so that an error says what to do, and closed so that no client is cut off.
+//! Binds the API listener and closes it without resetting queued connections.
 
 use std::io;
 use std::iter::from_fn;
@@ -9,16 +9,16 @@ use socket2::{SockFilter, SockRef};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::sleep;
 
-/// Where to listen. Port 0 stands for any free one.
+/// The address to listen on. Port 0 selects a free port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Listen {
     /// Every interface, IPv6 and IPv4.
     EveryInterface { port: u16 },
-    /// One address. The host may be a name; an IPv6 address is without its brackets.
+    /// A single host name or IP address. IPv6 addresses are given without brackets.
     Address { host: String, port: u16 },
 }
 
-/// The API's address can't be listened on. Says the address and what to look at.
+/// Failure to bind the API listener. The message includes the address and the likely cause.
 #[derive(Debug, thiserror::Error)]
 #[error("can't listen on {address}: {}", self.advice())]
 pub struct BindError {
@@ -40,10 +40,11 @@ impl BindError {
     }
 }
 
-/// A socket that listens where `listen` says.
+/// Binds a TCP listener.
 ///
 /// # Errors
-/// [`BindError`] when the port is taken, not permitted, or the address is not one of this machine's.
+///
+/// Returns [`BindError`] if the port is in use or privileged, or the address is not local.
 pub async fn bind(listen: &Listen) -> Result<TcpListener, BindError> {
     match listen {
         Listen::EveryInterface { port } => bind_every_interface(*port).await,
@@ -56,7 +57,7 @@ pub async fn bind(listen: &Listen) -> Result<TcpListener, BindError> {
     }
 }
 
-/// The IPv6 socket takes IPv4 too; only a kernel without IPv6 needs the IPv4 one.
+/// Binds a dual-stack socket, falling back to IPv4 if IPv6 is unavailable.
 async fn bind_every_interface(port: u16) -> Result<TcpListener, BindError> {
     match TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)).await {
         Ok(listener) => Ok(listener),
@@ -72,13 +73,13 @@ async fn bind_every_interface(port: u16) -> Result<TcpListener, BindError> {
     }
 }
 
-/// For the clients whose handshake had begun when listening stopped: a round trip, with room, within a region.
+/// Time for in-progress TCP handshakes to complete at shutdown. Covers a round trip within a region.
 const LAST_HANDSHAKES: Duration = Duration::from_millis(20);
 
-/// Stops listening, and gives the connections that are left in the kernel's queue. Their clients take themselves for
-/// connected and may have sent what they want: closed with the listener, they would be reset.
+/// Stops listening and returns the connections left in the accept queue.
 ///
-/// The queue itself is asked, since the runtime hears of a new connection only later.
+/// Their clients may already have sent a request, and closing the listener would reset them. The queue is read directly
+/// because the runtime's readiness notifications can lag behind it.
 pub(super) async fn close(listener: TcpListener) -> impl Iterator<Item = (TcpStream, SocketAddr)> {
     if let Err(error) = let_nobody_begin(&listener) {
         tracing::warn!(%error, "clients that connect at this moment may be reset");
@@ -92,14 +93,12 @@ pub(super) async fn close(listener: TcpListener) -> impl Iterator<Item = (TcpStr
     })
 }
 
-/// Has the kernel drop the first packet of each further handshake. The client repeats it a second later, and then learns
-/// that nothing listens here any more.
+/// Attaches a socket filter that drops SYN packets. Clients retransmit a second later and find the port closed.
 ///
-/// Draining can't do without: the kernel completes handshakes as long as a socket listens, and closing the socket resets
-/// what was completed since the last look at the queue. A client can repeat a read that was reset, but not a change, of
-/// which it can't tell whether it was made.
+/// Without the filter, the kernel keeps completing handshakes, and closing the socket resets any that completed after
+/// the last `accept`. A client cannot safely retry a write after a reset, because it may have been applied.
 fn let_nobody_begin(listener: &TcpListener) -> io::Result<()> {
-    // Instructions of the classic packet filter (linux/filter.h), and the flags of a TCP header (RFC 9293, section 3.1).
+    // Classic BPF opcodes (linux/filter.h) and TCP header flags (RFC 9293, section 3.1).
     const LOAD_BYTE: u16 = 0x30;
     const JUMP_IF_ANY: u16 = 0x45;
     const RETURN: u16 = 0x06;
@@ -127,7 +126,7 @@ fn accept_waiting(listener: &std::net::TcpListener) -> Option<(std::net::TcpStre
     }
 }
 
-/// The peer was gone before its connection was accepted.
+/// Returns whether an `accept` error is transient, such as a peer disconnecting while queued.
 pub(super) fn concerns_one_connection(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset, Interrupted};
     matches!(error.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset | Interrupted)

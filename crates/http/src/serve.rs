@@ -1,12 +1,11 @@
-//! The connection shell: accepts, limits, times and drains connections, and hands their requests to a [`Handler`].
+//! Accepts connections, enforces limits and timeouts, and passes requests to a [`Handler`].
 //!
-//! Everything a stranger can do before a handler runs ends here: opening connections without end, dragging out
-//! a handshake, dribbling headers, not reading answers, holding connections for nothing. At the limit of
-//! connections the shell stops accepting and leaves the rest to the kernel's queue; those of a client that has
-//! its share are closed at once, so that no client can take all.
+//! This layer protects against connection floods, slow handshakes, slow headers, unread responses and idle connections.
+//! At the global limit, new connections wait in the kernel's accept queue. Connections over the per-client limit are
+//! closed immediately, so one client cannot starve the others.
 //!
-//! A request that has begun is carried out whether or not its client waits for the answer: no handler is
-//! dropped half way because somebody hung up. It keeps its connection's place until it is done.
+//! Handlers are not cancelled when a client disconnects. The request runs to completion and holds its connection slot
+//! until then.
 
 use std::convert::Infallible;
 use std::io;
@@ -44,52 +43,52 @@ use super::listen::{self, concerns_one_connection};
 use super::timeout_stream::TimeoutStream;
 use super::tls::ReloadableTls;
 
-/// Connections at once. Each costs a file descriptor, so the process's own limit should lie above it.
+/// Maximum number of concurrent connections. The process's file descriptor limit should be higher.
 pub const CONNECTIONS_MAX: usize = 4_096;
-/// Connections at once of one IPv4 address or one IPv6 network of 64 bits.
+/// Maximum number of concurrent connections per IPv4 address or IPv6 /64 prefix.
 pub const CONNECTIONS_PER_ADDRESS_MAX: usize = 256;
-/// All headers of a request together, in bytes.
+/// Maximum combined size of a request's headers.
 pub const HEADER_BYTES_MAX: usize = 64 * 1024;
-/// Requests at once on one HTTP/2 connection, those included whose streams it has reset.
+/// Maximum number of concurrent requests per HTTP/2 connection, including those whose streams were reset.
 pub const HTTP2_STREAMS_MAX: u32 = 128;
 
-/// Streams that an HTTP/2 peer may have reset before they were accepted (CVE-2023-44487, "rapid reset").
+/// Maximum number of streams reset before being accepted (CVE-2023-44487, "rapid reset").
 const HTTP2_RESETS_PENDING_MAX: usize = 20;
-/// Pause after an accept that failed for want of something, such as file descriptors.
+/// Delay before retrying an `accept` that failed, for example because file descriptors ran out.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
-/// The peer of a connection, in the extensions of each of its requests. An IPv4-mapped IPv6 address shows as
-/// IPv4.
+/// Request extension holding the peer address. IPv4-mapped IPv6 addresses are converted to IPv4.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Peer(pub SocketAddr);
 
-/// What the peer of a connection showed of certificates, its own first, in the extensions of each of its requests. It has the
-/// key of its own; whose they are nobody has looked at. Absent where it showed none.
+/// Request extension holding the client's certificate chain, leaf first. Absent if the client sent none.
+///
+/// The handshake proves possession of the leaf's private key. Callers must verify the chain themselves.
 #[derive(Debug, Clone)]
 pub struct PeerCertificates(pub Arc<[CertificateDer<'static>]>);
 
-/// How much, and how much time, connections get.
+/// Connection limits and timeouts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConnectionLimits {
     pub connections_max: usize,
-    /// Of one IPv4 address, or of one IPv6 network of 64 bits; further ones are closed at once.
+    /// Limit per IPv4 address or IPv6 /64 prefix. Excess connections are closed immediately.
     pub connections_per_address_max: usize,
-    /// For the TLS handshake.
+    /// TLS handshake timeout.
     pub handshake_max: Duration,
-    /// For the headers of a request, from their first byte on; and for that byte on a new connection.
+    /// Timeout for request headers, measured from their first byte. Also limits the wait for a new connection's first
+    /// byte.
     pub headers_max: Duration,
-    /// Without an open request, after which a connection is closed gracefully. One that is still there after
-    /// the same time again, because its peer doesn't take an answer, is cut.
+    /// Idle time before a graceful close. A connection that stays open for a second idle period is aborted.
     pub idle_max: Duration,
-    /// For a peer to take anything of what is written to it.
+    /// Timeout for a write that makes no progress.
     pub write_stall_max: Duration,
-    /// Between two pings of an HTTP/2 peer, and for its answer.
+    /// Interval between HTTP/2 pings. The peer must acknowledge each within `pong_max`.
     pub ping_interval: Duration,
     pub pong_max: Duration,
-    /// For a handshake and then for the first request, once stopping has begun: it may be on its way, or lie in the
-    /// kernel's buffers already. A connection that was used before closes at once.
+    /// Grace period at shutdown for a new connection's handshake, and again for its first request, which may already be
+    /// in transit. Does not apply to connections that have served a request.
     pub first_request_max: Duration,
-    /// For requests in flight, once stopping has begun.
+    /// Time allowed for in-flight requests to finish at shutdown.
     pub drain_max: Duration,
 }
 
@@ -111,8 +110,8 @@ impl Default for ConnectionLimits {
 }
 
 impl ConnectionLimits {
-    /// The default, without a limit for each address where a proxy stands between the clients and the vault:
-    /// all their connections come from its address.
+    /// Returns the default limits. Behind a trusted proxy the per-address limit is lifted, because all connections come
+    /// from the proxy's address.
     pub fn behind(proxies: &ProxyTrust) -> ConnectionLimits {
         let limits = ConnectionLimits::default();
         match proxies {
@@ -124,27 +123,29 @@ impl ConnectionLimits {
     }
 }
 
-/// How serving ended.
+/// The result of a graceful shutdown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Drained {
-    /// Every request in flight was answered.
+    /// All in-flight requests completed.
     Complete,
-    /// So many requests were still in flight when time was up, and were cut.
+    /// The drain timeout expired and the remaining requests were cancelled.
     Cut { requests: usize },
 }
 
-/// What answers requests, whatever they are.
+/// Produces a response for each request.
 pub trait Handler: Clone + Send + Sync + 'static {
     fn answer(self, request: Request<Body>) -> impl Future<Output = Response<Body>> + Send + 'static;
 
-    /// The answer to a request for which its connection has no room: as many as may be are under way on it, those included
-    /// that its client gave up. It isn't kept waiting, or the client would take what is quick for slow.
+    /// Returns the response sent when a connection is at its concurrent request limit, which includes requests the
+    /// client has cancelled. Excess requests fail immediately instead of queueing.
     fn overloaded(&self) -> Response<Body>;
 }
 
-/// Has `handler` answer until `stop` is cancelled, then drains: what connected before is still accepted and has
-/// [`ConnectionLimits::first_request_max`] to say what it wants, nothing connects after that, idle connections
-/// close at once, and requests in flight have [`ConnectionLimits::drain_max`] to end.
+/// Serves requests until `stop` is cancelled, then shuts down gracefully.
+///
+/// At shutdown, queued connections are still accepted and have [`ConnectionLimits::first_request_max`] to send a
+/// request. New connections are refused and idle ones are closed. In-flight requests have
+/// [`ConnectionLimits::drain_max`] to finish.
 pub async fn serve(
     listener: TcpListener,
     tls: Option<Arc<ReloadableTls>>,
@@ -162,23 +163,23 @@ pub async fn serve(
         closing: CancellationToken::new(),
     });
     accept_until(stop, listener, &server).await;
-    // Only now that the port is closed: clients that are sent away come back at once, and are to be refused at once.
+    // Close connections after the listener, so that clients that reconnect are refused immediately.
     server.closing.cancel();
     drain(&tasks, limits.drain_max).await
 }
 
-/// What all connections share.
+/// State shared by all connections.
 struct Server<A> {
     tls: Option<Arc<ReloadableTls>>,
     http: auto::Builder<Tasks>,
     tasks: Tasks,
     handler: A,
     limits: ConnectionLimits,
-    /// Connections are to end.
+    /// Signals connections to shut down.
     closing: CancellationToken,
 }
 
-/// The one place from which connections and requests are spawned, so that none outlives the server.
+/// Tracks all connection and request tasks so that none outlives the server.
 #[derive(Clone, Default)]
 struct Tasks {
     connections: TaskTracker,
@@ -187,7 +188,7 @@ struct Tasks {
 }
 
 impl Tasks {
-    /// Carries a request out, whatever becomes of its connection.
+    /// Wraps a request so that it runs to completion even if its connection closes.
     fn begin_request(&self, response: ResponseFuture) -> RequestTask {
         RequestTask { response: Some(response), tasks: self.clone(), _counted: self.requests.token() }
     }
@@ -212,10 +213,9 @@ where
 
 type ResponseFuture = Pin<Box<dyn Future<Output = Response<Body>> + Send>>;
 
-/// A request that was begun. It is worked on by its connection's task, which costs nothing, and by one of its own once that
-/// is gone.
+/// An in-flight request. It runs on the connection's task to avoid a spawn, and moves to its own task if dropped early.
 struct RequestTask {
-    /// Until there is an answer.
+    /// `None` once the response has been returned.
     response: Option<ResponseFuture>,
     tasks: Tasks,
     _counted: TaskTrackerToken,
@@ -234,7 +234,7 @@ impl Future for RequestTask {
 
 impl Drop for RequestTask {
     fn drop(&mut self) {
-        // What panicked can't go on.
+        // A future that panicked must not be polled again.
         let left = self.response.take().filter(|_| !std::thread::panicking());
         if let Some(response) = left {
             let cut = self.tasks.cut.clone();
@@ -243,7 +243,7 @@ impl Drop for RequestTask {
     }
 }
 
-/// An answer that is written as it comes keeps its connection for as long as its peer takes it.
+/// Resets the idle timer on each frame of a streaming response.
 fn kept_up(answer: Response<Body>, activity: Activity) -> Response<Body> {
     if answer.body().size_hint().exact().is_some() {
         return answer;
@@ -261,7 +261,7 @@ fn http_builder(limits: &ConnectionLimits, tasks: Tasks) -> auto::Builder<Tasks>
     builder
         .http1()
         .timer(TokioTimer::new())
-        // That is up to `HeaderTimer`.
+        // Enforced by `HeaderTimer` instead.
         .header_read_timeout(None)
         .max_buf_size(HEADER_BYTES_MAX);
     builder
@@ -293,7 +293,7 @@ fn spawn_connection(server: &Arc<Server<impl Handler>>, (stream, peer, slot): Ac
     let (tasks, server) = (&server.tasks, Arc::clone(server));
     tasks.execute(async move {
         if let Err(error) = server.connection(stream, peer, slot).await {
-            // A peer's own doing. Logged, it would let anybody who can connect fill the log.
+            // Peers can trigger these errors at will, so a higher level would let them flood the log.
             tracing::debug!(%peer, %error, "connection ended");
         }
     });
@@ -301,8 +301,8 @@ fn spawn_connection(server: &Arc<Server<impl Handler>>, (stream, peer, slot): Ac
 
 type Accepted = (TcpStream, SocketAddr, Arc<ConnectionSlot>);
 
-/// The next connection of a client that may have one more, and its place. The place is free again once the
-/// connection and its requests are done.
+/// Accepts the next connection that is within the limits. Its slot is released when the connection and all its requests
+/// have finished.
 async fn accept(listener: &TcpListener, slots: &ConnectionSlots) -> Accepted {
     loop {
         let free = slots.next().await;
@@ -334,7 +334,7 @@ fn canonical(peer: SocketAddr) -> SocketAddr {
     SocketAddr::new(peer.ip().to_canonical(), peer.port())
 }
 
-/// Why a connection ended before its time.
+/// The reason a connection ended abnormally.
 #[derive(Debug, thiserror::Error)]
 enum ConnectionError {
     #[error("TLS handshake: {0}")]
@@ -354,13 +354,12 @@ impl<A: Handler> Server<A> {
         peer: SocketAddr,
         slot: Arc<ConnectionSlot>,
     ) -> Result<(), ConnectionError> {
-        // Answers are small and written whole: nothing is gained by waiting for more. Without it they are
-        // only slower.
+        // Nagle's algorithm only delays small responses. Failing to disable it affects latency but not correctness.
         let _ = stream.set_nodelay(true);
         let Some(tls) = &self.tls else { return self.requests(stream, (peer, None), slot).await };
         let acceptor = TlsAcceptor::from(tls.server_config());
         let handshake = timeout(self.limits.handshake_max, acceptor.accept(stream));
-        // No request has come yet, but it may be about to, as that of a connection without TLS.
+        // At shutdown, a pending handshake gets the same grace period as a new plaintext connection.
         let out_of_time = async {
             self.closing.cancelled().await;
             sleep(self.limits.first_request_max).await;
@@ -388,7 +387,7 @@ impl<A: Handler> Server<A> {
         let (handler, tasks) = (self.handler.clone(), self.tasks.clone());
         let activity = Activity::start();
         let opened = activity.clone();
-        // HTTP/2 forgets a stream when its client resets it; the request goes on, and counts.
+        // A reset stream no longer counts toward the HTTP/2 stream limit, but its request keeps running.
         let at_once = Arc::new(Semaphore::new(HTTP2_STREAMS_MAX as usize));
         let service = service_fn(move |request: Request<Incoming>| {
             let response = match Arc::clone(&at_once).try_acquire_owned() {
@@ -400,7 +399,7 @@ impl<A: Handler> Server<A> {
                     }
                     let (handler, activity) = (handler.clone(), opened.clone());
                     let kept = (Arc::clone(&slot), opened.open(), turn);
-                    // In its box from the beginning: it is large, and would be copied on its way through hyper.
+                    // Box the large future up front to avoid copying it as it moves through hyper.
                     let response = Box::pin(async move {
                         let _kept = kept;
                         kept_up(handler.answer(request).await, activity)
@@ -420,7 +419,7 @@ impl<A: Handler> Server<A> {
             () = activity.idle_for(self.limits.idle_max) => {}
             ended = connection.as_mut() => return ended.map_err(ConnectionError::Http),
         }
-        // Graceful is only what comes after the first request: before it, the connection would just be closed.
+        // Wait for the first request: before that, `graceful_shutdown` would close the connection outright.
         tokio::select! {
             biased;
             ended = connection.as_mut() => return ended.map_err(ConnectionError::Http),

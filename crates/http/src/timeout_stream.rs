@@ -1,10 +1,8 @@
-//! A stream that loses patience with a peer that begins nothing or takes nothing, and that closes in a way
-//! that the peer can hear the last word.
+//! A stream wrapper that adds a header timeout, a write timeout and a lingering close.
 //!
-//! `hyper` pings HTTP/2 peers, but that begins only once it knows that this is spoken, and nothing in it times a peer that
-//! never reads its answer. And it closes as soon as
-//! it has answered: when the peer is still sending, as the client of a body that is too large is, the kernel
-//! meets what comes with a reset, which can take the answer away from under the peer (RFC 9112 §9.6).
+//! `hyper` only pings a peer after detecting HTTP/2, and has no timeout for a peer that never reads its response. It
+//! also closes the socket right after responding. If the peer is still sending, such as an oversized body, the kernel
+//! then sends a reset that can discard the unread response (RFC 9112 §9.6).
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -17,31 +15,31 @@ use zeroize::Zeroizing;
 
 use super::header_timer::HeaderTimer;
 
-/// How long a closed stream waits for the peer to go on with what it was sending, and for it to end.
+/// Idle and total timeouts for a lingering close.
 const LINGER_IDLE_MAX: Duration = Duration::from_millis(500);
 const LINGER_MAX: Duration = Duration::from_secs(5);
-/// How much of it is read at all, in bytes, and at once.
+/// Maximum bytes discarded during a lingering close, in total and per read.
 const LINGER_BYTES_MAX: usize = 16 << 20;
 const LINGER_CHUNK_BYTES: usize = 16 << 10;
 
-/// Limits both kinds of silence on `inner`; each ends in [`io::ErrorKind::TimedOut`].
+/// Fails with [`io::ErrorKind::TimedOut`] if request headers or a write take too long.
 pub(super) struct TimeoutStream<T> {
     inner: T,
     head: HeaderTimer,
-    /// While the peer takes nothing of what is to be written.
+    /// Runs while a write is blocked.
     stalled: Option<Pin<Box<Sleep>>>,
     stall_max: Duration,
-    /// Once the last word is written.
+    /// Set once the write half has been shut down.
     lingering: Option<LingeringClose>,
 }
 
 impl<T> TimeoutStream<T> {
-    /// `stall_max` for each write.
+    /// `stall_max` applies to each write separately.
     pub(super) fn new(inner: T, head: HeaderTimer, stall_max: Duration) -> TimeoutStream<T> {
         TimeoutStream { inner, head, stalled: None, stall_max, lingering: None }
     }
 
-    /// Passes on what a write came to, or ends it once it has been pending for too long.
+    /// Returns the write's result, or a timeout error if it has been pending for `stall_max`.
     fn limit_stall<R>(&mut self, cx: &mut Context<'_>, wrote: Poll<io::Result<R>>) -> Poll<io::Result<R>> {
         if wrote.is_ready() {
             self.stalled = None;
@@ -109,7 +107,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> AsyncWrite for TimeoutStream<T> {
     }
 }
 
-/// Reads on for a while and throws away what comes, so that the peer gets to read what it was told last.
+/// Discards incoming data for a limited time so that the peer can read the final response.
 struct LingeringClose {
     idle: Pin<Box<Sleep>>,
     total: Pin<Box<Sleep>>,
@@ -127,7 +125,7 @@ impl LingeringClose {
         }
     }
 
-    /// Ready when the peer has closed its side or is waited for no longer.
+    /// Returns `Ready` on EOF, on an error, or when a time or size limit is reached.
     fn poll_end<T: AsyncRead + Unpin>(&mut self, inner: &mut T, cx: &mut Context<'_>) -> Poll<()> {
         loop {
             let mut buf = ReadBuf::new(&mut self.chunk);
@@ -187,7 +185,7 @@ mod tests {
         }
     }
 
-    /// The time between two requests counted as that of a head, so that load balancers wrote into closed connections.
+    /// Regression test: idle time counted toward the header timeout, so load balancers reused closed connections.
     #[tokio::test(start_paused = true)]
     async fn a_peer_may_be_silent_between_two_requests_but_not_within_a_head() {
         let activity = Activity::start();
@@ -197,7 +195,7 @@ mod tests {
             assert_eq!(silence(&mut ours, 9).await, None);
             peers.write_all(b"\r\n").await.unwrap();
             assert_eq!(silence(&mut ours, 0).await, None);
-            // It is answered, and the next one takes its time.
+            // Complete the request, then leave the connection idle.
             drop(activity.open());
             assert_eq!(silence(&mut ours, 3_600).await, None);
         }
@@ -219,11 +217,10 @@ mod tests {
         assert_eq!(silence(&mut ours, 3_600).await, None);
     }
 
-    /// The answer to a body of 8 MiB was lost to a reset, because the connection was closed under its sender.
+    /// Regression test: closing during an 8 MiB upload caused a reset that discarded the response.
     #[tokio::test(start_paused = true)]
     async fn who_is_still_sending_when_the_stream_closes_is_heard_out_within_bounds() {
-        // How far apart chunks of 1 KiB come, how many, and after how many
-        // milliseconds the stream is closed.
+        // Delay between 1 KiB chunks, number of chunks, and expected time until the stream closes.
         for (pause_ms, chunks, closed_after_ms) in
             [(0, 0, 0), (0, 1_000, 0), (400, 5, 2_000), (400, 60, 5_000), (600, 60, 500), (0, 20_000, 0)]
         {

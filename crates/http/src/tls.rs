@@ -1,7 +1,7 @@
-//! TLS of the API: certificates and keys out of PEM files into a `rustls` configuration, which follows the files.
+//! Loads the API's TLS configuration from PEM files and reloads it when they change.
 //!
-//! A handshake takes what is current; what is open stays open. Files that don't fit each other, as they may not while
-//! they are being replaced, change nothing.
+//! A reload only affects new handshakes. If the files are inconsistent, for example while being replaced, the previous
+//! configuration stays in use.
 
 mod any_certificate;
 
@@ -26,35 +26,34 @@ use x509_parser::extensions::GeneralName;
 use x509_parser::parse_x509_certificate;
 use zeroize::Zeroizing;
 
-/// Protocols offered by ALPN (RFC 7301), the preferred one first.
+/// ALPN protocols (RFC 7301) in order of preference.
 const ALPN_PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
-/// Between two looks at whether a file has changed.
+/// Interval between checks for changed files.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Where the PEM files lie. Nothing has been read of them yet.
+/// PEM file paths and TLS options. The files are not validated until loaded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TlsFiles {
     pub certificate: PathBuf,
     pub key: PathBuf,
-    /// Whose certificates clients must show, where they must show any.
+    /// CA certificates used to verify clients, if client certificates are required.
     pub client_ca: Option<PathBuf>,
     pub client_auth: ClientAuth,
     pub min_version: TlsVersion,
 }
 
-/// What becomes of clients' certificates.
+/// Client certificate policy.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum ClientAuth {
-    /// With `client_ca`, nobody gets in without one that it issued; without it, nobody is asked.
+    /// Requires a certificate issued by `client_ca`. If `client_ca` is unset, no certificate is requested.
     #[default]
     Required,
-    /// Clients are asked for one and get in with any, or without. Whoever relies on it has to look whose it is: the handshake
-    /// shows no more than that the client has its key.
+    /// Requests a certificate but accepts any, or none. The handshake only proves possession of the private key, so
+    /// code that relies on the certificate must verify it.
     Optional,
 }
 
-/// A version of TLS.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum TlsVersion {
     #[default]
@@ -62,7 +61,7 @@ pub enum TlsVersion {
     Tls12,
 }
 
-/// Why no TLS can be spoken with these files. Names the file; never holds what is in it.
+/// Failure to load the TLS configuration. Includes file paths but never file contents.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     #[error("can't read {}: {source}", path.display())]
@@ -85,11 +84,11 @@ pub enum TlsError {
     Library(#[source] rustls::Error),
 }
 
-/// The TLS of the API as its files say it.
+/// A TLS server configuration that can be reloaded from its files.
 pub struct ReloadableTls {
     files: TlsFiles,
     current: ArcSwap<LoadedTls>,
-    /// What the files held when they were last taken, or found not to fit.
+    /// Fingerprint of the files at the last load attempt, whether or not it succeeded.
     looked_at: Mutex<Fingerprint>,
 }
 
@@ -99,49 +98,53 @@ struct LoadedTls {
     dns_names: Vec<String>,
 }
 
-/// SHA-256 of the files, each with its length.
+/// SHA-256 of the length-prefixed file contents.
 type Fingerprint = [u8; 32];
 
-/// What a look at the files came to.
+/// The result of a successful reload check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reload {
-    /// They are what they were.
+    /// The files have not changed since the last attempt.
     Unchanged,
-    /// Handshakes from now on are with what they hold.
+    /// New handshakes use the reloaded files.
     Taken,
 }
 
 impl ReloadableTls {
+    /// Loads the initial configuration.
+    ///
     /// # Errors
-    /// [`TlsError`] names the file that is missing, malformed or doesn't fit the others.
+    ///
+    /// Returns [`TlsError`] if a file is missing or malformed, or the key does not match the certificate.
     pub fn open(files: TlsFiles) -> Result<ReloadableTls, TlsError> {
         let content = PemFiles::read(&files)?;
         let current = ArcSwap::from_pointee(content.current(&files)?);
         Ok(ReloadableTls { files, current, looked_at: Mutex::new(content.fingerprint()) })
     }
 
-    /// For the next handshake.
+    /// Returns the configuration for new handshakes.
     #[must_use]
     pub fn server_config(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.current.load().config)
     }
 
-    /// When the server's certificate runs out, if it can be told.
+    /// Returns the server certificate's expiry time, or `None` if it could not be parsed.
     #[must_use]
     pub fn not_after(&self) -> Option<Timestamp> {
         self.current.load().not_after
     }
 
-    /// Whether one of the certificate's DNS names is such.
+    /// Returns whether any of the certificate's DNS names matches the predicate.
     #[must_use]
     pub fn is_for(&self, is_name: impl Fn(&str) -> bool) -> bool {
         self.current.load().dns_names.iter().any(|name| is_name(name))
     }
 
-    /// Takes what the files hold, if that is another thing than at the last look.
+    /// Reloads the files if they have changed since the last attempt.
     ///
     /// # Errors
-    /// [`TlsError`]; what was current stays so. Files that don't fit are looked at again once one of them changes.
+    ///
+    /// On error, the previous configuration stays in use. Invalid files are not retried until one of them changes.
     pub fn reload_if_changed(&self) -> Result<Reload, TlsError> {
         let content = PemFiles::read(&self.files)?;
         if self.look_at(&content) == content.fingerprint() {
@@ -151,17 +154,18 @@ impl ReloadableTls {
         }
     }
 
-    /// Takes what the files hold.
+    /// Reloads the files unconditionally.
     ///
     /// # Errors
-    /// [`TlsError`]; what was current stays so.
+    ///
+    /// On error, the previous configuration stays in use.
     pub fn reload(&self) -> Result<Reload, TlsError> {
         let content = PemFiles::read(&self.files)?;
         self.look_at(&content);
         self.take(&content)
     }
 
-    /// What was looked at before.
+    /// Stores the fingerprint of `content` and returns the previous one.
     fn look_at(&self, content: &PemFiles) -> Fingerprint {
         let mut looked_at = self.looked_at.lock().unwrap_or_else(PoisonError::into_inner);
         mem::replace(&mut looked_at, content.fingerprint())
@@ -172,12 +176,12 @@ impl ReloadableTls {
         Ok(Reload::Taken)
     }
 
-    /// Follows the files for as long as it is polled.
+    /// Polls the files and reloads them when they change. Never returns.
     pub async fn follow(self: Arc<Self>) {
         loop {
             tokio::time::sleep(LOOK_INTERVAL).await;
             let tls = Arc::clone(&self);
-            // Files may lie on a disk that is slow.
+            // Reading the files may block on a slow disk.
             let looked = tokio::task::spawn_blocking(move || tls.reload_if_changed()).await;
             if let Ok(looked) = looked {
                 report(looked);
@@ -186,7 +190,7 @@ impl ReloadableTls {
     }
 }
 
-/// Tells the log what a look at the files came to.
+/// Logs the result of a reload.
 pub fn report(looked: Result<Reload, TlsError>) {
     match looked {
         Ok(Reload::Unchanged) => {}
@@ -197,14 +201,14 @@ pub fn report(looked: Result<Reload, TlsError>) {
     }
 }
 
-/// Shows no key.
+/// Omits the private key.
 impl fmt::Debug for ReloadableTls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("LiveTls")
     }
 }
 
-/// The files as they were read, each once: what is compared is what is taken.
+/// File contents, read once so that the fingerprint matches the loaded configuration.
 struct PemFiles {
     certificate: Zeroizing<Vec<u8>>,
     key: Zeroizing<Vec<u8>>,
@@ -244,7 +248,7 @@ fn not_after(certificate: &CertificateDer<'_>) -> Option<Timestamp> {
     Some(Timestamp::from_unix_ms(seconds.saturating_mul(1_000)))
 }
 
-/// A browser takes no other names (RFC 9110, section 4.3.4).
+/// Returns the DNS subject alternative names. Browsers ignore the common name (RFC 9110, section 4.3.4).
 fn dns_names(certificate: &CertificateDer<'_>) -> Vec<String> {
     let Ok((_, parsed)) = parse_x509_certificate(certificate) else { return Vec::new() };
     let Ok(Some(names)) = parsed.subject_alternative_name() else { return Vec::new() };
@@ -255,7 +259,7 @@ fn dns_names(certificate: &CertificateDer<'_>) -> Vec<String> {
     names.collect()
 }
 
-/// TLS with HTTP/2 and HTTP/1.1.
+/// Builds a configuration that offers HTTP/2 and HTTP/1.1.
 fn server_config(
     files: &TlsFiles,
     content: &PemFiles,

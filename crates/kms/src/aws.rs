@@ -30,27 +30,27 @@ use key_name::{are_replicas, name_in, region_of};
 use regions::{RegionalKey, Regions};
 use set_up::connect;
 
-/// Pages of rotations that are read at most: a key has at most one rotation on demand a day, and 100 stand on a page.
+/// Maximum number of `ListKeyRotations` pages to read. At 100 rotations per page, real keys stay far below this.
 const ROTATION_PAGES_MAX: usize = 1_000;
 
-/// How AWS KMS is used.
+/// AWS KMS provider configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AwsConfig {
-    /// Id, ARN or alias of the key that wraps new data keys.
+    /// ID, ARN or alias of the key that wraps new data keys.
     pub key_id: String,
 }
 
-/// Data keys under a key of AWS KMS.
+/// A key provider backed by AWS KMS.
 pub struct AwsProvider {
-    /// As configured.
+    /// The configured key ID, ARN or alias.
     key_id: String,
     regions: OnceCell<Regions>,
-    /// Whether it was logged that rotations aren't told.
+    /// Whether the warning about unavailable rotation history has been logged.
     told_of_rotations: AtomicBool,
 }
 
 impl AwsProvider {
-    /// Asks nobody anything yet: a service that is away is met by the first call.
+    /// Creates the provider without making network requests. Connection errors surface on the first call.
     #[must_use]
     pub fn new(config: AwsConfig) -> AwsProvider {
         AwsProvider {
@@ -60,7 +60,7 @@ impl AwsProvider {
         }
     }
 
-    /// With a client that the caller has set up, for its region and as the model of those for others.
+    /// Uses `client` for its own region, and copies its configuration for other regions.
     #[must_use]
     pub fn with_client(config: AwsConfig, client: Client) -> AwsProvider {
         AwsProvider { regions: OnceCell::new_with(Some(Regions::new(client))), ..AwsProvider::new(config) }
@@ -70,8 +70,8 @@ impl AwsProvider {
         self.regions.get_or_try_init(|| async { Ok(Regions::new(connect(&self.key_id).await?)) }).await
     }
 
-    /// Where the configured key wrapped something. What it is called there is stored, but of a multi-Region key one name
-    /// wherever it was wrapped: nodes in several regions would else take each other's data keys for those of another key.
+    /// Builds a wrapped key from a KMS response. Replicas of the configured multi-Region key are stored under the
+    /// configured ARN, so that nodes in different regions recognize them as the same key.
     fn wrapped(&self, key_id: Option<String>, ciphertext: Option<Blob>) -> Result<WrappedDataKey, KmsError> {
         let (Some(key_id), Some(ciphertext)) = (key_id, ciphertext) else {
             return Err(incomplete("a wrapped data key and the key that wrapped it"));
@@ -80,7 +80,7 @@ impl AwsProvider {
         Ok(WrappedDataKey { key_id, bytes: ciphertext.into_inner() })
     }
 
-    /// The newest of the key's rotations. `key_arn`: this call takes no alias.
+    /// Returns the time of the key's latest rotation. `ListKeyRotations` does not accept aliases.
     async fn newest_rotation_of(&self, key_arn: &str) -> Result<Option<Timestamp>, KmsError> {
         let regions = self.regions().await?;
         regions.ask(key_arn, regions.candidates(key_arn), newest_rotation).await
@@ -160,8 +160,8 @@ impl KeyProvider for AwsProvider {
         self.wrapped(answer.key_id, answer.ciphertext_blob)
     }
 
-    /// Learns the ARN from a data key that it throws away: that takes no further permission, and an alias shows
-    /// which key it stands for now. Of keys of other accounts AWS KMS tells nobody the rotations.
+    /// Resolves the key's ARN by generating a throwaway data key, which follows aliases and needs no extra permission.
+    /// AWS does not expose the rotation history of keys in other accounts.
     async fn current_key(&self) -> Result<CurrentKey, KmsError> {
         let key_id = self.generate_data_key(&EncryptionContext::for_probe()).await?.wrapped.key_id;
         let rotated_at = match self.newest_rotation_of(&key_id).await {
@@ -180,14 +180,14 @@ impl KeyProvider for AwsProvider {
         self.generate_data_key(&EncryptionContext::for_probe()).await.map(|_| ())
     }
 
-    /// A region.
+    /// Each region counts as a separate service.
     fn other_service_of(&self, key_id: &str) -> Option<String> {
         let regions = self.regions.get()?;
         regions.first_of(key_id).filter(|region| regions.first_of(&self.key_id).as_ref() != Some(region))
     }
 }
 
-/// AWS KMS moves a data key from one key to another within a region.
+/// Builds the error for a cross-region rewrap, which AWS KMS does not support.
 fn in_another_region(from: &str, to: &str, home: &str) -> KmsError {
     let (there, here) = (region_of(from).unwrap_or(home), region_of(to).unwrap_or(home));
     let detail = format!(
@@ -201,7 +201,7 @@ fn pairs(context: &EncryptionContext) -> HashMap<String, String> {
     context.pairs().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
-/// The SDK's copy is wiped; those that its parser and TLS made are not in our hands.
+/// Zeroizes the SDK's buffer. Copies made by its parser and TLS stack cannot be zeroized from here.
 fn data_key(plaintext: Option<Blob>) -> Result<DataKey, KmsError> {
     let bytes = Zeroizing::new(plaintext.map(Blob::into_inner).unwrap_or_default());
     let key = bytes.as_slice().try_into().map(DataKey::from_bytes);
@@ -212,8 +212,7 @@ fn incomplete(what: &str) -> KmsError {
     KmsError::Unavailable { outage: Outage::Faulty, detail: format!("AWS KMS answered without {what}") }
 }
 
-/// AWS writes seconds with a fraction, as a floating-point number: what is a little less than a whole millisecond is
-/// one.
+/// Rounds to the nearest millisecond, because AWS encodes timestamps as floating-point seconds.
 fn timestamp(date: &DateTime) -> Option<Timestamp> {
     let ms = date
         .secs()

@@ -1,23 +1,18 @@
-//! Unwrapped data keys, remembered for a while, so that a read costs no call to the key provider and goes on
-//! while the provider is down.
+//! Caches unwrapped data keys, so that repeated reads avoid a KMS call and keep working during an outage.
 //!
-//! Only data keys, never plaintext. Only keys that were unwrapped to open something: a key made to seal with
-//! is used once and forgotten. Errors are not remembered.
+//! Only keys unwrapped for decryption are cached. Secret values, newly generated keys and errors are not.
 //!
-//! **What is the same key.** An entry is found by a fingerprint of master key id, wrapped bytes and encryption
-//! context. A row that was moved to another name or version therefore never hits; it goes to the provider,
-//! which refuses it.
+//! **Lookup.** Entries are keyed by a fingerprint of the master key ID, wrapped bytes and encryption context. A row
+//! moved to another name or version therefore misses the cache and is rejected by the provider.
 //!
-//! **How long a key lives.** The cache takes an entry out when its time is up or room is needed, and at that
-//! moment the eviction listener wipes the key in place. It doesn't wait for the entry's memory to be given back,
-//! which the concurrent map defers. An expired entry is never answered with, but the map takes it out only while
-//! it is in use or when told to; [`CachingKeyProvider::evict_expired`], called at an interval, bounds the life of a key
-//! in an idle vault by its time to live and that interval. Each answer is a copy that its reader owns and that
-//! is wiped when dropped.
+//! **Eviction.** The eviction listener zeroizes a key immediately, because the concurrent map defers freeing entries.
+//! The map never returns expired entries, but only evicts them when it is used. Calling
+//! [`CachingKeyProvider::evict_expired`] periodically bounds a key's lifetime in an idle vault to its TTL plus that
+//! period. Each caller receives its own copy of the key, which is zeroized on drop.
 //!
-//! **While the provider can't be reached** a key may live longer, by [`CacheConfig::outage_ttl`]. The provider is
-//! asked first, and the key answered with only if it doesn't answer; being throttled is an answer. A key whose time
-//! is up is wiped once the provider was reached after that; while nobody else asks it, the cache does.
+//! **Outages.** A stale key may be served for up to [`CacheConfig::outage_ttl`] beyond its TTL. The provider is tried
+//! first, and the stale key is used only if the provider is down. Throttling does not count as an outage. Stale keys
+//! are evicted once the provider responds again, and the cache probes it if there is no other traffic.
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -32,42 +27,42 @@ use tokio::time::Instant;
 
 use crate::provider::{CurrentKey, GeneratedDataKey, KeyProvider, KmsError, Outage, WrappedDataKey};
 
-/// How often the provider is asked at most whether it is there, for the sake of keys whose time is up.
+/// Minimum interval between provider probes while the cache holds stale keys.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How much is remembered, and for how long.
+/// Cache size and lifetime limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CacheConfig {
-    /// From unwrapping to eviction; zero turns the cache off. More than `PERIOD_MAX` counts as that.
+    /// Time to live, measured from unwrapping and capped at `PERIOD_MAX`. Zero disables the cache.
     pub ttl: Duration,
-    /// How much longer it may be answered with while the provider can't be reached; zero: not at all.
+    /// Additional time for which a key may be served during a provider outage. Zero disables this.
     pub outage_ttl: Duration,
-    /// Data keys at once; zero turns the cache off. Exceeded only while evictions are pending, by what came in
-    /// since the last of them (some hundreds at most).
+    /// Maximum number of cached keys. Zero disables the cache. May be exceeded by a few hundred entries while evictions
+    /// are pending.
     pub entries_max: u64,
 }
 
-/// What the cache did since the start.
+/// Cache statistics since startup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CacheStats {
-    /// Unwrapping that was answered from memory.
+    /// Unwrap requests served from the cache.
     pub hits: u64,
-    /// Unwrapping that was not, all of it when the cache is off.
+    /// Unwrap requests without a fresh entry. Includes all requests if the cache is disabled.
     pub misses: u64,
-    /// Calls to the provider to unwrap; fewer than misses when several missed the same key at once.
+    /// Unwrap calls made to the provider. Concurrent misses for one key share a call.
     pub provider_calls: u64,
     /// Data keys in memory, as of the last eviction.
     pub entries: u64,
 }
 
-/// A key provider, with its unwrapped data keys remembered.
+/// A key provider wrapper that caches unwrapped data keys.
 pub struct CachingKeyProvider<P> {
     provider: P,
-    /// None when the cache is off.
+    /// `None` if caching is disabled.
     cache: Option<Cache<Fingerprint, Arc<CachedKey>>>,
     fingerprints: Fingerprints,
     ttl: Duration,
-    /// Whether keys outlive `ttl` at all.
+    /// Whether keys may be served beyond `ttl` during an outage.
     bears_outages: bool,
     contact: ProviderContact,
     hits: AtomicU64,
@@ -102,8 +97,8 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
         }
     }
 
-    /// Wipes what is expired or too much. Call it at an interval, every second say: it costs little when there
-    /// is nothing to do, and a key outlives its time to live by no more than this interval.
+    /// Evicts and zeroizes expired and excess keys. Call this periodically, for example every second. It is cheap when
+    /// idle, and the period bounds how long expired keys stay in memory.
     pub async fn evict_expired(&self) {
         let Some(cache) = &self.cache else { return };
         if self.bears_outages {
@@ -112,13 +107,13 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
         cache.run_pending_tasks().await;
     }
 
-    /// Whose time is up is kept only if the provider was not reached since.
+    /// Evicts each stale key if the provider has responded since the key expired.
     async fn wipe_stale(&self, cache: &Cache<Fingerprint, Arc<CachedKey>>) {
         let stale = cache.iter().filter(|(_, cached)| !cached.is_fresh(self.ttl));
         let stale: Vec<_> = stale.map(|(print, cached)| (*print, cached.unwrapped_at + self.ttl)).collect();
         let Some(latest) = stale.iter().map(|(_, since)| *since).max() else { return };
         if !self.contact.reached_since(latest) && self.contact.may_be_probed() {
-            // Its end is noted, whichever it is.
+            // The call updates `contact`, so its result is not needed.
             let _ = self.generate_data_key(&EncryptionContext::for_probe()).await;
         }
         for (fingerprint, since) in stale {
@@ -153,22 +148,22 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
             loaded = Some(key);
             Ok::<_, KmsError>(cached)
         };
-        // One of those who miss the same key at once loads it; the others wait and share what it gets.
+        // Concurrent misses for the same key share a single load.
         let shared = cache.try_get_with(fingerprint, load).await;
         let cached = shared.map_err(|error| KmsError::clone(&error))?;
         match loaded.or_else(|| cached.copy()) {
             Some(key) => Ok(key),
-            // Evicted between the other's load and this look at it.
+            // Another caller loaded the key, but it has already been evicted.
             None => self.call_provider(wrapped, context).await,
         }
     }
 
-    /// Where no key outlives its time, the map itself lets none stay longer.
+    /// Without an outage TTL, the map's own expiry guarantees freshness.
     fn is_fresh(&self, cached: &CachedKey) -> bool {
         !self.bears_outages || cached.is_fresh(self.ttl)
     }
 
-    /// Has a key that has outlived its time unwrapped anew, or answers with it where nobody can do that.
+    /// Unwraps a stale key again, falling back to the cached copy if the provider is down.
     async fn renew(
         &self,
         cache: &Cache<Fingerprint, Arc<CachedKey>>,
@@ -183,7 +178,7 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
         if let Some(key) = renewed.and_then(|cached| cached.copy()) {
             return Ok(key);
         }
-        // Callers that waited while another asked share what that came to.
+        // Callers that waited on a failed renewal share its error.
         if let Some((_, error)) = failed.as_ref().filter(|(at, _)| *at >= asked_at) {
             return stale.instead_of(error.clone());
         }
@@ -195,7 +190,7 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
             Err(error) => {
                 *failed = Some((Instant::now(), error.clone()));
                 if !matches!(error, KmsError::Unavailable { .. }) {
-                    // A provider that says no is there to be asked.
+                    // The provider explicitly rejected the key, so it must not be served again.
                     cache.invalidate(&fingerprint).await;
                 }
                 stale.instead_of(error)
@@ -262,12 +257,12 @@ fn build_cache(config: CacheConfig) -> Cache<Fingerprint, Arc<CachedKey>> {
         .build()
 }
 
-/// Whether it tells that the provider gave no answer. Being throttled is one.
+/// Returns whether the error means that the provider is down. Throttling does not count.
 fn is_silence(error: &KmsError) -> bool {
     matches!(error, KmsError::Unavailable { outage, .. } if *outage != Outage::Throttled)
 }
 
-/// When the provider was last heard.
+/// Tracks when the provider last responded.
 #[derive(Default)]
 struct ProviderContact(Mutex<LastContact>);
 
@@ -290,7 +285,7 @@ impl ProviderContact {
         self.lock().reached_at.is_some_and(|at| at >= since)
     }
 
-    /// True once in an interval.
+    /// Returns `true` at most once per `PROBE_INTERVAL`.
     fn may_be_probed(&self) -> bool {
         let mut last = self.lock();
         let may = last.probed_at.is_none_or(|at| at.elapsed() >= PROBE_INTERVAL);
@@ -305,11 +300,11 @@ impl ProviderContact {
     }
 }
 
-/// A data key in the cache, until it is wiped.
+/// A cache entry whose key can be zeroized while the entry is still referenced.
 struct CachedKey {
     key: Mutex<Option<DataKey>>,
     unwrapped_at: Instant,
-    /// Held by the one who has it unwrapped anew: when that failed last, and why.
+    /// Serializes renewals, and holds the time and error of the last failed one.
     renewing: tokio::sync::Mutex<Option<(Instant, KmsError)>>,
 }
 
@@ -323,13 +318,13 @@ impl CachedKey {
         self.unwrapped_at.elapsed() < ttl
     }
 
-    /// This key, past its time, if `error` says that nobody can be asked for it.
+    /// Returns the stale key if `error` indicates an outage, or the error otherwise.
     fn instead_of(&self, error: KmsError) -> Result<DataKey, KmsError> {
         let key = if is_silence(&error) { self.copy() } else { None };
         key.ok_or(error)
     }
 
-    /// None once it is wiped.
+    /// Copies the key, or returns `None` if it has been zeroized.
     fn copy(&self) -> Option<DataKey> {
         let key = self.key.lock().unwrap_or_else(PoisonError::into_inner);
         key.as_ref().map(|key| DataKey::from_bytes(key.expose()))
@@ -340,11 +335,11 @@ impl CachedKey {
     }
 }
 
-/// What an entry is found by.
+/// The cache lookup key.
 type Fingerprint = [u64; 2];
 
-/// Makes fingerprints: two hashes, keyed with what only this process knows, so that nobody can look for two data keys that
-/// meet. That a wrong one opens nothing is the envelope's doing: it checks what it belongs to.
+/// Computes fingerprints from two randomly keyed hashes, so that an attacker cannot search for collisions. Even after a
+/// collision, the wrong key would fail envelope authentication.
 #[derive(Default)]
 struct Fingerprints([RandomState; 2]);
 

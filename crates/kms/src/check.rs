@@ -1,4 +1,4 @@
-//! Tries each thing that the vault asks of a key provider, for people who set one up.
+//! Diagnostics that exercise every key provider operation, to help operators validate their setup.
 
 use std::time::Duration;
 
@@ -7,27 +7,27 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::provider::{GeneratedDataKey, KeyProvider, KmsError, Outage};
 
-/// Longest time of one step: a cold start looks for region and credentials first.
+/// Timeout for one step, allowing for region and credential lookup on a cold start.
 const STEP_MAX: Duration = Duration::from_secs(10);
-/// Tries of one step, and the pause between them: what a vault gets by its patience is no fault.
+/// Transient errors are retried, as they would be by a running vault.
 const TRIES_MAX: u32 = 5;
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// One thing that was tried.
+/// The result of one diagnostic step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CheckStep {
     pub name: &'static str,
-    /// What AWS KMS asks for it.
+    /// The IAM permission that the step requires in AWS KMS.
     pub permission: &'static str,
-    /// Whether the vault can't do without; the rest is for re-wrapping alone.
+    /// `false` if the operation is needed only for rewrapping.
     pub required: bool,
-    /// What was found, or why it didn't work.
+    /// A description of the result, or the error.
     pub result: Result<String, KmsError>,
     pub took: Duration,
 }
 
-/// Makes a data key, unwraps it, makes sure that it isn't unwrapped for another place, and tries what re-wrapping
-/// takes. Stores nothing. What needs a data key is left out where none can be made.
+/// Generates and unwraps a data key, checks that a wrong context is rejected and tests rewrapping. Stores nothing. If
+/// key generation fails, the remaining steps are skipped.
 pub async fn check(provider: &dyn KeyProvider) -> Vec<CheckStep> {
     let context = EncryptionContext::for_probe();
     let (made, took) = step(|| provider.generate_data_key(&context)).await;
@@ -54,7 +54,7 @@ async fn unwrapped(
     required("unwrap it", "kms:Decrypt", found, took)
 }
 
-/// A provider that doesn't bind the encryption context would let a wrapped key be moved.
+/// A provider that ignores the encryption context would allow wrapped keys to be moved between secrets.
 async fn refused_elsewhere(provider: &dyn KeyProvider, made: &GeneratedDataKey) -> CheckStep {
     let elsewhere = EncryptionContext::for_integrity_key(&[0; 16]);
     let (unwrapped, took) = step(|| provider.unwrap_data_key(&made.wrapped, &elsewhere)).await;

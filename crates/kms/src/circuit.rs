@@ -1,8 +1,8 @@
-//! Whether it is worth calling at all.
+//! Circuit breaker for key provider calls.
 //!
-//! **Closed**: every call is made. After some attempts in a row that didn't get through it is **open**: no call is made, and
-//! callers are told so at once. After a pause one call is let through to see; if it gets an answer, whichever, the circuit is
-//! closed again, else the next pause is longer.
+//! While the circuit is closed, all calls are allowed. Several consecutive failures open it, and calls then fail
+//! immediately. After a delay, one probe is allowed. Any response closes the circuit, and another failure increases the
+//! delay.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -10,23 +10,22 @@ use std::time::Duration;
 use hyperion_vault_backoff::Backoff;
 use tokio::time::Instant;
 
-/// Attempts in a row that didn't get through, after which nobody calls.
+/// Number of consecutive failures that opens the circuit.
 const FAILURES_MAX: u32 = 5;
-/// What an attempt that ran out of time counts: it cost its caller more than one that was refused.
+/// A timeout counts as several failures because it delays the caller more than a refused connection.
 const TIMED_OUT_COUNTS: u32 = 3;
-/// Before one call is let through.
+/// Delay before each probe.
 const PAUSES: Backoff = Backoff::new(PAUSE_FIRST, PAUSE_MAX);
 const PAUSE_FIRST: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// How an attempt ended, as far as that matters here.
+/// The outcome of an attempt, as seen by the circuit breaker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AttemptOutcome {
-    /// An answer, even a no.
+    /// The provider responded, possibly with a rejection.
     Answered,
-    /// No answer.
+    /// The provider was unreachable or had an internal error.
     Unanswered,
-    /// No answer in time.
     TimedOut,
 }
 
@@ -41,9 +40,9 @@ struct State {
 
 struct Open {
     until: Instant,
-    /// Pauses since it opened, this one included.
+    /// Number of backoff periods since the circuit opened, including the current one.
     pauses: u32,
-    /// One call was let through and hasn't ended yet.
+    /// Whether a probe is in flight.
     probing: bool,
 }
 
@@ -54,7 +53,7 @@ pub(crate) struct CallPermit<'a> {
 }
 
 impl Circuit {
-    /// None when nobody is to call now.
+    /// Returns a permit, or `None` if the circuit is open and no probe is due.
     pub(crate) fn enter(&self) -> Option<CallPermit<'_>> {
         let mut state = self.lock();
         let probe = match &mut state.open {
@@ -77,7 +76,7 @@ impl Circuit {
     }
 }
 
-/// What the end of an attempt did to the circuit.
+/// A state transition caused by an attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CircuitChange {
     Open,
@@ -115,7 +114,7 @@ impl State {
     fn failed(&mut self, counts: u32, probe: bool) {
         self.failures = self.failures.saturating_add(counts);
         let pauses = match &self.open {
-            // Called before it was opened, and says nothing new.
+            // Ignore attempts that started before the circuit opened.
             Some(_) if !probe => return,
             Some(open) => open.pauses.saturating_add(1),
             None if self.failures < FAILURES_MAX => return,

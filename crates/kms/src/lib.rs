@@ -1,8 +1,8 @@
-//! Key management: the provider that holds the master key, and how data keys come from it.
+//! Key providers, which generate, unwrap and rewrap data keys under a master key.
 //!
-//! A [`KeyProvider`] makes data keys, unwraps and re-wraps them: [`AwsProvider`] under a key of AWS KMS,
-//! [`LocalProvider`] under a master key of this process. [`RetryingKeyProvider`] stands before any of them and bears with
-//! one that is slow, throttled or away; [`CachingKeyProvider`] before that remembers what it unwrapped for a while.
+//! [`AwsProvider`] implements [`KeyProvider`] with AWS KMS, and [`LocalProvider`] with an in-process master key.
+//! [`RetryingKeyProvider`] adds retries, timeouts and a circuit breaker to either. [`CachingKeyProvider`] is the
+//! outermost layer and caches unwrapped keys.
 
 mod aws;
 mod cache;

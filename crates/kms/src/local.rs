@@ -1,4 +1,4 @@
-//! Key management within this process, for development and for a node that has no service to turn to.
+//! An in-process key provider, for development and for deployments without a KMS.
 
 use std::sync::Arc;
 
@@ -14,13 +14,13 @@ use zeroize::Zeroizing;
 
 use crate::provider::{CurrentKey, GeneratedDataKey, KeyProvider, KmsError, Outage, WrappedDataKey};
 
-/// Padding may be there or not: tools differ, and the length tells enough.
+/// Padding is optional because not all tools emit it.
 const PADDING_OPTIONAL: GeneralPurposeConfig =
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);
 const STANDARD_BASE64: GeneralPurpose = GeneralPurpose::new(&STANDARD, PADDING_OPTIONAL);
 const URL_SAFE_BASE64: GeneralPurpose = GeneralPurpose::new(&URL_SAFE, PADDING_OPTIONAL);
 
-/// Why a text is not a master key. It is not repeated.
+/// An error parsing a master key. Never includes the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum MasterKeyError {
     #[error("is not base64")]
@@ -29,38 +29,34 @@ pub enum MasterKeyError {
     Length { bytes: usize },
 }
 
-/// Reads a master key: base64 (RFC 4648) of exactly 32 bytes, in the standard or the URL-safe alphabet, with or
-/// without padding, white space around it passed over (`openssl rand -base64 32` ends its line).
-///
-/// # Errors
-/// [`MasterKeyError`].
+/// Parses a base64-encoded (RFC 4648) 32-byte master key. Accepts the standard and URL-safe alphabets, optional padding
+/// and surrounding whitespace, such as the newline from `openssl rand -base64 32`.
 pub fn parse_master_key(text: &str) -> Result<MasterKey, MasterKeyError> {
     let text = text.trim();
     let base64 = if text.contains(['-', '_']) { URL_SAFE_BASE64 } else { STANDARD_BASE64 };
-    // Room for all from the start: growing would leave a copy of the key behind.
+    // Allocate up front. Reallocating would leave a copy of the key in freed memory.
     let mut bytes = Zeroizing::new(Vec::with_capacity(text.len()));
     base64.decode_vec(text, &mut bytes).map_err(|_| MasterKeyError::NotBase64)?;
     let key = <&[u8; KEY_BYTES]>::try_from(bytes.as_slice());
     key.map(MasterKey::from_bytes).map_err(|_| MasterKeyError::Length { bytes: bytes.len() })
 }
 
-/// Wraps data keys under a master key of its own.
+/// Wraps data keys under a master key held in memory.
 pub struct LocalProvider {
     master_key: MasterKey,
-    /// Those before it: they open what they wrapped, and wrap nothing new.
+    /// Earlier master keys, used only for unwrapping.
     previous: Vec<MasterKey>,
     entropy: Arc<dyn Entropy>,
 }
 
 impl LocalProvider {
-    /// Under the master key given, the same on every node of a cluster. What `previous` ones wrapped is opened too.
+    /// `master_key` must be the same on all nodes of a cluster. The `previous` keys are used only for unwrapping.
     #[must_use]
     pub fn new(master_key: MasterKey, previous: Vec<MasterKey>, entropy: Arc<dyn Entropy>) -> LocalProvider {
         LocalProvider { master_key, previous, entropy }
     }
 
-    /// Under a random master key that nobody keeps: what is sealed can't be opened after this process, nor by
-    /// another node.
+    /// Uses a random master key that is never stored. Data cannot be decrypted by other nodes or after a restart.
     #[must_use]
     pub fn ephemeral(entropy: Arc<dyn Entropy>) -> LocalProvider {
         let mut bytes = Zeroizing::new([0; KEY_BYTES]);
@@ -68,7 +64,7 @@ impl LocalProvider {
         LocalProvider::new(MasterKey::from_bytes(&bytes), Vec::new(), entropy)
     }
 
-    /// The id that data keys made here carry. It says nothing about the master key.
+    /// Returns the current master key's ID, which does not reveal the key.
     #[must_use]
     pub fn key_id(&self) -> &str {
         self.master_key.key_id()

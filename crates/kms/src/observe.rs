@@ -1,10 +1,10 @@
-//! What is told about each call to a key provider, for the metrics.
+//! Metrics hooks for key provider calls.
 
 use std::time::Duration;
 
 use crate::provider::{KmsError, Outage};
 
-/// What a key provider is asked.
+/// A key provider operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Operation {
     Generate,
@@ -14,7 +14,7 @@ pub enum Operation {
 }
 
 impl Operation {
-    /// What the metrics call it.
+    /// Returns the metric label value.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
@@ -26,7 +26,7 @@ impl Operation {
     }
 }
 
-/// How one call ended.
+/// The outcome of a provider call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum CallResult {
     Ok,
@@ -45,7 +45,7 @@ impl CallResult {
         }
     }
 
-    /// What the metrics call it.
+    /// Returns the metric label value.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
@@ -61,8 +61,8 @@ impl CallResult {
     }
 }
 
-/// Is told of every call.
+/// Receives a notification for every provider call attempt.
 pub trait KmsObserver: Send + Sync + 'static {
-    /// One attempt ended, or was not made because the circuit is open.
+    /// Called when an attempt finishes, or is rejected by the circuit breaker or concurrency limit.
     fn called(&self, operation: Operation, result: CallResult, took: Duration);
 }

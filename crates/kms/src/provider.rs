@@ -1,4 +1,4 @@
-//! The port to a key management service.
+//! The key provider interface.
 
 use std::sync::Arc;
 
@@ -6,31 +6,22 @@ use async_trait::async_trait;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_crypto::{DataKey, EncryptionContext};
 
-/// Makes, unwraps and re-wraps data keys under a master key that it alone holds.
+/// Generates, unwraps and rewraps data keys under a master key that never leaves the provider.
 #[async_trait]
 pub trait KeyProvider: Send + Sync + 'static {
-    /// A new random data key, in the clear and wrapped for `context`, under the current master key.
-    ///
-    /// # Errors
-    /// [`KmsError`].
+    /// Generates a random data key and wraps it under the current master key, bound to `context`.
     async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError>;
 
-    /// The data key that was wrapped for `context`. The master key is the one named in `wrapped`, whichever one
-    /// the provider would make new keys under.
-    ///
-    /// # Errors
-    /// [`KmsError`]. Never another key than the one that was wrapped.
+    /// Authenticates and decrypts a data key bound to `context`. Uses the master key named in `wrapped`, which need not
+    /// be the current one.
     async fn unwrap_data_key(
         &self,
         wrapped: &WrappedDataKey,
         context: &EncryptionContext,
     ) -> Result<DataKey, KmsError>;
 
-    /// The same data key, wrapped for the same `context` by the newest material of the current master key. It
-    /// doesn't leave the provider in the clear.
-    ///
-    /// # Errors
-    /// [`KmsError`].
+    /// Rewraps a data key under the latest version of the current master key, with the same `context`. The plaintext
+    /// key does not leave the provider.
     async fn rewrap_data_key(
         &self,
         wrapped: &WrappedDataKey,
@@ -43,84 +34,78 @@ pub trait KeyProvider: Send + Sync + 'static {
     /// [`KmsError`]. That rotations aren't told to this caller is none.
     async fn current_key(&self) -> Result<CurrentKey, KmsError>;
 
-    /// Whether keys can be made and unwrapped now.
-    ///
-    /// # Errors
-    /// [`KmsError`] says why not.
+    /// Checks that the provider can generate and unwrap keys.
     async fn health(&self) -> Result<(), KmsError>;
 
-    /// False from when calls are given up as not getting through, until one gets through again.
+    /// Returns `false` while the circuit breaker is open.
     fn is_reachable(&self) -> bool {
         true
     }
 
-    /// What a master key is asked for at, if that is another service than the current master key's: one of them can be
-    /// away while the other isn't.
+    /// Identifies the service that hosts a master key, if it differs from the current key's service. Services can fail
+    /// independently.
     fn other_service_of(&self, _key_id: &str) -> Option<String> {
         None
     }
 }
 
-/// A data key as it is stored.
+/// An encrypted data key in its stored form.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct WrappedDataKey {
-    /// The master key that wrapped it, in the provider's own words.
+    /// Provider-specific ID of the wrapping master key.
     pub key_id: String,
-    /// What only the provider can read.
+    /// Opaque ciphertext.
     pub bytes: Vec<u8>,
 }
 
-/// A new data key, in both its forms.
+/// A new data key in plaintext and wrapped form.
 pub struct GeneratedDataKey {
-    /// To seal with, once.
+    /// Use this for a single encryption.
     pub plaintext: DataKey,
-    /// To store.
+    /// Store this with the ciphertext.
     pub wrapped: WrappedDataKey,
 }
 
 /// The master key that new data keys are wrapped under.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CurrentKey {
-    /// As it stands in [`WrappedDataKey::key_id`] of a new data key.
+    /// Matches [`WrappedDataKey::key_id`] of newly generated keys.
     pub key_id: String,
-    /// When its material was last changed, by the provider's clock; absent when it never was, or can't be. An error where
-    /// rotations aren't told to this caller.
+    /// Time of the latest rotation on the provider's clock, or `None` if the key has never been rotated. An error if
+    /// the rotation history is not accessible.
     pub rotated_at: Result<Option<Timestamp>, KmsError>,
 }
 
-/// Why there is no data key, sorted by what can be done about it. `detail` is for the log: it names keys by
-/// their ids and holds no key material.
+/// A key provider error. `detail` is intended for logs and may contain key IDs, but never key material.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum KmsError {
-    /// Try again later.
+    /// A transient failure that can be retried.
     #[error("key management is unavailable ({outage}): {detail}")]
     Unavailable { outage: Outage, detail: String },
-    /// Denied, disabled, not found, or another master key: trying again changes nothing, the operator must.
+    /// Access was denied, or the master key is disabled, missing or wrong. Requires operator action.
     #[error("key management is misconfigured: {detail}")]
     Misconfigured { detail: String },
-    /// The master key is the right one and says that it did not wrap this, not for this context: what is stored
-    /// was altered or moved.
+    /// The wrapped key failed authentication, so the stored data was modified or moved to another context.
     #[error("wrapped data key is not authentic: {detail}")]
     Tampered { detail: String },
 }
 
-/// Why a provider can't be used for now.
+/// The cause of a transient provider failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Outage {
-    /// It was asked too much.
+    /// A rate or concurrency limit was exceeded.
     Throttled,
-    /// It didn't answer in time.
     TimedOut,
-    /// There was no connection to it.
+    /// The connection failed.
     Unreachable,
-    /// It answered that it failed itself.
+    /// The provider reported an internal error or sent an invalid response.
     Faulty,
-    /// It was not asked: lately it couldn't be reached.
+    /// The circuit breaker rejected the call after recent failures.
     CircuitOpen,
 }
 
 impl Outage {
-    /// What the log and the metrics call it.
+    /// Returns the name used in error messages.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {

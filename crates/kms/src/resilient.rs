@@ -1,8 +1,7 @@
-//! What stands before every key provider: retries, limits of time and number, and a circuit that opens while the
-//! provider can't be reached, or one for each of the services that it turns to.
+//! Retries, timeouts, a concurrency limit and per-service circuit breakers for key providers.
 //!
-//! Only what may go better is tried again: a provider that is throttled, out of time or down. A denied permission or
-//! an altered key is an answer.
+//! Only transient errors are retried: throttling, timeouts and outages. Permission and tampering errors are returned
+//! immediately.
 
 use std::collections::HashMap;
 use std::future::Future;
@@ -21,50 +20,50 @@ use crate::observe::{CallResult, KmsObserver, Operation};
 use crate::provider::{CurrentKey, GeneratedDataKey, KeyProvider, KmsError, Outage, WrappedDataKey};
 use crate::retry;
 
-/// Longest time of one attempt.
+/// Timeout for a single attempt.
 pub const ATTEMPT_MAX: Duration = Duration::from_secs(2);
-/// Longest time of one call with all of its attempts. Two calls, the most that one request makes one after the
-/// other, leave a client less than ten seconds without an answer.
+/// Timeout for a call, including retries. A request makes at most two sequential calls, so clients wait less than ten
+/// seconds.
 pub const CALL_MAX: Duration = Duration::from_secs(4);
-/// Until when an attempt of a call may begin. What runs out of time then had at least a second, and says something
-/// about the provider rather than about the time that was left.
+/// Latest start of an attempt, relative to the start of the call. Leaves each attempt at least one second, so that a
+/// timeout indicates a slow provider rather than an exhausted budget.
 const BEGIN_MAX: Duration = Duration::from_secs(3);
-/// Calls to the provider at once; more wait, within the time of their call.
+/// Maximum number of concurrent provider calls. Time spent queuing counts towards the call timeout.
 const CALLS_AT_ONCE_MAX: usize = 64;
-/// Services beside that of the current master key whose circuits are kept. AWS has some 40 regions.
+/// Maximum number of additional services with their own circuit breaker. AWS has about 40 regions.
 const SERVICES_MAX: usize = 64;
-/// How long a round trip vouches for the provider.
+/// How long a successful health check is cached.
 const HEALTHY_FOR: Duration = Duration::from_secs(30);
-/// How long a failed one is repeated instead of making another.
+/// How long a failed health check is cached.
 const UNHEALTHY_FOR: Duration = Duration::from_secs(5);
 
-/// How patient to be.
+/// The retry policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ResilientConfig {
-    /// How often a call that didn't get through is made again; zero: never.
+    /// Maximum number of retries after transient failures. Zero disables retries.
     pub retries_max: u32,
 }
 
-/// A key provider that is called with patience, but not with more than a client has.
+/// A key provider wrapper that retries transient failures within a deadline.
 pub struct RetryingKeyProvider<P> {
     provider: P,
     config: ResilientConfig,
     entropy: Arc<dyn Entropy>,
     observer: Arc<dyn KmsObserver>,
-    /// Of the current master key.
+    /// The service that hosts the current master key.
     service: Arc<Service>,
-    /// Of the others that some data keys need.
+    /// Services that host other master keys.
     others: std::sync::Mutex<HashMap<String, Arc<Service>>>,
     slots: Semaphore,
-    /// The last round trip, when it ended and how.
+    /// Time and result of the last health check.
     last_trip: Mutex<Option<(Instant, Result<(), KmsError>)>>,
 }
 
-/// Something that is there or away as a whole.
+/// Circuit breaker state for one failure domain, such as an AWS region.
 #[derive(Default)]
 struct Service {
     circuit: Circuit,
-    /// What the circuit was last opened by.
+    /// The error that last opened the circuit.
     opened_by: std::sync::Mutex<String>,
 }
 
@@ -109,7 +108,7 @@ impl<P: KeyProvider> RetryingKeyProvider<P> {
         }
     }
 
-    /// What is asked for a master key.
+    /// Returns the service that hosts `key_id`.
     fn service_of(&self, key_id: &str) -> Arc<Service> {
         let Some(other) = self.provider.other_service_of(key_id) else { return Arc::clone(&self.service) };
         let mut others = self.others.lock().unwrap_or_else(PoisonError::into_inner);
@@ -119,7 +118,8 @@ impl<P: KeyProvider> RetryingKeyProvider<P> {
         Arc::clone(others.entry(other).or_default())
     }
 
-    /// The first answer, or what the last attempt came to that time and number of retries allow.
+    /// Retries transient failures until the retry limit or deadline is reached or the circuit opens. Returns the last
+    /// attempt's result.
     async fn call<T, Calling>(
         &self,
         service: &Service,
@@ -145,7 +145,7 @@ impl<P: KeyProvider> RetryingKeyProvider<P> {
         }
     }
 
-    /// One attempt of the call that was begun then.
+    /// Makes one attempt within the call's remaining time.
     async fn attempt<T, Calling>(
         &self,
         service: &Service,
@@ -194,7 +194,7 @@ impl<P: KeyProvider> RetryingKeyProvider<P> {
     }
 }
 
-/// It is this process that asks for too much.
+/// Reports the local concurrency limit as throttling.
 fn crowded() -> KmsError {
     let detail = format!("{CALLS_AT_ONCE_MAX} calls at once left no place for this one");
     KmsError::Unavailable { outage: Outage::Throttled, detail }
@@ -247,7 +247,7 @@ impl<P: KeyProvider> KeyProvider for RetryingKeyProvider<P> {
         self.call(&self.service, Operation::CurrentKey, || self.provider.current_key()).await
     }
 
-    /// Fine when a key could be made and unwrapped lately; else tries, once for all callers.
+    /// Generates and unwraps a key. The result is cached and shared between callers.
     async fn health(&self) -> Result<(), KmsError> {
         let mut last = self.last_trip.lock().await;
         match &*last {

@@ -1,4 +1,4 @@
-//! How long to wait before a call is tried again.
+//! Retry delays with exponential backoff and jitter.
 
 use std::time::Duration;
 
@@ -7,15 +7,14 @@ use hyperion_vault_core::ports::Entropy;
 
 use crate::provider::Outage;
 
-/// Longest pause of all.
 const LONGEST: Duration = Duration::from_secs(2);
-/// After calls that didn't get through. The first five attempts fit into a second.
+/// Backoff for outages. The first five attempts fit within one second.
 const BOUNDS: Backoff = Backoff::new(Duration::from_millis(50), LONGEST);
-/// After a throttled one: it got through, and has to come at another time.
+/// Throttled calls back off for longer to reduce load.
 const BOUNDS_THROTTLED: Backoff = Backoff::new(Duration::from_millis(200), LONGEST);
 
-/// A pause after the `failures`th failed attempt, from 1: at random up to a bound that doubles with each ("full
-/// jitter"), so that calls that failed together don't come back together.
+/// Returns a random delay up to a bound that doubles with each failure ("full jitter"), so that concurrent callers do
+/// not retry in lockstep. `failures` starts at 1.
 pub(crate) fn pause(outage: Outage, failures: u32, entropy: &dyn Entropy) -> Duration {
     let bounds = if outage == Outage::Throttled { BOUNDS_THROTTLED } else { BOUNDS };
     let mut random = [0; 4];

@@ -1,4 +1,4 @@
-//! Where rotations apply new passwords: the port to a database whose role has the password of a secret.
+//! Rotation targets: databases whose role passwords are updated when a secret is rotated.
 
 use async_trait::async_trait;
 use hyperion_vault_core::rotation::RotationFault;
@@ -13,32 +13,30 @@ pub struct Login {
     pub password: Plaintext,
 }
 
-/// Whether the database lets a role log in with a password.
+/// The result of verifying a password by logging in with it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Proof {
-    /// It is the role's password.
+    /// The password is correct.
     Accepted,
-    /// It is not.
+    /// The password is incorrect.
     Refused,
 }
 
-/// Why a target could not be asked, or said no.
+/// A failure to reach a target database, or an error returned by it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}: {detail}", fault.message())]
 pub struct DatabaseError {
     pub fault: RotationFault,
-    /// For the log: which host, and the database's code of the error. Never what a statement or an answer held.
+    /// Details for the log, such as the host and SQLSTATE. Never includes statement or response text.
     pub detail: String,
 }
 
-/// Databases that hold the passwords of secrets.
+/// Sets and verifies role passwords in a database.
 #[async_trait]
 pub trait CredentialTarget: Send + Sync + 'static {
-    /// Sets the password of `role`. Whether it did is not known after an error: ask [`CredentialTarget::prove`].
-    /// Dropped, it may still do so. Bounded in time.
+    /// Sets the password of `role`, subject to a timeout.
     ///
-    /// # Errors
-    /// [`DatabaseError`].
+    /// The change may still take effect if this fails or is cancelled. Use [`CredentialTarget::prove`] to check.
     async fn apply(
         &self,
         target: &Target,
@@ -47,10 +45,8 @@ pub trait CredentialTarget: Send + Sync + 'static {
         new_password: &Plaintext,
     ) -> Result<(), DatabaseError>;
 
-    /// Whether `role` can log in with `password`. Bounded in time.
-    ///
-    /// # Errors
-    /// [`DatabaseError`] when that can't be told.
+    /// Checks whether `password` is correct for `role`, subject to a timeout. Returns an error if the result is
+    /// inconclusive.
     async fn prove(
         &self,
         target: &Target,

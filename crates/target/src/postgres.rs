@@ -1,25 +1,34 @@
-//! Passwords of PostgreSQL's roles.
+//! Password rotation for PostgreSQL roles.
 //!
-//! **Where a password can be seen.** `postgres` sends a SCRAM-SHA-256 verifier: that, and no password, may stand in the
-//! server's log, in `pg_stat_activity` and in `pg_stat_statements`. `pg_replica` sends the password as a parameter of
-//! its function. Parameters are logged with the statements that `log_statement = all`, `log_min_duration_statement` and
-//! their like ask for. Where they would be, the vault sets `log_parameter_max_length = 0` for its session, and where it
-//! isn't permitted that, it refuses: let a superuser `ALTER ROLE <login> SET log_parameter_max_length = 0`, or, since
-//! version 15, `GRANT SET ON PARAMETER log_parameter_max_length TO <login>`. What the function itself makes of the
-//! password can't be prevented from here: a statement with it that fails within the function is logged as the error's
-//! context, `auto_explain.log_nested_statements` shows it, and so does `pg_stat_statements.track = all`.
+//! # Password exposure
 //!
-//! **In memory.** The client library holds copies of passwords that it doesn't wipe when it frees them.
+//! The `postgres` target sends a SCRAM-SHA-256 verifier, so only the verifier can appear in the server log,
+//! `pg_stat_activity` or `pg_stat_statements`.
 //!
-//! **Ways to log in.** SCRAM, by which the server shows that it knows the password too, bound to its certificate where it can
-//! be. By `md5` to change a password; to prove one only where the database's function may have stored it so, since a server
-//! that doesn't know the password could say yes. By `password` only where the server's certificate was verified. A server that
-//! lets the account in without a password (`trust`, `peer`, `cert`) is refused: it would take any password for the right one.
+//! The `pg_replica` target passes the password as a function parameter, which settings such as `log_statement = all`
+//! and `log_min_duration_statement` would log. In that case the vault sets `log_parameter_max_length = 0` for its
+//! transaction, and aborts the change if it lacks permission. A superuser can fix this with `ALTER ROLE <login> SET
+//! log_parameter_max_length = 0` or, since version 15, `GRANT SET ON PARAMETER log_parameter_max_length TO <login>`.
 //!
-//! **Proofs.** A server that lets the role in has said that the password is right, whatever it says next: that the role
-//! may not log in, has no right to connect to the database, or that there is no room. Before that, "password
-//! authentication failed" (28P01) is the one refusal of a password, and is said as well of roles that don't exist, have
-//! no password or have expired. That `pg_hba.conf` has no place for the role (28000) says nothing of its password.
+//! The vault cannot control how the function uses the password. A nested statement that contains it is exposed in the
+//! error context if it fails, and by `auto_explain.log_nested_statements` and `pg_stat_statements.track = all`.
+//!
+//! The client library does not zeroize its copies of passwords.
+//!
+//! # Authentication methods
+//!
+//! SCRAM provides mutual authentication and uses channel binding when available. `md5` is allowed for changing a
+//! password. Because it does not authenticate the server, it is allowed for verification only if the database function
+//! may have stored an MD5 hash or the server certificate was verified. Cleartext `password` authentication requires a
+//! verified certificate. Passwordless methods (`trust`, `peer`, `cert`) are rejected because any password would appear
+//! correct.
+//!
+//! # Password verification
+//!
+//! Successful authentication confirms the password, even if the server then rejects the session because of a missing
+//! LOGIN or CONNECT privilege or a connection limit. Only "password authentication failed" (28P01) indicates a wrong
+//! password. The server also returns it for roles that do not exist, have no password or have expired. A missing
+//! `pg_hba.conf` entry (28000) is inconclusive.
 
 mod certificate;
 mod change;
@@ -53,14 +62,14 @@ use super::{CredentialTarget, DatabaseError, Login, Proof};
 
 pub use self::tls::AuthoritiesError;
 
-/// Longest wait for one host until it has let the account in and said what it is. All are asked at once.
+/// Per-host timeout for connecting, authenticating and querying recovery status. Hosts are probed concurrently.
 const CONNECT_SECONDS_MAX: u64 = 3;
-/// Longest that a server works on one statement.
+/// Server-side statement timeout.
 const STATEMENT_SECONDS_MAX: u64 = 5;
-/// Longest that applying takes, or proving, finding the primary included.
+/// Overall timeout for setting or verifying a password, including primary discovery.
 pub const TARGET_SECONDS_MAX: u64 = 10;
 
-/// PostgreSQL, of all versions that have SCRAM: 10 and later.
+/// Rotation target for PostgreSQL 10 and later (the versions that support SCRAM).
 pub struct PostgresTarget {
     entropy: Arc<dyn Entropy>,
     tls: TlsModes,
@@ -143,7 +152,7 @@ impl CredentialTarget for PostgresTarget {
     }
 }
 
-/// PostgreSQL takes an empty password for none, and keeps passwords as C has its strings.
+/// Rejects empty passwords, which PostgreSQL treats as unset, and NUL bytes, which C strings cannot contain.
 fn usable(password: &Plaintext) -> Result<&[u8], PostgresError> {
     if password.is_empty() || password.expose().contains(&0) {
         Err(PostgresError::PasswordUnusable)

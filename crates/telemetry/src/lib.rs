@@ -1,6 +1,6 @@
-//! How the process tells of itself: its log, its metrics, its traces. A leaf: every room may use it, and it knows none.
+//! Logging, metrics and tracing support shared by the other crates.
 //!
-//! Nothing here takes a secret, nor the name of one for a label.
+//! Secret values must never be passed to this crate, and secret names must never be used as labels.
 
 pub mod log_format;
 pub mod metrics;

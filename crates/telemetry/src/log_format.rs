@@ -1,4 +1,4 @@
-//! Lines of the log that are about a request, with its id.
+//! Adds the current request ID to log lines.
 
 use std::fmt;
 
@@ -9,7 +9,7 @@ use tracing_subscriber::registry::LookupSpan;
 
 use crate::request_id::write_current;
 
-/// A line of text with the id at its end, or a JSON object with the id as its first member.
+/// An event formatter that appends the request ID to text lines, or inserts it as the first field of JSON lines.
 #[derive(Debug)]
 pub struct WithRequestId<E>(pub E);
 
@@ -64,7 +64,7 @@ mod tests {
         }
     }
 
-    /// What is logged outside of a request and in one.
+    /// Logs one event outside a request and one inside, and returns the output.
     async fn lines(layer: impl FnOnce(Log) -> Box<dyn Layer<Registry> + Send + Sync>) -> Vec<String> {
         let log = Log::default();
         let _guard = tracing::subscriber::set_default(Registry::default().with(layer(log.clone())));

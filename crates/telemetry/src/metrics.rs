@@ -1,4 +1,4 @@
-//! Metrics, in the text format of OpenMetrics. No name of a secret, role or token is ever a label.
+//! Metrics in the OpenMetrics text format. Labels never contain secret, role or token names.
 
 mod process;
 
@@ -18,13 +18,13 @@ use prometheus_client::registry::Registry;
 /// Upper bounds of the buckets of request times, in seconds.
 const REQUEST_SECONDS: [f64; 11] = [0.000_1, 0.000_3, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.1, 0.5, 2.5, 10.0];
 
-/// Results.
+/// Values of the `result` label.
 const TAKEN: &str = "taken";
 const DONE: &str = "done";
 const FAILED: &str = "failed";
 const COMPLETE: &str = "complete";
 const INCOMPLETE: &str = "incomplete";
-/// What an endpoint answers when it is not up to the caller: locked out, a fault, something that is away.
+/// Statuses that operators are likely to alert on: lockout, internal error and service unavailable.
 const STATUSES_OF_TROUBLE: [u16; 3] = [429, 500, 503];
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -49,23 +49,23 @@ struct FaultLabels {
     fault: &'static str,
 }
 
-/// A figure that some part of the node keeps for itself.
+/// The value of a metric that is maintained by another component.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MetricValue {
-    /// It only grows; its name gets `_total`.
+    /// A monotonic count. Exported with the `_total` suffix.
     Counter(u64),
-    /// A time that only grows, shown in seconds; its name gets `_total`.
+    /// A cumulative duration. Exported in seconds with the `_total` suffix.
     Seconds(Duration),
     Gauge(i64),
-    /// A point in time that doesn't come.
+    /// The time of an event that will never occur. Exported as an infinite gauge.
     Never,
 }
 
-/// Where a figure is read from when the metrics are.
+/// A metric whose value is read from a callback on each scrape.
 pub struct ObservedMetric {
     pub name: &'static str,
     pub help: &'static str,
-    /// Absent while it isn't known; it is left out then.
+    /// Returns `None` if the value is unknown, which omits the metric from the scrape.
     pub read: Box<dyn Fn() -> Option<MetricValue> + Send + Sync>,
 }
 
@@ -75,7 +75,7 @@ impl fmt::Debug for ObservedMetric {
     }
 }
 
-/// What this node counts.
+/// The node's metrics registry.
 pub struct Metrics {
     registry: Registry,
     process: Registry,
@@ -91,7 +91,7 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// With what the other parts count beside it.
+    /// Registers the built-in metrics and the callback metrics in `readings`.
     #[must_use]
     pub fn new(readings: Vec<ObservedMetric>) -> Metrics {
         let mut metrics = Metrics {
@@ -135,8 +135,8 @@ impl Metrics {
         metrics
     }
 
-    /// What somebody may want to hear of is there from the start: to an alarm, a counter that appears with its first event
-    /// didn't grow.
+    /// Initializes labelled counters to zero. Rate-based alerts would miss the first event of a series that starts at
+    /// 1.
     fn begin_at_zero(&self) {
         let of_results = [
             (&self.backups, [TAKEN, FAILED]),
@@ -150,7 +150,7 @@ impl Metrics {
         }
     }
 
-    /// These endpoints will be asked: by their names, and the status that each answers when all goes well.
+    /// Initializes the request counters to zero, given each endpoint's name and success status.
     pub fn expect_requests(&self, endpoints: impl IntoIterator<Item = (&'static str, u16)>) {
         for (endpoint, success) in endpoints {
             for status in STATUSES_OF_TROUBLE.into_iter().chain([success]) {
@@ -159,60 +159,59 @@ impl Metrics {
         }
     }
 
-    /// Shows what another part counts beside the rest.
+    /// Registers additional metrics from another component.
     #[must_use]
     pub fn with(mut self, register: impl FnOnce(&mut Registry)) -> Metrics {
         register(&mut self.registry);
         self
     }
 
-    /// One request was answered; without an endpoint when it named none that there is.
+    /// Records a completed request. `endpoint` is `None` if no route matched.
     pub fn request(&self, endpoint: Option<&'static str>, status: u16, took: Duration) {
         let endpoint = endpoint.unwrap_or("none");
         self.requests.get_or_create(&RequestLabels { endpoint, status: status.into() }).inc();
         self.seconds.get_or_create(&EndpointLabel { endpoint }).observe(took.as_secs_f64());
     }
 
-    /// One request was refused because its record could not be written.
+    /// Counts a request that was rejected because its audit record could not be written.
     pub fn unrecorded(&self) {
         self.unrecorded.inc();
     }
 
-    /// One scheduled rotation was tried.
+    /// Records the result of a scheduled rotation.
     pub fn rotation(&self, done: bool) {
         let result = if done { DONE } else { FAILED };
         self.rotations.get_or_create(&ResultLabel { result }).inc();
     }
 
-    /// One attempt to rotate failed. `target` is the type of its target.
+    /// Counts a failed rotation attempt. `target` is the target type.
     pub fn rotation_fault(&self, target: &'static str, fault: &'static str) {
         self.rotation_faults.get_or_create(&FaultLabels { target, fault }).inc();
     }
 
-    /// Versions were removed after their grace.
+    /// Counts versions removed after their grace period.
     pub fn expired(&self, versions: u64) {
         self.expired.inc_by(versions);
     }
 
-    /// This node ended a pass of re-wrapping.
+    /// Records the result of a rewrap pass on this node.
     pub fn rewrap_pass(&self, complete: bool) {
         let result = if complete { COMPLETE } else { INCOMPLETE };
         self.rewrap_passes.get_or_create(&ResultLabel { result }).inc();
     }
 
-    /// A scheduled backup was taken, or not.
+    /// Records the result of a scheduled backup.
     pub fn backup_ended(&self, taken: bool) {
         let result = if taken { TAKEN } else { FAILED };
         self.backups.get_or_create(&ResultLabel { result }).inc();
     }
 
-    /// A client is let in no more for a while.
+    /// Counts a client lockout.
     pub fn lockout(&self) {
         self.lockouts.inc();
     }
 
-    /// # Errors
-    /// None in practice: a text takes what is written to it.
+    /// Renders all metrics as text. Does not fail in practice, since it writes to a `String`.
     pub fn encode(&self) -> Result<String, fmt::Error> {
         let mut text = String::new();
         encode_registry(&mut text, &self.registry)

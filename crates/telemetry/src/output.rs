@@ -1,8 +1,8 @@
-//! Lines for standard error and standard output, written by a thread of their own: a collector that stops reading holds up
-//! nothing. What can't be written in time is counted and left out.
+//! Non-blocking line output for stderr and stdout. A background thread does the writing, so a stalled log collector
+//! cannot block the server. Lines that overflow the buffer are dropped and counted.
 //!
-//! `tracing-appender` has a writer of this kind. It isn't used because at the end of a process whose lines nobody reads it
-//! complains on standard output, and hangs there.
+//! `tracing-appender` offers a similar writer, but if the reader is stalled at exit, it prints a warning to stdout and
+//! blocks on that write.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -12,17 +12,17 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-/// Bytes that may wait to be written, and as many again may be under way.
+/// Buffer capacity. The writer thread may hold the same amount again in flight.
 const WAITING_BYTES_MAX: usize = 1 << 20;
-/// Pause before a stream that takes nothing now, and says so, is tried again.
+/// Delay before retrying a write that returned `WouldBlock`.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
-/// How long the last lines of a process are waited for.
+/// Maximum time to wait for buffered lines at exit.
 const LAST_LINES_WITHIN: Duration = Duration::from_secs(1);
 
 /// Standard error, once a thread writes it.
 static STANDARD_ERROR: OnceLock<LineWriter> = OnceLock::new();
 
-/// A stream that takes lines at once. What waits when it is dropped is still written, for as long as the process lives.
+/// A non-blocking line writer. After it is dropped, its thread keeps draining the buffer unless the process exits.
 pub struct LineWriter(Arc<Shared>);
 
 #[derive(Default)]
@@ -41,10 +41,7 @@ struct State {
 }
 
 impl LineWriter {
-    /// Writes to `stream`, on a thread of this name.
-    ///
-    /// # Errors
-    /// When the operating system gives no thread.
+    /// Spawns a thread named `thread_name` that writes to `stream`.
     pub fn start(thread_name: &str, stream: OwnedFd) -> io::Result<LineWriter> {
         let shared = Arc::new(Shared::default());
         let own = Arc::clone(&shared);
@@ -54,7 +51,7 @@ impl LineWriter {
         Ok(LineWriter(shared))
     }
 
-    /// Has whole lines written, or counts them when too much waits.
+    /// Queues complete lines, or drops and counts them if the buffer is full.
     pub fn put(&self, lines: &[u8]) {
         let mut state = self.0.state();
         let is_full = !state.waiting.is_empty() && state.waiting.len() + lines.len() > WAITING_BYTES_MAX;
@@ -69,14 +66,14 @@ impl LineWriter {
         }
     }
 
-    /// Waits until everything is written, and says whether it is.
+    /// Waits for all queued lines to be written. Returns `false` on timeout.
     pub fn flush(&self, within: Duration) -> bool {
         let is_busy = |state: &mut State| !state.waiting.is_empty() || state.is_writing;
         let waited = self.0.written.wait_timeout_while(self.0.state(), within, is_busy);
         !waited.unwrap_or_else(PoisonError::into_inner).1.timed_out()
     }
 
-    /// Lines that were left out.
+    /// Returns the number of lines lost to a full buffer or a write error.
     #[must_use]
     pub fn lines_dropped(&self) -> u64 {
         self.0.lines_dropped.load(Ordering::Relaxed)
@@ -90,7 +87,7 @@ impl Drop for LineWriter {
     }
 }
 
-/// One call for whole lines, as loggers make it.
+/// Each `write` call must contain complete lines.
 impl Write for &LineWriter {
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
         self.put(lines);
@@ -104,11 +101,11 @@ impl Write for &LineWriter {
 
 impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
-        // Nothing that holds the lock can panic half way.
+        // Ignoring poisoning is safe because no critical section can panic mid-update.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Until nobody has anything to write any more.
+    /// Writes queued lines until the writer is dropped and the buffer is empty.
     fn write_all(&self, stream: &File) {
         while let Some(lines) = self.next() {
             if let Err(unwritten) = write_whole(stream, &lines) {
@@ -137,10 +134,8 @@ impl Shared {
     }
 }
 
-/// Past what a stream doesn't block for, which one that is shared with another program may be set to.
-///
-/// # Errors
-/// What was not written, where the stream fails.
+/// Writes all of `lines`, retrying on `WouldBlock` because another process may have made a shared stream non-blocking.
+/// On failure, returns the unwritten bytes.
 #[expect(clippy::disallowed_methods, reason = "a thread of its own, and no work for the runtime")]
 fn write_whole<'a>(mut stream: &File, mut lines: &'a [u8]) -> Result<(), &'a [u8]> {
     while !lines.is_empty() {
@@ -155,31 +150,28 @@ fn write_whole<'a>(mut stream: &File, mut lines: &'a [u8]) -> Result<(), &'a [u8
     Ok(())
 }
 
-/// The process writes standard error by a thread from now on, until this is dropped at its end.
+/// Guard for the background stderr writer. Flushes the log on drop.
 #[derive(Debug)]
 pub struct StderrThread(());
 
 impl StderrThread {
-    /// Once in a process.
-    ///
-    /// # Errors
-    /// When the operating system gives no thread.
+    /// Starts the writer thread. Call this once per process.
     pub fn start() -> io::Result<StderrThread> {
         let stream = io::stderr().as_fd().try_clone_to_owned()?;
-        // Where there is one already, the second ends at once.
+        // If a writer is already installed, the new one is dropped and its thread exits.
         let _ = STANDARD_ERROR.set(LineWriter::start("standard-error", stream)?);
         Ok(StderrThread(()))
     }
 }
 
 impl Drop for StderrThread {
-    /// Also when a panic ends the process.
+    /// Also flushes while unwinding from a panic.
     fn drop(&mut self) {
         flush_log();
     }
 }
 
-/// Where the log goes: standard error, by its thread once there is one.
+/// Writes log output to stderr, through the background thread if it has been started.
 #[derive(Debug, Clone, Copy)]
 pub struct LogWriter;
 
@@ -196,20 +188,20 @@ impl Write for LogWriter {
     }
 }
 
-/// Says a line on standard error, behind what was logged before.
+/// Writes a line to stderr, after any queued log output.
 pub fn say(line: &str) {
-    // A closed one is nobody to complain to.
+    // If stderr is closed, there is nowhere to report the error.
     let _ = LogWriter.write_all(format!("{line}\n").as_bytes());
 }
 
-/// Gives the last lines of a process time to be written.
+/// Waits briefly for queued log lines to be written before exit.
 pub fn flush_log() {
     if let Some(output) = STANDARD_ERROR.get() {
         output.flush(LAST_LINES_WITHIN);
     }
 }
 
-/// Lines of the log that were left out.
+/// Returns the number of dropped log lines.
 #[must_use]
 pub fn log_lines_dropped() -> u64 {
     STANDARD_ERROR.get().map_or(0, LineWriter::lines_dropped)
@@ -224,7 +216,7 @@ mod tests {
 
     const LINE: &[u8] = b"0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcde\n";
 
-    /// The log was written by the thread that had something to say: once a pipe was full, every request hung.
+    /// Regression test: logging was synchronous, so a full pipe blocked every request.
     #[test]
     fn who_does_not_read_holds_up_nobody_and_finds_whole_lines_later() {
         let (mut reader, writer) = io::pipe().unwrap();

@@ -1,5 +1,5 @@
-//! Names for operations: 16 random bytes in hex. What is logged while one is worked on has its name; a span for each
-//! request would say the same and take a tenth of a read's time.
+//! Request IDs: 16 random bytes, hex-encoded. A task-local variable attaches the ID to log lines, because a span per
+//! request would cost about 10% of read latency.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -8,14 +8,14 @@ use hyperion_vault_core::ports::Entropy;
 use tokio::task::futures::TaskLocalFuture;
 
 const ID_BYTES: usize = 16;
-/// Ids that are drawn at once: the operating system is asked once for all of them.
+/// Number of IDs generated per call to the OS random number generator.
 const DRAWN_AT_ONCE: usize = 64;
 
 tokio::task_local! {
     static CURRENT: String;
 }
 
-/// Makes request ids.
+/// Generates request IDs.
 #[derive(Clone)]
 pub struct RequestIds {
     entropy: Arc<dyn Entropy>,
@@ -28,7 +28,7 @@ impl RequestIds {
         RequestIds { entropy, drawn: Arc::default() }
     }
 
-    /// A new one; no two are the same.
+    /// Returns a new random ID.
     #[must_use]
     pub fn next(&self) -> String {
         let mut drawn = self.drawn.lock().unwrap_or_else(PoisonError::into_inner);
@@ -43,12 +43,12 @@ impl RequestIds {
     }
 }
 
-/// Has everything that is logged by `work` say that it is about this request.
+/// Runs `work` with `id` attached to all of its log output.
 pub fn in_request<F: Future>(id: String, work: F) -> TaskLocalFuture<String, F> {
     CURRENT.scope(id, work)
 }
 
-/// What `write` makes of the id of the request that is being worked on here; nothing when none is.
+/// Calls `write` with the current request ID. Does nothing outside a request.
 pub(crate) fn write_current(write: impl FnOnce(&str) -> fmt::Result) -> fmt::Result {
     CURRENT.try_with(|id| write(id)).unwrap_or(Ok(()))
 }
@@ -60,7 +60,7 @@ mod tests {
 
     use super::*;
 
-    /// Gives no eight bytes twice.
+    /// Deterministic entropy source that never repeats an 8-byte block.
     #[derive(Default)]
     struct Counter(AtomicU64);
 

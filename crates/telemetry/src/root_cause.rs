@@ -1,8 +1,8 @@
-//! What an error came from. HTTP clients say no more than that something went wrong, and have the reason below that.
+//! Finds the root cause of an error. HTTP clients often wrap the useful message in a generic error.
 
 use std::error::Error;
 
-/// The last of an error's causes, or the error itself.
+/// Returns the last error in the source chain, or `error` itself if it has no source.
 #[must_use]
 pub fn root_cause<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
     let mut cause = error;

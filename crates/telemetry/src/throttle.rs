@@ -1,21 +1,21 @@
-//! What the log was told lately, so that what goes wrong with every request alike is one line now and then.
+//! Rate limiting for repeated log messages.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// A reason is logged at most once in this time.
+/// Each reason is logged at most once per interval.
 const SAID_AGAIN_AFTER: Duration = Duration::from_secs(60);
-/// Reasons logged within that time. More of them say no more.
+/// Maximum number of distinct reasons per interval. Further reasons are suppressed.
 const REASONS_MAX: usize = 16;
 
-/// What was said lately.
+/// Tracks recently logged reasons.
 #[derive(Default)]
 pub struct LogThrottle(Mutex<Vec<(String, Instant)>>);
 
 impl LogThrottle {
-    /// Whether `reason` is to be logged: it wasn't lately.
+    /// Returns whether `reason` should be logged now, and records it if so.
     pub fn allows(&self, reason: &str) -> bool {
         let mut throttle = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         throttle.retain(|(_, at)| at.elapsed() < SAID_AGAIN_AFTER);

@@ -1,7 +1,6 @@
-//! Traces: what each request waited for, exported by OTLP (feature `otlp`).
+//! Request tracing with OTLP export (feature `otlp`).
 //!
-//! A step is a span of level DEBUG in this project's crates. Nothing is a field of one that could be a secret, or the name
-//! of one.
+//! Only DEBUG-level spans from this project's crates are exported. Span fields must not contain secret values or names.
 
 #[cfg(feature = "otlp")]
 mod export;
@@ -18,7 +17,7 @@ pub use export::join_caller;
 #[cfg(not(feature = "otlp"))]
 pub use none::join_caller;
 
-/// Why no traces can be exported.
+/// An error starting the trace exporter.
 #[derive(Debug, thiserror::Error)]
 #[error("VAULT_OTLP_ENDPOINT: {0}")]
 pub struct TracesError(String);

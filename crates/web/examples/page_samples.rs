@@ -1,5 +1,5 @@
-//! Writes each screen with sample content below `target/page`, and the assets beside them, to be looked at:
-//! `python3 -m http.server --directory target/page` serves them at the addresses that they refer to.
+//! Renders every sample page to `target/page`, along with the assets. View them with
+//! `python3 -m http.server --directory target/page`.
 
 #[path = "../tests/samples/mod.rs"]
 mod samples;

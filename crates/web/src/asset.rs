@@ -1,19 +1,19 @@
-//! The files that pages refer to: the style, the icons, the scripts. All of them are in the binary.
+//! The stylesheet, icons and scripts embedded in the binary.
 
 use std::sync::LazyLock;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-/// A file, under a name that has a hash of its content in it.
+/// A static file whose name includes a hash of its content.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Asset {
-    /// From the root of the server.
+    /// Absolute URL path.
     pub path: String,
     pub content_type: &'static str,
     pub bytes: &'static [u8],
 }
 
-/// A name stands for one content for ever.
+/// Asset names change with their content, so assets can be cached indefinitely.
 pub const CACHE_CONTROL: &str = "public, max-age=31536000, immutable";
 
 struct Assets {
@@ -21,8 +21,8 @@ struct Assets {
     icons: Asset,
     mark: Asset,
     page: Asset,
-    /// <https://htmx.org>, version 2.0.11, as npm has it (`dist/htmx.min.js`), under the Zero-Clause BSD licence that
-    /// lies beside it.
+    /// `dist/htmx.min.js` from the npm package of <https://htmx.org> 2.0.11. Its Zero-Clause BSD licence is in
+    /// `assets/`.
     htmx: Asset,
 }
 
@@ -38,18 +38,17 @@ static ASSETS: LazyLock<Assets> = LazyLock::new(|| Assets {
 });
 
 fn named(stem: &str, extension: &str, content_type: &'static str, bytes: &'static [u8]) -> Asset {
-    // 32 bits tell the builds of one file apart, and stand in a page a hundred times.
+    // 32 bits are enough for cache busting, and the icon URL can appear a hundred times in one page.
     let hash = xxh3_64(bytes) >> 32;
     Asset { path: format!("/ui/assets/{stem}-{hash:08x}.{extension}"), content_type, bytes }
 }
 
-/// All files.
 pub fn all() -> impl Iterator<Item = &'static Asset> {
     let Assets { style, icons, mark, page, htmx } = &*ASSETS;
     [style, icons, mark, page, htmx].into_iter()
 }
 
-/// The file that is asked for by this path.
+/// Looks up an asset by URL path.
 #[must_use]
 pub fn find(path: &str) -> Option<&'static Asset> {
     all().find(|asset| asset.path == path)

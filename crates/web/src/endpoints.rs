@@ -1,4 +1,4 @@
-//! Every request that the page answers, one row each. The router, the audit log and the metrics take them from here.
+//! The web UI's route table, used for routing, auditing and metrics.
 
 use futures::future::BoxFuture;
 use hyperion_vault_audit::Action;
@@ -11,7 +11,7 @@ use crate::handler::{
     single_sign_on, start, token,
 };
 
-/// How an endpoint is called, and what is special about it.
+/// An endpoint's method, path and pipeline settings.
 pub type Route = hyperion_vault_pipeline::Route<Endpoint>;
 
 macro_rules! endpoints {
@@ -19,13 +19,12 @@ macro_rules! endpoints {
         $name:ident $method:ident $path:literal $success:literal $freshness:ident $admission:ident $action:ident
         $module:ident::$function:ident,
     )+) => {
-        /// One method on one path.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
         pub enum Endpoint {
             $($name,)+
         }
 
-        /// All routes. Of several that fit a path the first is meant.
+        /// All routes. The first match wins.
         pub static ROUTES: [Route; [$(Endpoint::$name,)+].len()] = [$(Route {
             endpoint: Endpoint::$name,
             name: stringify!($name),
@@ -45,10 +44,10 @@ macro_rules! endpoints {
     };
 }
 
-// `{name}` stands for one percent-encoded parameter, which may hold `/`. A form can do several things: its function tells the
-// audit log which one it was.
+// `{name}` matches one percent-encoded parameter, which may contain `/`. If a form has several actions, its handler
+// overrides the audit action.
 endpoints! {
-    // endpoint         request                        status state    admission audited as         answered by
+    // endpoint         request                        status state    admission audited as         handler
     PageRoot            GET  "/"                       303 Unneeded Probe   Unknown             start::lead_on,
     PageFolder          GET  "/ui"                     303 Unneeded Probe   Unknown             start::lead_on,
     PageStart           GET  "/ui/"                    303 Unneeded Probe   Unknown             start::lead_on,

@@ -1,4 +1,4 @@
-//! What users typed stays text, and shows what is in it.
+//! HTML escaping of untrusted text.
 
 use std::fmt::{self, Write};
 
@@ -23,8 +23,8 @@ impl Escaper for Html {
     }
 }
 
-/// For what has to be the same when it comes back with a form, or is copied off the page: nothing is replaced, only
-/// written as a reference. Where it stands, it is alone.
+/// A lossless escaper for form values and copyable text. Invisible characters are preserved, so the output must be
+/// isolated in its own element or attribute.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Exact;
 
@@ -42,14 +42,14 @@ impl Escaper for Exact {
     }
 }
 
-/// A browser reads a bare carriage return as a line feed. Of the control characters from U+0080 a reference would
-/// mean others.
+/// Browsers normalize a literal CR to LF, so it needs a character reference. C1 controls must stay literal because
+/// their references decode as Windows-1252.
 fn needs_reference(char: char) -> bool {
     char == '\r' || (is_unseen(char) && !('\u{80}'..='\u{9f}').contains(&char))
 }
 
-/// Control characters but for blanks, and what changes the direction of text or takes no room. Joiners are left: some
-/// scripts need them.
+/// Matches control characters other than tab and newline, bidirectional controls and zero-width characters. Joiners are
+/// excluded because some writing systems need them.
 pub(crate) fn is_unseen(char: char) -> bool {
     matches!(char,
         '\u{61c}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}')

@@ -1,4 +1,4 @@
-//! Why a request isn't answered with what it asked for, and the page that says so.
+//! Handler errors and their mapping to error pages.
 
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -9,15 +9,13 @@ use hyperion_vault_pipeline::RequestError;
 use crate::html::RenderError;
 use crate::view::TroubleKind;
 
-/// What a handler comes to.
 pub(crate) type Answered = Result<Response, Failure>;
 
-/// Why not.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Failure {
     #[error(transparent)]
     Request(#[from] RequestError),
-    /// The form came from another page than one of this session.
+    /// The request failed the origin or CSRF token check.
     #[error("the form is from elsewhere")]
     Forged,
     #[error("secrets aren't read from this address")]
@@ -58,7 +56,7 @@ impl Failure {
         }
     }
 
-    /// What a person can do something about, as a sentence: to stand at the form that it is about.
+    /// Returns a message to display in the form if the user can correct the error, or `self` otherwise.
     pub(crate) fn correctable(self) -> Result<String, Failure> {
         match self {
             Failure::Request(RequestError::App(
@@ -96,7 +94,7 @@ pub(crate) fn kind_of(error: &RequestError) -> TroubleKind {
     }
 }
 
-/// A message for programs, written as people write. A name at its beginning stays as it is.
+/// Formats an error message as a sentence. A leading identifier or path is not capitalized.
 pub(crate) fn sentence(message: &str) -> String {
     let word =
         message.split(char::is_whitespace).next().unwrap_or_default().trim_end_matches([',', ':', ';', '.']);

@@ -1,4 +1,4 @@
-//! Filters of the templates. What they return is escaped already.
+//! Template filters. Those that return `Safe` escape their own output.
 #![expect(unreachable_pub, reason = "of what `askama::filter_fn` makes")]
 
 use std::fmt;
@@ -8,13 +8,13 @@ use askama::filters::{Escaper, Safe};
 
 use crate::{escape, words};
 
-/// A name with places to break at, after `_ / - .`: a long one wraps and is never cut.
+/// Inserts line break opportunities after `_ / - .` so that long names can wrap.
 #[askama::filter_fn]
 pub(crate) fn wrapped<T: AsRef<str>>(text: T, _: &dyn Values) -> askama::Result<Safe<Wrapped<T>>> {
     Ok(Safe(Wrapped(text)))
 }
 
-/// The same with the first place marked that `query` is found at, in either case.
+/// Like `wrapped`, but highlights the first match of `query`, ignoring ASCII case.
 #[askama::filter_fn]
 pub(crate) fn found<T: AsRef<str>, Q: AsRef<str>>(
     text: T,
@@ -24,13 +24,13 @@ pub(crate) fn found<T: AsRef<str>, Q: AsRef<str>>(
     Ok(Safe(Found(text, query)))
 }
 
-/// Text that comes back with a form, or is copied off the page: see [`escape::Exact`].
+/// Escapes form values and copyable text losslessly. See [`escape::Exact`].
 #[askama::filter_fn]
 pub(crate) fn exact<T: AsRef<str>>(text: T, _: &dyn Values) -> askama::Result<Safe<Same<T>>> {
     Ok(Safe(Same(text)))
 }
 
-/// `5012` as `5,012`.
+/// Formats `5012` as `5,012`.
 #[askama::filter_fn]
 pub(crate) fn grouped<T: fmt::Display>(number: T, _: &dyn Values) -> askama::Result<String> {
     Ok(words::grouped(&number.to_string()))
@@ -67,7 +67,7 @@ impl<T: AsRef<str>> fmt::Display for Same<T> {
     }
 }
 
-/// Up to here a text is left whole.
+/// Text up to this length gets no line break opportunities.
 const WHOLE_CHARS_MAX: usize = 24;
 
 fn wrap(to: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
@@ -77,7 +77,7 @@ fn wrap(to: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
     let mut pieces = text.split_inclusive(['_', '/', '-', '.']).peekable();
     while let Some(piece) = pieces.next() {
         escape::Html.write_escaped_str(&mut *to, piece)?;
-        // Two or three letters alone on a line help nobody.
+        // Avoid leaving three or fewer characters alone on a line.
         if pieces.peek().is_some_and(|next| next.chars().count() > 3 || next.ends_with('/')) {
             to.write_str("<wbr/>")?;
         }

@@ -1,4 +1,4 @@
-//! A form as browsers send it (`application/x-www-form-urlencoded`). Its fields may hold secrets, so all of them are wiped.
+//! Parser for `application/x-www-form-urlencoded` forms. Values may be secret and are zeroized on drop.
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::time::Seconds;
@@ -8,10 +8,10 @@ use percent_encoding::percent_decode;
 use zeroize::Zeroizing;
 
 const MEDIA_TYPE: &str = "application/x-www-form-urlencoded";
-/// Fields of one form: three for each of as many pairs as a map has in practice.
+/// Sized for large maps, since the editor submits several fields per key.
 const FIELDS_MAX: usize = 20_000;
 
-/// What was sent, in its order.
+/// Form fields in submission order.
 pub(crate) struct Form(Vec<(String, Zeroizing<String>)>);
 
 impl Form {
@@ -20,7 +20,7 @@ impl Form {
         Ok(Form::parse(&body)?)
     }
 
-    /// As it stands in a body, or in the query of an address.
+    /// Parses a request body or query string.
     pub(crate) fn parse(body: &str) -> Result<Form, AppError> {
         let mut fields = Vec::new();
         for pair in body.split('&').filter(|pair| !pair.is_empty()) {
@@ -33,28 +33,27 @@ impl Form {
         Ok(Form(fields))
     }
 
-    /// The first field of this name; empty where there is none.
+    /// Returns the first value of `name`, or an empty string if it is absent.
     pub(crate) fn text(&self, name: &str) -> &str {
         self.button(name).unwrap_or_default()
     }
 
-    /// Every field of this name.
     pub(crate) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         self.0.iter().filter(move |(known, _)| known == name).map(|(_, value)| value.as_str())
     }
 
-    /// What the button of this name stands for, if it was the one that was pressed.
+    /// Returns the value of the button `name` if it submitted the form.
     pub(crate) fn button(&self, name: &str) -> Option<&str> {
         self.0.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
     }
 
-    /// A choice of a period.
+    /// Parses a duration in seconds. A missing or invalid value is zero.
     pub(crate) fn seconds(&self, name: &str) -> Seconds {
         Seconds::new(parse_number(self.text(name)).unwrap_or(0))
     }
 }
 
-/// `+` is a blank, and browsers write each line break as two characters, whatever was typed.
+/// Percent-decodes `text`, converting `+` to a space and CRLF to LF. Browsers submit every newline as CRLF.
 fn decode(text: &str) -> Result<Zeroizing<String>, AppError> {
     let mut spaced = Zeroizing::new(Vec::with_capacity(text.len()));
     spaced.extend(text.bytes().map(|byte| if byte == b'+' { b' ' } else { byte }));

@@ -1,4 +1,4 @@
-//! The page as one of the vault's frontends: its use cases, and how it tells an error.
+//! The web UI's `Frontend` implementation: request dispatch and error pages.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -35,7 +35,7 @@ use crate::router;
 use crate::session;
 use crate::view::{Trouble, TroubleAlone};
 
-/// The page, and the use cases that it is answered by.
+/// The web UI frontend and the application services that its handlers call.
 pub struct Page {
     pub secrets: Arc<Secrets>,
     pub shares: Shares,
@@ -47,22 +47,21 @@ pub struct Page {
     pub cluster: Cluster,
     pub rewrap_passes: RewrapPasses,
     pub backups: Arc<Backups>,
-    /// This node's own.
+    /// The local node's audit log.
     pub audit_log: Arc<AuditLog>,
     pub audit_trails: AuditTrails,
     pub audit_heads: AuditHeads,
     pub lockouts: Arc<LockoutGuard>,
     pub readiness: Readiness,
-    /// For the generator.
+    /// Randomness for generated values and OIDC nonces.
     pub entropy: Arc<dyn Entropy>,
-    /// Which of the cluster's nodes this is.
     pub node_id: u64,
-    /// Whether browsers speak TLS with this very process.
+    /// Whether this process terminates TLS.
     pub has_tls: bool,
     pub failures: Failures,
 }
 
-/// How much fails, as it was last seen: the navigation of each page tells it, and no page looks for it.
+/// Cached failure count for the navigation badge, so that it need not be computed for every page.
 #[derive(Debug, Clone, Default)]
 pub struct Failures(Arc<AtomicU64>);
 
@@ -77,7 +76,7 @@ impl Failures {
 }
 
 impl Page {
-    /// Whether a request is for the page.
+    /// Whether `path` belongs to the web UI.
     #[must_use]
     pub fn answers(path: &str) -> bool {
         matches!(path, "/" | "/ui") || path.starts_with("/ui/")
@@ -89,14 +88,14 @@ impl Page {
         self.has_tls || headers.get("x-forwarded-proto").is_some_and(|proto| proto == "https")
     }
 
-    /// Leads to a page that tells what was done.
+    /// Redirects to `address` with a flash message.
     pub(crate) fn done(&self, call: &Call, notice: &Notice, address: &str) -> Answered {
         let mut response = answer::see(address)?;
         answer::set_cookie(&mut response, &notice.cookie(self.is_secure(&call.headers)))?;
         Ok(response)
     }
 
-    /// What the request showed is told once.
+    /// Clears the flash cookie so that its message is displayed only once.
     fn without_notice(&self, call: &Call, mut response: Response) -> Answered {
         let was_told = session::cookie(&call.headers, notice::COOKIE).is_some();
         if was_told && response.status().is_success() && !response.headers().contains_key("set-cookie") {
@@ -105,7 +104,8 @@ impl Page {
         Ok(response)
     }
 
-    /// The page that says why not. Behind it the request isn't judged any more, so that a guess is counted here.
+    /// Renders an error page. The pipeline does not see the error afterwards, so failed authentication is counted
+    /// towards a lockout here.
     fn trouble(&self, failure: &Failure, call: &mut Call) -> Result<Response, RequestError> {
         let told = match failure {
             Failure::Request(RequestError::App(error @ AppError::Unauthenticated { .. })) => {
@@ -159,7 +159,7 @@ impl Frontend for Page {
         })
     }
 
-    /// An error that no handler saw: nothing is known of the person.
+    /// Renders an error raised outside a handler, where no session is available.
     fn error(&self, error: &RequestError) -> Response {
         let request_id = String::new();
         let told = match error {

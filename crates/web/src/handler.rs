@@ -1,4 +1,4 @@
-//! What answers the requests of `endpoints.rs`, a file a screen.
+//! Request handlers for the routes in `endpoints.rs`, one module per page.
 
 pub(crate) mod access;
 pub(crate) mod audit;
@@ -20,7 +20,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_pipeline::Call;
 
-/// The secret in the path. What no name could be is nowhere.
+/// Parses the secret name from the path. An invalid name is reported as not found.
 fn secret_name(call: &mut Call) -> Result<SecretName, AppError> {
     let name = call.parameter.clone();
     call.audit.about(&name);

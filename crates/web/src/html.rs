@@ -1,4 +1,4 @@
-//! Rendering into memory that is wiped: a page may hold a secret.
+//! Renders templates into zeroizing buffers, since pages can contain secrets.
 
 use std::fmt;
 
@@ -8,28 +8,25 @@ use zeroize::Zeroizing;
 
 use crate::escape;
 
-/// A screen that can be answered with.
+/// A view that can be rendered as an HTML response.
 pub trait Screen {
-    /// # Errors
-    /// When a template fails, which none here does by itself.
     fn render(&self, extent: Extent) -> Result<Html, RenderError>;
 
-    /// Whether a value stands on it that is to be sealed again after [`crate::REVEALED_SECONDS`].
+    /// Whether the view contains a value that must be hidden after [`crate::REVEALED_SECONDS`].
     fn reveals(&self) -> bool {
         false
     }
 }
 
-/// How much of a screen is wanted.
+/// Selects a full page or a fragment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Extent {
-    /// All of it.
     Page,
-    /// What changes within a page that is open: for a request with `HX-Request: true`.
+    /// The fragment that htmx swaps in, for requests with `HX-Request: true`.
     Part,
 }
 
-/// What was rendered. Wiped when dropped.
+/// Rendered HTML, zeroized on drop.
 pub struct Html(Zeroizing<String>);
 
 impl Html {
@@ -44,7 +41,6 @@ impl Html {
     }
 }
 
-/// A screen couldn't be rendered.
 #[derive(Debug, thiserror::Error)]
 #[error("a screen can't be rendered: {0}")]
 pub struct RenderError(#[from] askama::Error);
@@ -53,7 +49,7 @@ pub(crate) fn html(template: &impl Template) -> Result<Html, RenderError> {
     measured(|to| template.render_into(to))
 }
 
-/// A part of a page, and the title that the open page is then given.
+/// Renders a fragment preceded by a `<title>`, which htmx applies to the document.
 pub(crate) fn titled(title: &str, part: &impl Template) -> Result<Html, RenderError> {
     measured(|to| {
         to.write_str("<title>")?;
@@ -63,8 +59,7 @@ pub(crate) fn titled(title: &str, part: &impl Template) -> Result<Html, RenderEr
     })
 }
 
-/// Writes twice, the first time only to measure: a text that grows leaves copies of itself behind, which nobody
-/// wipes.
+/// Renders twice, first to measure the length. Growing the buffer would leave plaintext in freed memory.
 fn measured(write: impl Fn(&mut dyn fmt::Write) -> askama::Result<()>) -> Result<Html, RenderError> {
     let mut length = Length(0);
     write(&mut length)?;
@@ -82,7 +77,7 @@ impl fmt::Write for Length {
     }
 }
 
-/// Refuses what there is no room for.
+/// A buffer that returns an error instead of reallocating.
 struct Fixed(Zeroizing<String>);
 
 impl fmt::Write for Fixed {

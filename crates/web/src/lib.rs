@@ -1,14 +1,13 @@
-//! The page: what a person sees below `/ui/`.
+//! The web UI, served under `/ui/`.
 //!
-//! A screen is a struct of what it shows, in [`view`], and the template of that name. It knows facts (a name, a time,
-//! what the person may do) and finds the words itself. A function in `handler/` parses a request, calls a use case, fills
-//! the struct and renders it; `endpoints.rs` says which one for which request. [`asset`] has the files that the pages refer
-//! to.
+//! Each page has a view model in [`view`] and a template that formats its data. A function in `handler/` parses the
+//! request, calls a use case and renders the view model. `endpoints.rs` maps routes to handlers, and [`asset`] holds
+//! the static files.
 //!
-//! Every control is a link or a form that works without a script. What a form sends is said at its struct.
+//! Links and forms work without JavaScript. Each view model documents the fields that its forms submit.
 //!
-//! Whoever signs in gets a short-lived token of their own, which the browser keeps in a cookie: `session.rs`. What changes
-//! or reveals something is a form, and a form is only had from `session.rs` too, which refuses those of other pages.
+//! Signing in stores a short-lived token in a cookie. Every action that changes data or reveals a value is a form
+//! submission, which `session.rs` checks for CSRF.
 
 mod answer;
 pub mod asset;
@@ -32,11 +31,10 @@ mod words;
 pub use frontend::{Failures, Page};
 pub use html::{Extent, Html, RenderError, Screen};
 
-/// What each answer below `/ui/` is sent with, besides what the whole server sends.
+/// Headers added to every web UI response, on top of the server-wide ones.
 ///
-/// `no-store` keeps a page out of the caches; an asset has [`asset::CACHE_CONTROL`] in its place. With the referrer
-/// policy `no-referrer` a browser would send `Origin: null` with a form, and no check against forgery could tell it
-/// from a stranger's.
+/// Assets replace `no-store` with [`asset::CACHE_CONTROL`]. The referrer policy cannot be `no-referrer`: browsers would
+/// submit forms with `Origin: null`, which fails the CSRF check.
 pub const HEADERS: [(&str, &str); 4] = [
     (
         "Content-Security-Policy",
@@ -48,6 +46,6 @@ pub const HEADERS: [(&str, &str); 4] = [
     ("X-Content-Type-Options", "nosniff"),
 ];
 
-/// How long a revealed value stays on a page. Where [`Screen::reveals`], the answer has `Refresh` with it: a browser
-/// without scripts then asks for the page anew, and has it sealed.
+/// How long a revealed value stays visible. If [`Screen::reveals`] is true, a `Refresh` header reloads the page after
+/// this time, which hides the value even without JavaScript.
 pub const REVEALED_SECONDS: u32 = 60;

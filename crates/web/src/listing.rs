@@ -1,4 +1,4 @@
-//! Secrets as folders: what stands in one, what is below it, what fails.
+//! Groups secrets into folders and summarizes their rotation status.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use hyperion_vault_core::time::{Seconds, Timestamp};
 use crate::failure::sentence;
 use crate::view::{Branch, Folder, Rotation, SecretFilter};
 
-/// So many secrets are shown as one list, and so many of a longer one at once.
+/// Page size, and the largest number of secrets listed without folders.
 pub(crate) const LIST_SECRETS_MAX: usize = 50;
 const DAY: u64 = 86_400;
 const SOON: Seconds = Seconds::new(7 * DAY);
@@ -20,7 +20,7 @@ pub(crate) fn rotation_of(secret: &Secret) -> Rotation {
     let failed = secret.rotation.as_ref().and_then(|progress| Some((progress, progress.last_fault?)));
     match failed {
         Some((progress, fault)) => Rotation::Failing {
-            // It was due then, and has been tried since.
+            // The first failure is not stored, so approximate it with the due time.
             since: progress.last_attempt_at.map_or(at, |last| last.min(at)),
             reason: sentence(fault.message()).trim_end_matches('.').to_owned(),
             next_attempt_at: progress.next_attempt_at.unwrap_or(at),
@@ -37,7 +37,7 @@ pub(crate) fn fails(secret: &Secret) -> bool {
     secret.rotation.as_ref().is_some_and(|progress| progress.last_fault.is_some())
 }
 
-/// Whether a secret is one of those that are asked for. The deleted ones are a list of their own.
+/// Whether `secret` matches `filter`. Deleted secrets are listed separately.
 pub(crate) fn is_shown(secret: &Secret, filter: SecretFilter, now: Timestamp) -> bool {
     match filter {
         SecretFilter::All => true,
@@ -48,17 +48,17 @@ pub(crate) fn is_shown(secret: &Secret, filter: SecretFilter, now: Timestamp) ->
     }
 }
 
-/// What of a name is below a folder (no `/` at its end; empty for the topmost).
+/// Returns `name` relative to `folder`, which has no trailing slash and is empty for the root.
 pub(crate) fn below<'a>(name: &'a str, folder: &str) -> Option<&'a str> {
     if folder.is_empty() { Some(name) } else { name.strip_prefix(folder)?.strip_prefix('/') }
 }
 
-/// Whether a secret stands right in a folder.
+/// Whether `name` is a direct child of `folder`.
 pub(crate) fn is_right_in(name: &str, folder: &str) -> bool {
     below(name, folder).is_some_and(|rest| !rest.contains('/'))
 }
 
-/// The folders right in one, by name.
+/// Returns the direct subfolders of `folder`, sorted by name.
 pub(crate) fn folders(secrets: &[Secret], folder: &str) -> Vec<Folder> {
     let mut folders: BTreeMap<&str, Folder> = BTreeMap::new();
     for secret in secrets {
@@ -83,7 +83,7 @@ pub(crate) fn folders(secrets: &[Secret], folder: &str) -> Vec<Folder> {
     folders.into_values().collect()
 }
 
-/// The topmost folders, and those on the way to the open one with what is in them.
+/// Builds the folder tree, expanded along the path to `open`.
 pub(crate) fn tree(secrets: &[Secret], open: &str) -> Vec<Branch> {
     fn add(branches: &mut Vec<Branch>, secrets: &[Secret], folder: &str, open: &str) {
         for Folder { path, secrets: count, failing, .. } in folders(secrets, folder) {
@@ -99,7 +99,7 @@ pub(crate) fn tree(secrets: &[Secret], open: &str) -> Vec<Branch> {
     branches
 }
 
-/// All folders, to be offered while one is typed: at most so many.
+/// Returns up to `count_max` folder paths for autocompletion.
 pub(crate) fn all_folders(secrets: &[Secret], count_max: usize) -> Vec<String> {
     let mut all: Vec<String> = Vec::new();
     for secret in secrets {

@@ -1,4 +1,4 @@
-//! What a secret holds, as a page shows it and as people take it along.
+//! Converts secret values for display, copying and download.
 
 use std::collections::HashMap;
 
@@ -22,12 +22,12 @@ pub(crate) fn holds(format: SecretFormat) -> Holds {
     }
 }
 
-/// Which of its values are to be seen.
+/// Selects the values to reveal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Open<'a> {
     None,
     All,
-    /// The one of this key; of a secret that has no keys, the whole.
+    /// One key's value. An empty key selects the value of an opaque secret.
     Key(&'a str),
 }
 
@@ -41,7 +41,7 @@ impl Open<'_> {
     }
 }
 
-/// A secret's values by key; the one of a secret without keys has an empty one.
+/// A secret's values by key. An opaque secret has one entry with an empty key.
 type Values = Vec<(String, Zeroizing<Vec<u8>>)>;
 
 pub(crate) fn values(material: &Material) -> Result<Values, AppError> {
@@ -71,7 +71,7 @@ pub(crate) fn content(material: &Material, open: Open<'_>) -> Result<Content, Ap
     })
 }
 
-/// What there is to be seen without opening anything.
+/// Returns masked placeholders, which require no decryption.
 pub(crate) fn sealed(format: SecretFormat) -> Content {
     match format {
         SecretFormat::UserPass => Content::Several(
@@ -81,7 +81,7 @@ pub(crate) fn sealed(format: SecretFormat) -> Content {
     }
 }
 
-/// One value by itself. An empty key stands for what people mostly want: the value, the password, all pairs as a `.env`.
+/// Returns the value of `key`. An empty key selects the opaque value, the password, or the whole map as `.env` text.
 pub(crate) fn taken(material: &Material, key: &str) -> Result<Zeroizing<Vec<u8>>, AppError> {
     match material {
         Material::Opaque(value) => Ok(copy(value)),
@@ -94,7 +94,7 @@ pub(crate) fn taken(material: &Material, key: &str) -> Result<Zeroizing<Vec<u8>>
     }
 }
 
-/// The whole as a file: its name's ending, and what is in it. Pairs that no program has for variables are JSON.
+/// Returns the file extension and content for a download. Maps that cannot be written as `.env` fall back to JSON.
 pub(crate) fn whole(material: &Material) -> Result<(&'static str, Zeroizing<Vec<u8>>), AppError> {
     match material {
         Material::Opaque(value) => Ok(("", copy(value))),
@@ -112,7 +112,7 @@ pub(crate) fn whole(material: &Material) -> Result<(&'static str, Zeroizing<Vec<
     }
 }
 
-/// What somebody is handed who gets it from another: as [`taken`], and pairs in whatever way they can be written.
+/// Returns the content of a share link: the opaque value, the password, or the map as `.env` or JSON.
 pub(crate) fn handed_over(material: &Material) -> Result<Zeroizing<Vec<u8>>, AppError> {
     match material {
         Material::Map(_) => Ok(whole(material)?.1),
@@ -120,7 +120,7 @@ pub(crate) fn handed_over(material: &Material) -> Result<Zeroizing<Vec<u8>>, App
     }
 }
 
-/// Secrets as variables of one program: each by the last part of its name, those of a map by their keys.
+/// Formats secrets as a `.env` file. Variables are named after the last path segment, or after the keys of a map.
 pub(crate) fn folder_as_env<'a>(
     secrets: impl Iterator<Item = &'a OpenedSecret>,
 ) -> Result<Zeroizing<Vec<u8>>, AppError> {
@@ -140,7 +140,7 @@ pub(crate) fn folder_as_env<'a>(
     environment.written()
 }
 
-/// The pairs as the variables that `secret export` makes of them: `my-dash` is `MY_DASH`.
+/// Formats a map as `.env` text, naming variables as `secret export` does: `my-dash` becomes `MY_DASH`.
 fn as_env(json: &Bytes) -> Result<Zeroizing<Vec<u8>>, AppError> {
     let mut environment = Environment::default();
     for (key, entry) in entries(json)?.iter() {
@@ -149,25 +149,25 @@ fn as_env(json: &Bytes) -> Result<Zeroizing<Vec<u8>>, AppError> {
     environment.written()
 }
 
-/// What the name of a variable is made of.
+/// The source of a variable's name.
 #[derive(Debug, Clone, Copy)]
 enum Naming<'a> {
     Secret(&'a str),
-    /// It may come from a `.env`, and then stays as it is.
+    /// A map key, used unchanged if it is already a valid variable name.
     Key(&'a str),
 }
 
-/// The variables of one program.
+/// Builder for a `.env` file.
 #[derive(Default)]
 struct Environment {
     variables: Variables,
-    /// What each is for, as people know it.
+    /// Maps each variable to its secret or key, for error messages.
     sources: HashMap<String, String>,
     all: Entries,
 }
 
 impl Environment {
-    /// An error begins with a word, for names stay as they are written.
+    /// Adds a variable. Error messages must not start with a name, because the UI capitalizes them.
     fn add(&mut self, source: &str, naming: Naming<'_>, value: &[u8]) -> Result<(), AppError> {
         let invalid = |reason: String| Err(AppError::Invalid(reason));
         let variable = match naming {
@@ -204,7 +204,7 @@ impl Environment {
 
 fn entries(json: &Bytes) -> Result<Entries, AppError> {
     let text = std::str::from_utf8(json.expose()).map_err(AppError::internal)?;
-    // Of the text itself the error repeats no more than a key.
+    // The parse error may quote a key, but never a value.
     read_map(text).map_err(|error| AppError::Invalid(format!("the pairs can't be shown here: {error}")))
 }
 
@@ -212,7 +212,7 @@ fn copy(value: &Bytes) -> Zeroizing<Vec<u8>> {
     Zeroizing::new(value.expose().to_vec())
 }
 
-/// What came from one version to another.
+/// Compares two versions key by key.
 pub(crate) fn difference(
     (from, was): (u64, &Material),
     (to, is): (u64, &Material),
@@ -235,7 +235,7 @@ pub(crate) fn difference(
         old.into_iter()
             .map(|(key, value)| DifferenceRow { key: label(key), part: Part::Removed(shown(value)) }),
     );
-    // The one value of a secret without keys is no "other key".
+    // An opaque secret has no keys to count as unchanged.
     let same = if matches!(is, Material::Opaque(_)) { 0 } else { same };
     Ok(Difference { from, to, may_reveal: !is_open && !rows.is_empty(), rows, same })
 }
@@ -285,7 +285,7 @@ mod tests {
             file(r#"{"my-dash":"1","a.b":"2","c":"3"}"#),
             (".env", "MY_DASH=1\nA_B=2\nc=3".to_owned())
         );
-        // What no variable can be isn't called one.
+        // A key that cannot be a variable name forces JSON output.
         assert_eq!(file(r#"{"é":"1"}"#), (".json", r#"{"é":"1"}"#.to_owned()));
         let taken = taken(&map(r#"{"A":"1","a-b":"2","A_B":"3"}"#), "").unwrap_err().to_string();
         assert_eq!(taken, "both a-b and A_B would be the variable A_B");

@@ -1,6 +1,7 @@
-//! What was just done, told by the next page. A short-lived cookie carries it there: no node keeps anything of a session, and
-//! an address that tells it would tell it again to everybody who is sent it. What comes back in the cookie is one of these
-//! notices and nothing else, whoever wrote it.
+//! Flash messages, displayed once after a redirect.
+//!
+//! They travel in a short-lived cookie because nodes keep no UI state, and a query parameter would repeat the message
+//! whenever the URL is opened. The cookie is untrusted and can only select a predefined kind of message.
 
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
@@ -9,21 +10,21 @@ use crate::view::{Toast, Undo};
 use crate::words;
 
 pub(crate) const COOKIE: &str = "vault_notice";
-/// The next page comes at once, or never.
+/// The cookie only has to survive one redirect.
 const LIFE_SECONDS: u32 = 20;
 
-/// What there is to tell. Names are those of secrets, roles, tokens or nodes; no value is among them.
+/// A flash message. It names the affected resource and never contains a secret value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Notice {
     pub(crate) done: Done,
     pub(crate) name: String,
-    /// What undoing it takes: the id of a deleted secret, or the version that was current.
+    /// Argument for undo: the deleted secret's id, or the version that was current before a rollback.
     pub(crate) undo: String,
 }
 
 macro_rules! deeds {
     ($($(#[$doc:meta])* $name:ident $code:literal $word:literal,)+) => {
-        /// What was done.
+        /// The completed action that a flash message reports.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub(crate) enum Done {
             $($(#[$doc])* $name,)+
@@ -46,7 +47,7 @@ deeds! {
     Copied "copied" "copied",
     Revoked "revoked" "revoked",
     LetIn "let-in" "let in",
-    /// Of a node.
+    /// A node was added to the cluster.
     Added "added" "added",
     Removed "removed" "removed",
     HandedOver "handed-over" "hands leadership over",

@@ -1,14 +1,14 @@
-//! Which page a form came from, as the browser says it: no script of another site can say otherwise.
+//! Origin checks based on headers that cross-site scripts cannot forge.
 
 use axum::http::HeaderMap;
 
 const SEC_FETCH_SITE: &str = "sec-fetch-site";
 const ORIGIN: &str = "origin";
 
-/// Whether a request was sent by a page of this very origin. `host` is the one that the request names.
+/// Whether the request is same-origin. `host` is the request's host.
 ///
-/// Browsers send `Sec-Fetch-Site` wherever the connection is safe, a proxy's included, and `Origin` with every `POST`. What says
-/// neither is no browser, and no form.
+/// Browsers send `Sec-Fetch-Site` over secure connections and `Origin` with every `POST`. A request with neither is
+/// rejected.
 pub(crate) fn is_own(headers: &HeaderMap, host: &str) -> bool {
     let text = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or_default());
     match (text(SEC_FETCH_SITE), text(ORIGIN)) {
@@ -20,7 +20,7 @@ pub(crate) fn is_own(headers: &HeaderMap, host: &str) -> bool {
     }
 }
 
-/// Whether a link on another site led here. With such a request a browser sends no session.
+/// Whether the request is cross-site, in which case the browser omits the session cookie.
 pub(crate) fn is_led_by_another_site(headers: &HeaderMap) -> bool {
     headers.get(SEC_FETCH_SITE).is_some_and(|site| site == "cross-site")
 }
@@ -42,7 +42,7 @@ mod tests {
     fn only_pages_of_the_same_origin_may_send_forms() {
         assert!(own(&[("sec-fetch-site", "same-origin")]));
         assert!(own(&[("origin", "http://vault.example:8200")]));
-        // A proxy that names the vault otherwise.
+        // A reverse proxy may rewrite the host.
         assert!(own(&[("sec-fetch-site", "same-origin"), ("origin", "https://secrets.example")]));
         for foreign in [
             &[][..],

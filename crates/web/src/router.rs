@@ -1,11 +1,9 @@
-//! Which endpoint a method and a path name.
+//! Resolves a method and path to an endpoint.
 
 use hyperion_vault_pipeline::{Matched, RequestError, router};
 
 use crate::endpoints::{Endpoint, ROUTES};
 
-/// # Errors
-/// Those of [`router::resolve`].
 pub(crate) fn resolve(method: &str, path: &str) -> Result<Matched<Endpoint>, RequestError> {
     router::resolve(&ROUTES, method, path, |_| true)
 }

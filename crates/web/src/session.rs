@@ -1,5 +1,7 @@
-//! Who is signed in. Signing in makes a token of the one that was shown: it may do the same, lives for hours, counts at every
-//! node and dies with its parent. The browser has it in a cookie that no script reads, and the vault keeps nothing else.
+//! Sessions and CSRF protection.
+//!
+//! Signing in with a token creates a short-lived child token with the same permissions. It is valid on every node, is
+//! revoked with its parent and is stored in an `HttpOnly` cookie. There is no other session state.
 
 use axum::http::HeaderMap;
 use axum::http::header::COOKIE;
@@ -24,18 +26,18 @@ use crate::origin;
 use crate::view::{Frame, Identity, Sections};
 
 const SESSION: &str = "vault_session";
-/// A day's work.
+/// Maximum session lifetime: one working day.
 pub(crate) const SESSION_MAX: Seconds = Seconds::new(8 * 3_600);
-/// What the display name of a token that another made begins with.
+/// Prefix of a child token's display name.
 const MADE_TOKEN: &str = "token-";
-/// Keeps what is derived for forms apart from the token's fingerprint, which the state has.
+/// Domain separator that keeps the CSRF token distinct from the stored token fingerprint.
 const FORM_DOMAIN: &[u8] = b"hyperion-vault form\0";
 
-/// Somebody who is signed in, for the time of one request.
+/// The authenticated user of a request.
 pub(crate) struct Visitor {
-    /// Named after the person and not after the session, where that can be the name of a token.
+    /// Carries the user's name instead of the session's, if it is a valid token name.
     pub(crate) principal: Principal,
-    /// As records have it.
+    /// The actor name in audit records.
     name: String,
     pub(crate) now: Timestamp,
     roles: Vec<String>,
@@ -55,7 +57,7 @@ pub(crate) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a [u8]>
     named.find_map(|rest| rest.strip_prefix(b"="))
 }
 
-/// What gives a browser its session. Without an end of its own it goes with the browser.
+/// Builds the session cookie. It has no expiry, so the browser discards it on exit.
 pub(crate) fn session_cookie(token: &str, is_secure: bool) -> Zeroizing<String> {
     let secure = if is_secure { "; Secure" } else { "" };
     Zeroizing::new(format!("{SESSION}={token}; HttpOnly; SameSite=Strict; Path=/ui{secure}"))
@@ -69,7 +71,7 @@ pub(crate) fn ended_cookie(is_secure: bool) -> Zeroizing<String> {
 }
 
 impl Page {
-    /// Who sends the request.
+    /// Authenticates the request from its session cookie.
     pub(crate) fn visitor(&self, call: &mut Call) -> Result<Visitor, Failure> {
         if !call.names_own_host() {
             call.audit.detail("foreign host name");
@@ -114,7 +116,7 @@ impl Page {
         Ok(self.service_tokens.begin_session(&bearer, name, SESSION_MAX, &mut call.audit).await?.token)
     }
 
-    /// Ends the session of the request, at every node.
+    /// Ends the current session on all nodes.
     pub(crate) async fn end_session(&self, visitor: &Visitor, call: &mut Call) -> Result<(), Failure> {
         Ok(self.service_tokens.end_session(&visitor.principal, &mut call.audit).await?)
     }
@@ -125,8 +127,7 @@ impl Visitor {
         &self.name
     }
 
-    /// The form that the request sends, once it is sure that a page of this session sent it. Nothing is changed or revealed
-    /// without one.
+    /// Reads the form and verifies its origin and CSRF token. Call this before changing or revealing anything.
     pub(crate) async fn form(&self, call: &mut Call) -> Result<Form, Failure> {
         check_origin(call)?;
         let form = Form::read(call).await?;
@@ -134,19 +135,19 @@ impl Visitor {
             call.audit.detail("a form of another session");
             return Err(Failure::Forged);
         }
-        // A body takes as long as its sender likes, and the session may have ended meanwhile.
+        // Authenticate again: the session may have expired or been revoked while the body was being read.
         call.principal()?;
         self.sign(call);
         Ok(form)
     }
 
-    /// That values may be read: from this address, and this one by this person.
+    /// Checks the IP allowlist and the user's permission to read `name`.
     pub(crate) fn may_read(&self, name: &SecretName, call: &mut Call) -> Result<(), Failure> {
         self.reads_from_here(call)?;
         Ok(self.principal.authorize(Action::Read, name).map(|_| ())?)
     }
 
-    /// That values may be read from this address.
+    /// Checks that the client's IP address is allowed to read secrets.
     pub(crate) fn reads_from_here(&self, call: &mut Call) -> Result<(), Failure> {
         if !call.reads_from_here() {
             call.audit.detail("address not allowed");
@@ -169,7 +170,7 @@ impl Visitor {
         self.admin().is_ok()
     }
 
-    /// What stands around the page that answers.
+    /// Builds the data for the shared page layout.
     pub(crate) fn frame(&self, call: &Call) -> Frame {
         let is_admin = self.is_admin();
         Frame {
@@ -187,17 +188,17 @@ impl Visitor {
         }
     }
 
-    /// What shows that a form is of this session.
+    /// Returns the session's CSRF token.
     pub(crate) fn form_token(&self) -> String {
         URL_SAFE_NO_PAD.encode(self.form_token.as_bytes())
     }
 
-    /// Puts the person's name into the record of the request: the session's own says nothing to anybody.
+    /// Records the user, not the session token, as the audit actor.
     fn sign(&self, call: &mut Call) {
         call.audit.actor(self.name());
     }
 
-    /// Whether a form has what the pages of this session give theirs. Comparing takes the same time whatever it has.
+    /// Verifies a submitted CSRF token in constant time.
     fn gave(&self, form_token: &str) -> bool {
         let mut bytes = [0; 32];
         let decoded = URL_SAFE_NO_PAD.decode_slice(form_token, &mut bytes);
@@ -205,7 +206,7 @@ impl Visitor {
     }
 }
 
-/// That a page of this very origin sent the request.
+/// Rejects cross-origin requests.
 pub(crate) fn check_origin(call: &mut Call) -> Result<(), Failure> {
     if origin::is_own(&call.headers, call.host()) {
         return Ok(());
@@ -214,12 +215,12 @@ pub(crate) fn check_origin(call: &mut Call) -> Result<(), Failure> {
     Err(Failure::Forged)
 }
 
-/// Whoever signed in, where the token is a session, or logged in, where it is of a login.
+/// Returns the user's name if `bearer` is a session or login token.
 fn person_of(bearer: &Bearer) -> Option<&str> {
     if let Bearer::Service(token) = bearer { holder_of(token) } else { None }
 }
 
-/// The same for a token that isn't a person's own.
+/// Returns the identity behind a session or login token, or `None` for other service tokens.
 pub(crate) fn holder_of(token: &ServiceToken) -> Option<&str> {
     let name = token.grant.display_name.as_str();
     if token.grant.path.as_str() == SESSION_PATH {

@@ -1,7 +1,6 @@
-//! What each screen shows.
+//! View models for the templates.
 //!
-//! A field is a fact, or what was typed, never markup. Who may not do a thing finds no control for it: that is what
-//! the `may…` fields are for.
+//! Fields hold data or user input, never markup. The `may…` fields hide controls that the user is not allowed to use.
 
 mod access;
 mod attention;
@@ -54,12 +53,12 @@ pub use tree::Branch;
 pub use trouble::{Trouble, TroubleAlone, TroubleKind};
 pub use value::{Content, Plaintext, Shown, Value, ValueOf};
 
-/// What takes a question to the audit trail, for which no page waits.
+/// Data that needs an audit search and is loaded lazily so that it does not delay the page.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Later<T> {
-    /// Not for this person.
+    /// The section is omitted.
     Hidden,
-    /// The page asks for it once it is open.
+    /// The browser fetches the section after the page loads.
     Asked,
     Here(T),
 }

@@ -1,4 +1,4 @@
-//! Going through several trails at once, by the time of their records.
+//! Merges and paginates several audit logs by record time.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,12 +7,12 @@ use hyperion_vault_audit::Record;
 
 use super::TrailPage;
 
-/// How far each trail was read: of each node, the records below its number are left.
+/// Read position in each node's log. Records below the stored sequence number are still unread.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Cursor(BTreeMap<u64, u64>);
 
 impl Cursor {
-    /// Of the text that it is shown as. What can't be read in it begins anew.
+    /// Parses the `Display` form. Malformed entries are ignored, so those nodes restart from their newest record.
     #[must_use]
     pub fn parse(text: &str) -> Cursor {
         let parts = text.split('-').filter_map(|part| part.split_once('.'));
@@ -31,7 +31,7 @@ impl fmt::Display for Cursor {
     }
 }
 
-/// The newest records of all pages, and where each trail goes on. The order within a trail stays, whatever its clock did.
+/// Returns the newest `limit` records and the next cursor. Preserves each log's order even if its clock went backwards.
 pub(super) fn merge(
     pages: Vec<(u64, TrailPage)>,
     before: &Cursor,
@@ -83,7 +83,7 @@ mod tests {
         Record::of(event, seq, Timestamp::from_unix_ms(time), node)
     }
 
-    /// A trail whose records are given by their times, the newest first.
+    /// Builds a page from record timestamps, given newest first.
     fn page(node: u64, times: &[u64], before: Option<u64>, limit: usize) -> TrailPage {
         let numbered = (1..).zip(times.iter().rev()).map(|(seq, time)| record(node, seq, *time));
         let mut left: VecDeque<Record> =

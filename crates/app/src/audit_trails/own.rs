@@ -1,4 +1,4 @@
-//! The trail of this node, for itself and for the others.
+//! Serves local and peer queries from this node's audit log.
 
 use std::io;
 use std::sync::Arc;
@@ -7,9 +7,9 @@ use hyperion_vault_audit::{AuditLog, PAGE_RECORDS_MAX, Query};
 
 use super::{Depth, Question, TrailPage};
 
-/// How often a trail is asked for more of what is rare, when it is looked through far back.
+/// Maximum number of pages scanned by a deep search.
 const FAR_PAGES_MAX: usize = 20;
-/// Bytes of one answer: less than a call between nodes takes.
+/// Keeps a response below the size limit for peer messages.
 const ANSWER_BYTES_MAX: usize = 1024 * 1024;
 
 pub struct OwnTrail(Arc<AuditLog>);
@@ -20,7 +20,7 @@ impl OwnTrail {
         OwnTrail(log)
     }
 
-    /// Answers another node; `None` where the question isn't known, or the trail can't be read.
+    /// Handles a peer's query. Returns `None` if the request is unknown or the log cannot be read.
     pub async fn answer(&self, question: &[u8]) -> Option<Vec<u8>> {
         let Question::AuditRecords { search, before, depth } = serde_json::from_slice(question).ok()?;
         let mut page = self.page(search, before, depth).await.ok()?;

@@ -11,9 +11,6 @@ use crate::error::AppError;
 
 impl AuthSettings {
     /// Returns the sorted names.
-    ///
-    /// # Errors
-    /// [`AppError`] if the state can't be read.
     pub fn list<S: MethodSetting>(
         &self,
         permit: &Permit<call::ListSettings<S>>,
@@ -59,9 +56,6 @@ impl AuthSettings {
     }
 
     /// Deleting a setting that doesn't exist succeeds.
-    ///
-    /// # Errors
-    /// [`AppError`] if the cluster can't commit the change.
     pub async fn delete<S: MethodSetting>(
         &self,
         permit: &Permit<call::DeleteSetting<S>>,

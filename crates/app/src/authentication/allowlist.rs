@@ -1,4 +1,4 @@
-//! Readers, who are let in by their address: by `VAULT_ALLOWED_IPS`, and by token too where the vault asks for one.
+//! Authorizes reads by client address (`VAULT_ALLOWED_IPS`) and, if configured, by token.
 
 use std::net::IpAddr;
 
@@ -9,20 +9,20 @@ use hyperion_vault_core::policy::{Action, Principal, SecretPermit, permit_read_b
 use super::{Authenticator, ReadAuth, TokenError};
 use crate::error::AppError;
 
-/// What the record says of a refusal for the client's address.
+/// The audit `detail` for a rejected client address.
 const ADDRESS_NOT_ALLOWED: &str = "address not allowed";
 
-/// Somebody who may read some secrets.
+/// A client that is allowed to read secrets.
 pub enum Reader {
-    /// Any secret, for the address alone.
+    /// Authorized by address alone. May read any secret.
     Address,
-    /// What the token's role grants.
+    /// Limited to the token's permissions.
     Token(Box<Principal>),
 }
 
 impl Reader {
     /// # Errors
-    /// [`AppError::Denied`] when the token's role has no rule to read the name.
+    /// [`AppError::Denied`] if the token may not read the secret.
     pub fn permit(&self, name: &SecretName) -> Result<SecretPermit, AppError> {
         match self {
             Reader::Address => Ok(permit_read_by_address(name)),
@@ -32,29 +32,29 @@ impl Reader {
 }
 
 impl Authenticator {
-    /// Whether a read needs nothing but the address, and this is one that may.
+    /// Returns whether `client` may read without a token.
     #[must_use]
     pub fn reads_by_address(&self, client: IpAddr) -> bool {
         self.read_auth == ReadAuth::None && self.readers.permits(client)
     }
 
-    /// Whether the current value of every secret is there for anybody at an address that is allowed, without a token.
+    /// Returns whether any address may read current secret values without a token.
     #[must_use]
     pub fn reads_without_token(&self) -> bool {
         self.read_auth == ReadAuth::None && !self.readers.is_empty()
     }
 
-    /// Whether secrets are read from this address at all, whatever else a read needs.
+    /// Returns whether `client` is on the read allowlist. A token may still be required.
     #[must_use]
     pub fn reads_from(&self, client: IpAddr) -> bool {
         self.readers.permits(client)
     }
 
-    /// Lets a reader in: by address, and by token where the vault asks for one.
+    /// Checks the client's address, and its token if reads require one.
     ///
     /// # Errors
-    /// [`AppError::ReaderDenied`] from an address that is not allowed, or [`AppError::Denied`] to the holder of a token; as
-    /// [`Authenticator::authenticate`] for the token.
+    /// [`AppError::ReaderDenied`] if the address is not allowed, or [`AppError::Denied`] if such a client has a valid
+    /// token. See [`Authenticator::authenticate`] for token errors.
     pub fn admit_reader(
         &self,
         token: Option<&[u8]>,
@@ -64,7 +64,7 @@ impl Authenticator {
         if !self.readers.permits(client) {
             audit.detail(ADDRESS_NOT_ALLOWED);
             let is_known = self.name_bearer(token, client, audit)?;
-            // The holder of a token guesses nothing by it.
+            // A request with a valid token does not count towards a lockout.
             let message = "reads are not allowed from this address";
             return Err(if is_known { AppError::Denied { message } } else { AppError::ReaderDenied });
         }
@@ -77,7 +77,7 @@ impl Authenticator {
         }
     }
 
-    /// Names the holder of a token in the record where none is asked for, if that can be told now; says whether it was.
+    /// Records an optional token as the audit actor. Returns whether the token could be verified.
     fn name_bearer(
         &self,
         token: Option<&[u8]>,
@@ -94,8 +94,8 @@ impl Authenticator {
         }
     }
 
-    /// # Errors
-    /// [`AppError::Denied`] when secrets are not read from this address. The caller has shown a token: it guesses nothing.
+    /// Checks the address of an authenticated client. Fails with [`AppError::Denied`], which does not count towards a
+    /// lockout.
     pub fn check_reader_address(&self, client: IpAddr, audit: &mut AuditContext) -> Result<(), AppError> {
         if self.readers.permits(client) {
             return Ok(());
@@ -104,8 +104,7 @@ impl Authenticator {
         Err(AppError::Denied { message: "reads are not allowed from this address" })
     }
 
-    /// # Errors
-    /// [`AppError::Denied`] when the address is not one that metrics are for.
+    /// Checks that `client` may scrape metrics.
     pub fn check_scraper(&self, client: IpAddr, audit: &mut AuditContext) -> Result<(), AppError> {
         if self.scrapers.permits(client) {
             return Ok(());

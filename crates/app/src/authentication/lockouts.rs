@@ -1,4 +1,4 @@
-//! The lockouts of this node: core's arithmetic, this node's clock and one lock around both.
+//! This node's lockout table: the logic from `core`, with a clock and a mutex.
 
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,7 +11,7 @@ use hyperion_vault_telemetry::metrics::Metrics;
 
 use crate::error::AppError;
 
-/// Counts failures by client address, and turns away clients that had too many.
+/// Counts authentication failures by client address and locks out clients that exceed the limit.
 pub struct LockoutGuard {
     lockouts: Mutex<Lockouts>,
     clock: Arc<dyn Clock>,
@@ -24,24 +24,19 @@ impl LockoutGuard {
         LockoutGuard { lockouts: Mutex::new(Lockouts::new(config)), clock, metrics }
     }
 
-    /// # Errors
-    /// [`AppError::LockedOut`].
+    /// Fails with [`AppError::LockedOut`] if the client is locked out.
     pub fn check(&self, client: IpAddr) -> Result<(), AppError> {
         let checked = self.lock().check(client, self.clock.now());
         checked.map_err(locked_out)
     }
 
-    /// Counts one failure of the client.
     pub fn record_failure(&self, client: IpAddr) {
         let begun = self.lock().record_failure(client, self.clock.now());
         self.tell(begun);
     }
 
-    /// Looks once more before a verdict leaves, and counts it if it is a failure, in one step: of many
-    /// guesses that were let in at once, no more than the limit are answered.
-    ///
-    /// # Errors
-    /// [`AppError::LockedOut`].
+    /// Atomically rechecks the lockout and records a failure before the response is sent, so that concurrent guesses
+    /// cannot exceed the limit.
     pub fn judge(&self, client: IpAddr, failed: bool) -> Result<(), AppError> {
         let now = self.clock.now();
         let mut lockouts = self.lock();
@@ -61,16 +56,13 @@ impl LockoutGuard {
         }
     }
 
-    /// The lockouts that hold now.
+    /// Returns the active lockouts.
     #[must_use]
     pub fn list(&self, _: AdminPermit) -> Vec<Lockout> {
         self.lock().list(self.clock.now())
     }
 
-    /// Frees a client. Says whether it was locked out.
-    ///
-    /// # Errors
-    /// [`AuditError`]: it was not freed.
+    /// Lifts a lockout and returns whether there was one. If auditing fails, the lockout remains.
     pub async fn lift(
         &self,
         _: AdminPermit,

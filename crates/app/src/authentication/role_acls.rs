@@ -1,4 +1,4 @@
-//! What roles grant, compiled once for each role and not for each request.
+//! Caches the compiled ACL of each role.
 
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -6,14 +6,14 @@ use std::sync::{Arc, PoisonError, RwLock};
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{Acl, Role};
 
-/// Roles that are kept; one more, and all are compiled anew as they are used.
+/// The cache is cleared when it is full.
 const ROLES_MAX: usize = 512;
 
 #[derive(Default)]
 pub(super) struct RoleAcls(RwLock<HashMap<RoleName, Compiled>>);
 
 struct Compiled {
-    /// As it was then: a role that was changed since is another.
+    /// The role that was compiled, used to detect stale entries.
     role: Role,
     acl: Arc<Acl>,
 }

@@ -1,4 +1,4 @@
-//! What the policies and roles of service tokens grant together, compiled once for each combination and not for each request.
+//! Caches the compiled ACL for each combination of policies and roles used by service tokens.
 
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -14,7 +14,7 @@ use crate::error::AppError;
 use crate::grants::GrantVerifier;
 use crate::ports::View;
 
-/// Combinations that are kept; one more, and all are compiled anew as they are used.
+/// The cache is cleared when it is full.
 const COMBINATIONS_MAX: usize = 512;
 
 #[derive(Default)]
@@ -27,7 +27,7 @@ struct Compiled {
     acl: Arc<Acl>,
 }
 
-/// What was compiled, as it stood in the state then.
+/// The rows that were compiled, used to detect stale entries.
 #[derive(PartialEq)]
 struct Sources {
     policies: Vec<Option<StoredPolicy>>,
@@ -35,11 +35,8 @@ struct Sources {
 }
 
 impl ServiceAcls {
-    /// What a token may do; `None` if that is said by a row that isn't what the vault wrote, or that can't be read: its `deny`
-    /// may be what is missing.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read, or nothing can be vouched for yet.
+    /// Returns the token's ACL, or `None` if a source row was altered or cannot be parsed. Skipping that row could drop
+    /// a `deny` rule.
     pub(super) fn of(
         &self,
         grant: &TokenGrant,
@@ -85,7 +82,7 @@ impl Sources {
                     policies.push(policy);
                 }
                 None if name.is_default() => policies.push(Policy::built_in_default()),
-                // One that isn't there grants nothing.
+                // A missing policy grants nothing.
                 None => {}
             }
         }

@@ -1,5 +1,5 @@
-//! When tokens were last used, gathered in memory: a request costs no consensus round, and a token's
-//! `last_used_at` is replicated at most once a minute.
+//! Buffers token uses in memory, so that requests need no consensus round. Each token's `last_used_at` is replicated at
+//! most once a minute.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -10,19 +10,19 @@ use hyperion_vault_core::state::command::TokenUse;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::token::Token;
 
-/// A use is worth replicating when the last one known is this long ago.
+/// Minimum age of `last_used_at` before it is updated.
 const REPLICATE_EVERY_MS: u64 = 60_000;
-/// Tokens whose latest use waits to be replicated; the uses of more are noted by a later request.
+/// Maximum buffered tokens. Uses of further tokens are dropped.
 const PENDING_USES_MAX: usize = 10_000;
 
-/// Uses that wait to be replicated.
+/// Token uses waiting to be replicated.
 #[derive(Default)]
 pub struct TokenUses {
     pending: Mutex<BTreeMap<TokenName, TokenUse>>,
 }
 
 impl TokenUses {
-    /// Notes that the token was used.
+    /// Records a use of the token.
     pub fn note(&self, token: &Token, now: Timestamp) {
         if token.last_used_at.is_some_and(|last| now.ms_since(last) < REPLICATE_EVERY_MS) {
             return;
@@ -34,7 +34,7 @@ impl TokenUses {
         }
     }
 
-    /// Takes out as many as fit into one command.
+    /// Removes and returns as many uses as fit in one command.
     pub fn take(&self) -> Vec<TokenUse> {
         let mut pending = self.pending.lock().unwrap_or_else(PoisonError::into_inner);
         let mut taken = Vec::new();

@@ -1,5 +1,5 @@
-//! Tokens that are good for a number of requests. Each request is counted before it is answered; the last one ends the token, so
-//! that what it may do is kept with the request.
+//! Tokens with a use limit. Each use is counted before the request is handled. The last use invalidates the token, so
+//! the request keeps its own copy of the principal.
 
 use std::net::IpAddr;
 
@@ -13,19 +13,20 @@ use hyperion_vault_core::token::TokenFingerprint;
 use super::Authenticator;
 use crate::error::AppError;
 
-/// A token that a request was counted for.
+/// A token whose use has been counted for the current request.
 pub struct UsedToken {
     pub principal: Principal,
-    /// As it was after that.
+    /// The row after counting this use.
     pub row: ServiceToken,
 }
 
 impl Authenticator {
-    /// Counts a request as a use of its token, where that has so many at most; `None` for all others. One that doesn't count is
-    /// refused where somebody asks whose it is.
+    /// Consumes one use of a use-limited token. Returns `None` for other tokens, including invalid ones, which
+    /// authentication rejects later.
     ///
     /// # Errors
-    /// [`AppError::Unauthenticated`] when it was used up meanwhile; [`AppError::Unavailable`] when that can't be told.
+    /// [`AppError::Unauthenticated`] if a concurrent request consumed the last use, or [`AppError::Unavailable`] if the
+    /// use cannot be committed.
     pub async fn count_use(
         &self,
         token: Option<&[u8]>,

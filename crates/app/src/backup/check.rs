@@ -1,5 +1,4 @@
-//! Checking a backup whole, before anything changes: that nothing is damaged, that a vault wrote it which the same key
-//! management serves, and what will be needed to open its values.
+//! Verifies a backup's checksum and MAC before a restore, and finds the master keys needed to decrypt its values.
 
 use std::collections::BTreeMap;
 use std::io::BufRead;
@@ -16,30 +15,30 @@ use super::{RestoreRequest, SpooledBackup};
 use crate::error::AppError;
 use crate::grants::open_integrity_key;
 
-/// Master keys of which it is tried whether they can be used.
+/// Maximum number of master keys to test for access.
 const TRIED_KEYS_MAX: usize = 16;
 
-/// A backup that was found right.
+/// A backup that passed verification.
 pub(super) struct CheckedBackup {
     pub(super) file: SpooledBackup,
     pub(super) verified: Verified,
-    /// The key of its MACs.
+    /// The key that signed the backup and its grants.
     pub(super) integrity_key: IntegrityKey,
     pub(super) rotations: RotationSummary,
     samples: BTreeMap<String, StoredVersion>,
 }
 
-/// A master key that values of a backup need.
+/// A master key required to decrypt values in a backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KmsKeyNeed {
     pub key_id: String,
     pub versions: u64,
-    /// Whether it can be used from here; absent where that wasn't tried.
+    /// Whether this node can use the key, or `None` if it was not tested.
     pub usable: Option<bool>,
 }
 
 /// # Errors
-/// [`AppError::Invalid`] says what is wrong with the backup; [`AppError::Unavailable`] when key management can't be asked.
+/// [`AppError::Invalid`] if verification fails, or [`AppError::Unavailable`] if the KMS is unreachable.
 pub(super) async fn check(
     file: SpooledBackup,
     keys: &dyn KeyProvider,
@@ -67,20 +66,20 @@ pub(super) async fn check(
     Ok(CheckedBackup { file, verified, integrity_key, rotations, samples })
 }
 
-/// What a look at all records tells.
+/// The result of scanning all records.
 struct ScannedBackup {
     verified: Verified,
-    /// One version for each master key.
+    /// One sample version per master key.
     samples: BTreeMap<String, StoredVersion>,
     covered: RestoreSize,
     rotations: RotationSummary,
 }
 
-/// How much of a backup is to be restored.
+/// The size of the part of a backup selected for restore.
 #[derive(Default)]
 struct RestoreSize {
     secrets: usize,
-    /// Of the versions.
+    /// Total ciphertext size of the selected versions.
     bytes: usize,
 }
 
@@ -109,8 +108,8 @@ fn scan(input: impl BufRead, request: &RestoreRequest, now: Timestamp) -> Result
     Ok(ScannedBackup { verified, samples, covered, rotations })
 }
 
-/// A slip of the pen must not remove what nobody meant. And a single command puts all of it in place, which everybody waits
-/// for.
+/// Rejects a prefix that matches nothing, because a typo would delete secrets. Also limits the size, because a single
+/// command activates a prefix restore and blocks other requests meanwhile.
 fn check_prefix(covered: &RestoreSize) -> Result<(), AppError> {
     let longer = "restore a longer prefix at a time";
     if covered.secrets == 0 {
@@ -149,7 +148,7 @@ fn not_opened(key_id: &str, error: KmsError) -> AppError {
 }
 
 impl CheckedBackup {
-    /// Which master keys its values need, and whether they can be used from here.
+    /// Returns the required master keys and whether this node can use each one.
     pub(super) async fn kms_keys(&self, keys: &dyn KeyProvider) -> Vec<KmsKeyNeed> {
         let mut needs = Vec::new();
         for KmsKeyUse { key_id, versions } in self.verified.trailer.kms_keys.clone() {
@@ -175,7 +174,7 @@ async fn opens(sample: &StoredVersion, keys: &dyn KeyProvider) -> bool {
 mod tests {
     use super::*;
 
-    /// Only the number of secrets was limited: 180 MB under one prefix held every request up for seconds.
+    /// Regression test: without a byte limit, restoring 180 MB under one prefix blocked all requests for seconds.
     #[test]
     fn a_prefix_is_restored_if_one_command_can_carry_it_and_has_something() {
         let is_taken = |secrets, bytes| check_prefix(&RestoreSize { secrets, bytes }).is_ok();

@@ -1,4 +1,4 @@
-//! Backups in a directory: written under another name, synced, read back, and only then given their own.
+//! Stores backups in a directory. Each is written to a temporary file, synced, verified and then renamed.
 
 use std::fs::{self, File};
 use std::io;
@@ -11,10 +11,9 @@ use super::format::{FormatError, read_all};
 use super::schedule::{BackupStore, StoreError};
 use super::spool::SpaceGuardedFile;
 
-/// Begins the name of a file that isn't whole yet.
+/// File name prefix of incomplete backups.
 const PARTIAL_PREFIX: &str = ".partial-hyperion-vault-";
 
-/// A directory of backups.
 pub struct BackupDirectory {
     directory: PathBuf,
 }
@@ -66,11 +65,11 @@ fn write(directory: &Path, path: &Path, backup: &SpooledBackup) -> io::Result<()
     read_all(written, |_, _| Ok::<(), FormatError>(())).map_err(io::Error::other)?;
     partial.persist(path)?;
     let durable = File::open(directory).and_then(|directory| directory.sync_all());
-    // What isn't counted as taken must not be found there as if it were.
+    // Remove the file so that a failed backup is not later mistaken for a successful one.
     durable.inspect_err(|_| drop(fs::remove_file(path)))
 }
 
-/// Removes what earlier ones left that were interrupted.
+/// Removes files left by interrupted backups.
 fn remove_partial(directory: &Path) -> io::Result<()> {
     for file in fs::read_dir(directory)? {
         let file = file?;

@@ -28,28 +28,28 @@ pub use writer::BackupWriter;
 
 /// The format that this version writes, and the newest that it reads.
 pub const BACKUP_FORMAT: u32 = 1;
-/// Longest line, in bytes: the largest record that a command stages, in base64, and what stands around it.
+/// Maximum line length: the largest record that can be staged, in base64, plus its JSON wrapper.
 pub const LINE_BYTES_MAX: usize = COMMAND_BYTES_MAX.div_ceil(3) * 4 + 16 * 1024;
-/// Master keys that a trailer names; with more the rest is counted as one of the empty name.
+/// Maximum master keys listed in the trailer. Further keys are counted together under an empty ID.
 pub const KMS_KEYS_MAX: usize = 1_024;
 
-/// What the first line says.
+/// The first line of a backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Header {
-    /// The cluster that the content is of.
+    /// ID of the source cluster.
     pub cluster_id: [u8; 16],
-    /// The last log entry whose effect is in the content.
+    /// Index of the last log entry included in the backup.
     pub log_index: u64,
-    /// The replicated clock then.
+    /// The replicated clock at `log_index`.
     pub time: Timestamp,
-    /// The cluster's level then.
+    /// The cluster's feature level at `log_index`.
     pub feature_level: u32,
     pub counts: Counts,
-    /// What `mac` was made with, and the MACs of roles and tokens.
+    /// The key for the trailer's MAC and the MACs of roles and tokens.
     pub integrity_key: WrappedIntegrityKey,
 }
 
-/// How many records of a kind there are; bootstrap tokens aren't counted.
+/// Record counts by type, excluding bootstrap tokens.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Counts {
@@ -59,18 +59,18 @@ pub struct Counts {
     pub tokens: u64,
 }
 
-/// What the last line says.
+/// The last line of a backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trailer {
     pub records: u64,
-    /// By which master keys the versions are wrapped, in the order of their ids.
+    /// The master keys that wrap the versions' data keys, sorted by ID.
     pub kms_keys: Vec<KmsKeyUse>,
     pub mac: GrantMac,
-    /// SHA-256 of all bytes before the MAC: what it is over.
+    /// SHA-256 of all bytes before the MAC. The MAC authenticates this digest.
     pub digest: [u8; 32],
 }
 
-/// A master key, and how many versions need it.
+/// A master key and the number of versions that depend on it.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct KmsKeyUse {
@@ -78,13 +78,13 @@ pub struct KmsKeyUse {
     pub versions: u64,
 }
 
-/// The bytes that the MAC of a backup is over. The label is none of those of grants, which share the key.
+/// Returns the MAC input for a backup. The label separates it from grants, which use the same key.
 #[must_use]
 pub fn authenticated(digest: &[u8; 32]) -> Vec<u8> {
     [b"hyperion-vault backup\0".as_slice(), digest].concat()
 }
 
-/// A file is no backup that can be used.
+/// An error reading or validating a backup file.
 #[derive(Debug, thiserror::Error)]
 pub enum FormatError {
     #[error("the backup can't be read: {0}")]
@@ -106,7 +106,7 @@ pub enum FormatError {
     NewerLevel { found: u32, known: u32 },
     #[error("damaged backup, line {line}: {what}")]
     Damaged {
-        /// From 1.
+        /// One-based line number.
         line: u64,
         what: &'static str,
     },

@@ -1,4 +1,4 @@
-//! Roles and tokens of a backup, vouched for by the integrity key of the cluster that takes them.
+//! Re-signs restored grants with this cluster's integrity key.
 
 use hyperion_vault_core::state::AccessRecord;
 use hyperion_vault_core::state::content::ContentRecord;
@@ -22,7 +22,7 @@ pub(super) fn adopt(
         }
         ContentRecord::Token(mut token) if token.mac.is_some() && token.is_authentic(theirs) => {
             let mac = grants.mac(&token.granted())?;
-            // Of another vault's token nobody here recognises the mark.
+            // This cluster cannot verify the mark of a token issued under another integrity key.
             token.is_marked = token.is_marked.filter(|_| token.mac == Some(mac));
             token.mac = Some(mac);
             ContentRecord::Token(token)

@@ -1,4 +1,4 @@
-//! What a restore would change, by name: the records of a backup against the content, both in the order of their names.
+//! Computes the changes that a restore would make by comparing the sorted backup records with the current state.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -19,26 +19,26 @@ use super::format::{FormatError, Header, Verified, read_all};
 use crate::error::AppError;
 use crate::ports::View;
 
-/// Names that are told of each difference; of more, only how many.
+/// Maximum names listed per kind of change. Further names are only counted.
 pub const PLAN_NAMES_MAX: usize = 10_000;
-/// Records of the content that are read at once.
+/// Page size for scanning the current state.
 const PAGE_RECORDS: usize = 256;
 
-/// What a restore would change.
+/// The changes that a restore would make.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
     pub header: Header,
     pub kms_keys: Vec<KmsKeyNeed>,
     pub secrets: Difference,
     pub roles: Difference,
-    /// Without the caller's own, which stays, and those that were revoked since, which stay revoked.
+    /// Excludes the caller's token, which is kept, and tokens that stay revoked.
     pub tokens: Difference,
     pub policies: Difference,
-    /// Of logins and of the mounts: by their paths, as Vault's API has them.
+    /// Auth method and mount settings, identified by their Vault API paths.
     pub settings: Difference,
 }
 
-/// How the records of one kind would differ.
+/// The changes to records of one kind.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Difference {
     pub added: Names,
@@ -46,12 +46,12 @@ pub struct Difference {
     pub removed: Names,
 }
 
-/// Some names.
+/// A possibly truncated list of names.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Names {
-    /// How many there are.
+    /// The total before truncation.
     pub count: u64,
-    /// The first [`PLAN_NAMES_MAX`] of them.
+    /// The first [`PLAN_NAMES_MAX`] names.
     pub names: Vec<String>,
 }
 
@@ -108,7 +108,7 @@ impl From<StateFault> for CompareError {
     }
 }
 
-/// The content beside the records that were met so far.
+/// Accumulates the differences between the backup and the current state.
 struct Comparison<'a> {
     request: &'a RestoreRequest,
     caller: &'a Principal,
@@ -154,7 +154,7 @@ impl<'a> Comparison<'a> {
         let everything = self.request.prefix.is_none();
         let revive = self.request.revive_tokens;
         match record {
-            // A hidden one is nobody's secret of that name: others may have it now.
+            // Skip soft-deleted secrets, whose names may have been reused.
             ContentRecord::Secret(secret) if secret.hidden.is_none() && self.request.covers(&secret) => {
                 self.secrets.meet(&*secret, |ours| *ours == *secret)?;
             }
@@ -171,7 +171,7 @@ impl<'a> Comparison<'a> {
                 AccessRecord::AuthSetting(setting) => {
                     self.settings.meet(&setting, |ours| ours.setting == setting.setting)?;
                 }
-                // Nobody knows these by a name.
+                // These records have no user-visible name.
                 AccessRecord::SecretId(_) | AccessRecord::ServiceToken(_) => {}
             },
             _ => {}
@@ -179,7 +179,7 @@ impl<'a> Comparison<'a> {
         Ok(())
     }
 
-    /// Secrets, roles, tokens, policies, settings.
+    /// Returns the differences in secrets, roles, tokens, policies and settings, in that order.
     fn finish(self) -> Result<[Difference; 5], CompareError> {
         let secrets = self.secrets.finish()?;
         if self.request.prefix.is_some() {
@@ -191,7 +191,7 @@ impl<'a> Comparison<'a> {
     }
 }
 
-/// Whether a token is after the restore what it is before.
+/// Returns whether the restore leaves the token unchanged.
 fn stays(ours: &Token, theirs: &Token, revive: bool) -> bool {
     let stays_revoked = ours.revoked_at.is_some() && !revive;
     ours.granted() == theirs.granted()
@@ -201,7 +201,7 @@ fn stays(ours: &Token, theirs: &Token, revive: bool) -> bool {
 trait Named {
     fn name(&self) -> Cow<'_, str>;
 
-    /// What the records of a kind are ordered by.
+    /// The key by which records of this kind are sorted.
     fn place(&self) -> Cow<'_, [u8]> {
         match self.name() {
             Cow::Borrowed(name) => Cow::Borrowed(name.as_bytes()),
@@ -259,12 +259,12 @@ impl Named for StoredSetting {
 
 type PageAfter<'a, T> = Box<dyn Fn(Option<&T>) -> Result<Vec<T>, StateFault> + 'a>;
 
-/// The content's records of one kind, by name, and how those that were met differ from them.
+/// Compares the current records of one kind with those in the backup, in sort order.
 struct RecordDiff<'a, T> {
     page: PageAfter<'a, T>,
     waiting: VecDeque<T>,
     last: Option<T>,
-    /// The name of one that is not said to be removed.
+    /// The name of a record that is never reported as removed.
     kept: Option<String>,
     difference: Difference,
 }
@@ -275,7 +275,7 @@ impl<'a, T: Named + Clone> RecordDiff<'a, T> {
         RecordDiff { page: Box::new(page), waiting, last: None, kept: None, difference }
     }
 
-    /// Meets the next record of the backup; `is_same` says whether ours of the same name is as it would be.
+    /// Compares the next backup record. `is_same` is called with the current record of the same name, if any.
     fn meet(&mut self, theirs: &T, is_same: impl FnOnce(&T) -> bool) -> Result<(), StateFault> {
         let place = theirs.place();
         while let Some(ours) = self.next_up_to(&place)? {
@@ -291,7 +291,7 @@ impl<'a, T: Named + Clone> RecordDiff<'a, T> {
         Ok(())
     }
 
-    /// What is left of ours was met by none.
+    /// Reports all remaining current records as removed.
     fn finish(mut self) -> Result<Difference, StateFault> {
         while self.fill()? {
             for ours in std::mem::take(&mut self.waiting) {
@@ -313,7 +313,7 @@ impl<'a, T: Named + Clone> RecordDiff<'a, T> {
         Ok(self.waiting.pop_front_if(|ours| *ours.place() <= *place))
     }
 
-    /// Whether there are more.
+    /// Refills the buffer if it is empty, and returns whether any records remain.
     fn fill(&mut self) -> Result<bool, StateFault> {
         if self.waiting.is_empty() {
             self.waiting = (self.page)(self.last.as_ref())?.into();

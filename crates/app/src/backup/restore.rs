@@ -1,5 +1,5 @@
-//! Restoring: staged in chunks through the log, each of which can be proposed again, and switched in by one command.
-//! Whatever ends it before leaves the content as it was.
+//! Stages a restore through the Raft log in idempotent chunks, then activates it with one command. A failure before
+//! that command leaves the data unchanged.
 
 use std::time::Duration;
 
@@ -23,22 +23,22 @@ use super::{Backups, RestoreRequest, SpooledBackup};
 use crate::error::AppError;
 use crate::failpoint::reached;
 
-/// How long each step is proposed again while the cluster takes no change.
+/// How long to retry each step while the cluster is unavailable.
 const STEP_WITHIN: Duration = Duration::from_secs(60);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
-/// Chunks that are read ahead of the one that is proposed.
+/// Number of chunks to read ahead.
 const WAITING_CHUNKS_MAX: usize = 2;
 
-/// Of a copy of another cluster.
+/// Warning shown when restoring another cluster's secrets that have rotation targets.
 pub const TAKES_DATABASES: &str = "this vault will rotate the passwords of databases that the other one looks after, unless \
                                    all its nodes have VAULT_ROTATION_ENABLED=false";
 
-/// What a restore would do.
+/// The result of a dry run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Preview {
     pub changes: Plan,
     pub rotations: RotationSummary,
-    /// Whether the backup is one of this cluster.
+    /// Whether the backup was taken from this cluster.
     pub is_own: bool,
 }
 
@@ -77,10 +77,7 @@ impl Backups {
         switched.map(|()| needs)
     }
 
-    /// What restoring would change.
-    ///
-    /// # Errors
-    /// As [`Backups::restore`].
+    /// Returns the changes that [`Backups::restore`] would make, without applying them.
     pub async fn plan(
         &self,
         caller: &Principal,
@@ -95,7 +92,7 @@ impl Backups {
         Ok(Preview { changes, rotations, is_own })
     }
 
-    /// Makes sure that the backup may be restored here, and tells which master keys its values need.
+    /// Checks that the backup can be restored here, and finds the master keys that it requires.
     async fn examine(
         &self,
         file: SpooledBackup,
@@ -109,7 +106,7 @@ impl Backups {
         Ok((checked, needs))
     }
 
-    /// A slip of the pen must not put one cluster's secrets in the place of another's. One that has none takes any.
+    /// Prevents overwriting secrets with another cluster's backup by mistake. An empty cluster accepts any backup.
     fn refuse_other_cluster(
         &self,
         checked: &CheckedBackup,
@@ -129,7 +126,7 @@ impl Backups {
         )))
     }
 
-    /// Whether the backup is one of this cluster.
+    /// Returns whether the backup was taken from this cluster.
     fn is_own(&self, verified: &Verified) -> Result<bool, AppError> {
         let cluster = meta::cluster(&*self.dependencies.replica.view())?;
         Ok(cluster.is_some_and(|cluster| cluster.id == verified.header.cluster_id))
@@ -171,7 +168,7 @@ impl Backups {
         }
         reached("restore", "switched").await;
         match switched {
-            // Asked for again at another node, it would undo what is written meanwhile.
+            // The client must not retry on another node: a second restore would undo writes made since the first.
             Err(error) if error.is_unavailability() && !self.is_switched(id)? => {
                 Err(AppError::Unconfirmed { detail: format!("the switch of a restore: {error}") })
             }
@@ -185,7 +182,7 @@ impl Backups {
         Ok(last.is_some_and(|last| last.id == id))
     }
 
-    /// Stages all; answers in how many chunks.
+    /// Stages all records and returns the number of chunks.
     async fn stage(
         &self,
         id: RestoreId,
@@ -237,7 +234,7 @@ impl Backups {
         }
     }
 
-    /// What can't be given up now is given up by the leader, which sees that it doesn't go on.
+    /// Best effort: if this fails, the leader aborts the restore once it notices the stall.
     async fn abandon(&self, id: RestoreId) {
         let command = Command::AbandonRestore(AbandonRestore { id });
         if let Err(error) = self.dependencies.replica.propose_recorded(command).await {
@@ -246,7 +243,7 @@ impl Backups {
     }
 }
 
-/// What can be read now would be replaced by what can't.
+/// Prevents replacing readable values with ones that this vault cannot decrypt.
 fn refuse_unreadable(needs: &[KmsKeyNeed]) -> Result<(), AppError> {
     let unusable = needs.iter().filter(|need| need.usable == Some(false));
     let unusable: Vec<_> = unusable.map(|need| need.key_id.as_str()).collect();
@@ -260,7 +257,7 @@ fn refuse_unreadable(needs: &[KmsKeyNeed]) -> Result<(), AppError> {
     )))
 }
 
-/// Reads the records that are to be staged, in chunks; absent when nobody takes them any more.
+/// Sends the selected records in chunks. Returns `None` if the receiver was dropped.
 fn read_chunks(
     file: &SpooledBackup,
     request: &RestoreRequest,

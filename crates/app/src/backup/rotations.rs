@@ -1,24 +1,24 @@
-//! What becomes of the rotations of secrets that are restored. Their schedules begin anew: what was due since the backup would
-//! otherwise take the place of the restored values at once.
+//! Restarts the rotation schedules of restored secrets. Otherwise, overdue rotations would immediately replace the
+//! restored values.
 
 use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_core::time::Timestamp;
 
-/// The automatic secrets of what is restored.
+/// Summarizes the automatically rotated secrets in a restore.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RotationSummary {
     pub secrets: u64,
-    /// Those whose rotation was due since the backup.
+    /// Number of secrets whose rotation is overdue.
     pub overdue: u64,
-    /// Those whose passwords a database has too.
+    /// Number of secrets with a database rotation target.
     pub with_target: u64,
-    /// When the first of them is rotated, if they were restored now.
+    /// Time of the first rotation if the backup were restored now.
     pub first_at: Option<Timestamp>,
 }
 
 impl RotationSummary {
-    /// A hidden secret isn't rotated.
+    /// Counts the secret, unless it is soft-deleted or has no rotation schedule.
     pub(super) fn meet(&mut self, secret: &Secret, now: Timestamp) {
         if secret.hidden.is_some() {
             return;
@@ -31,7 +31,7 @@ impl RotationSummary {
     }
 }
 
-/// The record as it is staged at `now`.
+/// Restarts a secret's rotation schedule from `now`. Other records are unchanged.
 pub(super) fn scheduled_anew(record: ContentRecord, now: Timestamp) -> ContentRecord {
     match record {
         ContentRecord::Secret(secret) => ContentRecord::Secret(Box::new(secret.scheduled_anew(now))),

@@ -1,5 +1,5 @@
-//! Backups in S3-compatible storage. Endpoint, region, profile and credentials come from where AWS's own tools have them;
-//! what else the environment says in `AWS_*` is for the client library.
+//! Stores backups in S3-compatible storage. The endpoint, region, profile and credentials come from the standard AWS
+//! configuration. Other `AWS_*` variables are passed to the client library.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -22,12 +22,12 @@ use tokio::sync::OnceCell;
 use super::SpooledBackup;
 use super::schedule::{BackupStore, StoreError};
 
-/// Bytes of a part; S3 takes 10,000 parts of at least 5 MiB each. What is no larger is sent as a whole.
+/// Multipart upload part size. S3 allows 10,000 parts of at least 5 MiB. Files up to this size use a single request.
 const PART_BYTES: usize = 16 * 1024 * 1024;
-/// Parts on their way at once.
+/// Maximum parts in flight.
 const PARTS_MAX: usize = 2;
 const READ_BYTES: usize = 1024 * 1024;
-/// Names of files that are remembered as not proved; a failure an hour adds one.
+/// Maximum number of unverified uploads to track. Each failed backup can add one.
 const UNPROVED_MAX: usize = 1_000;
 
 /// `s3://bucket/prefix`.
@@ -38,8 +38,7 @@ pub struct S3Location {
 }
 
 impl S3Location {
-    /// # Errors
-    /// None, where it has not this form.
+    /// Returns `None` unless `text` has the form `s3://bucket[/prefix]`.
     #[must_use]
     pub fn parse(text: &str) -> Option<S3Location> {
         let (bucket, prefix) = match text.strip_prefix("s3://")?.split_once('/') {
@@ -53,34 +52,32 @@ impl S3Location {
     }
 }
 
-/// A prefix in a bucket.
+/// A backup store under a prefix in an S3 bucket.
 pub struct S3Backups {
     location: S3Location,
-    /// What the environment says beside what all AWS tools take from it.
+    /// Client library options read from the environment.
     settings: AmazonS3Builder,
     store: OnceCell<Store>,
-    /// What may be there and was not read back as it was given: no backups, though the store lists them.
+    /// Uploads that may exist but were not verified. They are excluded from listings.
     unproved: Mutex<BTreeSet<String>>,
 }
 
-/// The way to the bucket.
+/// S3 clients for the bucket.
 struct Store {
     s3: AmazonS3,
-    /// Sends a checksum with each upload. A bucket with Object Lock takes none without; some stores take none with one.
+    /// Sends a checksum with each upload. Object Lock buckets require checksums, while some other stores reject them.
     with_checksums: Option<AmazonS3>,
     takes_no_checksums: AtomicBool,
 }
 
 impl S3Backups {
-    /// Asks nobody anything yet.
-    ///
-    /// # Errors
-    /// When the environment's configuration can't be used.
+    /// Validates the configuration in the environment. Makes no network requests.
     pub fn from_env(location: S3Location) -> Result<S3Backups, StoreError> {
-        // Many stores know no other way to remove than one by one.
+        // Many S3-compatible stores do not support bulk deletion.
         let settings =
             AmazonS3Builder::from_env().with_bucket_name(&location.bucket).with_disable_bulk_delete(true);
-        // Whether TLS is needed, and so the system's authorities, the endpoint says, which may stand in a profile.
+        // Skip system CA certificates for now: whether TLS is needed depends on the endpoint, which may be set in a
+        // profile.
         without_authorities(settings.clone()).build().map_err(|error| unusable(&error))?;
         Ok(S3Backups { location, settings, store: OnceCell::new(), unproved: Mutex::default() })
     }
@@ -96,7 +93,7 @@ impl S3Backups {
         }
     }
 
-    /// Makes sure that what is there now is the file.
+    /// Downloads the object and checks that it matches `file`.
     async fn prove(&self, path: &Path, file: &SpooledBackup) -> Result<(), StoreError> {
         let unreadable = |error| StoreError(format!("it can't be read back: {error}"));
         let mut stored = self.store().await?.s3.get(path).await.map_err(unreadable)?.into_stream();
@@ -111,7 +108,7 @@ impl S3Backups {
         if file.read(&mut [0]).map_err(StoreError::of)? == 0 { Ok(()) } else { Err(other()) }
     }
 
-    /// Removes what was not proved. What can't be removed stays remembered as none.
+    /// Deletes unverified uploads. Those that cannot be deleted remain tracked.
     async fn remove_unproved(&self) {
         let names = self.unproved().clone();
         for name in names {
@@ -150,7 +147,7 @@ impl Store {
         Ok(Store { s3, with_checksums, takes_no_checksums: AtomicBool::new(false) })
     }
 
-    /// With checksums and, where that fails, without: no two stores refuse them in the same words.
+    /// Tries with checksums, then without. Falls back on any error, because stores reject checksums in different ways.
     async fn upload(&self, path: &Path, file: &SpooledBackup) -> Result<(), StoreError> {
         let with_checksums =
             self.with_checksums.as_ref().filter(|_| !self.takes_no_checksums.load(Ordering::Relaxed));
@@ -164,7 +161,7 @@ impl Store {
     }
 }
 
-/// For a way without TLS. Where the system has no authorities, none could be made at all.
+/// Skips system CA certificates, so that a plain HTTP client can be built on a host that has none.
 fn without_authorities(settings: AmazonS3Builder) -> AmazonS3Builder {
     settings.with_config(AmazonS3ConfigKey::Client(ClientConfigKey::NoSystemCertificates), "true")
 }
@@ -183,10 +180,10 @@ async fn send(s3: &AmazonS3, path: &Path, file: &SpooledBackup) -> Result<(), St
     let upload = s3.put_multipart(path).await.map_err(StoreError::of)?;
     let mut upload = WriteMultipart::new_with_chunk_size(upload, PART_BYTES);
     match send_parts(&mut upload, &mut content).await {
-        // It aborts by itself what it can't finish.
+        // `finish` aborts the upload on failure.
         Ok(()) => upload.finish().await.map(drop).map_err(StoreError::of),
         Err(error) => {
-            // Parts of an upload that is left open stay, seen by nobody and paid for.
+            // Parts of an unfinished upload are not listed but are still billed.
             let _aborted = upload.abort().await;
             Err(error)
         }
@@ -206,7 +203,7 @@ async fn send_parts(upload: &mut WriteMultipart, content: &mut impl Read) -> Res
     }
 }
 
-/// The credentials of AWS's own tools, for the client library.
+/// Adapts the standard AWS credential chain to the client library.
 struct FromEnvironment(AwsEnvironment);
 
 impl fmt::Debug for FromEnvironment {
@@ -251,7 +248,7 @@ impl BackupStore for S3Backups {
     async fn keep(&self, name: &str, file: SpooledBackup) -> Result<(), StoreError> {
         self.remove_unproved().await;
         {
-            // An upload may have arrived though its answer didn't.
+            // The upload may succeed even if its response is lost.
             let mut unproved = self.unproved();
             unproved.insert(name.to_owned());
             if unproved.len() > UNPROVED_MAX {

@@ -1,4 +1,4 @@
-//! Backups that the vault takes of itself: where to, how often, how many are kept.
+//! Naming, timing and retention of scheduled backups.
 
 use async_trait::async_trait;
 use hyperion_vault_api::time::parse_rfc3339;
@@ -6,44 +6,36 @@ use hyperion_vault_core::time::{Seconds, Timestamp};
 
 use super::SpooledBackup;
 
-/// What each file of a backup is called: `hyperion-vault-<cluster>-<time>-<log index>.jsonl`.
+/// Backup files are named `hyperion-vault-<cluster>-<time>-<log index>.jsonl`.
 const PREFIX: &str = "hyperion-vault-";
 const SUFFIX: &str = ".jsonl";
-/// Of the cluster's id, in hexadecimal digits: enough that nobody's backups are taken for another's.
+/// Hex digits of the cluster ID in a file name, enough to tell clusters apart.
 const CLUSTER_DIGITS: usize = 8;
 
-/// How scheduled backups are taken.
+/// The interval and retention of scheduled backups.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Schedule {
     pub interval: Seconds,
-    /// How many are kept of each cluster; 0 keeps all.
+    /// Number of backups to retain per cluster. 0 retains all.
     pub keep: u32,
 }
 
-/// Somewhere that backups are kept. Names are those of [`BackupName`].
+/// Storage for backups, keyed by [`BackupName`].
 #[async_trait]
 pub trait BackupStore: Send + Sync + 'static {
-    /// For people.
+    /// Returns the store's location for log messages.
     fn place(&self) -> String;
 
-    /// The names of all files there, backups or not, but of none that was found not to be what was given.
-    ///
-    /// # Errors
-    /// What went wrong, for the log.
+    /// Lists all files, including unrelated ones, except uploads that failed verification.
     async fn names(&self) -> Result<Vec<String>, StoreError>;
 
-    /// Keeps a file, durably and whole or not at all, and reads it back: what is there then is what was given.
-    ///
-    /// # Errors
-    /// What went wrong, for the log.
+    /// Stores a file atomically and durably, then reads it back to verify it.
     async fn keep(&self, name: &str, file: SpooledBackup) -> Result<(), StoreError>;
 
-    /// # Errors
-    /// What went wrong, for the log.
     async fn remove(&self, name: &str) -> Result<(), StoreError>;
 }
 
-/// A store didn't do what it was asked.
+/// A failed backup store operation.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct StoreError(pub String);
@@ -54,7 +46,7 @@ impl StoreError {
     }
 }
 
-/// The name of a backup: those of one cluster sort by their moments.
+/// A backup file name. Names from the same cluster sort chronologically.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BackupName {
     cluster: String,
@@ -67,12 +59,12 @@ impl BackupName {
     pub fn new(cluster_id: &[u8; 16], at: Timestamp, log_index: u64) -> BackupName {
         let mut cluster = hex::encode(cluster_id);
         cluster.truncate(CLUSTER_DIGITS);
-        // Names know whole seconds.
+        // Names have one-second resolution.
         let at = Timestamp::from_unix_ms(at.as_unix_ms() / 1_000 * 1_000);
         BackupName { cluster, at, log_index }
     }
 
-    /// The name of a backup of any cluster, if it is one.
+    /// Parses a backup file name from any cluster.
     #[must_use]
     pub fn parse(name: &str) -> Option<BackupName> {
         let mut parts = name.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?.split('-');
@@ -104,7 +96,7 @@ impl std::fmt::Display for BackupName {
     }
 }
 
-/// `20260102T030405Z` as RFC 3339.
+/// Converts a timestamp such as `20260102T030405Z` to RFC 3339.
 fn spread(time: &str) -> Option<String> {
     let part = |from: usize, to: usize| time.get(from..to);
     let (date, clock) =
@@ -113,14 +105,14 @@ fn spread(time: &str) -> Option<String> {
 }
 
 impl Schedule {
-    /// How long no backup is due, in milliseconds. `names` are those in the store, `now` is what one would be called
-    /// that is taken now.
+    /// Returns the milliseconds until the next backup is due. `names` lists the store, and `now` is the name that a
+    /// backup taken now would have.
     pub(crate) fn due_in_ms(&self, names: &[String], now: &BackupName) -> u64 {
         let newest = of_the_cluster_of(now, names).pop();
         newest.map_or(0, |newest| newest.at.plus(self.interval).ms_since(now.at))
     }
 
-    /// Which of those in the store are too many, now that `taken` is there. It is never one of them itself.
+    /// Returns the backups that exceed the retention limit, never including the new backup `taken`.
     pub(crate) fn surplus(&self, names: &[String], taken: &BackupName) -> Vec<String> {
         let Some(others_kept) = usize::try_from(self.keep).unwrap_or(usize::MAX).checked_sub(1) else {
             return Vec::new();

@@ -1,5 +1,5 @@
-//! An upload, kept on the disk while it is checked and staged: it is read twice, and nothing may change before it was
-//! read once. The file has no name, so that nothing is left of it when the process ends.
+//! Spools an upload to disk so that it can be read twice: to verify it, then to stage it. The file is anonymous, so it
+//! disappears when the process exits.
 
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Seek, Write};
@@ -16,26 +16,26 @@ use tokio::time::timeout;
 
 use crate::error::AppError;
 
-/// Longest time without a byte of an upload.
+/// Idle timeout for uploads.
 pub const SPOOL_IDLE_MAX: Duration = Duration::from_secs(30);
-/// An upload ends when it would leave less than this on the disk: the log must go on.
+/// Disk space reserved for the Raft log. An upload fails rather than use it.
 const FREE_BYTES_MIN: u64 = 512 * 1024 * 1024;
-/// How often that is looked at, in bytes.
+/// Bytes written between free space checks.
 const LOOK_BYTES: u64 = 16 * 1024 * 1024;
 const WAITING_CHUNKS_MAX: usize = 4;
 const READ_BUFFER_BYTES: usize = 256 * 1024;
 
-/// A received backup, not yet looked at.
+/// An unverified backup in a temporary file.
 pub struct SpooledBackup {
     file: File,
 }
 
 impl SpooledBackup {
-    /// Receives an upload whole.
+    /// Writes the entire upload to disk.
     ///
     /// # Errors
-    /// [`AppError::Invalid`] when it breaks off or comes too slowly; [`AppError::Unavailable`] when the disk doesn't take
-    /// it.
+    /// [`AppError::Invalid`] if the upload is interrupted or times out, or [`AppError::Unavailable`] if the write
+    /// fails.
     pub async fn receive<E>(
         directory: &Path,
         upload: impl Stream<Item = Result<Bytes, E>>,
@@ -49,10 +49,7 @@ impl SpooledBackup {
         Ok(SpooledBackup { file })
     }
 
-    /// A file that `write` fills. Blocks.
-    ///
-    /// # Errors
-    /// When the disk doesn't take it, or what `write` ends with.
+    /// Creates a temporary file and fills it with `write`. Blocks the calling thread.
     pub(super) fn write<T>(
         directory: &Path,
         write: impl FnOnce(&mut BufWriter<SpaceGuardedFile<'_>>) -> io::Result<T>,
@@ -70,7 +67,7 @@ impl SpooledBackup {
         Ok(self.file.metadata()?.len())
     }
 
-    /// Reads it from its start. One reader at a time.
+    /// Returns a reader at the start of the file. Readers share the file offset, so use only one at a time.
     pub(super) fn reader(&self) -> io::Result<BufReader<File>> {
         let mut file = self.file.try_clone()?;
         file.rewind()?;
@@ -78,7 +75,7 @@ impl SpooledBackup {
     }
 }
 
-/// Passes an upload on, as fast as it is taken.
+/// Forwards the upload to the writer, with backpressure.
 async fn receive<E>(
     upload: impl Stream<Item = Result<Bytes, E>>,
     sender: mpsc::Sender<Bytes>,
@@ -89,7 +86,7 @@ async fn receive<E>(
         let next = timeout(SPOOL_IDLE_MAX, upload.next()).await.map_err(|_| broken("came too slowly"))?;
         let Some(chunk) = next else { return Ok(()) };
         let chunk = chunk.map_err(|_| broken("broke off"))?;
-        // The writer stopped, and says why itself.
+        // If the writer has stopped, it reports its own error.
         if sender.send(chunk).await.is_err() {
             return Ok(());
         }
@@ -110,7 +107,7 @@ fn write_file(directory: &Path) -> (mpsc::Sender<Bytes>, JoinHandle<io::Result<F
     (sender, writing)
 }
 
-/// A file that leaves the disk it lies on with room: the log must go on.
+/// A writer that fails before the disk fills up, leaving space for the Raft log.
 pub(super) struct SpaceGuardedFile<'a> {
     directory: &'a Path,
     file: &'a mut File,
@@ -134,7 +131,7 @@ impl Write for SpaceGuardedFile<'_> {
     }
 }
 
-/// How much may be written before the disk is looked at again.
+/// The number of bytes that may be written before the next free space check.
 #[derive(Default)]
 struct SpaceGuard {
     bytes: u64,

@@ -1,4 +1,4 @@
-//! Taking a backup: one view of the state, read out record by record.
+//! Creates a backup by streaming records from one view of the state.
 
 use std::io::{self, BufWriter, Write};
 use std::sync::Arc;
@@ -16,33 +16,32 @@ use crate::error::AppError;
 use crate::grants::GrantVerifier;
 use crate::ports::View;
 
-/// Bytes that are sent at once, and such chunks that may wait to be sent.
+/// Size of each chunk sent to the client.
 const CHUNK_BYTES: usize = 64 * 1024;
 const WAITING_CHUNKS_MAX: usize = 4;
 
-/// A backup on its way out. Its writer stops when this is dropped.
+/// A backup being streamed. Dropping it stops the writer.
 pub struct BackupStream {
     pub chunks: mpsc::Receiver<io::Result<Bytes>>,
-    /// What a file of it is called.
+    /// Suggested file name for the download.
     pub file_name: String,
 }
 
-/// A moment of the state, about to be written down.
+/// A point-in-time view of the state to back up.
 pub(crate) struct BackupSnapshot {
     view: View,
     header: Header,
-    /// By the cluster's clock. The header has that of the last change, which may be long ago.
+    /// Cluster time of the snapshot. The header holds the time of the last change, which may be much older.
     taken_at: Timestamp,
     grants: Arc<GrantVerifier>,
     _slot: OwnedSemaphorePermit,
 }
 
 impl Backups {
-    /// Begins to read out the state as it is now on this node.
+    /// Starts streaming this node's current state.
     ///
     /// # Errors
-    /// [`AppError::Unavailable`] before the cluster has an identity and an integrity key, and while as many backups are
-    /// under way as may be.
+    /// [`AppError::Unavailable`] if the cluster is not initialized or too many backups are running.
     pub fn stream(&self, _: AdminPermit) -> Result<BackupStream, AppError> {
         let snapshot = self.snapshot()?;
         let file_name = snapshot.name().to_string();
@@ -53,14 +52,14 @@ impl Backups {
                 if error.kind() != io::ErrorKind::BrokenPipe {
                     tracing::error!(%error, "a backup broke off");
                 }
-                // The client sees it break off, and has no trailer.
+                // The client receives a truncated stream without a trailer.
                 let _gone = sender.blocking_send(Err(error));
             }
         });
         Ok(BackupStream { chunks, file_name })
     }
 
-    /// The state as it is now on this node, to be written by [`BackupSnapshot::write`].
+    /// Captures this node's current state for [`BackupSnapshot::write`].
     pub(crate) fn snapshot(&self) -> Result<BackupSnapshot, AppError> {
         let slot = Arc::clone(&self.taking).try_acquire_owned().map_err(|error| {
             AppError::unavailable("other backups are being taken from this node; ask again later", error)
@@ -97,10 +96,7 @@ impl BackupSnapshot {
         BackupName::new(&self.header.cluster_id, self.taken_at, self.header.log_index)
     }
 
-    /// Writes the whole backup. Blocks.
-    ///
-    /// # Errors
-    /// When `out` can't take it, or the state can't be read.
+    /// Writes the entire backup. Blocks the calling thread.
     pub(crate) fn write(self, out: impl Write) -> io::Result<()> {
         let mut writer = BackupWriter::begin(out, &self.header)?;
         content::walk(&*self.view, &mut |record| Ok(writer.record(&record)?)).map_err(WalkError::into_io)?;
@@ -135,7 +131,7 @@ impl From<io::Error> for WalkError {
     }
 }
 
-/// Sends what is written to the request that asked for it, as fast as that takes it.
+/// Forwards written bytes to the response stream, with backpressure.
 struct ChunkSender(mpsc::Sender<io::Result<Bytes>>);
 
 impl Write for ChunkSender {

@@ -1,4 +1,4 @@
-//! `host:port`, the host not yet resolved.
+//! An unresolved `host:port` address.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,7 +10,7 @@ pub struct HostPort {
     pub port: u16,
 }
 
-/// Why a text is not `host:port`.
+/// An error parsing `host:port`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum HostPortError {
     #[error("has no port; write host:port")]

@@ -1,4 +1,4 @@
-//! The integrity key as the state has it: how it is made and opened.
+//! Generates and unwraps the cluster's integrity key.
 
 use hyperion_vault_core::state::table::meta::WrappedIntegrityKey;
 use hyperion_vault_core::wrap::WrapEpoch;
@@ -23,10 +23,7 @@ pub(crate) async fn make_integrity_key(
     })
 }
 
-/// Opens the integrity key of a cluster. That of another one isn't opened.
-///
-/// # Errors
-/// [`KmsError`].
+/// Unwraps the integrity key. Fails if it belongs to another cluster.
 pub(crate) async fn open_integrity_key(
     keys: &dyn KeyProvider,
     stored: WrappedIntegrityKey,

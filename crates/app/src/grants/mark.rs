@@ -1,17 +1,16 @@
-//! Tokens that the vault recognises as its own without a row of them: of the 32 bytes of a token, the last eight are a MAC over
-//! the others. It grants nothing; it tells a token that counts no longer from one that somebody guessed.
+//! Lets the vault recognize its own tokens without a stored row: the last 8 of a token's 32 bytes are a MAC of the
+//! rest. The mark grants no access. It only distinguishes expired or revoked tokens from guesses.
 
 use hyperion_vault_crypto::IntegrityKey;
 use subtle::ConstantTimeEq;
 
-/// Bytes of a token.
 pub(crate) const TOKEN_BYTES: usize = 32;
-/// Those of them that are random: 192 bits.
+/// 192 bits of entropy.
 const RANDOM_BYTES: usize = 24;
-/// Ends in a byte that no label contains.
+/// Domain separator, terminated by a byte that occurs in no label.
 const LABEL: &[u8] = b"hyperion-vault token mark\0";
 
-/// Marks random bytes as a token of the vault.
+/// Overwrites the end of the token with a MAC of its random part.
 pub(super) fn mark(key: &IntegrityKey, token: &mut [u8; TOKEN_BYTES]) {
     let (random, mark) = token.split_at_mut(RANDOM_BYTES);
     mark.iter_mut().zip(mac(key, random)).for_each(|(byte, mac)| *byte = mac);

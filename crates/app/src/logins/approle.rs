@@ -1,4 +1,4 @@
-//! `AppRole`: a machine shows the id of its role and a secret id, each of which came to it on its own way.
+//! The `AppRole` auth method: machines log in with a role ID and a secret ID, which are delivered separately.
 
 mod secret_ids;
 
@@ -24,24 +24,24 @@ use crate::error::AppError;
 use crate::ports::View;
 use crate::service_tokens::MadeToken;
 
-/// One text for whatever is wrong.
+/// The same error for every cause, so that it reveals nothing.
 pub(super) const WRONG: LoginError = LoginError::WrongCredentials("invalid role or secret ID");
 
-/// What is asked of a role. What isn't said stays as it was.
+/// An update to a role. `None` leaves a field unchanged.
 #[derive(Debug, Clone, Default)]
 pub struct AppRoleInput {
     pub token: TokenSettingsInput,
     pub needs_secret_id: Option<bool>,
     pub secret_id_ttl: Option<Seconds>,
-    /// 0: as many as there are.
+    /// 0 means unlimited.
     pub secret_id_uses_max: Option<u64>,
     pub secret_id_allowed_ips: Option<Vec<String>>,
-    /// What machines call the role; made at random where none is given.
+    /// The ID that clients log in with. Random by default.
     pub role_id: Option<String>,
 }
 
 impl AppRoleInput {
-    /// `new`: the identity of a role that isn't there yet.
+    /// `new` supplies the IDs and defaults if the role does not exist yet.
     fn apply(&self, old: Option<AppRole>, new: &AppRole) -> Result<AppRole, AppError> {
         let old = old.unwrap_or_else(|| new.clone());
         let role = AppRole {
@@ -70,17 +70,14 @@ impl AppRoleInput {
     }
 }
 
-/// A role that a machine named, as the vault wrote it.
+/// A verified role and its name.
 struct Named {
     name: AuthName,
     role: AppRole,
 }
 
 impl Logins {
-    /// Writes a role.
-    ///
-    /// # Errors
-    /// [`AppError::Invalid`].
+    /// Creates or updates a role.
     pub async fn write_app_role(
         &self,
         permit: &Permit<call::WriteSetting<AppRole>>,
@@ -124,10 +121,10 @@ impl Logins {
         self.settings.change(permit, audit, change).await
     }
 
-    /// A token for the holder of a role id and a secret id.
+    /// Exchanges a role ID and secret ID for a token.
     ///
     /// # Errors
-    /// [`LoginError::WrongCredentials`] whichever of the two is wrong, used up or not for this address.
+    /// [`LoginError::WrongCredentials`] if either ID is wrong, exhausted or not allowed from this address.
     pub async fn log_in_by_app_role(
         &self,
         mounted: &Mounted,
@@ -142,7 +139,7 @@ impl Logins {
         issued.inspect_err(|error| self.refused(mounted, None, error, audit))
     }
 
-    /// The role, and the secret id where it needs one.
+    /// Verifies the credentials. Returns the role, and the secret ID if the role requires one.
     fn admit_by_app_role(
         &self,
         mounted: &Mounted,
@@ -151,7 +148,7 @@ impl Logins {
         client: IpAddr,
     ) -> Result<(Named, Option<AppRoleSecretId>), LoginError> {
         let view = self.replica.view();
-        // What is read from a file or a pipe often ends with a line break, which no role id has.
+        // Input from a file or pipe often ends in a newline, which is never part of a role ID.
         let named = self.role_by_id(&view, mounted, without_line_break(role_id))?.ok_or(WRONG)?;
         if !allows(named.role.secret_id_allowed_ips.as_deref(), client) {
             return Err(WRONG);
@@ -160,7 +157,7 @@ impl Logins {
             return Ok((named, None));
         }
         let mut found = self.live_secret_id(&view, &named.role, secret_id)?;
-        // One that somebody chose may have one.
+        // A custom secret ID may end in a newline, so the exact value is tried first.
         if found.is_none() && without_line_break(secret_id) != secret_id {
             found = self.live_secret_id(&view, &named.role, without_line_break(secret_id))?;
         }
@@ -218,7 +215,7 @@ impl Logins {
         Ok(self.setting(mounted, &name)?.map(|role| Named { name, role }))
     }
 
-    /// The secret id of a role, if it counts.
+    /// Looks up a secret ID that is still valid and passes MAC verification.
     fn live_secret_id(
         &self,
         view: &View,
@@ -231,7 +228,7 @@ impl Logins {
         found.map(|found| self.grants.authentic(found)).transpose().map(Option::flatten)
     }
 
-    /// A random id in the form of a UUID, which is what clients know.
+    /// Generates a random ID in the UUID format that clients expect.
     fn random_id(&self) -> Result<AuthName, AppError> {
         let bytes: [u8; 16] = self.random();
         let hex = hex::encode(bytes);

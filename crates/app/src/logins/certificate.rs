@@ -1,5 +1,5 @@
-//! Machines with a certificate of TLS. The handshake has shown that the client has its key; whose certificate counts is up to the
-//! role.
+//! The TLS certificate auth method. The handshake proves that the client holds the private key, and the role determines
+//! which certificates are trusted.
 
 mod names;
 
@@ -26,22 +26,22 @@ use crate::error::AppError;
 use crate::service_tokens::{MadeToken, renewal_refused};
 use names::CertificateNames;
 
-/// Certificates that a client may show, its own first.
+/// Maximum length of a client's certificate chain.
 const CHAIN_MAX: usize = 8;
-/// Certificates of one role.
+/// Maximum trusted certificates per role.
 const ROLE_CERTIFICATES_MAX: usize = 16;
-/// Patterns of each of a role's lists.
+/// Maximum patterns in each of a role's name constraints.
 const PATTERNS_MAX: usize = 64;
-/// Roles that are tried for a client that names none.
+/// Maximum roles tried when the client does not specify one.
 const ROLES_TRIED_MAX: usize = 256;
 
-/// What a client showed in the handshake, its own certificate first.
+/// The client's certificate chain from the TLS handshake, leaf first.
 pub type PresentedCertificates = [CertificateDer<'static>];
 
-/// What is asked of a role. What isn't said stays as it was.
+/// An update to a role. `None` leaves a field unchanged.
 #[derive(Debug, Clone, Default)]
 pub struct CertificateRoleInput {
-    /// An authority, or the very certificate, in PEM.
+    /// Trusted CA or leaf certificates, in PEM.
     pub certificate_pem: Option<String>,
     pub common_names: Option<Vec<String>>,
     pub dns_names: Option<Vec<String>>,
@@ -97,8 +97,8 @@ fn certificates_of(role: &CertificateRole) -> Option<Vec<CertificateDer<'static>
     CertificateDer::pem_slice_iter(role.certificate_pem.as_bytes()).collect::<Result<_, _>>().ok()
 }
 
-/// Whether the role's authority vouches for what the client showed, or it is the role's own certificate, and the names are such
-/// that the role takes. Says which isn't so.
+/// Checks that the leaf is currently valid, is pinned by the role or issued by its CA, and satisfies its name
+/// constraints.
 fn admit(
     role: &CertificateRole,
     shown: &PresentedCertificates,
@@ -159,7 +159,7 @@ fn is_issued_by(
     verifier.verify_client_cert(own, intermediates, now).is_ok()
 }
 
-/// A role, and what it makes of a certificate.
+/// A role and the result of checking the client certificate against it.
 struct Tried {
     name: AuthName,
     role: CertificateRole,
@@ -167,10 +167,7 @@ struct Tried {
 }
 
 impl Logins {
-    /// A token for the client of a connection, by the role that it names, or by the first that takes its certificate.
-    ///
-    /// # Errors
-    /// [`LoginError::NotAdmitted`] says what of the certificate isn't as the role wants it.
+    /// Issues a token for a client certificate, using the requested role or else the first that accepts it.
     pub async fn log_in_by_certificate(
         &self,
         mounted: &Mounted,
@@ -199,7 +196,7 @@ impl Logins {
         issued.inspect_err(|error| self.refused(mounted, Some(&name), error, audit))
     }
 
-    /// The role, and whether it takes the certificate.
+    /// Selects a role and checks the certificate against it.
     fn certificate_role(
         &self,
         mounted: &Mounted,
@@ -231,7 +228,7 @@ impl Logins {
     }
 }
 
-/// Kept in order, so that the same certificate gives the same token.
+/// Sorted, so that a certificate always produces the same token metadata.
 type Metadata = BTreeMap<String, String>;
 
 #[cfg(test)]

@@ -1,11 +1,11 @@
-//! Patterns in which `*` stands for any letters.
+//! Glob patterns in which `*` matches any sequence of characters.
 
-/// Whether `text` is as `pattern` says. Takes no more steps than the product of their lengths, whatever a stranger's text is.
+/// Returns whether `text` matches `pattern`. Never backtracks, so it is safe on untrusted input.
 pub(crate) fn matches(pattern: &str, text: &str) -> bool {
     let mut parts = pattern.split('*');
     let Some(rest) = parts.next().and_then(|first| text.strip_prefix(first)) else { return false };
     let Some(last) = parts.next_back() else { return rest.is_empty() };
-    // Each part is taken where it first stands: what is left for the later ones is then as long as it can be.
+    // Match each part at its first occurrence, which leaves the most text for later parts.
     let rest = parts.try_fold(rest, |rest, part| rest.split_once(part).map(|(_, after)| after));
     rest.is_some_and(|rest| rest.ends_with(last))
 }
@@ -16,7 +16,7 @@ mod tests {
 
     use super::*;
 
-    /// What the pattern means, tried out in all ways.
+    /// Backtracking reference implementation.
     fn matches_slowly(pattern: &[u8], text: &[u8]) -> bool {
         match (pattern.split_first(), text.split_first()) {
             (None, None) => true,

@@ -1,29 +1,23 @@
-//! What logins ask of other services, whatever asks them.
+//! The port through which auth methods call external identity providers.
 
 use async_trait::async_trait;
 use zeroize::Zeroizing;
 
-/// Asks who vouches for those that log in: issuers of tokens, and Kubernetes. Each call is bounded in time and in what it takes
-/// in, follows no redirect, and is made by TLS but for addresses of this machine.
+/// A client for token issuers and Kubernetes. Implementations limit time and response size, follow no redirects, and
+/// require TLS except on loopback.
 #[async_trait]
 pub trait IdentityProvider: Send + Sync + 'static {
-    /// A JSON document that anybody may read, such as the keys of an issuer. `ca_pem`: who vouches for its server; absent: the
-    /// authorities of the machine.
-    ///
-    /// # Errors
-    /// [`ProviderError`].
+    /// Fetches a public JSON document, such as a JWKS. Verifies the server with `ca_pem`, or with the system CAs if it
+    /// is `None`.
     async fn document(&self, url: &str, ca_pem: Option<&str>) -> Result<Vec<u8>, ProviderError>;
 
-    /// What an issuer tells the vault as its client, or the bearer of a token that it gave. JSON, which may hold secrets.
+    /// Calls an issuer's token or userinfo endpoint. The JSON response may contain secrets.
     ///
     /// # Errors
-    /// [`ProviderError::Refused`] also where the issuer doesn't take what the form says.
+    /// [`ProviderError::Refused`] if the issuer rejects the credentials or form parameters.
     async fn ask(&self, question: ProviderQuestion<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError>;
 
-    /// What Kubernetes answers to a `TokenReview`, both in JSON.
-    ///
-    /// # Errors
-    /// [`ProviderError`].
+    /// Submits a JSON `TokenReview` to Kubernetes and returns the JSON response.
     async fn review_token(
         &self,
         api: KubernetesApi<'_>,
@@ -31,34 +25,34 @@ pub trait IdentityProvider: Send + Sync + 'static {
     ) -> Result<Vec<u8>, ProviderError>;
 }
 
-/// What an issuer is asked that doesn't answer everybody.
+/// An authenticated request to an issuer.
 pub struct ProviderQuestion<'a> {
     pub url: &'a str,
     pub ca_pem: Option<&'a str>,
     /// The header of this name, where there is one.
     pub authorization: Option<Zeroizing<String>>,
-    /// Sent by `POST`; where there is none, it is a `GET`.
+    /// The form body of a `POST`. `None` sends a `GET`.
     pub form: Option<Zeroizing<String>>,
 }
 
-/// The API server of a cluster, and how it is asked.
+/// Connection settings for a Kubernetes API server.
 #[derive(Clone, Copy)]
 pub struct KubernetesApi<'a> {
     /// `https://host:port`.
     pub host: &'a str,
     pub ca_pem: Option<&'a str>,
-    /// The token that asks.
+    /// The JWT that authenticates the review request.
     pub reviewer: Option<&'a str>,
-    /// Whether the authority and the token of the pod that the vault runs in are used where none are given.
+    /// Whether to default to the CA and service account token of the vault's pod.
     pub uses_pod: bool,
-    /// The token that asks where there is no other: the one that is asked about.
+    /// The client's JWT, which authenticates the review if no other token is available.
     pub own: &'a str,
 }
 
-/// Why there is no answer. Says nothing of what was asked.
+/// A failed provider request. Never includes the request's contents.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProviderError {
-    /// The service doesn't take the token that asked.
+    /// The provider rejected the credentials.
     #[error("the service refuses the vault's question")]
     Refused,
     #[error("{0}")]

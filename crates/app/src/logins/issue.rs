@@ -1,4 +1,4 @@
-//! The token that a login ends in, whichever method it was by.
+//! Issues the token for a successful login with any auth method.
 
 use std::net::IpAddr;
 
@@ -23,12 +23,12 @@ use crate::replica::ChangeError;
 use crate::service_tokens::{MadeToken, signed_issue};
 use crate::tokens::marked_token;
 
-/// The life of a login's token where nothing is said.
+/// The TTL of a login token if neither the role nor the mount sets one.
 pub(crate) const LOGIN_TTL_DEFAULT: Seconds = Seconds::new(3_600);
 
-/// Somebody who showed who it is.
+/// An authenticated identity.
 pub(super) struct Admitted<'a> {
-    /// As the method knows it: the name of a role, a user or an account.
+    /// The role, user or account name within the auth method.
     pub subject: &'a str,
     pub display_name: String,
     pub metadata: Vec<(String, String)>,
@@ -38,7 +38,7 @@ pub(super) struct Admitted<'a> {
 }
 
 impl Logins {
-    /// Issues the token of a login by one change, which `command` may put into a larger one.
+    /// Issues a token atomically. `command` builds the replicated command, which may include related changes.
     pub(super) async fn issue(
         &self,
         mounted: &Mounted,
@@ -56,7 +56,7 @@ impl Logins {
         let token = marked_token(&self.grants, &self.sealing.generate())?;
         let accessor = Accessor::from_bytes(self.random());
         let grant = grant(mounted, origin, &admitted, (accessor, &token), now)?;
-        // From here on the record says who it is. What comes later by this token names its accessor.
+        // Audit the identity with the accessor, which links this login to the token's later requests.
         audit.actor(grant.identity.as_str());
         audit.about(&accessor.to_string());
         let issue = signed_issue(&self.replica, &self.grants, grant)?;
@@ -66,7 +66,7 @@ impl Logins {
             Err(ChangeError::Refused(refusal @ Refusal::TokenTooLarge)) => {
                 Err(AppError::Invalid(refusal.to_string()).into())
             }
-            // Used up or revoked on another node meanwhile.
+            // The secret ID was exhausted or revoked concurrently.
             Err(ChangeError::Refused(Refusal::SecretIdGone)) => Err(super::approle::WRONG),
             Err(ChangeError::Refused(refusal @ Refusal::TooManyServiceTokens)) => {
                 Err(AppError::unavailable(refusal.to_string(), refusal).into())
@@ -75,7 +75,7 @@ impl Logins {
         }
     }
 
-    /// Tells the record why somebody was not let in, and, now and then, the log. `role`: the one that was named.
+    /// Records a rejected login in the audit log and, throttled, in the server log. `role` is the requested role.
     pub(super) fn refused(
         &self,
         mounted: &Mounted,
@@ -99,7 +99,7 @@ impl Logins {
     }
 }
 
-/// Whether `client` is one of the addresses, where there are any.
+/// Returns whether `entries` allows `client`. `None` allows every address.
 pub(super) fn allows(entries: Option<&[String]>, client: IpAddr) -> bool {
     entries.is_none_or(|entries| Allowlist::parse(&entries.join(",")).is_ok_and(|list| list.permits(client)))
 }
@@ -122,7 +122,7 @@ fn grant(
         roles: settings.roles.clone(),
         created_at: now,
         path: clipped(origin.path),
-        // No token that a person named has a slash in its name: nobody is taken for one of those.
+        // Token names cannot contain a slash, so this identity cannot be confused with a named token.
         identity: clipped(&format!("{}/{}", mounted.name(), admitted.subject)),
         display_name: clipped(&admitted.display_name),
         metadata: metadata.map_err(|error| AppError::Invalid(format!("the token's metadata: {error}")))?,
@@ -166,7 +166,7 @@ fn login_limits(
     sources.resolve(now, now)
 }
 
-/// As much of a text as goes with a token. It only tells people whose that is.
+/// Truncates `text` to the token text limit and replaces control characters with spaces.
 fn clipped(text: &str) -> TokenText {
     let mut kept = String::with_capacity(text.len().min(TOKEN_TEXT_BYTES_MAX));
     for letter in text.chars().map(|letter| if letter.is_control() { ' ' } else { letter }) {

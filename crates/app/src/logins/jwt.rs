@@ -1,8 +1,7 @@
-//! JSON web tokens of an issuer that is trusted: GitHub, GitLab, Kubernetes by its keys, SPIFFE, and any other that publishes
-//! its keys.
+//! The JWT/OIDC auth method, for issuers that publish their keys, such as GitHub, GitLab, Kubernetes and SPIFFE.
 //!
-//! `keys.rs` tells whether a token is the issuer's, `claims.rs` whether its claims let it in, `issuer_keys.rs` keeps what
-//! issuers publish. People have no token yet: `sign_on.rs` leads them to the issuer for one.
+//! `keys.rs` verifies signatures, `claims.rs` validates claims, `issuer_keys.rs` caches published keys, and
+//! `sign_on.rs` implements the browser flow.
 
 mod claims;
 mod discovery;
@@ -37,13 +36,12 @@ use crate::service_tokens::MadeToken;
 use issuer_keys::Source;
 use keys::{KeyError, KeySet};
 
-/// Longest token that is looked at, in bytes: those of GitHub and GitLab have some 2 KiB.
+/// Maximum JWT size. GitHub and GitLab tokens are about 2 KiB.
 pub(super) const JWT_BYTES_MAX: usize = 16 * 1024;
-/// Public keys that one method is told.
+/// Maximum static public keys per auth method.
 const PUBLIC_KEYS_MAX: usize = 32;
-/// Longest URL, in bytes.
 const URL_BYTES_MAX: usize = 2_048;
-/// The algorithms that are taken where none are named: all that have a public key.
+/// The default algorithms: all supported asymmetric ones.
 const ALGORITHMS: [Algorithm; 9] = [
     Algorithm::RS256,
     Algorithm::RS384,
@@ -56,35 +54,35 @@ const ALGORITHMS: [Algorithm; 9] = [
     Algorithm::EdDSA,
 ];
 
-/// One place that keys come from.
+/// The source of the signature verification keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum KeySource {
-    /// In PEM.
+    /// Static public keys in PEM.
     Public(Vec<String>),
     Jwks {
         url: String,
         ca_pem: Option<String>,
     },
-    /// By OpenID Connect Discovery.
+    /// Keys located through OpenID Connect Discovery.
     Discovery {
         url: String,
         ca_pem: Option<String>,
     },
 }
 
-/// All that a method is told. It takes the place of what was said before.
+/// The complete configuration of a JWT auth method. Replaces the previous one.
 pub struct JwtConfigInput {
     pub keys: KeySource,
     pub algorithms: Vec<String>,
     pub bound_issuer: Option<String>,
     pub default_role: Option<String>,
-    /// What the vault is to the issuer, where people sign in.
+    /// The OAuth client ID for browser sign-in.
     pub client_id: Option<String>,
     pub client_secret: Option<Zeroizing<String>>,
 }
 
 impl JwtConfigInput {
-    /// Without the client's secret, which is sealed elsewhere.
+    /// Validates the input. The client secret is omitted because the caller encrypts it.
     fn config(&self) -> Result<JwtConfig, AppError> {
         let (keys, ca_pem) = match &self.keys {
             KeySource::Public(pems) => (JwtKeys::Public(pems.clone()), None),
@@ -115,7 +113,7 @@ impl JwtConfigInput {
     }
 }
 
-/// What is asked by URL is asked by TLS: an attacker in between could name other keys.
+/// Requires HTTPS except on loopback, so that a network attacker cannot substitute keys.
 pub(super) fn checked_url(what: &str, url: &str) -> Result<String, AppError> {
     let is_own = ["http://localhost", "http://127.0.0.1", "http://[::1]"]
         .iter()
@@ -127,7 +125,7 @@ pub(super) fn checked_url(what: &str, url: &str) -> Result<String, AppError> {
     Err(invalid(what, "must be a URL that begins with https://"))
 }
 
-/// The algorithms that a method takes. Never `none`, and none whose key is a shared secret.
+/// Returns the accepted algorithms, which never include `none` or HMAC.
 fn algorithms(config: &JwtConfig) -> Result<Vec<Algorithm>, AppError> {
     if config.algorithms.is_empty() {
         return Ok(ALGORITHMS.to_vec());
@@ -141,11 +139,7 @@ fn algorithms(config: &JwtConfig) -> Result<Vec<Algorithm>, AppError> {
 }
 
 impl Logins {
-    /// Tells a method whose tokens it takes. An issuer is asked for its keys first, so that a mistyped address isn't found out
-    /// by those who log in.
-    ///
-    /// # Errors
-    /// [`AppError::Invalid`].
+    /// Stores the configuration. Fetches the issuer's keys first, so that a wrong URL fails now rather than at login.
     pub async fn write_jwt_config(
         &self,
         permit: &Permit<call::WriteSetting<JwtConfig>>,
@@ -166,10 +160,7 @@ impl Logins {
         self.settings.write(permit, audit, |_| Ok(config.clone())).await
     }
 
-    /// A token for the bearer of an issuer's token. Without a role, that of the method.
-    ///
-    /// # Errors
-    /// [`LoginError::NotAdmitted`] says which claim failed.
+    /// Exchanges a JWT for a token. An empty role selects the default role.
     pub async fn log_in_by_jwt(
         &self,
         mounted: &Mounted,
@@ -229,7 +220,7 @@ impl Logins {
         self.admit_by_claims(config, role, issuer.as_deref(), &claims)
     }
 
-    /// What a token claims that the issuer signed, and the issuer where that was found by its address.
+    /// Verifies the signature. Returns the claims and, if discovery is used, the issuer.
     async fn verified_claims(
         &self,
         config: &JwtConfig,

@@ -1,4 +1,4 @@
-//! Service accounts of Kubernetes: its API server says whose a token is.
+//! The Kubernetes auth method, which verifies service account tokens with the `TokenReview` API.
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AuthName, KubernetesConfig, KubernetesRole};
@@ -16,29 +16,29 @@ use super::{KubernetesApi, LoginError, Logins, Mounted, Origin, ProviderError, g
 use crate::error::AppError;
 use crate::service_tokens::MadeToken;
 
-/// Names of accounts and of namespaces that one role has, each.
+/// Maximum entries in each of a role's account and namespace lists.
 const NAMES_MAX: usize = 256;
-/// Tokens that the API server is asked about at once.
+/// Maximum concurrent `TokenReview` requests.
 pub(super) const REVIEWS_AT_ONCE_MAX: usize = 32;
-/// What the name of a service account begins with, where it is a user's.
+/// The prefix of a service account's username.
 const ACCOUNT_PREFIX: &str = "system:serviceaccount:";
 
-/// All that a method is told. It takes the place of what was said before.
+/// The complete configuration of a Kubernetes auth method. Replaces the previous one.
 #[derive(Default)]
 pub struct KubernetesConfigInput {
     pub host: String,
     pub ca_pem: Option<String>,
     pub reviewer_jwt: Option<Zeroizing<String>>,
-    /// Neither the authority nor the token of the pod that the vault runs in is used.
+    /// Disables the fallback to the CA and token of the vault's pod.
     pub no_local_ca: bool,
 }
 
-/// What is asked of a role. What isn't said stays as it was.
+/// An update to a role. `None` leaves a field unchanged.
 #[derive(Debug, Clone, Default)]
 pub struct KubernetesRoleInput {
-    /// With `*` for any letters.
+    /// Allowed account names, with `*` as a wildcard.
     pub service_accounts: Option<Vec<String>>,
-    /// The same.
+    /// Allowed namespaces, with `*` as a wildcard.
     pub namespaces: Option<Vec<String>>,
     pub audience: Option<String>,
     pub token: TokenSettingsInput,
@@ -84,7 +84,7 @@ struct Account<'a> {
 }
 
 impl Account<'_> {
-    /// Of `system:serviceaccount:NAMESPACE:NAME`, as its tokens and the API server have it.
+    /// Parses `system:serviceaccount:NAMESPACE:NAME`.
     fn parse(user: &str) -> Option<Account<'_>> {
         let (namespace, name) = user.strip_prefix(ACCOUNT_PREFIX)?.split_once(':')?;
         (!namespace.is_empty() && !name.is_empty()).then_some(Account { namespace, name })
@@ -106,7 +106,7 @@ fn refused(detail: &'static str, reason: &str) -> LoginError {
     LoginError::not_admitted(detail, reason)
 }
 
-/// What is asked, as `authentication.k8s.io/v1` documents it.
+/// A `TokenReview` request in `authentication.k8s.io/v1`.
 #[derive(Serialize)]
 struct Review<'a> {
     #[serde(rename = "apiVersion")]
@@ -122,7 +122,6 @@ struct Spec<'a> {
     audiences: Option<[&'a str; 1]>,
 }
 
-/// What is answered.
 #[derive(Deserialize)]
 struct Reviewed {
     status: Status,
@@ -145,17 +144,14 @@ struct User {
     uid: String,
 }
 
-/// What a token says of itself, before anybody has looked at its signature.
+/// Claims read from a token without verifying its signature.
 #[derive(Deserialize)]
 struct Claimed {
     sub: String,
 }
 
 impl Logins {
-    /// Tells a method which API server it asks.
-    ///
-    /// # Errors
-    /// [`AppError::Invalid`].
+    /// Stores the API server's address and credentials.
     pub async fn write_kubernetes_config(
         &self,
         permit: &Permit<call::WriteSetting<KubernetesConfig>>,
@@ -180,10 +176,7 @@ impl Logins {
         self.settings.write(permit, audit, |_| Ok(config.clone())).await
     }
 
-    /// A token for a service account, if the API server says that its token is right.
-    ///
-    /// # Errors
-    /// [`LoginError::NotAdmitted`] says whether it was the token, the name or the namespace.
+    /// Exchanges a service account token for a vault token, if the API server and the role accept it.
     pub async fn log_in_by_kubernetes(
         &self,
         mounted: &Mounted,
@@ -230,7 +223,7 @@ impl Logins {
         self.issue(mounted, origin, admitted, audit, Command::IssueServiceToken).await
     }
 
-    /// Whose the token is, as the API server says.
+    /// Verifies the token with the API server and returns its user.
     async fn review(
         &self,
         mounted: &Mounted,
@@ -240,12 +233,12 @@ impl Logins {
     ) -> Result<User, LoginError> {
         let wrong =
             || refused("no token of a service account", "the token is not valid, or for another audience");
-        // What is read from a file or a pipe often ends with a line break.
+        // Input from a file or pipe often ends in a newline.
         let jwt = jwt.trim_ascii();
         if jwt.len() > JWT_BYTES_MAX {
             return Err(refused("no token of a service account", "the token is too long for one"));
         }
-        // What can't be let in whatever is answered isn't asked about: strangers would have the API server work.
+        // Check the role first, to limit the load that unauthenticated clients can put on the API server.
         let claimed: Claimed = insecure_decode_claims(jwt).map_err(|_| wrong())?;
         Account::parse(&claimed.sub).ok_or_else(wrong)?.check(role)?;
         let reviewer =
@@ -284,7 +277,7 @@ impl Logins {
             AppError::unavailable("Kubernetes gives no review of the token", "no TokenReview")
         })?;
         let Status { authenticated, user, audiences } = reviewed.status;
-        // An API server that knows nothing of audiences names none: the token is then for whatever it is for.
+        // An API server without audience support returns none, so check that it confirmed ours.
         let is_for_us = audience.is_none_or(|audience| audiences.iter().any(|own| own == audience));
         if authenticated && is_for_us { Ok(user) } else { Err(wrong()) }
     }

@@ -1,4 +1,4 @@
-//! Passwords of people: hashed slowly, on threads of their own, and a few at once.
+//! Password hashing on blocking threads, with bounded concurrency.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,22 +12,20 @@ use zeroize::Zeroizing;
 
 use crate::error::AppError;
 
-/// Passwords that are hashed at once. Each takes 19 MiB and a processor for some ten milliseconds.
+/// Each hash uses 19 MiB of memory and tens of milliseconds of CPU time.
 const HASHES_AT_ONCE_MAX: usize = 2;
-/// How long a password waits for its turn.
+/// Maximum wait for a hashing slot.
 const TURN_WITHIN: Duration = Duration::from_secs(5);
-/// Longest password, in bytes.
 pub(super) const PASSWORD_BYTES_MAX: usize = 1_024;
-/// Random bytes that keep equal passwords from having equal hashes: as many as RFC 9106, section 3.1, recommends.
+/// The salt length recommended by RFC 9106, section 3.1.
 pub(super) const SALT_BYTES: usize = 16;
-/// What a password is compared with where there is no such user, so that this takes as long. No password is known that has
-/// this hash: it is 32 equal bytes.
+/// Verified in place of an unknown user's hash, so that timing does not reveal whether the user exists. The all-zero
+/// digest has no known preimage.
 const HASH_OF_NOBODY: &str =
     "$argon2id$v=19$m=19456,t=2,p=1$AAAAAAAAAAAAAAAAAAAAAA$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
 
-/// Hashes and compares passwords by Argon2id with 19 MiB, two passes and one lane, as OWASP's Password Storage Cheat Sheet
-/// asks at least; those are the defaults of `argon2`. The parameters stand in each hash: old ones go on counting when these
-/// change.
+/// Hashes passwords with Argon2id using 19 MiB, two passes and one lane: the `argon2` defaults and the minimum in
+/// OWASP's Password Storage Cheat Sheet. Each hash stores its parameters, so it stays valid if they change.
 pub(super) struct Passwords {
     turns: Arc<Semaphore>,
 }
@@ -51,7 +49,7 @@ impl Passwords {
         hashed.await?.map_err(AppError::internal)
     }
 
-    /// Whether it is the password of this hash. Takes as long where there is none.
+    /// Returns whether the password matches. Takes the same time if `hash` is `None`.
     pub(super) async fn verify(
         &self,
         password: Zeroizing<String>,
@@ -67,7 +65,8 @@ impl Passwords {
         verified.await?.map_err(|what| AppError::internal(format!("a user's password hash is {what}")))
     }
 
-    /// Runs it on a thread that may be kept busy, once there is a turn. A caller that gives up leaves it running, with its turn.
+    /// Runs `work` on a blocking thread once a slot is free. If the caller is cancelled, the work keeps its slot until
+    /// it finishes.
     async fn in_turn<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,

@@ -1,37 +1,31 @@
-//! Where people log in who are only asked who they are: by which of the methods that are enabled.
+//! Selects the auth method for users who sign in without specifying one.
 
 use hyperion_vault_core::auth::{AuthMethod, AuthName, JwtConfig, JwtRole};
 
 use super::{Logins, Mounted};
 use crate::error::AppError;
 
-/// The mount that is taken before others for people with a password.
+/// The preferred mount for password logins.
 const PASSWORDS_MOUNT: &str = "userpass";
-/// The same for people whom an issuer knows.
+/// The preferred mount for single sign-on.
 const SIGN_ON_MOUNT: &str = "oidc";
 
-/// How people sign in at an issuer who name no role.
+/// An OIDC mount whose default role supports single sign-on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SingleSignOn {
     pub mounted: Mounted,
-    /// Where the issuer leads them.
+    /// The callback URI to send to the issuer.
     pub redirect_uri: String,
 }
 
 impl Logins {
-    /// The method that takes names and passwords: the one that is called `userpass`, or else the first.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Returns the userpass mount named `userpass`, or else the first by name.
     pub fn for_passwords(&self) -> Result<Option<Mounted>, AppError> {
         Ok(self.of_method(AuthMethod::UserPass, PASSWORDS_MOUNT)?.into_iter().next())
     }
 
-    /// The method that leads people to an issuer and from there to `path` here: the one that is called `oidc`, or else the
-    /// first whose default role allows that. `host`: as the browser calls the vault now.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Returns an OIDC mount whose default role allows a redirect to `path`, preferring the mount named `oidc`. `host`
+    /// is the host that the browser requested.
     pub fn for_single_sign_on(&self, host: &str, path: &str) -> Result<Option<SingleSignOn>, AppError> {
         for mounted in self.of_method(AuthMethod::Jwt, SIGN_ON_MOUNT)? {
             let config: Option<JwtConfig> = self.setting(&mounted, &AuthName::default())?;
@@ -58,8 +52,8 @@ impl Logins {
     }
 }
 
-/// The URI that leads to `path` on `host`, or else the first that leads to it anywhere: behind a proxy the vault may not know what
-/// it is called.
+/// Returns the URI for `path` on `host`. Falls back to the first with that path, because a proxy may hide the public
+/// host name.
 fn leading_to(uris: &[String], host: &str, path: &str) -> Option<String> {
     let host_of = |uri: &String| Some(uri.strip_suffix(path)?.split_once("://")?.1.to_owned());
     let found = || uris.iter().filter_map(|uri| Some((host_of(uri)?, uri)));

@@ -1,5 +1,5 @@
-//! Secrets that the vault shows to other services, such as the token that it asks Kubernetes with: sealed in the state under
-//! a key that is made from the cluster's integrity key.
+//! Encrypts credentials for external services, such as the Kubernetes reviewer token, under a key derived from the
+//! cluster's integrity key.
 
 use hyperion_vault_core::auth::{AuthName, AuthSetting, GuardedBytes};
 use hyperion_vault_core::state::table::auth_settings::StoredSetting;
@@ -10,7 +10,7 @@ use super::Logins;
 use crate::error::AppError;
 use crate::grants::GrantVerifier;
 
-/// Keeps it from being opened elsewhere. Ends in a byte that no mount's name contains.
+/// Binds the key to one mount. The label ends in a byte that no mount name contains.
 fn place(mount: &AuthName) -> Vec<u8> {
     [b"login method\0", mount.as_str().as_bytes()].concat()
 }
@@ -35,7 +35,7 @@ impl Logins {
     }
 }
 
-/// Seals what another cluster sealed for itself, so that a setting from its backup is worth as much here.
+/// Re-encrypts the credentials in a restored setting under this cluster's key.
 pub(crate) fn adopt_sealed_text(
     setting: &mut StoredSetting,
     theirs: &IntegrityKey,
@@ -58,9 +58,9 @@ fn sealed_anew(
     old: &OneTimeCode,
     new: &OneTimeCode,
 ) -> Result<GuardedBytes, AppError> {
-    // What can't be opened there can't be opened here either, and says so when it is needed.
+    // Leave undecryptable data unchanged. The error is reported when it is used.
     let Ok(plaintext) = old.open(sealed.as_bytes()) else { return Ok(sealed.clone()) };
-    // Its nonce stands behind the byte of the format. Under another key it is as good as a new one.
+    // The nonce follows the format byte. Reusing it under a different key is safe.
     let nonce = sealed.as_bytes().get(1..).and_then(|rest| rest.first_chunk::<NONCE_BYTES>());
     let nonce = *nonce.ok_or_else(|| AppError::internal("a sealed text without a nonce"))?;
     Ok(GuardedBytes::new(new.seal(nonce, &plaintext).map_err(AppError::internal)?))
@@ -78,7 +78,7 @@ mod tests {
         let adopted = sealed_anew(&GuardedBytes::new(sealed), &old, &new).unwrap();
         assert_eq!(new.open(adopted.as_bytes()).unwrap().expose(), b"eyJ");
         assert!(old.open(adopted.as_bytes()).is_err());
-        // The same key would leave the same bytes, and nothing to open is left as it was.
+        // Data that the old key cannot decrypt is left unchanged.
         assert_eq!(sealed_anew(&adopted, &old, &new).unwrap(), adopted);
     }
 }

@@ -7,7 +7,7 @@ use hyperion_vault_core::state::table::roles;
 use super::{LoginError, Logins};
 use crate::error::AppError;
 
-/// A login method that is there. Only [`Logins::mounted`] finds one.
+/// An enabled auth method, obtained from [`Logins::mounted`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mounted {
     name: AuthName,
@@ -15,7 +15,7 @@ pub struct Mounted {
 }
 
 impl Mounted {
-    /// `approle`, `gitlab`.
+    /// The mount name, such as `approle` or `gitlab`.
     #[must_use]
     pub fn name(&self) -> &AuthName {
         &self.name
@@ -31,36 +31,27 @@ impl Mounted {
     }
 }
 
-/// What is asked of a setting.
+/// A partial update to a setting.
 pub trait SettingInput: Sync {
     type Setting: MethodSetting;
 
-    /// What was asked for in place of what was.
-    ///
-    /// # Errors
-    /// [`AppError::Invalid`] says what isn't right.
+    /// Applies the update to `old` and validates the result.
     fn apply(&self, old: Option<Self::Setting>) -> Result<Self::Setting, AppError>;
 }
 
 impl Logins {
-    /// The method that stands at a path, without `auth/` before it.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Returns the auth method mounted at `auth/<name>`, if any.
     pub fn mounted(&self, name: &str) -> Result<Option<Mounted>, AppError> {
         let Ok(name) = AuthName::parse(name) else { return Ok(None) };
         Ok(self.settings.mount(&name)?.map(|mount| Mounted { name, mount }))
     }
 
-    /// Those of the names that are no role of the vault's own API: so far they grant nothing.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Returns the names that match no native API role and therefore grant nothing yet.
     pub fn missing_roles(&self, names: &[String]) -> Result<Vec<String>, AppError> {
         let view = self.replica.view();
         let mut missing = Vec::new();
         for text in names {
-            // What can't be a name is refused by whoever writes the setting.
+            // Invalid names are rejected when the setting is written.
             let Ok(name) = RoleName::parse(text) else { continue };
             if roles::get(&*view, &name)?.is_none() {
                 missing.push(text.clone());
@@ -77,19 +68,19 @@ impl Logins {
         self.settings.find(&mounted.name, name)
     }
 
-    /// What the method as a whole is set to.
+    /// Returns the auth method's configuration.
     pub(super) fn config<S: MethodSetting>(&self, mounted: &Mounted) -> Result<S, LoginError> {
         let config = self.setting(mounted, &AuthName::default())?;
         config.ok_or(LoginError::UnknownRole("the login method isn't configured yet"))
     }
 }
 
-/// What breaks a rule, in a text for people.
+/// Builds a validation error from a field name and the rule it violates.
 pub(super) fn invalid(what: &str, rule: impl std::fmt::Display) -> AppError {
     AppError::Invalid(format!("{what} {rule}"))
 }
 
-/// The name of a role or a user.
+/// Parses a non-empty role or user name.
 pub(super) fn name(what: &str, text: &str) -> Result<AuthName, AppError> {
     if text.is_empty() {
         return Err(invalid(what, "must not be empty"));

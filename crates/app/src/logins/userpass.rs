@@ -1,4 +1,4 @@
-//! People with a name and a password.
+//! The username and password auth method.
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AuthName, GuardedBytes, User};
@@ -14,10 +14,10 @@ use super::{LoginError, Logins, Mounted, Origin};
 use crate::error::AppError;
 use crate::service_tokens::MadeToken;
 
-/// One text for a wrong name and a wrong password.
+/// The same error for an unknown user and a wrong password.
 const WRONG: LoginError = LoginError::WrongCredentials("invalid username or password");
 
-/// What is asked of a user. What isn't said stays as it was.
+/// An update to a user. `None` leaves a field unchanged.
 #[derive(Default)]
 pub struct UserInput {
     pub password: Option<Zeroizing<String>>,
@@ -25,10 +25,7 @@ pub struct UserInput {
 }
 
 impl Logins {
-    /// Writes a user. Names are in lower case, however they are written.
-    ///
-    /// # Errors
-    /// [`AppError::Invalid`], also for a new user without a password.
+    /// Creates or updates a user. Usernames are case-insensitive, and a new user requires a password.
     pub async fn write_user(
         &self,
         permit: &Permit<call::WriteSetting<User>>,
@@ -89,10 +86,10 @@ impl Logins {
         self.passwords.hash(password, self.random()).await
     }
 
-    /// A token for somebody with the right password.
+    /// Exchanges a username and password for a token.
     ///
     /// # Errors
-    /// [`LoginError::WrongCredentials`], with one text and after the same time, whether the name or the password is wrong.
+    /// [`LoginError::WrongCredentials`], with the same message and timing for an unknown user and a wrong password.
     pub async fn log_in_by_password(
         &self,
         mounted: &Mounted,

@@ -1,10 +1,10 @@
-//! The order for a new admin token: one line in a file beside the state, which the node's next start follows.
+//! The admin recovery file, stored next to the state file. Its one line requests a new admin token at the next start.
 //!
 //! ```text
-//! hyperion-vault admin order 1 <fingerprint of the token, hex> <MAC over what it grants, hex>
+//! hyperion-vault admin order 1 <fingerprint of the token, hex> <MAC of the grant, hex>
 //! ```
 //!
-//! Neither is a secret. Without the cluster's integrity key nobody makes a MAC that counts.
+//! Neither value is secret. A valid MAC requires the cluster's integrity key.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -19,10 +19,10 @@ const LABEL: &str = "hyperion-vault admin order 1";
 const EXTENSION: &str = "admin-order";
 const UNFINISHED_EXTENSION: &str = "admin-order.new";
 const FILE_MODE: u32 = 0o600;
-/// Longer ones aren't read.
+/// Larger files are rejected without being read.
 const BYTES_MAX: u64 = 1_024;
 
-/// Where the order for the node with this state file lies.
+/// Returns the recovery file path for a state file.
 #[must_use]
 pub fn path(state_file: &Path) -> PathBuf {
     state_file.with_extension(EXTENSION)
@@ -39,10 +39,7 @@ pub(super) fn write(path: &Path, order: &RecoverAdmin) -> io::Result<()> {
     sync_names(path)
 }
 
-/// The order, if there is one.
-///
-/// # Errors
-/// It can't be read, or is none.
+/// Reads the recovery file. Returns `None` if it does not exist.
 pub(crate) fn read(path: &Path) -> io::Result<Option<RecoverAdmin>> {
     match fs::metadata(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -52,13 +49,13 @@ pub(crate) fn read(path: &Path) -> io::Result<Option<RecoverAdmin>> {
     decode(&fs::read_to_string(path)?).map(Some).ok_or_else(|| io::ErrorKind::InvalidData.into())
 }
 
-/// Takes the order away, after it was followed.
+/// Durably removes the recovery file after it has been applied.
 pub(crate) fn remove(path: &Path) -> io::Result<()> {
     fs::remove_file(path)?;
     sync_names(path)
 }
 
-/// The order is often written by root, and read by the user that the vault runs as, who has the directory.
+/// Gives the file the directory's owner, because root often writes it and the service user must read it.
 fn hand_over(file: &File, path: &Path) -> io::Result<()> {
     let (owner, ours) = (fs::metadata(directory_of(path))?, file.metadata()?);
     if (owner.uid(), owner.gid()) == (ours.uid(), ours.gid()) {

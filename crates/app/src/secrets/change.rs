@@ -20,10 +20,10 @@ use crate::ports::{ProposeError, View};
 use crate::replica::ChangeError;
 
 impl Secrets {
-    /// Creates a secret and answers with it.
+    /// Creates a secret and returns it with its value.
     ///
     /// # Errors
-    /// [`AppError::Conflict`] when the name is taken; [`AppError::Invalid`] when material is missing.
+    /// [`AppError::Conflict`] if the name is taken, or [`AppError::Invalid`] if a required value is missing.
     pub async fn create(
         &self,
         permit: SecretPermit,
@@ -57,11 +57,11 @@ impl Secrets {
         Ok(OpenedSecret { version: secret.current, created_at: secret.updated_at, secret, material })
     }
 
-    /// Changes metadata, material or both, and answers with the secret as it then is.
+    /// Updates the metadata, the value or both, and returns the updated secret.
     ///
     /// # Errors
-    /// [`AppError::OtherVersion`] when it is at another version than expected; [`AppError::Invalid`] when the change
-    /// doesn't fit the secret.
+    /// [`AppError::OtherVersion`] if the expected version does not match, or [`AppError::Invalid`] if the change is not
+    /// valid for this secret.
     pub async fn update(
         &self,
         permit: SecretPermit,
@@ -78,7 +78,7 @@ impl Secrets {
         let Some(custom_metadata) = &change.custom_metadata else {
             return self.update_secret(name, &change, wait, audit).await;
         };
-        // Before the first of two steps it is known that the second can be made.
+        // The update can take two commands, so check up front that the cluster supports the second.
         self.expect_histories().await?;
         let updated = match change.is_of_secret() {
             true => Some(self.update_secret(name, &change, wait, audit).await?),
@@ -99,7 +99,7 @@ impl Secrets {
         });
         match updated {
             None => changed_secret(self.replica.change(command, audit).await?),
-            // The record of the first step is that of both.
+            // The first command's audit record covers both.
             Some(_) => match self.replica.propose_recorded(command).await? {
                 Outcome::Applied(effect) => changed_secret(effect),
                 Outcome::Refused(refusal) => Err(refusal.into()),
@@ -116,7 +116,7 @@ impl Secrets {
         Ok(())
     }
 
-    /// That all members know histories.
+    /// Fails unless all members support version history.
     async fn expect_histories(&self) -> Result<(), AppError> {
         let needed = HISTORY_SINCE;
         self.replica.reach_level(needed).await?;
@@ -124,8 +124,8 @@ impl Secrets {
         if level < needed { Err(ProposeError::NotYetSupported { needed, level }.into()) } else { Ok(()) }
     }
 
-    /// The secret's identity, if it is the one expected. The command that follows names no version, so that the state machine can't
-    /// tell: this view must be the latest.
+    /// Checks the expected version and returns the secret's ID. The next command carries no version for the state
+    /// machine to check, so this needs an up-to-date view.
     async fn expect_unchanged(&self, name: &SecretName, change: &SecretChange) -> Result<SecretId, AppError> {
         if change.expected_version.is_some() {
             self.replica.barrier().await?;
@@ -144,7 +144,7 @@ impl Secrets {
         let give_up_at = Instant::now() + CHANGE_RETRIED_FOR;
         while Instant::now() < give_up_at {
             let (view, secret) = self.replica.consult(|view| self.changeable(view, name, change)).await?;
-            // What becomes of what the target may have, members of an earlier version don't know.
+            // Older members cannot track the fallback passwords that the target may still have.
             let adopts = change.adopts_for(&secret) && meta::feature_level(&*view)? >= PROOFS_SINCE;
             let number = if adopts { secret.adopted_number() } else { secret.current.next() };
             let sealed = match &change.material {
@@ -166,10 +166,10 @@ impl Secrets {
         Err(AppError::unavailable("the secret is being changed by many at once", "version conflicts"))
     }
 
-    /// Deletes a secret and all its versions.
+    /// Permanently deletes a secret and all its versions.
     ///
     /// # Errors
-    /// [`AppError::NotFound`]; [`AppError::OtherVersion`] when it is at another version than expected.
+    /// [`AppError::OtherVersion`] if the expected version does not match.
     pub async fn delete(
         &self,
         permit: SecretPermit,
@@ -179,7 +179,7 @@ impl Secrets {
         let name = permit.name_for(Action::Delete)?;
         let _lock = self.replica.lock_name(name).await;
         if let Some(expected) = expected_version {
-            // The command names no version, so that the state machine can't tell: this view must be the latest.
+            // The command carries no version for the state machine to check, so check against an up-to-date view.
             self.replica.barrier().await?;
             let secret = secrets::get(&*self.replica.view(), name)?.ok_or(Refusal::SecretNotFound)?;
             expected.check(&secret)?;
@@ -200,7 +200,7 @@ impl Secrets {
         self.sealing.seal(view, &AssociatedData { version: number, ..next_place(secret) }, &material).await
     }
 
-    /// The secret, if it is one that the change can be made to, and the view that it is from.
+    /// Validates the change and returns the secret with the view it was read from.
     fn changeable(
         &self,
         view: &View,
@@ -216,7 +216,7 @@ impl Secrets {
     }
 }
 
-/// What the secret's next version is sealed as.
+/// Returns the associated data for the secret's next version.
 pub(super) fn next_place(secret: &Secret) -> AssociatedData<'_> {
     AssociatedData { secret_id: &secret.id, name: &secret.name, version: secret.current.next() }
 }
@@ -236,14 +236,14 @@ fn update_command(secret: &Secret, change: &SecretChange, sealed: Option<SealedV
         sealed,
         target: change.target.clone(),
         generator: change.generator.clone(),
-        // Only where it matters: members of an earlier version don't know the word.
+        // Set only when needed, because older members do not support this field.
         is_applied: (change.material.is_some() && secret.target.is_some()).then_some(change.is_applied),
         author: None,
         versions_max: change.versions_max.clone(),
     }
 }
 
-/// The secret that a command on secrets leaves behind.
+/// Extracts the updated secret from a command's effect.
 pub(super) fn changed_secret(effect: Effect) -> Result<Secret, AppError> {
     match effect {
         Effect::Secret(secret) | Effect::Versions(secret) => Ok(*secret),

@@ -1,5 +1,5 @@
-//! Deletion that can be taken back. The name is free at once; the secret is kept, hidden, until somebody wants it back or its
-//! time is over.
+//! Soft deletion. The name is released immediately, and the secret is kept under a hidden name until it is undeleted or
+//! its retention period ends.
 
 use std::fmt;
 
@@ -23,21 +23,20 @@ use crate::error::AppError;
 use crate::ports::View;
 use crate::replica::ChangeError;
 
-/// Deleted secrets looked at for one page: a role that sees few of very many gets its page in several requests.
+/// Maximum deleted secrets scanned per request. A caller with access to few of them may get a short page.
 const LIST_SCANNED_MAX: usize = 200_000;
-/// Deleted secrets read from the state at once.
+/// Page size for scanning the state.
 const LIST_CHUNK: usize = 1_000;
-/// Bytes of a secret's id.
 const ID_BYTES: usize = 16;
 
-/// What an undeletion is refused with.
+/// Returned when there is nothing to undelete.
 const NOT_KEPT: AppError = AppError::NotFound("no deleted secret of this name is kept");
 
-/// Which deleted secrets a list is of.
+/// Selects the deleted secrets to list.
 #[derive(Debug, Clone)]
 pub struct DeletedQuery {
     pub prefix: String,
-    /// Only those after this one.
+    /// Resumes the listing after this cursor.
     pub after: Option<DeletedCursor>,
     /// At most [`PAGE_ITEMS_MAX`].
     pub limit: usize,
@@ -47,11 +46,11 @@ pub struct DeletedQuery {
 #[derive(Debug, Clone)]
 pub struct DeletedPage {
     pub secrets: Vec<Secret>,
-    /// Where the next page begins; absent when there is none.
+    /// Cursor for the next page, or `None` on the last page.
     pub next_after: Option<DeletedCursor>,
 }
 
-/// A place in the list of deleted secrets. A name alone is none: many secrets may have had it.
+/// A position in the list of deleted secrets. Includes the ID because several may share a name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeletedCursor {
     name: SecretName,
@@ -59,7 +58,7 @@ pub struct DeletedCursor {
 }
 
 impl DeletedCursor {
-    /// Reads what [`fmt::Display`] writes.
+    /// Parses the [`fmt::Display`] form.
     #[must_use]
     pub fn parse(text: &str) -> Option<DeletedCursor> {
         let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
@@ -77,7 +76,7 @@ impl DeletedCursor {
     }
 }
 
-/// Letters that stand in a header and in a query as they are, whatever the name is made of.
+/// Uses base64url, so the cursor needs no escaping in headers or query strings.
 impl fmt::Display for DeletedCursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let bytes = [self.name.as_str().as_bytes(), self.id.as_bytes()].concat();
@@ -86,12 +85,12 @@ impl fmt::Display for DeletedCursor {
 }
 
 impl Secrets {
-    /// Deletes a secret so that it can be restored: all versions with a permit for [`Operation::Hide`], or the current one
-    /// with a permit for [`Operation::DeleteCurrent`].
+    /// Soft-deletes all versions given a permit for [`Operation::Hide`], or only the current version given one for
+    /// [`Operation::DeleteCurrent`].
     ///
     /// # Errors
-    /// [`AppError::NotFound`]; [`AppError::OtherVersion`] when it is at another version than expected;
-    /// [`AppError::Conflict`] when there is too much of it to be kept.
+    /// [`AppError::OtherVersion`] if the expected version does not match, or [`AppError::Conflict`] if the secret is
+    /// too large to retain.
     pub async fn delete_recoverably(
         &self,
         permit: SecretPermit,
@@ -139,11 +138,11 @@ impl Secrets {
         Ok(())
     }
 
-    /// Gives a deleted secret its name back: the one with this id, else the one that was deleted last. One that has kept its
-    /// name, as Vault's clients delete it, has its current version back.
+    /// Undeletes the secret with `id`, or by default the most recently deleted one. If only the current version was
+    /// deleted, as Vault clients do, undeletes that version.
     ///
     /// # Errors
-    /// [`AppError::NotFound`] when none is kept; [`AppError::Conflict`] while another secret has the name.
+    /// [`AppError::NotFound`] if there is nothing to undelete, or [`AppError::Conflict`] if the name has been reused.
     pub async fn undelete(
         &self,
         permit: SecretPermit,
@@ -153,7 +152,7 @@ impl Secrets {
         let name = permit.name_for(Operation::Restore)?;
         let _lock = self.replica.lock_name(name).await;
         if id.is_none() {
-            // Which one was the last, the state machine isn't told: this view must be the latest.
+            // The state machine does not check which deletion was the latest, so the view must be up to date.
             self.replica.barrier().await?;
         }
         if let Some(secret) = self.without_current(&self.replica.view(), name, id)? {
@@ -165,10 +164,10 @@ impl Secrets {
         self.give_back(hidden.name, audit).await
     }
 
-    /// Brings one version back of a secret that is there, whichever client deleted it.
+    /// Undeletes one version of an existing secret.
     ///
     /// # Errors
-    /// [`AppError::NotFound`], also for a version that is kept no longer; [`AppError::Conflict`] for one that isn't deleted.
+    /// [`AppError::NotFound`] if the version is no longer stored, or [`AppError::Conflict`] if it is not deleted.
     pub async fn undelete_version(
         &self,
         permit: SecretPermit,
@@ -190,11 +189,11 @@ impl Secrets {
         changed_secret(self.replica.change(command, audit).await?)
     }
 
-    /// Removes the material of one past version for good: a password that was pasted by mistake, say.
+    /// Permanently erases the value of a past version, such as a password pasted by mistake.
     ///
     /// # Errors
-    /// [`AppError::NotFound`], also for a version that is kept no longer; [`AppError::Conflict`] for the current one, and for one
-    /// that a database has.
+    /// [`AppError::NotFound`] if the version is no longer stored, or [`AppError::Conflict`] if it is current or in use
+    /// by a rotation target.
     pub async fn destroy_version(
         &self,
         permit: SecretPermit,
@@ -222,8 +221,7 @@ impl Secrets {
         Ok(())
     }
 
-    /// Brings versions back of a secret that was deleted as a whole: all of it, where it has one of them. Where there is none,
-    /// there is nothing to do.
+    /// Undeletes a soft-deleted secret if it has any of the given versions. Otherwise does nothing.
     pub(super) async fn undelete_with_versions(
         &self,
         name: &SecretName,
@@ -238,7 +236,7 @@ impl Secrets {
         };
         audit.about_versions(name, &numbers.iter().map(|number| number.get()).collect::<Vec<_>>());
         let secret = self.give_back(hidden.name, audit).await?;
-        // Some of them may have been deleted by themselves before. The record of the first step is that of both.
+        // Some versions may also have been deleted individually. The first command's audit record covers both.
         let command = self.undeletion(&secret, numbers.to_vec(), audit)?;
         match self.replica.propose_recorded(command).await? {
             Outcome::Applied(_) => Ok(()),
@@ -276,7 +274,7 @@ impl Secrets {
         Ok(ChangeVersions { name, id, delete, undelete, destroy, author })
     }
 
-    /// The secret of this name, if its current version is deleted and can be had back.
+    /// Returns the secret if its current version is soft-deleted.
     fn without_current(
         &self,
         view: &View,
@@ -300,10 +298,7 @@ impl Secrets {
         Ok(history.version(number).map(|version| version.state(secret, now)))
     }
 
-    /// The deleted secrets that can be had back and whose names the principal may see, by name. Blocking: it may read much.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Lists the soft-deleted secrets visible to `principal`, sorted by name. May block on a long scan.
     pub fn list_deleted(&self, principal: &Principal, query: &DeletedQuery) -> Result<DeletedPage, AppError> {
         let view = self.replica.view();
         let mut page = DeletedPage { secrets: Vec::new(), next_after: query.after.clone() };
@@ -329,7 +324,7 @@ impl Secrets {
     }
 }
 
-/// The secret, if it is at a version that the caller expects.
+/// Looks up a secret and checks its expected version.
 pub(super) fn expected_secret(
     view: &View,
     name: &SecretName,
@@ -342,7 +337,7 @@ pub(super) fn expected_secret(
     Ok(secret)
 }
 
-/// The deleted secret that is to be had back.
+/// Finds the deleted secret with `id`, or by default the most recently deleted one.
 fn kept(view: &View, name: &SecretName, id: Option<SecretId>) -> Result<Secret, ChangeError> {
     if let Some(id) = id {
         let found = secrets::get(&**view, &name.hidden(id.as_bytes()))?;

@@ -1,4 +1,4 @@
-//! What a new secret or a change of one is, checked once: behind here nothing checks it again.
+//! Validated inputs for creating and updating secrets. Later code relies on this validation.
 
 use hyperion_vault_core::generator::Generator;
 use hyperion_vault_core::history::{CustomMetadata, HistorySettings, VersionsMax};
@@ -17,7 +17,7 @@ use super::next_material::NextMaterial;
 use super::tag::ExpectedVersion;
 use crate::error::AppError;
 
-/// Material as a caller gives it: what is left out is generated, or carried over from the current version.
+/// A secret value supplied by the caller. Omitted parts are generated or copied from the current version.
 pub enum NewMaterial {
     Opaque(Option<Plaintext>),
     UserPass { username: Option<Plaintext>, password: Option<Plaintext> },
@@ -26,8 +26,7 @@ pub enum NewMaterial {
 
 impl NewMaterial {
     /// # Errors
-    /// [`AppError::Invalid`] when both formats are mixed, something is too long, or an empty username or
-    /// password is given.
+    /// [`AppError::Invalid`] if formats are mixed, a field is too long, or the username or password is empty.
     pub fn parse(
         value: Option<Plaintext>,
         username: Option<Plaintext>,
@@ -59,7 +58,7 @@ impl NewMaterial {
         }
     }
 
-    /// All there is for a new secret: what an automatic one leaves out comes from `generate`.
+    /// Builds the first version's value. For automatic secrets, `generate` supplies a missing value or password.
     pub(super) fn complete(
         self,
         kind: SecretKind,
@@ -83,7 +82,7 @@ impl NewMaterial {
         }
     }
 
-    /// All there is for the next version: what is left out comes from the current one.
+    /// Builds the next version's value, copying omitted parts from `current`.
     pub(super) fn carry_over(&self, current: Option<&Material>) -> Result<Material, AppError> {
         let missing = || AppError::internal("the current version was not opened");
         match (self, current) {
@@ -131,7 +130,7 @@ pub struct NewSecret {
     pub(super) grace_period: Seconds,
     pub(super) target: Option<Target>,
     pub(super) generator: Option<Generator>,
-    /// Absent: as for each secret of the kind.
+    /// `None` uses the defaults for the secret's kind.
     pub(super) history: Option<HistorySettings>,
 }
 
@@ -146,7 +145,7 @@ impl NewSecret {
         }
     }
 
-    /// With what its owner says of its history.
+    /// Sets the version limit and custom metadata.
     #[must_use]
     pub fn keeping(
         self,
@@ -161,10 +160,10 @@ impl NewSecret {
         NewSecret { history: Some(history), ..self }
     }
 
-    /// With a way to make its material and a place to apply it.
+    /// Sets the rotation target and value generator.
     ///
     /// # Errors
-    /// [`AppError::Invalid`] when they don't fit the secret.
+    /// [`AppError::Invalid`] if the secret's kind or format does not support them.
     pub fn rotated_by(
         mut self,
         target: Option<Target>,
@@ -181,8 +180,6 @@ impl NewSecret {
         Ok(self)
     }
 
-    /// # Errors
-    /// [`AppError::Invalid`] names the field and the rule.
     pub fn parse(
         kind: SecretKind,
         material: Option<NewMaterial>,
@@ -228,7 +225,7 @@ fn check_generated(kind: SecretKind) -> Result<(), AppError> {
     }
 }
 
-/// The first version is what the database has already.
+/// Checks the initial credentials, which must be the ones that the database already has.
 fn check_login(target: &Target, material: &NewMaterial) -> Result<(), AppError> {
     let NewMaterial::UserPass { username: Some(username), password: Some(_) } = material else {
         let message = "with a target, username and password are required: those that the database has";
@@ -249,7 +246,7 @@ fn check_login(target: &Target, material: &NewMaterial) -> Result<(), AppError> 
     }
 }
 
-/// A change of a secret; what is absent stays as it is.
+/// An update to a secret. `None` leaves a field unchanged.
 #[derive(Default)]
 pub struct SecretChange {
     pub(super) material: Option<NextMaterial>,
@@ -257,21 +254,19 @@ pub struct SecretChange {
     pub(super) rotation_interval: Option<Seconds>,
     pub(super) grace_period: Option<Seconds>,
     pub(super) versions_max: Option<Setting<VersionsMax>>,
-    /// All of it, in place of what there is.
+    /// Replaces all existing custom metadata.
     pub(super) custom_metadata: Option<CustomMetadata>,
     pub(super) target: Option<Setting<Target>>,
     pub(super) generator: Option<Setting<Generator>>,
-    /// Whether the material is what the target has already.
+    /// Whether the target already has the new value.
     pub(super) is_applied: bool,
     /// Whether the new value is authorized as a patch instead of an update.
     is_partial: bool,
-    /// What the caller saw.
+    /// The check-and-set precondition.
     pub(super) expected_version: Option<ExpectedVersion>,
 }
 
 impl SecretChange {
-    /// # Errors
-    /// [`AppError::Invalid`] names the field and the rule.
     pub fn parse(
         material: Option<NewMaterial>,
         description: Option<&str>,
@@ -289,10 +284,7 @@ impl SecretChange {
         })
     }
 
-    /// Of some members of a map, as a merge patch says (RFC 7396).
-    ///
-    /// # Errors
-    /// [`AppError::Invalid`] when nothing would change.
+    /// Updates keys of a map with a JSON merge patch (RFC 7396). Rejects an empty patch.
     pub fn patch(
         patch: SecretMap,
         expected_version: Option<ExpectedVersion>,
@@ -310,21 +302,21 @@ impl SecretChange {
         SecretChange { material, is_partial: true, expected_version, ..SecretChange::default() }
     }
 
-    /// Of a secret that is no map, by leave to patch it.
+    /// Updates a secret that is not a map, authorized as a patch.
     #[must_use]
     pub fn partial(material: NewMaterial, expected_version: Option<ExpectedVersion>) -> SecretChange {
         let material = Some(NextMaterial::Given(material));
         SecretChange { material, is_partial: true, expected_version, ..SecretChange::default() }
     }
 
-    /// Back to what an earlier version has.
+    /// Creates a new version with the value of an earlier one.
     #[must_use]
     pub fn roll_back(to: VersionNumber, expected_version: Option<ExpectedVersion>) -> SecretChange {
         let material = Some(NextMaterial::Earlier(to));
         SecretChange { material, expected_version, ..SecretChange::default() }
     }
 
-    /// Also in what is kept and said of its versions.
+    /// Also updates the version limit and custom metadata.
     #[must_use]
     pub fn keeping(
         self,
@@ -340,7 +332,7 @@ impl SecretChange {
         SecretChange { material: Some(NextMaterial::Patch(patch)), ..self }
     }
 
-    /// Has the new value authorized as a patch instead of an update.
+    /// Authorizes the new value as a patch instead of an update.
     #[must_use]
     pub fn into_patch(self) -> SecretChange {
         SecretChange { is_partial: true, ..self }
@@ -364,7 +356,7 @@ impl SecretChange {
         self.material.is_some() && matches!(self.expected_version, None | Some(ExpectedVersion::Any))
     }
 
-    /// Also in how its material is made and where it is applied.
+    /// Also updates the rotation target and value generator.
     #[must_use]
     pub fn rotated_by(
         self,
@@ -375,14 +367,13 @@ impl SecretChange {
         SecretChange { target, generator, is_applied, ..self }
     }
 
-    /// # Errors
-    /// [`AppError::Invalid`] when nothing would change.
+    /// Rejects an update that changes no fields.
     pub fn not_empty(self) -> Result<SecretChange, AppError> {
         let is_empty = !self.is_of_secret() && self.custom_metadata.is_none();
         if is_empty { Err(invalid("give at least one field to change")) } else { Ok(self) }
     }
 
-    /// Whether there is more to change than custom metadata, which has a command of its own.
+    /// Returns whether anything changes besides custom metadata, which uses a separate command.
     pub(super) fn is_of_secret(&self) -> bool {
         self.material.is_some() || self.versions_max.is_some() || self.has_native_settings()
     }
@@ -402,8 +393,8 @@ impl SecretChange {
         }
     }
 
-    /// Whether another secret's login would change the password of a role that this change names. To set a target takes the
-    /// permission to read that login.
+    /// Returns whether a new username would point the target's `login_secret` at another role. The caller must then set
+    /// the target again, which requires permission to read that secret.
     fn names_another_role(&self, secret: &Secret) -> bool {
         let is_renamed = matches!(self.given(), Some(NewMaterial::UserPass { username: Some(_), .. }));
         let target = secret.target.as_ref().filter(|_| self.target.is_none());
@@ -412,12 +403,12 @@ impl SecretChange {
                 .is_some_and(|target| target.login_secret.is_some() && target.roles == TargetRoles::Username)
     }
 
-    /// Whether it brings what the secret's target is said to have.
+    /// Returns whether the change supplies a value that the caller claims the target already has.
     pub(super) fn adopts_for(&self, secret: &Secret) -> bool {
         self.material.is_some() && secret.target.is_some() && self.target != Some(Setting::Clear)
     }
 
-    /// Whether it can be a change of this secret.
+    /// Validates the change against the current secret.
     pub(super) fn check_against(&self, secret: &Secret) -> Result<(), AppError> {
         if let Some(expected) = &self.expected_version {
             expected.check(secret)?;
@@ -439,7 +430,7 @@ impl SecretChange {
                 "the target's login_secret changes the password of this username: give target too",
             ));
         }
-        // The password that would be carried over is the one that the pending one may have taken the place of.
+        // The target may already have the pending password, so the current one cannot be carried over.
         let keeps_password = matches!(self.given(), Some(NewMaterial::UserPass { password: None, .. }));
         if keeps_password && secret.pending().is_some() {
             return Err(Refusal::RotationPending.into());

@@ -1,4 +1,4 @@
-//! How long one request waits for key management, however many calls it takes.
+//! A deadline shared by all KMS calls of one request.
 
 use std::time::Duration;
 
@@ -10,14 +10,12 @@ use tokio::time::{Instant, timeout_at};
 use crate::error::AppError;
 use crate::replica::Replica;
 
-/// Two calls, one after the other, each of which takes as long as it may (4 s), fit in; and a client has its answer
-/// within 10 s.
+/// Allows two sequential calls at their 4 s limit while still responding within 10 s.
 const KEYS_WITHIN: Duration = Duration::from_secs(9);
-/// Data keys that one request has unwrapped at once: a batch is done in a few round trips, and leaves others
-/// their turn.
+/// Maximum concurrent unwraps per request. Keeps batches fast without starving other requests.
 pub(super) const UNWRAPS_AT_ONCE: usize = 16;
 
-/// Until when a request waits. What is waited for here changes nothing, so that it can be dropped at any moment.
+/// A request's KMS deadline. Use it only for futures that are safe to cancel at any point.
 #[derive(Clone, Copy)]
 pub(super) struct KeyTimeout {
     limit: Duration,
@@ -29,21 +27,17 @@ impl KeyTimeout {
         KeyTimeout::within(KEYS_WITHIN)
     }
 
-    /// For a request that takes very many calls.
+    /// Sets a custom limit, for requests that make many KMS calls.
     pub(super) fn within(limit: Duration) -> KeyTimeout {
         KeyTimeout { limit, until: Instant::now() + limit }
     }
 
-    /// # Errors
-    /// That of the work, or [`AppError::Unavailable`] when it isn't done in time.
+    /// Runs `work`, failing with [`AppError::Unavailable`] at the deadline.
     pub(super) async fn of<T>(self, work: impl Future<Output = Result<T, AppError>>) -> Result<T, AppError> {
         timeout_at(self.until, work).await.unwrap_or_else(|_| Err(out_of_time(self.limit).into()))
     }
 
-    /// The secret's lock: those before this one may wait for key management too.
-    ///
-    /// # Errors
-    /// [`AppError::Unavailable`] when it can't be had in time.
+    /// Acquires the secret's lock within the deadline, since its holder may also be waiting for the KMS.
     pub(super) async fn lock<'a>(
         self,
         replica: &'a Replica,

@@ -1,5 +1,5 @@
-//! Maps: JSON objects as text. They are checked once and kept as they were written, numbers included: what is read or changed of
-//! one is cut out of its text, and no tree of its values is built.
+//! Map secrets, stored as validated JSON text. Reads and patches operate on slices of the text without building a value
+//! tree, which preserves the exact form of numbers and strings.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -12,7 +12,7 @@ use zeroize::Zeroizing;
 
 use crate::error::AppError;
 
-/// Why a text is no map. Nothing of the text is repeated.
+/// A map validation error. Never includes the input, which is secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum MapError {
     #[error("must be a JSON object")]
@@ -25,12 +25,10 @@ pub enum MapError {
     Malformed,
 }
 
-/// A JSON object that was checked.
+/// A validated JSON object.
 pub struct SecretMap(Plaintext);
 
 impl SecretMap {
-    /// # Errors
-    /// [`MapError`].
     pub fn parse(text: &str) -> Result<SecretMap, MapError> {
         let text = text.trim_ascii();
         if text.len() > VALUE_BYTES_MAX {
@@ -41,7 +39,7 @@ impl SecretMap {
         }
         match serde_json::from_str::<Checked>(text) {
             Ok(Checked) => Ok(SecretMap(Plaintext::from(text.as_bytes()))),
-            // The one thing that isn't a matter of syntax.
+            // Duplicate keys are the only non-syntax error.
             Err(error) if error.is_data() => Err(MapError::DuplicateKey),
             Err(_) => Err(MapError::Malformed),
         }
@@ -56,9 +54,9 @@ impl SecretMap {
         read::<Members<'_>>(&self.0).is_ok_and(|members| !members.0.is_empty())
     }
 
-    /// `map` with these changes made to it, as a merge patch is applied (RFC 7396).
+    /// Applies this map to `map` as a JSON merge patch (RFC 7396).
     pub(super) fn merged_into(&self, map: &Plaintext) -> Result<Plaintext, AppError> {
-        // Room for all of it, so that no growing text leaves a copy behind.
+        // Preallocate, because a reallocation would leave an unzeroized copy.
         let mut merged = Zeroizing::new(Vec::with_capacity(map.len() + self.0.len() + 2));
         merge(text_of(map)?, text_of(&self.0)?, &mut merged).map_err(|_| no_map())?;
         if merged.len() > VALUE_BYTES_MAX {
@@ -68,7 +66,7 @@ impl SecretMap {
     }
 }
 
-/// One member of a stored map: a string without its quotes, everything else as it was written.
+/// Returns the value of one key. Strings are unescaped; other values are returned as raw JSON.
 pub(super) fn member(map: &Plaintext, name: &str) -> Result<Option<Plaintext>, AppError> {
     let members: Members<'_> = read(map)?;
     let Some((_, value)) = members.iter().find(|(key, _)| *key == name) else { return Ok(None) };
@@ -95,8 +93,8 @@ fn is_object(json: &str) -> bool {
     json.starts_with('{')
 }
 
-/// Writes what `patch` makes of `target` (RFC 7396, section 2). Each is JSON that was checked; a target that is no object is as
-/// good as none.
+/// Writes the result of applying `patch` to `target` (RFC 7396, section 2). A target that is not an object is treated
+/// as empty.
 fn merge(target: &str, patch: &str, merged: &mut Vec<u8>) -> Result<(), serde_json::Error> {
     let changes: Members<'_> = serde_json::from_str(patch)?;
     let old: Members<'_> = if is_object(target) { serde_json::from_str(target)? } else { Members::default() };
@@ -128,7 +126,7 @@ fn merge(target: &str, patch: &str, merged: &mut Vec<u8>) -> Result<(), serde_js
     Ok(())
 }
 
-/// The members of an object, whose values nobody has looked into.
+/// The entries of a JSON object, with unparsed values.
 #[derive(Default)]
 struct Members<'a>(Vec<(Zeroizing<String>, &'a RawValue)>);
 
@@ -162,7 +160,7 @@ impl<'de> Visitor<'de> for MembersVisitor {
     }
 }
 
-/// JSON of which every text and number could be read, without a key that stands twice in one object.
+/// Deserializes only from JSON with valid strings and numbers and no duplicate keys.
 struct Checked;
 
 impl<'de> Deserialize<'de> for Checked {
@@ -264,7 +262,7 @@ mod tests {
         }
     }
 
-    /// The examples of RFC 7396, appendix A, whose both sides are objects.
+    /// The examples from RFC 7396, appendix A, in which both inputs are objects.
     #[test]
     fn a_patch_is_merged_as_the_standard_says() {
         for (target, patch, result) in [

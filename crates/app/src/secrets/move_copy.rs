@@ -1,9 +1,8 @@
-//! Moving and copying a secret with its history.
+//! Moves and copies secrets with their history.
 //!
-//! What is sealed is bound to its name and its secret, so this node opens each version and seals it anew for the copy; the
-//! material is wiped as soon as that is done, and leaves the node as ciphertext alone. The versions are staged a few at a time
-//! and become a secret by one entry of the log, which also takes the source away if it moves. What is staged and not finished
-//! the leader removes.
+//! Ciphertext is bound to the secret's name and ID, so this node re-encrypts each version and then zeroizes the
+//! plaintext. Versions are staged in chunks. One final log entry creates the destination and, for a move, deletes the
+//! source. The leader purges unfinished copies.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -30,21 +29,21 @@ use crate::failpoint::reached;
 use crate::ports::View;
 use crate::replica::ChangeError;
 
-/// How long what is staged waits for more: many times as long as one step takes.
+/// How long an idle staged copy is retained. Much longer than one staging step.
 const STAGED_KEPT_FOR: Seconds = Seconds::new(120);
 
-/// All versions are opened and sealed within this: some hundred of them, or 32 MiB, take longer than a single one may.
+/// Timeout for re-encrypting all versions, which may number in the hundreds or total 32 MiB.
 const SEALED_WITHIN: Duration = Duration::from_secs(60);
-/// How often what came meanwhile is staged too.
+/// Maximum staging rounds while the source keeps gaining versions.
 const ROUNDS_MAX: usize = 8;
 
-/// The leave to copy a secret, or to move it.
+/// Authorizes copying or moving a secret.
 pub struct MoveCopyPermits {
-    /// Of the source.
+    /// Permit to read the source.
     pub read: SecretPermit,
-    /// Of the source, which goes if this is there.
+    /// Permit to delete the source. Present only for a move.
     pub delete: Option<SecretPermit>,
-    /// Of the name that the copy gets.
+    /// Permit to create the destination.
     pub create: SecretPermit,
 }
 
@@ -67,10 +66,10 @@ impl MoveCopyPermits {
     }
 }
 
-/// One copy that is being made.
+/// A copy or move in progress.
 struct Copying<'a> {
     from: &'a SecretName,
-    /// Of the source: what has its name later is not it.
+    /// Distinguishes the source from a later secret with the same name.
     source_id: SecretId,
     to: &'a SecretName,
     id: SecretId,
@@ -78,11 +77,11 @@ struct Copying<'a> {
 }
 
 impl Secrets {
-    /// Copies or moves a secret with all its versions, and answers with the copy.
+    /// Copies or moves a secret with all its versions, and returns the destination.
     ///
     /// # Errors
-    /// [`AppError::NotFound`]; [`AppError::OtherVersion`] when the source is at another version than expected, also by the time
-    /// that the copy is whole; [`AppError::Conflict`] when the name is taken, or something of the source stands against it.
+    /// [`AppError::OtherVersion`] if the source does not stay at the expected version, or [`AppError::Conflict`] if the
+    /// destination exists or the source cannot be copied in its current state.
     pub async fn relocate(
         &self,
         permits: &MoveCopyPermits,
@@ -96,7 +95,7 @@ impl Secrets {
             return Err(AppError::internal("a move with the leave to delete another secret"));
         }
         self.replica.require_level(HISTORY_SINCE).await?;
-        // Of the two names one: taken in another order by another request, they would wait for each other.
+        // Lock only the source. Locking both names could deadlock with a request in the opposite direction.
         let _lock = KeyTimeout::begin().lock(&self.replica, from).await?;
         let source = self.replica.consult(|view| expected_secret(view, from, expected)).await?;
         let id = self.sealing.new_id();
@@ -119,7 +118,7 @@ impl Secrets {
             reached("relocation", "staged").await;
             match self.replica.change(copying.finish(), audit).await {
                 Ok(effect) => return changed_secret(effect),
-                // A version came meanwhile: it is staged too, unless the caller expects none.
+                // The source gained a version. The next round stages it, or fails the version check.
                 Err(ChangeError::Refused(Refusal::CopyIncomplete)) => {}
                 Err(other) => return Err(other.into()),
             }
@@ -127,7 +126,7 @@ impl Secrets {
         Err(Refusal::CopyIncomplete.into())
     }
 
-    /// Stages what the copy lacks.
+    /// Stages the versions that are not yet in `staged`.
     async fn stage(
         &self,
         copying: &Copying<'_>,
@@ -177,7 +176,7 @@ impl Secrets {
 }
 
 impl Copying<'_> {
-    /// The source and the view that it is from, if it can be copied.
+    /// Checks that the source can be copied, and returns it with the view it was read from.
     fn source(
         &self,
         view: &View,
@@ -189,7 +188,7 @@ impl Copying<'_> {
             return Err(Refusal::SecretNotFound.into());
         }
         match preview(&self.finish(), now, &**view)? {
-            // All that it lacks is what is about to be staged.
+            // These refusals only mean that staging is not complete yet.
             Outcome::Applied(_) | Outcome::Refused(Refusal::CopyGone | Refusal::CopyIncomplete) => {
                 Ok((View::clone(view), source))
             }
@@ -219,8 +218,8 @@ impl Copying<'_> {
     }
 }
 
-/// The versions that are still to be staged, as many together as one entry of the log takes; a large one alone. At first there is
-/// a chunk in any case: of a secret without versions, too, a copy is begun.
+/// Groups unstaged versions into chunks that fit in one log entry. An oversized version gets its own chunk. The first
+/// round always has a chunk, so that a secret without versions can be copied.
 fn chunks(
     history: &History,
     source: &Secret,

@@ -1,4 +1,4 @@
-//! Where the next version of a secret gets its material from.
+//! Computes the value of a secret's next version.
 
 use hyperion_vault_core::history::VersionState;
 use hyperion_vault_core::secret::{Secret, SecretFormat, VersionNumber};
@@ -10,17 +10,17 @@ use super::{NO_SUCH_VERSION, NewMaterial, SecretMap, Secrets};
 use crate::error::AppError;
 use crate::ports::View;
 
-/// What makes the next version.
+/// The source of the next version's value.
 pub(super) enum NextMaterial {
     Given(NewMaterial),
-    /// Changes of the current map.
+    /// A merge patch for the current map.
     Patch(SecretMap),
-    /// What this earlier version has.
+    /// The value of an earlier version.
     Earlier(VersionNumber),
 }
 
 impl NextMaterial {
-    /// Whether it can be material of this secret, as far as its format says.
+    /// Checks that the new value matches the secret's format.
     pub(super) fn check_format(&self, format: SecretFormat) -> Result<(), AppError> {
         let own = match self {
             NextMaterial::Given(material) => material.format(),
@@ -40,7 +40,7 @@ impl NextMaterial {
     }
 }
 
-/// That the version can be gone back to.
+/// Checks that the secret can be rolled back to this version.
 pub(super) fn check_earlier(
     view: &View,
     secret: &Secret,

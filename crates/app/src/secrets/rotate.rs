@@ -27,12 +27,12 @@ use crate::ports::View;
 use crate::replica::ChangeError;
 
 impl Secrets {
-    /// Gives an automatic secret new material and answers with it; a username stays. With a target it is in place
-    /// there too.
+    /// Generates and returns a new value for an automatic secret, applying it to the target if there is one. The
+    /// username is kept unless the target alternates between roles.
     ///
     /// # Errors
-    /// [`AppError::OtherVersion`] when it is at another version than expected; [`AppError::Invalid`] for a manual secret;
-    /// [`AppError::Unavailable`] when the target doesn't take it now.
+    /// [`AppError::OtherVersion`] if the expected version does not match, [`AppError::Invalid`] for a manual secret, or
+    /// [`AppError::Unavailable`] if the target cannot be updated.
     pub async fn rotate(
         &self,
         permit: SecretPermit,
@@ -56,11 +56,7 @@ impl Secrets {
         Err(AppError::unavailable("the secret is being changed by many at once", "version conflicts"))
     }
 
-    /// Rotates the secret if it still is due at `due_at`: its schedule may have changed, or somebody may have
-    /// rotated it, since it was found due.
-    ///
-    /// # Errors
-    /// As [`Secrets::rotate`].
+    /// Rotates the secret if it is still due at `due_at`. It may have been rescheduled or rotated since the scan.
     pub async fn rotate_due(
         &self,
         permit: SecretPermit,
@@ -74,7 +70,7 @@ impl Secrets {
         match secrets::get(&*view, name)? {
             Some(secret) if secret.due_at() == Some(due_at) => {
                 let sealed = wait.of(self.seal_rotated(&view, &secret)).await?;
-                // Key management may have taken its time. The node that leads by now does it.
+                // Leadership may have changed during the KMS call. If so, leave the rotation to the new leader.
                 if !self.replica.is_leader() {
                     return Ok(());
                 }
@@ -84,7 +80,7 @@ impl Secrets {
         }
     }
 
-    /// `None`: another node's change came first.
+    /// Returns `None` if a concurrent change won the race.
     async fn rotate_once(
         &self,
         view: &View,
@@ -96,7 +92,7 @@ impl Secrets {
         self.take_rotated(secret, sealed, audit).await
     }
 
-    /// Makes what was sealed the current version. `None`: another node's change came first.
+    /// Commits the new version. Returns `None` if a concurrent change won the race.
     async fn take_rotated(
         &self,
         secret: Secret,
@@ -152,7 +148,7 @@ impl Secrets {
     }
 }
 
-/// The secret, if it is one that is rotated and the one expected, and the view that it is from.
+/// Checks that the secret is automatic and at the expected version, and returns it with its view.
 fn rotatable(
     view: &View,
     name: &SecretName,

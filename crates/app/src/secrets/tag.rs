@@ -1,5 +1,5 @@
-//! What tells one version of one secret from every other: its number, and whose it is. A name that was deleted and given again
-//! begins with version 1 anew.
+//! Version tags for conditional requests. A tag includes part of the secret's ID, because a recreated secret starts
+//! again at version 1.
 
 use std::fmt;
 
@@ -7,25 +7,25 @@ use hyperion_vault_core::secret::{Secret, SecretId, VersionNumber};
 
 use crate::error::AppError;
 
-/// As much of a secret's random id as tells it from others of its name, in bytes.
+/// Length of the ID prefix, enough to distinguish secrets with the same name.
 const ID_BYTES: usize = 8;
 
-/// A version as a caller saw it.
+/// Identifies one version of one secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct VersionTag {
     version: VersionNumber,
-    /// Absent where the caller knows the number alone.
+    /// `None` if the caller supplied only a version number.
     secret: Option<[u8; ID_BYTES]>,
 }
 
-/// What a caller expects to change.
+/// A precondition on the secret's current version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ExpectedVersion {
-    /// Whatever version there is.
+    /// Matches any version.
     Any,
-    /// One of these.
+    /// Matches any of the listed tags.
     OneOf(Vec<VersionTag>),
-    /// None that there could be.
+    /// Never matches.
     Nothing,
 }
 
@@ -35,7 +35,7 @@ impl VersionTag {
         VersionTag { version, secret: secret.as_bytes().first_chunk().copied() }
     }
 
-    /// Reads what [`fmt::Display`] writes, or the number of a version alone.
+    /// Parses the [`fmt::Display`] form or a bare version number.
     #[must_use]
     pub fn parse(text: &str) -> Option<VersionTag> {
         let (version, secret) = match text.split_once('-') {
@@ -71,8 +71,8 @@ impl fmt::Display for VersionTag {
 
 impl ExpectedVersion {
     /// # Errors
-    /// [`AppError::OtherVersion`] when the secret is at another version, [`AppError::Replaced`] when it is another secret,
-    /// [`AppError::NoVersionExpected`] when nothing could match.
+    /// [`AppError::OtherVersion`] if the version differs, [`AppError::Replaced`] if the secret was recreated, or
+    /// [`AppError::NoVersionExpected`] if the precondition can never match.
     pub(super) fn check(&self, secret: &Secret) -> Result<(), AppError> {
         let tags = match self {
             ExpectedVersion::Any => return Ok(()),

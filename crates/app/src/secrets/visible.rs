@@ -1,4 +1,4 @@
-//! What somebody who looks after secrets sees of them all at once: for folders, counts and what needs attention.
+//! Lists the secrets visible to a principal, for folder views, counts and alerts.
 
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Operation, Principal};
@@ -9,17 +9,14 @@ use hyperion_vault_core::state::table::secrets;
 use super::{DescribedSecret, Secrets};
 use crate::error::AppError;
 
-/// Secrets looked at. Of more, those that come first by name are seen.
+/// Maximum number of secrets scanned, in name order.
 const SCANNED_MAX: usize = 200_000;
-/// Secrets read from the state at once.
+/// Page size for scanning the state.
 const CHUNK: usize = 1_000;
 
 impl Secrets {
-    /// The secrets whose names begin with `prefix` and that the principal may see, by name, without what their owners say of
-    /// their histories. Blocking: it may read much.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Returns the secrets under `prefix` that `principal` may list, sorted by name and without history settings. May
+    /// block on a long scan.
     pub fn visible(&self, principal: &Principal, prefix: &str) -> Result<Vec<Secret>, AppError> {
         let view = self.replica.view();
         let mut visible = Vec::new();

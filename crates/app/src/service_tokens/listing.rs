@@ -1,4 +1,4 @@
-//! Service tokens for those who look after the vault: a page at a time, for there may be a million.
+//! Admin listing of service tokens. Paginated, because there may be a million.
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::policy::AdminPermit;
@@ -10,27 +10,22 @@ use hyperion_vault_core::state::{Bearer, Command};
 use super::{ServiceTokens, Which};
 use crate::error::AppError;
 
-/// Some of the tokens that count.
+/// One page of valid tokens.
 pub struct ListedTokens {
-    /// By accessor.
+    /// Sorted by accessor.
     pub tokens: Vec<ServiceToken>,
-    /// Where to go on; absent at the end.
+    /// Cursor for the next page, or `None` on the last page.
     pub after: Option<Accessor>,
 }
 
 impl ServiceTokens {
-    /// How many there are; those that count no longer are among them until they are removed.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Returns the number of stored tokens, including invalid ones that have not been removed yet.
     pub fn count(&self, _: AdminPermit) -> Result<u64, AppError> {
         Ok(access_counts::get(&*self.replica.view())?.service_tokens)
     }
 
-    /// Those that count among the next `limit`, by accessor, behind `after`. There can be fewer, even none, and more to come.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Scans up to `limit` tokens after the cursor and returns the valid ones. A short or empty page is not necessarily
+    /// the last.
     pub fn list(
         &self,
         _: AdminPermit,
@@ -48,10 +43,7 @@ impl ServiceTokens {
         Ok(ListedTokens { tokens, after })
     }
 
-    /// Revokes a token with all that descend from it; also one whose row was altered.
-    ///
-    /// # Errors
-    /// [`AppError::NotFound`].
+    /// Revokes a token and its descendants, even if its row was altered.
     pub async fn revoke_listed(
         &self,
         _: AdminPermit,

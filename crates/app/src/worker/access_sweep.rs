@@ -1,5 +1,5 @@
-//! Removes what counts no longer of all that lets others in: service tokens, secret ids and one-time answers that have expired,
-//! and what belonged to something that is gone. Nobody is let in by them meanwhile either.
+//! Removes expired or orphaned service tokens, secret IDs and one-time values. They are already unusable before
+//! removal.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,10 +14,9 @@ use super::supervisor::{Job, RunsOn};
 use crate::error::AppError;
 use crate::replica::Replica;
 
-/// Pause when nothing is due; the supervisor's is shorter.
+/// Delay when nothing is due. The supervisor caps it.
 const NOTHING_DUE: Duration = Duration::from_secs(3_600);
 
-/// Removal of what has ended.
 pub struct AccessSweep {
     pub replica: Arc<Replica>,
 }

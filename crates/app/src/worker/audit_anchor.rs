@@ -1,5 +1,5 @@
-//! Anchors the head of this node's audit trail in the replicated state, where nobody who can write this node's disk can
-//! take it back; and looks, at the start, whether the trail still is the one that was anchored.
+//! Anchors the head of this node's audit log in the replicated state, out of reach of an attacker with local disk
+//! access. At startup, verifies that the log still contains the last anchor.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -19,12 +19,11 @@ use super::supervisor::{Job, RunsOn};
 use crate::error::AppError;
 use crate::replica::Replica;
 
-/// How often it is looked whether the cluster takes anchors at all.
+/// Retry interval while anchoring is unsupported or failing.
 const CLOSED_INTERVAL: Duration = Duration::from_secs(1);
-/// What the audit log says of a trail that isn't the anchored one.
+/// The audit `detail` recorded when the log does not match its anchor.
 const BROKEN: &str = "records that were anchored are missing or were changed";
 
-/// Anchoring.
 pub struct AuditAnchor {
     replica: Arc<Replica>,
     audit_log: Arc<AuditLog>,
@@ -32,7 +31,7 @@ pub struct AuditAnchor {
     node_id: u64,
     path: PathBuf,
     due: PeriodicTimer,
-    /// The trail was seen to go on from what was anchored last.
+    /// Whether the log has been verified to continue from the last anchor.
     goes_on: AtomicBool,
 }
 
@@ -50,10 +49,7 @@ impl AuditAnchor {
         AuditAnchor { replica, audit_log, request_ids, node_id, path, due, goes_on: AtomicBool::new(false) }
     }
 
-    /// Anchors the head, if the cluster takes anchors and it is another one than before.
-    ///
-    /// # Errors
-    /// [`AppError`] when the cluster can't be asked, or the trail can't be read.
+    /// Anchors the current head if it has changed.
     pub async fn anchor(&self) -> Result<(), AppError> {
         let view = self.replica.view();
         let newest = audit_heads::newest(&*view, self.node_id)?;
@@ -74,7 +70,7 @@ impl AuditAnchor {
         let is_known = |newest: AnchoredHead| {
             (newest.seq, newest.hash, newest.kept_from) == (seq, hash, Some(kept_from))
         };
-        // An idle node has nothing to tell the others.
+        // Skip the proposal if nothing has changed.
         if newest.is_some_and(is_known) {
             self.goes_on.store(true, Ordering::Relaxed);
             self.audit_log.release(kept_from);
@@ -82,7 +78,7 @@ impl AuditAnchor {
         }
         let command = AnchorAuditHead { node_id, seq, hash, begins_anew, kept_from: Some(kept_from) };
         let anchored = self.replica.propose_recorded(Command::AnchorAuditHead(command)).await?;
-        // Refused, it is behind what this node's view didn't show yet: to be looked at again.
+        // A refusal means there is a newer anchor that this node has not seen, so verify again next time.
         let is_anchored = matches!(anchored, Applied::Applied(_));
         self.goes_on.store(is_anchored, Ordering::Relaxed);
         if is_anchored {
@@ -112,7 +108,7 @@ impl AuditAnchor {
         match self.takes_anchors() {
             Ok(true) => {}
             Ok(false) => {
-                // Nobody would hold the trail against it.
+                // Without anchors, old records need not be retained for verification.
                 self.audit_log.release(self.audit_log.kept_from());
                 return self.due.due_after(CLOSED_INTERVAL);
             }
@@ -140,7 +136,7 @@ impl Job for Arc<AuditAnchor> {
         "audit anchor"
     }
 
-    /// Each node has a trail of its own.
+    /// Each node has its own audit log.
     fn runs_on(&self) -> RunsOn {
         RunsOn::EveryNode
     }

@@ -1,4 +1,4 @@
-//! Takes backups on a schedule: on the leader alone, into each store that is set.
+//! Takes scheduled backups on the leader, for each configured store.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,9 +13,9 @@ use super::supervisor::{Job, RunsOn};
 use crate::backup::{BackupName, BackupStore, Backups, Schedule, StoreError};
 use crate::error::AppError;
 
-/// Longest pause after one that failed.
+/// Maximum retry delay after a failed backup.
 const FAILURE_PAUSE_MAX: Duration = Duration::from_secs(3_600);
-/// Pause while this node can't take one yet.
+/// Retry delay while this node is not ready to take a backup.
 const CLOSED_PAUSE: Duration = Duration::from_secs(1);
 
 /// Scheduled backups into one store.
@@ -26,11 +26,11 @@ pub struct ScheduledBackup {
     pub audit_log: Arc<AuditLog>,
     pub request_ids: RequestIds,
     pub metrics: Arc<Metrics>,
-    /// When the store is looked at next: a change of the state, which wakes the worker, is no reason to.
+    /// Prevents listing the store each time a state change wakes the worker.
     pub next: BackupTimer,
 }
 
-/// When a store is looked at next.
+/// Schedules the next check of a backup store.
 pub struct BackupTimer(PeriodicTimer);
 
 impl BackupTimer {
@@ -102,7 +102,7 @@ impl ScheduledBackup {
         Ok(name)
     }
 
-    /// By what the store says it has now. One that can't be removed keeps no other.
+    /// Deletes backups beyond the retention limit, continuing past individual failures.
     async fn remove_surplus(&self, taken: &BackupName) -> Result<(), StoreError> {
         let surplus = self.schedule.surplus(&self.store.names().await?, taken);
         let mut removed = Ok(());

@@ -1,4 +1,4 @@
-//! Removes versions whose grace is over.
+//! Removes versions whose grace period has ended.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,12 +18,11 @@ use crate::error::AppError;
 use crate::ports::View;
 use crate::replica::Replica;
 
-/// Versions that one round looks at: damaged ones stay, and must not hold up those behind them.
+/// Scans more than one command can remove, so that corrupt versions do not block those after them.
 const ROUND_VERSIONS_MAX: usize = 4 * COMMAND_ITEMS_MAX;
-/// Pause when nothing will expire at all; the supervisor's is shorter.
+/// Delay when nothing is due. The supervisor caps it.
 const NOTHING_DUE: Duration = Duration::from_secs(3_600);
 
-/// Removal of expired versions.
 pub struct Expiry {
     pub replica: Arc<Replica>,
     pub audit_log: Arc<AuditLog>,
@@ -62,7 +61,7 @@ impl Expiry {
         drop(view);
         let more = due.len() > COMMAND_ITEMS_MAX;
         due.truncate(COMMAND_ITEMS_MAX);
-        // Another leader finds the same to be due: only one of the two records it as done.
+        // Recheck leadership so that two nodes do not audit the same removal.
         if !due.is_empty() && self.replica.is_leader() {
             self.remove(due).await?;
         }
@@ -73,7 +72,7 @@ impl Expiry {
         })
     }
 
-    /// Records each removal before any is made, and after it those that did not come about.
+    /// Audits each removal up front, then records a failure for any that was not applied.
     async fn remove(&self, due: Vec<ExpiryDue>) -> Result<(), AppError> {
         let mut audits = futures::future::try_join_all(due.iter().map(|entry| self.record(entry))).await?;
         let command = Command::RemoveExpired(RemoveExpired { due: due.clone() });
@@ -102,8 +101,7 @@ impl Expiry {
     }
 }
 
-/// Whether the removal would be applied. What can't be read must not be proposed: a command that meets it in
-/// the log halts every node that applies it.
+/// Previews the removal. A command that hits a corrupt row halts the node applying it, so it must not be proposed.
 fn removable(view: &View, entry: &ExpiryDue, now: Timestamp) -> bool {
     let command = Command::RemoveExpired(RemoveExpired { due: vec![entry.clone()] });
     match preview(&command, now, &**view) {
@@ -181,8 +179,7 @@ mod tests {
         rows
     }
 
-    /// A flipped bit in a superseded version was met only in the log, where it halted the node, and again at
-    /// each start.
+    /// Regression test: a bit flip in a superseded version halted the node during apply, and again at every restart.
     #[test]
     fn a_damaged_version_is_not_proposed_for_removal() {
         let mut rows = superseded();

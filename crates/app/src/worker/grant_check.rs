@@ -1,4 +1,4 @@
-//! Looks whether anything that grants something was altered on this node's disk, so that a forged one is known of before it is used.
+//! Periodically verifies all signed rows on this node, to detect forged grants before they are used.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,20 +13,20 @@ use crate::error::AppError;
 use crate::grants::{AlteredRow, GrantVerifier};
 use crate::replica::Replica;
 
-/// Every row is looked at this often, wherever it came from: this node's own disk or its leader's snapshot.
+/// Interval between full scans, which also cover rows received in a snapshot.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
-/// How often it is looked whether rows can be checked at all.
+/// Poll interval until the integrity key is available.
 const CLOSED_INTERVAL: Duration = Duration::from_secs(1);
-/// Records written in one round: forging rows must not be a way to fill the log.
+/// Maximum audit records per round, so that forged rows cannot flood the log.
 const RECORDS_MAX: usize = 100;
 
-/// The check of all roles, tokens, policies and settings of login methods.
+/// Verifies roles, tokens, policies and auth method settings.
 pub struct GrantCheck {
     replica: Arc<Replica>,
     grants: Arc<GrantVerifier>,
     audit_log: Arc<AuditLog>,
     request_ids: RequestIds,
-    /// Rows that the audit log was told of, and that are still altered.
+    /// Altered rows that have already been reported in the audit log.
     recorded: Mutex<BTreeSet<AlteredRow>>,
 }
 
@@ -48,7 +48,7 @@ impl Job for GrantCheck {
         "grant check"
     }
 
-    /// Each disk is one that somebody may have written.
+    /// Any node's disk may have been tampered with.
     fn runs_on(&self) -> RunsOn {
         RunsOn::EveryNode
     }
@@ -82,7 +82,7 @@ impl GrantCheck {
         Ok(())
     }
 
-    /// The altered rows that the audit log is to be told of, and was not.
+    /// Returns the altered rows that have not been audited yet.
     fn take_news(&self, altered: &BTreeSet<AlteredRow>) -> Vec<AlteredRow> {
         let mut recorded = self.recorded();
         recorded.retain(|row| altered.contains(row));

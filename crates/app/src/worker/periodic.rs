@@ -1,4 +1,4 @@
-//! When something that is done again and again is due next.
+//! A timer for recurring work, with backoff on failure.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -6,14 +6,14 @@ use std::time::Duration;
 use hyperion_vault_backoff::Backoff;
 use tokio::time::Instant;
 
-/// After the first failure in a row.
+/// Initial retry delay.
 const FAILURE_PAUSE_FIRST: Duration = Duration::from_secs(60);
 
-/// Something that is due at once at first, and then at a pace of its own.
+/// A timer that is due immediately, and then at a fixed interval.
 pub(super) struct PeriodicTimer {
-    /// After a time that ended well.
+    /// Delay after a success.
     pause: Duration,
-    /// After others.
+    /// Delays after consecutive failures.
     failure_pauses: Backoff,
     next: Mutex<Next>,
 }
@@ -30,7 +30,7 @@ impl PeriodicTimer {
         PeriodicTimer { pause, failure_pauses, next: Mutex::default() }
     }
 
-    /// How long it isn't due.
+    /// Returns the time until the timer is due.
     pub(super) fn due_in(&self) -> Duration {
         let at = self.lock().at;
         at.map_or(Duration::ZERO, |at| at.saturating_duration_since(Instant::now()))
@@ -44,7 +44,7 @@ impl PeriodicTimer {
         self.due_after(self.pause);
     }
 
-    /// It is due next after another pause than usual.
+    /// Schedules the next run after `pause` and resets the backoff.
     pub(super) fn due_after(&self, pause: Duration) {
         *self.lock() = Next { at: Instant::now().checked_add(pause), failures: 0 };
     }
@@ -64,7 +64,7 @@ impl PeriodicTimer {
 mod tests {
     use super::*;
 
-    /// The pauses after so many failures in a row, in seconds.
+    /// Returns the delay in seconds after each consecutive failure.
     fn pauses(timer: &PeriodicTimer, failures: usize) -> Vec<u64> {
         let pause = |_| {
             timer.failed();

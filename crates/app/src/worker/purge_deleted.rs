@@ -1,5 +1,4 @@
-//! Removes hidden secrets for good whose time is over: those that were deleted and that nobody wanted back, and copies that
-//! nobody finished.
+//! Permanently removes soft-deleted secrets and unfinished copies after their retention period.
 
 use std::slice;
 use std::sync::Arc;
@@ -22,12 +21,11 @@ use crate::error::AppError;
 use crate::ports::View;
 use crate::replica::Replica;
 
-/// Hidden secrets that one round looks at: damaged ones stay, and must not hold up those behind them.
+/// Scans more than one command can remove, so that corrupt secrets do not block those after them.
 const ROUND_SECRETS_MAX: usize = 4 * COMMAND_ITEMS_MAX;
-/// Pause when nothing will be due at all; the supervisor's is shorter.
+/// Delay when nothing is due. The supervisor caps it.
 const NOTHING_DUE: Duration = Duration::from_secs(3_600);
 
-/// Removal of hidden secrets.
 pub struct Purge {
     pub replica: Arc<Replica>,
     pub audit_log: Arc<AuditLog>,
@@ -62,7 +60,7 @@ impl Purge {
         let purgeable = purgeable(&view, &due, now);
         let deleted = deleted(&view, &purgeable)?;
         drop(view);
-        // Another leader finds the same to be due: only one of the two records it as done.
+        // Recheck leadership so that two nodes do not audit the same removal.
         if !purgeable.is_empty() && self.replica.is_leader() {
             let purged = self.remove(purgeable, deleted).await?;
             return Ok(if purged > 0 { Duration::ZERO } else { NOTHING_DUE });
@@ -70,8 +68,8 @@ impl Purge {
         Ok(next.map_or(NOTHING_DUE, |at| Duration::from_millis(at.ms_since(now))))
     }
 
-    /// Records each removal of a deleted secret before any is made, and after it those that did not come about; says how many
-    /// did. A copy that was never finished is nobody's secret.
+    /// Purges the entries and returns how many were removed. Audits each deleted secret up front, then records any
+    /// failures. Unfinished copies are not audited.
     async fn remove(&self, due: Vec<PurgeDue>, deleted: Vec<SecretName>) -> Result<usize, AppError> {
         let mut audits = futures::future::try_join_all(deleted.iter().map(|name| self.record(name))).await?;
         let proposed = self.replica.propose_recorded(command(due)).await;
@@ -102,8 +100,7 @@ fn command(due: Vec<PurgeDue>) -> Command {
     Command::PurgeSecrets(PurgeSecrets { due })
 }
 
-/// What one command would remove of what is due. What can't be read must not be proposed: a command that meets it in the log
-/// halts every node that applies it.
+/// Selects the entries for one command. Skips corrupt ones, which would halt the node applying it.
 fn purgeable(view: &View, due: &[PurgeDue], now: Timestamp) -> Vec<PurgeDue> {
     let first = due.chunks(COMMAND_ITEMS_MAX).next().unwrap_or_default();
     if let Ok(names) = foreseen(view, first, now)
@@ -121,7 +118,7 @@ fn purgeable(view: &View, due: &[PurgeDue], now: Timestamp) -> Vec<PurgeDue> {
     removable.take(COMMAND_ITEMS_MAX).cloned().collect()
 }
 
-/// What a command with all of these would remove.
+/// Returns the names that purging `due` would remove.
 fn foreseen(view: &View, due: &[PurgeDue], now: Timestamp) -> Result<Vec<SecretName>, StateFault> {
     match preview(&command(due.to_vec()), now, &**view)? {
         Applied::Applied(Effect::Purged(purged)) => Ok(purged),
@@ -129,7 +126,7 @@ fn foreseen(view: &View, due: &[PurgeDue], now: Timestamp) -> Result<Vec<SecretN
     }
 }
 
-/// Those that somebody deleted.
+/// Returns the names of the soft-deleted secrets in `due`, excluding unfinished copies.
 fn deleted(view: &View, due: &[PurgeDue]) -> Result<Vec<SecretName>, StateFault> {
     let mut deleted = Vec::new();
     for entry in due {

@@ -1,4 +1,4 @@
-//! Cleaning up after restores: one that nobody goes on with is given up, and what is left over of any is removed.
+//! Aborts stalled restores and removes the data left behind by finished or aborted ones.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,13 +12,12 @@ use super::supervisor::{Job, RunsOn};
 use crate::error::AppError;
 use crate::replica::Replica;
 
-/// A restore that staged nothing for so long has lost the node that ran it. Twice what that one tries a step for.
+/// A restore that is idle for this long has lost its node. Twice the timeout of a restore step.
 const STALE_AFTER_MS: u64 = 120_000;
-/// Between two sweeps: requests come first.
+/// Delay between sweeps, to give client requests priority.
 const SWEEP_PAUSE: Duration = Duration::from_millis(20);
 const FAILURE_PAUSE: Duration = Duration::from_secs(5);
 
-/// Cleaning up after restores.
 pub struct RestoreCleaning {
     pub replica: Arc<Replica>,
 }

@@ -1,7 +1,7 @@
-//! Re-wraps every data key after the master key was rotated or replaced.
+//! Rewraps all data keys after the master key is rotated or replaced.
 //!
-//! What is to be done stands in the replicated state: the leader runs the pass that is under way there, whichever node began
-//! it, and, where that is enabled, begins one itself when the KMS shows a newer rotation or something was left over.
+//! The leader runs the pass recorded in the replicated state, regardless of which node started it. If automatic
+//! rewrapping is enabled, it also starts a pass when the KMS reports a rotation or keys remain from an earlier pass.
 
 mod pace;
 mod pass;
@@ -31,25 +31,24 @@ use super::supervisor::{Job, RunsOn};
 use crate::error::AppError;
 use crate::replica::{ChangeError, Replica};
 
-/// Between two passes that this node begins because something was left over, unless it looks for rotations more often.
+/// Delay between passes over remaining keys, capped by the poll interval.
 const PASS_PAUSE: Duration = Duration::from_secs(60);
-/// Pause after a round that could not be brought to its end.
+/// Delay after a failed round.
 const FAILURE_PAUSE: Duration = Duration::from_secs(2);
-/// Pause where nothing is to be looked for; the supervisor's is shorter.
+/// Delay when nothing is due. The supervisor caps it.
 const NOTHING_DUE: Duration = Duration::from_secs(3_600);
 
-/// How data keys are re-wrapped after the master key was rotated.
+/// Settings for the rewrap worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RewrapConfig {
-    /// Whether the leader looks for rotations by itself. A pass that somebody asked for runs either way.
+    /// Whether the leader polls for key rotations. Manually started passes run regardless.
     pub enabled: bool,
-    /// Between two looks for a rotation; at least 1.
+    /// Poll interval, at least one second.
     pub poll: Seconds,
-    /// Pace of a pass; `None`: as fast as it goes.
+    /// Rate limit for a pass. `None` is unlimited.
     pub versions_per_sec_max: Option<u32>,
 }
 
-/// Re-wrapping of data keys.
 pub struct Rewrap {
     pub replica: Arc<Replica>,
     pub keys: Arc<dyn KeyProvider>,
@@ -61,13 +60,13 @@ pub struct Rewrap {
     pub stop: CancellationToken,
 }
 
-/// What this node remembers from round to round. Nothing is lost with it: another leader begins with none.
+/// Local scheduling state. It is not replicated; a new leader starts with its own timers.
 pub struct RewrapTimers {
-    /// For a rotation.
+    /// Schedules polls for key rotations.
     looks: PeriodicTimer,
-    /// Over what was left.
+    /// Schedules passes over remaining keys.
     passes: PeriodicTimer,
-    /// Whether the log was told that the cluster is not at the level yet.
+    /// Whether the wait for the required feature level has been logged.
     waits_for_level: AtomicBool,
 }
 
@@ -98,7 +97,7 @@ impl Job for Rewrap {
             Ok(pause) => pause,
             Err(error) => {
                 tracing::error!(detail = error.detail(), "re-wrapping: {error}");
-                // Not left to the supervisor, which is woken by every change of the state.
+                // Sleep here, because the supervisor's delay is cut short by every state change.
                 self.stop.run_until_cancelled(sleep(FAILURE_PAUSE)).await;
                 Duration::ZERO
             }
@@ -132,7 +131,7 @@ impl Rewrap {
         Ok(if nothing_left { look } else { look.min(self.timers.passes.due_in()) })
     }
 
-    /// Enabled too early does no harm.
+    /// Returns whether all members support rewrapping. Until then, the worker stays idle.
     fn is_at_level(&self) -> Result<bool, AppError> {
         let level = meta::feature_level(&*self.replica.view())?;
         let waits = level < REWRAP_SINCE;
@@ -146,7 +145,7 @@ impl Rewrap {
         Ok(!waits)
     }
 
-    /// Compares what the KMS says with what is agreed.
+    /// Compares the KMS's current key with the replicated target.
     async fn look_for_rotation(&self, agreed: Option<&Agreed>) -> Result<(), AppError> {
         let current = match self.keys.current_key().await {
             Ok(key) => WrapEpoch { kms_key_id: key.key_id, rotation_at: key.rotated_at.unwrap_or_default() },
@@ -156,12 +155,12 @@ impl Rewrap {
                 return Ok(());
             }
         };
-        // Another leader sees the same: only one of the two records it as done.
+        // Recheck leadership so that two nodes do not audit the same change.
         if !self.goes_on() {
             return Ok(());
         }
         match agreed {
-            // The baseline is for what this key wrapped. What others did has to leave them.
+            // Adopting a baseline covers only the current key. Data keys under other master keys need a pass.
             None if self.leaves_former_keys(&current)? => self.begin(current).await?,
             None => self.adopt(current).await?,
             Some(agreed) if is_newer(&current, &agreed.target) => self.begin(current).await?,
@@ -192,7 +191,7 @@ impl Rewrap {
         Ok(())
     }
 
-    /// Goes as far with the pass as this node may, and ends it at its end.
+    /// Runs the pass and marks it finished, unless it is interrupted.
     async fn run(&self, number: u64, target: WrapEpoch) -> Result<(), AppError> {
         let pass = Pass {
             replica: &self.replica,
@@ -227,7 +226,7 @@ impl Rewrap {
         }
     }
 
-    /// A refusal says that another node came first: there is nothing left to do.
+    /// Returns `None` if the command is refused, which means another node got there first.
     async fn change(&self, command: Command, action: Action) -> Result<Option<Effect>, AppError> {
         let mut audit =
             AuditContext::of_worker(Arc::clone(&self.audit_log), self.request_ids.next(), "rewrap", action);
@@ -250,7 +249,7 @@ impl Rewrap {
     }
 }
 
-/// Whether `current` asks for a pass where `target` is what everything is, or will be, wrapped by.
+/// Returns whether `current` is a different key or a later rotation than `target`.
 fn is_newer(current: &WrapEpoch, target: &WrapEpoch) -> bool {
     current.kms_key_id != target.kms_key_id || current.rotation_at > target.rotation_at
 }

@@ -26,11 +26,11 @@ use crate::secrets::{AttemptError, FailedAttempt, Secrets};
 
 pub use attempts::RotationAttempts;
 
-/// Entries of the index that are read at once.
+/// Page size for scanning the rotation index.
 const PAGE_SECRETS: usize = 256;
-/// Rotations under way at once: enough to share syncs, too few to be felt by requests.
+/// Enough concurrent rotations to share disk syncs without slowing client requests.
 const ROTATIONS_AT_ONCE: usize = 8;
-/// Pause when there is nothing to rotate at all; the supervisor's is shorter.
+/// Delay when nothing is due. The supervisor caps it.
 const NOTHING_DUE: Duration = Duration::from_secs(3_600);
 
 /// Scheduled rotation.
@@ -38,7 +38,7 @@ pub struct Rotation {
     pub replica: Arc<Replica>,
     pub secrets: Arc<Secrets>,
     pub metrics: Arc<Metrics>,
-    /// Rotations that a database has a part in.
+    /// Runs the rotations that have a database target.
     pub attempts: Arc<RotationAttempts>,
     pub stop: CancellationToken,
 }
@@ -65,8 +65,8 @@ impl Job for Rotation {
 }
 
 impl Rotation {
-    /// Tries all that is due, the first due first, and says how long nothing will be. What fails gets a later place
-    /// in the index; what can't be given one keeps it and is passed over, so that it holds up nothing behind it.
+    /// Starts all due rotations, earliest first, and returns the time until the next. Failed rotations are rescheduled,
+    /// or skipped if that also fails, so they never block later ones.
     async fn rotate_due(&self) -> Result<Duration, AppError> {
         let now = self.replica.now(&self.replica.view())?;
         let mut next: Option<Timestamp> = None;
@@ -95,7 +95,7 @@ impl Rotation {
         }
     }
 
-    /// When the rotation begins, and of what, if that is looked at by now already.
+    /// Returns the rotation's start time, and the secret if the index entry is already due.
     fn starts_at(
         &self,
         due: &RotationDue,
@@ -106,7 +106,7 @@ impl Rotation {
         }
         let Some(secret) = secrets::get(&*self.replica.view(), &due.name)? else { return Ok((None, now)) };
         let not_before = self.attempts.not_before(&due.name);
-        // What is tried again has been spread by its pause.
+        // Retries already have jitter from their backoff.
         let spread = match (secret.next_rotation_at == Some(due.at), secret.rotation_interval) {
             (true, Some(interval)) => spread_ms(&due.name, due.at, interval),
             _ => 0,
@@ -119,7 +119,7 @@ impl Rotation {
             return;
         }
         if secret.target.is_some() {
-            // A database takes its time; nothing waits for it.
+            // Databases can be slow, so run the attempt in the background.
             Arc::clone(&self.attempts).start(secret);
         } else {
             self.rotate(due, secret).await;

@@ -1,4 +1,4 @@
-//! Removes tokens that were revoked or have expired, once nobody looks for them in the list any more.
+//! Removes revoked and expired tokens after a retention period.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,11 +16,10 @@ use crate::error::AppError;
 use crate::replica::Replica;
 use crate::tokens::stale_for;
 
-/// How long the list shows them.
+/// How long revoked and expired tokens remain in listings.
 const LISTED: Seconds = Seconds::new(30 * 86_400);
 const LOOK_INTERVAL: Duration = Duration::from_secs(3_600);
 
-/// Removal of tokens that count no longer.
 pub struct StaleTokens {
     replica: Arc<Replica>,
     looks: PeriodicTimer,

@@ -1,4 +1,4 @@
-//! Runs the workers: each when it is due, where it is to run, until the node stops.
+//! Schedules background jobs until the node shuts down.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -13,39 +13,39 @@ use tokio_util::sync::CancellationToken;
 
 use crate::replica::Replica;
 
-/// The leader's workers look this often who leads, and whether something was changed by way of another node.
+/// How often leader-only jobs check for leadership changes and for writes made through other nodes.
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
-/// Shortest time between two rounds, so that many changes make one round and what can't be done doesn't spin.
+/// Minimum delay between rounds. Coalesces bursts of changes and prevents busy loops.
 const ROUND_PAUSE: Duration = Duration::from_millis(20);
 
 /// Pause after a round that panicked.
 const PANIC_PAUSE: Duration = Duration::from_secs(10);
 
-/// Which nodes do a work.
+/// The nodes on which a job runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RunsOn {
-    /// The leader, for all. Its work is on the replicated state and comes up when that changes.
+    /// Only the leader. Changes to the replicated state wake the job.
     Leader,
-    /// Each node for itself, at its own pace.
+    /// Every node, on an independent schedule.
     EveryNode,
 }
 
-/// One worker's work.
+/// A recurring background job.
 #[async_trait]
 pub trait Job: Send + Sync + 'static {
-    /// For the log.
+    /// The job's name in log messages.
     fn name(&self) -> &'static str;
 
     fn runs_on(&self) -> RunsOn;
 
-    /// Does what is due and says how long nothing will be, as far as is known.
+    /// Performs any due work and returns the delay until the next round.
     async fn round(&self) -> Duration;
 }
 
-/// Runs jobs.
+/// Runs each job in its own task.
 pub struct Supervisor {
     replica: Arc<Replica>,
-    /// Longest time between two rounds.
+    /// Maximum delay between rounds.
     sleep_max: Duration,
     stop: CancellationToken,
     running: JoinSet<()>,
@@ -57,7 +57,7 @@ impl Supervisor {
         Supervisor { replica, sleep_max, stop, running: JoinSet::new() }
     }
 
-    /// Runs the job until the supervisor's token is cancelled; a round that has begun is finished.
+    /// Runs the job until shutdown. A round in progress is allowed to finish.
     pub fn run(&mut self, job: impl Job) {
         let mut timer = JobTimer {
             replica: Arc::clone(&self.replica),
@@ -86,7 +86,7 @@ impl Supervisor {
     }
 }
 
-/// When a job's next round is.
+/// Decides when a job's next round starts.
 struct JobTimer {
     replica: Arc<Replica>,
     schedule_changes: watch::Receiver<u64>,
@@ -94,15 +94,15 @@ struct JobTimer {
 }
 
 impl JobTimer {
-    /// A job that is not this node's looks again and again whether it has become so.
+    /// For a leader-only job, waits until this node is the leader.
     async fn until_its_turn(&self, stop: &CancellationToken) {
         while self.runs_on == RunsOn::Leader && !self.replica.is_leader() && !stop.is_cancelled() {
             stop.run_until_cancelled(tokio::time::sleep(LOOK_INTERVAL)).await;
         }
     }
 
-    /// Until the pause is over, or something may have become due earlier: changed on this node, which is told at
-    /// once, or by way of another, which shows in how far the state has come since `seen`.
+    /// Sleeps for `pause`. Leader-only jobs wake early on a local schedule change, or when the applied index moves past
+    /// `seen`.
     async fn until_due(&mut self, pause: Duration, seen: u64) {
         let due_at = Instant::now() + pause;
         if self.runs_on == RunsOn::EveryNode {
@@ -120,7 +120,7 @@ impl JobTimer {
     }
 }
 
-/// One round of a job. A defect in it must not end the worker, and with it rotation or expiry, for good.
+/// Runs one round, catching panics so that a bug cannot stop the worker permanently.
 async fn round(job: &impl Job) -> Duration {
     let done = AssertUnwindSafe(job.round()).catch_unwind().await;
     done.unwrap_or_else(|_| {

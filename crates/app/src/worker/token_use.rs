@@ -1,4 +1,4 @@
-//! Replicates when tokens were last used.
+//! Replicates the last-used timestamps of tokens.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,10 +11,9 @@ use super::supervisor::{Job, RunsOn};
 use crate::authentication::TokenUses;
 use crate::replica::Replica;
 
-/// Uses of this long are replicated together.
+/// Uses within this window are replicated in one command.
 const GATHER: Duration = Duration::from_secs(5);
 
-/// Replication of token uses.
 pub struct TokenUsage {
     pub replica: Arc<Replica>,
     pub uses: Arc<TokenUses>,
@@ -26,12 +25,12 @@ impl Job for TokenUsage {
         "token use"
     }
 
-    /// A use is known to the node that saw it.
+    /// Only the node that served a request knows about that use.
     fn runs_on(&self) -> RunsOn {
         RunsOn::EveryNode
     }
 
-    /// A use that can't be replicated is forgotten: the token's next one comes soon enough.
+    /// Drops the batch if replication fails. A later use updates the timestamp.
     async fn round(&self) -> Duration {
         let uses = self.uses.take();
         if !uses.is_empty()

@@ -1,4 +1,4 @@
-//! What every answer has: JSON errors, the headers that go with them, a request id that the trail knows.
+//! Properties common to all responses: JSON errors, standard headers and an audited request ID.
 
 use std::collections::HashSet;
 
@@ -21,7 +21,7 @@ impl Caller {
         Caller { connection: Connection::open(vault.address()).await, bearer: format!("Bearer {ADMIN}") }
     }
 
-    /// A request of the admin.
+    /// Sends a request with the admin token.
     async fn ask(&mut self, method: &str, path: &str, headers: &[(&str, &str)], body: &str) -> Answer {
         let mut all = vec![("authorization", self.bearer.as_str())];
         all.extend(headers);
@@ -112,12 +112,12 @@ async fn a_charset_beside_the_content_type_is_fine_and_if_match_lets_the_right_v
     assert_eq!((tagged.status, version_of(&tagged)), (200, "3"));
 }
 
-/// The number in a secret's `ETag`.
+/// Returns the version number in a secret's `ETag`.
 fn version_of(answer: &Answer) -> &str {
     answer.header("etag").and_then(|tag| tag.strip_prefix('"')?.split_once('-')).unwrap().0
 }
 
-/// Whoever had read the first secret of a name overwrote the second, both being at version 1.
+/// Both secrets are at version 1, so the version number alone cannot detect the conflict.
 #[tokio::test]
 async fn a_tag_tells_a_secret_from_a_later_one_of_its_name() {
     let vault = Vault::start(&[]);
@@ -155,7 +155,7 @@ async fn every_answer_has_a_request_id_of_its_own_and_may_not_be_stored() {
         ("GET", "/readyz", "", 200),
         ("GET", "/metrics", "", 200),
     ] {
-        // A client's own id is not taken over: it could be somebody else's.
+        // A client-supplied request ID is ignored, because it could impersonate another request.
         let headers = [JSON, ("x-request-id", "mine")];
         let answer = caller.ask(method, path, &headers, body).await;
         assert_eq!(answer.status, status, "{method} {path}: {answer:?}");

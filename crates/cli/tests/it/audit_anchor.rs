@@ -1,4 +1,4 @@
-//! The heads of audit trails, anchored where their nodes can't take them back.
+//! Anchoring of audit log heads in the replicated state, which makes tampering detectable.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -65,7 +65,7 @@ async fn the_last_record_of_a_run_is_anchored_at_its_stop() {
     assert!(heads.iter().any(|head| head["seq"] == last), "{last} in {heads:?}");
 }
 
-/// What is anchored is on the disk, so that no crash looks like somebody's hand.
+/// Only synced records are anchored, so a crash is never mistaken for tampering.
 #[tokio::test]
 async fn a_kill_is_no_break() {
     let mut vault = Vault::start(OFTEN);
@@ -105,14 +105,13 @@ async fn a_trail_that_was_cut_or_rewritten_while_the_vault_was_down_raises_an_al
         assert!(vault.log().contains("anchored are missing or were changed"));
         let metrics = vault.admin(Method::GET, "/metrics").send().await.unwrap().text().await.unwrap();
         assert!(metrics.contains("hyperion_vault_audit_breaks_total 1"), "{metrics}");
-        // It is told once.
+        // The mismatch is reported only once.
         let at = newest_seq(&anchored);
         assert_eq!(until(&vault, |trails| newest_seq(trails) > at).await.len(), 2);
     }
 }
 
-/// All that was older than the first file counted as removed for its age, so a whole trail could be replaced by one that
-/// begins later, or its beginning be deleted, without an alarm.
+/// Missing leading records must not be attributed to retention, or the whole log could be replaced unnoticed.
 #[tokio::test]
 async fn a_trail_that_lost_its_beginning_while_the_vault_was_down_raises_an_alarm() {
     type Tampering = fn(&Path);
@@ -144,7 +143,7 @@ async fn a_trail_that_lost_its_beginning_while_the_vault_was_down_raises_an_alar
     }
 }
 
-/// The full file of a log that begins with this record.
+/// Returns the path of the closed segment whose first record is `seq`.
 fn with_seq(active: &Path, seq: u64) -> PathBuf {
     active.with_file_name(format!("audit.jsonl.{seq:020}"))
 }

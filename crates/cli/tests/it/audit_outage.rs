@@ -1,4 +1,4 @@
-//! The disk under the audit trail is full: nothing is changed, nothing is revealed, and it goes on by itself.
+//! While the audit disk is full, the server rejects reads and writes. It recovers once space is freed.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ async fn vault_on(disk: &SmallDisk) -> Vault {
     vault
 }
 
-/// Asks until there is no room for the record.
+/// Sends requests until an audit write fails.
 async fn exhaust(vault: &Vault) {
     for _ in 0..200 {
         let answer = vault.request(Method::GET, "/nothing").send().await.unwrap();
@@ -38,7 +38,7 @@ async fn exhaust(vault: &Vault) {
     panic!("the disk does not fill up");
 }
 
-/// Everything that could change or reveal something; the ids of the refusals.
+/// Asserts that reads and writes return 503, and returns their request IDs.
 async fn ask_everything(vault: &Vault) -> Vec<String> {
     let new = json!({"name": "new", "kind": "manual", "value": "v"});
     let mut ids = Vec::new();
@@ -109,7 +109,7 @@ async fn while_the_trail_can_not_be_written_nothing_changes_and_nothing_is_revea
     let (status, reason) = probe(&vault, "/readyz").await;
     assert_eq!((status, reason.contains("audit")), (503, true), "{reason}");
     assert_eq!(probe(&vault, "/healthz").await, (200, "ok".to_owned()));
-    // The rotation falls due more than once meanwhile.
+    // Long enough for a rotation to fall due during the outage.
     tokio::time::sleep(Duration::from_millis(1_500)).await;
 
     disk.free();
@@ -130,7 +130,7 @@ async fn while_the_trail_can_not_be_written_nothing_changes_and_nothing_is_revea
     assert!(trail.iter().any(|record| record["action"] == "audit.recovered"));
     assert!(trail.iter().all(|record| !refused.iter().any(|id| record["request_id"] == *id)));
 
-    // Every rotation, before and after, has its record; those that fell due meanwhile did not happen.
+    // Every rotation must have an audit record, so none can have run during the outage.
     vault.set("VAULT_AUDIT_PATH", vault.audit_path().to_str().unwrap());
     vault.set("VAULT_ROTATION_POLL_SECS", "3600");
     let rotations = trail
@@ -138,7 +138,7 @@ async fn while_the_trail_can_not_be_written_nothing_changes_and_nothing_is_revea
         .filter(|record| record["action"] == "secret.rotate" && record["outcome"] == "ok")
         .count();
     vault.resume();
-    // One that is under way has its record already.
+    // The record is written before the rotation commits, so wait for the counts to converge.
     let settled = async {
         while current_version(&vault).await != rotations + rotations_since_restart(&vault) + 1 {
             tokio::time::sleep(Duration::from_millis(20)).await;

@@ -1,4 +1,4 @@
-//! Paging back through the trail over HTTP.
+//! Pagination and filtering of the audit log endpoint.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -7,7 +7,7 @@ use crate::callers::token_granted;
 use crate::trail::{records, unchained};
 use crate::vault::Vault;
 
-/// All pages of a query, and how many there were.
+/// Returns all records that match `filter`, and the number of pages fetched.
 async fn pages(vault: &Vault, filter: &str, limit: usize) -> (Vec<Value>, usize) {
     let (mut found, mut count, mut before) = (Vec::new(), 0, None);
     loop {
@@ -24,7 +24,7 @@ async fn pages(vault: &Vault, filter: &str, limit: usize) -> (Vec<Value>, usize)
     }
 }
 
-/// Two dozen requests of two tokens on three names, granted and not.
+/// Starts a server and sends it 24 allowed and denied requests, using two tokens and three secrets.
 async fn busy_vault() -> Vault {
     let vault = Vault::start(&[]);
     let one = token_granted(&vault, "one", &[("*", "app/*")]).await;
@@ -78,7 +78,7 @@ async fn each_filter_finds_all_that_it_is_about_and_nothing_else_whatever_the_pa
     ];
     for (filter, condition) in queries {
         for limit in [1, 7, 1_000] {
-            // Each page leaves a record of its own: newer than what it shows.
+            // Each page request appends a record, so reload the log.
             let all = records(&vault);
             let expected: Vec<_> =
                 all.iter().rev().filter(|record| condition(record)).map(unchained).collect();

@@ -1,5 +1,4 @@
-//! The audit trail: one record for each request, in the order in which a client saw the answers, and no
-//! answer without one.
+//! Every request produces exactly one audit record, in response order.
 
 use std::collections::{HashMap, HashSet};
 
@@ -17,19 +16,19 @@ use crate::vault::{ADMIN, Vault};
 const JSON: (&str, &str) = ("content-type", "application/json");
 const MERGE_PATCH: (&str, &str) = ("content-type", "application/merge-patch+json");
 
-/// Who asks, and from where.
+/// The credentials and source address of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Who {
     Admin,
-    /// The same token, from an address that may read.
+    /// The admin token, from an allowlisted address.
     Inside,
-    /// A token whose role grants nothing here.
+    /// A token without permissions on the secrets under test.
     Ops,
-    /// No token, from an address that may read.
+    /// No token, from an allowlisted address.
     Reader,
-    /// No token, from an address that may not.
+    /// No token, from outside the allowlist.
     Stranger,
-    /// Tokens that never were, until the address is locked out.
+    /// An unknown token, which eventually triggers a lockout.
     Guesser,
     /// A proxy whose header can't be read.
     Garbled,
@@ -60,15 +59,15 @@ impl Who {
     }
 }
 
-/// A request, the status of its answer, and what the record says of it: action, name, version. The empty
-/// name and version 0 stand for none.
+/// Caller, request line and body, then the expected status, audit action, name and version. An empty name or version 0
+/// means that the field is null.
 type Step = (Who, &'static str, &'static str, u16, &'static str, &'static str, u64);
 
-/// Stands for the name that a share has in the record, which is random.
+/// Placeholder for the random accessor that identifies a share in the audit log.
 const AN_ACCESSOR: &str = "an accessor";
 
-/// Every route's success; the other lines prepare it or clear up. A vault that is alone can't make all changes of its
-/// members, JSON is no backup, and nobody knows a code beforehand.
+/// An authorized request for every route, plus setup and cleanup. A few cannot succeed here: membership changes need
+/// more nodes, a restore needs a backup, and share codes are random.
 #[rustfmt::skip]
 const SUCCESSES: [Step; 49] = [
     (Who::Admin, "POST /v1/secrets", r#"{"name": "db/a", "kind": "automatic", "rotation_interval_secs": 86400}"#, 201, "secret.create", "db/a", 1),
@@ -122,7 +121,7 @@ const SUCCESSES: [Step; 49] = [
     (Who::Reader, "GET /metrics", "", 200, "metrics.read", "", 0),
 ];
 
-/// Refusals of every kind, but for those that take a request of a peculiar form.
+/// Rejected requests, except those that need special headers.
 #[rustfmt::skip]
 const REFUSALS: [Step; 23] = [
     (Who::Admin, "POST /v1/secrets", "{", 400, "secret.create", "", 0),
@@ -163,7 +162,7 @@ fn outcome(status: u16) -> &'static str {
     }
 }
 
-/// What a record is expected to say.
+/// Returns the audit fields expected for `step`.
 fn said(step: &Step, request_id: &str) -> Value {
     let (who, _, _, status, action, name, version) = *step;
     json!({
@@ -222,7 +221,7 @@ async fn every_success_and_every_refusal_leaves_one_record_in_the_order_of_the_a
         let answer = ask(&mut connection, &bearers, step, &[media_type]).await;
         assert_eq!(answer.status, step.3, "{step:?}: {answer:?}");
         expected.push(said(step, answer.request_id()));
-        // A probe is no operation and leaves nothing.
+        // Health probes are not audited.
         for probe in ["/healthz", "/readyz"] {
             assert_eq!(connection.exchange("GET", probe, &[], "").await.status, 200);
         }
@@ -260,7 +259,7 @@ async fn refusals_for_the_form_of_a_request_are_recorded_too() {
     assert_eq!(says(&record_of(&vault, answer.request_id())), said(&step, answer.request_id()));
 }
 
-/// Ten seconds long: so long a body may pause.
+/// Takes ten seconds, the idle timeout for request bodies.
 #[tokio::test]
 async fn a_body_that_stops_coming_is_cut_and_recorded() {
     let (vault, bearers) = vault_with_callers().await;
@@ -298,7 +297,7 @@ async fn a_batch_is_recorded_with_every_name_and_found_by_each() {
     assert_eq!(page["records"], json!([]));
 }
 
-/// The `secrets` of the record of a batch read.
+/// Sends a batch read and returns the `secrets` field of its audit record.
 async fn recorded_batch(vault: &Vault, token: &str, names: &[&str], status: u16) -> Value {
     let batch = vault.request(Method::POST, "/v1/batch/secrets").bearer_auth(token);
     let answer = batch.json(&json!({"names": names})).send().await.unwrap();
@@ -329,8 +328,8 @@ async fn the_record_of_a_batch_says_which_version_of_which_secret_left() {
     assert_eq!(recorded_batch(&vault, &token, &["mine/once", "other"], 403).await, nothing);
 }
 
-/// 128 of the largest value, each byte of which JSON writes in six, are 48 MiB: too large an answer, which is
-/// known only when all of them are open.
+/// Each byte escapes to six in JSON, so 128 values of 64 KiB make a 48 MiB response. The server only finds that this
+/// exceeds the limit after decrypting them.
 #[tokio::test]
 async fn a_batch_that_is_refused_after_it_was_opened_is_recorded_as_revealing_nothing() {
     let vault = Vault::start(&[]);
@@ -340,7 +339,7 @@ async fn a_batch_that_is_refused_after_it_was_opened_is_recorded_as_revealing_no
     assert_eq!(recorded_batch(&vault, ADMIN, &["large"; 128], 400).await, nothing);
 }
 
-/// What one connection asks for, over and over.
+/// Repeats a fixed request sequence on one connection and returns the request IDs.
 async fn ask_in_turn(address: String, connection_number: usize) -> Vec<String> {
     let bearer = format!("Bearer {ADMIN}");
     let mut connection = Connection::open(&address).await;

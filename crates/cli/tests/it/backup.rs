@@ -1,4 +1,4 @@
-//! Backup and restore, as an operator has them: a file out of one vault and into the same, or another.
+//! Backup and restore over HTTP, into the same server or a different one.
 
 mod damage;
 mod schedule;
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use crate::trail::records;
 use crate::vault::{ADMIN, Vault, expect};
 
-/// A secret of this name, whose value says which it is.
+/// Creates or updates a manual secret.
 pub(crate) async fn put(vault: &Vault, name: &str, value: &str) {
     let body = json!({"name": name, "kind": "manual", "value": value, "grace_period_secs": 3_600});
     let created = vault.admin(Method::POST, "/v1/secrets").json(&body).send().await.unwrap();
@@ -26,7 +26,7 @@ pub(crate) async fn put(vault: &Vault, name: &str, value: &str) {
     }
 }
 
-/// Everything that a vault answers of its content, values opened.
+/// Returns all secrets (with values and versions), roles and tokens, keyed by API path.
 pub(crate) async fn content(vault: &Vault) -> BTreeMap<String, Value> {
     let mut content = BTreeMap::new();
     for list in ["/v1/secrets", "/v1/roles", "/v1/tokens"] {
@@ -60,7 +60,7 @@ pub(crate) async fn restore(vault: &Vault, query: &str, backup: impl Into<reqwes
     request.header("content-type", BACKUP_MEDIA_TYPE).body(backup).send().await.unwrap()
 }
 
-/// What a restore is refused with.
+/// Asserts the response status and returns the error message.
 pub(crate) async fn refusal(response: Response, status: u16) -> String {
     let got = response.status();
     let body: Value = response.json().await.unwrap_or_default();
@@ -92,7 +92,7 @@ async fn what_is_restored_is_what_the_vault_was_when_the_backup_was_taken() {
     let key_ids = restored.headers()[KMS_KEY_IDS_HEADER].to_str().unwrap();
     assert!(key_ids.starts_with("local:"), "{key_ids}");
     assert_eq!(content(&vault).await, before);
-    // It is a vault like any other.
+    // The restored server accepts writes.
     put(&vault, "app/a", "five").await;
     assert_eq!(expect(vault.request(Method::GET, "/v1/secrets/app/a"), 200).await["value"], "five");
 }

@@ -1,4 +1,4 @@
-//! The border: whatever is sent, the vault answers with its own words, in bounded time, and goes on.
+//! Malformed input is rejected in bounded time, is never echoed and leaves the server healthy.
 
 mod body;
 mod headers;
@@ -16,13 +16,12 @@ use tokio::time::timeout;
 
 use crate::vault::{ADMIN, Vault};
 
-/// Stands in everything odd that is sent, and may stand in no answer.
+/// Marker embedded in malformed input. It must not appear in responses or logs.
 const CANARY: &str = "CANARY";
 
-/// Longer than any limit of time that the vault sets for a request, on a busy machine.
+/// Exceeds every server-side request timeout, with a margin for loaded machines.
 const BOUNDED: Duration = Duration::from_secs(40);
 
-/// One answer as it came over the wire.
 #[derive(Debug, Clone)]
 struct Answer {
     status: u16,
@@ -31,7 +30,7 @@ struct Answer {
 }
 
 impl Answer {
-    /// The first answer in these bytes.
+    /// Parses the first response in `bytes`.
     fn parse(bytes: &[u8]) -> Answer {
         let text = String::from_utf8_lossy(bytes).into_owned();
         let (head, body) = text.split_once("\r\n\r\n").unwrap_or((&text, ""));
@@ -40,7 +39,7 @@ impl Answer {
         Answer { status, head: head.to_owned(), body: body.to_owned() }
     }
 
-    /// A refusal: this status, JSON with nothing but an error, and nothing of what was sent.
+    /// Asserts the status, and that the body is a JSON error that does not echo the input.
     #[track_caller]
     fn refused(&self, status: u16, what: &str) {
         assert_eq!(self.status, status, "{what}: {self:?}");
@@ -51,7 +50,7 @@ impl Answer {
         assert!(members.len() == 1 && members["error"].is_string(), "{what}: {self:?}");
     }
 
-    /// No fault of the vault's own, and nothing of what was sent.
+    /// Asserts that the response is not a 5xx and does not contain the canary.
     #[track_caller]
     fn says_nothing(&self, what: &str) {
         assert!(self.status < 500, "{what}: {self:?}");
@@ -59,8 +58,7 @@ impl Answer {
     }
 }
 
-/// A request whose every byte is the test's, from the method to the body; the admin's, and the last of its
-/// connection.
+/// Builds a raw, unvalidated request with the admin token and `Connection: close`.
 fn request(method: &str, target: &[u8], headers: &[&str], body: &[u8]) -> Vec<u8> {
     let mut bytes = [method.as_bytes(), b" ", target, b" HTTP/1.1\r\n"].concat();
     let own =
@@ -76,13 +74,13 @@ fn request(method: &str, target: &[u8], headers: &[&str], body: &[u8]) -> Vec<u8
     [&bytes, body].concat()
 }
 
-/// Sends these bytes on a connection of their own and reads until the vault closes it.
+/// Sends `bytes` on a new connection and reads until the server closes it.
 async fn send(vault: &Vault, bytes: &[u8]) -> Vec<u8> {
     let stream = TcpStream::connect(vault.address()).await.unwrap();
     let (mut reading, mut writing) = stream.into_split();
     let mut answer = Vec::new();
     let exchange = async {
-        // The vault may answer, and stop listening, before it has everything.
+        // The server may respond and close before it has read the whole request.
         let (_, read) = tokio::join!(writing.write_all(bytes), reading.read_to_end(&mut answer));
         let _ = read;
     };
@@ -94,7 +92,7 @@ async fn ask(vault: &Vault, bytes: &[u8]) -> Answer {
     Answer::parse(&send(vault, bytes).await)
 }
 
-/// The vault still serves, and says nothing of a panic or an error of its own.
+/// Asserts that the server is ready and has logged no panic, error or canary.
 async fn assert_unharmed(vault: &Vault) {
     let health = vault.request(Method::GET, "/readyz").send().await.unwrap();
     assert_eq!(health.status(), 200);

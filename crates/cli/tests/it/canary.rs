@@ -1,6 +1,5 @@
-//! No secret leaves the vault but in the answer that it was asked for in: not into a file, a log line, an error,
-//! a metric or an argument list, as it is or encoded. The environment, from which the vault gets its own secrets,
-//! is left out by nature.
+//! Secrets appear only in the responses that are meant to return them, never in files, logs, errors, metrics or process
+//! arguments, in any encoding. The environment is not searched, since it supplies the server's own secrets.
 
 use std::time::Duration;
 
@@ -17,17 +16,17 @@ use crate::leak::{Canaries, canary, files_under};
 use crate::stopped::open_node;
 use crate::vault::Vault;
 
-/// Its readers are on 10.0.0.0/8; it is locked out of, and asked without leave, from elsewhere.
+/// An allowlisted address. Denied requests and lockouts use addresses outside 10.0.0.0/8.
 const READER: &str = "10.0.0.1";
 const STRANGER: &str = "192.0.2.1";
 
-/// A vault, the secrets that it was told or has told, and all that it said beside them.
+/// A server, the secrets exchanged with it, and its captured responses.
 struct Run {
     vault: Vault,
     http: Client,
     admin: String,
     canaries: Canaries,
-    /// Answers that may hold no secret, and what they answered.
+    /// The label and text of each response that must not contain a secret.
     said: Vec<(String, String)>,
 }
 
@@ -44,7 +43,7 @@ impl Run {
             ("VAULT_LOG", "trace"),
             ("VAULT_AUTH_MAX_FAILURES", "20"),
             ("VAULT_AUDIT_SEGMENT_BYTES", "65536"),
-            // Data keys are unwrapped again and again.
+            // Forces data keys to be unwrapped repeatedly.
             ("VAULT_DEK_CACHE_TTL_SECS", "1"),
         ];
         let settings = [&BEHIND_PROXY[..], &settings[..]].concat();
@@ -52,7 +51,7 @@ impl Run {
         Run { http: vault.http.clone(), vault, admin, canaries, said: Vec::new() }
     }
 
-    /// A secret that this run gives to the vault.
+    /// Generates and registers a canary to send to the server.
     fn secret(&mut self, label: &str) -> String {
         let secret = canary(label);
         self.canaries.add(label, &secret);
@@ -68,7 +67,7 @@ impl Run {
         self.request(method, path).bearer_auth(&self.admin)
     }
 
-    /// Sends what is answered without any secret.
+    /// Sends a request whose response must not contain a secret.
     async fn silent(&mut self, request: RequestBuilder, status: u16) -> Value {
         let response = request.send().await.unwrap();
         let (what, headers) = describe(&response, status);
@@ -78,7 +77,7 @@ impl Run {
         answer
     }
 
-    /// Sends what is answered with a secret; what it tells is a secret from now on.
+    /// Sends a request that returns secrets, and registers them as canaries.
     async fn telling(&mut self, label: &str, request: RequestBuilder, status: u16) -> Value {
         let response = request.send().await.unwrap();
         let (what, headers) = describe(&response, status);
@@ -92,7 +91,7 @@ impl Run {
         answer
     }
 
-    /// Looks through everything that was said and everything that lies on the disk.
+    /// Searches the captured responses and all of the server's files.
     fn expect_no_leak(&self) {
         let searcher = self.canaries.searcher();
         for (what, text) in &self.said {
@@ -124,7 +123,7 @@ async fn no_secret_is_in_a_file_a_log_an_error_a_metric_or_an_argument_list() {
     assert!(run.vault.log().contains("DEBUG"), "the log says all it can");
     run.expect_no_leak();
 
-    // The other protocol, and an end without a stop.
+    // Repeat over HTTP/2, ending with a crash instead of a clean shutdown.
     run.vault.resume();
     run.http = Client::builder().http2_prior_knowledge().build().unwrap();
     tour(&mut run, "http2").await;
@@ -139,7 +138,7 @@ async fn no_secret_is_in_a_file_a_log_an_error_a_metric_or_an_argument_list() {
     what_may_be_there_is_found(&run);
 }
 
-/// Everything that can be done with a vault, done right and done wrong, under names of its own.
+/// Exercises the API with valid and invalid requests, using `name` as a namespace.
 async fn tour(run: &mut Run, name: &str) {
     manual_secrets(run, name).await;
     generated_secrets(run, name).await;
@@ -213,7 +212,7 @@ async fn maps(run: &mut Run, tour: &str) {
     run.silent(run.admin(Method::DELETE, &map), 204).await;
 }
 
-/// Generated, rotated on demand and on schedule, expired.
+/// Covers generation, manual and scheduled rotation, and version expiry.
 async fn generated_secrets(run: &mut Run, tour: &str) {
     let (slow, fast) = (format!("{tour}/slow"), format!("{tour}/fast"));
     let username = run.secret(&format!("{tour} automatic user"));
@@ -240,7 +239,7 @@ async fn generated_secrets(run: &mut Run, tour: &str) {
     run.silent(run.admin(Method::DELETE, &format!("/v1/secrets/{fast}")), 204).await;
 }
 
-/// Copied, moved, deleted and brought back; in the end one is kept that is deleted.
+/// Covers copy, move, delete and undelete, and leaves one soft-deleted secret on disk.
 async fn moved_secrets(run: &mut Run, tour: &str) {
     let name = format!("{tour}/here");
     let value = run.secret(&format!("{tour} moving value"));
@@ -263,7 +262,7 @@ async fn moved_secrets(run: &mut Run, tour: &str) {
     run.silent(run.admin(Method::DELETE, &format!("{there}?recoverable=true")), 204).await;
 }
 
-/// One is opened, and one is left to lie on the disk.
+/// Opens one share and leaves another on disk.
 async fn shares(run: &mut Run, tour: &str) {
     let mut code = Value::Null;
     for which in ["left", "opened"] {
@@ -303,7 +302,7 @@ async fn roles_and_tokens(run: &mut Run, tour: &str) {
     run.silent(run.admin(Method::DELETE, &format!("/v1/roles/{tour}")), 204).await;
 }
 
-/// Secrets where they don't belong: the refusal doesn't repeat them, and nobody writes them down.
+/// Puts secrets in invalid positions, where they must be neither echoed nor logged.
 async fn malformed_requests(run: &mut Run, tour: &str) {
     let stray = run.secret(&format!("{tour} stray"));
     let long = stray.repeat(1_100_000 / stray.len());
@@ -346,7 +345,7 @@ async fn malformed_requests(run: &mut Run, tour: &str) {
     run.silent(run.admin(Method::POST, "/v1/roles").json(&role), 400).await;
 }
 
-/// Tokens that are none, clients that may not, and a lockout that is listed and lifted.
+/// Covers invalid tokens, denied addresses, and listing and lifting a lockout.
 async fn refusals(run: &mut Run, tour: &str) {
     let wrong = run.secret(&format!("{tour} wrong token"));
     let list = format!("http://{}/v1/secrets", run.vault.address());
@@ -368,7 +367,7 @@ async fn refusals(run: &mut Run, tour: &str) {
     run.silent(elsewhere.query(&[("version", &wrong)]), 403).await;
 }
 
-/// What is changed of a cluster, as far as a vault can that is alone.
+/// Calls the membership endpoints, most of which fail on a single node.
 async fn cluster(run: &mut Run) {
     let nodes = "/v1/admin/cluster/nodes";
     run.silent(run.admin(Method::GET, "/v1/admin/cluster"), 200).await;
@@ -379,13 +378,12 @@ async fn cluster(run: &mut Run) {
     run.silent(run.admin(Method::POST, "/v1/admin/cluster/step-down"), 409).await;
 }
 
-/// Every data key is looked at, and those of the master key before are wrapped anew.
 async fn rewrap(run: &mut Run) {
     run.silent(run.admin(Method::POST, "/v1/admin/kms/rewrap"), 200).await;
     run.silent(run.admin(Method::GET, "/v1/admin/kms/rewrap/status"), 200).await;
 }
 
-/// A route that is added and not walked here fails.
+/// Calls the remaining routes, then fails if any route was never called.
 async fn every_endpoint_was_called(run: &mut Run) {
     cluster(run).await;
     rewrap(run).await;
@@ -409,7 +407,7 @@ async fn every_endpoint_was_called(run: &mut Run) {
     }
 }
 
-/// A backup stays among the files that are searched.
+/// Leaves a backup among the searched files.
 async fn backup(run: &mut Run) {
     let backup = run.admin(Method::GET, "/v1/backup").send().await.unwrap().text().await.unwrap();
     assert!(backup.contains("http1/pair"));
@@ -418,7 +416,7 @@ async fn backup(run: &mut Run) {
     run.silent(restore.body(backup), 204).await;
 }
 
-/// The snapshot that the vault takes after some thousand changes, taken now.
+/// Forces a snapshot, which would otherwise take thousands of writes.
 async fn take_snapshot(vault: &Vault) {
     let node = open_node(vault).await;
     node.request_snapshot().await.unwrap();
@@ -430,7 +428,7 @@ async fn take_snapshot(vault: &Vault) {
     node.shutdown().await.unwrap();
 }
 
-/// The search itself works on these files: names of secrets are in them, and the files are all there.
+/// Positive control: the expected files exist, and the search finds secret names in them.
 fn what_may_be_there_is_found(run: &Run) {
     let mut names = Canaries::default();
     names.add("a name", "http1/opaque");

@@ -1,4 +1,4 @@
-//! Whose address a request counts for.
+//! Resolution of the client address, with and without trusted proxies.
 
 use hyperion_vault_fixtures::prerequisite::skip;
 use reqwest::Method;
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::trail::{of_requests, records};
 use crate::vault::{ADMIN, Vault, expect};
 
-/// A vault with one secret, `a`.
+/// Starts a server with one secret, `a`.
 async fn vault(settings: &[(&str, &str)]) -> Vault {
     let vault = Vault::start(settings);
     let body = json!({"name": "a", "kind": "manual", "value": "v"});
@@ -15,7 +15,7 @@ async fn vault(settings: &[(&str, &str)]) -> Vault {
     vault
 }
 
-/// Reads `a` with these `X-Forwarded-For` headers: the status, and the client as the audit trail has it.
+/// Reads `a` with the given `X-Forwarded-For` headers. Returns the status and the audited client address.
 async fn read(vault: &Vault, headers: &[&str]) -> (u16, String) {
     let request = vault.request(Method::GET, "/v1/secrets/a");
     let request = headers.iter().fold(request, |request, header| request.header("x-forwarded-for", *header));
@@ -63,10 +63,10 @@ async fn the_client_is_the_first_hop_from_the_right_that_is_no_proxy() {
     for (headers, status, client) in [
         (&["10.0.0.1"][..], 200, "10.0.0.1"),
         (&["10.0.0.1, 192.0.2.9"], 200, "10.0.0.1"),
-        // A proxy of the client's own that hides it.
+        // The client's own proxy hides the original address.
         (&["unknown, 10.0.0.1"], 200, "10.0.0.1"),
         (&["10.0.0.1", "192.0.2.9, 192.0.2.8"], 200, "10.0.0.1"),
-        // Whatever stands further left was written by who wants to be somebody else.
+        // Entries left of the first untrusted hop can be spoofed.
         (&["10.0.0.1, 198.51.100.1"], 403, "198.51.100.1"),
         (&["10.0.0.1, 198.51.100.1, 192.0.2.9"], 403, "198.51.100.1"),
         (&["10.0.0.1", "198.51.100.1"], 403, "198.51.100.1"),
@@ -100,7 +100,7 @@ async fn a_header_of_a_trusted_proxy_that_can_not_be_read_denies_everything() {
     }
 }
 
-/// The one socket that serves both families shows an IPv4 client as `::ffff:a.b.c.d`.
+/// A dual-stack socket reports an IPv4 client as `::ffff:a.b.c.d`.
 #[tokio::test]
 async fn an_ipv4_client_on_an_ipv6_socket_is_judged_as_ipv4() {
     if std::net::TcpListener::bind("[::1]:0").is_err() {

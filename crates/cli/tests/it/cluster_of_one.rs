@@ -1,4 +1,4 @@
-//! What the cluster's endpoints answer on a node that is alone.
+//! The cluster endpoints on a single node.
 
 use hyperion_vault_core::state::FEATURE_LEVEL;
 use hyperion_vault_fixtures::wait::until;
@@ -25,7 +25,7 @@ async fn a_node_on_its_own_is_a_cluster_of_one_that_it_leads() {
     assert_eq!(json!(known), json!([1, "leader", true, 0, 0, env!("CARGO_PKG_VERSION")]));
     assert_eq!(node.as_object().unwrap().len(), 12, "{node}");
     assert_eq!(node["term"], cluster["term"]);
-    // What the vault itself writes after its start may be on its way.
+    // The server's startup writes may still be in flight.
     until("all is applied", async || {
         let cluster = vault.expect(Method::GET, "/v1/admin/cluster", Value::Null, 200).await;
         let node = &cluster["nodes"][0];
@@ -34,7 +34,7 @@ async fn a_node_on_its_own_is_a_cluster_of_one_that_it_leads() {
     .await;
 }
 
-/// Its first writes leave no history otherwise.
+/// Otherwise the first writes would not record version history.
 #[tokio::test]
 async fn a_new_vault_lets_requests_in_once_it_can_do_all_that_it_knows() {
     let vault = Vault::start(&[]);

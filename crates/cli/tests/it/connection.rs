@@ -1,4 +1,4 @@
-//! One HTTP/1.1 connection, written by hand: the order of requests on it is the test's own.
+//! A minimal HTTP/1.1 client that gives tests control over request order and framing.
 
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
@@ -8,17 +8,17 @@ pub(crate) struct Connection {
     stream: BufReader<TcpStream>,
 }
 
-/// What came back.
+/// A parsed HTTP response.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) status: u16,
-    /// Names in lower case.
+    /// Header names are lowercase.
     headers: Vec<(String, String)>,
     pub(crate) body: String,
 }
 
 impl Answer {
-    /// The header of this name (in lower case); the first when there are several.
+    /// Returns the first header called `name`, which must be lowercase.
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(found, _)| found == name).map(|(_, value)| value.as_str())
     }
@@ -50,7 +50,7 @@ impl Connection {
         self.answer().await
     }
 
-    /// Sends exactly these headers and this body, whatever they claim.
+    /// Sends the headers and body verbatim, even if they are inconsistent.
     pub(crate) async fn send(&mut self, method: &str, path: &str, headers: &[(&str, &str)], body: &str) {
         let headers: String = headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
         let request = format!("{method} {path} HTTP/1.1\r\nhost: localhost\r\n{headers}\r\n{body}");

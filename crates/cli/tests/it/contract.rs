@@ -1,4 +1,4 @@
-//! What each endpoint on secrets, roles and tokens answers, member by member.
+//! Response fields and semantics of the secret, role and token endpoints.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -26,7 +26,7 @@ fn assert_members(object: &Value, members: &[&str]) {
     assert_eq!(own, members, "{object}");
 }
 
-/// RFC 3339 in UTC.
+/// Asserts that `value` is an RFC 3339 timestamp in UTC.
 #[track_caller]
 fn assert_time(value: &Value) {
     let text = value.as_str().unwrap_or_else(|| panic!("no time: {value}"));
@@ -270,7 +270,7 @@ async fn a_secret_named_like_a_verb_is_reached() {
     assert_eq!(read(&vault, "a").await["value"], "a");
 }
 
-/// One page of the list: names, and where the next begins.
+/// Returns the names on one page, and the cursor for the next.
 async fn page(vault: &Vault, query: &str) -> (Vec<String>, Option<String>) {
     let answer = vault.admin(Method::GET, &format!("/v1/secrets?{query}")).send().await.unwrap();
     assert_eq!(answer.status(), 200, "{query}");
@@ -328,7 +328,7 @@ async fn a_version_in_grace_is_read_and_verified_and_then_no_more() {
     tokio::time::sleep(std::time::Duration::from_millis(2_100)).await;
     assert_eq!((verdict("1").await, verdict("2").await), (Value::Null, json!(2)));
     expect(vault.request(Method::GET, "/v1/secrets/s?version=1"), 404).await;
-    // Without a grace period the old value is worth nothing at once.
+    // Without a grace period, the old value is invalid immediately.
     change(&vault, "s", json!({"value": "3", "grace_period_secs": 0}), 200).await;
     assert_eq!((verdict("2").await, verdict("3").await), (Value::Null, json!(3)));
 }

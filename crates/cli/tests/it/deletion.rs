@@ -1,4 +1,4 @@
-//! Deletion that can be taken back.
+//! Soft deletion, undelete and purging.
 
 use hyperion_vault_fixtures::wait::until;
 use reqwest::Method;
@@ -82,7 +82,7 @@ async fn the_name_is_free_at_once_and_each_secret_that_had_it_can_be_had_back() 
     undelete(&vault, "a", json!({"id": "first"}), 400).await;
 }
 
-/// The record used to have the version that stays.
+/// Regression test: the record used to name the current version instead.
 #[tokio::test]
 async fn the_trail_names_the_versions_that_were_destroyed() {
     let vault = Vault::start(&[]);
@@ -158,7 +158,7 @@ async fn when_its_time_is_over_nobody_can_have_it_back() {
     assert_eq!((&purged["name"], &purged["actor"]), (&json!("a"), &json!("system:purge")));
 }
 
-/// Names that no header takes as they are, and one that several secrets had.
+/// Several deleted secrets share one name, so the name alone cannot be the cursor.
 #[tokio::test]
 async fn the_list_comes_in_pages_and_shows_what_the_rules_are_about() {
     let vault = Vault::start(&[]);

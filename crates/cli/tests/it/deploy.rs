@@ -1,4 +1,4 @@
-//! The files in `deploy/`: what can't be run on the machine of a test is judged by a tool that can judge it.
+//! Checks the files in `deploy/`, using external validators for those that cannot run locally.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -16,19 +16,19 @@ fn file(path: &str) -> String {
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// What looks like the name of a metric in a text.
+/// Extracts the metric names in `text`.
 fn metrics_in(text: &str) -> BTreeSet<&str> {
     let words = text.split(|character: char| !character.is_ascii_alphanumeric() && character != '_');
     words.filter(|word| word.starts_with("hyperion_vault_") || word.starts_with("process_")).collect()
 }
 
-/// Without what is added to the name of a counter and of the parts of a histogram.
+/// Strips counter and histogram suffixes.
 fn family(metric: &str) -> &str {
     let suffixes = ["_total", "_bucket", "_count", "_sum"];
     suffixes.into_iter().find_map(|suffix| metric.strip_suffix(suffix)).unwrap_or(metric)
 }
 
-/// The names that the vault registers, from its sources: a family of which nothing was counted isn't shown at all.
+/// Returns the source code that registers metrics. `/metrics` is insufficient because it omits empty families.
 fn registered() -> String {
     [
         "telemetry/src/metrics.rs",
@@ -57,7 +57,7 @@ fn the_dashboard_and_the_alerts_name_only_metrics_that_there_are() {
     }
 }
 
-/// A counter that came with its first event was no increase, so that the first failure of all woke nobody.
+/// Prometheus sees no increase when a counter first appears, so an alert would miss the first failure.
 #[tokio::test]
 async fn all_that_an_alert_asks_for_is_there_before_anything_happened() {
     let vault = Vault::start(&[]);
@@ -82,7 +82,6 @@ async fn all_that_an_alert_asks_for_is_there_before_anything_happened() {
     }
 }
 
-/// And the other way round: what is documented is there.
 #[test]
 fn the_documents_name_only_metrics_that_there_are() {
     let (text, registered) = (file("docs/monitoring.md"), registered());
@@ -134,14 +133,14 @@ fn prometheus_takes_what_the_dashboard_asks() {
     assert!(rules.len() > 20);
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("rules.json");
-    // JSON is YAML.
+    // JSON is valid YAML.
     fs::write(&path, serde_json::json!({"groups": [{"name": "asked", "rules": rules}]}).to_string()).unwrap();
     let (is_content, remarks) =
         said(Command::new("promtool").args(["check", "rules", "--lint=none"]).arg(&path));
     assert!(is_content, "{remarks}");
 }
 
-/// `**/secrets`, which was to keep keys out of the image, kept the sources of that name out too.
+/// Regression test: `**/secrets`, meant to exclude keys, also excluded source directories.
 #[test]
 fn nothing_that_the_image_is_built_from_is_kept_from_it() {
     let mut list = Command::new("git");
@@ -149,7 +148,7 @@ fn nothing_that_the_image_is_built_from_is_kept_from_it() {
     assert!(is_listed && tracked.contains("crates/app/src/secrets/read.rs"), "{tracked}");
     for pattern in file(".dockerignore").lines().filter(|line| !line.starts_with('#')) {
         let path = pattern.strip_prefix('/').unwrap_or_else(|| panic!("{pattern} isn't rooted"));
-        // `*` stands for a name at the root.
+        // A leading `*` matches only top-level names.
         let ending = path.strip_prefix('*').unwrap_or(path);
         assert!(!ending.contains('*') && !ending.is_empty(), "{pattern}");
         let is_kept_out = |file: &str| {
@@ -161,7 +160,7 @@ fn nothing_that_the_image_is_built_from_is_kept_from_it() {
     }
 }
 
-/// 2.0 of 10, as a whole number of tenths.
+/// Maximum `systemd-analyze security` score in tenths: 2.0 out of 10.
 const EXPOSURE_MAX: &str = "20";
 
 #[test]
@@ -182,7 +181,6 @@ fn kubernetes_takes_its_objects() {
     assert!(is_content && said.matches("passed").count() == 6, "{said}");
 }
 
-/// The image is built by the toolchain that the project asks for, from files that there are, and runs as nobody special.
 #[test]
 fn the_image_is_built_from_what_is_there_and_runs_without_rights() {
     let dockerfile = file("deploy/docker/Dockerfile");
@@ -207,7 +205,7 @@ fn the_image_and_the_containers_are_described_as_they_should_be() {
     assert!(is_content, "{remarks}");
 }
 
-/// Held against the operator's own types: members that it doesn't know are as wrong as values that it can't take.
+/// Type-checks the manifests against the operator's types, which catches unknown fields and invalid values.
 #[test]
 fn the_external_secrets_operator_takes_its_objects() {
     let types = root().join("target/tools/external-secrets");
@@ -216,7 +214,7 @@ fn the_external_secrets_operator_takes_its_objects() {
     let output = typed.arg(root().join("deploy/kubernetes/external-secrets.yaml")).output().unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
     assert_eq!(text.matches("import type").count(), 2, "{text}");
-    // A compiler takes its time to start: it judges both at once, and says which it speaks of.
+    // `tsc` is slow to start, so check the valid file and the negative control in one run.
     let files = [("objects.ts", text.clone()), ("misspelt.ts", text.replace("jsonPath", "jsonpath"))];
     let mut compiler = Command::new(types.join("node_modules/.bin/tsc"));
     compiler.args(["--noEmit", "--strict", "--skipLibCheck", "--module", "nodenext"]).current_dir(&types);
@@ -228,7 +226,6 @@ fn the_external_secrets_operator_takes_its_objects() {
     assert!(!is_content && remarks.contains("jsonpath") && !remarks.contains("objects.ts"), "{remarks}");
 }
 
-/// Every setting that the files give is one that there is.
 #[test]
 fn every_setting_in_the_files_is_one_that_the_vault_knows() {
     let settings = file("docs/settings.md");
@@ -248,7 +245,7 @@ fn every_setting_in_the_files_is_one_that_the_vault_knows() {
     }
 }
 
-/// Three nodes over WireGuard, in network namespaces of their own.
+/// Runs three nodes over WireGuard in separate network namespaces.
 #[test]
 fn the_overlay_carries_a_cluster_and_nothing_is_open_past_it() {
     let namespaces = Command::new("unshare").args(["--net", "true"]).status();

@@ -1,4 +1,4 @@
-//! The ways of a secret, end to end.
+//! End-to-end smoke tests of the secret lifecycle.
 
 use std::time::Duration;
 

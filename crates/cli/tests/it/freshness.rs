@@ -1,4 +1,4 @@
-//! How current a state requests ask for, and what answers say of it.
+//! Read consistency levels and the `X-Vault-Index` header.
 
 use std::time::Duration;
 
@@ -13,10 +13,10 @@ use crate::connection::Connection;
 use crate::vault::{Vault, expect};
 
 const INDEX: &str = "x-vault-index";
-/// A wait of two seconds, on a busy machine.
+/// The server's two-second wait, plus a margin for loaded machines.
 const ANSWER_MAX: Duration = Duration::from_secs(4);
 
-/// A vault with a secret, a role and a token, and every read of the state.
+/// Starts a server with a secret, a role and a token, and returns the requests that read them.
 async fn vault_and_reads() -> (Vault, Vec<(Method, &'static str, Value)>) {
     let vault = Vault::start(&[]);
     let body = json!({"name": "a", "kind": "manual", "value": "v"});
@@ -133,7 +133,7 @@ async fn an_index_that_is_there_is_no_wait_and_one_that_does_not_come_is_412() {
     assert!(begun.elapsed() < ANSWER_MAX, "{:?}", begun.elapsed());
     let error = refused["error"].as_str().unwrap();
     assert!(error.starts_with("this node has applied the log up to "), "{error}");
-    // A probe has nothing to wait for.
+    // Health probes ignore the index.
     let probe = vault.request(Method::GET, "/healthz").header(INDEX, index + 1_000_000).send().await.unwrap();
     assert_eq!(probe.status(), 200);
 }
@@ -158,8 +158,8 @@ async fn write(vault: &Vault, who: &str, more: u32) {
     }
 }
 
-/// The typed client sends along how far it has seen the log. It stayed with a node that was behind that, and once the log had
-/// begun anew, as on an empty disk, every node was, for ever.
+/// The typed client sends the highest log index that it has seen. It must fail over from a lagging node, and must reset
+/// the index if every node is behind, as after a restart on empty disks.
 #[tokio::test]
 async fn a_client_leaves_a_node_that_is_behind_and_follows_a_log_that_began_anew() {
     let (mut first, mut second) = (Vault::start(&[]), Vault::start(&[]));
@@ -182,7 +182,7 @@ async fn a_client_leaves_a_node_that_is_behind_and_follows_a_log_that_began_anew
     std::fs::remove_dir_all(first.data_dir()).unwrap();
     first.set("VAULT_API_LISTEN", &address);
     first.resume();
-    // Its connections were those of the one before.
+    // Drop pooled connections to the killed process.
     first.http = reqwest::Client::new();
     write(&first, "first, anew", 0).await;
     assert_eq!(who().await, "second");

@@ -1,5 +1,5 @@
-//! Requests whose bodies are held back: a caller is looked at again when the body is there. Before, a token
-//! that was revoked meanwhile still issued another, and guesses that were let in together were all answered.
+//! Callers are authenticated again once the request body has arrived. Otherwise a delayed body could bypass a token
+//! revocation or a lockout.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::connection::Connection;
 use crate::vault::Vault;
 
-/// A request of which all but the last byte of the body is sent.
+/// Sends a request except for the last byte of its body.
 async fn hold_back(vault: &Vault, path: &str, token: &str, body: &str) -> Connection {
     let mut connection = Connection::open(vault.address()).await;
     let (bearer, length) = (format!("Bearer {token}"), body.len().to_string());

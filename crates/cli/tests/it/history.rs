@@ -1,5 +1,4 @@
-//! Nothing that was overwritten by mistake is lost: past versions, who made them, the way back; and maps and bytes, of which an
-//! older client reads what it knows.
+//! Version history, rollback, and map and binary values, including their representation for older clients.
 
 use std::time::Duration;
 
@@ -24,7 +23,7 @@ async fn put(vault: &Vault, name: &str, body: Value) -> Value {
     vault.expect(Method::PUT, &format!("/v1/secrets/{name}"), body, 200).await
 }
 
-/// A manual secret with as many versions, whose values are their numbers.
+/// Creates a manual secret in which each version's value is its version number.
 async fn with_versions(vault: &Vault, name: &str, versions: u64) {
     create(vault, json!({"name": name, "kind": "manual", "value": "1"})).await;
     for version in 2..=versions {
@@ -37,7 +36,7 @@ async fn history(vault: &Vault, name: &str) -> Vec<Value> {
     vault.expect(Method::GET, &path, Value::Null, 200).await.as_array().unwrap().clone()
 }
 
-/// The numbers of the versions in this state.
+/// Returns the numbers of the versions in `state`.
 async fn versions_in(vault: &Vault, name: &str, state: &str) -> Vec<u64> {
     let all = history(vault, name).await;
     all.iter().filter(|version| version["state"] == state).map(|v| v["version"].as_u64().unwrap()).collect()
@@ -81,7 +80,7 @@ async fn a_past_version_is_read_by_its_number_with_a_token_that_may_read_and_fro
     assert_eq!(expect(verify.json(&json!({"value": "1"})), 200).await["valid"], false);
 }
 
-/// A past version would else be a way to try out tokens without an end.
+/// Otherwise reads of past versions would allow unlimited token guessing.
 #[tokio::test]
 async fn a_guessed_token_counts_towards_lockout_where_it_would_show_a_past_version() {
     let vault = Vault::start(&[("VAULT_AUTH_MAX_FAILURES", "3")]);
@@ -204,7 +203,7 @@ async fn a_map_is_answered_as_text_and_as_data_with_its_numbers_as_they_were_wri
     let verify = vault.request(Method::POST, "/v1/secrets/m/verify").json(&json!({"value": written}));
     assert_eq!(expect(verify, 200).await["valid"], true);
 
-    // A client of before has maps for values like others.
+    // The older client API returns a map as an opaque string.
     let MaterialText::Opaque { value } = client(&vault).read_secret("m", None).await.unwrap().material else {
         panic!("not opaque")
     };

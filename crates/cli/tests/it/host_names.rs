@@ -14,7 +14,7 @@ async fn vault(settings: &[(&str, &str)]) -> Vault {
     vault
 }
 
-/// All that is answered for the client's address alone.
+/// Returns the requests that are authorized by client address alone.
 fn by_address(vault: &Vault, host: &str) -> [RequestBuilder; 4] {
     let to = |method, path| vault.request(method, path).header("host", host);
     [
@@ -37,11 +37,11 @@ async fn a_page_in_a_browser_on_the_machine_reads_nothing() {
     all(&vault, FOREIGN, 403).await;
     all(&vault, "localhost", 200).await;
     all(&vault, vault.address(), 200).await;
-    // No page in a browser has one.
+    // A valid token bypasses the check, since a rebinding page has none.
     for request in by_address(&vault, FOREIGN) {
         expect(request.bearer_auth(ADMIN), 200).await;
     }
-    // What is refused tells nothing of a token, and trying one is a guess.
+    // An invalid token counts towards lockout.
     for _ in 0..5 {
         let guess = vault.request(Method::GET, "/v1/secrets/a").header("host", FOREIGN);
         expect(guess.bearer_auth("hvt_a-guess"), 401).await;

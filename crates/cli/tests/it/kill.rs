@@ -1,9 +1,8 @@
-//! `kill -9` at random moments under concurrent writes. After the restart every change that was acknowledged is
-//! there with its value and its version, one that was not is there whole or not at all, and the audit log has a
-//! record of each.
+//! Sends SIGKILL at random times during concurrent writes. After a restart, acknowledged changes must be present,
+//! unacknowledged ones must be atomic, and every applied change must have an audit record.
 //!
-//! A crash of the process alone: what the operating system was handed it still has. What a crash of the machine
-//! leaves is held by the crash images of `hyperion-vault-raft`.
+//! This covers process crashes only, where the OS page cache survives. The crash tests in `hyperion-vault-raft` cover
+//! power loss.
 
 #![allow(clippy::print_stdout, reason = "a test says what it measured and how to have it again")]
 
@@ -26,16 +25,17 @@ use crate::leak::files_under;
 use crate::trail::records_at;
 use crate::vault::Vault;
 
-/// Clients that write at once, each to secrets of its own, so that it knows what must be there.
+/// Number of concurrent writers. Each has its own secrets, so it can predict their state.
 const CLIENTS: usize = 8;
-/// Rounds of every run; `VAULT_TEST_ROUNDS` makes it more.
+/// Default number of rounds. Override with `VAULT_TEST_ROUNDS`.
 const ROUNDS: u64 = 15;
-/// A round is killed after at most this long.
+/// Maximum time before the kill in each round.
 const ROUND_MS_MAX: u64 = 300;
-/// A start that is killed before it serves is killed after at most this long.
+/// Maximum time before a kill during startup.
 const START_MS_MAX: u64 = 120;
 
-/// Longer: `cargo xtask soak kill`. The same schedule again: `VAULT_TEST_SEED=<the one printed>`; the moments of the kills among the writes are the machine's.
+/// `cargo xtask soak kill` runs more rounds. Set `VAULT_TEST_SEED` to the printed seed to repeat a schedule; the
+/// interleaving of kills and writes still varies.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_was_acknowledged_survives_every_kill_and_nothing_is_half_there() {
     let (seed, rounds) = (knob::seed(), knob::rounds(ROUNDS));
@@ -43,7 +43,7 @@ async fn what_was_acknowledged_survives_every_kill_and_nothing_is_half_there() {
     let mut rng = Rng::with_seed(seed);
     let mut vault = Vault::start(&[
         ("VAULT_LOG", "warn,hyperion_vault=info"),
-        // A new file every other round.
+        // Starts a new segment about every second round.
         ("VAULT_AUDIT_SEGMENT_BYTES", "500000"),
         ("VAULT_AUDIT_SEGMENTS_MAX", "0"),
     ]);
@@ -80,13 +80,13 @@ async fn write_until_killed(vault: &mut Vault, clients: Vec<Client>, lifetime: D
     clients
 }
 
-/// Compares what is there with what each client knows, and tells what was done since the last time.
+/// Checks the server against each client's model and returns the changes applied since the last call.
 async fn settle(vault: &Vault, clients: &mut [Client], round: u64) -> Vec<Done> {
     let settling = clients.iter_mut().map(|client| client.settle(vault, round));
     join_all(settling).await.into_iter().flatten().collect()
 }
 
-/// Reads on in the audit log from where it stopped.
+/// Reads the audit log incrementally.
 #[derive(Default)]
 struct TrailReader {
     last_seq: u64,
@@ -107,7 +107,7 @@ impl TrailReader {
         }
     }
 
-    /// The records that came since, none missing; the vault has nothing to do, so that the last is whole.
+    /// Returns the new records and asserts that there are no gaps. The server must be idle.
     fn read_on(&mut self, vault: &Vault) -> Vec<Value> {
         let mut newer = Vec::new();
         for file in files_newest_first(&vault.audit_path()) {
@@ -129,7 +129,7 @@ impl TrailReader {
     }
 }
 
-/// The active file and the segments before it, which are named so that they sort.
+/// Returns the active file and the closed segments, whose names sort by sequence number.
 fn files_newest_first(active: &Path) -> Vec<PathBuf> {
     let mut segments = files_under(active.parent().unwrap());
     segments.retain(|path| path != active && path.extension().is_some_and(|end| end != "lock"));

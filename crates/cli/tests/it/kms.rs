@@ -1,5 +1,4 @@
-//! A vault on AWS KMS: a real process on the API of the real service, as an emulator speaks it that is as strict as
-//! AWS where a vault depends on it.
+//! Runs the server against an AWS KMS emulator that enforces the AWS behavior on which the server relies.
 
 mod check;
 mod faults;
@@ -17,17 +16,17 @@ use tokio::time::Instant;
 use crate::emulator::Emulator;
 use crate::vault::{Vault, expect};
 
-/// What the vault says when it has no data key.
+/// The error returned when a data key cannot be obtained.
 const UNAVAILABLE: &str = "key management unavailable";
 
-/// A vault, its master key and the service that holds it.
+/// A server with its KMS emulator and master key ID.
 struct AwsVault {
     emulator: Emulator,
     key: String,
     vault: Vault,
 }
 
-/// What points a vault, or a command of its, at a key of the emulator.
+/// Returns the environment variables that select `key` in the emulator.
 pub(crate) fn settings_of(emulator: &Emulator, key: &str) -> Vec<(&'static str, String)> {
     let own = [("VAULT_KMS_MODE", "aws".to_owned()), ("VAULT_KMS_KEY_ID", key.to_owned())];
     own.into_iter().chain(emulator.env()).collect()
@@ -59,7 +58,7 @@ impl AwsVault {
         expect_value(&self.vault, name, value).await;
     }
 
-    /// Reads a secret that can't be read now, and says how long the answer took.
+    /// Asserts that reading `name` returns 503, and returns the latency.
     async fn expect_unavailable(&self, name: &str) -> Duration {
         let begun = Instant::now();
         let answer = self.read(name).await;
@@ -71,7 +70,7 @@ impl AwsVault {
         self.vault.request(Method::GET, &format!("/v1/secrets/{name}")).send().await.unwrap()
     }
 
-    /// What `/readyz` says, and its status.
+    /// Returns the status and body of `/readyz`.
     async fn readiness(&self) -> (u16, String) {
         readiness(&self.vault).await
     }
@@ -102,7 +101,7 @@ async fn readiness(vault: &Vault) -> (u16, String) {
     (answer.status().as_u16(), answer.text().await.unwrap())
 }
 
-/// One figure of the metrics; absent ones are 0.
+/// Returns the value of a metric, or 0 if it is absent.
 async fn metric(vault: &Vault, name: &str) -> f64 {
     let text = vault.admin(Method::GET, "/metrics").send().await.unwrap().text().await.unwrap();
     let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));

@@ -1,16 +1,16 @@
-//! What a run of the tests can be told from outside: their seed, and how long they go on.
+//! Environment variables that control the seed and length of test runs.
 
-/// `VAULT_TEST_SEED`, or a new seed for every run. The test prints it, so that a run can be had again.
+/// Returns `VAULT_TEST_SEED` or a random seed. Print it so that the run can be reproduced.
 pub(crate) fn seed() -> u64 {
     number("VAULT_TEST_SEED").unwrap_or_else(|| fastrand::u64(..))
 }
 
-/// `VAULT_TEST_ROUNDS`, or this many.
+/// Returns `VAULT_TEST_ROUNDS`, or `default` if it is unset.
 pub(crate) fn rounds(default: u64) -> u64 {
     number("VAULT_TEST_ROUNDS").unwrap_or(default)
 }
 
-/// What this variable says, if it is set.
+/// Reads an environment variable.
 #[expect(clippy::disallowed_methods, reason = "a test's own knob, not a setting of the vault")]
 pub(crate) fn text(name: &str) -> Option<String> {
     std::env::var(name).ok()
@@ -21,7 +21,7 @@ fn number(name: &str) -> Option<u64> {
     Some(text.parse().unwrap_or_else(|_| panic!("{name} is not a number: {text}")))
 }
 
-/// `VAULT_TEST_LONG=1`: the slow tests at their full length.
+/// Returns whether `VAULT_TEST_LONG=1` requests the full-length variants of slow tests.
 pub(crate) fn long() -> bool {
     number("VAULT_TEST_LONG").is_some_and(|long| long > 0)
 }

@@ -1,8 +1,7 @@
-//! Looks for secrets where none may be: as they are, and in every form that code puts bytes into by accident.
+//! Searches for leaked secrets in common encodings.
 //!
-//! A secret is looked for piece by piece, so that one which was cut short, or of which only a part got out, is
-//! found as well. The forms are: raw, hex in both cases, base64 in both alphabets at all three alignments, and a
-//! list of decimal numbers (what `Debug` makes of bytes).
+//! Secrets are matched in fragments, so partial leaks are found too. The encodings are raw, hex in both cases, base64
+//! in both alphabets at all three alignments, and decimal lists (the `Debug` format of bytes).
 
 use std::path::{Path, PathBuf};
 
@@ -11,23 +10,22 @@ use base64::engine::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use sha2::{Digest, Sha256};
 
-/// Bytes of a secret that are looked for at once: enough that chance doesn't make them, few enough that a part
-/// of a secret is found.
+/// Fragment length: long enough to avoid chance matches, short enough to detect partial leaks.
 const PIECE_BYTES: usize = 12;
 
-/// 43 characters of base64url that stand nowhere else, the same in every run.
+/// Derives a unique, deterministic 43-character base64url string from `label`.
 pub(crate) fn canary(label: &str) -> String {
     URL_SAFE_NO_PAD.encode(Sha256::digest(label))
 }
 
-/// The secrets that are looked for.
+/// The set of secrets to search for.
 #[derive(Default)]
 pub(crate) struct Canaries {
-    /// A secret's name for the reader of a failure, and its bytes.
+    /// Each secret's label, for failure messages, and its bytes.
     known: Vec<(String, Vec<u8>)>,
 }
 
-/// One that was found where it must not be.
+/// A match, with its encoding and byte offset.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Leak {
     pub(crate) label: String,
@@ -36,7 +34,7 @@ pub(crate) struct Leak {
 }
 
 impl Canaries {
-    /// Remembers a secret. One that is base64 of something is looked for as that too.
+    /// Registers a secret, and also its decoded bytes if it is valid base64.
     pub(crate) fn add(&mut self, label: &str, secret: &str) {
         self.known.push((label.to_owned(), secret.as_bytes().to_vec()));
         let decoded = STANDARD.decode(secret).or_else(|_| URL_SAFE_NO_PAD.decode(secret));
@@ -51,7 +49,7 @@ impl Canaries {
         let (mut needles, mut meanings) = (Vec::new(), Vec::new());
         for (label, secret) in &self.known {
             assert!(secret.len() >= PIECE_BYTES, "{label} is too short to be told from chance");
-            // The last piece reaches to the end, so that no byte is left out.
+            // Add an overlapping final fragment to cover the trailing bytes.
             let starts = (0..=secret.len() - PIECE_BYTES).step_by(PIECE_BYTES);
             for start in starts.chain([secret.len() - PIECE_BYTES]) {
                 for (form, needle) in forms(&secret[start..start + PIECE_BYTES]) {
@@ -64,7 +62,7 @@ impl Canaries {
     }
 }
 
-/// Every form of a piece, without what depends on the bytes around it.
+/// Returns every encoding of `piece`, omitting characters that depend on adjacent bytes.
 fn forms(piece: &[u8]) -> Vec<(&'static str, Vec<u8>)> {
     let decimal = piece.iter().map(u8::to_string).collect::<Vec<_>>();
     let mut forms = vec![
@@ -81,8 +79,8 @@ fn forms(piece: &[u8]) -> Vec<(&'static str, Vec<u8>)> {
     forms
 }
 
-/// What base64 makes of the piece when it begins `alignment` bytes into a group of three, whatever stands around
-/// it: the characters that no bit outside the piece has a part in.
+/// Encodes `piece` at offset `alignment` in a three-byte group, keeping only the characters that do not depend on
+/// adjacent bytes.
 fn base64_inside(engine: &impl Engine, piece: &[u8], alignment: usize) -> Vec<u8> {
     let padded: Vec<u8> = [vec![0; alignment], piece.to_vec()].concat();
     let encoded = engine.encode(&padded).into_bytes();
@@ -98,7 +96,7 @@ pub(crate) struct Searcher {
 }
 
 impl Searcher {
-    /// The first one in these bytes.
+    /// Returns the first leak in `haystack`.
     pub(crate) fn find(&self, haystack: &[u8]) -> Option<Leak> {
         let found = self.automaton.find(haystack)?;
         let (label, form) = self.meanings[found.pattern().as_usize()].clone();
@@ -114,7 +112,7 @@ impl Searcher {
         }
     }
 
-    /// Looks through every file under a directory, and says how many there were.
+    /// Asserts that no file under `directory` contains a canary, and returns the files searched.
     #[track_caller]
     pub(crate) fn expect_none_under(&self, directory: &Path) -> Vec<PathBuf> {
         let files = files_under(directory);
@@ -155,7 +153,7 @@ fn the_search_finds_a_planted_canary_in_every_form_wherever_it_stands() {
         ];
         for (form, haystack) in planted {
             let leak = searcher.find(&haystack).unwrap_or_else(|| panic!("{form} after {before} bytes"));
-            // Text without the two characters in which the alphabets differ is the same in both.
+            // The two base64 alphabets often produce identical text.
             assert!(leak.form.starts_with(form), "{form} was found as {}", leak.form);
         }
     }

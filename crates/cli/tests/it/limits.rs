@@ -1,4 +1,4 @@
-//! The limits of secrets: what lies on them is taken, what lies one beyond is refused.
+//! Boundary tests for size and duration limits.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -47,7 +47,7 @@ async fn a_name_has_1_to_512_bytes_in_whole_segments() {
 #[tokio::test]
 async fn a_value_has_at_most_one_mebibyte() {
     let vault = Vault::start(&[]);
-    // Bytes, not characters.
+    // The limit counts bytes, not characters.
     for longest in ["x".repeat(1 << 20), "ä".repeat(1 << 19)] {
         let more = format!("{longest}x");
         create(&vault, manual(json!({"value": longest})), 201).await;
@@ -159,7 +159,7 @@ async fn a_batch_has_at_most_256_names() {
     assert_eq!(expect(batch(Vec::new()), 200).await, json!([]));
 }
 
-/// 64 of the largest values, each byte of which JSON writes in six: an answer of 24 MiB.
+/// Each byte escapes to six in JSON, so 64 values of 64 KiB make a 24 MiB response.
 #[tokio::test]
 async fn a_batch_of_the_largest_values_is_answered_whole() {
     let vault = Vault::start(&[]);

@@ -1,7 +1,6 @@
-//! Many secrets, many clients: what they cost on the disk and in memory, what a read may not cost, and that no
-//! worker holds anybody up.
+//! Load tests for disk and memory usage, the cost of reads, and latency while background workers run.
 //!
-//! For figures that mean something, build as it is shipped and let nothing else run: `cargo xtask soak load`.
+//! For meaningful figures, run `cargo xtask soak load` (a release build) on an idle machine.
 
 #![allow(clippy::print_stdout, reason = "a test says what it measured and how to have it again")]
 
@@ -28,13 +27,13 @@ const SECRETS: u64 = 5_000;
 const SECRETS_LONG: u64 = 20_000;
 const CLIENTS: u64 = 32;
 const VALUE_BYTES: usize = 256;
-/// The files may be so many times the rows.
+/// Maximum ratio of file size to row size.
 const FILE_FACTOR_MAX: u64 = 4;
-/// What memory may grow by for other reasons: buffers of connections, the allocator's own reserves.
+/// Allowance for unrelated memory growth, such as connection buffers and allocator reserves.
 const MEMORY_SLACK_BYTES: u64 = 16 << 20;
-/// No request may wait longer because of a worker, on a machine that does nothing else.
+/// Maximum delay that a worker may add to a request on an idle machine.
 const STALL_MAX: Duration = Duration::from_millis(100);
-/// The same beside other tests: a worker that held requests up for as long as it works would be beyond.
+/// Looser limit for runs in parallel with other tests. It still catches a worker that blocks requests throughout.
 const STALL_MAX_BESIDE_OTHERS: Duration = Duration::from_secs(2);
 
 fn secrets() -> u64 {
@@ -45,7 +44,7 @@ fn name(number: u64) -> String {
     format!("load/secret-{number:06}")
 }
 
-/// Runs so many clients, each its own requests; the times of all.
+/// Runs `clients` tasks concurrently and merges their latencies.
 async fn together<F>(clients: u64, client: impl Fn(u64) -> F) -> Times
 where
     F: Future<Output = Times> + Send + 'static,
@@ -54,7 +53,7 @@ where
     running.join_all().await.into_iter().fold(Times::default(), Times::merge)
 }
 
-/// Creates (POST) or changes (PUT) the secrets of these numbers.
+/// Creates (POST) or updates (PUT) the numbered secrets.
 async fn write(
     method: Method,
     http: Client,
@@ -78,7 +77,6 @@ async fn write(
     times
 }
 
-/// Reads the secrets of these numbers.
 async fn read(http: Client, url: String, numbers: impl Iterator<Item = u64>) -> Times {
     let mut times = Times::default();
     for number in numbers {
@@ -95,15 +93,15 @@ fn report(what: &str, clients: u64, times: &Times, took: Duration) {
     println!("{what}, {clients} clients: {rate:.0}/s; {times}");
 }
 
-/// What was seen of the process at one moment.
+/// The server's resource usage at one point in time.
 struct Sample {
-    /// Changes made by then.
+    /// Number of writes completed so far.
     changes: u64,
     resident_bytes: u64,
     occupied_bytes: u64,
 }
 
-/// Looks at the process every 100 ms until so many changes are made.
+/// Samples resource usage every 100 ms until `changes` reaches `until`.
 async fn watch(pid: u32, data_dir: PathBuf, changes: Arc<AtomicU64>, until: u64) -> Vec<Sample> {
     let mut samples = Vec::new();
     loop {
@@ -158,12 +156,12 @@ async fn many_secrets_cost_little_more_than_their_rows_and_changing_them_no_memo
         let occupied = sample.occupied_bytes;
         assert!(occupied < FILE_FACTOR_MAX * rows, "{occupied} at {} secrets of {rows}", sample.changes);
     }
-    // What is new is cached, each cache up to its limit; what is changed is not remembered twice.
+    // New secrets fill bounded caches. Updates must not grow them further.
     assert!(grown_by_creating < rows + MEMORY_SLACK_BYTES, "{grown_by_creating} bytes");
     assert!(grown_by_changing < MEMORY_SLACK_BYTES, "{grown_by_changing} bytes");
 }
 
-/// The figures that a reader of this test wants beside the load's own.
+/// Prints read, single-writer and fsync latencies for comparison.
 async fn one_after_the_other(vault: &Vault) {
     let (http, url) = (vault.http.clone(), format!("http://{}", vault.address()));
     for (clients, reads) in [(CLIENTS, 200), (1, 1_000)] {
@@ -180,13 +178,12 @@ async fn one_after_the_other(vault: &Vault) {
     println!("syncs of the disk alone: {}", sync_times(vault.home(), 100));
 }
 
-/// A read takes what is published: neither the state nor the log is touched, and the audit log is synced by the
-/// clock, not by the read. The vault may have something of its own to do meanwhile, such as to note when a token
-/// was used; but what a read costs would show every time.
+/// Reads use the published view without touching the state store or the Raft log, and the audit log syncs on a timer.
+/// Background writes can disturb a round, but a per-read cost would appear in all five.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_read_costs_no_sync_and_no_view_of_its_own() {
     const READS: u64 = 1_000;
-    /// How long records are gathered for one sync of the audit log.
+    /// Batching interval for audit log syncs.
     const AUDIT_GATHER: Duration = Duration::from_millis(25);
     let vault = Vault::start(&[]);
     let (http, url) = (vault.http.clone(), format!("http://{}", vault.address()));
@@ -215,16 +212,15 @@ async fn a_read_costs_no_sync_and_no_view_of_its_own() {
     panic!("{READS} reads cost, each time: {costs:?}");
 }
 
-/// Hundreds of secrets rotate every second, their old versions are removed after one more, checkpoints and a
-/// snapshot are made; a reader and a writer beside all that are held up by none of it. What the machine itself holds
-/// up is measured meanwhile and taken off: how late a sleeping task wakes, and how long the disk takes for a sync.
+/// Measures a reader and a writer during rotations, version expiry, checkpoints and (in the long run) a snapshot.
+/// Scheduler delay and fsync latency are measured concurrently and added to the limit.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_request_waits_for_a_worker() {
-    /// A write waits for the sync of its own batch, for the one before it, and for what the audit log syncs.
+    /// A write can wait for three syncs: its own batch, the previous batch and the audit log.
     const SYNCS_WAITED_FOR: u32 = 3;
     let vault = Vault::start(&[("VAULT_LOG", "warn,hyperion_vault=info"), ("VAULT_ROTATION_POLL_SECS", "1")]);
     let (http, url) = (vault.http.clone(), format!("http://{}", vault.address()));
-    // A snapshot is due after 4,000 changes, for which only the long form has time; most of them are made beforehand.
+    // A snapshot takes 4,000 changes, which only the long run reaches. Most are written up front.
     let (made, rotating) = if knob::long() { (3_500, 500) } else { (500, 100) };
     let numbers = |client| (client..made).step_by(usize::try_from(CLIENTS).unwrap());
     together(CLIENTS, |client| {
@@ -260,18 +256,18 @@ async fn create_rotating(vault: &Vault, secrets: u64) {
     }
 }
 
-/// Every version that expired was rotated away before.
+/// Expired versions imply rotations, so those are not counted separately.
 fn workers_have_worked(before: &Counters, now: &Counters, rotating: u64) -> bool {
     let done = |name| now.since(before, name);
     let has_snapshot = !knob::long() || done("snapshots") >= 1;
     done("expired_versions") >= rotating && done("state_checkpoints") >= 1 && has_snapshot
 }
 
-/// What one reader and one writer saw, and what the machine did meanwhile.
+/// Request latencies, and the machine's own delays over the same period.
 struct Beside {
     reads: Times,
     writes: Times,
-    /// How much longer than asked for a sleeping task of the test slept.
+    /// How late a sleeping task woke up.
     naps: Times,
     syncs: Times,
 }

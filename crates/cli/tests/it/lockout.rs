@@ -1,4 +1,4 @@
-//! Too many failures from one address: what counts, what it closes, and who it leaves alone.
+//! Lockout of client addresses after repeated authentication failures.
 
 use std::time::Duration;
 
@@ -9,10 +9,10 @@ use serde_json::{Value, json};
 use crate::callers::{behind_proxy, from_address, issue_token, revoke_token, token_granted};
 use crate::vault::{Vault, expect};
 
-/// An address that may read.
+/// An allowlisted address.
 const READER: &str = "10.0.0.7";
 const OTHER_READER: &str = "10.0.0.8";
-/// One that may not.
+/// An address outside the allowlist.
 const STRANGER: &str = "198.51.100.7";
 
 async fn vault(settings: &[(&str, &str)]) -> Vault {
@@ -22,12 +22,12 @@ async fn vault(settings: &[(&str, &str)]) -> Vault {
     vault
 }
 
-/// A read, which needs no token.
+/// Reads a secret without a token.
 async fn read(vault: &Vault, address: &str, status: u16) -> Value {
     expect(from_address(vault.request(Method::GET, "/v1/secrets/a"), address), status).await
 }
 
-/// A failure: a token that never was.
+/// Causes one authentication failure with an unknown token.
 async fn fail(vault: &Vault, address: &str) {
     list(vault, address, "hvt_a-guess", 401).await;
 }
@@ -36,7 +36,7 @@ async fn list(vault: &Vault, address: &str, token: &str, status: u16) -> Value {
     expect(from_address(vault.request(Method::GET, "/v1/secrets"), address).bearer_auth(token), status).await
 }
 
-/// What a locked address is refused and any other reader isn't.
+/// Builds a verify request, which an allowlisted address is denied only while locked out.
 fn verify(vault: &Vault, address: &str) -> RequestBuilder {
     from_address(vault.request(Method::POST, "/v1/secrets/a/verify"), address).json(&json!({"value": "v"}))
 }
@@ -51,8 +51,7 @@ async fn locked_out(request: RequestBuilder) -> u64 {
     wait
 }
 
-/// Five times `status` without a token, the `hvt_…` of an example, or one job with a token of yesterday, and everybody behind
-/// that address was locked out.
+/// Missing, placeholder or expired tokens must not lock out every client that shares the address.
 #[tokio::test]
 async fn only_what_could_be_a_guess_counts() {
     let vault = vault(&[("VAULT_AUTH_MAX_FAILURES", "2")]).await;
@@ -74,7 +73,7 @@ async fn only_what_could_be_a_guess_counts() {
         expect(from(Method::GET, "/v1/secrets/unknown"), 404).await;
         expect(from(Method::GET, "/v1/nowhere"), 404).await;
         expect(from(Method::POST, "/v1/batch/secrets").body("{}"), 415).await;
-        // Who has a token guesses nothing, wherever that is.
+        // A valid token is not a guess, even from a denied address.
         let read = from_address(vault.request(Method::GET, "/v1/secrets/a"), STRANGER);
         expect(read.bearer_auth(&creator), 403).await;
         expect(from_address(vault.request(Method::GET, "/metrics"), STRANGER), 403).await;
@@ -96,7 +95,7 @@ async fn only_what_could_be_a_guess_counts() {
     expect(verify(&vault, OTHER_READER), 200).await;
 }
 
-/// Many may share the address of one who guesses.
+/// Legitimate clients may share an address with an attacker.
 #[tokio::test]
 async fn a_locked_address_is_served_what_can_not_be_a_guess() {
     let vault = vault(&[("VAULT_AUTH_MAX_FAILURES", "5")]).await;
@@ -121,7 +120,7 @@ async fn a_locked_address_is_served_what_can_not_be_a_guess() {
         (Method::PATCH, "/v1/secrets"),
         (Method::GET, "/no/such/path"),
     ] {
-        // A bootstrap token may be a word that somebody guesses.
+        // The bootstrap token is blocked too, because it may be guessable.
         for request in [from(method.clone(), path), from_address(vault.admin(method.clone(), path), READER)] {
             let wait = locked_out(request).await;
             assert!((890..=900).contains(&wait), "{wait}");
@@ -171,7 +170,7 @@ async fn an_admin_at_another_address_lists_and_lifts_lockouts() {
     expect(verify(&vault, READER), 200).await;
     vault.expect(Method::DELETE, &lift, Value::Null, 404).await;
     vault.expect(Method::DELETE, "/v1/admin/lockouts/nobody", Value::Null, 400).await;
-    // Who was freed starts anew.
+    // Lifting a lockout resets the failure count.
     for _ in 0..4 {
         fail(&vault, READER).await;
     }
@@ -212,7 +211,7 @@ async fn failures_age_out_and_lockouts_end() {
         tokio::time::sleep(Duration::from_millis(1_050)).await;
     }
     expect(verify(&vault, READER), 200).await;
-    // Two within the second.
+    // Two failures within the one-second window.
     fail(&vault, OTHER_READER).await;
     fail(&vault, OTHER_READER).await;
     assert_eq!(locked_out(verify(&vault, OTHER_READER)).await, 1);

@@ -1,4 +1,4 @@
-//! What login methods are told: nobody is let in by a mistake, and nobody stays in who was shut out.
+//! Auth method configuration: typos must not widen access, and disabling a method revokes its tokens.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::trail::records;
 use crate::vault::{Vault, expect};
 
-/// `bound_claim` in place of `bound_claims` was passed over, so that every job on GitHub could log in by the role.
+/// Ignoring `bound_claim`, a typo for `bound_claims`, would let any GitHub job log in with the role.
 #[tokio::test]
 async fn a_mistyped_limit_is_refused_and_other_unknown_fields_are_named() {
     let vault = Vault::start(&[]);
@@ -37,7 +37,7 @@ async fn a_mistyped_limit_is_refused_and_other_unknown_fields_are_named() {
     assert!(made["errors"][0].as_str().unwrap().contains("did you mean policies?"), "{made}");
 }
 
-/// The names that limits had at first were passed over too.
+/// Regression test: deprecated field names used to be ignored.
 #[tokio::test]
 async fn the_older_names_of_limits_hold() {
     let vault = Vault::start(&[]);
@@ -58,7 +58,7 @@ async fn the_older_names_of_limits_hold() {
     expect(login, 400).await;
 }
 
-/// `bao auth disable` promises that the tokens are revoked at once. They went on reading.
+/// `bao auth disable` is documented to revoke the method's tokens immediately.
 #[tokio::test]
 async fn a_token_ends_with_the_method_that_gave_it() {
     let vault = Vault::start(&[]);
@@ -76,7 +76,7 @@ async fn a_token_ends_with_the_method_that_gave_it() {
     expect(own(), 403).await;
 }
 
-/// It was shown as `jwt`, and Terraform would have made it anew each time.
+/// Listing `oidc` as `jwt` would make Terraform recreate the method on every run.
 #[tokio::test]
 async fn a_method_is_listed_as_it_was_enabled() {
     let vault = Vault::start(&[]);

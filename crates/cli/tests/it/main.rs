@@ -1,4 +1,4 @@
-//! What the product promises, held against the real binary: real processes, sockets and files.
+//! Integration tests that run the real binary, with real processes, sockets and files.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 

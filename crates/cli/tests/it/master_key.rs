@@ -1,4 +1,4 @@
-//! A vault started with another master key than before: what it can't do, what it does all the same, and that it says so.
+//! Behavior after a restart with a different master key.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use serde_json::json;
 
 use crate::vault::{ADMIN, MASTER_KEY, Vault, expect};
 
-/// Another key than that of [`MASTER_KEY`].
+/// A valid key that differs from [`MASTER_KEY`].
 const OTHER_KEY: &str = "YW5vdGhlciBrZXkgb2YgMzIgYnl0ZXMgZXhhY3RseSE=";
 
-/// Nobody can say what a token may do without the key that vouches for it; nobody is locked out for asking.
+/// Tokens cannot be verified without the integrity key. These failures must not count towards lockout.
 #[tokio::test]
 async fn with_a_wrong_master_key_no_token_counts_and_the_log_and_readyz_say_why() {
     let mut vault = Vault::start(&[("VAULT_AUTH_MAX_FAILURES", "2")]);

@@ -1,4 +1,4 @@
-//! Who gets through to which route: every route × every kind of caller × every kind of address.
+//! Authorization matrix: every route × caller type × address type.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -11,26 +11,26 @@ use serde_json::{Value, json};
 use crate::callers::{behind_proxy, create_role, from_address, issue_token, revoke_token, token_granted};
 use crate::vault::{ADMIN, Vault, expect};
 
-/// What a route asks of its caller.
+/// The authorization that a route requires.
 #[derive(Debug, Clone, Copy)]
 enum Access {
-    /// Nothing.
+    /// No authorization.
     Probe,
-    /// An allowed address; where `VAULT_READ_AUTH=token`, also a rule.
+    /// An allowlisted address, plus a matching rule if `VAULT_READ_AUTH=token`.
     Reader,
-    /// Any live token.
+    /// Any valid token.
     Token,
-    /// A token whose role has a rule for it.
+    /// A token whose role has a matching rule.
     Rule,
-    /// The same, from an allowed address.
+    /// A matching rule and an allowlisted address.
     RuleFromInside,
-    /// A token of an admin role.
+    /// An admin token.
     Admin,
-    /// An allowed address, or, for who shows a token, an admin's.
+    /// An admin token, or an allowlisted address if no token is sent.
     Metrics,
 }
 
-/// Every route, by what it asks of its caller.
+/// The required authorization for every route.
 const TABLE: [(&str, Access); 44] = [
     ("POST /v1/secrets", Access::Rule),
     ("GET /v1/secrets", Access::Token),
@@ -78,11 +78,11 @@ const TABLE: [(&str, Access); 44] = [
     ("GET /readyz", Access::Probe),
 ];
 
-/// Stands for what the route answers who is let in.
+/// Placeholder for the status of an authorized request.
 const OK: u16 = 0;
 
-/// What who is let in is answered. These vaults are alone: no node can be added to them, none is there to go. And what
-/// is sent to be restored is JSON like all the rest, and so no backup.
+/// Returns the status of an authorized request. Membership changes fail on a single node, and the restore request
+/// carries no backup.
 fn granted(route: &Route) -> u16 {
     match route.endpoint {
         Endpoint::AddNode | Endpoint::StepDown => 409,
@@ -95,10 +95,10 @@ fn granted(route: &Route) -> u16 {
 /// The columns of the grids below.
 const CALLERS: [&str; 7] =
     ["no token", "bad", "revoked", "expired", "role without it", "role with it", "admin"];
-/// The lines of the grids below.
+/// The rows of the grids below.
 const ADDRESSES: [&str; 3] = ["allowed", "denied", "list empty"];
 
-/// A status for each caller, for each address.
+/// Expected statuses, indexed by address and then by caller.
 type Grid = [[u16; CALLERS.len()]; ADDRESSES.len()];
 
 const PROBE: Grid = [[OK; 7]; 3];
@@ -151,7 +151,7 @@ async fn every_route_answers_as_the_table_says_where_reads_ask_for_a_token() {
 async fn check(read_auth: &'static str) {
     let settings = behind_proxy(&[
         ("VAULT_READ_AUTH", read_auth),
-        // A lockout to lift costs two failures; no other address makes as many.
+        // Two failures set up a lockout to lift. Every other address is used only once.
         ("VAULT_AUTH_MAX_FAILURES", "2"),
     ]);
     let mut wrong = String::new();
@@ -163,17 +163,17 @@ async fn check(read_auth: &'static str) {
     assert!(wrong.is_empty(), "{wrong}");
 }
 
-/// One vault and those who call it.
+/// A server and the tokens of its callers.
 struct Matrix {
     vault: Vault,
     read_auth: &'static str,
     /// One for each of [`CALLERS`].
     tokens: [Option<String>; CALLERS.len()],
-    /// Cells so far, for names and addresses that no other has.
+    /// Number of cells so far, used to derive unique names and addresses.
     cells: usize,
 }
 
-/// One request and what should come of it.
+/// A request and its expected status.
 struct Cell {
     route: &'static Route,
     what: String,
@@ -207,7 +207,7 @@ impl Matrix {
         Matrix { vault, read_auth, tokens, cells: 0 }
     }
 
-    /// Every route and caller from these lines of the grids.
+    /// Checks every route and caller for the given grid rows, appending mismatches to `failures`.
     async fn check(&mut self, addresses: &[usize], wrong: &mut String) {
         for (named, access) in TABLE {
             let route =
@@ -247,7 +247,7 @@ impl Matrix {
         }
     }
 
-    /// A request that an admin is granted, on a name of its own; what it needs is made.
+    /// Creates the resources that `route` needs under a unique name, and returns a valid path and body.
     async fn request(&self, route: &Route, number: usize) -> (String, Value) {
         let vault = &self.vault;
         let (name, secret) = (format!("r{number}"), format!("cell/{number}"));
@@ -295,7 +295,7 @@ impl Matrix {
             Endpoint::ViewFile => (path("index.css"), Value::Null),
             Endpoint::LiftLockout => (path(&self.lockout(number).await), Value::Null),
             Endpoint::AddNode => (path(""), json!({"id": 1, "address": "127.0.0.1:8300"})),
-            // It votes already.
+            // Node 1 is already a voter.
             Endpoint::PromoteNode => (path("1"), Value::Null),
             Endpoint::RemoveNode => (path("9"), Value::Null),
             Endpoint::ReadCluster
@@ -326,19 +326,19 @@ impl Matrix {
         name.to_owned()
     }
 
-    /// A secret that can be had back.
+    /// Creates and soft-deletes a secret.
     async fn deleted(&self, name: &str) -> String {
         let path = format!("/v1/secrets/{}?recoverable=true", self.secret(name).await);
         self.vault.expect(Method::DELETE, &path, Value::Null, 204).await;
         name.to_owned()
     }
 
-    /// The code of a value that was shared.
+    /// Creates a share and returns its code.
     async fn share(&self) -> Value {
         self.vault.expect(Method::POST, "/v1/shares", json!({"value": "material"}), 201).await["code"].clone()
     }
 
-    /// An address that is locked out.
+    /// Locks out a new address and returns it.
     async fn lockout(&self, number: usize) -> String {
         let address = format!("172.16.{}.{}", number / 250, number % 250 + 1);
         for _ in 0..2 {
@@ -348,7 +348,7 @@ impl Matrix {
         address
     }
 
-    /// First what must be refused, which must change nothing; then the rest.
+    /// Sends the unauthorized requests and checks that the state is unchanged, then sends the authorized ones.
     async fn send(&self, cells: Vec<Cell>, wrong: &mut String) {
         let (refused, granted): (Vec<_>, Vec<_>) =
             cells.into_iter().partition(|cell| cell.expected != granted(cell.route));
@@ -391,7 +391,7 @@ impl Matrix {
         request.send().await.unwrap()
     }
 
-    /// Everything that a request could change.
+    /// Captures the state that a request could modify.
     async fn state(&self) -> Vec<Value> {
         let mut state = Vec::new();
         for path in ["/v1/secrets", "/v1/roles", "/v1/tokens", "/v1/admin/lockouts", "/v1/deleted"] {
@@ -404,7 +404,7 @@ impl Matrix {
     }
 }
 
-/// The actions of rules and the request that each is asked for.
+/// Each rule action, with a request that requires it.
 const ACTIONS: [(&str, &str, &str); 5] = [
     ("create", "POST", "/v1/secrets"),
     ("update", "PUT", "/v1/secrets/db/one"),
@@ -424,7 +424,7 @@ async fn a_rule_grants_its_own_action_on_its_own_path_and_no_other() {
             let name = format!("{granted}-{}", path.replace(['/', '*'], "_"));
             let token = token_granted(&vault, &name, &[(granted, path)]).await;
             for (asked, method, target) in ACTIONS {
-                // There for all but the creation.
+                // The secret must exist for every action except `create`.
                 let other = if asked == "create" { Method::DELETE } else { Method::POST };
                 let target_of_setup = if asked == "create" { "/v1/secrets/db/one" } else { "/v1/secrets" };
                 let setup = vault.admin(other, target_of_setup);

@@ -1,4 +1,4 @@
-//! The description of the API: what the vault serves, what is checked in, and what an independent validator makes of it.
+//! Checks the served OpenAPI document against the checked-in copy, a validator and the server's behavior.
 
 use std::path::Path;
 use std::process::Command;
@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::vault::{ADMIN, Vault, expect};
 
-/// Where `cargo xtask setup` puts what the tests need from PyPI.
+/// Returns a command from the Python environment created by `cargo xtask setup`.
 fn tool(name: &str) -> Command {
     Command::new(python_environment().join("bin").join(name))
 }
@@ -41,7 +41,7 @@ fn an_independent_validator_has_nothing_to_say() {
     assert!(output.status.success() && said.contains("OK"), "{said}");
 }
 
-/// The page and all that it names come from the vault itself, and show the vault's own description.
+/// The API viewer loads its assets and the OpenAPI document from the server itself.
 #[tokio::test]
 async fn the_page_for_people_needs_nothing_from_elsewhere() {
     let vault = Vault::start(&[]);
@@ -63,9 +63,9 @@ async fn the_page_for_people_needs_nothing_from_elsewhere() {
     assert_eq!(none.status(), 404);
 }
 
-/// Thousands of requests made from the description, right ones and wrong ones: no answer is a fault of the server, and each
-/// is one that the description knows. What it learns from one answer it sends with the next request; so its own token is
-/// revoked last. A backup it can't make: `backup/damage.rs` does.
+/// Schemathesis generates valid and invalid requests. Every response must match the schema and none may be a 5xx. It
+/// reuses response data and could revoke its own token, so `RevokeToken` runs last. It cannot generate backups, which
+/// `backup/damage.rs` covers.
 #[test]
 fn whatever_is_sent_by_the_description_is_answered_by_the_description() {
     let vault = Vault::start(&[]);

@@ -1,4 +1,4 @@
-//! What an operator types: backup, restore, the proof of the audit trail.
+//! The `backup`, `restore` and `audit` commands.
 
 use std::fs;
 use std::io::Write;
@@ -13,7 +13,7 @@ use sha2::{Digest, Sha256};
 use crate::trail::records;
 use crate::vault::{ADMIN, Vault, expect};
 
-/// The program with this vault's address and the admin's token, in the vault's home.
+/// Builds a CLI command that runs in the server's directory, with its address and the admin token.
 fn program(vault: &Vault, words: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_hyperion-vault"));
     command.args(words).env_clear().current_dir(vault.home()).stdin(Stdio::null());
@@ -94,7 +94,7 @@ async fn a_node_that_is_gone_is_passed_over() {
     expect_code(&command.output().unwrap(), 0, "whole");
 }
 
-/// A vault that has stopped, with its trail in several files and all of it anchored, and another that can tell: itself.
+/// Returns a stopped server whose audit log spans several segments and is fully anchored.
 async fn stopped_vault() -> Vault {
     let mut vault = Vault::start(&[("VAULT_AUDIT_SEGMENT_BYTES", "65536"), ("VAULT_AUDIT_ANCHOR_SECS", "1")]);
     for number in 0..700 {
@@ -106,15 +106,14 @@ async fn stopped_vault() -> Vault {
     vault
 }
 
-/// The same state with the given files in place of its trail; started with the untouched trail, it tells what was
-/// anchored.
+/// A tampered copy of an audit log, and a server that runs on the original and supplies the anchored heads.
 struct Tampered {
     vault: Vault,
     copy: std::path::PathBuf,
 }
 
 impl Tampered {
-    /// Copies the trail, has it tampered with, and starts the vault on what it was.
+    /// Applies `tamper` to a copy of the log and restarts the server on the original.
     async fn with(tamper: impl FnOnce(&Path)) -> Tampered {
         let mut vault = stopped_vault().await;
         let copy = vault.home().join("copy");
@@ -146,7 +145,7 @@ fn edit(path: &Path, change: impl FnOnce(&mut Vec<String>)) {
     lines.iter().for_each(|line| writeln!(file, "{line}").unwrap());
 }
 
-/// The full files of a trail, the oldest first.
+/// Returns the closed segments, oldest first.
 fn segments(directory: &Path) -> Vec<std::path::PathBuf> {
     let files = fs::read_dir(directory).unwrap().map(|file| file.unwrap().path());
     let mut segments: Vec<_> = files.filter(|path| path.to_string_lossy().contains(".jsonl.0")).collect();
@@ -209,7 +208,7 @@ async fn a_cut_tail_and_a_trail_written_anew_are_found_against_the_anchored_head
     expect_code(&output, 1, "NOT WHOLE");
 }
 
-/// Changes the first record and chains all others to it anew, as somebody would who knows the format.
+/// Alters the records and recomputes the hash chain, as an attacker who knows the format could.
 fn chain_anew(copy: &Path) {
     let mut prev = [0; 32];
     let mut files = segments(copy);
@@ -235,7 +234,7 @@ async fn a_trail_whose_chain_was_computed_anew_is_found_against_the_anchored_hea
     expect_code(&forged.against_the_heads(), 1, "the log was written anew");
 }
 
-/// Whatever was missing at the beginning counted as removed for its age.
+/// Regression test: missing leading records used to be attributed to retention.
 #[tokio::test]
 async fn a_deleted_beginning_is_found_against_the_anchored_heads() {
     let beheaded = Tampered::with(|copy| {
@@ -306,7 +305,7 @@ async fn the_tail_is_printed_and_followed_without_a_gap() {
     assert!(records(&vault).len() > 30);
 }
 
-/// Each look for new records leaves a record, which was printed as news a second later, for ever.
+/// Each poll is itself audited, so printing those records would produce endless output.
 #[tokio::test]
 async fn a_tail_that_is_followed_leaves_out_its_own_looks_and_no_others() {
     let vault = Vault::start(&[]);

@@ -1,4 +1,4 @@
-//! The page in a real browser, against the real binary: each chore as people do it.
+//! End-to-end tests of the web UI, using Chromium and the server binary.
 
 mod browser;
 mod forgery;
@@ -17,10 +17,10 @@ use crate::vault::{ADMIN, Vault};
 
 const AXE: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/tools/axe/node_modules/axe-core/axe.min.js");
-/// Looks at the page as it stands, and tells what it found.
+/// Runs axe on the current page and returns one line per accessibility violation.
 const RUN_AXE: &str = "axe.run().then((found) => found.violations.map((one) => \
     `${one.id}: ${one.nodes.map((node) => node.html).join(' ')}`).join('\\n'))";
-/// Whether something runs out at the side.
+/// True if the page has no horizontal overflow.
 const IS_WITHIN: &str = "document.documentElement.scrollWidth <= innerWidth";
 
 async fn put(vault: &Vault, name: &str, value: &str) {
@@ -42,7 +42,7 @@ fn look(browser: &mut Browser) {
     assert_eq!(browser.eval(IS_WITHIN), true, "{}", browser.eval("location.href"));
 }
 
-/// What a day brings, on a wide screen with a mouse, and with a keyboard where it says so.
+/// Covers the common workflows at desktop size.
 #[tokio::test]
 async fn the_daily_chores() {
     let vault = Vault::start(&[]);
@@ -52,7 +52,7 @@ async fn the_daily_chores() {
     sign_in(&mut browser, &vault, ADMIN);
     look(&mut browser);
 
-    // By keyboard alone: found, revealed, hidden.
+    // Search and reveal with keyboard shortcuts.
     browser.press("/");
     browser.wait_for("document.activeElement.type === 'search'");
     browser.fill("[type=search]", "DB");
@@ -61,7 +61,7 @@ async fn the_daily_chores() {
     look(&mut browser);
     browser.press("r");
     browser.wait_for("document.querySelector('.open')?.textContent === 'first'");
-    // Whoever goes back doesn't find it.
+    // Navigating back must not restore the revealed value.
     browser.open(&format!("{base}/ui/share"));
     browser.eval("history.back()");
     browser.wait_for(
@@ -69,7 +69,7 @@ async fn the_daily_chores() {
     );
     browser.wait_for("!document.querySelector('.open')");
 
-    // Changed, looked at, rolled back, and that taken back.
+    // Edit, roll back, undo the rollback and compare versions.
     browser.click("Edit");
     browser.click("Replace");
     browser.fill("textarea[name=value]", "second");
@@ -86,7 +86,7 @@ async fn the_daily_chores() {
     browser.click("Reveal both");
     browser.wait_for_text("second");
 
-    // Deleted and brought back.
+    // Delete and undelete.
     browser.click("More");
     browser.click("Delete");
     browser.wait_for_text("db deleted");
@@ -132,7 +132,7 @@ async fn pairs_of_an_env(browser: &mut Browser, vault: &Vault, base: &str) {
     assert_eq!(env["data"], json!({"POOL": "24", "DSN": "https://a b"}));
 }
 
-/// The screens of those who look after the vault.
+/// Exercises the role, token, access, audit, health, copy and compare pages.
 fn others(browser: &mut Browser, base: &str) {
     browser.open(&format!("{base}/ui/new-role"));
     browser.fill("#name", "shop");
@@ -167,7 +167,7 @@ async fn value_of(vault: &Vault, name: &str) -> Value {
     vault.expect(Method::GET, &format!("/v1/secrets/{name}"), Value::Null, 200).await["value"].clone()
 }
 
-/// On a phone, without scripts, by somebody who may do little; and a link that opens once.
+/// A read-only user on a phone without JavaScript copies a secret and shares it by one-time link.
 #[tokio::test]
 async fn on_a_phone_and_without_scripts() {
     let vault = Vault::start(&[]);

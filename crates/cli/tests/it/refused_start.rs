@@ -1,5 +1,4 @@
-//! A vault that can't start says why, on one line each, and is gone; what it would start with and should be
-//! known is a warning.
+//! Startup errors and warnings.
 
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Output, Stdio};
@@ -10,7 +9,7 @@ use serde_json::json;
 use crate::leak::{Canaries, canary};
 use crate::vault::{ADMIN, MASTER_KEY, Vault, expect};
 
-/// What the vault says of itself on standard error, beside its log.
+/// Asserts exit code 1 and returns stderr without the leading JSON log lines.
 fn complaint(output: &Output) -> String {
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     assert!(output.stdout.is_empty(), "{output:?}");
@@ -110,7 +109,7 @@ fn every_bad_setting_is_named_on_a_line_of_its_own_and_no_secret_is_shown() {
     assert!(!vault.data_dir().exists());
 }
 
-/// Any one of them alone, too: the key is looked at by another part of the vault than the rest.
+/// Tested separately because the key is validated by different code than the other settings.
 #[test]
 fn a_master_key_that_is_none_is_refused_without_being_shown() {
     for (key, reason) in [
@@ -139,7 +138,7 @@ async fn secrets_are_taken_out_of_files() {
     let own_warning = |line: &&str| line.contains("WARN") && line.contains("\"target\":\"hyperion_vault");
     assert_eq!(vault.log().lines().find(own_warning), None);
 
-    // The same key by the other way opens what it sealed.
+    // The same key, passed directly, decrypts the secret.
     assert_eq!(vault.terminate().code(), Some(0));
     vault.unset("VAULT_LOCAL_MASTER_KEY_FILE");
     vault.set("VAULT_LOCAL_MASTER_KEY", MASTER_KEY);

@@ -1,4 +1,4 @@
-//! The certificate of the API is replaced while the vault runs, and nobody's connection is.
+//! TLS certificate reloading without dropped connections, and client certificates in the CLI.
 
 use std::fs;
 use std::path::Path;
@@ -11,10 +11,10 @@ use tokio::time::Instant;
 
 use crate::vault::{ADMIN, Vault};
 
-/// Longer than it takes the vault to look at its files again.
+/// Longer than the server's polling interval for certificate files.
 const SEEN_WITHIN: Duration = Duration::from_secs(20);
 
-/// Puts a new certificate of its own authority, with its key, into the directory, each file in one step.
+/// Writes a new self-signed certificate and its key to `dir`, replacing each file atomically.
 fn replace_identity(dir: &Path) -> Certificate {
     let key = KeyPair::generate().unwrap();
     let params = CertificateParams::new(vec!["localhost".to_owned()]).unwrap();
@@ -26,7 +26,7 @@ fn replace_identity(dir: &Path) -> Certificate {
     Certificate::from_pem(certificate.pem().as_bytes()).unwrap()
 }
 
-/// A client that believes this certificate alone, and keeps its one connection.
+/// Returns a keep-alive client that trusts only `certificate`.
 fn believing(certificate: &Certificate) -> Client {
     Client::builder().tls_certs_only([certificate.clone()]).build().unwrap()
 }
@@ -71,7 +71,6 @@ async fn a_new_certificate_is_taken_at_a_signal_or_by_itself_and_open_connection
     assert_eq!(vault.terminate().code(), Some(0));
 }
 
-/// The command line had no certificate to show, and so no way to such a vault.
 #[test]
 fn the_command_line_shows_a_certificate_to_a_vault_that_asks_for_one() {
     let mut vault = Vault::prepare(&[]);
@@ -93,7 +92,7 @@ fn the_command_line_shows_a_certificate_to_a_vault_that_asks_for_one() {
     let output = list.output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 
-    // As Notepad saves them: the authority in UTF-8, the certificate and its key in UTF-16.
+    // Use Notepad's encodings: UTF-8 with a BOM for the CA, UTF-16 for the certificate and key.
     let marked = |name: &str| format!("\u{feff}{}", fs::read_to_string(path(name)).unwrap());
     let utf_16 = |text: String| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>();
     fs::write(path("saved-ca.crt"), marked("tls.crt")).unwrap();
@@ -111,7 +110,7 @@ fn the_command_line_shows_a_certificate_to_a_vault_that_asks_for_one() {
     };
     let plain = said("VAULT_ADDR", &format!("http://localhost:{port}"));
     assert!(plain.contains("no node could be asked") && plain.contains("is it https://"), "{plain}");
-    // Of a change it isn't left open whether it was made.
+    // A write fails with the same error, not with an unknown outcome.
     let mut change = Command::new(env!("CARGO_BIN_EXE_hyperion-vault"));
     change.args(["role", "create", "r"]).env_clear().env("VAULT_ADDR", format!("http://localhost:{port}"));
     let output = change.env("VAULT_TOKEN", ADMIN).output().unwrap();

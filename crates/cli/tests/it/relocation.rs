@@ -1,4 +1,4 @@
-//! Secrets that get another name, or a copy under one, with their history.
+//! Moving and copying secrets together with their history.
 
 use hyperion_vault_core::limits::VALUE_BYTES_MAX;
 use reqwest::Method;
@@ -9,7 +9,7 @@ use crate::knob;
 use crate::trail::record_of;
 use crate::vault::{Vault, expect};
 
-/// A secret with these values one after the other, all of them in grace.
+/// Creates a secret with one version per value. Old versions stay in their grace period.
 async fn create(vault: &Vault, name: &str, values: &[&str]) {
     let body = json!({"name": name, "kind": "manual", "value": values[0], "grace_period_secs": 3_600,
         "description": "d"});
@@ -23,7 +23,7 @@ async fn ask(vault: &Vault, path: &str, to: &str, status: u16) -> Value {
     vault.expect(Method::POST, &format!("/v1/secrets/{path}"), json!({"to": to}), status).await
 }
 
-/// What its versions hold, from the first one on.
+/// Returns the values of versions 1 to `versions`.
 async fn values(vault: &Vault, name: &str, versions: usize) -> Vec<String> {
     let mut values = Vec::new();
     for version in 1..=versions {
@@ -90,7 +90,7 @@ async fn nothing_is_overwritten_and_what_has_changed_is_not_moved() {
     expect(current.json(&json!({"to": "c"})), 200).await;
 }
 
-/// More than one entry of the log takes.
+/// The history is too large for a single Raft log entry.
 #[tokio::test]
 async fn a_large_history_moves_whole() {
     let vault = Vault::start(&[]);
@@ -135,8 +135,7 @@ async fn the_audit_log_has_both_names() {
     assert_eq!(record["secrets"], json!([{"name": "a", "version": null}, {"name": "b", "version": null}]));
 }
 
-/// With `VAULT_TEST_LONG=1` as many versions as a secret can keep: that writes half a gigabyte, which other tests beside it
-/// would wait for.
+/// Uses the maximum number of versions only with `VAULT_TEST_LONG=1`, because writing 500 MB would slow other tests.
 #[tokio::test]
 async fn the_longest_history_moves_is_copied_and_comes_back_while_others_write() {
     let versions = if knob::long() { 101 } else { 8 };

@@ -1,4 +1,4 @@
-//! Rotation with a target: a real vault, a real PostgreSQL, and the password that both have.
+//! Password rotation against a real PostgreSQL server.
 
 mod accounts;
 mod crowd;
@@ -17,7 +17,7 @@ pub(crate) const SECRET: &str = "/v1/secrets/db/app";
 pub(crate) const FIRST: &str = "the first password";
 pub(crate) const PAUSE: &str = "HYPERION_VAULT_PAUSE_ROTATION_AT";
 
-/// A server with a role `app` that may change its own password, and `rotator` that may change any.
+/// Starts PostgreSQL with the roles `app`, which can change its own password, and `rotator`, which has `CREATEROLE`.
 pub(crate) fn server() -> Server {
     let server = Server::start();
     server.sql(&format!(
@@ -36,7 +36,7 @@ pub(crate) fn secret(server: &Server, interval_secs: u64) -> Value {
            "rotation_interval_secs": interval_secs, "target": target(server)})
 }
 
-/// Asks until it is as `done` says, for as long as a busy machine may take.
+/// Polls the metadata of `db/app` until `done` holds, for about 30 seconds at most.
 async fn until(vault: &Vault, what: &str, done: impl Fn(&Value) -> bool) -> Value {
     for _ in 0..600 {
         let listed = vault.expect(Method::GET, "/v1/secrets?prefix=db/app", Value::Null, 200).await;
@@ -53,7 +53,7 @@ async fn password(vault: &Vault) -> String {
     read["password"].as_str().unwrap().to_owned()
 }
 
-/// A cluster begins at the first feature level and is raised to that of its members within a second.
+/// A new cluster starts at the lowest feature level, and must raise it before reporting ready.
 #[tokio::test]
 async fn a_secret_with_a_target_is_taken_right_after_a_start() {
     let (server, vault) = (server(), Vault::start(&[]));
@@ -97,7 +97,7 @@ async fn a_schedule_rotates_again_and_again() {
     assert!(server.lets_in("app", &password(&vault).await));
 }
 
-/// A copy of a vault, restored for a drill, rotated the passwords of the original's databases away.
+/// A copy restored for a recovery drill must not rotate production database passwords.
 #[tokio::test]
 async fn a_copy_that_is_told_not_to_rotate_leaves_the_database_alone() {
     let (server, mut vault) = (server(), Vault::start(&[("VAULT_ROTATION_ENABLED", "false")]));
@@ -175,7 +175,7 @@ async fn two_roles_take_turns_and_the_one_in_use_goes_on_logging_in() {
     }
 }
 
-/// The moments between which a crash can fall, each with a process that is killed there and started again.
+/// Kills and restarts the server after each step of a rotation.
 #[tokio::test]
 async fn killed_at_any_step_it_ends_with_a_password_that_logs_in() {
     let server = server();
@@ -187,7 +187,7 @@ async fn killed_at_any_step_it_ends_with_a_password_that_logs_in() {
         vault.resume();
         let asked =
             vault.admin(Method::POST, &format!("{SECRET}/rotate")).timeout(Duration::from_secs(2)).send();
-        // At the last step the answer has left already.
+        // The request times out unless the response was sent before the pause.
         let _ = asked.await;
         let paused = format!("rotation paused: {step}");
         for _ in 0..200 {
@@ -241,7 +241,7 @@ async fn a_target_that_does_not_fit_is_refused_with_the_reason() {
     until(&vault, "gone", |secret| secret["target"].is_null()).await;
 }
 
-/// Who may change a secret but not read it would otherwise have the vault log in, with what it holds, at a host of their own.
+/// Otherwise a caller with only `update` could make the server send the credentials to a host that they control.
 #[tokio::test]
 async fn a_target_is_set_by_those_alone_who_may_read_what_logs_in_there() {
     let vault = Vault::start(&[]);
@@ -261,7 +261,7 @@ async fn a_target_is_set_by_those_alone_who_may_read_what_logs_in_there() {
     put(json!({"type": "postgres", "hosts": ["mine:1"]}), 200).await;
 }
 
-/// Who may change a secret could name any role in it, and be given the password that the login_secret then set for that.
+/// Otherwise a caller with `update` could name any database role and obtain a password for it through `login_secret`.
 #[tokio::test]
 async fn whose_password_a_login_secret_changes_is_said_with_the_target() {
     let vault = Vault::start(&[]);

@@ -1,4 +1,4 @@
-//! Values that are handed over once.
+//! One-time shares.
 
 use futures::future::join_all;
 use hyperion_vault_fixtures::wait::until;
@@ -14,7 +14,7 @@ async fn share(vault: &Vault, body: Value) -> String {
     shared["code"].as_str().unwrap().to_owned()
 }
 
-/// Without a token, as the receiver does it.
+/// Builds the recipient's request, which needs no token.
 fn open(vault: &Vault, code: &str) -> RequestBuilder {
     vault.request(Method::POST, "/v1/shares/open").json(&json!({"code": code}))
 }
@@ -89,7 +89,7 @@ async fn a_share_ends_and_a_code_stands_in_a_body_alone() {
         vault.expect(Method::POST, "/v1/shares", body, 400).await;
     }
     expect(vault.request(Method::POST, "/v1/shares").json(&json!({"value": "v"})), 401).await;
-    // Each look would open it: it is asked for once, after its time.
+    // Polling would consume the share, so wait for it to expire and try once.
     let begun = tokio::time::Instant::now();
     until("its time is over", async || (begun.elapsed().as_millis() > 1_100).then_some(())).await;
     expect(open(&vault, &brief), 404).await;

@@ -1,4 +1,4 @@
-//! A small file system of its own, in memory, that a test can fill.
+//! A small tmpfs for disk-full tests.
 
 use std::fs::File;
 use std::io::Write;
@@ -12,7 +12,7 @@ use tempfile::TempDir;
 pub(crate) struct SmallDisk(TempDir);
 
 impl SmallDisk {
-    /// None, and a word about it, when this process may not mount.
+    /// Reports a skipped test and returns `None` if mounting is not permitted.
     pub(crate) fn mount(kib: u32) -> Option<SmallDisk> {
         let directory = TempDir::new().unwrap();
         let mounted = Command::new("mount")
@@ -30,7 +30,7 @@ impl SmallDisk {
         self.0.path()
     }
 
-    /// Takes all the space there is.
+    /// Uses up all free space.
     pub(crate) fn fill(&self) {
         let mut ballast = File::create(self.ballast()).unwrap();
         while ballast.write_all(&[1; 1_024]).is_ok() {}
@@ -48,7 +48,7 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // Lazily: the vault may be dropped after it.
+        // Unmount lazily, because the server may still have files open.
         let _ = Command::new("umount").arg("--lazy").arg(self.path()).status();
     }
 }

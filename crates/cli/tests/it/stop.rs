@@ -1,5 +1,5 @@
-//! SIGTERM under load: nothing new is accepted, what is in flight is answered, the process ends well, and the next
-//! one has everything that was acknowledged and nothing that was not.
+//! Graceful shutdown under load. On SIGTERM the server stops accepting connections, completes in-flight requests and
+//! exits with 0. After a restart, exactly the acknowledged writes are present.
 
 #![allow(clippy::print_stdout, reason = "a test says what it measured and how to have it again")]
 
@@ -15,15 +15,15 @@ use tokio::time::Instant;
 
 use crate::vault::{ADMIN, Vault, expect};
 
-/// What a stop may take, everything included.
+/// Maximum total shutdown time.
 const STOP_MAX: Duration = Duration::from_secs(10);
 const CLIENTS: usize = 16;
 
-/// What a client of the load saw.
+/// The outcomes of one client's writes.
 #[derive(Default)]
 struct Seen {
     acknowledged: BTreeSet<String>,
-    /// Neither acknowledged nor refused: the connection broke.
+    /// Writes whose connection failed before a response arrived.
     unanswered: BTreeSet<String>,
 }
 
@@ -44,7 +44,7 @@ async fn create_until_refused(client: usize, url: String, http: reqwest::Client)
     seen
 }
 
-/// A creation whose last byte isn't sent yet.
+/// A create request whose last byte has not been sent.
 struct Unfinished {
     stream: TcpStream,
     rest: u8,
@@ -65,7 +65,7 @@ impl Unfinished {
         Unfinished { stream, rest: *last }
     }
 
-    /// Sends what was missing and takes the answer, to the end of the connection.
+    /// Sends the last byte and reads until the connection closes.
     async fn finish(mut self) -> String {
         self.stream.write_all(&[self.rest]).await.unwrap();
         let mut answer = String::new();
@@ -74,7 +74,7 @@ impl Unfinished {
     }
 }
 
-/// Waits until nobody can connect any more.
+/// Waits until the server refuses new connections.
 async fn refused(address: &str) {
     let begun = Instant::now();
     while TcpStream::connect(address).await.is_ok() {

@@ -1,4 +1,4 @@
-//! The storage of a vault that doesn't run, opened by the test itself.
+//! Direct access to the storage of a stopped server.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use hyperion_vault_server::adapters::clock::SystemClock;
 
 use crate::vault::Vault;
 
-/// A node on the vault's data, ready. Shut it down before the vault goes on.
+/// Starts a Raft node on the server's data directory. Shut it down before restarting the server.
 pub(crate) async fn open_node(vault: &Vault) -> Node {
     let disk = Arc::new(DataDir::beside(&vault.data_dir().join("vault.redb")).unwrap());
     let node = Node::start(NodeConfig::new(1, [0; 40]), disk, Arc::new(SystemClock), Arc::new(|_| {}));

@@ -1,4 +1,4 @@
-//! The commands at a terminal, in scripts, and around other programs.
+//! CLI behavior on a terminal, in scripts and as a process wrapper.
 
 mod compose;
 mod credential;
@@ -32,7 +32,7 @@ use crate::vault::{ADMIN, NO_AUTHORITIES, Vault, expect};
 
 const VALUE: &str = "the value that nobody is to see";
 
-/// The program with this vault's address and the admin's token, in the vault's home.
+/// Builds a CLI command that runs in the server's directory, with its address and the admin token.
 pub(crate) fn command(vault: &Vault, words: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_hyperion-vault"));
     command
@@ -51,12 +51,12 @@ fn run(vault: &Vault, words: &[&str]) -> Output {
     command(vault, words).output().unwrap()
 }
 
-/// With this on its standard input.
+/// Runs the CLI with `input` on stdin.
 fn piped(vault: &Vault, words: &[&str], input: impl AsRef<[u8]>) -> Output {
     fed(&mut command(vault, words), input.as_ref())
 }
 
-/// A command with this on its standard input.
+/// Runs `command` with `input` on stdin.
 fn fed(command: &mut Command, input: &[u8]) -> Output {
     let mut child =
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
@@ -64,13 +64,13 @@ fn fed(command: &mut Command, input: &[u8]) -> Output {
     child.wait_with_output().unwrap()
 }
 
-/// As somebody would type the command. None of the words has a `'`.
+/// Formats a shell command line. Arguments must not contain `'`.
 fn line_of(words: &[&str]) -> String {
     let words: Vec<_> = words.iter().map(|word| format!("'{word}'")).collect();
     format!("{} {}", env!("CARGO_BIN_EXE_hyperion-vault"), words.join(" "))
 }
 
-/// On a terminal of its own, where somebody types each of these lines once its prompt is there; what the terminal shows.
+/// Runs the CLI on a pseudo-terminal, typing each line once its prompt appears. Returns the exit code and the output.
 fn typed(vault: &Vault, words: &[&str], answers: &[(&str, &str)]) -> (Option<i32>, String) {
     typed_line(vault, &line_of(words), answers)
 }
@@ -91,7 +91,7 @@ fn typed_line(vault: &Vault, line: &str, answers: &[(&str, &str)]) -> (Option<i3
     let mut shown = Vec::new();
     for (prompt, line) in answers {
         read_until(&mut screen, prompt, &mut shown);
-        // A prompt throws away what was typed before it turned the echo off.
+        // A password prompt discards input typed before it disables echo.
         #[expect(clippy::disallowed_methods, reason = "somebody who types takes a while")]
         std::thread::sleep(Duration::from_millis(200));
         let _ = keys.write_all(format!("{line}\n").as_bytes());
@@ -159,7 +159,7 @@ async fn on_a_terminal_a_value_is_shown_only_when_it_is_asked_for() {
         let (code, shown) = typed(&vault, words, &[]);
         assert!(code == Some(0) && shown.contains(VALUE), "{shown}");
     }
-    // A line's end behind the value came to be a part of it.
+    // Piped output has no trailing newline, which would become part of the value.
     for words in [["secret", "get", "a"].as_slice(), &["secret", "get", "a", "--field", "value"]] {
         assert_eq!(String::from_utf8(run(&vault, words).stdout).unwrap(), VALUE);
     }
@@ -183,7 +183,7 @@ async fn what_can_not_be_taken_back_is_asked_about() {
     expect_code(&run(&vault, &allows), 0, "created");
     expect_code(&run(&vault, &["role", "set", "shop"]), 2, "--allow");
     expect_code(&run(&vault, &["role", "show", "shop"]), 0, "read:shop/*");
-    // It deleted the role.
+    // Regression test: this path traversal used to delete the role.
     expect_code(&run(&vault, &["secret", "delete", "../roles/shop", "--yes"]), 1, "name must not contain");
     expect_code(&run(&vault, &["role", "show", "shop"]), 0, "read:shop/*");
     expect_code(&run(&vault, &["role", "set", "shop", "--nothing"]), 0, "changed");
@@ -192,7 +192,7 @@ async fn what_can_not_be_taken_back_is_asked_about() {
     expect_code(&run(&vault, &["token", "revoke", "t", "--yes"]), 0, "revoked");
 }
 
-/// No command ran on a fresh system, nor did `server --dev`.
+/// Minimal systems have no CA certificates, and plain HTTP must work without them.
 #[test]
 fn a_system_without_authorities_reaches_a_vault_without_tls() {
     let vault = Vault::start(&[]);
@@ -233,7 +233,7 @@ async fn a_token_is_kept_by_a_login_that_the_vault_takes_and_forgotten() {
     let mode = std::os::unix::fs::PermissionsExt::mode(&fs::metadata(&kept).unwrap().permissions());
     assert_eq!(mode & 0o777, 0o600);
     expect_code(&without(&["secret", "list"]).output().unwrap(), 0, "NAME");
-    // It went to 127.0.0.1:8200, whoever listened there.
+    // Without `VAULT_ADDR`, the saved address is used instead of the default.
     let mut no_address = without(&["secret", "list"]);
     expect_code(&no_address.env_remove("VAULT_ADDR").output().unwrap(), 0, "NAME");
     expect_code(&run(&vault, &["login", "--forget"]), 0, "forgotten");
@@ -252,7 +252,7 @@ async fn exit_codes_tell_a_script_why() {
     vault.kill();
     let begun = Instant::now();
     expect_code(&gone.output().unwrap(), 5, "no node could be asked");
-    // Nine seconds, for a mistyped address.
+    // An unreachable address must fail quickly.
     assert!(begun.elapsed() < Duration::from_secs(6), "{:?}", begun.elapsed());
 }
 
@@ -287,7 +287,7 @@ async fn json_is_what_the_api_answers() {
     assert_eq!((&rotated["version"], rotated.get("value")), (&json!(2), None));
 }
 
-/// Pages and completions are made from the commands, so that none is left out.
+/// Man pages and completions are generated from the command definitions.
 #[tokio::test]
 async fn manual_pages_and_completions_know_every_command() {
     let vault = Vault::start(&[]);

@@ -1,4 +1,4 @@
-//! What a scanner of TLS, sslyze, finds at the API's port.
+//! Scans the API's TLS configuration with sslyze.
 
 use std::fs;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -17,7 +17,7 @@ fn since_the_epoch() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap()
 }
 
-/// A vault with a certificate as an authority issues them, and the authority's beside it.
+/// Starts a server with a CA-issued certificate, and writes the CA certificate to `ca.crt`.
 fn vault(min_version: &str) -> Vault {
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -43,7 +43,7 @@ fn vault(min_version: &str) -> Vault {
     vault
 }
 
-/// Mozilla's recommendations for servers: only TLS 1.3, and with 1.2 for clients that are older.
+/// Checks Mozilla's "modern" (TLS 1.3 only) and "intermediate" (TLS 1.2 and later) profiles.
 #[test]
 fn a_scanner_finds_nothing_to_say() {
     for (min_version, recommendation) in [("1.3", "modern"), ("1.2", "intermediate")] {

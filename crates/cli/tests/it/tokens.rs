@@ -1,4 +1,4 @@
-//! Tokens and roles in use: expiry, revocation, addresses of their own, the first admin.
+//! Token expiry, revocation and address restrictions, role changes, and the bootstrap token.
 
 use std::time::{Duration, SystemTime};
 
@@ -32,7 +32,7 @@ async fn a_token_expires_at_the_moment_it_says_and_not_before() {
     let info = token_info(&vault, "brief").await;
     let time_ms = |field: &str| parse_rfc3339(info[field].as_str().unwrap()).unwrap().as_unix_ms();
     let expires_ms = time_ms("expires_at");
-    // Counted from when it was asked for, a moment before the cluster had it.
+    // The TTL starts when the request arrives, slightly before `created_at`.
     assert!((1_000..=2_000).contains(&(expires_ms - time_ms("created_at"))));
     let (mut before, mut after) = (0, 0);
     while after < 5 {
@@ -132,7 +132,7 @@ async fn a_role_in_use_stays_and_what_it_grants_changes_at_once() {
     vault.expect(Method::DELETE, "/v1/roles/ops", Value::Null, 204).await;
     vault.expect(Method::GET, "/v1/roles/ops", Value::Null, 404).await;
     vault.expect(Method::POST, "/v1/tokens", json!({"name": "t", "role": "ops"}), 400).await;
-    // A role of the same name, made later, is another: the old token doesn't come back with it.
+    // Recreating the role does not revive its old token.
     create_role(&vault, "ops", &[("*", "*")]).await;
     expect(create("app/two"), 401).await;
 }
@@ -173,7 +173,7 @@ async fn another_bootstrap_token_is_taken_only_while_no_admin_token_lives() {
     list_with(&vault, ADMIN, 200).await;
     assert!(vault.log().contains("VAULT_BOOTSTRAP_TOKEN was not taken"), "{}", vault.log());
 
-    // A live token that is no admin's doesn't hold the door.
+    // A valid non-admin token does not prevent bootstrapping.
     let reader = token_granted(&vault, "reader", &[("read", "*")]).await;
     revoke_token(&vault, "bootstrap-admin").await;
     restart_with(&mut vault, second);
@@ -181,7 +181,7 @@ async fn another_bootstrap_token_is_taken_only_while_no_admin_token_lives() {
     list_with(&vault, ADMIN, 401).await;
     list_with(&vault, &reader, 200).await;
 
-    // Neither value is taken a second time.
+    // Neither bootstrap token can be reused.
     expect(vault.request(Method::DELETE, "/v1/tokens/bootstrap-admin").bearer_auth(second), 204).await;
     for token in [second, ADMIN] {
         restart_with(&mut vault, token);

@@ -1,4 +1,4 @@
-//! Traces, as a collector gets them.
+//! OpenTelemetry trace export.
 
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -24,12 +24,12 @@ use crate::vault::{ADMIN, NO_AUTHORITIES, Vault};
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
 const CALLERS_STEP: &str = "b7ad6b7169203331";
 
-/// A collector that speaks OTLP over HTTP, and what it was told, as it came.
+/// A mock OTLP/HTTP collector that stores raw request bodies.
 #[derive(Clone, Default)]
 struct Collector(Arc<Mutex<Vec<Bytes>>>);
 
 impl Collector {
-    /// Answers with its address.
+    /// Starts the collector and returns its URL.
     async fn listen(&self) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = format!("http://{}", listener.local_addr().unwrap());
@@ -62,7 +62,7 @@ impl Collector {
         resources.flat_map(|resource| resource.scope_spans).flat_map(|scope| scope.spans).collect()
     }
 
-    /// The first span of this name, once it is here.
+    /// Waits for the first span called `name`.
     async fn span(&self, name: &str) -> Span {
         for _ in 0..400 {
             if let Some(span) = self.spans().into_iter().find(|span| span.name == name) {
@@ -109,7 +109,7 @@ async fn a_request_is_a_step_of_its_callers_trace_and_has_what_it_waited_for_bel
     let read = collector.span("ReadSecret").await;
     assert!(read.parent_span_id.is_empty() && read.trace_id != created.trace_id, "{read:?}");
 
-    // The last go when the vault stops.
+    // Remaining spans are flushed on shutdown.
     vault.request(Method::GET, "/v1/secrets/app/other").send().await.unwrap();
     assert_eq!(vault.terminate().code(), Some(0));
     assert_eq!(collector.spans().iter().filter(|span| span.name == "ReadSecret").count(), 2);
@@ -123,7 +123,7 @@ async fn a_request_is_a_step_of_its_callers_trace_and_has_what_it_waited_for_bel
 
 #[tokio::test]
 async fn a_collector_that_hangs_holds_up_nobody() {
-    // It takes connections and says nothing.
+    // Accepts connections but never responds.
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = format!("http://{}", listener.local_addr().unwrap());
     let mut vault = Vault::start(&[

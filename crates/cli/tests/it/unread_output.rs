@@ -1,4 +1,4 @@
-//! Who collects the vault's output and stops reading holds up nobody.
+//! A stalled log consumer must not block the server.
 
 use std::io::pipe;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use crate::vault::{ADMIN, Vault};
 
-/// How long a stop may take, with what it waits for its last lines.
+/// Maximum shutdown time, including the wait to flush the log.
 const STOP_WITHIN: Duration = Duration::from_secs(20);
 
 /// The value of a metric without labels.
@@ -20,7 +20,7 @@ async fn metric(http: &reqwest::Client, address: &str, name: &str) -> u64 {
     line.trim().parse().unwrap()
 }
 
-/// Once a pipe was full, every request hung on its line of the log, `/healthz` too, and so did a stop.
+/// Regression test: a full pipe used to block shutdown and every request, including `/healthz`.
 #[tokio::test]
 async fn a_vault_whose_output_nobody_reads_answers_and_stops_and_counts_what_it_left_out() {
     let mut vault = Vault::start(&[("VAULT_AUDIT_STDOUT", "true")]);
@@ -31,7 +31,7 @@ async fn a_vault_whose_output_nobody_reads_answers_and_stops_and_counts_what_it_
     let ((_unread_out, out), (_unread_err, err)) = (pipe().unwrap(), pipe().unwrap());
     let mut command = Command::from(vault.command());
     let mut process = command.stdout(out).stderr(err).kill_on_drop(true).spawn().unwrap();
-    // It has the other ends of its own.
+    // Close our copies of the pipes' write ends.
     drop(command);
 
     let http = &vault.http;

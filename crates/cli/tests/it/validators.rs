@@ -1,19 +1,19 @@
-//! Tools of others that judge what this project ships; `cargo xtask setup` installs them.
+//! Third-party validators, installed by `cargo xtask setup`.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// One of the tools.
+/// Returns a command for the installed validator `name`.
 pub(crate) fn validator(name: &str) -> Command {
     Command::new(root().join("target/tools/validators/bin").join(name))
 }
 
-/// The root of the project.
+/// Returns the workspace root.
 pub(crate) fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().unwrap()
 }
 
-/// Runs it, and whether it was content, with all that it said.
+/// Runs `command`, and returns whether it succeeded and its combined stdout and stderr.
 pub(crate) fn said(command: &mut Command) -> (bool, String) {
     let output = command.output().expect("the tools are not set up: run `cargo xtask setup`");
     let said = [output.stdout, output.stderr].concat();

@@ -1,4 +1,4 @@
-//! A vault as its users have it: the binary, in a process of its own, on a data directory of its own.
+//! Test harness that runs the server binary on a temporary data directory.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -15,16 +15,16 @@ use tokio::time::Instant;
 pub(crate) const ADMIN: &str = "hvt_the-bootstrap-token-of-the-tests";
 /// 32 bytes in base64.
 pub(crate) const MASTER_KEY: &str = "dGhpcyBpcyBhIDMyIGJ5dGUgbWFzdGVyIGtleSAhISE=";
-/// A small system has no authorities that vouch for others. Nothing that goes without TLS may need them.
+/// Simulates a system without CA certificates, which plain HTTP must not require.
 pub(crate) const NO_AUTHORITIES: (&str, &str) = ("SSL_CERT_DIR", "/nonexistent");
 
-/// How long a start may take on a busy machine.
+/// Generous enough for startup on a loaded machine.
 const START_WITHIN: Duration = Duration::from_secs(30);
 
-/// A data directory and the settings of a vault on it, whether it runs or not.
+/// A server's data directory and settings, and its process while it is running.
 pub(crate) struct Vault {
     dir: TempDir,
-    /// Words before the program's own: what starts it elsewhere than beside the test.
+    /// Command prefix that wraps the server, for example to enter a network namespace.
     launcher: Vec<String>,
     settings: BTreeMap<String, String>,
     running: Option<Running>,
@@ -37,7 +37,7 @@ struct Running {
 }
 
 impl Vault {
-    /// A vault with loopback allowed to read and no lockout, but for what `settings` say.
+    /// Starts a server. Unless `settings` override it, loopback may read and lockout is disabled.
     pub(crate) fn start(settings: &[(&str, &str)]) -> Vault {
         let mut vault = Vault::prepare(settings);
         vault.resume();
@@ -68,17 +68,17 @@ impl Vault {
         self
     }
 
-    /// Changes a setting; it counts from the next start.
+    /// Changes a setting for the next start.
     pub(crate) fn set(&mut self, name: &str, value: &str) {
         self.settings.insert(name.to_owned(), value.to_owned());
     }
 
-    /// Takes a setting away; it counts from the next start.
+    /// Removes a setting for the next start.
     pub(crate) fn unset(&mut self, name: &str) {
         self.settings.remove(name);
     }
 
-    /// Starts the process on the data that is there.
+    /// Starts the process on the existing data and waits until it is serving.
     pub(crate) fn resume(&mut self) {
         assert!(self.running.is_none(), "runs already");
         let child = self.command().spawn().unwrap();
@@ -94,7 +94,7 @@ impl Vault {
         self.running = Some(Running { child, address: self.settings["VAULT_API_LISTEN"].clone() });
     }
 
-    /// Starts the process and kills it so soon after, however far it has come.
+    /// Starts the process and kills it after the given delay, even during startup.
     pub(crate) fn resume_and_kill(&mut self, after: Duration) {
         assert!(self.running.is_none(), "runs already");
         let mut child = self.command().spawn().unwrap();
@@ -104,7 +104,7 @@ impl Vault {
         child.wait().unwrap();
     }
 
-    /// The process as [`Vault::resume`] starts it, its output into the files of this start.
+    /// Builds the server command, redirecting its output to freshly truncated log files.
     pub(crate) fn command(&self) -> Command {
         let own = [env!("CARGO_BIN_EXE_hyperion-vault").to_owned(), "server".to_owned()];
         let words: Vec<_> = self.launcher.iter().chain(&own).collect();
@@ -120,20 +120,20 @@ impl Vault {
         command
     }
 
-    /// `kill -9`.
+    /// Sends SIGKILL and waits for the process to exit.
     pub(crate) fn kill(&mut self) {
         let mut running = self.running.take().unwrap();
         running.child.kill().unwrap();
         running.child.wait().unwrap();
     }
 
-    /// SIGTERM, and how the process ended.
+    /// Sends SIGTERM and returns the exit status.
     pub(crate) fn terminate(&mut self) -> ExitStatus {
         self.ask_to_stop();
         self.ended()
     }
 
-    /// SIGTERM.
+    /// Sends SIGTERM without waiting.
     pub(crate) fn ask_to_stop(&self) {
         self.signal("TERM");
     }
@@ -147,7 +147,7 @@ impl Vault {
         }
     }
 
-    /// Waits until the process has ended, and how.
+    /// Waits for the process to exit.
     pub(crate) fn ended(&mut self) -> ExitStatus {
         self.running.take().unwrap().child.wait().unwrap()
     }
@@ -160,7 +160,7 @@ impl Vault {
         self.running.as_ref().unwrap().child.id()
     }
 
-    /// What there is of it on the disk: its data directory and what the latest start said.
+    /// Returns the directory that contains the data directory and the log files.
     pub(crate) fn home(&self) -> &Path {
         self.dir.path()
     }
@@ -169,7 +169,7 @@ impl Vault {
         self.dir.path().join("data")
     }
 
-    /// Standard error of the latest start.
+    /// Returns the file that captures stderr of the latest run.
     pub(crate) fn log_path(&self) -> PathBuf {
         self.dir.path().join("stderr.log")
     }
@@ -187,17 +187,17 @@ impl Vault {
         &self.running.as_ref().unwrap().address
     }
 
-    /// A request without a token.
+    /// Builds a request without a token.
     pub(crate) fn request(&self, method: Method, path: &str) -> RequestBuilder {
         self.http.request(method, format!("http://{}{path}", self.address()))
     }
 
-    /// A request with the admin token.
+    /// Builds a request with the admin token.
     pub(crate) fn admin(&self, method: Method, path: &str) -> RequestBuilder {
         self.request(method, path).bearer_auth(ADMIN)
     }
 
-    /// Sends JSON as the admin and expects this status; the answer's JSON, or null.
+    /// Sends `body` with the admin token and asserts the status. Returns the response JSON, or null if there is none.
     pub(crate) async fn expect(&self, method: Method, path: &str, body: Value, status: u16) -> Value {
         let mut request = self.admin(method, path);
         if !body.is_null() {
@@ -216,7 +216,7 @@ impl Drop for Vault {
     }
 }
 
-/// Sends the request and expects this status; the answer's JSON, or null.
+/// Sends the request and asserts the status. Returns the response JSON, or null if there is none.
 pub(crate) async fn expect(request: RequestBuilder, status: u16) -> Value {
     let response = request.send().await.unwrap();
     let (got, url) = (response.status(), response.url().clone());

@@ -1,4 +1,4 @@
-//! TLS certificates of clients.
+//! Settings for the TLS client certificate auth method.
 
 use minicbor::{Decode, Encode};
 
@@ -7,10 +7,10 @@ use crate::service_token::TokenText;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct CertificateRole {
-    /// An authority, or the very certificate, in PEM.
+    /// PEM-encoded CA certificate, or the client certificate itself.
     #[n(0)]
     pub certificate_pem: String,
-    /// Of each of these lists one must match, where it isn't empty; `*` is any letters.
+    /// This list and the next four each require one matching entry, unless empty. `*` is a wildcard.
     #[n(1)]
     pub common_names: Vec<String>,
     #[n(2)]

@@ -1,4 +1,4 @@
-//! JWT and OpenID Connect: an issuer that is trusted says who logs in.
+//! Settings for the JWT and OpenID Connect auth method, in which a trusted issuer identifies the client.
 
 use std::collections::BTreeMap;
 
@@ -8,16 +8,16 @@ use super::{AuthName, GuardedBytes, TokenSettings};
 use crate::name::RoleName;
 use crate::policy_name::PolicyNames;
 
-/// Where the keys are from that tokens are signed with.
+/// Source of the keys used to verify JWT signatures.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum JwtKeys {
-    /// In PEM.
+    /// PEM-encoded public keys.
     #[n(0)]
     Public(#[n(0)] Vec<String>),
-    /// A URL of JWKS.
+    /// A JWKS URL.
     #[n(1)]
     Jwks(#[n(0)] String),
-    /// The URL of an issuer that tells by OpenID Connect Discovery.
+    /// An issuer URL for OpenID Connect Discovery.
     #[n(2)]
     Discovery(#[n(0)] String),
 }
@@ -26,48 +26,48 @@ pub enum JwtKeys {
 pub struct JwtConfig {
     #[n(0)]
     pub keys: JwtKeys,
-    /// Signature algorithms that are taken.
+    /// Accepted signature algorithms.
     #[n(1)]
     pub algorithms: Vec<String>,
-    /// The authority of the URL's certificate, in PEM; absent: the system's.
+    /// PEM-encoded CA certificate used to verify the JWKS or discovery server. Defaults to the system roots.
     #[n(2)]
     pub ca_pem: Option<String>,
     #[n(3)]
     pub bound_issuer: Option<String>,
     #[n(4)]
     pub default_role: Option<AuthName>,
-    /// What the vault is to the issuer, where people sign in.
+    /// OAuth client ID used for interactive sign-in.
     #[n(5)]
     pub client_id: Option<String>,
     #[n(6)]
     pub client_secret: Option<GuardedBytes>,
 }
 
-/// Who may log in by what the token claims.
+/// A role that restricts login based on JWT claims.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct JwtRole {
-    /// People sign in by it with a browser, instead of machines with a token.
+    /// Whether the role is for browser sign-in rather than direct JWT login.
     #[n(0)]
     pub is_interactive: bool,
-    /// The claim that says who it is.
+    /// The claim that identifies the user.
     #[n(1)]
     pub user_claim: String,
     #[n(2)]
     pub bound_audiences: Vec<String>,
-    /// For each claim the values of which one must be there.
+    /// Required claims, each of which must match one of the listed values.
     #[n(3)]
     pub bound_claims: BTreeMap<String, Vec<String>>,
-    /// In these, `*` is any letters.
+    /// Whether `*` in `bound_claims` is a wildcard.
     #[n(4)]
     pub bound_claims_are_globs: bool,
-    /// Claims that become metadata of the token, and their names there.
+    /// Maps claim names to token metadata keys.
     #[n(5)]
     pub claim_mappings: BTreeMap<String, String>,
     #[n(6)]
     pub token: TokenSettings,
     #[n(7)]
     pub bound_subject: Option<String>,
-    /// The claim that says which [`Group`]s it is in.
+    /// The claim that lists the user's [`Group`]s.
     #[n(8)]
     pub groups_claim: Option<String>,
     #[n(9)]
@@ -77,19 +77,19 @@ pub struct JwtRole {
 }
 
 impl JwtRole {
-    /// Whether it says who may log in. One that doesn't would let everybody in whom the issuer knows.
+    /// Whether the role binds a subject, audience or claim. An unbound role would accept any JWT from the issuer.
     #[must_use]
     pub fn binds_something(&self) -> bool {
         self.bound_subject.is_some() || !self.bound_audiences.is_empty() || !self.bound_claims.is_empty()
     }
 }
 
-/// What the members of an issuer's group have besides.
+/// Additional permissions for members of an identity provider group.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Group {
     #[n(0)]
     pub policies: PolicyNames,
-    /// Roles of the vault's own API; at most `TOKEN_ROLES_MAX`.
+    /// Native API roles, at most `TOKEN_ROLES_MAX`.
     #[n(1)]
     pub roles: Vec<RoleName>,
 }

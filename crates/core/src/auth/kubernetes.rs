@@ -1,4 +1,4 @@
-//! Kubernetes: its API says whose a service account's token is.
+//! Settings for the Kubernetes auth method, which validates service account tokens with the API server.
 
 use minicbor::{Decode, Encode};
 
@@ -9,7 +9,7 @@ pub struct KubernetesConfig {
     /// URL of the API server.
     #[n(0)]
     pub host: String,
-    /// Neither the authority nor the token of the pod that the vault runs in is used.
+    /// Disables the fallback to the local pod's CA certificate and service account token.
     #[n(1)]
     pub no_local_ca: bool,
     #[n(2)]
@@ -21,10 +21,10 @@ pub struct KubernetesConfig {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct KubernetesRole {
-    /// `*`: any.
+    /// Allowed service account names. `*` allows all.
     #[n(0)]
     pub service_accounts: Vec<String>,
-    /// `*`: any.
+    /// Allowed namespaces. `*` allows all.
     #[n(1)]
     pub namespaces: Vec<String>,
     #[n(2)]

@@ -1,4 +1,4 @@
-//! Where a login method stands.
+//! Auth method mounts.
 
 use minicbor::{Decode, Encode};
 
@@ -12,7 +12,7 @@ pub enum AuthMethod {
     Token,
     #[n(1)]
     AppRole,
-    /// Also people who sign in by OpenID Connect.
+    /// Includes interactive OpenID Connect sign-in.
     #[n(2)]
     Jwt,
     #[n(3)]
@@ -23,11 +23,13 @@ pub enum AuthMethod {
     Certificate,
 }
 
-/// Ends the accessor of a method that was enabled as `oidc`. It is the same as `jwt`, but has to be shown as what was asked for:
-/// Terraform makes anew what it finds as another type. The rest of an accessor is random, and enough to tell one from another.
+/// Accessor suffix for mounts enabled with type `oidc`.
+///
+/// `oidc` is an alias of `jwt`, but the requested type must be reported back or Terraform recreates the mount. The
+/// remaining random bytes are enough to keep accessors unique.
 const OIDC_MARK: [u8; 4] = *b"oidc";
 
-/// A login method that somebody enabled.
+/// An enabled auth method.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct AuthMount {
     #[n(0)]
@@ -36,7 +38,7 @@ pub struct AuthMount {
     pub accessor: Accessor,
     #[n(2)]
     pub description: TokenText,
-    /// The life of a token whose role names none; absent: the vault's own.
+    /// Token TTL for roles that don't set one. `None` uses the server default.
     #[n(3)]
     pub default_ttl: Option<Seconds>,
     #[n(4)]
@@ -44,7 +46,7 @@ pub struct AuthMount {
 }
 
 impl AuthMount {
-    /// The same, enabled as `oidc`.
+    /// Marks the mount as enabled with type `oidc`.
     #[must_use]
     pub fn as_oidc(self) -> AuthMount {
         let mut accessor = *self.accessor.as_bytes();
@@ -64,7 +66,7 @@ impl AuthMount {
 mod tests {
     use super::*;
 
-    /// `bao auth list` showed it as `jwt`.
+    /// Regression test: `bao auth list` reported OIDC mounts as `jwt`.
     #[test]
     fn a_method_that_was_enabled_as_oidc_is_known_as_that() {
         let mount = |method| AuthMount {

@@ -1,4 +1,4 @@
-//! What holds for all secrets of the mount `secret/`, beside what each of them says for itself.
+//! Mount-wide settings for `secret/`, which are combined with each secret's own settings.
 
 use minicbor::{Decode, Encode};
 
@@ -8,16 +8,16 @@ use crate::time::Seconds;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct SecretsMount {
-    /// Past versions that are kept of a manual secret; of this and the secret's own number the larger one counts.
+    /// Past versions to retain per manual secret. If the secret also sets a limit, the larger one applies.
     #[n(0)]
     pub versions_max: Option<VersionsMax>,
-    /// New material is taken only from a caller who says which version it follows. The proposer sees to that.
+    /// Whether writes must specify the expected current version. Enforced by the proposer.
     #[n(1)]
     pub requires_check_and_set: bool,
-    /// Each version of a manual secret is deleted this long after it was made, or earlier if the secret says so.
+    /// Time after which each version of a manual secret is deleted. A secret can set a shorter time.
     #[n(2)]
     pub delete_after: Option<Seconds>,
-    /// Lives of leases: shown as they were set. Secrets have none.
+    /// The lease TTLs are stored and reported but have no effect, because secrets have no leases.
     #[n(3)]
     pub default_ttl: Option<Seconds>,
     #[n(4)]

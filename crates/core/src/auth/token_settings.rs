@@ -1,4 +1,4 @@
-//! What tokens a role gives: the same for every method.
+//! Token settings shared by the roles of all auth methods.
 
 use minicbor::{Decode, Encode};
 
@@ -11,7 +11,7 @@ use crate::time::Seconds;
 pub struct TokenSettings {
     #[n(0)]
     pub policies: PolicyNames,
-    /// Roles of the vault's own API; at most `TOKEN_ROLES_MAX`.
+    /// Native API roles, at most `TOKEN_ROLES_MAX`.
     #[n(1)]
     pub roles: Vec<RoleName>,
     #[n(2)]
@@ -26,10 +26,10 @@ pub struct TokenSettings {
     pub period: Option<Seconds>,
     #[n(7)]
     pub uses_max: Option<u64>,
-    /// As [`Token::allowed_ips`](crate::token::Token::allowed_ips).
+    /// See [`Token::allowed_ips`](crate::token::Token::allowed_ips).
     #[n(8)]
     pub allowed_ips: Option<Vec<String>>,
-    /// As it was sent, and is shown; every token is a service token.
+    /// Stored and reported as submitted. Issued tokens are always service tokens.
     #[n(9)]
     pub token_type: Option<TokenText>,
 }

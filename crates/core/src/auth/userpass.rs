@@ -1,4 +1,4 @@
-//! Username and password.
+//! Settings for the username and password auth method.
 
 use minicbor::{Decode, Encode};
 
@@ -6,7 +6,7 @@ use super::{GuardedBytes, TokenSettings};
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct User {
-    /// With its salt and parameters. It is made outside of the log, once.
+    /// Includes the salt and parameters. Computed once, before the command is proposed.
     #[n(0)]
     pub password_hash: GuardedBytes,
     #[n(1)]

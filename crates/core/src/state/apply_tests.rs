@@ -1,4 +1,4 @@
-//! Changes that are made once however often they stand in the log.
+//! Tests that duplicate log entries are applied only once.
 
 #![allow(clippy::unwrap_used)]
 
@@ -60,7 +60,7 @@ fn a_repeated_change_is_refused_and_changes_nothing() {
     assert_eq!(rows, before);
 }
 
-/// A retry is stamped anew, perhaps by another leader.
+/// A retry gets a new timestamp, possibly from a different leader.
 #[test]
 fn a_repetition_moves_the_clock_and_nothing_else() {
     let mut rows = at_level(ORIGINS_SINCE);
@@ -88,7 +88,7 @@ fn without_an_origin_a_command_is_applied_as_often_as_it_stands_in_the_log() {
     assert_eq!(apply(&once, &mut rows), Ok(Refusal::RoleExists.outcome()));
 }
 
-/// A member that knows no origins makes exactly these rows.
+/// The rows must match those written by nodes that predate origins.
 #[test]
 fn below_the_level_of_origins_they_say_nothing_and_leave_no_row() {
     let (mut with, mut without) = (at_level(FIRST_FEATURE_LEVEL), at_level(FIRST_FEATURE_LEVEL));
@@ -112,7 +112,7 @@ fn the_raise_itself_may_be_repeated() {
     assert_eq!(meta::feature_level(&rows), Ok(2));
 }
 
-/// Commands, and for each the places in the log where it stands again.
+/// Generates a shuffled log in which each command appears one to three times.
 fn any_log() -> impl Strategy<Value = Vec<(u64, Command)>> {
     let command = (0..4_u8, any::<bool>()).prop_map(|(n, made)| if made { create(n) } else { delete(n) });
     let commands = prop::collection::vec((command, 0..3_usize), 1..40);
@@ -124,7 +124,7 @@ fn any_log() -> impl Strategy<Value = Vec<(u64, Command)>> {
 }
 
 proptest! {
-    /// Each change is made where it first stands in the log: the later ones are as if they weren't there.
+    /// Only the first occurrence of a command takes effect.
     #[test]
     fn repetitions_leave_the_rows_as_if_there_were_none(log in any_log()) {
         let (mut rows, mut without) = (at_level(ORIGINS_SINCE), at_level(ORIGINS_SINCE));

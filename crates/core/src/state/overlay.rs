@@ -1,5 +1,4 @@
-//! Changes laid over rows that stay as they are, so that what a command would do can be known before it is
-//! proposed.
+//! A write overlay on read-only rows, used to preview a command before proposing it.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -7,13 +6,13 @@ use std::ops::Bound;
 use super::rows::{RawRow, Rows, RowsMut, StorageFault};
 use super::table::after;
 
-/// A key and the value that it has now; none where the row was removed.
+/// A key and its new value, or `None` if the row was removed.
 pub type ChangedRow = (Vec<u8>, Option<Vec<u8>>);
 
-/// Rows as they would be: the changes of one preview over a view of the state.
+/// Buffers changes on top of a read-only view of the state.
 pub struct Overlay<'a> {
     base: &'a dyn Rows,
-    /// Absent value: removed.
+    /// `None` marks a removed row.
     changes: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
 }
 
@@ -23,7 +22,7 @@ impl<'a> Overlay<'a> {
         Overlay { base, changes: BTreeMap::new() }
     }
 
-    /// What was changed: each key once, with its value or, where the row was removed, none.
+    /// Returns each changed key once, with its final value or `None` if it was removed.
     pub fn into_changes(self) -> impl Iterator<Item = ChangedRow> {
         self.changes.into_iter()
     }
@@ -47,10 +46,8 @@ impl Rows for Overlay<'_> {
     }
 }
 
-/// [`Rows::scan`] of rows over which changes lie: `changed` gives those of a range, in order.
-///
-/// # Errors
-/// Those of `base`.
+/// Implements [`Rows::scan`] for `base` with changes applied. `changed` must return the changes within a range in key
+/// order.
 pub fn scan_changed(
     base: &dyn Rows,
     changed: impl Fn(&[u8], Option<&[u8]>) -> Vec<ChangedRow>,
@@ -59,7 +56,7 @@ pub fn scan_changed(
     limit: usize,
 ) -> Result<Vec<RawRow>, StorageFault> {
     let (mut start, mut rows, mut page_rows) = (from.to_vec(), Vec::new(), limit);
-    // Page by page: how many of the rows beneath were removed, only they show.
+    // Scan in pages, since the number of removed base rows isn't known in advance.
     while rows.len() < limit && to.is_none_or(|to| start.as_slice() < to) {
         let page = base.scan(&start, to, page_rows)?;
         let next = page.last().filter(|_| page.len() == page_rows).map(|(last, _)| after(last.clone()));
@@ -68,17 +65,17 @@ pub fn scan_changed(
             Some(next) => start = next,
             None => break,
         }
-        // Where many were removed, few looks pass over them.
+        // Grow the page size to skip long runs of removed rows in fewer scans.
         page_rows = page_rows.max(page_rows.saturating_mul(4).min(PAGE_ROWS_MAX));
     }
     rows.truncate(limit);
     Ok(rows)
 }
 
-/// Rows of a page beyond what was asked for.
+/// Cap on page size growth. A larger requested limit is used as is.
 const PAGE_ROWS_MAX: usize = 256;
 
-/// Adds the rows of `page` as they are with the changes of the same range. Both are in order.
+/// Merges `page` with the changes for the same range and appends the result to `rows`. Both inputs must be sorted.
 fn merge(page: Vec<RawRow>, changed: Vec<ChangedRow>, rows: &mut Vec<RawRow>) {
     let mut changed = changed.into_iter().peekable();
     for (key, value) in page {
@@ -105,7 +102,7 @@ impl RowsMut for Overlay<'_> {
     }
 }
 
-/// Rows over which nothing lies: a plain map, for tests and as the model that storage is held against.
+/// In-memory rows, used in tests and as the reference model for storage.
 impl Rows for BTreeMap<Vec<u8>, Vec<u8>> {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFault> {
         Ok(BTreeMap::get(self, key).cloned())

@@ -1,11 +1,10 @@
-//! The two banks that the replicated content can stand in. One is in use; beside it, in the other, a restore stages
-//! what is to take its place, and naming that one as the bank in use is all that the switch takes.
+//! Two storage slots for replicated data. A restore stages its data in the inactive slot and then switches slots with a
+//! single write.
 //!
-//! What makes up the content (secrets, versions, roles, tokens, their indexes and counts) stands in a bank; what makes
-//! up the cluster (its identity, its clock, its integrity key, the exactly-once window) stands in none. The key of a
-//! row that stands in a bank has [`OTHER_SLOT`] in its first byte: in the rows as they are stored, for the second bank;
-//! in the rows as everybody else sees them, for the bank that is not in use. So whoever reads and changes rows needs
-//! to know nothing of banks, and reaches the other one with [`OtherSlot`].
+//! Secrets, versions, roles, tokens and their indexes and counts belong to a slot. Cluster state (ID, clock, integrity
+//! key and deduplication window) does not. In physical keys, the [`OTHER_SLOT`] bit of the first byte selects the
+//! second slot. In logical keys, it selects the inactive slot. Code that uses logical keys can therefore ignore slots,
+//! or use [`OtherSlot`] to read the inactive one.
 
 use std::borrow::Cow;
 
@@ -14,14 +13,13 @@ use minicbor::{Decode, Encode};
 use super::rows::{RawRow, Rows, RowsMut, StateFault, StorageFault};
 use super::table::{is_banked, meta};
 
-/// The bit of a key's first byte that no tag has.
+/// The slot bit in the first byte of a key. No table tag uses this bit.
 pub(super) const OTHER_SLOT: u8 = 0x80;
 
-/// One of the two banks.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Slot {
-    /// The one that every cluster begins with.
+    /// The active slot of a new cluster.
     #[default]
     #[n(0)]
     First,
@@ -30,10 +28,7 @@ pub enum Slot {
 }
 
 impl Slot {
-    /// The bank in use, from the rows as they are stored.
-    ///
-    /// # Errors
-    /// [`StateFault`].
+    /// Reads the active slot from the physical rows.
     pub fn in_use(stored: &dyn Rows) -> Result<Slot, StateFault> {
         meta::bank(stored)
     }
@@ -46,7 +41,7 @@ impl Slot {
         }
     }
 
-    /// The key under which a row is stored while this bank is in use. Its own inverse.
+    /// Maps a logical key to its physical key while this slot is active. The mapping is its own inverse.
     #[must_use]
     pub fn stored_key<'k>(self, key: &'k [u8]) -> Cow<'k, [u8]> {
         match key.first() {
@@ -55,8 +50,8 @@ impl Slot {
         }
     }
 
-    /// The end of a range that begins at `from`: it may be the first key of the next table, which need not stand in a
-    /// bank itself.
+    /// Maps the end of a range. `from` decides the mapping, because `to` may be the first key of a table that has no
+    /// slot.
     #[must_use]
     pub fn stored_end<'k>(self, from: &[u8], to: &'k [u8]) -> Cow<'k, [u8]> {
         match to.first() {
@@ -65,7 +60,7 @@ impl Slot {
         }
     }
 
-    /// Rows that were found in storage, as they are seen while this bank is in use.
+    /// Converts physical keys to logical keys while this slot is active.
     #[must_use]
     pub fn seen(self, mut rows: Vec<RawRow>) -> Vec<RawRow> {
         if self == Slot::Second {
@@ -85,20 +80,20 @@ fn swapped(first: u8, key: &[u8]) -> Cow<'_, [u8]> {
     Cow::Owned(swapped)
 }
 
-/// Rows that can be changed, as they are seen while a bank is in use.
+/// A writable view that maps keys into a slot.
 pub(super) struct InSlot<'a> {
     rows: &'a mut dyn RowsMut,
     bank: Slot,
 }
 
 impl<'a> InSlot<'a> {
-    /// The rows as commands see them, given the rows as they are stored.
+    /// Returns the logical view of the physical rows, as used by commands.
     pub(super) fn in_use(stored: &'a mut dyn RowsMut) -> Result<InSlot<'a>, StateFault> {
         let bank = Slot::in_use(stored)?;
         Ok(InSlot { rows: stored, bank })
     }
 
-    /// The rows as they would be seen if the bank that is not in use were, given the rows as commands see them.
+    /// Returns a view of the inactive slot, given the logical view.
     pub(super) fn other(seen: &'a mut dyn RowsMut) -> InSlot<'a> {
         InSlot { rows: seen, bank: Slot::Second }
     }
@@ -125,7 +120,7 @@ impl RowsMut for InSlot<'_> {
     }
 }
 
-/// The content of the bank that is not in use, to read it.
+/// A read-only view of the inactive slot.
 pub(super) struct OtherSlot<'a>(pub(super) &'a dyn Rows);
 
 impl Rows for OtherSlot<'_> {
@@ -159,7 +154,7 @@ mod tests {
         roles::all(rows).unwrap().into_iter().map(|role| role.name.to_string()).collect()
     }
 
-    /// A table's end is the first key of the next one, and after the last table of a bank comes one of none.
+    /// A table scan ends at the first key of the next table, which may not belong to a slot.
     #[test]
     fn each_bank_shows_its_own_rows_and_no_others() {
         for bank in [Slot::First, Slot::Second] {

@@ -1,22 +1,22 @@
-//! Where a database listens.
+//! Database host addresses.
 
 use std::fmt;
 use std::net::Ipv6Addr;
 
 use crate::limits::HOST_NAME_BYTES_MAX;
 
-/// PostgreSQL's registered port (IANA), for an entry that names none.
+/// PostgreSQL's IANA-registered port.
 const PORT_DEFAULT: u16 = 5432;
 
 /// A host name or IP address, and a port.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DatabaseHost {
-    /// An IPv6 address has no brackets here.
+    /// IPv6 addresses are stored without brackets.
     host: String,
     port: u16,
 }
 
-/// Why a text names no host. The text itself is not repeated.
+/// An invalid host. Messages never include the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum HostError {
     #[error("must be host:port, with an IPv6 address in brackets")]
@@ -28,11 +28,8 @@ pub enum HostError {
 }
 
 impl DatabaseHost {
-    /// Reads `host:port`, `[ipv6]:port`, or either without its port, which then is 5432. Names are taken in lower
-    /// case: in DNS the case doesn't matter (RFC 4343).
-    ///
-    /// # Errors
-    /// [`HostError`] says which part is wrong.
+    /// Parses `host:port` or `[ipv6]:port`. The port is optional and defaults to 5432. Names are lowercased because DNS
+    /// is case-insensitive (RFC 4343).
     pub fn parse(text: &str) -> Result<DatabaseHost, HostError> {
         let (host, port) = if let Some(bracketed) = text.strip_prefix('[') {
             let (address, rest) = bracketed.split_once(']').ok_or(HostError::Malformed)?;
@@ -44,7 +41,7 @@ impl DatabaseHost {
         Ok(DatabaseHost { host, port: parse_port(port)? })
     }
 
-    /// The name or the address, as it is resolved and as a certificate names it.
+    /// Returns the name or IP address used for resolution and certificate verification.
     #[must_use]
     pub fn host(&self) -> &str {
         &self.host
@@ -62,7 +59,7 @@ fn parse_name(name: &str) -> Result<String, HostError> {
     if fits && name.bytes().all(allowed) { Ok(name.to_ascii_lowercase()) } else { Err(HostError::Name) }
 }
 
-/// What follows the host: nothing, or a colon and digits; `u16::from_str` would also take `+5432`.
+/// Parses an optional `:port` suffix. Checks the digits explicitly because `u16::from_str` accepts `+5432`.
 fn parse_port(rest: &str) -> Result<u16, HostError> {
     match rest.strip_prefix(':') {
         None if rest.is_empty() => Ok(PORT_DEFAULT),
@@ -73,7 +70,7 @@ fn parse_port(rest: &str) -> Result<u16, HostError> {
     }
 }
 
-/// As [`DatabaseHost::parse`] reads it.
+/// Uses the format accepted by [`DatabaseHost::parse`].
 impl fmt::Display for DatabaseHost {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.host.contains(':') {
@@ -84,7 +81,7 @@ impl fmt::Display for DatabaseHost {
     }
 }
 
-/// As text, which `Display` writes.
+/// Encodes the host as its `Display` string.
 impl<C> minicbor::Encode<C> for DatabaseHost {
     fn encode<W: minicbor::encode::Write>(
         &self,

@@ -2,17 +2,17 @@
 
 use crate::limits::DATABASE_IDENTIFIER_BYTES_MAX;
 
-/// The name of a database or a role: 1 to 63 bytes of UTF-8 without control characters. What is special in SQL
-/// is allowed, and quoted by who writes the statement.
+/// A database or role name: 1 to 63 bytes of UTF-8 without control characters. SQL metacharacters are allowed, so the
+/// name must be quoted in statements.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct DatabaseIdentifier(String);
 
-/// Why a text is no identifier. The text itself is not repeated.
+/// An invalid identifier. Messages never include the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum IdentifierError {
     #[error("must not be empty")]
     Empty,
-    /// PostgreSQL would cut it off without an error, and name another role.
+    /// PostgreSQL silently truncates longer names, which could select a different role.
     #[error("must be at most {DATABASE_IDENTIFIER_BYTES_MAX} bytes")]
     TooLong,
     #[error("must not contain control characters")]
@@ -20,17 +20,12 @@ pub enum IdentifierError {
 }
 
 impl DatabaseIdentifier {
-    /// # Errors
-    /// [`IdentifierError`] says which rule the text breaks.
     pub fn parse(text: &str) -> Result<DatabaseIdentifier, IdentifierError> {
         DatabaseIdentifier::check(text)?;
         Ok(DatabaseIdentifier(text.to_owned()))
     }
 
-    /// What [`DatabaseIdentifier::parse`] checks, without a copy: for a name that is part of a secret.
-    ///
-    /// # Errors
-    /// [`IdentifierError`] says which rule the text breaks.
+    /// Validates like [`DatabaseIdentifier::parse`] without copying, for names that are part of a secret value.
     pub fn check(text: &str) -> Result<(), IdentifierError> {
         if text.is_empty() {
             Err(IdentifierError::Empty)

@@ -11,7 +11,7 @@ fn strings(texts: &[&str]) -> Vec<String> {
     texts.iter().map(ToString::to_string).collect()
 }
 
-/// The smallest description.
+/// Returns a target with only the required fields.
 fn minimal() -> TargetText<'static> {
     static HOSTS: LazyLock<Vec<String>> = LazyLock::new(|| strings(&["db-1:5432"]));
     TargetText { kind: "postgres", hosts: &HOSTS, ..TargetText::default() }
@@ -163,7 +163,7 @@ fn a_message_names_the_field_and_repeats_nothing() {
     );
 }
 
-/// A target with every field, and its bytes: written once, read for ever.
+/// Pins the stored encoding of every field, which future versions must still decode.
 #[test]
 fn a_stored_target_is_these_bytes() {
     let hosts = strings(&["db-1:5432", "[::1]:6000"]);

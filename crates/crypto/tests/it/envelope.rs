@@ -1,4 +1,4 @@
-//! A sealed version opens where it was sealed for, as it was sealed, or not at all.
+//! Tests that sealed versions decrypt only when unmodified and given the right key and associated data.
 
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::secret::{SealedVersion, SecretId, VersionNumber};
@@ -10,7 +10,7 @@ use crate::vectors::Vectors;
 const KEY: [u8; 32] = [7; 32];
 const NONCE: [u8; 24] = [9; 24];
 
-/// A place that a version can be sealed for.
+/// Owned counterpart of `AssociatedData`.
 #[derive(Debug, Clone, PartialEq)]
 struct Place {
     id: SecretId,
@@ -137,7 +137,7 @@ fn another_format_is_refused_by_name() {
 }
 
 fn places() -> impl Strategy<Value = Place> {
-    // Few of each, so that two places often differ in one thing alone.
+    // Keep the ranges small so that two bindings often differ in only one field.
     (0u8..3, "[ab]{1,3}(/[ab]{1,2})?", 1u64..4)
         .prop_map(|(id, name, version)| Place::new([id; 16], &name, version))
 }

@@ -1,4 +1,4 @@
-//! What holds secrets can't be printed, copied or left in memory, and says nothing when it is compared.
+//! Tests that secret types cannot be printed or cloned, are zeroized on drop and compare correctly.
 
 use std::fmt::{Debug, Display};
 use std::fs::File;
@@ -47,8 +47,8 @@ const _: fn() = || {
     wiped_on_drop::<Plaintext>();
 };
 
-/// Whether these bytes are in the memory of this process, but for the stack around the caller. They are given as their
-/// complement, so that they aren't found where they are asked for.
+/// Scans the process's writable memory for a key, excluding the caller's stack. The key is passed as its bitwise
+/// complement so that the search pattern itself does not match.
 fn is_in_memory(complement: &[u8; 32]) -> bool {
     const STACK_BYTES: u64 = 256 * 1024;
     let mut piece = [0; 8192];

@@ -1,4 +1,4 @@
-//! The MACs of what grants something.
+//! Tests for role and token MACs.
 
 use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_crypto::{DataKey, EncryptionContext, IntegrityKey};
@@ -11,8 +11,8 @@ fn key(first: u8) -> IntegrityKey {
     }))
 }
 
-/// Computed with Python's `hmac` and `hashlib`: HKDF-SHA256 without salt over the bytes 0 to 31 with the label
-/// `hyperion-vault integrity key: grants, v1`, and HMAC-SHA256 under what comes of it.
+/// The expected value was computed with Python's `hmac` and `hashlib`. The HMAC-SHA256 key is unsalted HKDF-SHA256 of
+/// the bytes 0 to 31, with the label `hyperion-vault integrity key: grants, v1`.
 #[test]
 fn the_mac_is_hmac_sha256_under_a_derived_key() {
     let mac = key(0).mac(b"what a row grants");

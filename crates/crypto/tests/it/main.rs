@@ -1,4 +1,4 @@
-//! What the cipher path promises.
+//! Integration tests for the crypto crate.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 

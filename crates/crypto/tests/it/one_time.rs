@@ -1,4 +1,4 @@
-//! What a code was given for opens with it, and with nothing else.
+//! Tests for one-time value encryption.
 
 use hyperion_vault_crypto::{OneTimeCode, OpenError, Plaintext};
 

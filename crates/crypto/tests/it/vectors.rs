@@ -1,4 +1,4 @@
-//! Reads `tests/vectors/*.txt`: lines of `name = value`, and comments behind `#`.
+//! Parses `tests/vectors/*.txt`, which contain `name = value` lines and `#` comments.
 
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::secret::VersionNumber;

@@ -1,4 +1,4 @@
-//! A wrapped data key unwraps under its master key, for its context, unaltered, or not at all.
+//! Tests that data keys unwrap only when unmodified and given the right master key and context.
 
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::secret::VersionNumber;

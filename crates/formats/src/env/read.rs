@@ -1,4 +1,4 @@
-//! From a `.env` to entries.
+//! The `.env` parser.
 
 use crate::entries::{Entries, Entry, Remark};
 use crate::read_error::{ReadError, ReadErrorCause};
@@ -22,14 +22,14 @@ pub(crate) fn read(text: &str) -> Result<Entries, ReadError> {
 
 struct Reader<'a> {
     rest: &'a str,
-    /// Of what `rest` begins with.
+    /// Line number at the start of `rest`.
     line: usize,
 }
 
 type Value = (GrowingText, Vec<Remark>);
 
 impl<'a> Reader<'a> {
-    /// Passes over empty lines and comments. Whether there is more.
+    /// Skips blank lines and comments. Returns `false` at the end of the input.
     fn find_assignment(&mut self) -> bool {
         while !self.rest.is_empty() {
             let line = self.rest.lines().next().unwrap_or_default().trim_start();
@@ -48,7 +48,7 @@ impl<'a> Reader<'a> {
         line
     }
 
-    /// With what stands between it and the value.
+    /// Consumes a key and the separator that follows it.
     fn take_key(&mut self) -> Result<&'a str, ReadErrorCause> {
         let line = self.rest.lines().next().unwrap_or_default();
         let (key, rest) = line.split_at(line.find(['=', ':']).ok_or(ReadErrorCause::NoAssignment)?);
@@ -102,7 +102,7 @@ impl<'a> Reader<'a> {
         (text, remarks)
     }
 
-    /// Nothing where the quote isn't closed.
+    /// Returns `None` if the closing quote is missing.
     fn take_single_quoted(&mut self) -> Option<Value> {
         let mut text = GrowingText::default();
         loop {
@@ -119,7 +119,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Nothing where the quote isn't closed.
+    /// Returns `None` if the closing quote is missing.
     fn take_double_quoted(&mut self) -> Option<Value> {
         let (mut text, mut remarks) = (GrowingText::default(), Vec::new());
         loop {
@@ -155,13 +155,13 @@ fn is_blank_or_empty(text: &str) -> bool {
     text.is_empty() || text.starts_with(BLANKS)
 }
 
-/// Looks no further than the blanks: it is asked at each quote of a line.
+/// Scans only leading whitespace, because this may be called for every quote in a line.
 fn is_end_of_line(text: &str) -> bool {
     let behind = text.trim_start_matches(BLANKS);
     behind.is_empty() || behind.starts_with('\n')
 }
 
-/// `$NAME`, `${…}` or `$(…)`.
+/// Detects `$NAME`, `${…}` and `$(…)`.
 fn has_variable(text: &str) -> bool {
     let is_name =
         |rest: &str| rest.starts_with(|first: char| first.is_ascii_alphabetic() || "_{(".contains(first));

@@ -1,17 +1,16 @@
-//! From entries to a `.env`.
+//! The `.env` writer.
 
 use crate::entries::Entries;
 use crate::text::GrowingText;
 use crate::write::{Misread, Program, WriteError, Written, check_variable};
 
-/// How a value is written.
+/// The quoting style for a value.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Quoting {
-    /// As it is.
     None,
-    /// Literal to all, but for what Python's dotenv replaces there too.
+    /// Literal in all parsers, except that Python's dotenv processes `${…}` and `\\`.
     Single,
-    /// With the escapes of a shell, of which others know fewer.
+    /// Uses shell escapes, which other parsers only partly support.
     Double,
 }
 
@@ -54,7 +53,7 @@ impl Quoting {
                 out.push('"');
                 for character in text.chars() {
                     match character {
-                        // Raw, it would be lost with the next change of line ends.
+                        // A raw carriage return would not survive line-ending conversion.
                         '\r' => out.push_str("\\r"),
                         '"' | '\\' | '$' | '`' => {
                             out.push('\\');
@@ -70,13 +69,13 @@ impl Quoting {
 
     fn misread_by(self, text: &str) -> impl Iterator<Item = Program> {
         let is_double = self == Quoting::Double;
-        // systemd drops a variable with any control character but these.
+        // systemd drops variables that contain control characters other than tab and newline.
         let has_control =
             text.chars().any(|character| character.is_control() && !matches!(character, '\t' | '\n'));
         let by_python = match self {
             Quoting::None => false,
             Quoting::Single => text.contains("${") || text.contains("\\\\"),
-            // Behind a last backslash it doesn't see the closing quote.
+            // Python's dotenv misses the closing quote after a trailing backslash.
             Quoting::Double => text.contains(['$', '`']) || text.ends_with('\\'),
         };
         let misread = [

@@ -1,4 +1,4 @@
-//! Bitwarden: the unencrypted exports of a person's vault or an organization's.
+//! Imports unencrypted Bitwarden exports, both personal and organizational.
 
 use std::collections::HashMap;
 
@@ -10,7 +10,7 @@ use crate::json;
 use crate::read_error::{ReadError, ReadErrorCause};
 use crate::tree::Tree;
 
-/// The type of a field that shows another one.
+/// Field type of a link to another field.
 const LINKED: &str = "3";
 
 pub(super) fn read(text: &str) -> Result<Import, ReadError> {
@@ -60,7 +60,7 @@ fn read_item(item: &Tree, path: String, collector: &mut Collector) -> Result<(),
             collector.leave_out(&path, Some("passkey"), Reason::Passkey);
         }
     }
-    // Cards, identities, SSH keys and what else has a part of its own.
+    // Cards, identities, SSH keys and other item types store their fields in a nested object.
     if let Tree::Map(members) = item {
         for (_, _, part) in members.iter().filter(|(name, _, _)| !matches!(*name, "login" | "secureNote")) {
             let Tree::Map(part) = part else { continue };
@@ -93,7 +93,7 @@ fn read_csv(text: &str, collector: &mut Collector) -> Result<(), ReadError> {
         {
             fields.add(name, row.get(column))?;
         }
-        // Several are divided by commas.
+        // Multiple URLs are comma-separated.
         for url in row.get("login_uri").split(',') {
             fields.add("url", url)?;
         }
@@ -101,7 +101,7 @@ fn read_csv(text: &str, collector: &mut Collector) -> Result<(), ReadError> {
         for (name, value) in custom_fields(row.get("fields")) {
             fields.add(name, &value)?;
         }
-        // An organization's item may be in several collections too.
+        // An item may belong to several collections. Use the first.
         let collection = row.get("collections").split(',').next().unwrap_or_default();
         let folder = if row.get("folder").is_empty() { collection } else { row.get("folder") };
         let path = collector.claim(path(folder, row.get("name")));
@@ -110,7 +110,7 @@ fn read_csv(text: &str, collector: &mut Collector) -> Result<(), ReadError> {
     Ok(())
 }
 
-/// `name: value` on a line each; a line without belongs to the value before.
+/// Parses `name: value` lines. A line without a separator continues the previous value.
 fn custom_fields(cell: &str) -> Vec<(&str, String)> {
     let mut fields: Vec<(&str, String)> = Vec::new();
     for line in cell.lines() {

@@ -1,4 +1,4 @@
-//! Where the secrets of an export come together.
+//! Accumulates imported secrets and skipped items.
 
 use super::unique::UniqueNames;
 use super::{Import, ImportedSecret, LeftOut, Reason};
@@ -11,12 +11,12 @@ pub(super) struct Collector {
 }
 
 impl Collector {
-    /// The path that a secret gets: two that are called the same are told apart by a number.
+    /// Reserves a unique path, adding a numeric suffix if needed.
     pub(super) fn claim(&mut self, path: String) -> String {
         self.paths.claim(path)
     }
 
-    /// `path` is claimed.
+    /// Adds a secret, or skips it if it has no fields. `path` must be unique.
     pub(super) fn add(&mut self, path: String, fields: Entries) {
         if fields.is_empty() {
             self.leave_out(&path, None, Reason::Empty);
@@ -25,7 +25,7 @@ impl Collector {
         }
     }
 
-    /// `field` is a part of the secret.
+    /// Records a skipped field, or a skipped item if `field` is `None`.
     pub(super) fn leave_out(&mut self, path: &str, field: Option<&str>, reason: Reason) {
         let field = field.map(str::to_owned);
         self.import.left_out.push(LeftOut { path: path.to_owned(), field, reason });
@@ -36,7 +36,7 @@ impl Collector {
     }
 }
 
-/// A path that the vault takes as a name, of `folders`, which `/` divides, and a title, in which it divides nothing.
+/// Builds a secret name from a `/`-separated folder path and a title. Slashes in the title become hyphens.
 pub(super) fn path(folders: &str, title: &str) -> String {
     let title = segment(&title.replace('/', "-"));
     let title = if title.is_empty() { "unnamed".to_owned() } else { title };

@@ -1,4 +1,4 @@
-//! Doppler: the variables of one config.
+//! Imports the variables of one Doppler config.
 
 use super::collector::{Collector, path};
 use super::{Import, Reason};

@@ -8,7 +8,7 @@ use crate::limits::KEY_BYTES_MAX;
 use crate::read_error::ReadError;
 use crate::tree::Tree;
 
-/// Room for the number behind a name that is there several times.
+/// Leaves space for a numeric suffix on duplicate names.
 const NAME_BYTES_MAX: usize = KEY_BYTES_MAX - 10;
 
 #[derive(Default)]
@@ -18,12 +18,12 @@ pub(super) struct Fields {
 }
 
 impl Fields {
-    /// An empty text is no field.
+    /// Adds a field unless its value is empty.
     pub(super) fn add(&mut self, name: &str, text: &str) -> Result<(), ReadError> {
         self.add_entry(name, Entry::new(Zeroizing::new(text.to_owned())))
     }
 
-    /// A part of a document; a missing one is no field.
+    /// Adds a field from a document value, unless the value is missing or empty.
     pub(super) fn add_value(&mut self, name: &str, value: Option<&Tree>) -> Result<(), ReadError> {
         value.map_or(Ok(()), |value| self.add_entry(name, value.clone().into_entry()))
     }

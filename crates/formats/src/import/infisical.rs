@@ -1,4 +1,4 @@
-//! Infisical: `infisical export`.
+//! Imports the output of `infisical export`.
 
 use indexmap::IndexMap;
 use zeroize::Zeroizing;
@@ -12,7 +12,7 @@ use crate::text::GrowingText;
 use crate::tree::Tree;
 use crate::{json, yaml};
 
-/// As it is exported, and as a spreadsheet saves it.
+/// The original header, and its variants after saving from a spreadsheet.
 const CSV_HEADERS: [&str; 3] = ["Key,Value", "Key;Value", "Key\tValue"];
 
 pub(super) fn read(text: &str) -> Result<Import, ReadError> {
@@ -57,7 +57,8 @@ fn read_json(text: &str, collector: &mut Collector) -> Result<(), ReadError> {
     Ok(())
 }
 
-/// `KEY='value'`, in which no quote is escaped: the value ends where another begins, or the file.
+/// Parses `KEY='value'` lines. Infisical does not escape quotes, so a value extends to the next assignment or the end
+/// of the file.
 fn dotenv(text: &str) -> Result<Entries, ReadError> {
     let mut entries = Entries::default();
     let mut lines = text.lines().zip(1..).peekable();
@@ -84,7 +85,7 @@ fn dotenv(text: &str) -> Result<Entries, ReadError> {
     Ok(entries)
 }
 
-/// The key, and what is behind the opening quote.
+/// Splits a line into the key and the text after the opening quote.
 fn assignment(line: &str) -> Option<(&str, &str)> {
     let (key, value) = line.split_once("='")?;
     let key = key.strip_prefix("export ").unwrap_or(key);

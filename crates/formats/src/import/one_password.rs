@@ -1,4 +1,4 @@
-//! 1Password: `export.data` out of a `.1pux`, and CSV.
+//! Imports 1Password exports: `export.data` from a `.1pux` archive, or CSV.
 
 use super::collector::{Collector, path};
 use super::fields::Fields;
@@ -22,7 +22,7 @@ fn read_json(text: &str, collector: &mut Collector) -> Result<(), ReadError> {
     for vault in accounts.iter().flat_map(|account| account.list_of("vaults")) {
         let name = vault.get("attrs").and_then(|about| about.text_of("name")).unwrap_or_default();
         for item in vault.list_of("items") {
-            // Older exports have it one level deeper.
+            // Older exports nest the item one level deeper.
             read_item(item.get("item").unwrap_or(item), name, collector)?;
         }
     }
@@ -45,7 +45,7 @@ fn read_item(item: &Tree, vault: &str, collector: &mut Collector) -> Result<(), 
         let name = names.find(|name| !name.is_empty()).unwrap_or_default();
         fields.add_value(name, field.get("value"))?;
     }
-    // Of an item that is a password and nothing else.
+    // Present in password-only items.
     fields.add_value("password", details.get("password"))?;
     add_urls(overview, &mut fields)?;
     fields.add_value("notes", details.get("notesPlain"))?;
@@ -65,7 +65,7 @@ fn read_item(item: &Tree, vault: &str, collector: &mut Collector) -> Result<(), 
     Ok(())
 }
 
-/// The first one may stand alone, in the list, or in both.
+/// Uses the `urls` list, falling back to `url`. The primary URL may appear in both.
 fn add_urls(overview: &Tree, fields: &mut Fields) -> Result<(), ReadError> {
     let urls = overview.list_of("urls");
     for url in urls {
@@ -74,7 +74,7 @@ fn add_urls(overview: &Tree, fields: &mut Fields) -> Result<(), ReadError> {
     if urls.is_empty() { fields.add_value("url", overview.get("url")) } else { Ok(()) }
 }
 
-/// A field's value is an object of one member, whose name says what it is.
+/// A field's value is an object with a single key that names its type.
 fn add_field(
     field: &Tree,
     path: &str,
@@ -89,7 +89,7 @@ fn add_field(
             "file" => collector.leave_out(path, Some(title), Reason::File),
             "reference" if !value.is_null() => collector.leave_out(path, Some(title), Reason::Reference),
             "totp" => fields.add_value("totp", Some(value))?,
-            // Beside what can be made of it, such as its fingerprint.
+            // Skip derived data such as the fingerprint.
             "sshKey" => fields.add_value(title, value.get("privateKey"))?,
             _ => fields.add_value(title, Some(value))?,
         }

@@ -1,5 +1,5 @@
-//! pass, the standard Unix password manager: what `pass show` prints of one secret. Only the first line, the password, is
-//! given; `key: value` on the others is a custom that most keep.
+//! Imports the output of `pass show` for one secret. The first line is the password. By convention, later lines may be
+//! `key: value` pairs.
 
 use super::Import;
 use super::collector::Collector;

@@ -1,4 +1,4 @@
-//! Rows of a CSV file, by the names in its first line.
+//! CSV rows with access by column name.
 
 use std::rc::Rc;
 
@@ -6,7 +6,7 @@ use csv::{ReaderBuilder, StringRecord};
 
 use crate::read_error::{ReadError, ReadErrorCause};
 
-/// Spreadsheets write semicolons where a comma stands in numbers, and tabs into their text files.
+/// Spreadsheets use semicolons in locales with a decimal comma, and tabs in text exports.
 const SEPARATORS: [u8; 3] = *b",;\t";
 
 pub(super) struct Row {
@@ -15,14 +15,14 @@ pub(super) struct Row {
 }
 
 impl Row {
-    /// Empty where there is no such column; capitals don't count.
+    /// Looks up a column case-insensitively. Returns an empty string if it is missing.
     pub(super) fn get(&self, column: &str) -> &str {
         let at = self.header.iter().position(|name| name.trim().eq_ignore_ascii_case(column));
         at.and_then(|at| self.cells.get(at)).unwrap_or_default()
     }
 }
 
-/// All rows, if the first line names these columns. What divides them is what makes it name them.
+/// Parses all rows, using the first delimiter for which the header contains all of `columns`.
 pub(super) fn rows(text: &str, columns: &[&str]) -> Result<Vec<Row>, ReadError> {
     for separator in SEPARATORS {
         let mut reader =

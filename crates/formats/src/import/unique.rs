@@ -1,8 +1,8 @@
-//! Names of which each is there once.
+//! Deduplicates names by adding numeric suffixes.
 
 use std::collections::HashMap;
 
-/// The next number to try behind a name that is taken.
+/// Maps each used name to the next suffix to try.
 #[derive(Default)]
 pub(super) struct UniqueNames(HashMap<String, usize>);
 

@@ -1,4 +1,4 @@
-//! Vault and OpenBao: what `kv get` answers, and trees of secrets.
+//! Imports `kv get` responses and secret trees from Vault and OpenBao.
 
 use super::collector::Collector;
 use super::{Import, Reason};
@@ -14,7 +14,7 @@ pub(super) fn read(tree: Tree) -> Result<Import, ReadError> {
     Ok(collector.finish())
 }
 
-/// Bitwarden's and 1Password's files would make one secret, of everything that is in them.
+/// Detects Bitwarden and 1Password exports, which would otherwise be imported as one large secret.
 fn is_of_another_tool(tree: &Tree) -> bool {
     let has_list = |name| matches!(tree.get(name), Some(Tree::List(_)));
     (tree.get("encrypted").is_some() && has_list("items")) || has_list("accounts")
@@ -34,7 +34,7 @@ fn visit(path: String, tree: Tree, collector: &mut Collector) -> Result<(), Read
 }
 
 fn add(path: String, mut secret: Tree, collector: &mut Collector) -> Result<(), ReadError> {
-    // What `kv get` answers, of either version of the engine.
+    // Unwrap the `kv get` response envelope (KV v1 or v2).
     if secret.get("request_id").is_some()
         && let Some(data) = secret.take("data")
     {
@@ -55,7 +55,7 @@ fn add(path: String, mut secret: Tree, collector: &mut Collector) -> Result<(), 
     Ok(())
 }
 
-/// What version 2 of the engine puts beside the data.
+/// Returns the KV v2 version metadata, if present.
 fn version_metadata(tree: &Tree) -> Option<&Tree> {
     tree.get("metadata").filter(|metadata| metadata.get("version").is_some() && tree.get("data").is_some())
 }

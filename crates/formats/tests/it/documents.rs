@@ -1,4 +1,4 @@
-//! JSON, YAML, Java's properties and Kubernetes' manifests.
+//! Tests for JSON, YAML, Java properties and Kubernetes manifests.
 
 use hyperion_vault_formats::{Entries, InputFormat, OutputFormat, Remark, read, write};
 

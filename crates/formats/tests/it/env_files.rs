@@ -1,4 +1,4 @@
-//! `.env` files as people write them.
+//! Tests for reading and writing `.env` files.
 
 use hyperion_vault_formats::{Entries, InputFormat, Misread, OutputFormat, Program, Remark, read, write};
 

@@ -1,4 +1,4 @@
-//! What other tools export. The samples are in `tests/samples`.
+//! Tests for importing other tools' exports, using the files in `tests/samples`.
 
 use std::path::Path;
 
@@ -56,7 +56,7 @@ fn infisical_exports_the_same_in_each_format() {
     let both = vec![("API_KEY", "abc\ndef"), ("DB_PASSWORD", "it's hunter2")];
     assert_eq!(secrets(&sample(Tool::Infisical, "infisical/export.csv")), [("", both.clone())]);
     assert_eq!(secrets(&sample(Tool::Infisical, "infisical/export.yaml")), [("", both.clone())]);
-    // It escapes no quote.
+    // Infisical does not escape quotes.
     let quoted = [both, vec![("LAST", "x' #'")]].concat();
     assert_eq!(secrets(&sample(Tool::Infisical, "infisical/export.env")), [("", quoted)]);
 }
@@ -201,7 +201,7 @@ fn samples_with_windows_line_ends_are_the_same() {
     }
 }
 
-/// Saved again by a spreadsheet, an export was none.
+/// Regression test: exports saved from a spreadsheet were not recognized.
 #[test]
 fn rows_are_divided_by_commas_semicolons_or_tabs() {
     for (tool, name) in [
@@ -223,7 +223,7 @@ fn rows_are_divided_by_commas_semicolons_or_tabs() {
     }
 }
 
-/// It became one secret, of `encrypted`, `folders` and `items`.
+/// Regression test: a Bitwarden export was imported as one secret with the keys `encrypted`, `folders` and `items`.
 #[test]
 fn an_export_of_another_tool_is_none_of_vault() {
     for name in ["bitwarden/export.json", "one_password/export.data"] {

@@ -1,4 +1,4 @@
-//! What is too much is refused, and in little time.
+//! Tests for input size limits.
 
 use hyperion_vault_formats::limits::{ENTRIES_MAX, FILE_BYTES_MAX, KEY_BYTES_MAX};
 use hyperion_vault_formats::{InputFormat, read};

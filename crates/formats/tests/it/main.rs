@@ -1,4 +1,4 @@
-//! What the formats promise.
+//! Integration tests for the formats crate.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -14,7 +14,7 @@ mod variables;
 use hyperion_vault_formats::{Entries, InputFormat, OutputFormat, read, write};
 use zeroize::Zeroizing;
 
-/// Keys and texts, in their order.
+/// Returns the key-value pairs in order.
 fn texts(entries: &Entries) -> Vec<(&str, &str)> {
     entries.iter().map(|(key, entry)| (key, entry.text())).collect()
 }
@@ -31,7 +31,7 @@ fn written(entries: &Entries, format: OutputFormat<'_>) -> String {
     write(entries, format).map(|written| written.text.as_str().to_owned()).unwrap()
 }
 
-/// What a person is told of a file that can't be read.
+/// Returns the error message from parsing invalid input.
 fn refusal(text: &str, format: InputFormat) -> String {
     read(text.as_bytes(), Some(format)).unwrap_err().to_string()
 }

@@ -1,4 +1,4 @@
-//! What is written is read back the same.
+//! Property tests for write-then-read round trips.
 
 use hyperion_vault_formats::{InputFormat, OutputFormat, read, write};
 use proptest::collection::{btree_map, vec};
@@ -7,7 +7,7 @@ use proptest::sample::select;
 
 use crate::{entries, texts, written};
 
-/// Any text, and such as are made of what has a meaning somewhere.
+/// Generates arbitrary strings, and strings of characters that are special in some format.
 pub(crate) fn value() -> impl Strategy<Value = String> {
     let signs = "'\"`\\$#!=:;~&*@%|<>{}[]()-+?,. \t\r\nabfnrtuvx0179\u{7f}\u{85}\u{a0}\u{2028}\u{feff}é😀";
     let signs: Vec<char> = signs.chars().collect();
@@ -41,7 +41,7 @@ proptest! {
 
     #[test]
     fn an_env_file_is_read_by_docker_as_it_was_meant(text in value()) {
-        // What isn't refused: the line as it is, without its end.
+        // A value is either written verbatim or rejected for containing a line break.
         if let Ok(written) = write(&entries([("KEY", text.as_str())]), OutputFormat::DockerEnv) {
             prop_assert_eq!(written.text.as_str(), format!("KEY={text}\n"));
             prop_assert!(!text.contains('\n') && !text.ends_with('\r'));

@@ -1,4 +1,4 @@
-//! The same content, whatever it was saved as; and what a file is.
+//! Tests for text encodings, line endings and format detection.
 
 use hyperion_vault_formats::{InputFormat, read};
 

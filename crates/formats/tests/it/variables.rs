@@ -1,4 +1,4 @@
-//! Names of variables.
+//! Tests for environment variable naming.
 
 use hyperion_vault_formats::{VariableError, Variables};
 

@@ -1,4 +1,4 @@
-//! Asks clients for a certificate and takes any, or none.
+//! A verifier for optional client certificates.
 
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
@@ -6,8 +6,8 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
-/// Makes sure that a client has the key of the certificate that it shows, and of nothing else: whose certificates count is up to
-/// those who let somebody in for one.
+/// Checks only that the client holds the certificate's private key. The auth method decides whether to trust the
+/// certificate.
 #[derive(Debug)]
 pub(super) struct AnyCertificate(pub(super) WebPkiSupportedAlgorithms);
 
@@ -16,7 +16,7 @@ impl ClientCertVerifier for AnyCertificate {
         false
     }
 
-    /// None: a client that goes by them would keep its certificate to itself.
+    /// Sends no hints, because clients may withhold a certificate whose issuer is not listed.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }

@@ -13,25 +13,24 @@ use tokio::time::{Instant, timeout};
 
 use super::failure::chain;
 
-/// Longest that one fetch takes.
 pub(super) const FETCH_MAX: Duration = Duration::from_secs(30);
-/// How long what a fetch brought is given to others who ask.
+/// How long a successful result is reused.
 const FRESH_FOR: Duration = Duration::from_secs(10);
-/// The same where it brought none: somebody may be about to put them in place.
+/// How long an error is reused. Kept short so that newly installed credentials are picked up quickly.
 const NONE_FOR: Duration = Duration::from_millis(100);
 
 type Fetched = Result<Credentials, Arc<CredentialsError>>;
 
-/// The credentials that `P` finds.
+/// Wraps a credentials provider so that callers share one background fetch.
 #[derive(Debug)]
 pub(super) struct FetchedCredentials<P> {
     source: Arc<P>,
-    /// Longest that anybody waits.
+    /// Maximum time a caller waits for the fetch.
     wait_max: Duration,
     last: Mutex<Option<watch::Receiver<Option<FetchOutcome>>>>,
 }
 
-/// The end of a fetch.
+/// A completed fetch.
 #[derive(Debug)]
 struct FetchOutcome {
     at: Instant,
@@ -49,7 +48,7 @@ impl<P: ProvideCredentials + 'static> FetchedCredentials<P> {
         FetchedCredentials { source: Arc::new(source), wait_max, last: Mutex::default() }
     }
 
-    /// The fetch that is under way or has just ended, else a new one.
+    /// Subscribes to the running or recently completed fetch, or starts a new one.
     fn fetch(&self) -> watch::Receiver<Option<FetchOutcome>> {
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(fetch) = last.as_ref().filter(|fetch| is_of_use(fetch)) {
@@ -79,7 +78,7 @@ impl<P: ProvideCredentials + 'static> FetchedCredentials<P> {
     }
 }
 
-/// One without an end whose task is gone never has one.
+/// A fetch is reusable if its result is fresh or its task is still running.
 fn is_of_use(fetch: &watch::Receiver<Option<FetchOutcome>>) -> bool {
     fetch.borrow().as_ref().map_or_else(|| fetch.has_changed().is_ok(), FetchOutcome::is_fresh)
 }
@@ -123,7 +122,7 @@ mod tests {
     const TAKES: Duration = Duration::from_secs(5);
     const WAIT_MAX: Duration = Duration::from_secs(2);
 
-    /// Takes its time, and numbers what it gives.
+    /// A slow provider that returns sequentially numbered credentials.
     #[derive(Debug, Default)]
     struct Slow {
         fetches: AtomicUsize,
@@ -146,7 +145,7 @@ mod tests {
         }
     }
 
-    /// Each call that came to its end gave up before the credentials were there, and the next began anew.
+    /// Regression test: every call timed out before the credentials arrived, and the next call restarted the fetch.
     #[tokio::test(start_paused = true)]
     async fn a_fetch_goes_on_when_nobody_waits_any_more_and_serves_all_who_ask() {
         let credentials = FetchedCredentials::new(Slow::default(), WAIT_MAX);

@@ -1,4 +1,4 @@
-//! What AWS's own tools take from the environment, the profile and the machine, for another service than KMS.
+//! Standard AWS configuration (environment, profile and instance metadata) for services other than KMS.
 
 use aws_config::default_provider::credentials::DefaultCredentialsChain;
 use aws_config::{BehaviorVersion, SdkConfig};
@@ -11,10 +11,10 @@ use super::credentials::{FETCH_MAX, FetchedCredentials};
 use super::failure::{NO_CREDENTIALS, chain};
 use super::set_up::{credentials, region};
 
-/// Where nothing tells the region: a store of somebody else's has none, and takes this one for its own.
+/// Fallback region. S3-compatible stores without regions accept this one.
 const REGION_DEFAULT: &str = "us-east-1";
 
-/// By which credentials AWS KMS is asked, in which region, and where.
+/// AWS credentials, region and endpoints, resolved in the same way as for KMS.
 pub struct AwsEnvironment {
     config: SdkConfig,
     credentials: FetchedCredentials<DefaultCredentialsChain>,
@@ -33,7 +33,7 @@ impl AwsEnvironment {
         self.config.region().map_or(REGION_DEFAULT, AsRef::as_ref)
     }
 
-    /// Where the service is, if not where AWS has it: by `AWS_ENDPOINT_URL_<SERVICE>`, `AWS_ENDPOINT_URL`, or the profile.
+    /// Returns the endpoint override from `AWS_ENDPOINT_URL_<SERVICE>`, `AWS_ENDPOINT_URL` or the profile, if any.
     #[must_use]
     pub fn endpoint_of(&self, service: &str) -> Option<String> {
         let key =
@@ -42,16 +42,13 @@ impl AwsEnvironment {
         own.or_else(|| self.config.endpoint_url().map(str::to_owned))
     }
 
-    /// Whether uploads are to have a checksum also where the service doesn't ask for one.
+    /// Returns whether uploads should include a checksum even when the service does not require one.
     #[must_use]
     pub fn adds_checksums(&self) -> bool {
         self.config.request_checksum_calculation() != Some(RequestChecksumCalculation::WhenRequired)
     }
 
-    /// Those that are valid now.
-    ///
-    /// # Errors
-    /// What is missing, and what to do about it.
+    /// Returns the current credentials, or an error message that explains how to configure them.
     pub async fn credentials(&self) -> Result<Credentials, String> {
         let found = self.credentials.provide_credentials().await;
         found.map_err(|error| format!("{NO_CREDENTIALS}: {}", chain(&error)))

@@ -8,12 +8,12 @@ use aws_sdk_kms::error::{ProvideErrorMetadata, SdkError};
 
 use crate::provider::{KmsError, Outage};
 
-/// Longest text of an error that is taken over, in characters.
+/// Maximum length of error text copied from the SDK, in characters.
 const TEXT_CHARS_MAX: usize = 400;
 
-/// What is altered or belongs elsewhere.
+/// Error codes for a modified ciphertext or a mismatched key or context.
 const TAMPERED: [&str; 2] = ["InvalidCiphertextException", "IncorrectKeyException"];
-/// Asked too much. AWS's front doors know more words for it than its services.
+/// Throttling error codes, including those from AWS's API frontends.
 const THROTTLED: [&str; 7] = [
     "ThrottlingException",
     "Throttling",
@@ -23,9 +23,9 @@ const THROTTLED: [&str; 7] = [
     "RequestThrottled",
     "LimitExceededException",
 ];
-/// Of a kind of key whose material can't be rotated.
+/// Returned for key types that do not support rotation.
 const UNSUPPORTED: &str = "UnsupportedOperationException";
-/// Its own fault, whatever the HTTP status.
+/// Error codes that indicate a server-side failure regardless of HTTP status.
 const FAULTY: [&str; 4] = [
     "KMSInternalException",
     "DependencyTimeoutException",
@@ -33,16 +33,16 @@ const FAULTY: [&str; 4] = [
     "ServiceUnavailableException",
 ];
 
-/// In the place of a code, in an answer that has none.
+/// Placeholder for responses without an error code.
 const NO_CODE: &str = "unknown error";
-/// What to do is said first: the SDK's reason goes through all places where it looked.
+/// Shown before the SDK's own message, which lists every credential source it tried.
 pub(super) const NO_CREDENTIALS: &str = "there are no AWS credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, name a \
                               profile by AWS_PROFILE, or give the machine a role";
-/// They are waited for no longer than for an answer, and fetched all the same.
+/// Reported when the caller times out while the fetch continues in the background.
 const CREDENTIALS_TO_COME: &str = "the AWS credentials are still being fetched";
 
-/// What a call came to. `permission` is what it takes, `key` what it was about. The error's own `Debug` is never
-/// used: it could show the body of an answer.
+/// Classifies the error from a call that requires `permission` on `key`. Never uses the error's `Debug` output, which
+/// may include the response body.
 pub(super) fn failure<E>(error: &SdkError<E, HttpResponse>, permission: &str, key: &str) -> KmsError
 where
     E: ProvideErrorMetadata + Error + 'static,
@@ -60,7 +60,7 @@ where
     }
 }
 
-/// Whether a key is said to be of a kind that is never rotated.
+/// Returns whether the error means that the key type does not support rotation.
 pub(super) fn has_no_rotations<E: ProvideErrorMetadata>(error: &SdkError<E, HttpResponse>) -> bool {
     error.code() == Some(UNSUPPORTED)
 }
@@ -81,7 +81,7 @@ fn of_answer(status: u16, code: &str, message: Option<&str>, permission: &str, k
     }
 }
 
-/// What the operator can do about an answer that won't change by itself.
+/// Suggests a fix for a non-retryable error code.
 fn advice(code: &str) -> &'static str {
     match code {
         "AccessDeniedException" => {
@@ -104,7 +104,7 @@ fn advice(code: &str) -> &'static str {
     }
 }
 
-/// No answer: there was no connection, or not even a request for want of credentials.
+/// Classifies a failure to send the request, such as a connection error or missing credentials.
 fn of_dispatch<E>(error: &SdkError<E, HttpResponse>) -> KmsError
 where
     E: Error + 'static,
@@ -139,7 +139,7 @@ fn sources<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dy
     })
 }
 
-/// The error and its causes, as they are displayed, on one line.
+/// Formats an error and its sources on a single line.
 pub(super) fn chain(error: &(dyn Error + 'static)) -> String {
     let texts: Vec<_> = sources(error).map(ToString::to_string).collect();
     let words: Vec<_> = texts.iter().flat_map(|text| text.split_whitespace().chain([":"])).collect();

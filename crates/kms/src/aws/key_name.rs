@@ -1,9 +1,9 @@
-//! What a key of AWS KMS is called, and in which regions that name means something.
+//! Parses KMS key identifiers and maps them to regions.
 //!
-//! A region answers for its own keys alone, whatever ARN it is given. Multi-Region keys are one key in each region that
-//! they are replicated to: the ARNs differ by the region alone, and each opens what any of them wrapped.
+//! A regional endpoint serves only its own keys, regardless of the ARN. Replicas of a multi-Region key have ARNs that
+//! differ only in the region, and can decrypt each other's ciphertexts.
 
-/// What the id of a multi-Region key begins with.
+/// Resource prefix of multi-Region keys.
 const MULTI_REGION: &str = "key/mrk-";
 
 /// `arn:<partition>:kms:<region>:<account>:<resource>`.
@@ -28,18 +28,19 @@ impl Arn<'_> {
     }
 }
 
-/// It becomes part of a host name, and may come from a backup of elsewhere.
+/// Validates a region name, which becomes part of a host name and may come from an untrusted backup.
 fn is_region(text: &str) -> bool {
     let is_part = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     !text.is_empty() && text.bytes().all(is_part)
 }
 
-/// The region that a name says, which only an ARN does.
+/// Returns the key's region if `key_id` is an ARN.
 pub(super) fn region_of(key_id: &str) -> Option<&str> {
     Arn::parse(key_id).map(|arn| arn.region)
 }
 
-/// What the key is called in `region`, if it may be there. A name that says no region is one of `home`'s.
+/// Returns the key's identifier in `region`, or `None` if it cannot exist there. Identifiers without a region belong to
+/// `home`.
 pub(super) fn name_in(region: &str, key_id: &str, home: &str) -> Option<String> {
     match Arn::parse(key_id) {
         None => (region == home).then(|| key_id.to_owned()),
@@ -51,7 +52,7 @@ pub(super) fn name_in(region: &str, key_id: &str, home: &str) -> Option<String> 
     }
 }
 
-/// Whether two names are those of one multi-Region key.
+/// Returns whether two ARNs refer to the same multi-Region key.
 pub(super) fn are_replicas(one: &str, other: &str) -> bool {
     let anywhere =
         |key_id| Arn::parse(key_id).filter(Arn::is_multi_region).map(|arn| Arn { region: "", ..arn });

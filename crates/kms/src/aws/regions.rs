@@ -1,4 +1,4 @@
-//! A client for each region that keys are in, and which of them is asked for a key.
+//! Per-region KMS clients and region selection.
 
 use std::collections::HashMap;
 use std::future::Future;
@@ -10,19 +10,18 @@ use aws_sdk_kms::Client;
 use super::key_name::{name_in, region_of};
 use crate::provider::{KmsError, Outage};
 
-/// Regions that a client is kept for, and keys of which it is remembered where they were found. AWS has some 40 regions.
+/// Maximum number of cached clients, and of cached key locations. AWS has about 40 regions.
 const REMEMBERED_MAX: usize = 64;
 
-/// The clients.
 pub(super) struct Regions {
-    /// That of the environment.
+    /// Client for the default region.
     home: Client,
     others: Mutex<HashMap<String, Client>>,
-    /// By multi-Region key, where the region of the environment refused what this one did.
+    /// For each multi-Region key, the region that succeeded after another one failed.
     found_in: Mutex<HashMap<String, String>>,
 }
 
-/// A region that a key may be in, and its name there.
+/// A candidate region for a key, with the key's identifier in that region.
 pub(super) struct RegionalKey {
     pub(super) region: String,
     pub(super) key_id: String,
@@ -38,8 +37,8 @@ impl Regions {
         self.home.config().region().map_or("", Region::as_ref)
     }
 
-    /// Where the key may be, in the order in which to ask. A replica near by comes before the region that the name says:
-    /// that may be far away, or lost.
+    /// Returns the regions to try, in order. A local replica is preferred over the ARN's region, which may be distant
+    /// or unavailable, unless an earlier failover selected that region.
     pub(super) fn candidates(&self, key_id: &str) -> Vec<RegionalKey> {
         let home = self.home();
         let own = region_of(key_id).filter(|own| *own != home);
@@ -54,15 +53,13 @@ impl Regions {
         candidates
     }
 
-    /// The region that is asked for the key first.
+    /// Returns the first region to try for the key.
     pub(super) fn first_of(&self, key_id: &str) -> Option<String> {
         self.candidates(key_id).into_iter().next().map(|candidate| candidate.region)
     }
 
-    /// What the call comes to at the first of the places where it gets through.
-    ///
-    /// # Errors
-    /// What the last of them said.
+    /// Tries `call` on each candidate and returns the first success. If all fail, returns the last error with the
+    /// earlier ones appended.
     pub(super) async fn ask<T, Calling>(
         &self,
         key_id: &str,
@@ -113,12 +110,12 @@ impl Regions {
     }
 }
 
-/// Whether another region may say something else. One that throttles has the key.
+/// Returns whether to try another region. Throttling and tampering errors do not trigger failover.
 fn may_be_elsewhere(error: &KmsError) -> bool {
     !matches!(error, KmsError::Tampered { .. } | KmsError::Unavailable { outage: Outage::Throttled, .. })
 }
 
-/// The error, with what another region said before.
+/// Appends the previous region's error to `error`.
 fn after(error: KmsError, before: &KmsError) -> KmsError {
     let with = |detail: String| format!("{detail}; before that, {before}");
     match error {

@@ -1,7 +1,7 @@
-//! What the SDK has to know before it can ask: the region, the credentials, and how long things may take.
+//! Configures the SDK client's region, credentials and timeouts.
 //!
-//! The SDK's own look-ups end at the machine's metadata service. Where there is none, its packets may vanish, and the
-//! SDK would wait for half a minute. Here nothing of it outlasts an attempt.
+//! The SDK's provider chains end at the instance metadata service (IMDS). Outside EC2 its packets may be silently
+//! dropped, stalling the SDK for about 30 seconds. The timeouts here keep lookups within a single attempt.
 
 use std::time::Duration;
 
@@ -21,17 +21,14 @@ use super::key_name::region_of;
 use crate::provider::KmsError;
 use crate::resilient::ATTEMPT_MAX;
 
-/// Longest time until a connection stands.
 const CONNECT_MAX: Duration = Duration::from_secs(1);
-/// Longest wait of one attempt for credentials, wherever they come from: it still has to say that there are none.
+/// Shorter than the attempt timeout, so that missing credentials can be reported as the cause.
 const CREDENTIALS_MAX: Duration = Duration::from_millis(1_500);
-/// Longest time for each of two steps with the metadata service, which is on the same machine or next to it.
+/// Connect and read timeout for IMDS, which is link-local and responds quickly.
 const METADATA_STEP_MAX: Duration = Duration::from_millis(400);
 
-/// A client for the region of the environment, of the profile, of the key's ARN or of the machine, in this order.
-///
-/// # Errors
-/// [`KmsError::Misconfigured`] when none of them tells the region.
+/// Builds a client, taking the region from the environment, the profile, the key's ARN or IMDS, in that order. Returns
+/// [`KmsError::Misconfigured`] if none of them provides a region.
 pub(super) async fn connect(key_id: &str) -> Result<Client, KmsError> {
     let region = region(key_id).await.ok_or_else(no_region)?;
     let credentials = credentials(&region, CREDENTIALS_MAX).await;
@@ -48,7 +45,7 @@ pub(super) async fn connect(key_id: &str) -> Result<Client, KmsError> {
     Ok(Client::new(&config))
 }
 
-/// Made here, because the SDK's own would ask the metadata service at length. Nobody waits for them longer than `wait_max`.
+/// Builds the default credentials chain with short IMDS timeouts. Callers wait at most `wait_max`.
 pub(super) async fn credentials(
     region: &Region,
     wait_max: Duration,

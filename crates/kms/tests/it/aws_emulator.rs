@@ -1,4 +1,4 @@
-//! The emulator itself, by the SDK alone: what it must be strict about for the other tests to mean anything.
+//! Tests the KMS emulator directly through the SDK, covering the behaviour that other tests rely on.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -34,7 +34,7 @@ fn context(name: &str, value: &str) -> HashMap<String, String> {
     HashMap::from([(name.to_owned(), value.to_owned())])
 }
 
-/// The error code, in the place of an error.
+/// Maps an SDK error to its error code.
 trait Code<T> {
     fn code(self) -> Result<T, String>;
 }

@@ -1,4 +1,4 @@
-//! AWS KMS through the provider itself: what goes out, what comes back, and what each kind of no is taken for.
+//! Tests the requests, responses and error classification of `AwsProvider`.
 
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ fn place() -> EncryptionContext {
     context("db/password", 3)
 }
 
-/// An emulator, a key, a provider for it, and a data key.
+/// Starts an emulator and creates a master key, a provider and a data key.
 async fn with_data_key() -> (Emulator, String, AwsProvider, GeneratedDataKey) {
     let emulator = Emulator::start();
     let key = emulator.create_key();

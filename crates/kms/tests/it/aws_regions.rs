@@ -1,4 +1,4 @@
-//! Keys of AWS KMS in other regions than the vault's own, and in other accounts.
+//! Tests for AWS KMS keys in other regions and accounts.
 
 use aws_sdk_kms::Client;
 use aws_sdk_kms::config::retry::RetryConfig;
@@ -9,10 +9,9 @@ use serde_json::json;
 use crate::emulator::{ACCESS_KEY_ID, Emulator, REGION, SECRET_ACCESS_KEY};
 use crate::fixture::context;
 
-/// Another region than that of most keys.
 const ELSEWHERE: &str = "us-east-1";
 
-/// That of a vault which runs in this region.
+/// Creates a provider for a vault running in `region`.
 fn provider(emulator: &Emulator, region: &'static str, key: &str) -> AwsProvider {
     let config = aws_sdk_kms::Config::builder()
         .behavior_version(BehaviorVersion::latest())
@@ -29,13 +28,13 @@ fn create_multi_region_key(emulator: &Emulator) -> String {
     made["KeyMetadata"]["Arn"].as_str().unwrap().to_owned()
 }
 
-/// The ARN of the replica.
+/// Replicates `key` to the other region and returns the replica's ARN.
 fn replicate(emulator: &Emulator, key: &str) -> String {
     emulator.operation("ReplicateKey", &json!({ "KeyId": key, "ReplicaRegion": ELSEWHERE }));
     key.replace(REGION, ELSEWHERE)
 }
 
-/// AWS KMS answered "Invalid arn": it was asked in the region of the environment.
+/// Regression test: requests went to the default region and failed with "Invalid arn".
 #[tokio::test]
 async fn a_key_is_asked_for_in_the_region_that_its_arn_says() {
     let emulator = Emulator::start();
@@ -44,7 +43,7 @@ async fn a_key_is_asked_for_in_the_region_that_its_arn_says() {
     let steps = check(&vault).await;
     assert!(steps.iter().all(|step| step.result.is_ok()), "{steps:?}");
 
-    // What it wrapped is opened after the vault has another key, here or there.
+    // Existing data keys still unwrap after a different master key is configured.
     let made = vault.generate_data_key(&context("a", 1)).await.unwrap();
     assert_eq!(made.wrapped.key_id, key);
     let later = provider(&emulator, ELSEWHERE, "alias/later");
@@ -73,7 +72,7 @@ async fn what_a_multi_region_key_wrapped_opens_at_its_replica_when_the_region_is
         let rewrapped = vault.rewrap_data_key(&made.wrapped, &context("a", 1)).await.unwrap();
         assert_eq!(rewrapped.key_id, replica);
     }
-    // Nodes in both regions call it the same where it is called so in their settings.
+    // Nodes configured with the same ARN store the same key ID in both regions.
     let vault = provider(&emulator, ELSEWHERE, &key);
     assert_eq!(vault.generate_data_key(&context("a", 1)).await.unwrap().wrapped.key_id, key);
 }
@@ -115,7 +114,7 @@ async fn a_data_key_moves_to_another_region_by_way_of_a_multi_region_key() {
     assert_eq!(vault.rewrap_data_key(&moved, &context("a", 1)).await.unwrap().key_id, there);
 }
 
-/// AWS KMS lets another account use a key, and tells it nothing of its rotations.
+/// AWS KMS allows cross-account use of a key, but does not expose its rotation history.
 #[tokio::test]
 async fn rotations_that_are_not_told_are_unknown_and_keep_nobody_from_re_wrapping() {
     let emulator = Emulator::start();

@@ -1,4 +1,4 @@
-//! What the cache answers, how often it asks, and when it forgets.
+//! Tests for data key cache hits, request coalescing and eviction.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -18,7 +18,7 @@ use crate::fixture::{context, local_provider};
 const LONG: Duration = Duration::from_secs(300);
 const SHORT: Duration = Duration::from_millis(40);
 
-/// A local provider whose calls to unwrap are counted and can be held up or refused.
+/// A local provider that counts unwrap calls and can block or fail them.
 struct Service {
     local: LocalProvider,
     calls: AtomicU64,
@@ -99,7 +99,7 @@ fn cached(service: &Arc<Service>, ttl: Duration, entries_max: u64) -> Arc<Cachin
     ))
 }
 
-/// A wrapped data key for version 1 of `name`, and the key.
+/// Generates a data key for version 1 of `name` and returns its wrapped and plaintext forms.
 async fn made(service: &Service, name: &str) -> (WrappedDataKey, [u8; 32]) {
     let made = service.generate_data_key(&context(name, 1)).await.unwrap();
     (made.wrapped, *made.plaintext.expose())

@@ -1,4 +1,4 @@
-//! What the check of a key provider tells of it.
+//! Tests for key provider diagnostics.
 
 use async_trait::async_trait;
 use hyperion_vault_crypto::DataKey;
@@ -9,7 +9,7 @@ use hyperion_vault_kms::{
 
 use crate::fixture::{context, local_provider};
 
-/// Lacks the permission for one operation, or doesn't bind the context.
+/// A provider that can deny one operation or ignore the encryption context.
 struct Lacking {
     local: LocalProvider,
     lacks: Option<Operation>,
@@ -24,7 +24,7 @@ impl Lacking {
         }
     }
 
-    /// The context that the wrap is held against.
+    /// Returns the context to use, which is constant if context binding is disabled.
     fn bound(&self, stated: &EncryptionContext) -> EncryptionContext {
         if self.binds { stated.clone() } else { context("whatever", 1) }
     }
@@ -65,7 +65,7 @@ impl KeyProvider for Lacking {
     }
 }
 
-/// The permissions of the steps that failed, and how many steps were made.
+/// Returns the permissions of the failed steps and the total number of steps.
 async fn failed(lacks: Option<Operation>, binds: bool) -> (Vec<&'static str>, usize) {
     let steps = check(&Lacking { local: local_provider(), lacks, binds }).await;
     let failed = steps.iter().filter(|step| step.result.is_err()).map(|step| step.permission).collect();

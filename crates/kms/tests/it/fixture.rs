@@ -1,4 +1,4 @@
-//! Names, contexts and randomness that every run has the same.
+//! Deterministic test fixtures.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,7 +8,7 @@ use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::secret::VersionNumber;
 use hyperion_vault_kms::{EncryptionContext, LocalProvider, parse_master_key};
 
-/// Never the same bytes twice, and the same in every run.
+/// A deterministic, non-repeating entropy source.
 #[derive(Default)]
 pub(crate) struct CountingEntropy(AtomicU64);
 

@@ -1,4 +1,4 @@
-//! The provider that holds the master key itself.
+//! Tests for `LocalProvider` and master key parsing.
 
 use hyperion_vault_crypto::MasterKey;
 use hyperion_vault_kms::{

@@ -1,4 +1,4 @@
-//! What key providers promise.
+//! Integration tests for key providers.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 

@@ -1,4 +1,4 @@
-//! Cached data keys that outlive their time, while the provider can't be reached and no longer.
+//! Tests that stale data keys are served only during a provider outage.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +22,7 @@ struct Kept {
 }
 
 impl Kept {
-    /// A key that was read just now.
+    /// Creates a fixture with one freshly cached key.
     async fn new(outage_ttl: Duration) -> Kept {
         Kept::with(CacheConfig { ttl: TTL, outage_ttl, entries_max: 10 }).await
     }
@@ -46,7 +46,7 @@ impl Kept {
         self.keys.unwrap_data_key(&self.wrapped, &context("a", 1)).await.map(|_| ())
     }
 
-    /// Lets time pass as it does in a vault: read now and then, swept every second.
+    /// Advances time, reading the key and sweeping the cache every ten seconds.
     async fn pass(&self, time: Duration) {
         let until = tokio::time::Instant::now() + time;
         while tokio::time::Instant::now() < until {
@@ -56,7 +56,8 @@ impl Kept {
         }
     }
 
-    /// Counts what the cache holds by its own clock, so only what was taken out is missing.
+    /// Sweeps the cache and counts its entries. The map uses real time, so a paused clock only causes explicit
+    /// evictions.
     async fn entries(&self) -> u64 {
         self.keys.evict_expired().await;
         self.keys.stats().entries
@@ -102,7 +103,7 @@ async fn what_lived_on_is_wiped_once_the_provider_is_back() {
 
     kept.provider.end_from_now_on(Ends::Well);
     tokio::time::sleep(Duration::from_secs(5)).await;
-    // Another key's use shows that the provider is back; this one isn't asked for any more.
+    // A call for another key detects the recovery, without the stale key being read.
     kept.keys.generate_data_key(&context("b", 1)).await.unwrap();
     assert_eq!(kept.entries().await, 0);
 }
@@ -152,7 +153,7 @@ async fn many_who_find_a_key_past_its_time_share_a_failure_too() {
     }
 }
 
-/// In real time, by which the map goes that holds the keys.
+/// Runs in real time because the underlying map does not use tokio's clock.
 #[tokio::test]
 async fn without_further_time_no_key_outlives_its_own() {
     let ttl = Duration::from_millis(40);
@@ -165,7 +166,7 @@ async fn without_further_time_no_key_outlives_its_own() {
     }
 }
 
-/// In real time too.
+/// Runs in real time because the underlying map does not use tokio's clock.
 #[tokio::test]
 async fn no_outage_makes_a_key_live_longer_than_both_times() {
     let time = Duration::from_millis(40);

@@ -1,4 +1,4 @@
-//! Bearing with a provider that is slow, throttled or away, on a clock that the tests hold.
+//! Tests retries, timeouts and circuit breaking with a paused clock.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +26,7 @@ fn scripted(script: impl IntoIterator<Item = Ends>, afterwards: Ends) -> Arc<Scr
     Arc::new(Scripted::new(script, afterwards))
 }
 
-/// How a call ended, and how long it took.
+/// Generates a data key and returns the result and elapsed time.
 async fn call(keys: &Keys) -> (Result<(), KmsError>, Duration) {
     let begun = Instant::now();
     let made = keys.generate_data_key(&context("a", 1)).await;
@@ -221,7 +221,7 @@ async fn health_is_a_round_trip_now_and_then_for_all_who_ask() {
     assert_eq!(keys.health().await, Ok(()));
 }
 
-/// Its own keys, and those of another service.
+/// A provider whose keys are split across two services.
 struct WithAnother {
     here: LocalProvider,
     there: Scripted,
@@ -267,7 +267,7 @@ impl KeyProvider for WithAnother {
     }
 }
 
-/// Reads of what a lost region had wrapped opened the circuit, and nothing else was served either.
+/// Regression test: reads from an unavailable region opened the circuit for all regions.
 #[tokio::test(start_paused = true)]
 async fn a_service_that_is_away_keeps_no_other_from_being_asked() {
     let (here, there) = (local_provider(), Scripted::new([], outage(Outage::Unreachable)));

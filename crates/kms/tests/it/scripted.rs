@@ -1,4 +1,4 @@
-//! A provider that answers as it is told to, and counts.
+//! A mock key provider with scripted results and call counters.
 
 use std::collections::VecDeque;
 use std::sync::Mutex;
@@ -14,7 +14,7 @@ use hyperion_vault_kms::{
 
 use crate::fixture::local_provider;
 
-/// How a call ends.
+/// The scripted behaviour of one call.
 #[derive(Clone)]
 pub(crate) enum Ends {
     Well,
@@ -82,7 +82,7 @@ impl Scripted {
     }
 }
 
-/// Counted out also when nobody waits for the end any more.
+/// Decrements the in-flight count on drop, including when the call is cancelled.
 struct UnderWay<'a>(&'a AtomicUsize);
 
 impl Drop for UnderWay<'_> {
@@ -126,7 +126,7 @@ impl KeyProvider for Scripted {
     }
 }
 
-/// Remembers what it was told.
+/// Records every observed call.
 #[derive(Default)]
 pub(crate) struct Told(Mutex<Vec<(Operation, CallResult)>>);
 

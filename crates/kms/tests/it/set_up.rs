@@ -1,4 +1,5 @@
-//! The environment that the SDK reads, in processes that have no other: what is missing is said, and soon.
+//! Tests that missing AWS configuration is reported clearly and quickly. Each case runs in a subprocess with a clean
+//! environment.
 
 use std::io::Write;
 use std::net::{Ipv4Addr, TcpListener};
@@ -10,11 +11,10 @@ use tokio::time::{Instant, timeout};
 use crate::fixture::context;
 
 const ARN: &str = "arn:aws:kms:eu-central-1:123456789012:key/k";
-/// No look at the machine's metadata service.
 const ALONE: (&str, &str) = ("AWS_EC2_METADATA_DISABLED", "true");
 const REGION: (&str, &str) = ("AWS_REGION", "eu-central-1");
 
-/// What a call comes to that is made in a process with these variables and no others.
+/// Runs a helper test in a subprocess with only the given variables, and returns the error it prints.
 fn error(environment: &[(&str, &str)], key: &str) -> String {
     let process = Command::new(std::env::current_exe().unwrap())
         .args(["--ignored", "--exact", "--nocapture", &format!("set_up::a_call_with_{key}")])
@@ -116,6 +116,6 @@ fn credentials_that_take_two_seconds_are_waited_for() {
         ("AWS_PROFILE", "slow"),
         ("AWS_ENDPOINT_URL_KMS", "http://127.0.0.1:1"),
     ];
-    // There were credentials to sign the request with.
+    // A connection error shows that the credentials were loaded.
     assert_says(&error(&environment, "patience"), &["unreachable", "refused"]);
 }

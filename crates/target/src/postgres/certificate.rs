@@ -1,5 +1,5 @@
-//! Certificates that the TLS library takes for none, and libpq takes: of X.509 version 1, as PostgreSQL's own manual has
-//! them made, without a name but the common one, and a server's own in the file of authorities.
+//! Support for certificates that libpq accepts but rustls rejects: X.509 v1 certificates (as generated in the
+//! PostgreSQL manual), certificates with only a common name, and server certificates listed directly in the CA file.
 
 use std::net::IpAddr;
 
@@ -18,8 +18,8 @@ use x509_parser::parse_x509_certificate;
 use x509_parser::time::ASN1Time;
 use x509_parser::x509::{SubjectPublicKeyInfo, X509Version};
 
-/// Whether the certificate is for this host, by the rules of libpq ("SSL Client Usage"): the alternative names count, and
-/// the common name where there is none of the host's kind.
+/// Matches the certificate against `host` using libpq's rules. The common name is checked only if there is no subject
+/// alternative name of the host's type (DNS or IP).
 pub(super) fn is_for(certificate: &[u8], host: &ServerName<'_>) -> bool {
     let Some(certificate) = parse(certificate) else { return false };
     let text = host.to_str();
@@ -47,7 +47,7 @@ pub(super) fn is_for(certificate: &[u8], host: &ServerName<'_>) -> bool {
     !has_own_kind && common.is_some_and(|common| covers(common, &text))
 }
 
-/// A `*` at the beginning stands for one label.
+/// Matches a host name case-insensitively. A leading `*` matches exactly one label.
 fn covers(name: &str, host: &str) -> bool {
     let (name, host) = (name.to_ascii_lowercase(), host.to_ascii_lowercase());
     match name.strip_prefix('*').filter(|domain| domain.starts_with('.')) {
@@ -98,7 +98,7 @@ fn is_valid(certificate: &X509Certificate<'_>, now: UnixTime) -> bool {
     now.is_some_and(|now| certificate.validity().is_valid_at(now))
 }
 
-/// Whether it is the signature of this key by one of the algorithms. A key is of use to those of its own kind alone.
+/// Returns whether any of `algorithms` verifies the signature. Algorithms for other key types simply fail.
 fn is_signed(
     algorithms: &[&dyn SignatureVerificationAlgorithm],
     key: &SubjectPublicKeyInfo<'_>,
@@ -109,7 +109,7 @@ fn is_signed(
     algorithms.iter().any(|algorithm| algorithm.verify_signature(key, message, signature).is_ok())
 }
 
-/// As [`verify_tls12_signature`], also for certificates of version 1.
+/// Like [`verify_tls12_signature`], but also supports X.509 v1 certificates.
 pub(super) fn verify_tls12(
     message: &[u8],
     certificate: &CertificateDer<'_>,
@@ -130,7 +130,7 @@ pub(super) fn verify_tls12(
     }
 }
 
-/// As [`verify_tls13_signature`], also for certificates of version 1.
+/// Like [`verify_tls13_signature`], but also supports X.509 v1 certificates.
 pub(super) fn verify_tls13(
     message: &[u8],
     certificate: &CertificateDer<'_>,

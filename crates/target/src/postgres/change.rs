@@ -1,4 +1,4 @@
-//! Changing a role's password in a session with the primary.
+//! SQL statements that change a role's password on the primary.
 
 use std::fmt;
 use std::time::Duration;
@@ -14,29 +14,30 @@ use super::fault::PostgresError;
 use super::scram::{SALT_BYTES, verifier};
 use super::session::Session;
 
-/// Everybody may read this view. `NULL` is a role without an end of its validity. With it the server's clock.
+/// Queries whether the role can log in, and the server's current time. `pg_roles` is publicly readable. A `NULL`
+/// `rolvaliduntil` means no expiry.
 const ROLE: &str = "SELECT rolcanlogin AND coalesce(rolvaliduntil > pg_catalog.now(), true), \
      pg_catalog.date_part('epoch', pg_catalog.clock_timestamp()) \
      FROM pg_catalog.pg_roles WHERE rolname = $1";
-/// The function may count on the search path that the database or the login has.
+/// The function may depend on the default search path of the database or login role.
 const OWN_SEARCH_PATH: &str = "SET LOCAL search_path TO DEFAULT";
 const ROTATE_CREDENTIAL: &str = "SELECT replica.rotate_credential($1, $2)";
 
-/// The last moment at which the server may begin to change a password, by its own clock, in seconds of Unix time. A
-/// statement that a network held back would else set a password that was replaced meanwhile.
+/// The latest time at which a password change may start, in Unix seconds on the server's clock. Prevents a statement
+/// delayed in the network from overwriting a newer password.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ChangeDeadline(f64);
 
 impl ChangeDeadline {
-    /// True as long as the change may begin.
+    /// Returns an SQL condition that is true until the deadline.
     fn condition(self) -> String {
         format!("pg_catalog.clock_timestamp() < pg_catalog.to_timestamp({})", self.0)
     }
 }
 
-/// Whether the server would write parameters of the next statement to its log. Everybody may read these settings; one
-/// that this version doesn't have is `NULL`. Before version 13 whatever statement was logged was so with all of its
-/// parameters. The extensions that log parameters have settings of their own.
+/// Queries whether the server would log statement parameters. These settings are publicly readable, and are `NULL` if
+/// unsupported. Before version 13, logged statements always include their parameters. `auto_explain` and `pgaudit` have
+/// separate settings.
 const LOGS_PARAMETERS: &str = "SELECT \
      (coalesce(current_setting('log_parameter_max_length', true), '-1') <> '0' \
        AND (current_setting('log_statement') = 'all' \
@@ -46,17 +47,14 @@ const LOGS_PARAMETERS: &str = "SELECT \
      OR (coalesce(current_setting('auto_explain.log_min_duration', true), '-1') <> '-1' \
        AND coalesce(current_setting('auto_explain.log_parameter_max_length', true), '0') <> '0') \
      OR coalesce(current_setting('pgaudit.log_parameter', true), 'off') <> 'off'";
-/// What an account may do about it, if it is a superuser or was granted to set the parameter.
+/// Requires superuser or the SET privilege on this parameter.
 const LOG_NO_PARAMETERS: &str = "SET LOCAL log_parameter_max_length = 0";
-/// Everybody may do this. Servers before version 13 don't know it, nor log parameters of what fails.
+/// Requires no privileges. Servers before version 13 lack this setting, but do not log parameters on error.
 const LOG_NO_PARAMETERS_ON_ERROR: &str = "SET LOCAL log_parameter_max_length_on_error = 0";
 
-/// A role that can't log in with its new password, once it has it, would leave a rotation without a proof.
+/// Checks that the role exists and can log in, since the new password could not be verified otherwise.
 ///
-/// Says until when the change may begin, so that the server is done with it at `deadline`.
-///
-/// # Errors
-/// [`PostgresError::NoSuchRole`], [`PostgresError::RoleCannotLogIn`], or what came in between.
+/// Returns the latest start time that lets the server finish the change by `deadline`.
 pub(super) async fn check_role(
     session: &mut Session,
     role: &DatabaseIdentifier,
@@ -76,8 +74,8 @@ pub(super) async fn check_role(
     }
 }
 
-/// `ALTER ROLE`, which takes no parameters, with a verifier in the place of the password. Too late, the division fails,
-/// and with it all of the one transaction that the statements are.
+/// Runs `ALTER ROLE` with a SCRAM verifier, since the statement does not support bind parameters. After the deadline, a
+/// division by zero aborts the transaction.
 pub(super) async fn alter_role(
     session: &mut Session,
     role: &DatabaseIdentifier,
@@ -91,7 +89,7 @@ pub(super) async fn alter_role(
     session.execute_and_commit(&statements).await
 }
 
-/// The server's function, with the password itself as a parameter, where that isn't logged.
+/// Calls `replica.rotate_credential` with the password as a parameter, after ensuring that it will not be logged.
 pub(super) async fn rotate_credential(
     session: &mut Session,
     role: &DatabaseIdentifier,
@@ -107,7 +105,7 @@ pub(super) async fn rotate_credential(
     session.query_and_commit(&statement, &parameters).await
 }
 
-/// What isn't permitted goes wrong without harm: the second look decides.
+/// Tries to disable parameter logging. Permission errors are ignored because the settings are checked again afterwards.
 async fn keep_out_of_log(session: &mut Session) -> Result<(), PostgresError> {
     tolerate(session.attempt(LOG_NO_PARAMETERS_ON_ERROR).await)?;
     if logs_parameters(session).await? {
@@ -119,7 +117,7 @@ async fn keep_out_of_log(session: &mut Session) -> Result<(), PostgresError> {
     Ok(())
 }
 
-/// The server says no; a connection that is gone stays an error.
+/// Ignores a rejected `SET` statement but propagates connection errors.
 fn tolerate(said: Result<(), PostgresError>) -> Result<(), PostgresError> {
     match said {
         Err(
@@ -136,12 +134,12 @@ async fn logs_parameters(session: &mut Session) -> Result<bool, PostgresError> {
     Ok(!matches!(fields.as_slice(), [Some(logs)] if logs == "f"))
 }
 
-/// As PostgreSQL's `quote_identifier` does it, but always: within double quotes only they are special.
+/// Quotes an identifier like PostgreSQL's `quote_identifier`, but unconditionally. Only double quotes need escaping.
 fn quoted(role: &DatabaseIdentifier) -> String {
     format!("\"{}\"", role.as_str().replace('"', "\"\""))
 }
 
-/// A parameter of which the client library, which logs parameters by their `Debug`, shows nothing.
+/// A parameter with redacted `Debug` output, because the client library logs parameters.
 struct RedactedParameter<'a>(&'a str);
 
 impl fmt::Debug for RedactedParameter<'_> {

@@ -1,4 +1,4 @@
-//! The connection below a session: TCP, and TLS as `sslmode` asks for it, with the login watched.
+//! The transport for a session: TCP, optional TLS according to `sslmode`, and monitoring of the login exchange.
 
 use std::convert::Infallible;
 use std::future::{self, Ready};
@@ -20,12 +20,12 @@ use super::fault::{PostgresError, TlsError};
 use super::login_watch::{LoginProgress, LoginWatch, PasswordExchange};
 use super::tls::{TlsModes, verifies};
 
-/// `SSLRequest`: its length, and 1234 and 5679 in the place of a version ("Message Formats").
+/// The `SSLRequest` message: its length, then the request code 1234, 5679 (see "Message Formats").
 const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
 const TLS_OFFERED: u8 = b'S';
 const TLS_NOT_OFFERED: u8 = b'N';
 
-/// A connection to a server, ready for the login.
+/// A server connection that is ready for authentication.
 pub(super) struct Channel {
     stream: Stream,
     watch: Arc<Mutex<LoginWatch>>,
@@ -37,7 +37,7 @@ enum Stream {
     Tls(Box<tokio_rustls::client::TlsStream<TcpStream>>),
 }
 
-/// Tells what was seen of the login on a channel that is in somebody else's hands.
+/// Gives access to login progress after the channel has been moved into the client library.
 pub(super) struct LoginSeen(Arc<Mutex<LoginWatch>>);
 
 impl LoginSeen {
@@ -47,10 +47,7 @@ impl LoginSeen {
 }
 
 impl Channel {
-    /// `exchange` is what may be asked for where the server's certificate is not verified.
-    ///
-    /// # Errors
-    /// [`PostgresError::Unreachable`], [`PostgresError::Tls`], [`PostgresError::NoAuthorities`], [`PostgresError::Protocol`].
+    /// Connects to `host`. `exchange` restricts the authentication methods unless the server certificate is verified.
     pub(super) async fn open(
         host: &DatabaseHost,
         mode: SslMode,
@@ -76,7 +73,7 @@ impl Channel {
     }
 }
 
-/// Asks for TLS as PostgreSQL has it, before anything else is said.
+/// Sends `SSLRequest` as the first message and performs the TLS handshake if the server agrees.
 async fn negotiate(
     mut tcp: TcpStream,
     host: &DatabaseHost,
@@ -100,8 +97,8 @@ fn no_tls(host: &DatabaseHost, reason: TlsError) -> PostgresError {
     PostgresError::Tls { host: host.clone(), reason }
 }
 
-/// The name that is asked for and, by `verify-full`, expected. One that no certificate can have, such as with `_` at
-/// its end, doesn't matter to the other modes.
+/// Returns the name for SNI and `verify-full`. If the host is not a valid DNS name, the other modes fall back to the
+/// peer's IP address.
 fn server_name(host: &DatabaseHost, mode: SslMode, tcp: &TcpStream) -> Option<ServerName<'static>> {
     match ServerName::try_from(host.host().to_owned()) {
         Ok(name) => Some(name),
@@ -111,7 +108,7 @@ fn server_name(host: &DatabaseHost, mode: SslMode, tcp: &TcpStream) -> Option<Se
 }
 
 impl Stream {
-    /// The server's own, in DER.
+    /// Returns the server's DER-encoded certificate.
     fn certificate(&self) -> Option<&[u8]> {
         let Stream::Tls(tls) = self else { return None };
         tls.get_ref().1.peer_certificates()?.first().map(AsRef::as_ref)

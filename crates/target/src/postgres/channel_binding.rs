@@ -1,4 +1,4 @@
-//! What binds a login by SCRAM to the TLS connection that it goes over: `tls-server-end-point` (RFC 5929, section 4).
+//! SCRAM channel binding of type `tls-server-end-point` (RFC 5929, section 4).
 
 use sha2::{Digest, Sha256, Sha384, Sha512};
 use x509_parser::oid_registry::{
@@ -7,8 +7,8 @@ use x509_parser::oid_registry::{
 };
 use x509_parser::parse_x509_certificate;
 
-/// The hash of the server's certificate by the function of its signature, but SHA-256 for SHA-1. None for signatures
-/// with a function of their own or none, such as RSA-PSS and Ed25519: there PostgreSQL isn't of one mind with itself.
+/// Hashes the server certificate with its signature's hash function, substituting SHA-256 for SHA-1. Returns `None` for
+/// other algorithms, such as RSA-PSS and Ed25519, which PostgreSQL handles inconsistently.
 pub(super) fn tls_server_end_point(certificate: &[u8]) -> Option<Vec<u8>> {
     let (_, parsed) = parse_x509_certificate(certificate).ok()?;
     let signature = &parsed.signature_algorithm.algorithm;

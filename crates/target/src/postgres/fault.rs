@@ -1,4 +1,4 @@
-//! Why a password was not applied or could not be tried, as PostgreSQL has it.
+//! Classification of PostgreSQL errors.
 
 use std::error::Error as _;
 use std::io::{self, ErrorKind};
@@ -12,51 +12,50 @@ use tokio_postgres::error::{DbError, SqlState};
 use super::{STATEMENT_SECONDS_MAX, TARGET_SECONDS_MAX};
 use crate::DatabaseError;
 
-/// What PgBouncer says of a wrong password, and of a role that the database doesn't have. Older ones give all their errors
-/// one SQLSTATE.
+/// PgBouncer's messages for a wrong password or unknown role. Older versions use the same SQLSTATE for all errors.
 const POOL_REFUSALS: [&str; 3] =
     ["password authentication failed", "SASL authentication failed", "no such user"];
 
-/// Sorted by what can be done about it. The texts are the vault's own: of what a server says, only the five
-/// characters of an SQLSTATE are repeated, as the rest may hold a password.
+/// An error setting or verifying a password. Messages include at most the server's SQLSTATE, because its error text may
+/// contain a password.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum PostgresError {
-    /// No connection, or one that broke, or a server that starts or stops. Trying again may help.
+    /// The connection failed or was lost, or the server is starting or shutting down. Retryable.
     #[error("{host} can't be reached")]
     Unreachable { host: DatabaseHost },
-    /// PgBouncer's, whatever the database said to it. Trying again may help.
+    /// PgBouncer could not connect to the database. Retryable.
     #[error("the pool at {host} has no connection to the database for this login")]
     Pool { host: DatabaseHost },
-    /// Trying again may help.
+    /// The connection limit was reached. Retryable.
     #[error("{host} has no room for another connection")]
     Busy { host: DatabaseHost },
-    /// Trying again may help.
+    /// The overall timeout elapsed. Retryable.
     #[error("no answer from the database within {TARGET_SECONDS_MAX} s")]
     TimedOut,
-    /// A server gave up a statement, for its own time limit or a lock. Trying again may help.
+    /// The server hit a statement or lock timeout. Retryable.
     #[error("{host} gave the statement up, after at most {STATEMENT_SECONDS_MAX} s")]
     StatementTimedOut { host: DatabaseHost },
-    /// Hosts answered, and none of them accepts changes: as in the middle of a failover.
+    /// No reachable host accepts writes, for example during a failover.
     #[error("none of the hosts that answer is known to be the primary")]
     NoPrimary,
-    /// Two servers accept changes, and which one the clients use isn't known here.
+    /// Two servers accept writes, and the vault cannot tell which one clients use.
     #[error("{first} and {second} both say that they are the primary")]
     SplitBrain { first: DatabaseHost, second: DatabaseHost },
-    /// Of the account that logs in the name or the password is wrong.
+    /// The login username or password is wrong.
     #[error("{host} refuses the login")]
     LoginRefused { host: DatabaseHost },
-    /// What it says before it looks at the password.
+    /// The server rejected the connection before checking the password.
     #[error("pg_hba.conf at {host} has no place for this login, or one with another sslmode")]
     NoPlace { host: DatabaseHost },
-    /// The password is right.
+    /// The password is correct, but the role lacks the CONNECT privilege.
     #[error("the login may not connect to the target's database at {host}: grant it CONNECT")]
     MayNotConnect { host: DatabaseHost },
-    /// The account may log in, but not do this.
+    /// The account authenticated but lacks a required privilege.
     #[error("the account is not permitted to do this at {host}")]
     NotPermitted { host: DatabaseHost },
     #[error("there is no such role at {host}")]
     NoSuchRole { host: DatabaseHost },
-    /// A new password could not be proved: nothing was changed.
+    /// The password was left unchanged because a new one could not be verified.
     #[error("the role may not log in at {host}, or its validity has ended")]
     RoleCannotLogIn { host: DatabaseHost },
     #[error("there is no such database at {host}")]
@@ -67,33 +66,33 @@ pub(super) enum PostgresError {
     Tls { host: DatabaseHost, reason: TlsError },
     #[error("sslmode verify-ca and verify-full need the file of authorities for targets, and none is set")]
     NoAuthorities,
-    /// The server let the account in before it asked for anything: no password can be proved there.
+    /// The server uses passwordless authentication, so passwords cannot be verified.
     #[error("{host} asks for no password")]
     PasswordNotAsked { host: DatabaseHost },
-    /// Sending it so would show it to whatever answers there.
+    /// Sending a cleartext password would expose it to an unauthenticated server.
     #[error("{host} asks for the password itself, and its certificate is not verified")]
     PasswordUnprotected { host: DatabaseHost },
-    /// It may be somebody in between.
+    /// May indicate a man-in-the-middle attack.
     #[error("{host} did not show by SCRAM that it knows the account's password too")]
     ServerNotProved { host: DatabaseHost },
-    /// The login is bound to a certificate that the server doesn't have.
+    /// The certificate seen by the vault is not the server's certificate.
     #[error("somebody between the vault and {host} ends TLS: a proxy, or who shouldn't be there")]
     InBetween { host: DatabaseHost },
-    /// Nothing was sent.
+    /// The password was not sent.
     #[error("{host} would log the parameters of the statement, and with them the password")]
     WouldBeLogged { host: DatabaseHost },
-    /// Empty, with a NUL, or not UTF-8.
+    /// The password is empty, contains a NUL byte or is not UTF-8.
     #[error("the password can't be one of PostgreSQL's")]
     PasswordUnusable,
-    /// Anything else that the server said.
+    /// Any other server error.
     #[error("{host} answers with SQLSTATE {sqlstate}")]
     Other { host: DatabaseHost, sqlstate: String },
-    /// What the server sent is not the protocol.
+    /// The server violated the wire protocol.
     #[error("{host} does not answer as PostgreSQL does")]
     Protocol { host: DatabaseHost },
 }
 
-/// What is wrong with TLS. In the vault's own words: a certificate is somebody else's text.
+/// A TLS failure. Messages are fixed strings because certificate contents are untrusted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(super) enum TlsError {
     #[error("the server offers none")]
@@ -124,7 +123,7 @@ impl TlsError {
             };
         };
         match certificate {
-            // Of an authority that only has the same name.
+            // `BadSignature` occurs when the issuer has the same name as a trusted CA but a different key.
             CertificateError::UnknownIssuer | CertificateError::BadSignature => TlsError::UnknownAuthority,
             CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
                 TlsError::OtherName
@@ -175,7 +174,7 @@ impl From<PostgresError> for DatabaseError {
 }
 
 impl PostgresError {
-    /// Sorts what a server or the way to it said.
+    /// Classifies an error from the client library.
     pub(super) fn of(host: &DatabaseHost, error: &Error) -> PostgresError {
         match error.as_db_error() {
             Some(error) => PostgresError::of_sqlstate(host, error.code()),
@@ -190,7 +189,7 @@ impl PostgresError {
         }
     }
 
-    /// The same, of an account that the server has let in and then doesn't let on: there its codes mean something else.
+    /// Reclassifies a startup error received after authentication, when some SQLSTATEs have a different meaning.
     pub(super) fn after_login(self) -> PostgresError {
         match self {
             PostgresError::NotPermitted { host } => PostgresError::MayNotConnect { host },
@@ -199,7 +198,7 @@ impl PostgresError {
         }
     }
 
-    /// Whether a server refused a login for its password. It says the same of roles that don't exist or have expired.
+    /// Returns whether password authentication failed. Unknown and expired roles produce the same error.
     pub(super) fn is_wrong_password(error: &Error) -> bool {
         let of_pool = |said: &DbError| {
             *said.code() == SqlState::PROTOCOL_VIOLATION && POOL_REFUSALS.contains(&said.message())
@@ -207,7 +206,7 @@ impl PostgresError {
         error.code() == Some(&SqlState::INVALID_PASSWORD) || error.as_db_error().is_some_and(of_pool)
     }
 
-    /// Errors of TLS and of the protocol come as errors of the connection too.
+    /// Classifies an I/O error, which may wrap a TLS or protocol error.
     pub(super) fn of_io(host: &DatabaseHost, error: &io::Error) -> PostgresError {
         let host = host.clone();
         let tls = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
@@ -222,7 +221,7 @@ impl PostgresError {
         }
     }
 
-    /// By "PostgreSQL Error Codes", appendix A of its documentation.
+    /// See appendix A of the PostgreSQL manual, "PostgreSQL Error Codes".
     fn of_sqlstate(host: &DatabaseHost, state: &SqlState) -> PostgresError {
         let host = host.clone();
         match *state {
@@ -248,7 +247,7 @@ impl PostgresError {
     }
 }
 
-/// As it is, where it is what one may be: a server could send anything.
+/// Returns the SQLSTATE if it is well formed, or `unknown` otherwise. The server could send arbitrary text.
 fn sqlstate_text(state: &SqlState) -> String {
     let code = state.code();
     let is_one =

@@ -1,9 +1,9 @@
-//! Watches the server's half of a login go by: how it asks for the password, and whether it lets the account in.
+//! Inspects the server's login messages to track the authentication method and result.
 //!
-//! The client library tells neither, and answers any way of asking: in the clear too, whatever server asks.
+//! The client library exposes neither, and would send a cleartext password to any server that requests one.
 //!
-//! Messages are a type byte, a length u32 BE that counts itself, and a body. In one of type `R` the body begins with
-//! a code u32 BE that says what is asked ("Frontend/Backend Protocol", "Message Formats").
+//! A message consists of a type byte, a big-endian `u32` length that includes itself, and a body. The body of an `R`
+//! message starts with a big-endian `u32` authentication code (see "Frontend/Backend Protocol", "Message Formats").
 
 use std::io;
 
@@ -16,52 +16,52 @@ const CODE_SASL: u32 = 10;
 
 const TYPE_BYTES: usize = 1;
 const LENGTH_BYTES: usize = 4;
-/// As much of a message as is looked at: type, length, code.
+/// Length of the inspected message prefix: type, length and code.
 const HEAD_BYTES: usize = TYPE_BYTES + LENGTH_BYTES + 4;
 
-/// What has gone by.
+/// The state of the authentication exchange so far.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct LoginProgress {
-    /// A password is asked for.
     pub(super) asked: bool,
     /// The server says that the account is in. Whether it may say so is for the client library to judge, which
     /// verifies that the server knows the password too.
     pub(super) authenticated: bool,
-    /// The server ended the login with an error before it let the account in. Whatever comes after counts for nothing.
+    /// The server sent an error before authentication completed. Later messages are ignored.
     pub(super) refused: bool,
-    /// Why the login was stopped, if it was.
+    /// Set if the vault aborted the login.
     pub(super) stopped: Option<LoginStop>,
 }
 
-/// Why a login is not gone on with.
+/// The reason the vault aborted a login.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum LoginStop {
-    /// The account was let in without a password.
+    /// The server accepted the login without a password.
     NotAsked,
-    /// The password itself is to be sent, to a server that showed no certificate to trust.
+    /// A server without a verified certificate requested a cleartext password.
     Unprotected,
-    /// The server has an MD5 hash of a password.
+    /// The server requested MD5 authentication when SCRAM was required.
     HasMd5,
 }
 
-/// How a password may be asked for, beside by SCRAM, which shows it to nobody and by which the server proves itself.
+/// The permitted authentication methods. SCRAM is always permitted, because it protects the password and authenticates
+/// the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PasswordExchange {
-    /// In no other way.
+    /// SCRAM only.
     Scram,
-    /// By MD5: the server learns no more than a hash, and proves nothing.
+    /// SCRAM or MD5. MD5 reveals only a hash, but does not authenticate the server.
     Md5,
-    /// In any: the server's certificate was verified.
+    /// Any method, including cleartext. Requires a verified server certificate.
     Any,
 }
 
-/// Follows one login.
+/// An incremental parser for the server's side of one login.
 pub(super) struct LoginWatch {
     allowed: PasswordExchange,
     seen: LoginProgress,
     head: [u8; HEAD_BYTES],
     head_bytes: usize,
-    /// Of the message under way, what comes after its head.
+    /// Bytes left to skip in the current message.
     body_left: usize,
 }
 
@@ -75,10 +75,8 @@ impl LoginWatch {
         self.seen
     }
 
-    /// Takes what was read, in pieces of any size.
-    ///
-    /// # Errors
-    /// When the login is to be stopped: the bytes must not be passed on.
+    /// Processes a chunk of any size from the server. On error, the caller must abort the login without passing the
+    /// bytes to the client library.
     pub(super) fn read(&mut self, bytes: &[u8]) -> io::Result<()> {
         for byte in bytes {
             if self.seen.authenticated || self.seen.refused {
@@ -124,7 +122,7 @@ impl LoginWatch {
                 return self.stop(LoginStop::HasMd5);
             }
             CODE_CLEARTEXT_PASSWORD | CODE_MD5_PASSWORD | CODE_SASL => self.seen.asked = true,
-            // The further steps of SASL; what else there is the client library knows or refuses.
+            // SASL continuation messages and other methods are handled by the client library.
             _ => {}
         }
         Ok(())
@@ -150,7 +148,8 @@ mod tests {
     /// An error whose text looks like the message that lets an account in.
     const ERROR: &[u8] = b"E\0\0\0\x0eR\0\0\0\x08\0\0\0\0\0";
 
-    /// What is seen of the messages, whatever pieces they come in, and whether the login was gone on with.
+    /// Returns the login progress and whether the login may continue. Asserts that both are the same for every chunk
+    /// size.
     fn seen(allowed: PasswordExchange, messages: &[&[u8]]) -> (LoginProgress, bool) {
         let bytes = messages.concat();
         let mut of_sizes = (1..=bytes.len()).map(|size| {

@@ -1,4 +1,4 @@
-//! Which of the hosts is the primary, and what follows from their answers.
+//! Primary discovery and password verification across a target's hosts.
 
 use std::time::Duration;
 
@@ -12,12 +12,12 @@ use super::session::{Account, Session, SessionError};
 use super::tls::TlsModes;
 use crate::Proof;
 
-/// A server that let the account in.
+/// A server with an authenticated session.
 pub(super) struct Server {
     session: Session,
     in_recovery: bool,
-    /// When it started, in seconds of Unix time with a fraction: two names of one server have this in common, two
-    /// servers don't. Their system identifiers are the same where one is a copy of the other.
+    /// Server start time in fractional Unix seconds, used to detect two host names for the same server. The system
+    /// identifier is unsuitable because replicas share it.
     started_at: String,
 }
 
@@ -26,7 +26,7 @@ type HostAnswer = Result<Server, SessionError>;
 const WHAT_IT_IS: &str = "SELECT pg_catalog.pg_is_in_recovery(), \
      pg_catalog.date_part('epoch', pg_catalog.pg_postmaster_start_time())";
 
-/// Logs in at all hosts at once and asks what they are. As many answers as hosts, in their order.
+/// Probes all hosts concurrently. Returns one result per host, in order.
 pub(super) async fn survey(target: &Target, account: Account<'_>, tls: &TlsModes) -> Vec<HostAnswer> {
     join_all(target.hosts.iter().map(|host| async move {
         let limit = Duration::from_secs(CONNECT_SECONDS_MAX);
@@ -48,10 +48,10 @@ async fn ask(host: &DatabaseHost, target: &Target, account: Account<'_>, tls: &T
     Ok(Server { session, in_recovery: in_recovery != "f", started_at: started_at.clone() })
 }
 
-/// The session with the primary; the others are closed.
+/// Returns the primary's session and closes the others.
 ///
-/// # Errors
-/// [`PostgresError::SplitBrain`] for two; else what seems to stand most in the way.
+/// Fails with [`PostgresError::SplitBrain`] if there are several primaries, or with the most relevant host error if
+/// there is none.
 pub(super) async fn primary(
     hosts: &[DatabaseHost],
     answers: Vec<HostAnswer>,
@@ -72,10 +72,8 @@ pub(super) async fn primary(
     }
 }
 
-/// What the answers to the role's own login say of its password at the primary.
-///
-/// # Errors
-/// Where they don't say it for certain.
+/// Determines from the role's login results whether its password is valid on the primary. Returns an error if the
+/// results are inconclusive.
 pub(super) async fn proof(hosts: &[DatabaseHost], answers: Vec<HostAnswer>) -> Result<Proof, PostgresError> {
     let HostAnswers { primaries, standbys, others } = sort(hosts, answers);
     let (is_at_primary, is_at_standby) = (!primaries.is_empty(), !standbys.is_empty());
@@ -85,7 +83,7 @@ pub(super) async fn proof(hosts: &[DatabaseHost], answers: Vec<HostAnswer>) -> R
     match split_brain {
         Some(fault) => Err(fault),
         None if is_at_primary => Ok(Proof::Accepted),
-        // One of them is the primary, if there is one.
+        // Every host rejected the password, including the primary if there is one.
         None if !is_at_standby && all(|other| matches!(other, SessionError::WrongPassword)) => {
             Ok(Proof::Refused)
         }
@@ -95,7 +93,7 @@ pub(super) async fn proof(hosts: &[DatabaseHost], answers: Vec<HostAnswer>) -> R
         None => {
             let some_answered =
                 is_at_standby || !all(|other| matches!(other, SessionError::PostgresError(_)));
-            // What some say of the password and not all has no meaning.
+            // A rejection by only some hosts is inconclusive.
             let faults = others.into_iter().filter_map(|(_, other)| match other {
                 SessionError::PostgresError(fault) | SessionError::RightPassword(fault) => Some(fault),
                 SessionError::WrongPassword => None,
@@ -105,7 +103,7 @@ pub(super) async fn proof(hosts: &[DatabaseHost], answers: Vec<HostAnswer>) -> R
     }
 }
 
-/// The answers, by what the hosts are.
+/// Probe results, grouped by server role.
 #[derive(Default)]
 struct HostAnswers {
     primaries: Vec<Server>,
@@ -140,7 +138,7 @@ impl SessionError {
     }
 }
 
-/// The first that time alone won't mend; else that no primary is among those who answer; else the first.
+/// Returns the first non-transient error. Falls back to `NoPrimary` if any host responded, or else to the first error.
 fn worst(faults: impl Iterator<Item = PostgresError>, some_answered: bool) -> PostgresError {
     let faults: Vec<PostgresError> = faults.collect();
     let lasting = faults

@@ -1,5 +1,5 @@
-//! SCRAM-SHA-256 verifiers as PostgreSQL stores them (RFC 5802, RFC 7677): what stands in `ALTER ROLE` in the place
-//! of the password. A reader can't log in with one, but can try passwords against it without asking the server.
+//! SCRAM-SHA-256 verifiers in PostgreSQL's storage format (RFC 5802, RFC 7677), sent in `ALTER ROLE` instead of the
+//! password. A leaked verifier cannot be used to log in, but allows offline password guessing.
 
 use std::borrow::Cow;
 
@@ -10,14 +10,14 @@ use pbkdf2::pbkdf2_hmac;
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
-/// PostgreSQL's own number (`SCRAM_SHA_256_DEFAULT_ITERATIONS`), and the least of RFC 7677. More would make every
-/// login of every client slower and generated passwords, of 256 random bits, no safer.
+/// PostgreSQL's default (`SCRAM_SHA_256_DEFAULT_ITERATIONS`) and the RFC 7677 minimum. More iterations would slow down
+/// every login without strengthening 256-bit random passwords.
 const ITERATIONS: u32 = 4096;
-/// PostgreSQL's own length (`SCRAM_DEFAULT_SALT_LEN`).
+/// PostgreSQL's default (`SCRAM_DEFAULT_SALT_LEN`).
 pub(super) const SALT_BYTES: usize = 16;
 
-/// `SCRAM-SHA-256$<iterations>:<salt>$<StoredKey>:<ServerKey>`, in base64. It holds nothing that has to be quoted
-/// within an SQL literal.
+/// Returns `SCRAM-SHA-256$<iterations>:<salt>$<StoredKey>:<ServerKey>`, with the salt and keys in base64. The result
+/// needs no escaping in an SQL literal.
 pub(super) fn verifier(password: &[u8], salt: &[u8; SALT_BYTES]) -> String {
     let mut salted = Zeroizing::new([0; 32]);
     pbkdf2_hmac::<Sha256>(&prepared(password), salt, ITERATIONS, salted.as_mut_slice());
@@ -28,8 +28,8 @@ pub(super) fn verifier(password: &[u8], salt: &[u8; SALT_BYTES]) -> String {
     format!("SCRAM-SHA-256${ITERATIONS}:{}${}:{}", base64(salt), base64(&stored_key), base64(&server_key))
 }
 
-/// The password by SASLprep (RFC 4013), or as it is where that doesn't allow it or leaves nothing of it: so does
-/// PostgreSQL, on both sides.
+/// Normalizes the password with SASLprep (RFC 4013). Like PostgreSQL and libpq, falls back to the raw password if
+/// normalization fails or yields an empty string.
 fn prepared(password: &[u8]) -> Zeroizing<Vec<u8>> {
     let text = std::str::from_utf8(password).ok();
     let prepared = text.and_then(|text| stringprep::saslprep(text).ok()).filter(|text| !text.is_empty());
@@ -51,7 +51,7 @@ fn keyed(key: &[u8; 32], message: &[u8]) -> [u8; 32] {
 mod tests {
     use super::*;
 
-    /// The exchange of RFC 7677, section 3: what the server signs, and its signature.
+    /// The example exchange from RFC 7677, section 3.
     const AUTH_MESSAGE: &str = "n=user,r=rOprNGfwEbeRWgbNEkqO,\
         r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096,\
         c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0";

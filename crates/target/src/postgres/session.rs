@@ -1,7 +1,7 @@
-//! A session with one server: logging in, and statements one after the other, all of them in one transaction.
+//! A database session that runs all of its statements in a single transaction.
 //!
-//! Between the vault and the server there may be a pool such as PgBouncer, which lends a connection for a transaction and
-//! then gives it to the next client as it is. So nothing is set but for the transaction, and nothing is said after it.
+//! A pooler such as PgBouncer may hand the connection to another client after the transaction without resetting it. All
+//! settings are therefore transaction-local, and no statements follow the commit.
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
@@ -21,45 +21,43 @@ use super::fault::PostgresError;
 use super::login_watch::{LoginProgress, LoginStop, PasswordExchange};
 use super::tls::TlsModes;
 
-/// What the server's `pg_stat_activity` and log call the vault.
+/// Identifies the vault in `pg_stat_activity` and the server log.
 const APPLICATION_NAME: &str = "hyperion-vault";
-/// How long a server is given to take leave; it isn't waited for any longer.
+/// Timeout for closing a session gracefully.
 const CLOSE_WITHIN: Duration = Duration::from_millis(500);
-/// How long a server waits for the next statement of a vault that is gone: longer than any transaction is open here.
+/// Server-side idle timeout, in case the vault disappears mid-transaction. Longer than any transaction it runs.
 const IDLE_SECONDS_MAX: u64 = 30;
 
-/// The account that logs in.
+/// Login credentials.
 #[derive(Clone, Copy)]
 pub(super) struct Account<'a> {
     pub(super) role: &'a DatabaseIdentifier,
     pub(super) password: &'a [u8],
-    /// How the password may be asked for by a server whose certificate is not verified.
+    /// Authentication methods permitted when the server certificate is not verified.
     pub(super) exchange: PasswordExchange,
 }
 
-/// Why there is no session.
+/// An error opening a session.
 pub(super) enum SessionError {
-    /// The server says that the password is not the role's, or that there is no such role or it has expired: it makes
-    /// no difference between them.
+    /// The password is wrong, or the role is unknown or expired. The server does not distinguish these cases.
     WrongPassword,
-    /// The password is right; the server has other reasons.
+    /// The password was accepted, but the session failed for another reason.
     RightPassword(PostgresError),
-    /// Whether the password is right isn't known.
+    /// A failure that does not reveal whether the password is correct.
     PostgresError(PostgresError),
 }
 
 impl SessionError {
-    /// What a server says that has let the account in.
+    /// Classifies an error received after successful authentication.
     pub(super) fn after_login(fault: PostgresError) -> SessionError {
         match fault {
-            // It has passwords of its own; what the database says of this one isn't known.
+            // A pooler has its own password list, so the database may not have checked this password.
             PostgresError::Pool { .. } => SessionError::PostgresError(fault),
             fault => SessionError::RightPassword(fault),
         }
     }
 }
 
-/// An open session.
 pub(super) struct Session {
     pub(super) host: DatabaseHost,
     client: Client,
@@ -105,11 +103,11 @@ impl Session {
         Ok(Session { host: host.clone(), client, connection, in_transaction: false })
     }
 
-    /// Begins the transaction, and says what `statement` comes to in it, as [`Session::fields`].
+    /// Begins the transaction, runs `statement` and returns its row like [`Session::fields`].
     ///
-    /// The database's owner may have set a search path by which other operators stand in the place of the server's: they
-    /// would be run with the login's rights. A change that is answered before it is on the server's disk could be lost by
-    /// a crash after the vault has let go of the password of before.
+    /// Pins `search_path` so that the database owner cannot substitute operators that would run with the login's
+    /// privileges. Enables `synchronous_commit` so that a crash cannot lose the change after the vault has discarded
+    /// the old password.
     pub(super) async fn begin(&mut self, statement: &str) -> Result<Vec<Option<String>>, PostgresError> {
         self.in_transaction = true;
         let statements = format!(
@@ -122,7 +120,7 @@ impl Session {
         self.fields(&statements).await
     }
 
-    /// The rows of a statement with parameters. They are never in what the client library logs.
+    /// Runs a parameterized query and returns its rows, which the client library does not log.
     pub(super) async fn query(
         &mut self,
         statement: &str,
@@ -132,7 +130,7 @@ impl Session {
         drive(&mut self.connection, asked).await.map_err(|error| PostgresError::of(&self.host, &error))
     }
 
-    /// The fields of the one row that statements without parameters come to.
+    /// Runs statements without parameters and returns the fields of the first row.
     pub(super) async fn fields(&mut self, statements: &str) -> Result<Vec<Option<String>>, PostgresError> {
         let asked = self.client.simple_query(statements);
         let answered = drive(&mut self.connection, asked).await;
@@ -145,13 +143,13 @@ impl Session {
         Ok((0..row.len()).map(|at| row.try_get(at).ok().flatten().map(str::to_owned)).collect())
     }
 
-    /// Statements that come to nothing.
+    /// Runs statements and discards their results.
     pub(super) async fn execute(&mut self, statements: &str) -> Result<(), PostgresError> {
         let asked = self.client.batch_execute(statements);
         drive(&mut self.connection, asked).await.map_err(|error| PostgresError::of(&self.host, &error))
     }
 
-    /// Statements that come to nothing, where the server may refuse them: then it is as if they hadn't been said.
+    /// Runs statements in a savepoint, so that a failure does not abort the transaction.
     pub(super) async fn attempt(&mut self, statements: &str) -> Result<(), PostgresError> {
         let attempted = self.execute(&format!("SAVEPOINT attempted; {statements}")).await;
         if attempted.is_err() {
@@ -160,15 +158,15 @@ impl Session {
         attempted
     }
 
-    /// The last statements of the transaction, which come to nothing: with them it is committed.
+    /// Runs the final statements and commits the transaction.
     pub(super) async fn execute_and_commit(&mut self, statements: &str) -> Result<(), PostgresError> {
         self.execute(&format!("{statements}; COMMIT")).await?;
         self.in_transaction = false;
         Ok(())
     }
 
-    /// The last statement of the transaction, with parameters. The commit leaves with it: held back by the network, it
-    /// would leave the server waiting with what it has locked.
+    /// Runs a final parameterized statement and commits. The commit is pipelined so that a network delay does not leave
+    /// the server holding locks.
     pub(super) async fn query_and_commit(
         &mut self,
         statement: &str,
@@ -185,7 +183,7 @@ impl Session {
         Ok(())
     }
 
-    /// Takes leave, so that the server has nothing to note, nor a pool a connection to throw away.
+    /// Closes the session gracefully, so that the server logs no error and a pooler can reuse the connection.
     pub(super) async fn close(self) {
         let Session { client, mut connection, in_transaction, .. } = self;
         let leave = async {
@@ -208,7 +206,7 @@ fn library_config(target: &Target, account: Account<'_>) -> Config {
         // What `OpenChannel` is for.
         .ssl_mode(LibrarySslMode::Require)
         .ssl_negotiation(SslNegotiation::Direct)
-        // Where the server can't: it is told that the client could, and refuses if somebody in between took the offer out.
+        // If channel binding is not offered, the client still signals support, so the server can detect a downgrade.
         .channel_binding(ChannelBinding::Prefer);
     config
 }
@@ -222,7 +220,7 @@ fn no_session(host: &DatabaseHost, error: &Error, seen: LoginProgress) -> Sessio
         Some(LoginStop::Unprotected) => {
             return SessionError::PostgresError(PostgresError::PasswordUnprotected { host: host_of() });
         }
-        // Not one that the vault set.
+        // The vault stores SCRAM verifiers, so it cannot have set this password.
         Some(LoginStop::HasMd5) => return SessionError::WrongPassword,
         None => {}
     }
@@ -255,7 +253,7 @@ async fn drive<T>(
     }
 }
 
-/// Notices of the server's go nowhere: they may hold parts of statements.
+/// Polls the connection until it closes. Server notices are discarded because they may contain statement text.
 async fn ended(connection: &mut Connection<Channel, Channel>) -> Result<(), Error> {
     poll_fn(|cx| {
         while let Some(message) = ready!(connection.poll_message(cx)) {

@@ -1,4 +1,4 @@
-//! What each `sslmode` asks of a server's certificate.
+//! Server certificate verification for each `sslmode`.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootC
 use super::certificate::{is_for, is_vouched_for, verify_tls12, verify_tls13};
 use super::fault::PostgresError;
 
-/// Why the file of authorities can't be used. Names the file; never holds what is in it.
+/// An error loading the CA file. Includes the path but never the file's contents.
 #[derive(Debug, thiserror::Error)]
 pub enum AuthoritiesError {
     #[error("can't read {}: {source}", path.display())]
@@ -34,11 +34,11 @@ pub enum AuthoritiesError {
     Library(#[source] Error),
 }
 
-/// A configuration of the TLS library for each of the modes.
+/// The rustls client configuration for each `sslmode`.
 pub(super) struct TlsModes {
-    /// Takes any certificate.
+    /// Accepts any certificate.
     any: Arc<ClientConfig>,
-    /// Absent without authorities.
+    /// `None` if no CA file is configured.
     verified: Option<Verified>,
 }
 
@@ -48,7 +48,7 @@ struct Verified {
 }
 
 impl TlsModes {
-    /// Reads the file of authorities, once.
+    /// Builds the configurations, reading the CA file if one is given.
     pub(super) fn new(authorities: Option<&Path>) -> Result<TlsModes, AuthoritiesError> {
         let provider = Arc::new(aws_lc_rs::default_provider());
         let any = config(&provider, CertificateCheck::Nothing)?;
@@ -56,7 +56,7 @@ impl TlsModes {
         Ok(TlsModes { any, verified })
     }
 
-    /// None where there is to be no TLS.
+    /// Returns `None` if `mode` disables TLS.
     pub(super) fn of(&self, mode: SslMode) -> Result<Option<&Arc<ClientConfig>>, PostgresError> {
         let verified = || self.verified.as_ref().ok_or(PostgresError::NoAuthorities);
         Ok(match mode {
@@ -78,12 +78,12 @@ impl Verified {
     }
 }
 
-/// The mode says that the certificate was verified by an authority.
+/// Returns whether `mode` verifies the server certificate against a CA.
 pub(super) fn verifies(mode: SslMode) -> bool {
     matches!(mode, SslMode::VerifyCa | SslMode::VerifyFull)
 }
 
-/// The authorities that may vouch for a server.
+/// The CA certificates used to verify servers.
 struct Authorities {
     library: Arc<WebPkiServerVerifier>,
     certificates: Vec<CertificateDer<'static>>,
@@ -122,14 +122,14 @@ fn config(
     Ok(Arc::new(config))
 }
 
-/// What a certificate has to be, beside the server's own.
+/// Certificate checks to perform in addition to verifying the handshake signature.
 enum CertificateCheck {
     Nothing,
     Authority(Arc<Authorities>),
     AuthorityAndName(Arc<Authorities>),
 }
 
-/// Takes what libpq takes.
+/// A certificate verifier that follows libpq's rules.
 struct Verifier {
     provider: Arc<CryptoProvider>,
     asks: CertificateCheck,
@@ -142,7 +142,7 @@ impl fmt::Debug for Verifier {
 }
 
 impl ServerCertVerifier for Verifier {
-    /// The name is the last that the library looks at: whatever else is wrong, it says so first.
+    /// rustls checks the name last, so a name mismatch implies that all other checks passed.
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,

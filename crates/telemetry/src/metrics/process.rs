@@ -1,5 +1,5 @@
-//! What the operating system says of this process, under the names that Prometheus gives such figures
-//! ("Standard and runtime collectors", client library guidelines). They have no prefix.
+//! Process metrics, using the unprefixed names from the Prometheus client library guidelines ("Standard and runtime
+//! collectors").
 
 use std::fmt;
 use std::fs;
@@ -9,13 +9,13 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
-/// Units of the times in `/proc/self/stat`, in a second: `USER_HZ`, which Linux holds at this on all its platforms.
+/// Clock ticks per second in `/proc/self/stat` (`USER_HZ`), which is fixed on Linux.
 const TICKS_IN_A_SECOND: f64 = 100.0;
-/// Places in `/proc/self/stat` (proc(5)), counted from the first field after the name of the program.
+/// Field indexes in `/proc/self/stat` (proc(5)), counting from the field after the command name.
 const USER_TIME_AT: usize = 11;
 const SYSTEM_TIME_AT: usize = 12;
 
-/// Reads them when the metrics are read. What can't be read is left out.
+/// Reads `/proc` on each scrape, omitting any metric that is unavailable.
 #[derive(Debug)]
 pub(super) struct Process;
 
@@ -46,7 +46,7 @@ fn put(
     metric.encode(encoder.encode_descriptor(name, help, None, metric.metric_type())?)
 }
 
-/// The name of the program, in parentheses, may hold anything: the fields begin after the last one.
+/// The parenthesized command name may contain any character, so parsing starts after the last `)`.
 fn cpu_seconds(stat: &str) -> Option<f64> {
     let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
     let ticks = |at: usize| fields.get(at)?.parse::<f64>().ok();

@@ -1,4 +1,4 @@
-//! The export itself, by OpenTelemetry's own libraries.
+//! Trace export using the OpenTelemetry SDK.
 
 use std::time::Duration;
 use std::{fmt, thread};
@@ -21,18 +21,18 @@ use tracing_subscriber::registry::LookupSpan;
 use super::TracesError;
 use crate::root_cause::root_cause;
 
-/// Where a collector takes traces, below its address (OTLP/HTTP).
+/// OTLP/HTTP trace path, relative to the collector's base URL.
 const TRACES_PATH: &str = "/v1/traces";
-/// How long the end of the process waits for the last traces.
+/// Maximum time to wait for the final export at shutdown.
 const LAST_EXPORT_WITHIN: Duration = Duration::from_secs(1);
 const NAME: &str = "hyperion-vault";
-/// What the modules of this project's crates begin with.
+/// Target prefix shared by this project's crates.
 const OWN_TARGETS: &str = "hyperion_vault";
-/// The one header that says whose step a request is (W3C Trace Context). `tracestate`, which callers can fill with
-/// anything, would be copied into each span.
+/// The only W3C Trace Context header that is propagated. `tracestate` is ignored because it would copy arbitrary client
+/// data into every span.
 const TRACEPARENT: &str = "traceparent";
 
-/// The export of this process's traces, by a thread of its own. What it can't get rid of it drops.
+/// Exports traces on a background thread. Spans that cannot be delivered are dropped.
 pub struct Traces(SdkTracerProvider);
 
 impl fmt::Debug for Traces {
@@ -42,11 +42,8 @@ impl fmt::Debug for Traces {
 }
 
 impl Traces {
-    /// Exports to the collector at `endpoint`, such as `http://127.0.0.1:4318`. All else is up to OpenTelemetry's own
-    /// environment (`OTEL_*`).
-    ///
-    /// # Errors
-    /// [`TracesError`]. That nobody listens there is none.
+    /// Starts exporting to the collector at `endpoint`, such as `http://127.0.0.1:4318`. Other options come from the
+    /// standard `OTEL_*` environment variables. An unreachable collector is not an error.
     pub fn start(endpoint: &str) -> Result<Traces, TracesError> {
         let url = format!("{}{TRACES_PATH}", endpoint.trim_end_matches('/'));
         let exporter = || SpanExporter::builder().with_http().with_endpoint(&url);
@@ -61,7 +58,7 @@ impl Traces {
         Ok(Traces(provider.build()))
     }
 
-    /// What picks the steps out of all that is logged.
+    /// Returns a layer that exports this project's DEBUG-level spans.
     pub fn layer<S: Subscriber + for<'span> LookupSpan<'span>>(&self) -> impl Layer<S> + use<S> {
         let steps = filter_fn(|event| {
             event.is_span() && *event.level() == Level::DEBUG && event.target().starts_with(OWN_TARGETS)
@@ -76,7 +73,7 @@ impl Traces {
             .with_filter(steps)
     }
 
-    /// Exports what is left, if somebody takes it at once.
+    /// Flushes pending spans with a short timeout and shuts down the exporter.
     pub fn stop(self) {
         if let Err(error) = self.0.shutdown_with_timeout(LAST_EXPORT_WITHIN) {
             tracing::warn!("the last traces are lost: {error}");
@@ -84,18 +81,19 @@ impl Traces {
     }
 }
 
-/// The exporter can't make its own where the system has no authorities, and doesn't say so. Without TLS none are needed.
+/// Builds a fallback HTTP client. The exporter's default client fails without explanation if the system has no CA
+/// certificates, even though plain HTTP needs none.
 fn own_client(endpoint: &str) -> Result<Client, TracesError> {
     let builder = Client::builder();
     let builder = if endpoint.starts_with("http://") { builder.tls_certs_only([]) } else { builder };
-    // One that blocks can't be made among tasks.
+    // A blocking client cannot be built inside the async runtime.
     let made = thread::Builder::new().name("trace-client".to_owned()).spawn(move || builder.build());
     let made = made.map_err(|error| TracesError(error.to_string()))?.join();
     let made = made.map_err(|_| TracesError("the HTTP client can't be made".to_owned()))?;
     made.map_err(|error| TracesError(root_cause(&error).to_string()))
 }
 
-/// What the traces call this service: what the environment says, and this program's name where it says none.
+/// Uses the service name from the environment, falling back to the program name.
 fn resource() -> Resource {
     let resource = Resource::builder().build();
     let name = resource.get(&Key::from_static_str("service.name"));
@@ -105,10 +103,10 @@ fn resource() -> Resource {
     Resource::builder().with_service_name(NAME).build()
 }
 
-/// Makes a request's span a step of the trace that the caller names, if it names one.
+/// Sets the span's parent from the request's `traceparent` header, if present.
 pub fn join_caller(span: &Span, headers: &HeaderMap) {
     if !span.is_disabled() && headers.contains_key(TRACEPARENT) {
-        // Without the layer there is nothing to join.
+        // Fails harmlessly if the OpenTelemetry layer is not installed.
         let _ = span.set_parent(TraceContextPropagator::new().extract(&Caller(headers)));
     }
 }

@@ -6,13 +6,12 @@ use tracing_subscriber::layer::Identity;
 
 use super::TracesError;
 
-/// There are none: the settings refuse an endpoint in such a build.
+/// Uninhabited, because configuration rejects an OTLP endpoint in this build.
 #[derive(Debug)]
 pub enum Traces {}
 
 impl Traces {
-    /// # Errors
-    /// Always.
+    /// Always returns an error.
     pub fn start(_endpoint: &str) -> Result<Traces, TracesError> {
         Err(TracesError("this build exports no traces".to_owned()))
     }

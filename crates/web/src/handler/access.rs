@@ -1,4 +1,4 @@
-//! Who may do what: tokens, roles, and the question whether somebody may do something.
+//! The Access page: lists of tokens, roles and policies, and the access check.
 
 use axum::http::StatusCode;
 use hyperion_vault_app::error::AppError;
@@ -20,10 +20,10 @@ use crate::view::{
 
 const PAGE_TOKENS: usize = 100;
 
-/// What there is to ask about.
+/// The roles, tokens and policies whose access can be checked.
 struct Known {
     roles: Vec<Role>,
-    /// Those that count.
+    /// Excludes revoked and expired tokens.
     tokens: Vec<Token>,
     policies: Vec<String>,
 }
@@ -143,7 +143,7 @@ fn tokens(known: &Known, after: Option<&str>) -> (Listing, Option<String>) {
     (Listing::Tokens(left.iter().map(row).collect()), after)
 }
 
-/// The only admin token, where there is just one.
+/// Returns the admin token's name if exactly one exists.
 fn last_admin(Known { roles, tokens, .. }: &Known) -> Option<&TokenName> {
     let is_admin = |token: &&Token| roles.iter().any(|role| role.is_admin && role.name == token.role);
     let mut admins = tokens.iter().filter(is_admin);
@@ -174,7 +174,7 @@ fn login(token: ServiceToken) -> LoginRow {
     }
 }
 
-/// What a policy by itself comes to.
+/// Evaluates the access check against a single policy.
 fn answer_of_policy(page: &Page, visitor: &Visitor, question: &Question) -> Result<Answer, Failure> {
     let operation = question.operation();
     let grants = match SecretName::parse(&question.path) {
@@ -185,7 +185,7 @@ fn answer_of_policy(page: &Page, visitor: &Visitor, question: &Question) -> Resu
     Ok(Answer { decision, reasons: vec![Reason::Policy { name: question.who.clone(), grants }] })
 }
 
-/// Asks the same engine that judges requests. Why, the rules of the role say.
+/// Evaluates a role or token with the ACL engine that authorizes requests, and lists the matching rules.
 fn answer(known: &Known, question: &Question) -> Answer {
     let token = known.tokens.iter().find(|token| token.name.as_str() == question.who);
     let role = token.map_or(question.who.as_str(), |token| token.role.as_str());

@@ -1,4 +1,4 @@
-//! The audit trails of all nodes, and how far the cluster vouches for each.
+//! The Audit page: records from all nodes and the anchoring status of each trail.
 
 use axum::body::Body;
 use axum::http::StatusCode;
@@ -19,7 +19,7 @@ const SHOWN_RECORDS_MAX: usize = 50;
 const DOWNLOADED_RECORDS_MAX: usize = 10_000;
 const HOUR: u64 = 3_600;
 const DAY: u64 = 24 * HOUR;
-/// Letters of a hash that tell it from others.
+/// Number of hex digits in an abbreviated hash.
 const HASH_LETTERS: usize = 12;
 
 pub(crate) async fn show(page: &Page, call: &mut Call) -> Answered {
@@ -46,7 +46,7 @@ pub(crate) async fn show(page: &Page, call: &mut Call) -> Answered {
     screen(StatusCode::OK, &audit, extent(&call.headers))
 }
 
-/// The same records as they stand in the trail.
+/// Exports the matching records as JSON Lines.
 pub(crate) async fn download(page: &Page, call: &mut Call) -> Answered {
     let visitor = page.visitor(call)?;
     let (filter, mut cursor) = asked(&visitor, call)?;
@@ -82,7 +82,6 @@ fn asked(visitor: &Visitor, call: &mut Call) -> Result<(AuditFilter, Cursor), Fa
     Ok((AuditFilter { name, actor, action, outcome, since }, cursor))
 }
 
-/// What the trails are asked for.
 fn query(filter: &AuditFilter, now: Timestamp, limit: usize) -> Query {
     let of_kind = |action: &Action| kind_of(*action) == filter.action;
     let ended_so = |outcome: &Outcome| ending_of(*outcome) == filter.outcome;
@@ -108,7 +107,7 @@ fn since(code: &str, now: Timestamp) -> Option<Timestamp> {
     }
 }
 
-/// The kinds of [`AuditFilter::ACTIONS`].
+/// Maps an action to its category in [`AuditFilter::ACTIONS`].
 fn kind_of(action: Action) -> &'static str {
     match action {
         Action::SecretRead | Action::SecretBatchRead | Action::SecretVerify | Action::ShareOpen => "read",
@@ -128,7 +127,7 @@ fn kind_of(action: Action) -> &'static str {
     }
 }
 
-/// Those of [`AuditFilter::OUTCOMES`].
+/// Maps an outcome to its category in [`AuditFilter::OUTCOMES`].
 fn ending_of(outcome: Outcome) -> &'static str {
     match outcome {
         Outcome::Ok => "done",
@@ -168,7 +167,7 @@ fn record(record: &Record) -> AuditRecord {
     }
 }
 
-/// The newest trail of a node, whose heads are the oldest first.
+/// Summarizes a node's latest trail. `heads` is sorted oldest first.
 fn trail(heads: &[AnchoredHead], own: u64) -> Option<Trail> {
     let last = heads.last()?;
     Some(Trail {

@@ -1,4 +1,4 @@
-//! Two folders or secrets side by side. The values are compared inside the vault, which takes what reading them takes.
+//! Compares two folders or secrets. Values stay on the server, but comparing them requires read access.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,11 +23,11 @@ use crate::notice::{Done, Notice};
 use crate::session::Visitor;
 use crate::view::{Compare, Compared, ComparedFilter, ComparedRow, Comparison, Field, Relocation};
 
-/// Names that both folders have: two secrets each are opened for one answer, so many names at a time.
+/// Limits the work per request: each name present in both folders requires decrypting two secrets.
 const COMMON_NAMES_MAX: usize = 2_000;
 const NAMES_AT_ONCE: usize = BATCH_NAMES_MAX / 2;
 
-/// A name within the folders, and who has it.
+/// A relative name present on both sides, with the full left and right names.
 type Common<'a> = (String, &'a SecretName, &'a SecretName);
 
 pub(crate) async fn show(page: &Page, call: &mut Call) -> Answered {
@@ -83,7 +83,7 @@ pub(crate) async fn copy_over(page: &Page, call: &mut Call) -> Answered {
     page.done(call, &Notice::new(Done::Copied, to.as_str()), &address)
 }
 
-/// Of a folder and a secret that are called the same, the folder is meant.
+/// If a folder and a secret have the same name, the folder takes precedence.
 fn is_folder(name: &str, secrets: &[Secret]) -> bool {
     secrets.iter().any(|secret| below(secret.name.as_str(), name).is_some())
 }
@@ -104,7 +104,7 @@ fn may_copy(visitor: &Visitor, rows: &[ComparedRow], right: &str) -> bool {
 }
 
 impl Page {
-    /// Every name of both sides. What the person may not read in both is left out: there is nothing to say of it.
+    /// Compares both sides. A name present in both is omitted unless the user can read both secrets.
     async fn compared(
         &self,
         visitor: &Visitor,
@@ -161,7 +161,7 @@ impl Page {
         for some in common.chunks(NAMES_AT_ONCE) {
             self.open_and_compare(visitor, some, &mut rows, call).await?;
             if common.len() > NAMES_AT_ONCE {
-                // Each record has the names of one batch; one alone is recorded with the answer.
+                // Write one audit record per batch. A single batch is covered by the request's own record.
                 call.audit.record_before_change().await.map_err(AppError::from)?;
             }
         }
@@ -193,7 +193,7 @@ impl Page {
     }
 }
 
-/// What only one of the folders has, and the names that both have.
+/// Returns rows for names present in only one folder, and the names present in both.
 fn names_of<'a>(secrets: &'a [Secret], left: &str, right: &str) -> (Vec<ComparedRow>, Vec<Common<'a>>) {
     let mut names: BTreeMap<&str, (Option<&SecretName>, Option<&SecretName>)> = BTreeMap::new();
     for secret in secrets {
@@ -219,15 +219,15 @@ fn row(name: &str, key: &str, compared: Compared) -> ComparedRow {
     ComparedRow { name: name.to_owned(), key: key.to_owned(), compared }
 }
 
-/// Two secrets by their keys, in whatever order these stand; one row for all where there are none, or nothing differs
-/// within a folder.
+/// Compares two secrets key by key, ignoring key order. Returns a single row if they have no keys, or if they are equal
+/// in a folder comparison.
 fn rows_of(name: &str, left: &Material, right: &Material) -> Vec<ComparedRow> {
     if left.format() != right.format() {
         return vec![row(name, "", Compared::Different)];
     }
     let (left, right) = match (values(left), values(right)) {
         (Ok(left), Ok(right)) => (left, right),
-        // One that isn't shown by its keys keeps no folder from being compared.
+        // Compare the raw JSON if a map cannot be split into keys, instead of failing the whole folder.
         _ => {
             let json = |material: &Material| match material {
                 Material::Map(json) => Some(Zeroizing::new(json.expose().to_vec())),
@@ -301,7 +301,7 @@ mod tests {
         let (left, right) = (map(r#"{"A":"1","B":"2"}"#), map(r#"{"B":"2","A":"1"}"#));
         assert_eq!(rows("env", &left, &right), [(String::new(), Compared::Same)]);
         assert_eq!(rows("", &left, &right).len(), 2);
-        // An empty key is one that no page shows.
+        // A map with an empty key cannot be displayed key by key.
         let (left, right) = (map(r#"{"":"1"}"#), map(r#"{"":"2"}"#));
         assert_eq!(rows("env", &left, &left), [(String::new(), Compared::Same)]);
         assert_eq!(rows("env", &left, &right), [(String::new(), Compared::Different)]);

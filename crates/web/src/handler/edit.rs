@@ -103,7 +103,7 @@ fn show(edit: &Edit, call: &Call) -> Answered {
     screen(StatusCode::OK, edit, extent(&call.headers))
 }
 
-/// The form once more, with what is wrong.
+/// Renders the form again with its validation errors.
 fn refused(mut edit: Edit, unsaved: Unsaved, call: &Call) -> Answered {
     buttons::count(&mut edit);
     match unsaved {
@@ -124,7 +124,7 @@ pub(super) fn granted_operation(visitor: &Visitor, name: &SecretName) -> Option<
     [Operation::Edit, Operation::UpdateMetadata].into_iter().find(|operation| visitor.may(*operation, name))
 }
 
-/// Whether somebody may see its values, from where they are.
+/// Whether the user may read the secret from their current IP address.
 fn may_open(visitor: &Visitor, name: &SecretName, call: &Call) -> bool {
     call.reads_from_here() && visitor.may(Action::Read, name)
 }
@@ -137,7 +137,7 @@ fn format_of(format: SecretFormat) -> Format {
     }
 }
 
-/// The keys of its pairs, as far as the person may see them: who may only write adds to what isn't shown.
+/// Returns the keys of a map secret. Write-only users get an empty list, but can still add keys.
 async fn keys(
     page: &Page,
     visitor: &Visitor,

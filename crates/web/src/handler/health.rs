@@ -1,4 +1,4 @@
-//! Nodes, keys, backups, rotations and lockouts, and what somebody has to see to.
+//! The Health page: alerts, nodes, keys, backups, rotations and lockouts.
 
 use std::net::IpAddr;
 
@@ -32,11 +32,11 @@ use crate::view::{
 
 const SEE_OTHER: u16 = 303;
 const HERE: &str = "/ui/health";
-/// A clock that is off by more is worth a look.
+/// Clock skew above this threshold raises an alert.
 const SKEW_MS_MAX: u64 = 1_000;
-/// A token that ends within this is told of.
+/// A token that expires within this period raises an alert.
 const SOON: Seconds = Seconds::new(7 * 86_400);
-/// There should be a backup from within this, however many nodes there are: they all lose what one deletes.
+/// An older backup raises an alert. This applies to clusters too, because deletions replicate to every node.
 const BACKUP_AGE_MAX: Seconds = Seconds::new(7 * 86_400);
 
 pub(crate) async fn show(page: &Page, call: &mut Call) -> Answered {
@@ -103,7 +103,7 @@ async fn rotate(page: &Page, visitor: &Visitor, name: &str, call: &mut Call) -> 
     Ok(Notice::new(Done::Rotated, name.as_str()))
 }
 
-/// The list shows a range: one address, or a network of IPv6.
+/// Lifts a lockout. `address` is an IP address or an IPv6 network in CIDR notation.
 async fn lift(page: &Page, visitor: &Visitor, address: &str, call: &mut Call) -> Result<Notice, Failure> {
     call.audit.asks(Deed::LockoutLift, SEE_OTHER);
     call.audit.about(address);
@@ -203,7 +203,7 @@ impl Page {
     }
 }
 
-/// Of a long trail that has none lately it isn't known whether there is one.
+/// Reports a stale or missing backup. It counts as missing only if the whole audit trail was searched.
 fn backup_old(backups: &Backups, now: Timestamp) -> Option<Concern> {
     let last_at = backups.last.as_ref().map(|(at, _)| *at);
     let is_old = last_at.map_or(backups.is_whole_trail, |at| at.plus(BACKUP_AGE_MAX) < now);

@@ -1,4 +1,4 @@
-//! One policy: a text in Vault's language that says what tokens may do. Each call takes what the same call of Vault's API does.
+//! Handlers for ACL policies. They require the same capabilities as the corresponding Vault API routes.
 
 use axum::http::StatusCode;
 use hyperion_vault_app::error::AppError;
@@ -22,17 +22,17 @@ use crate::view::{Field, Grants, Role};
 
 const LIST: &str = "/ui/access?show=policies";
 const EVERYTHING: &str = "# Everything.\n";
-/// What a new one begins with.
+/// Initial text of a new policy.
 const EXAMPLE: &str = "path \"secret/data/team/*\" {\n  capabilities = [\"read\"]\n}\n";
 
 impl Page {
-    /// The names of those that the person may list.
+    /// Returns all policy names, or an empty list if the user may not list policies.
     pub(super) fn policy_names(&self, visitor: &Visitor) -> Result<Vec<String>, AppError> {
         let permit = visitor.principal.permit(ListPolicies(PolicyListRoute::List(PolicyApi::Current)));
         permit.map_or(Ok(Vec::new()), |permit| self.policies.list(&permit))
     }
 
-    /// Whether a policy by itself lets its holder do something with a secret.
+    /// Whether `policy` alone allows `operation` on the secret.
     pub(super) fn policy_grants(
         &self,
         visitor: &Visitor,
@@ -43,7 +43,7 @@ impl Page {
         Ok(self.policy_acl(visitor, policy)?.allows(operation, name))
     }
 
-    /// What a policy by itself grants.
+    /// Compiles an ACL from a single policy.
     fn policy_acl(&self, visitor: &Visitor, name: &str) -> Result<Acl, Failure> {
         let text = self.policy_text(visitor, name)?;
         if parse_name(name)?.is_root() {
@@ -98,7 +98,7 @@ pub(crate) async fn show(page: &Page, call: &mut Call) -> Answered {
     call.audit.about(&name);
     let mut text = page.policy_text(&visitor, &name)?;
     if text.is_empty() {
-        // That of `root`, which has none.
+        // The `root` policy has no text.
         EVERYTHING.clone_into(&mut text);
     }
     screen(StatusCode::OK, &policy(&visitor, Some(name), Field::new(text), call), extent(&call.headers))

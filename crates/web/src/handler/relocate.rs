@@ -15,7 +15,7 @@ use crate::notice::Done;
 use crate::session::Visitor;
 use crate::view::{Field, Relocate, Relocation};
 
-/// Folders that are offered while a name is typed.
+/// Maximum number of folders suggested for autocompletion.
 pub(super) const OFFERED_FOLDERS_MAX: usize = 500;
 
 pub(crate) async fn ask_move(page: &Page, call: &mut Call) -> Answered {
@@ -86,7 +86,8 @@ async fn show(
 }
 
 impl Page {
-    /// Who may create at the target can read there what comes to it, so that this takes what reading takes.
+    /// Moves or copies a secret. Requires read access to the source, since the user may be able to read the
+    /// destination.
     pub(super) async fn relocate(
         &self,
         visitor: &Visitor,

@@ -1,4 +1,4 @@
-//! One role: its rules, and who has it.
+//! Handlers to view, create, edit and delete a role.
 
 use axum::http::StatusCode;
 use hyperion_vault_app::error::AppError;
@@ -79,7 +79,7 @@ pub(crate) async fn act(page: &Page, call: &mut Call) -> Answered {
     }
 }
 
-/// The form once more, with what is wrong.
+/// Renders the form again with the error.
 fn refused(role: Role, error: AppError, call: &Call) -> Answered {
     let problem = Some(Failure::from(error).correctable()?);
     screen(StatusCode::BAD_REQUEST, &Role { problem, ..role }, extent(&call.headers))
@@ -143,7 +143,7 @@ fn sent(visitor: &Visitor, form: &Form, call: &Call) -> Role {
     }
 }
 
-/// Does what a button stands for that leaves the form another one; false for the one that saves.
+/// Handles the buttons that add or remove a rule. Returns `false` for any other button.
 fn press(role: &mut Role, form: &Form) -> bool {
     let Grants::Rules(rules) = &mut role.grants else { return false };
     if form.button("add").is_some() {
@@ -158,7 +158,7 @@ fn press(role: &mut Role, form: &Form) -> bool {
     true
 }
 
-/// What is in the form, unless a field says what is wrong.
+/// Validates the form. On failure, attaches errors to the fields and returns `None`.
 fn new_role(role: &mut Role) -> Option<NewRole> {
     let name = RoleName::parse(&role.name.value);
     role.name.error = name.as_ref().err().map(|error| sentence(&format!("a name {error}")));
@@ -170,7 +170,7 @@ fn new_role(role: &mut Role) -> Option<NewRole> {
     Some(NewRole { name: name.ok()?, description, is_admin: false, rules })
 }
 
-/// The rules with a path, unless one says what is wrong.
+/// Parses the rules, dropping those with an empty path. Returns `None` if any is invalid.
 fn rules(grants: &mut Grants) -> Option<Vec<policy::Rule>> {
     let Grants::Rules(rules) = grants else { return Some(Vec::new()) };
     rules.retain(|rule| !rule.path.value.is_empty());

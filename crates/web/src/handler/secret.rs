@@ -1,4 +1,4 @@
-//! One secret: looked at, revealed, copied, changed as a whole.
+//! Handlers for a secret's page: reveal, copy, download, delete, roll back and rotate.
 
 use axum::http::StatusCode;
 use axum::http::header::ACCEPT;
@@ -29,16 +29,16 @@ use crate::view::{
 };
 use crate::words;
 
-/// Policies that are looked through for those that let their holders read a secret.
+/// Maximum number of policies evaluated for a secret's list of readers.
 const POLICIES_MAX: usize = 200;
-/// Records that the question who read a secret looks through, and readers that are shown.
+/// Maximum number of audit records searched per name for recent reads.
 const READ_RECORDS_MAX: usize = 500;
 const READERS_MAX: usize = 5;
-/// Names of one secret that it looks for: the present one, and what it was called before.
+/// Maximum number of names followed through renames, including the current name.
 const NAMES_MAX: usize = 4;
 const SEE_OTHER: u16 = 303;
 
-/// What of a secret's values is to be seen.
+/// The values and version diff to display.
 struct Seen {
     content: Content,
     difference: Option<Difference>,
@@ -55,7 +55,7 @@ pub(crate) async fn show(page: &Page, call: &mut Call) -> Answered {
     };
     let may_read = call.reads_from_here() && visitor.may(Action::Read, &name);
     let mut seen = Seen { content: sealed(secret.format), difference: None };
-    // Only opened it tells its keys, or what changed. No value is shown.
+    // Listing keys or comparing versions requires decryption, although no value is displayed.
     if may_read && is_readable && (secret.format == SecretFormat::Map || compare.is_some()) {
         call.audit.detail("compared or listed inside the vault: no value was shown");
         match opened(page, &visitor, &name, None, call).await {
@@ -63,7 +63,7 @@ pub(crate) async fn show(page: &Page, call: &mut Call) -> Answered {
                 seen.content = content(&current.material, Open::None)?;
                 seen.difference = difference(page, &visitor, &current, compare, false, call).await?;
             }
-            // What is known without key management is shown without it.
+            // Still display the metadata if the KMS is unavailable.
             Err(Failure::Request(error)) if error.status().is_server_error() => {}
             Err(other) => return Err(other),
         }
@@ -128,7 +128,7 @@ pub(crate) async fn act(page: &Page, call: &mut Call) -> Answered {
     Err(AppError::Invalid("the form says nothing to do".to_owned()).into())
 }
 
-/// Opens a version for somebody who may read it from where they are; `None` is the current one. The record says which.
+/// Authorizes the read, decrypts `version` (the current one if `None`) and adds its number to the audit record.
 pub(super) async fn opened(
     page: &Page,
     visitor: &Visitor,
@@ -150,7 +150,7 @@ pub(super) async fn opened(
 
 async fn copy(page: &Page, visitor: &Visitor, name: &SecretName, key: &str, call: &mut Call) -> Answered {
     if call.headers.get(ACCEPT).is_none_or(|accept| accept != "text/plain") {
-        // Without a script it is shown, to be taken by hand.
+        // Without JavaScript, reveal the value so that it can be copied manually.
         let open = if key.is_empty() { Open::All } else { Open::Key(key) };
         return reveal(page, visitor, name, open, call).await;
     }
@@ -184,7 +184,7 @@ async fn hide(page: &Page, visitor: &Visitor, name: &SecretName, key: &str, call
     screen(StatusCode::OK, &ValueOf { frame: visitor.frame(call), content }, Extent::Part)
 }
 
-/// The page with these values open; within a page that is open, the one value alone.
+/// Renders the page with the selected values revealed, or only those values for an htmx request.
 fn show_values(
     page: &Page,
     visitor: &Visitor,
@@ -286,7 +286,7 @@ async fn rotate(
     page.done_with(visitor, Done::Rotated, name, call)
 }
 
-/// Who read it, for those who may ask the audit trail.
+/// Lists the secret's recent readers from the audit trail. Requires an admin.
 pub(crate) async fn reads(page: &Page, call: &mut Call) -> Answered {
     let visitor = page.visitor(call)?;
     let permit = visitor.admin()?;
@@ -299,13 +299,13 @@ pub(crate) async fn reads(page: &Page, call: &mut Call) -> Answered {
         let records = page.audit_trails.lately(permit.clone(), &query).await?;
         own_records.get_or_insert(records.len() as u64);
         let rename = renamed_to(&called, &records);
-        // What was there under this name before is another secret.
+        // Records under this name from before the rename belong to a different secret.
         let since = rename.map(|(_, at)| at);
         let former_name = (called != name.as_str()).then_some(called.as_str());
         let of_secret = records.iter().take_while(|record| since.is_none_or(|since| record.time >= since));
         add_readers(&mut last, of_secret, former_name);
         let Some((former, at)) = rename else { break };
-        // Up to and with that very millisecond.
+        // The upper bound is exclusive, so add 1 ms to include the time of the rename.
         (called, until) = (former.to_owned(), Some(Timestamp::from_unix_ms(at.as_unix_ms() + 1)));
     }
     let reads = Reads { last, records: own_records.unwrap_or(0) };
@@ -316,7 +316,7 @@ pub(crate) async fn reads(page: &Page, call: &mut Call) -> Answered {
     )
 }
 
-/// From what name a secret came to this one, and when: the last time that this happened.
+/// Returns the previous name and the time of the latest move to `name`.
 fn renamed_to<'a>(name: &str, records: &'a [Record]) -> Option<(&'a str, Timestamp)> {
     records
         .iter()
@@ -327,7 +327,7 @@ fn renamed_to<'a>(name: &str, records: &'a [Record]) -> Option<(&'a str, Timesta
         })
 }
 
-/// Adds those who read by these records, each once: the newest stand first.
+/// Appends each distinct reader in `records`, which are sorted newest first.
 fn add_readers<'a>(
     last: &mut Vec<SecretRead>,
     records: impl Iterator<Item = &'a Record>,
@@ -397,7 +397,7 @@ impl Page {
         })
     }
 
-    /// The roles and policies that let their holders read it, behind everybody for whom an address is enough.
+    /// Lists who has read access: anonymous clients if allowed, then roles and policies. Returns `None` for non-admins.
     fn readers(
         &self,
         visitor: &Visitor,
@@ -427,7 +427,7 @@ impl Page {
     }
 }
 
-/// Whether the path of a role's rule is about a name.
+/// Whether a role's path pattern matches `name`.
 pub(super) fn covers(path: &str, name: &str) -> bool {
     path.strip_suffix('*').map_or(path == name, |prefix| name.starts_with(prefix))
 }
@@ -473,7 +473,7 @@ fn version(kind: SecretKind, ListedVersion { metadata, state }: &ListedVersion) 
     }
 }
 
-/// The version that the page showed, where it says so.
+/// Returns the version displayed in the form, for check-and-set.
 pub(super) fn seen(form: &Form) -> Option<ExpectedVersion> {
     let seen = parse_number(form.text("seen")).filter(|_| !form.text("seen").is_empty())?;
     Some(ExpectedVersion::OneOf(vec![VersionNumber::new(seen).into()]))

@@ -1,4 +1,4 @@
-//! Secrets as folders, and as found.
+//! Handlers for browsing and searching secrets.
 
 use std::sync::Arc;
 
@@ -28,25 +28,25 @@ use crate::view::{
 };
 use crate::words;
 
-/// Records looked through, and secrets shown, of what somebody used last.
+/// Maximum number of audit records searched for the "Recently used" list.
 const USED_RECORDS_MAX: usize = 200;
 const USED_SECRETS_MAX: usize = 5;
 
-/// What the address asks for.
+/// Listing parameters parsed from the URL.
 struct Asked {
     place: Place,
     filter: SecretFilter,
-    /// So many are before those that are shown.
+    /// Number of rows to skip.
     after: usize,
 }
 
 impl Asked {
-    /// The open folder; empty for the topmost.
+    /// The current folder, or an empty string for the root.
     fn folder(&self) -> &str {
         if let Place::Folder(folder) = &self.place { folder } else { "" }
     }
 
-    /// Whether all secrets stand in one list: few have no folders.
+    /// Whether there are few enough secrets to list them without folders.
     fn is_flat(&self, all: &[Secret]) -> bool {
         all.len() <= LIST_SECRETS_MAX && self.place == Place::Everything
     }
@@ -60,10 +60,10 @@ impl Asked {
         all.iter().filter(is_here).collect()
     }
 
-    /// What there is to choose between; nothing of what was found.
+    /// Counts the secrets for each filter tab. Search results have no tabs.
     fn counts(&self, here: &[&Secret], deleted: usize, now: Timestamp) -> Option<SecretsCounts> {
         let count = |filter| here.iter().filter(|secret| is_shown(secret, filter, now)).count() as u64;
-        // Above folders alone there is nothing to choose.
+        // A folder that contains only subfolders needs no tabs.
         let has_any = !here.is_empty() || deleted > 0 || self.filter != SecretFilter::All;
         (has_any && !matches!(self.place, Place::Found(_))).then(|| SecretsCounts {
             shown: self.filter,
@@ -83,7 +83,7 @@ pub(crate) async fn show(page: &Page, call: &mut Call) -> Answered {
     screen(StatusCode::OK, &secrets, extent(&call.headers))
 }
 
-/// Copies a value, or brings a deleted secret back.
+/// Copies a value, downloads the folder or undeletes a secret.
 pub(crate) async fn act(page: &Page, call: &mut Call) -> Answered {
     let visitor = page.visitor(call)?;
     let form = visitor.form(call).await?;
@@ -109,7 +109,7 @@ pub(crate) async fn act(page: &Page, call: &mut Call) -> Answered {
     screen(StatusCode::OK, &secrets, extent(&call.headers))
 }
 
-/// The secrets right in a folder, as the variables of a program.
+/// Exports the secrets directly in a folder as a `.env` file.
 async fn download(page: &Page, visitor: &Visitor, call: &mut Call) -> Answered {
     call.audit.asks(Deed::SecretBatchRead, 200);
     let folder = call.parameter.clone();
@@ -160,7 +160,7 @@ fn asked(call: &mut Call) -> Result<Asked, Failure> {
     })
 }
 
-/// What the person used last, which the audit trail knows.
+/// Lists the secrets that the user read most recently, according to the audit trail.
 pub(crate) async fn used_last(page: &Page, call: &mut Call) -> Answered {
     let visitor = page.visitor(call)?;
     let records = page.audit_trails.read_by(visitor.name(), USED_RECORDS_MAX).await?;
@@ -183,7 +183,8 @@ pub(crate) async fn used_last(page: &Page, call: &mut Call) -> Answered {
 }
 
 impl Page {
-    /// All secrets that the person sees, below a folder (`db/`) or in all. What an admin sees of them tells what fails.
+    /// Returns the secrets under `prefix` that the user may list. A full listing by an admin also refreshes the cached
+    /// failure count.
     pub(crate) async fn visible(&self, visitor: &Visitor, prefix: &str) -> Result<Vec<Secret>, AppError> {
         let (secrets, principal, prefix) =
             (Arc::clone(&self.secrets), visitor.principal.clone(), prefix.to_owned());
@@ -203,7 +204,7 @@ impl Page {
         Ok(visible)
     }
 
-    /// The deleted secrets that can be had back, the last deleted first.
+    /// Returns recoverable secrets, most recently deleted first.
     pub(crate) async fn deleted(&self, visitor: &Visitor, prefix: &str) -> Result<Vec<Secret>, AppError> {
         let (secrets, principal) = (Arc::clone(&self.secrets), visitor.principal.clone());
         let query = DeletedQuery { prefix: prefix.to_owned(), after: None, limit: PAGE_ITEMS_MAX };
@@ -279,7 +280,7 @@ impl Page {
     }
 }
 
-/// As many of a list as are shown at once.
+/// Returns one page of `list`, starting at offset `after`.
 fn page_of(list: Vec<&Secret>, after: usize) -> impl Iterator<Item = &Secret> {
     list.into_iter().skip(after).take(LIST_SECRETS_MAX)
 }

@@ -1,4 +1,4 @@
-//! Handing a value over once. Its code stands behind the `#` of a link, which no server is sent, and comes back in a form.
+//! One-time share links. The code is in the URL fragment, which browsers do not send, and is submitted by form.
 
 use axum::http::StatusCode;
 use hyperion_vault_app::error::AppError;
@@ -52,7 +52,7 @@ async fn share(page: &Page, visitor: &Visitor, form: &Form, call: &mut Call) -> 
     let value = match form.text("secret").trim() {
         "" => Bytes::from(form.text("text").as_bytes()),
         name => {
-            // Reading it leaves the record that reading always does.
+            // Audit the read separately from the creation of the share.
             let name = SecretName::parse(name)
                 .map_err(|error| AppError::Invalid(sentence(&format!("a name {error}"))))?;
             call.audit.about(name.as_str());
@@ -92,7 +92,7 @@ pub(crate) async fn receive(_: &Page, call: &mut Call) -> Answered {
     screen(StatusCode::OK, &Receive { vault: call.host().to_owned(), error: None }, Extent::Page)
 }
 
-/// For anybody who has the code: there is no session.
+/// Redeems a share code. No session is required.
 pub(crate) async fn open(page: &Page, call: &mut Call) -> Answered {
     if !origin::is_own(&call.headers, call.host()) || !call.names_own_host() {
         call.audit.detail("a form from another origin");

@@ -29,14 +29,14 @@ pub(crate) async fn ask(page: &Page, call: &mut Call) -> Answered {
 }
 
 pub(crate) async fn enter(page: &Page, call: &mut Call) -> Answered {
-    // Nobody is signed in yet, so that there is no token for a form: where it comes from must do.
+    // There is no CSRF token before sign-in, so rely on the origin check.
     if !origin::is_own(&call.headers, call.host()) || !call.names_own_host() {
         call.audit.detail("a form from another origin");
         return Err(Failure::Forged);
     }
     let form = Form::read(call).await?;
     let next = own_page(form.text("next")).to_owned();
-    // The token of a link that signs in once is there, whatever else is chosen.
+    // A one-time sign-in link fills the token field, which takes precedence over the selected method.
     if form.text("with") == WITH_PASSWORD && form.text("token").is_empty() {
         return page.enter_by_password(&form, &next, call).await;
     }
@@ -69,11 +69,11 @@ pub(crate) async fn leave(page: &Page, call: &mut Call) -> Answered {
     Ok(response)
 }
 
-/// What shows that a form is of the present session, for one that outlived its own. Only a page of this origin is told, and by
-/// `POST`: browsers say with each of those where it comes from, and with a `GET` only where the connection is safe.
+/// Returns the session's CSRF token, for a form rendered in an earlier session. Uses `POST` so that the origin can be
+/// checked: for `GET`, browsers report it only over secure connections.
 ///
-/// It leaves the record of any look at one's own token. Without records are probes alone, which no lockout stops: there, whoever
-/// guesses a session would be told whether it is right.
+/// The request is audited as a token lookup. Only probe routes skip auditing, and they also bypass lockouts, which
+/// would allow unlimited guessing of session tokens.
 pub(crate) async fn form_token(page: &Page, call: &mut Call) -> Answered {
     let visitor = page.visitor(call)?;
     if let Err(refused) = check_origin(call) {
@@ -85,7 +85,7 @@ pub(crate) async fn form_token(page: &Page, call: &mut Call) -> Answered {
 }
 
 impl Page {
-    /// The token of a login is a session as it is: it is theirs alone, and ends by itself.
+    /// Signs in with a password. The login token is unique and expires, so it serves directly as the session token.
     async fn enter_by_password(&self, form: &Form, next: &str, call: &mut Call) -> Answered {
         let username = form.text("username").trim();
         let made = match self.logins.for_passwords()? {
@@ -119,7 +119,7 @@ impl Page {
         screen(StatusCode::UNAUTHORIZED, &again, Extent::Page)
     }
 
-    /// Has the browser keep the token as its session.
+    /// Stores the token in the session cookie.
     pub(crate) fn give_session(
         &self,
         response: &mut Response,
@@ -129,11 +129,11 @@ impl Page {
         answer::set_cookie(response, &session_cookie(&made.token, self.is_secure(&call.headers)))
     }
 
-    /// The page to sign in at, with the ways that there are now.
+    /// Builds the sign-in page with the currently enabled auth methods.
     pub(crate) fn sign_in(&self, host: &str, next: &str, problem: Option<SignInProblem>) -> SignIn {
         SignIn {
             vault: host.to_owned(),
-            // Before the vault has a state there is no way in at all.
+            // The lookups fail until the node has state, in which case neither method is offered.
             has_single_sign_on: self
                 .logins
                 .for_single_sign_on(host, CALLBACK)
@@ -158,11 +158,11 @@ impl Page {
     }
 }
 
-/// In the place of a page that takes a session.
+/// Responds to an unauthenticated request for a page that requires a session.
 pub(crate) fn instead(page: &Page, call: &Call) -> Answered {
     let status = StatusCode::UNAUTHORIZED;
     if call.headers.contains_key("hx-request") {
-        // The page that is open is asked for anew, and answered as below.
+        // Make htmx reload the full page, which is then handled below.
         let mut response = screen(status, &page.sign_in(call.host(), "", None), Extent::Page)?;
         response.headers_mut().insert("hx-refresh", HeaderValue::from_static("true"));
         return Ok(response);
@@ -176,18 +176,18 @@ pub(crate) fn instead(page: &Page, call: &Call) -> Answered {
     screen(status, &page.sign_in(call.host(), asked, problem), Extent::Page)
 }
 
-/// Where somebody goes on who is signed in.
+/// Returns the redirect target after sign-in.
 pub(crate) fn first_page(next: &str) -> &str {
     if next.is_empty() { FIRST_PAGE } else { next }
 }
 
-/// The address, if it is one of the page's own. Nobody is led elsewhere by signing in.
+/// Returns `address` if it is a web UI path, or an empty string otherwise. Prevents open redirects.
 pub(crate) fn own_page(address: &str) -> &str {
     let is_own = address.starts_with("/ui/") && address.bytes().all(|byte| byte.is_ascii_graphic());
     if is_own { address } else { "" }
 }
 
-/// To a client that is locked out, of which nothing else is known.
+/// Renders the sign-in page for a locked-out client.
 pub(crate) fn locked_out(page: &Page, retry_after: Seconds) -> Answered {
     let problem = SignInProblem::LockedOut { until: Timestamp::EPOCH.plus(retry_after) };
     screen(StatusCode::TOO_MANY_REQUESTS, &page.sign_in("", "", Some(problem)), Extent::Page)

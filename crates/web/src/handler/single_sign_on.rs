@@ -1,4 +1,4 @@
-//! Signing in by OpenID Connect: the way to the issuer, and back from there.
+//! OpenID Connect sign-in: the redirect to the identity provider and the callback.
 
 use axum::http::StatusCode;
 use base64::Engine as _;
@@ -19,24 +19,24 @@ use crate::html::Extent;
 use crate::session::{SESSION_MAX, cookie};
 use crate::view::{Onward, SignInProblem};
 
-/// Where issuers lead people, on whatever host this vault has.
+/// Path of the OIDC redirect URI.
 pub(crate) const CALLBACK: &str = "/ui/signed-in";
 const COOKIE: &str = "vault_sign_on";
-/// As long as a sign-in may take.
+/// Time allowed to complete a sign-in.
 const COOKIE_LIFE_SECONDS: u32 = 600;
-/// Of what tells the browser that began from any other.
+/// Length of the nonce that binds a sign-in to the browser that started it.
 const CLIENT_NONCE_BYTES: usize = 32;
 
-/// What the browser keeps while its person is at the issuer.
+/// State stored in a cookie while the user is at the identity provider.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Kept {
     client_nonce: String,
-    /// The page that was asked for, if not the first.
+    /// Redirect target after sign-in, or empty for the default.
     next: String,
 }
 
 impl Kept {
-    /// `Lax`, for the way back begins on another site. It counts there alone, and is no session.
+    /// Uses `SameSite=Lax` because the callback is a cross-site navigation. The cookie is scoped to the callback path.
     fn cookie(&self, life_seconds: u32, is_secure: bool) -> Zeroizing<String> {
         let (nonce, next) = (&self.client_nonce, utf8_percent_encode(&self.next, NON_ALPHANUMERIC));
         let secure = if is_secure { "; Secure" } else { "" };
@@ -80,7 +80,7 @@ pub(crate) async fn come_back(page: &Page, call: &mut Call) -> Answered {
     let kept = cookie(&call.headers, COOKIE).and_then(Kept::parse).unwrap_or_default();
     let mut response = match page.finish(&kept, call).await {
         Ok(made) => {
-            // What another site leads to is sent no session: a page of the vault's own leads on.
+            // An HTTP redirect would still count as cross-site and omit the session cookie, so redirect from a page.
             let onward = Onward { address: first_page(&kept.next).to_owned() };
             let mut response = screen(StatusCode::OK, &onward, Extent::Page)?;
             page.give_session(&mut response, &made, call)?;
@@ -115,7 +115,7 @@ impl Page {
     }
 }
 
-/// What the issuer says in the browser's address isn't repeated: anybody could have written it.
+/// Maps the provider's error code to a fixed message. The query string is untrusted and must not be echoed.
 fn told_by_issuer(error: &str) -> &'static str {
     match error {
         "access_denied" => "you didn't sign in, or whoever knows you doesn't let you sign in here",

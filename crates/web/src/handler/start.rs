@@ -1,4 +1,4 @@
-//! The way in, and the files that pages refer to.
+//! The root redirect and static assets.
 
 use hyperion_vault_pipeline::{Call, RequestError};
 
@@ -7,7 +7,7 @@ use crate::asset;
 use crate::failure::Answered;
 use crate::frontend::Page;
 
-/// The first page of whoever has a session. Whether it still counts, that page sees.
+/// Redirects to the secret list if a session cookie is present, or to sign-in. The target validates the session.
 pub(crate) async fn lead_on(_: &Page, call: &mut Call) -> Answered {
     answer::see(if call.has_token() { "/ui/secrets/" } else { "/ui/sign-in" })
 }

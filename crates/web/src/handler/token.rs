@@ -17,7 +17,7 @@ use crate::frontend::Page;
 use crate::session::Visitor;
 use crate::view::{Field, IssueToken, IssuedToken, Plaintext};
 
-/// What is chosen at first: no token should live for ever by oversight.
+/// Default lifetime, so that a non-expiring token requires an explicit choice.
 const LIFE: Seconds = Seconds::new(90 * 86_400);
 
 pub(crate) async fn ask(page: &Page, call: &mut Call) -> Answered {
@@ -59,12 +59,12 @@ pub(crate) async fn issue(page: &Page, call: &mut Call) -> Answered {
     }
 }
 
-/// The addresses that were typed, between commas or blanks.
+/// Splits a list of addresses on commas and whitespace.
 fn addresses(typed: &str) -> impl Iterator<Item = &str> {
     typed.split([',', ' ', '\n', '\t']).filter(|range| !range.is_empty())
 }
 
-/// What is wrong with them, as somebody says it who sees the page and not the API.
+/// Validates the address list. Unlike the API's error, the message does not refer to JSON fields.
 fn wrong_address(typed: &str) -> Option<String> {
     if addresses(typed).count() > TOKEN_ALLOWED_IPS_MAX {
         return Some(format!("At most {TOKEN_ALLOWED_IPS_MAX} addresses and networks."));
@@ -94,7 +94,7 @@ async fn issued(
 fn blank(page: &Page, visitor: &Visitor, call: &Call) -> Result<IssueToken, Failure> {
     let roles = page.roles.list(visitor.admin()?)?;
     let roles: Vec<String> = roles.iter().map(|role| role.name.to_string()).collect();
-    // Who doesn't choose gives away as little as there is.
+    // Never preselect the `admin` role.
     let first = roles.iter().find(|name| *name != "admin").cloned().unwrap_or_default();
     Ok(IssueToken {
         frame: visitor.frame(call),

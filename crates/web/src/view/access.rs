@@ -1,4 +1,4 @@
-//! Who may do what.
+//! View model for the Access page.
 
 use std::borrow::Cow;
 
@@ -12,9 +12,10 @@ use super::frame::{self, Framed, Section};
 use crate::filters;
 use crate::html::{Extent, Html, RenderError, Screen};
 
-/// `GET /ui/access?show=<people|machines|roles|policies|tokens|logins>`, with `who`, `action` and `path` for a question, and `after`.
+/// `GET /ui/access?show=<people|machines|roles|policies|tokens|logins>`. `who`, `action` and `path` run an access
+/// check, and `after` paginates.
 ///
-/// Sends to the same address `revoke=<name of a token>`, or `revoke_login=<accessor>`.
+/// Posts `revoke=<token name>` or `revoke_login=<accessor>` to the same URL.
 #[derive(Template)]
 #[template(path = "access.html", blocks = ["part"])]
 pub struct Access {
@@ -26,14 +27,14 @@ pub struct Access {
     pub after: Option<String>,
 }
 
-/// May somebody do something?
+/// Input of the access check.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Question {
-    /// A role, token, person or machine.
+    /// Name of a role, token or policy.
     pub who: String,
     pub action: String,
     pub path: String,
-    /// Offered while `who` is typed.
+    /// Autocomplete suggestions for `who`.
     pub known: Vec<String>,
 }
 
@@ -63,30 +64,29 @@ impl Question {
     }
 }
 
-/// The answer to a question, and why.
+/// The decision of an access check and the reasons for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Answer {
     pub decision: Decision,
-    /// In the order in which they were looked at.
+    /// In evaluation order.
     pub reasons: Vec<Reason>,
 }
 
-/// What was decided.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Decision {
     Granted,
-    /// By the closest rule.
+    /// The most specific matching rule denies access.
     Denied,
     NotGranted,
     AddressNotAllowed,
-    /// There is nobody of that name.
+    /// No role, token or policy has this name.
     NobodyKnown,
 }
 
-/// What spoke for it or against it.
+/// One factor in an access decision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reason {
-    /// The vault asks readers for no token.
+    /// Reads do not require a token.
     Anybody,
     Addresses {
         are_allowed: bool,
@@ -102,26 +102,25 @@ pub enum Reason {
         path: String,
         decides: bool,
     },
-    /// Its text says more than a line here could.
+    /// The result of a whole policy. Its individual rules are not listed.
     Policy {
         name: String,
         grants: bool,
     },
 }
 
-/// What is listed.
+/// The rows of the selected tab.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Listing {
     People(Vec<Person>),
     Machines(Vec<Machine>),
     Roles(Vec<RoleRow>),
-    /// By their names.
     Policies(Vec<String>),
     Tokens(Vec<TokenRow>),
     Logins(Vec<LoginRow>),
 }
 
-/// How many there are of each.
+/// The number of entries in each tab.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ListingCounts {
     pub people: u64,
@@ -129,65 +128,63 @@ pub struct ListingCounts {
     pub roles: u64,
     pub policies: u64,
     pub tokens: u64,
-    /// Those that ended lately may be among them.
+    /// May include recently expired tokens.
     pub logins: u64,
 }
 
-/// Somebody who signs in.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Person {
     pub name: String,
-    /// The login, and the group or username in it.
+    /// The auth method, with the group or username.
     pub signs_in_by: String,
     pub roles: Vec<String>,
     pub last_at: Option<Timestamp>,
 }
 
-/// A login of machines.
+/// A machine identity in an auth method.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Machine {
     pub name: String,
     pub login: String,
-    /// What it has to be, such as `repository acme/shop, branch main`.
+    /// Login constraints, such as `repository acme/shop, branch main`.
     pub bound_to: String,
     pub roles: Vec<String>,
     pub last_at: Option<Timestamp>,
 }
 
-/// A role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoleRow {
     pub name: String,
     pub description: String,
     pub is_admin: bool,
     pub rules: u64,
-    /// Tokens and logins that have it.
+    /// Number of active named tokens with this role.
     pub holders: u64,
 }
 
-/// A token that the vault issued and didn't revoke.
+/// An active named token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TokenRow {
     pub name: String,
     pub role: String,
     pub used_at: Option<Timestamp>,
     pub ends_at: Option<Timestamp>,
-    /// Addresses it is for; none for all.
+    /// Allowed IP ranges. Empty means unrestricted.
     pub from: Vec<String>,
     pub may_revoke: bool,
-    /// Whether no admin token is left without it.
+    /// Whether this is the only remaining admin token.
     pub is_last_admin: bool,
 }
 
-/// A token that a login gave, or that was made with another token.
+/// A login token or child token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LoginRow {
-    /// What the audit trail calls it.
+    /// Identifies the token in the audit trail.
     pub accessor: String,
     pub holder: String,
     pub roles: Vec<String>,
     pub policies: Vec<String>,
-    /// The call that made it, such as `auth/github/login`.
+    /// The path that created the token, such as `auth/github/login`.
     pub made_by: String,
     pub made_at: Timestamp,
     pub ends_at: Option<Timestamp>,
@@ -201,7 +198,7 @@ struct Tab {
 }
 
 impl TokenRow {
-    /// The addresses that a line has room for.
+    /// Returns the addresses that fit in a table row.
     fn first_addresses(&self) -> &[String] {
         self.from.get(..2).unwrap_or(&self.from)
     }
@@ -216,7 +213,7 @@ impl Access {
         ACTIONS.map(|(name, _)| name)
     }
 
-    /// Those with something in them, and the current one.
+    /// Returns the non-empty tabs, plus the current tab and Tokens.
     fn tabs(&self) -> Vec<Tab> {
         let ListingCounts { people, machines, roles, policies, tokens, logins } = self.counts;
         let current = self.shown();

@@ -1,4 +1,4 @@
-//! What somebody has to see to.
+//! Alerts on the Health page.
 
 use askama::Template;
 use hyperion_vault_core::time::Timestamp;
@@ -7,18 +7,17 @@ use super::Frame;
 use crate::filters;
 use crate::html::{self, Extent, Html, RenderError, Screen};
 
-/// `GET /ui/attention`: the page of the vault's health asks for it each 30 s. Nobody did anything by that, so that it
-/// keeps no session alive.
+/// `GET /ui/attention`, polled by the Health page every 30 seconds. Polling does not extend the session.
 #[derive(Template)]
 #[template(path = "attention.html")]
 pub struct Attention {
     pub frame: Frame,
-    /// What fails first.
+    /// Failures come before warnings.
     pub concerns: Vec<Concern>,
     pub may_back_up: bool,
 }
 
-/// Each comes with the way out.
+/// A condition that needs an operator's attention.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Concern {
     RotationFails {
@@ -37,7 +36,7 @@ pub enum Concern {
         address: String,
         since: Timestamp,
     },
-    /// One more silent node, and nothing can be changed.
+    /// The cluster cannot lose another voter and still have a quorum.
     NoneToSpare,
     /// Policies exist, but the native API serves reads without a token.
     TokenlessReads,
@@ -45,7 +44,7 @@ pub enum Concern {
         node: u64,
         skew_ms: i64,
     },
-    /// This node: key management doesn't answer, the disk is full, or whatever else serving takes.
+    /// This node's readiness check fails, for example because the KMS is unavailable or the disk is full.
     NotReady {
         reason: String,
     },
@@ -58,7 +57,7 @@ pub enum Concern {
 }
 
 impl Concern {
-    /// Whether something fails, or only will.
+    /// Whether this is a failure rather than a warning.
     pub(super) fn fails(&self) -> bool {
         !matches!(
             self,

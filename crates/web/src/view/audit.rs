@@ -1,4 +1,4 @@
-//! The audit trail.
+//! View model for the Audit page.
 
 use std::borrow::Cow;
 use std::fmt::Write;
@@ -11,8 +11,8 @@ use super::frame::{self, Framed, Section};
 use crate::html::{Extent, Html, RenderError, Screen};
 use crate::{filters, words};
 
-/// `GET /ui/audit`, with the fields of [`AuditFilter`] and `before`. `GET /ui/audit.jsonl` takes the same and answers
-/// the records as a file.
+/// `GET /ui/audit`, with the fields of [`AuditFilter`] and `before` as query parameters. `GET /ui/audit.jsonl` accepts
+/// the same parameters and returns a download.
 #[derive(Template)]
 #[template(path = "audit.html", blocks = ["part"])]
 pub struct Audit {
@@ -20,22 +20,22 @@ pub struct Audit {
     pub proof: Proof,
     pub trails: Vec<Trail>,
     pub filter: AuditFilter,
-    /// The newest first.
+    /// Sorted newest first.
     pub records: Vec<AuditRecord>,
-    /// The nodes whose trails couldn't be asked: their records are missing.
+    /// Unreachable nodes, whose records are missing from the result.
     pub silent: Vec<u64>,
-    /// Ask again with `?before=` this for older ones.
+    /// Cursor for the next page of older records.
     pub before: Option<String>,
 }
 
-/// Whether the trail can be proven.
+/// Integrity status of the audit trail.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Proof {
-    /// The cluster has its hash up to this record, where nobody who can write this node's disk takes it back.
+    /// The hash of record `up_to` is replicated, so tampering with this node's copy is detectable.
     Anchored { up_to: u64, at: Timestamp },
     /// Records of that node are missing or were altered.
     Broken { node: u64 },
-    /// Nothing was anchored yet.
+    /// No record has been anchored yet.
     Unconfirmed,
 }
 
@@ -47,11 +47,11 @@ pub struct Trail {
     pub first: u64,
     pub last: u64,
     pub confirmed_at: Option<Timestamp>,
-    /// The hash of its newest record, or the beginning of it.
+    /// Abbreviated hash of the latest anchored record.
     pub head: String,
 }
 
-/// What is asked for, as the address has it. Empty is everything.
+/// Filters from the query string. An empty field matches everything.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AuditFilter {
     /// Part of the name of a secret, role or token, or an address.
@@ -66,7 +66,7 @@ pub struct AuditFilter {
 }
 
 impl AuditFilter {
-    /// Each, and its word.
+    /// Query values and their labels.
     pub const ACTIONS: [(&'static str, &'static str); 7] = [
         ("", "anything"),
         ("read", "read"),
@@ -103,21 +103,19 @@ impl AuditFilter {
     }
 }
 
-/// What somebody did.
+/// A row of the audit table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AuditRecord {
     pub at: Timestamp,
-    /// `actor` of the audit log.
     pub actor: String,
-    /// `action` of the audit log.
     pub action: String,
     pub about: About,
     pub ended: Ended,
-    /// The client's address; empty for what the vault does by itself.
+    /// The client's IP address, or empty for background operations.
     pub from: String,
 }
 
-/// What it was done to.
+/// The resource that an audit record refers to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum About {
     Nothing,
@@ -131,7 +129,6 @@ pub enum About {
     },
 }
 
-/// How it ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Ended {
     Done,
@@ -154,7 +151,7 @@ impl AuditRecord {
 }
 
 impl Audit {
-    /// The day of a record, if the one before it is of another.
+    /// Returns a date heading if `record` is from a different day than the previous row.
     fn new_day(&self, index: &usize, record: &AuditRecord) -> Option<String> {
         let day = words::day_name(record.at, self.frame.now);
         let before = index.checked_sub(1).and_then(|before| self.records.get(before));
@@ -190,7 +187,7 @@ impl Screen for Audit {
     }
 }
 
-/// `?name=value&…` of what isn't empty; `?` alone leads back to everything.
+/// Builds a query string from the non-empty parameters. Returns `?` if there are none.
 pub(super) fn query_of(parameters: &[(&str, &str)]) -> String {
     let mut query = String::from("?");
     for (name, value) in parameters.iter().filter(|(_, value)| !value.is_empty()) {
@@ -203,7 +200,7 @@ pub(super) fn query_of(parameters: &[(&str, &str)]) -> String {
             if byte.is_ascii_alphanumeric() || b"-_.~/".contains(&byte) {
                 query.push(char::from(byte));
             } else {
-                // Writing to a text can't fail.
+                // Writing to a `String` cannot fail.
                 let _ = write!(query, "%{byte:02X}");
             }
         }

@@ -1,4 +1,4 @@
-//! Two folders, or two secrets, side by side.
+//! View model for comparing two folders or secrets.
 
 use std::borrow::Cow;
 
@@ -20,13 +20,12 @@ pub struct Compare {
     pub frame: Frame,
     pub left: Field,
     pub right: Field,
-    /// Offered while one is typed.
+    /// Autocomplete suggestions.
     pub folders: Vec<String>,
-    /// `None` until both are given.
+    /// `None` until both sides are specified.
     pub comparison: Option<Comparison>,
 }
 
-/// What came of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Comparison {
     pub shown: ComparedFilter,
@@ -34,17 +33,17 @@ pub struct Comparison {
     pub only_right: u64,
     pub different: u64,
     pub same: u64,
-    /// What is missing first.
+    /// Entries missing on one side come first.
     pub rows: Vec<ComparedRow>,
     pub after: Option<String>,
-    /// Whether the person may create secrets at the right.
+    /// Whether the user may create secrets in the right-hand folder.
     pub may_copy: bool,
 }
 
-/// Which names are shown, by `?show=`.
+/// The row filter selected by `?show=`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ComparedFilter {
-    /// All that aren't the same.
+    /// Missing or different entries.
     Unequal,
     OnlyLeft,
     OnlyRight,
@@ -52,7 +51,7 @@ pub enum ComparedFilter {
 }
 
 impl ComparedFilter {
-    /// Each, as the address has it.
+    /// Each filter and its query value.
     pub const ALL: [(ComparedFilter, &'static str); 4] = [
         (ComparedFilter::Unequal, ""),
         (ComparedFilter::OnlyLeft, "left"),
@@ -66,17 +65,16 @@ impl ComparedFilter {
     }
 }
 
-/// A name that is at one of the sides or at both.
+/// A secret or key that exists on at least one side.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ComparedRow {
-    /// Within the folder; empty where two secrets are compared.
+    /// Relative to the folder. Empty when comparing two secrets.
     pub name: String,
-    /// Of a secret that both have, one of its keys; empty for all that it holds.
+    /// The compared key, or empty if the row covers the whole secret.
     pub key: String,
     pub compared: Compared,
 }
 
-/// Where it is, and whether its values are the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Compared {
     OnlyLeft,
@@ -101,7 +99,7 @@ impl ComparedRow {
         }
     }
 
-    /// Secrets are copied as a whole.
+    /// Only whole secrets can be copied, not individual keys.
     fn can_be_copied(&self) -> bool {
         self.compared == Compared::OnlyLeft && self.key.is_empty()
     }
@@ -127,7 +125,7 @@ struct Tab {
 }
 
 impl Compare {
-    /// The last folder of each, or all of it where both are called the same.
+    /// Returns the column headings: the last path segments, or the full paths if those are equal.
     fn sides(&self) -> (&str, &str) {
         let (left, right) = (self.left.value.as_str(), self.right.value.as_str());
         let (short_left, short_right) = (words::folder_and_name(left).1, words::folder_and_name(right).1);
@@ -165,7 +163,7 @@ impl Compare {
         self.address(show.map_or("", |(_, code)| code), after)
     }
 
-    /// The name of the secret that a row is about.
+    /// Returns the full name of the row's secret.
     fn secret_of(&self, row: &ComparedRow) -> String {
         let side = if row.is_at_left() { &self.left.value } else { &self.right.value };
         if row.name.is_empty() { side.clone() } else { format!("{side}/{}", row.name) }

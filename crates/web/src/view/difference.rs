@@ -1,25 +1,23 @@
-//! What a version changed.
+//! The diff between two versions of a secret.
 
 use super::Shown;
 
-/// From one version to another.
 pub struct Difference {
     pub from: u64,
     pub to: u64,
     pub rows: Vec<DifferenceRow>,
-    /// How many keys have the same value in both.
+    /// Number of unchanged keys.
     pub same: u64,
-    /// Whether its values can still be revealed.
+    /// Whether the diff has masked values to reveal.
     pub may_reveal: bool,
 }
 
-/// A key, or the whole value of a secret that has none.
+/// A changed key, or the value of an opaque secret.
 pub struct DifferenceRow {
     pub key: String,
     pub part: Part,
 }
 
-/// What became of it.
 pub enum Part {
     Added(Shown),
     Removed(Shown),

@@ -29,7 +29,7 @@ pub struct Edit {
     pub frame: Frame,
     /// `None` for a new secret.
     pub edited: Option<Edited>,
-    /// What is wrong with the whole.
+    /// Form-level error message.
     pub problem: Option<String>,
     pub name: Field,
     pub format: Format,
@@ -37,37 +37,35 @@ pub struct Edit {
     pub username: Entry,
     pub password: Entry,
     pub pairs: Vec<Pair>,
-    /// The text of a `.env`, as it was typed.
+    /// Pasted `.env` text.
     pub env: Option<Plaintext>,
-    /// Why nothing of it is taken.
     pub env_error: Option<String>,
-    /// What would come of it.
+    /// Preview of the `.env` import.
     pub env_lines: Vec<EnvLine>,
     pub generator: Generator,
     pub description: Field,
-    /// How often it changes by itself; zero for by hand.
+    /// Rotation interval. Zero disables automatic rotation.
     pub interval: Seconds,
     pub versions_max: Field,
     pub grace: Seconds,
 }
 
-/// The secret that is edited.
+/// The existing secret being edited.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Edited {
     pub name: String,
-    /// The version that was seen.
+    /// The current version when the editor was opened.
     pub version: u64,
-    /// The keys of its pairs then.
+    /// The map keys in that version.
     pub keys: Vec<String>,
-    /// How many values are others now.
+    /// Number of values changed in the form.
     pub changes: u64,
-    /// Whether a database has its username and password too. Then the form has no fields for them.
+    /// Whether the secret has a rotation target, which makes its username and password read-only.
     pub has_target: bool,
-    /// Whether the person may see the values that it has now.
+    /// Whether the user may read the stored values.
     pub may_open: bool,
 }
 
-/// What a secret holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
     One,
@@ -76,7 +74,7 @@ pub enum Format {
 }
 
 impl Format {
-    /// Each, as the form sends it.
+    /// Each format with its form value and label.
     pub const ALL: [(Format, &'static str, &'static str); 3] = [
         (Format::One, "opaque", "One value"),
         (Format::Login, "userpass", "Login"),
@@ -90,21 +88,19 @@ pub enum Entry {
         text: Plaintext,
         error: Option<String>,
     },
-    /// It isn't shown. `reference` comes back with the form and says which value of the stored version is meant.
+    /// An unchanged value that is not sent to the browser. `reference` identifies it in the stored version.
     Kept {
         reference: String,
     },
 }
 
 impl Entry {
-    /// A field that is empty.
     #[must_use]
     pub fn blank() -> Entry {
         Entry::Typed { text: Plaintext::from(String::new()), error: None }
     }
 }
 
-/// A key and its value.
 pub struct Pair {
     pub key: Field,
     pub value: Entry,
@@ -116,38 +112,36 @@ impl Pair {
     }
 }
 
-/// What a line of the `.env` comes to.
+/// A row of the `.env` import preview.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EnvLine {
     pub key: String,
     pub fate: EnvLineFate,
 }
 
-/// What becomes of it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EnvLineFate {
     New,
-    /// The pair has another value now.
+    /// The line replaces the value of an existing key.
     Another,
     Same,
 }
 
-/// What makes a value up.
+/// State of the random value generator.
 pub struct Generator {
-    /// The label of what it is for; `new` for a new pair.
+    /// Label of the target field, or `new` for a new pair.
     pub used_for: String,
     pub length: Field,
     pub alphabet: Alphabet,
     pub generated: Option<Generated>,
 }
 
-/// What was made up.
 pub struct Generated {
     pub value: Plaintext,
     pub entropy_bits: u64,
 }
 
-/// What a generated value is made of.
+/// The character set of a generated value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Alphabet {
     UrlSafe,
@@ -157,7 +151,7 @@ pub enum Alphabet {
 }
 
 impl Alphabet {
-    /// Each, as the form sends it.
+    /// Each alphabet with its form value and label.
     pub const ALL: [(Alphabet, &'static str, &'static str); 4] = [
         (Alphabet::UrlSafe, "url", "letters, digits, - _"),
         (Alphabet::Alphanumeric, "alphanumeric", "letters and digits"),
@@ -175,7 +169,7 @@ impl Edit {
         self.edited.as_ref().map_or("", |edited| words::folder_and_name(&edited.name).1)
     }
 
-    /// What there is to generate a value for: a label and its word.
+    /// Returns the generator's possible targets as field label and display text.
     fn generated_for(&self) -> Vec<(String, &str)> {
         match self.format {
             Format::One => vec![("value".to_owned(), "the value")],
@@ -192,12 +186,12 @@ impl Edit {
         self.format == *format
     }
 
-    /// Whether the fields of that format are there: all are for a new secret, and the choice shows one.
+    /// Whether to render the fields for `format`. A new secret has all of them, and CSS shows the selected set.
     fn offers(&self, format: Format) -> bool {
         self.edited.is_none() || self.format == format
     }
 
-    /// Whether username and password are a database's too, so that a rotation alone may change them.
+    /// Whether the credentials belong to a rotation target and can only change by rotation.
     fn has_target(&self) -> bool {
         self.edited.as_ref().is_some_and(|edited| edited.has_target)
     }
@@ -206,12 +200,12 @@ impl Edit {
         self.edited.as_ref().is_some_and(|edited| edited.may_open)
     }
 
-    /// What people change goes on being changed by them.
+    /// An existing manual secret cannot be made automatic.
     fn offers_rotation(&self) -> bool {
         self.edited.is_none() || self.interval > Seconds::ZERO
     }
 
-    /// How many lines would change something.
+    /// Counts the `.env` lines that would add or replace a value.
     fn taken(&self) -> usize {
         self.env_lines
             .iter()

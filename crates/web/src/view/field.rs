@@ -1,6 +1,6 @@
-//! A field of a form that was sent.
+//! Form field state.
 
-/// What was typed, which is kept, and what is wrong with it, which is said below.
+/// A field's value and its validation error, if any.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Field {
     pub value: String,

@@ -1,4 +1,4 @@
-//! What every page of somebody who is signed in has around its content.
+//! The layout shared by all pages that require a session.
 
 use std::borrow::Cow;
 
@@ -8,56 +8,54 @@ use hyperion_vault_core::time::{Seconds, Timestamp};
 use crate::html::{self, Extent, Html, RenderError};
 use crate::words;
 
-/// The same for all pages that one request could answer with.
+/// Per-request data for the shared layout.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Frame {
-    /// The moment that `2 h ago` is said from.
+    /// Reference time for relative timestamps such as `2 h ago`.
     pub now: Timestamp,
     pub identity: Identity,
     pub sections: Sections,
-    /// Comes back as `form_token` with every form, and shows that this page sent it.
+    /// CSRF token, submitted with every form.
     pub form_token: String,
-    /// What was just done.
     pub toast: Option<Toast>,
 }
 
-/// Who is signed in.
+/// The signed-in user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
     pub name: String,
-    /// Whether one of the roles is for everything.
     pub is_admin: bool,
     pub roles: Vec<String>,
 }
 
-/// Where the person may go.
+/// The parts of the UI available to the user.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Sections {
-    /// New secrets, somewhere.
+    /// Whether the user may create secrets under at least one path.
     pub create: bool,
     pub share: bool,
     pub access: bool,
     pub audit: bool,
-    /// How much fails there.
+    /// Failure count for the Health badge, or `None` to hide the entry.
     pub health: Option<u64>,
 }
 
-/// A line about what was just done, with the way back.
+/// A confirmation message with an optional Undo button.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Toast {
     pub text: String,
     pub undo: Option<Undo>,
 }
 
-/// A form that takes it back.
+/// A form that reverts the last action.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Undo {
-    /// Where it is sent, such as `/ui/secrets/shop/db`: see [`crate::view::Secret`] for what is taken there.
+    /// The form's action URL, such as `/ui/secrets/shop/db`. See [`crate::view::Secret`] for the accepted fields.
     pub address: String,
     pub fields: Vec<(String, String)>,
 }
 
-/// The entries of the navigation.
+/// A section of the main navigation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Section {
     Secrets,
@@ -76,20 +74,20 @@ pub(crate) struct Entry {
     pub(crate) attention: u64,
 }
 
-/// What the frame asks of the screen in it.
+/// A view rendered inside the shared layout.
 pub(crate) trait Framed {
     const SECTION: Section;
-    /// Whether the screen follows what is typed into the search field.
+    /// Whether the page updates as the user types in the search field.
     const FOLLOWS_SEARCH: bool = false;
 
     fn title(&self) -> Cow<'_, str>;
 
-    /// What stands in the search field.
+    /// The initial value of the search field.
     fn query(&self) -> &str {
         ""
     }
 
-    /// Where a new secret would go, without a `/` at the end.
+    /// The default folder for a new secret, without a trailing slash.
     fn folder(&self) -> &str {
         ""
     }
@@ -134,29 +132,29 @@ impl Frame {
         words::since(*then, self.now)
     }
 
-    /// `9 minutes`.
+    /// Formats the time remaining until `then`, such as `9 minutes`.
     pub(crate) fn left(&self, then: &Timestamp) -> String {
         words::span(Seconds::new(then.since(self.now).get().max(1)))
     }
 
-    /// How much of the time from `start` to `end` has gone by, in percent.
+    /// Returns the percentage of the time from `start` to `end` that has elapsed.
     pub(crate) fn gone(&self, start: &Timestamp, end: &Timestamp) -> u64 {
         let whole = end.ms_since(*start).max(1);
         (self.now.ms_since(*start).saturating_mul(100) / whole).min(100)
     }
 
-    /// Whether it is so long ago that somebody should ask what it is still for.
+    /// Whether a credential last used at `then` should be flagged as stale.
     pub(crate) fn is_long_ago(&self, then: &Timestamp) -> bool {
         self.now.since(*then).get() > 180 * 86_400
     }
 
-    /// Whether it is time to see to it.
+    /// Whether `then` is less than a week away.
     pub(crate) fn is_soon(&self, then: &Timestamp) -> bool {
         then.since(self.now).get() < 7 * 86_400
     }
 }
 
-/// The whole page, or its part under the title that the open page is then given.
+/// Renders the full page, or its title and content fragment.
 pub(crate) fn render<S: Template + Framed>(
     screen: &S,
     part: impl Template,

@@ -1,4 +1,4 @@
-//! Nodes, keys, backups, rotations and lockouts.
+//! View model for the Health page.
 
 use std::borrow::Cow;
 
@@ -12,17 +12,17 @@ use crate::html::{Extent, Html, RenderError, Screen};
 
 /// `GET /ui/health`.
 ///
-/// Sends to the same address `retry=<secret>`, `lift=<address>`, `step_down=<node>`, `promote=<node>`,
-/// `remove=<node>`, `rewrap`, or `add_node` with `id` and `address`; to `/ui/backup` nothing, for the file.
+/// Posts `retry=<secret>`, `lift=<address>`, `step_down=<node>`, `promote=<node>`, `remove=<node>`, `rewrap`, or
+/// `add_node` with `id` and `address` to the same URL. Posting to `/ui/backup` downloads a backup.
 #[derive(Template)]
 #[template(path = "health.html", blocks = ["part"])]
 pub struct Health {
     pub frame: Frame,
-    /// What fails first.
+    /// Failures come before warnings.
     pub concerns: Vec<Concern>,
     pub may_back_up: bool,
     pub nodes: Vec<Node>,
-    /// The form for one more; open where something is wrong with what was sent.
+    /// Part of the "Add a node" dialog, which reopens if a field has an error.
     pub new_node_id: Field,
     pub new_node_address: Field,
     pub rotations: Rotations,
@@ -31,30 +31,29 @@ pub struct Health {
     pub lockouts: Vec<Lockout>,
 }
 
-/// A member of the cluster. `None` is what isn't known.
+/// A cluster member. Unknown values are `None`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Node {
     pub id: u64,
     pub address: String,
     pub state: NodeState,
-    /// Entries of the log.
+    /// Replication lag in log entries.
     pub behind: Option<u64>,
     pub clock_skew_ms: Option<i64>,
     pub version: Option<String>,
     pub heard_at: Option<Timestamp>,
 }
 
-/// What a node is doing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NodeState {
     Leads,
     Follows,
-    /// Catches up, and doesn't vote.
+    /// Replicates the log but does not vote.
     Learns,
     Silent,
 }
 
-/// The secrets that change by themselves.
+/// Summary of automatically rotated secrets.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rotations {
     pub secrets: u64,
@@ -63,24 +62,24 @@ pub struct Rotations {
     pub failing: u64,
 }
 
-/// What was kept elsewhere, as far as the audit trails tell.
+/// Backup status, derived from the audit trails.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Backups {
-    /// When, and by whom.
+    /// Time and actor of the latest backup.
     pub last: Option<(Timestamp, String)>,
-    /// Whether the trails were looked through to their beginnings: else there may be an older one.
+    /// Whether the trails were searched completely. If not, an older backup may exist.
     pub is_whole_trail: bool,
 }
 
-/// The service that wraps the data keys.
+/// Status of the KMS that wraps the data keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyManagement {
-    /// Empty where it isn't known now.
+    /// Empty if unknown.
     pub master_key: String,
     pub rewrapping: Rewrapping,
 }
 
-/// Bringing the data keys under the newest master key.
+/// Progress of re-wrapping data keys with the latest master key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Rewrapping {
     Off,
@@ -88,7 +87,7 @@ pub enum Rewrapping {
     Pending { done: u64, versions: u64, is_running: bool },
 }
 
-/// An address that may be guessing.
+/// An address locked out after repeated authentication failures.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lockout {
     pub address: String,
@@ -96,7 +95,7 @@ pub struct Lockout {
 }
 
 impl Node {
-    /// `+2 ms`, with a real minus.
+    /// Formats the clock skew, such as `+2 ms`. Negative values use a Unicode minus sign.
     fn clock(&self) -> Option<String> {
         let skew = self.clock_skew_ms?;
         Some(format!("{}{} ms", if skew < 0 { '−' } else { '+' }, skew.unsigned_abs()))

@@ -1,4 +1,4 @@
-//! Spans of time to choose from.
+//! Duration options for forms, in seconds.
 
 use hyperion_vault_core::time::Seconds;
 
@@ -7,23 +7,23 @@ use crate::words;
 const HOUR: u64 = 3_600;
 const DAY: u64 = 24 * HOUR;
 
-/// For how long an old value stays accepted.
+/// Grace periods during which the previous value remains valid.
 pub(crate) const GRACES: &[u64] = &[0, HOUR, DAY, 7 * DAY];
-/// How often a secret changes by itself. 0 is never.
+/// Rotation intervals. 0 disables rotation.
 pub(crate) const INTERVALS: &[u64] = &[0, DAY, 7 * DAY, 30 * DAY, 90 * DAY];
-/// For how long a token is valid. 0 is for ever.
+/// Token lifetimes. 0 means no expiry.
 pub(crate) const LIVES: &[u64] = &[HOUR, DAY, 30 * DAY, 90 * DAY, 365 * DAY, 0];
-/// For how long a link can be opened.
+/// Share link lifetimes.
 pub(crate) const LINK_LIVES: &[u64] = &[HOUR, DAY, 7 * DAY];
 
-/// An entry of a choice.
+/// One option in a duration selector.
 pub(crate) struct Period {
     pub(crate) seconds: u64,
     pub(crate) word: String,
     pub(crate) is_chosen: bool,
 }
 
-/// What is offered, and what is chosen if that is another: a setting made elsewhere isn't lost on the page.
+/// Builds the options, appending `chosen` if it is not a preset so that a value set through the API is preserved.
 pub(crate) fn choice(offered: &[u64], chosen: Seconds, none: &str) -> Vec<Period> {
     let chosen = chosen.get();
     let other = (!offered.contains(&chosen)).then_some(chosen);

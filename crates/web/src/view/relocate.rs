@@ -10,20 +10,19 @@ use super::{Field, Frame};
 use crate::html::{Extent, Html, RenderError, Screen};
 use crate::{filters, words};
 
-/// `GET /ui/move/<name>` and `GET /ui/copy/<name>`. Sends `to` to the same address.
+/// `GET /ui/move/<name>` and `GET /ui/copy/<name>`. Posts `to` to the same URL.
 #[derive(Template)]
 #[template(path = "relocate.html", blocks = ["part"])]
 pub struct Relocate {
     pub frame: Frame,
     pub name: String,
     pub relocation: Relocation,
-    /// The new name, with its folders.
+    /// Full destination path.
     pub to: Field,
-    /// Offered while it is typed.
+    /// Autocomplete suggestions.
     pub folders: Vec<String>,
 }
 
-/// Whether the secret stays where it is, too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Relocation {
     Move,

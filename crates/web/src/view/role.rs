@@ -1,4 +1,4 @@
-//! One role, or one policy.
+//! View model for the role and policy editors.
 
 use std::borrow::Cow;
 
@@ -17,19 +17,19 @@ use crate::html::{Extent, Html, RenderError, Screen};
 #[template(path = "role.html", blocks = ["part"])]
 pub struct Role {
     pub frame: Frame,
-    /// `None` for a new one.
+    /// The stored name, or `None` when creating a role or policy.
     pub existing: Option<String>,
     pub problem: Option<String>,
     pub warning: Option<&'static str>,
     pub name: Field,
     pub description: Field,
     pub grants: Grants,
-    /// Tokens and logins that have it: it can't be deleted while there are any.
+    /// Tokens with this role. A role in use cannot be deleted.
     pub holders: Vec<String>,
     pub may_change: bool,
 }
 
-/// What a role is for.
+/// The permissions of a role or policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Grants {
     Everything,
@@ -41,12 +41,12 @@ pub enum Grants {
 /// A rule in the form.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rule {
-    /// As the API has it: `read`, `*`.
+    /// The action's API name, such as `read` or `*`.
     pub action: String,
     pub path: Field,
 }
 
-/// Each action of a rule, and its word.
+/// Rule actions and their labels.
 const ACTIONS: [(&str, &str); 6] = [
     ("read", "read"),
     ("create", "create"),

@@ -1,4 +1,4 @@
-//! One secret.
+//! View model for a secret's page.
 
 use std::borrow::Cow;
 
@@ -31,26 +31,26 @@ pub struct Secret {
     pub holds: Holds,
     pub content: Content,
     pub rotation: Rotation,
-    /// How long a version is accepted after the next.
+    /// How long a version remains valid after it is replaced.
     pub grace: Seconds,
-    /// Whether a database is told of each rotation.
+    /// Whether rotation also updates a database.
     pub has_target: bool,
-    /// The newest first.
+    /// Sorted newest first.
     pub versions: Vec<Version>,
     /// How many past versions are kept.
     pub past_versions_max: u64,
     pub difference: Option<Difference>,
     pub may: SecretRights,
-    /// Who may read it; `None` where that isn't for this person.
+    /// Roles and policies with read access, or `None` if the user may not see them.
     pub readers: Option<Vec<Reader>>,
     pub reads: Later<Reads>,
-    /// Where it is deleted and can be brought back.
+    /// Set if the secret is deleted but recoverable.
     pub deletion: Option<Deletion>,
     /// The secret's id, if only its current version is deleted.
     pub deleted_current: Option<String>,
 }
 
-/// What the person may do with it.
+/// The user's permissions on a secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SecretRights {
     pub reveal: Reveal,
@@ -60,31 +60,31 @@ pub struct SecretRights {
     pub history: bool,
     pub delete: bool,
     pub restore: bool,
-    /// Its own folder or another.
+    /// Whether to offer moving and copying.
     pub relocate: bool,
 }
 
-/// Whether the person may see what it holds.
+/// Whether the user may reveal the secret's value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reveal {
     Allowed,
     NotGranted,
-    /// Nobody at this address may.
+    /// The client's IP address is not on the allowlist.
     NotFromHere,
 }
 
-/// A version that is kept.
+/// An entry in the version history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Version {
     pub number: u64,
     pub made: Made,
     pub made_at: Timestamp,
-    /// As the audit log has it.
+    /// The actor name used in the audit log.
     pub made_by: String,
     pub state: VersionState,
 }
 
-/// How a version came to be.
+/// The operation that created a version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Made {
     Created,
@@ -94,7 +94,6 @@ pub enum Made {
     CopiedFrom { name: String },
 }
 
-/// What a version is good for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum VersionState {
     Current,
@@ -104,49 +103,48 @@ pub enum VersionState {
     Destroyed,
 }
 
-/// What lets its holders read it.
+/// A source of read access to a secret.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reader {
-    /// Whoever is at an allowed address: the vault asks readers for no token.
+    /// Any client at an allowed address, because reads do not require a token.
     Anybody,
     Role {
         name: String,
-        /// The path of its rule; `None` for a role that may do everything.
+        /// The matching rule's path, or `None` for an admin role.
         path: Option<String>,
     },
     Policy {
         name: String,
     },
-    /// There are more policies than this page looks through.
+    /// Further policies exist but were not evaluated.
     Others,
 }
 
-/// Who read it, by the audit trail.
+/// Recent reads of a secret, from the audit trail.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reads {
-    /// The last of each reader, the newest first.
+    /// Each reader's latest read, newest first.
     pub last: Vec<SecretRead>,
-    /// How many records there are of this secret.
+    /// Number of audit records found for the secret.
     pub records: u64,
 }
 
-/// One of them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SecretRead {
     pub reader: String,
     pub at: Timestamp,
     pub from: String,
-    /// What the secret was called then, if it was renamed since.
+    /// The secret's name at the time of the read, if it has since been renamed.
     pub former_name: Option<String>,
 }
 
-/// That it is deleted.
+/// Details of a recoverable deletion.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Deletion {
     pub id: String,
     pub at: Timestamp,
     pub by: String,
-    /// When it can't be brought back any more.
+    /// End of the recovery window.
     pub gone_at: Timestamp,
 }
 
@@ -245,7 +243,7 @@ impl Screen for Secret {
     }
 }
 
-/// `GET /ui/reads/<name>`: what the page of a secret asks for with [`Later::Asked`].
+/// `GET /ui/reads/<name>`: the lazily loaded list of recent reads.
 #[derive(Template)]
 #[template(path = "reads.html")]
 pub struct SecretReads {

@@ -1,4 +1,4 @@
-//! Secrets as one list, as folders, and as found.
+//! View model for secret lists, folders and search results.
 
 use std::borrow::Cow;
 
@@ -11,49 +11,48 @@ use super::{Content, Frame, Later};
 use crate::html::{self, Extent, Html, RenderError, Screen};
 use crate::{filters, words};
 
-/// `GET /ui/secrets/`, `/ui/secrets/<folder>/` and `/ui/secrets/?q=`, with `show` and `after`.
+/// `GET /ui/secrets/`, `/ui/secrets/<folder>/` and `/ui/secrets/?q=`, with optional `show` and `after`.
 ///
-/// Sends to the same address `copy=<name of a secret>`, answered by this screen with [`Secrets::copied`], or, where
-/// the request accepts `text/plain` alone, by the bare value; `do=download` for a `.env` of the folder;
-/// `undelete=<id>`.
+/// Forms post to the same URL. `copy=<name>` returns this page with [`Secrets::copied`] set, or the raw value if the
+/// request accepts only `text/plain`. `do=download` exports the folder as `.env`, and `undelete=<id>` restores a
+/// secret.
 #[derive(Template)]
 #[template(path = "secrets.html", blocks = ["part"])]
 pub struct Secrets {
     pub frame: Frame,
     pub place: Place,
-    /// All folders, or none where the secrets are so few that one list shows them: up to 50.
+    /// The folder tree. Empty if there are at most 50 secrets.
     pub tree: Vec<Branch>,
-    /// How many secrets the person sees in all.
+    /// Total number of secrets visible to the user.
     pub seen: u64,
-    /// What the person read last. On the first page only.
+    /// The user's recently read secrets, displayed only at the root.
     pub used_last: Later<Vec<SecretRow>>,
-    /// Those right in this one.
+    /// Direct subfolders of the current folder.
     pub folders: Vec<Folder>,
-    /// `None` where nothing is to choose, as in what was found.
+    /// `None` if there are no filter tabs, as in search results.
     pub counts: Option<SecretsCounts>,
-    /// Those that fail first.
+    /// Secrets with failing rotations come first.
     pub secrets: Vec<SecretRow>,
-    /// With [`SecretFilter::Deleted`], in place of the others.
+    /// Replaces `secrets` when the filter is [`SecretFilter::Deleted`].
     pub deleted: Vec<DeletedSecret>,
-    /// How many there are in this list, shown or not.
+    /// Number of rows across all pages.
     pub total: u64,
-    /// Ask again with `?after=` this for more.
+    /// Cursor for the next page.
     pub after: Option<String>,
     pub copied: Option<Copied>,
     pub may_download: bool,
 }
 
-/// What the list is of.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Place {
     Everything,
-    /// Without a `/` at the end.
+    /// A folder path without a trailing slash.
     Folder(String),
-    /// All names that contain this.
+    /// A substring search on secret names.
     Found(String),
 }
 
-/// Which of a folder's secrets are shown, by `?show=`.
+/// The filter selected by `?show=`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SecretFilter {
     All,
@@ -66,7 +65,7 @@ pub enum SecretFilter {
 }
 
 impl SecretFilter {
-    /// Each, as the address has it.
+    /// Each filter and its query value.
     pub const ALL: [(SecretFilter, &'static str); 5] = [
         (SecretFilter::All, ""),
         (SecretFilter::Failing, "failing"),
@@ -81,7 +80,7 @@ impl SecretFilter {
     }
 }
 
-/// What there is to choose between.
+/// The selected filter and the number of secrets matching each filter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SecretsCounts {
     pub shown: SecretFilter,
@@ -92,20 +91,18 @@ pub struct SecretsCounts {
     pub deleted: u64,
 }
 
-/// A secret in a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SecretRow {
-    /// With its folders.
+    /// Full path of the secret.
     pub name: String,
     pub holds: Holds,
     pub changed_at: Timestamp,
-    /// As the audit log has it.
+    /// The actor name used in the audit log.
     pub changed_by: String,
     pub rotation: Rotation,
     pub may_copy: bool,
 }
 
-/// What a secret is made of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Holds {
     One,
@@ -113,7 +110,7 @@ pub enum Holds {
     Pairs,
 }
 
-/// How a secret comes to change.
+/// A secret's rotation status.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Rotation {
     ByHand,
@@ -121,7 +118,6 @@ pub enum Rotation {
     Failing { since: Timestamp, reason: String, next_attempt_at: Timestamp },
 }
 
-/// A folder in a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Folder {
     pub path: String,
@@ -131,10 +127,10 @@ pub struct Folder {
     pub failing: u64,
 }
 
-/// A deleted secret that can still be brought back.
+/// A deleted secret that is still recoverable.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeletedSecret {
-    /// Another secret may have its name by now.
+    /// Identifies the secret even if its name has been reused.
     pub id: String,
     pub name: String,
     pub deleted_at: Timestamp,
@@ -143,13 +139,13 @@ pub struct DeletedSecret {
     pub may_undelete: bool,
 }
 
-/// A value that was copied without a script: it is shown, to be taken by hand.
+/// A value displayed for manual copying when JavaScript is unavailable.
 pub struct Copied {
     pub name: String,
     pub content: Content,
 }
 
-/// `GET /ui/used-last`: what the first page asks for with [`Later::Asked`].
+/// `GET /ui/used-last`: the lazily loaded list of recently used secrets.
 #[derive(Template)]
 #[template(path = "used_last.html")]
 pub struct UsedLast {
@@ -176,7 +172,7 @@ impl SecretRow {
         }
     }
 
-    /// The folders of its name that the list isn't in.
+    /// Returns the secret's parent path relative to `folder`.
     fn path_below(&self, folder: &str) -> &str {
         let path = words::folder_and_name(&self.name).0;
         path.strip_prefix(folder).map_or(path, |below| below.strip_prefix('/').unwrap_or(below))
@@ -197,7 +193,6 @@ impl Folder {
     }
 }
 
-/// An entry of [`SecretsCounts`].
 struct Tab {
     code: &'static str,
     word: &'static str,
@@ -207,7 +202,7 @@ struct Tab {
 }
 
 impl SecretsCounts {
-    /// Those with something in them, and always the first and the current one.
+    /// Returns the non-empty tabs, plus All and the current tab.
     fn tabs(&self) -> Vec<Tab> {
         let tabs = SecretFilter::ALL.into_iter().map(|(filter, code)| {
             let (word, count) = match filter {
@@ -233,12 +228,12 @@ impl Secrets {
         tree::crumbs(self.folder())
     }
 
-    /// Of the open folder.
+    /// Returns the last segment of the current folder's path.
     fn own_name(&self) -> &str {
         words::folder_and_name(self.folder()).1
     }
 
-    /// Whether there is nothing at all, so that the page says what to do first.
+    /// Whether to display the empty state instead of a list.
     fn is_all_empty(&self) -> bool {
         let has_deleted = self.counts.is_some_and(|counts| counts.deleted > 0);
         self.is_everything() && self.seen == 0 && !has_deleted

@@ -1,4 +1,4 @@
-//! A link that can be opened once.
+//! View models for one-time share links.
 
 use std::borrow::Cow;
 
@@ -13,39 +13,38 @@ use crate::html::{self, Extent, Html, RenderError, Screen};
 
 /// `GET /ui/share?secret=`.
 ///
-/// Sends `secret` or `text`, and `life` in seconds, to the same address, answered by this screen with the link.
+/// Posts `secret` or `text`, and `life` in seconds, to the same URL. The response displays the link.
 #[derive(Template)]
 #[template(path = "share.html", blocks = ["part"])]
 pub struct Share {
     pub frame: Frame,
-    /// What the operator calls this vault.
+    /// The server's host name.
     pub vault: String,
     pub secret: Field,
-    /// As it was typed, where something else was wrong.
+    /// The submitted text, preserved after a validation error.
     pub text: Option<Plaintext>,
     pub life: Seconds,
     pub made: Option<MadeLink>,
 }
 
-/// A link, this once.
+/// A newly created link, displayed only once.
 pub struct MadeLink {
-    /// `https://<host>/ui/once#<code>`: a browser sends nothing of what stands after the `#`, so that no log has it.
+    /// `https://<host>/ui/once#<code>`. Browsers do not send the fragment, so the code stays out of access logs.
     pub address: Plaintext,
     pub ends_at: Timestamp,
 }
 
-/// `GET /ui/once`, for anybody. Sends `code` to the same address: opening it is a `POST`, so that the preview of
-/// a chat uses nothing up. The script takes the code from behind the `#`; without one the receiver pastes it.
+/// `GET /ui/once`, which requires no session. Redeeming `code` takes a `POST`, so link previews cannot consume it.
+/// JavaScript fills in the code from the URL fragment; otherwise the recipient pastes it.
 #[derive(Template)]
 #[template(path = "receive.html")]
 pub struct Receive {
-    /// Its host name.
+    /// The server's host name.
     pub vault: String,
-    /// What is wrong with the code that was sent.
     pub error: Option<String>,
 }
 
-/// The answer to the right code.
+/// Displays the shared value after its code is redeemed.
 #[derive(Template)]
 #[template(path = "received.html")]
 pub struct Received {

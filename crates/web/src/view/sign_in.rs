@@ -1,4 +1,4 @@
-//! Signing in, and what leads on from there.
+//! View models for the sign-in and redirect pages.
 
 use askama::Template;
 use hyperion_vault_core::time::{Seconds, Timestamp};
@@ -8,53 +8,50 @@ use crate::{filters, words};
 
 /// `GET /ui/sign-in`.
 ///
-/// Sends `with` (`token` or `password`), `token` or `username` and `password`, and `next`. What stands behind the `#` of a
-/// link that signs in once goes into the field of the token. The link for single
-/// sign-on leads to `/ui/single-sign-on?next=`: a form that is redirected to another host would break the pages'
-/// security policy.
+/// Posts `with` (`token` or `password`), the credentials and `next`. The fragment of a one-time sign-in link fills the
+/// `token` field. Single sign-on uses a link to `/ui/single-sign-on?next=`, because the Content Security Policy forbids
+/// redirecting a form to another host.
 #[derive(Template)]
 #[template(path = "sign_in.html")]
 pub struct SignIn {
-    /// What the operator calls this vault.
+    /// The server's host name.
     pub vault: String,
     pub has_single_sign_on: bool,
     pub has_passwords: bool,
-    /// What is chosen.
     pub with: SignInWith,
-    /// As it was typed. A token or a password never comes back.
+    /// Preserved after a failed attempt. Tokens and passwords are never echoed.
     pub username: String,
     pub problem: Option<SignInProblem>,
-    /// Then a session ends.
+    /// Maximum session lifetime.
     pub session_max: Seconds,
-    /// The page that was asked for, if not the first.
+    /// Redirect target after sign-in, or empty for the default.
     pub next: String,
     pub now: Timestamp,
 }
 
-/// The fields to choose between.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SignInWith {
     Token,
     Password,
 }
 
-/// Why somebody isn't signed in.
+/// An error or notice on the sign-in page.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SignInProblem {
-    /// No such token, or not from this address.
+    /// The token is invalid or not allowed from this address.
     Token,
-    /// No such username, or not with this password.
+    /// The username or password is incorrect.
     Password,
     LockedOut {
         until: Timestamp,
     },
-    /// What the identity provider or the vault's own rules said, for the person.
+    /// The identity provider or auth method rejected the login.
     SingleSignOn {
         reason: String,
     },
-    /// A session was there.
+    /// The session expired or was revoked.
     Ended,
-    /// The vault can't look anybody up now.
+    /// Authentication is temporarily unavailable.
     Unavailable,
 }
 
@@ -63,7 +60,6 @@ impl SignIn {
         self.has_passwords && self.with == SignInWith::Password
     }
 
-    /// Whether this is what is wrong.
     fn is_wrong(&self, problem: SignInProblem) -> bool {
         self.problem.as_ref() == Some(&problem)
     }
@@ -83,12 +79,12 @@ impl Screen for SignIn {
     }
 }
 
-/// Leads on to a page of this vault. Where another site's link leads here, and from the callback of single sign-on, this is
-/// the answer: a browser sends a session's cookie only with what a page of ours asks for.
+/// A client-side redirect, used after cross-site links and the OIDC callback. It makes the next navigation same-site,
+/// so that the browser sends the session cookie.
 #[derive(Template)]
 #[template(path = "onward.html")]
 pub struct Onward {
-    /// Below `/ui/`.
+    /// A path under `/ui/`.
     pub address: String,
 }
 

@@ -1,14 +1,14 @@
-//! Which version is accepted when, as a drawing.
+//! Layout of the SVG timeline of version validity.
 
 use hyperion_vault_core::time::Timestamp;
 
 use super::secret::{Version, VersionState};
 use crate::words;
 
-/// Places are percentages of the width, as SVG takes them.
+/// All x coordinates are percentages of the SVG's width.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Timeline {
-    /// All of it in words.
+    /// Text alternative for screen readers.
     pub(crate) summary: String,
     pub(crate) current: u64,
     /// Where the current version begins.
@@ -18,22 +18,22 @@ pub(crate) struct Timeline {
     pub(crate) rotates: Option<String>,
 }
 
-/// The version before, which is still accepted.
+/// The previous version, during its grace period.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Before {
     pub(crate) number: u64,
-    /// Where its grace ends.
+    /// End of the grace period.
     pub(crate) end_x: u64,
     pub(crate) until: String,
 }
 
-/// The name of a version takes so much, on a phone.
+/// Width of a version label on a phone, in percent.
 const LABEL_WIDTH: u64 = 24;
-/// Past this there is no room for a text at the right.
+/// Rightmost position that leaves space for a label to its right.
 const RIGHT_X_MAX: u64 = 58;
 
 impl Timeline {
-    /// Nothing, where one version is accepted and stays: there is nothing to see then.
+    /// Returns `None` if no version is in its grace period and no rotation is scheduled.
     pub(crate) fn of(
         versions: &[Version],
         next_rotation_at: Option<Timestamp>,
@@ -48,11 +48,11 @@ impl Timeline {
             return None;
         }
         let latest = before.map_or(now, |(_, until)| until.max(now));
-        // So much after the grace that its end can be written beside it.
+        // Leave space for a label after the grace period.
         let margin = latest.ms_since(current.made_at) / 4 * 11;
         let end = next_rotation_at.filter(|at| *at > latest).unwrap_or(latest.plus_ms(margin)).as_unix_ms();
         let ahead = end.saturating_sub(current.made_at.as_unix_ms()).max(1);
-        // What came before takes two fifths at most.
+        // Limit the time before the current version to two fifths of the width.
         let past =
             before.map_or(0, |(version, _)| current.made_at.ms_since(version.made_at).min(ahead / 3 * 2));
         let start = current.made_at.as_unix_ms().saturating_sub(past);
@@ -72,24 +72,24 @@ impl Timeline {
         })
     }
 
-    /// Where the end of the grace is written, and whether to the left of that place.
+    /// Returns the position of the grace period's label, and whether it is right-aligned.
     pub(crate) fn until_x(&self) -> (u64, bool) {
         let end_x = self.before.as_ref().map_or(0, |before| before.end_x);
         if end_x > RIGHT_X_MAX { (end_x - 1, true) } else { (end_x.max(LABEL_WIDTH) + 2, false) }
     }
 
-    /// Where the name of the current version begins: not under the line for "now".
+    /// Positions the current version's label to avoid the "now" marker.
     pub(crate) fn current_text_x(&self) -> u64 {
         let is_in_its_way = (self.current_x..self.current_x + LABEL_WIDTH).contains(&self.now_x);
         if is_in_its_way && self.now_x <= RIGHT_X_MAX { self.now_x + 2 } else { self.current_x + 2 }
     }
 
-    /// Whether "now" has a place of its own below, beside the next rotation.
+    /// Whether the "now" label fits beside the next rotation's label.
     pub(crate) fn has_room_for_now(&self) -> bool {
         self.now_x <= RIGHT_X_MAX || self.rotates.is_none()
     }
 
-    /// The middle of the word "now", which mustn't run out at either side.
+    /// Returns the center of the "now" label, clamped to keep it visible.
     pub(crate) fn now_text_x(&self) -> u64 {
         self.now_x.clamp(4, 96)
     }

@@ -11,8 +11,8 @@ use super::{Field, Frame, Plaintext};
 use crate::filters;
 use crate::html::{Extent, Html, RenderError, Screen};
 
-/// `GET /ui/new-token`. Sends `name`, `role`, `life` in seconds (0: for ever) and `from`, addresses with blanks or
-/// commas between them, to the same address, answered by this screen with the token.
+/// `GET /ui/new-token`. Posts `name`, `role`, `life` (seconds, 0 for no expiry) and `from` (addresses separated by
+/// commas or spaces) to the same URL. The response displays the token.
 #[derive(Template)]
 #[template(path = "token.html", blocks = ["part"])]
 pub struct IssueToken {
@@ -26,7 +26,7 @@ pub struct IssueToken {
     pub issued: Option<IssuedToken>,
 }
 
-/// A token, this once.
+/// A newly issued token, displayed only once.
 pub struct IssuedToken {
     pub name: String,
     pub token: Plaintext,

@@ -1,16 +1,15 @@
-//! Folders as a tree.
+//! The folder tree and breadcrumbs.
 
 use crate::words;
 
-/// A folder. In a list each stands before those in it, and only the folders on the way to the open one have theirs
-/// listed.
+/// A folder in the tree. Branches are listed in pre-order, and only the path to the current folder is expanded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Branch {
-    /// Without a `/` at the end.
+    /// Has no trailing slash.
     pub path: String,
-    /// In it and below.
+    /// Number of secrets, including those in subfolders.
     pub secrets: u64,
-    /// Of them, those whose rotation fails.
+    /// Number of secrets with a failing rotation, including those in subfolders.
     pub failing: u64,
 }
 
@@ -26,7 +25,7 @@ pub(crate) fn rows(branches: &[Branch]) -> Vec<TreeRow<'_>> {
     let mut depth = 0;
     let mut rows: Vec<TreeRow<'_>> = Vec::with_capacity(branches.len());
     for branch in branches {
-        // A branch whose parent isn't there goes where there is a place.
+        // Clamp the depth so that a missing parent cannot unbalance the markup.
         let own = branch.path.matches('/').count().min(if rows.is_empty() { 0 } else { depth + 1 });
         if let Some(before) = rows.last_mut() {
             before.opens = own > depth;
@@ -41,13 +40,13 @@ pub(crate) fn rows(branches: &[Branch]) -> Vec<TreeRow<'_>> {
     rows
 }
 
-/// A folder on the way to somewhere.
+/// One breadcrumb link.
 pub(crate) struct Crumb<'a> {
     pub(crate) path: &'a str,
     pub(crate) name: &'a str,
 }
 
-/// The folders that `path` is in, the outermost first.
+/// Returns the ancestors of `path`, outermost first.
 pub(crate) fn crumbs(path: &str) -> Vec<Crumb<'_>> {
     let parents = path.match_indices('/').filter_map(|(at, _)| path.split_at_checked(at));
     parents.map(|(parent, _)| Crumb { path: parent, name: words::folder_and_name(parent).1 }).collect()

@@ -1,4 +1,4 @@
-//! Values, sealed and open.
+//! Masked and revealed secret values.
 
 use askama::Template;
 use base64::display::Base64Display;
@@ -11,7 +11,7 @@ use crate::escape::is_unseen;
 use crate::filters;
 use crate::html::{self, Extent, Html, RenderError, Screen};
 
-/// A value that a page shows. Wiped when dropped, and nothing prints it but the page.
+/// A secret value for display. It is zeroized on drop and cannot be formatted for logging.
 pub struct Plaintext(Zeroizing<Vec<u8>>);
 
 impl Plaintext {
@@ -20,7 +20,7 @@ impl Plaintext {
         Plaintext(bytes)
     }
 
-    /// Unless it isn't text, or has something in it that no page can show as it is.
+    /// Returns `None` if the value is not UTF-8 or contains control characters other than tab, CR and LF.
     pub(crate) fn text(&self) -> Option<&str> {
         let text = std::str::from_utf8(&self.0).ok()?;
         (!text.chars().any(|char| char != '\r' && char.is_control() && is_unseen(char))).then_some(text)
@@ -30,7 +30,7 @@ impl Plaintext {
         Base64Display::new(&self.0, &STANDARD)
     }
 
-    /// Its text, or nothing: for a field in which only text can have been typed.
+    /// Returns form input as text, or an empty string if it is not UTF-8.
     pub(crate) fn typed(&self) -> &str {
         std::str::from_utf8(&self.0).unwrap_or_default()
     }
@@ -42,23 +42,21 @@ impl From<String> for Plaintext {
     }
 }
 
-/// What is to be seen of a value.
 pub enum Shown {
     Sealed,
     Open(Plaintext),
 }
 
-/// One value of a secret that has several.
+/// One field of a credential or map secret.
 pub struct Value {
-    /// `username`, `password`, or a key of the pairs.
+    /// `username`, `password` or a map key.
     pub key: String,
     pub shown: Shown,
 }
 
-/// What a secret holds.
 pub enum Content {
     One(Shown),
-    /// Username and password, or pairs.
+    /// A username and password, or the entries of a map.
     Several(Vec<Value>),
 }
 
@@ -71,7 +69,7 @@ impl Content {
     }
 }
 
-/// The answer to `reveal` and `hide` from a page that is open: that value alone.
+/// The fragment returned to htmx for `reveal` and `hide`.
 #[derive(Template)]
 #[template(path = "value.html")]
 pub struct ValueOf {

@@ -1,5 +1,5 @@
-//! Each page in a real browser, on a wide screen and on a phone: axe finds nothing to mend, nothing runs out at the
-//! side, the security policy has nothing to refuse, and the browser reads the same elements as were written.
+//! Loads every sample in Chromium at desktop and phone sizes. Checks for accessibility violations, horizontal overflow,
+//! CSP violations and differences between the markup and the parsed DOM.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -22,12 +22,12 @@ use super::samples;
 
 const AXE: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/tools/axe/node_modules/axe-core/axe.min.js");
-/// Where axe has seen the screen before, in another state.
+/// Replaces axe for variants of a page that is already checked.
 const NO_AXE: &str = "const axe = { run: async () => ({ violations: [] }) }";
-/// Both at once, in a frame each.
+/// Tests both viewport sizes concurrently, each in an iframe.
 const FRAMES: &str = "<!DOCTYPE html><iframe width=1280 height=800 src=/wide/0></iframe>\
     <iframe width=360 height=740 src=/phone/0></iframe>";
-/// Far more than it takes: a browser that hangs tells nobody.
+/// Generous limit, intended only to detect a hung browser.
 const PATIENCE: Duration = Duration::from_secs(110);
 
 const ARGUMENTS: &[&str] = &[
@@ -36,33 +36,33 @@ const ARGUMENTS: &[&str] = &[
     "--disable-gpu",
     "--disable-dev-shm-usage",
     "--no-first-run",
-    // It would ask its maker for news.
+    // Prevent Chromium from contacting external services.
     "--disable-background-networking",
     "--disable-component-update",
     "--disable-default-apps",
     "--disable-sync",
 ];
 
-/// What a page tells.
+/// The results that `check.js` posts for a page.
 #[derive(Deserialize)]
 struct Told {
     elements: Vec<String>,
     found: Vec<String>,
 }
 
-/// The pages in their order, and what was found in them.
+/// The pages to visit and the problems found in each.
 struct Run {
     pages: Vec<(&'static str, String)>,
     found: Mutex<HashMap<String, Vec<String>>>,
-    /// One for each frame that is through.
+    /// Gains a permit when an iframe finishes.
     done: Semaphore,
 }
 
-/// Takes 10 s and more: it looks at 130 pages.
+/// Loads about 130 pages, which takes at least 10 seconds.
 #[tokio::test(flavor = "multi_thread")]
 async fn every_page_is_for_everybody() {
     let samples = samples::all(&|text| text.to_owned());
-    // One leads on at once, and the others stand within pages.
+    // Skip fragments and the page that redirects immediately.
     let pages =
         samples.iter().filter(|sample| !sample.name.contains("fragment") && sample.name != "01-onward");
     let pages = pages.map(|sample| (sample.name, sample.render().unwrap().as_str().to_owned())).collect();
@@ -143,7 +143,7 @@ async fn answer(State(run): State<Arc<Run>>, method: Method, uri: Uri, body: Str
         )
             .into_response();
     }
-    // What is kept is also kept compiled.
+    // Caching lets the browser reuse the compiled scripts.
     let script = [("Content-Type", "text/javascript"), ("Cache-Control", asset::CACHE_CONTROL)];
     let words: Vec<&str> = path.trim_start_matches('/').split('/').collect();
     match (method, words.as_slice()) {
@@ -157,12 +157,12 @@ async fn answer(State(run): State<Arc<Run>>, method: Method, uri: Uri, body: Str
             (headers(), Html(run.shown(view, number))).into_response()
         }
         (Method::POST, ["found", view, number]) => run.note(view, number, &body).into_response(),
-        // What pages ask for by themselves.
+        // Background requests from htmx.
         _ => StatusCode::NO_CONTENT.into_response(),
     }
 }
 
-/// Those of the product, but that a page may stand in a frame of this test.
+/// Returns the production headers, relaxed to allow same-origin framing.
 fn headers() -> HeaderMap {
     let product = HEADERS.iter().map(|(name, value)| {
         let value = value.replace("frame-ancestors 'none'", "frame-ancestors 'self'");
@@ -172,7 +172,7 @@ fn headers() -> HeaderMap {
 }
 
 impl Run {
-    /// A page with the scripts of this test. On a phone it is dark, and axe takes one state of each screen.
+    /// Injects the test scripts into a page. The phone run uses the dark theme and skips axe for variants.
     fn shown(&self, view: &str, number: &str) -> String {
         let (name, html) = &self.pages[number.parse::<usize>().unwrap()];
         let is_variant = self
@@ -190,12 +190,12 @@ impl Run {
         }
     }
 
-    /// Notes what was found, and says which page is next: none after the last.
+    /// Records a report and returns the next URL, or an empty string after the last page.
     fn note(&self, view: &str, number: &str, told: &str) -> String {
         let number: usize = number.parse().unwrap();
         let (name, html) = &self.pages[number];
         let Told { mut elements, mut found } = serde_json::from_str(told).unwrap();
-        // `html`, `head`, and the scripts of this test.
+        // Remove the two injected scripts, which follow `html` and `head`.
         elements.drain(2..4);
         let written = parse(html);
         let written =

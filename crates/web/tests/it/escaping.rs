@@ -1,23 +1,22 @@
-//! What users typed stays text, wherever it stands.
+//! User input is escaped in every template.
 
 use hyperion_vault_web::Extent;
 
 use super::markup::parse;
 use super::samples;
 
-/// No `/`: it would make folders of a name, and another page.
+/// Contains no `/`, which would add folders and so change the page structure.
 const HOSTILE: &str = "\"'><script src=x><b onclick='y'>&lt;&\u{202e}\u{200f}\u{7}\
     eighty-characters-and-more-in-a-name-that-somebody-once-chose-and-nobody-dares-to-change";
 
 fn hostile(text: &str) -> String {
-    // An empty text says that there is none.
+    // Templates treat an empty string as absent, so keep it empty.
     if text.is_empty() { String::new() } else { [HOSTILE, text].concat() }
 }
 
-/// The elements of a page with the names of their attributes, but for what depends on the text itself: where it
-/// breaks, what is found in it, which choice it is.
+/// Lists a page's elements and attribute names, ignoring `wbr`, `mark` and `selected`, which depend on the text.
 fn structure(html: &str) -> Vec<String> {
-    // XML has no such character, not even as a reference.
+    // XML forbids U+0007, even as a character reference.
     let html = format!("<all>{}</all>", html.replace("<!DOCTYPE html>", "").replace("&#7;", ""));
     let elements: Vec<String> = parse(&html)
         .descendants()
@@ -52,7 +51,7 @@ fn no_text_changes_what_a_page_is_made_of() {
 
 #[test]
 fn every_text_of_a_sample_can_be_hostile() {
-    // Whatever makes a `String` of a literal goes past the function that puts other texts in.
+    // Building a `String` directly from a literal would bypass the substitution function.
     for source in [
         include_str!("../samples/access.rs"),
         include_str!("../samples/edit.rs"),

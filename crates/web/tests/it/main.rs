@@ -1,4 +1,4 @@
-//! What the page promises, held against each of its screens.
+//! Accessibility, escaping and markup tests for every page of the web UI.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 

@@ -1,4 +1,4 @@
-//! The pages are well-formed, small, and refer to nothing but what is there.
+//! Pages are well-formed and small, and have no broken references.
 
 use std::collections::HashSet;
 
@@ -9,7 +9,7 @@ use super::samples::{self, Sample};
 
 const PAGE_BYTES_MAX: usize = 50_000;
 
-/// Where a link may lead or a form be sent. `…` is the name of something.
+/// Valid link and form targets. `…` matches a resource name.
 const ADDRESSES: &[&str] = &[
     "/ui/access",
     "/ui/attention",
@@ -111,7 +111,7 @@ fn ids_are_unique_and_those_that_are_named_exist() {
         for id in elements(document).filter_map(|element| element.attribute("id")) {
             assert!(ids.insert(id), "{}: {id} stands twice", sample.name);
         }
-        // A fragment takes the place of something within a page.
+        // A fragment may refer to ids in the enclosing page.
         if sample.name.contains("fragment") {
             return;
         }
@@ -128,7 +128,7 @@ fn ids_are_unique_and_those_that_are_named_exist() {
 #[test]
 fn every_change_shows_that_a_page_of_the_vault_sent_it() {
     for_each(|sample, _, document| {
-        // Whoever signs in or opens a share has no session yet: there the origin alone is held against the vault's own.
+        // These forms have no session and rely on the origin check.
         if ["01-sign-in", "09-receive"].iter().any(|name| sample.name.starts_with(name)) {
             return;
         }

@@ -1,6 +1,6 @@
-//! Each screen with sample content, in the states that it can be in.
+//! Sample data for every page in each of its states.
 //!
-//! Every text in them goes through a function, so that a test can put something else in its place.
+//! All strings pass through a function so that tests can substitute hostile input.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -16,7 +16,7 @@ use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_web::view::{Frame, Identity, Plaintext, Sections, Toast, Undo};
 use hyperion_vault_web::{Extent, Html, RenderError, Screen};
 
-/// What a text of a sample becomes.
+/// Transforms each string in a sample.
 pub(crate) type Text<'a> = &'a dyn Fn(&str) -> String;
 
 /// 12 December 2026, 09:42 UTC.
@@ -25,7 +25,7 @@ pub(crate) const MINUTE: u64 = 60;
 pub(crate) const HOUR: u64 = 60 * MINUTE;
 pub(crate) const DAY: u64 = 24 * HOUR;
 
-/// A screen, and what its file is called.
+/// A sample view and its file name.
 pub(crate) struct Sample {
     pub(crate) name: &'static str,
     pub(crate) screen: Box<dyn Screen>,
@@ -68,7 +68,7 @@ fn all_of(text: Text, names: &[&str]) -> Vec<String> {
     names.iter().map(|name| text(name)).collect()
 }
 
-/// For somebody who may do everything.
+/// Layout data for an admin.
 fn frame(text: Text) -> Frame {
     Frame {
         now: NOW,
@@ -79,7 +79,7 @@ fn frame(text: Text) -> Frame {
     }
 }
 
-/// For somebody who may read some of it.
+/// Layout data for a read-only user.
 fn readers_frame(text: Text) -> Frame {
     let identity = Identity {
         name: text("support-tier2"),

@@ -6,7 +6,7 @@ use hyperion_vault_web::view::{
 
 use super::{DAY, HOUR, MINUTE, Sample, Text, ago, ahead, frame, plain, readers_frame, sample, toast};
 
-/// Names of a folder, as people call their secrets. One that ends in `!` fails, one in `~` rotates.
+/// Realistic secret names. The suffix `!` marks a failing rotation and `~` a scheduled one.
 const NAMES: &str = "orders-db-reporting! address-lookup~ ANALYTICS_WRITE_KEY basket-db~ cache-auth~ CARRIER_API_KEY \
     CDN_PURGE_TOKEN checkout-signing-key~ CUSTOMS_API_CLIENT_SECRET env export-bucket~ \
     EXPORT_BUCKET_ACCESS_KEY FEATURE_FLAGS_SDK_KEY fraud-score-db~ GEOCODER_KEY INVOICE_RENDERER_TOKEN \

@@ -1,4 +1,4 @@
-//! The lines as JSON.
+//! JSON representations of the header, record and trailer lines.
 
 use std::borrow::Cow;
 
@@ -24,7 +24,7 @@ pub(super) struct HeaderLine {
     integrity_key: IntegrityKeyField,
 }
 
-/// The first member of any format's header.
+/// The version field, which comes first in the header of every format.
 #[derive(Deserialize)]
 pub(super) struct FormatLine {
     pub(super) hyperion_vault_backup: u32,
@@ -50,7 +50,7 @@ pub(super) struct RecordLine<'a> {
     record: Cow<'a, str>,
 }
 
-/// The trailer up to its MAC; what follows has one way to be written.
+/// The trailer fields before the MAC. The rest of the line has a fixed byte layout.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct TrailerLine {
@@ -60,7 +60,7 @@ pub(super) struct TrailerLine {
     pub(super) kms_keys: Vec<KmsKeyUse>,
 }
 
-/// The type of the trailer.
+/// The `type` value of the trailer.
 pub(super) const END: &str = "end";
 
 impl HeaderLine {
@@ -105,7 +105,7 @@ fn parse_time(text: Option<&str>) -> Option<Option<Timestamp>> {
 }
 
 impl RecordLine<'_> {
-    /// The record, if what stands beside it says the same.
+    /// Decodes the record. Returns `None` if it is invalid or does not match the descriptive fields.
     pub(super) fn record(&self) -> Option<ContentRecord> {
         let record = ContentRecord::decode(&STANDARD.decode(self.record.as_bytes()).ok()?).ok()?;
         let (kind, name, version) = described(&record);
@@ -114,7 +114,7 @@ impl RecordLine<'_> {
     }
 }
 
-/// A record as a line, without its end.
+/// Encodes a record as a line, without the newline.
 pub(super) fn record_line(record: &ContentRecord) -> serde_json::Result<Vec<u8>> {
     let (kind, name, version) = described(record);
     serde_json::to_vec(&RecordLine {
@@ -127,7 +127,7 @@ pub(super) fn record_line(record: &ContentRecord) -> serde_json::Result<Vec<u8>>
     })
 }
 
-/// What a record is, for people: its type, its name, its number.
+/// Returns the record's human-readable type, name and version.
 fn described(record: &ContentRecord) -> (&'static str, Option<&str>, Option<u64>) {
     match record {
         ContentRecord::Role(role) => ("role", Some(role.name.as_str()), None),

@@ -1,4 +1,4 @@
-//! Whether records stand as a vault writes them: each in its place, none twice, every secret with all its versions.
+//! Checks that records are sorted and unique, and that every secret has all its versions.
 
 use std::collections::BTreeMap;
 
@@ -8,25 +8,24 @@ use hyperion_vault_core::state::content::{ContentRecord, StoredVersion};
 
 use super::{Counts, KMS_KEYS_MAX, KmsKeyUse};
 
-/// What was read so far.
+/// Tracks the records seen so far.
 #[derive(Default)]
 pub(super) struct RecordOrder {
     pub(super) counts: Counts,
     pub(super) records: u64,
     kms_keys: BTreeMap<String, u64>,
     last: Option<Position>,
-    /// The secret whose versions are to come, or have come.
+    /// The secret whose versions are being read.
     secret: Option<ExpectedVersions>,
 }
 
-/// Where a record belongs.
+/// The sort key of a record.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Position {
     Role(String),
     Token(String),
     Bootstrap([u8; 32]),
-    /// Its history comes next, and then the versions.
-    /// In the order that the record gives itself.
+    /// Access records define their own sort key.
     Access((u8, Vec<u8>)),
     /// Its versions have numbers from 1 on.
     Secret(SecretName, u64),
@@ -40,8 +39,7 @@ struct ExpectedVersions {
 }
 
 impl RecordOrder {
-    /// # Errors
-    /// What is wrong with the record where it stands.
+    /// Counts the record, or returns the reason it is not allowed at this position.
     pub(super) fn add(&mut self, record: &ContentRecord) -> Result<(), &'static str> {
         let position = position(record);
         if self.last.as_ref().is_some_and(|last| *last >= position) {
@@ -60,8 +58,7 @@ impl RecordOrder {
         Ok(())
     }
 
-    /// # Errors
-    /// What is missing.
+    /// Fails if the last secret is missing versions.
     pub(super) fn finish(&self) -> Result<(), &'static str> {
         match &self.secret {
             Some(secret) if secret.missing > 0 || !secret.current_seen => {
@@ -83,7 +80,7 @@ impl RecordOrder {
             name: secret.name.clone(),
             current: secret.current,
             missing: secret.stored_versions,
-            // Nothing may be left of one that can't be read.
+            // The current version of an unreadable secret may have been destroyed.
             current_seen: secret.unreadable_from.is_some(),
         });
         Ok(())

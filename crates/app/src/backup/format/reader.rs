@@ -1,4 +1,4 @@
-//! Reading a backup, record by record. Only when the last line was read is it known that all of them were right.
+//! Streaming backup reader. Records are not verified until the trailer has been read.
 
 use std::io::{BufRead, Read};
 
@@ -11,14 +11,13 @@ use super::lines::{END, FormatLine, HeaderLine, RecordLine, TrailerLine};
 use super::order::RecordOrder;
 use super::{BACKUP_FORMAT, FormatError, Header, LINE_BYTES_MAX, Trailer};
 
-/// `,"mac":"` and `,"sha256":"`, 64 hexadecimal digits after each, the quotes that end them, and the closing brace.
+/// Lengths of the trailer's `mac` and `sha256` fields: key, 64 hex digits and closing punctuation.
 const MAC_BYTES: usize = 8 + 64 + 1;
 const SHA256_BYTES: usize = 11 + 64 + 2;
 
-/// What Notepad and PowerShell put before UTF-8.
+/// The byte order mark that Notepad and PowerShell prepend.
 const UTF_8_MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// Reads a backup.
 pub struct BackupReader<R> {
     input: R,
     header: Header,
@@ -28,17 +27,14 @@ pub struct BackupReader<R> {
     trailer: Option<Trailer>,
 }
 
-/// What a whole backup says of itself.
+/// The header and trailer of a backup whose checksum is valid.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Verified {
     pub header: Header,
     pub trailer: Trailer,
 }
 
-/// Reads a whole backup in constant memory and visits its records. What was visited counts only if this is `Ok`.
-///
-/// # Errors
-/// [`FormatError`], or what `visit` ends with.
+/// Visits every record in constant memory. The caller must discard the visited records if this fails.
 pub fn read_all<E: From<FormatError>>(
     input: impl BufRead,
     mut visit: impl FnMut(&Header, ContentRecord) -> Result<(), E>,
@@ -83,10 +79,7 @@ impl<R: BufRead> BackupReader<R> {
         &self.header
     }
 
-    /// The next record; none after the last, once the trailer was found right and to be the end.
-    ///
-    /// # Errors
-    /// [`FormatError`].
+    /// Returns the next record, or `None` after a valid trailer at the end of the input.
     pub fn next_record(&mut self) -> Result<Option<ContentRecord>, FormatError> {
         if self.trailer.is_some() {
             return Ok(None);
@@ -105,10 +98,7 @@ impl<R: BufRead> BackupReader<R> {
         Ok(Some(record))
     }
 
-    /// What the backup says of itself, once its last record was read.
-    ///
-    /// # Errors
-    /// [`FormatError::Damaged`] before.
+    /// Returns the header and trailer. Fails with [`FormatError::Damaged`] if the trailer has not been read.
     pub fn verified(self) -> Result<Verified, FormatError> {
         let cut = self.damaged("cut short");
         Ok(Verified { header: self.header, trailer: self.trailer.ok_or(cut)? })
@@ -129,7 +119,7 @@ impl<R: BufRead> BackupReader<R> {
         Ok(Trailer { records, kms_keys, mac: GrantMac::from_bytes(parts.mac), digest: authenticated })
     }
 
-    /// Whether what was said is what was read, and nothing follows.
+    /// Checks that the counts match the records read and that no data follows the trailer.
     fn check_end(&mut self, told: &TrailerLine) -> Result<(), FormatError> {
         self.seen.finish().map_err(|what| self.damaged(what))?;
         let is_what_was_read = told.kind == END
@@ -150,9 +140,9 @@ impl<R: BufRead> BackupReader<R> {
     }
 }
 
-/// The last line, taken apart.
+/// The components of the trailer line.
 struct TrailerParts<'a> {
-    /// All before the MAC.
+    /// The text before the MAC.
     said: &'a str,
     mac_text: &'a str,
     mac: [u8; 32],
@@ -169,7 +159,7 @@ impl TrailerParts<'_> {
     }
 }
 
-/// The 32 bytes that stand between these as 64 lower-case digits.
+/// Decodes the 64 lowercase hex digits between `before` and `after`.
 fn digits(text: &str, before: &str, after: &str) -> Option<[u8; 32]> {
     let digits = text.strip_prefix(before)?.strip_suffix(after)?;
     let mut bytes = [0; 32];
@@ -177,8 +167,10 @@ fn digits(text: &str, before: &str, after: &str) -> Option<[u8; 32]> {
     (hex::encode(bytes) == digits).then_some(bytes)
 }
 
-/// A line with its end; none where there is nothing more. The last one may have no end. A carriage return before the end was
-/// put there by a program that converted the file, and nothing that a vault writes has one: without it the line is what it was.
+/// Reads a line including its newline, if any. Returns `None` at the end of the input.
+///
+/// Converts CRLF to LF. The writer never emits a carriage return, so this restores the original bytes of a file whose
+/// line endings were converted.
 fn read_line(input: &mut impl BufRead, number: u64) -> Result<Option<Vec<u8>>, FormatError> {
     let mut line = Vec::new();
     match input.take(LINE_BYTES_MAX as u64 + 1).read_until(b'\n', &mut line)? {

@@ -1,4 +1,4 @@
-//! Writing a backup, record by record.
+//! Streaming backup writer.
 
 use std::io::{self, Write};
 
@@ -18,25 +18,20 @@ pub struct BackupWriter<W> {
 }
 
 impl<W: Write> BackupWriter<W> {
-    /// # Errors
-    /// When `out` can't take it.
+    /// Writes the header.
     pub fn begin(out: W, header: &Header) -> io::Result<BackupWriter<W>> {
         let mut writer = BackupWriter { out, digest: Sha256::new(), seen: RecordOrder::default() };
         writer.line(&serde_json::to_vec(&HeaderLine::of(header))?)?;
         Ok(writer)
     }
 
-    /// # Errors
-    /// When `out` can't take it, or the record is none that may come next.
+    /// Appends a record. Fails if the record is out of order or the write fails.
     pub fn record(&mut self, record: &ContentRecord) -> io::Result<()> {
         self.seen.add(record).map_err(io::Error::other)?;
         self.line(&record_line(record)?)
     }
 
-    /// Ends the backup. `sign` makes the MAC over the bytes that it is given.
-    ///
-    /// # Errors
-    /// When `out` can't take it, or `sign` can't make a MAC.
+    /// Writes the trailer, using `sign` to compute its MAC.
     pub fn finish(mut self, sign: impl FnOnce(&[u8]) -> io::Result<GrantMac>) -> io::Result<W> {
         self.seen.finish().map_err(io::Error::other)?;
         let (records, kms_keys) = (self.seen.records, self.seen.kms_keys());

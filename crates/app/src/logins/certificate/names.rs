@@ -1,4 +1,4 @@
-//! What a certificate says of its holder.
+//! Extracts subject names from an X.509 certificate.
 
 use hyperion_vault_core::auth::CertificateRole;
 use hyperion_vault_core::time::Timestamp;
@@ -9,7 +9,7 @@ use x509_parser::x509::AttributeTypeAndValue;
 use super::Metadata;
 use crate::logins::glob;
 
-/// The names in one certificate, and when it holds.
+/// The names and validity period of a certificate.
 #[derive(Debug, Default)]
 pub(super) struct CertificateNames {
     common_names: Vec<String>,
@@ -18,7 +18,7 @@ pub(super) struct CertificateNames {
     email_addresses: Vec<String>,
     uris: Vec<String>,
     serial_number: String,
-    /// Seconds since 1970, both included.
+    /// Inclusive bounds, in Unix seconds.
     valid: (i64, i64),
 }
 
@@ -55,7 +55,7 @@ impl CertificateNames {
         self.common_names.first().map(String::as_str)
     }
 
-    /// The first kind of name of which the certificate has none that the role takes.
+    /// Returns the first name constraint of the role that the certificate does not satisfy.
     pub(super) fn missing_in(&self, role: &CertificateRole) -> Option<&'static str> {
         let kinds = [
             ("common name", &role.common_names, &self.common_names),

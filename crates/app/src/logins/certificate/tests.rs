@@ -1,4 +1,4 @@
-//! Certificates of clients, and roles that take them or not.
+//! Tests for matching client certificates against roles.
 
 #![allow(clippy::unwrap_used)]
 
@@ -9,7 +9,7 @@ use rcgen::{
 
 use super::*;
 
-/// In the time of the certificates below.
+/// Within the validity period of the test certificates.
 const NOW: Timestamp = Timestamp::from_unix_ms(1_800_000_000_000);
 
 struct Authority {
@@ -72,7 +72,7 @@ fn a_role_takes_its_very_certificate_and_no_other_of_its_name() {
     assert!(admit(&role, &[again.der().clone()], NOW).is_err());
 }
 
-/// A certificate that was renewed for another name must not go on counting.
+/// A certificate reissued for a different name must be rejected.
 #[test]
 fn each_list_of_names_must_have_one_of_the_certificate() {
     let authority = authority();

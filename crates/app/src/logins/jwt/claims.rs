@@ -1,4 +1,4 @@
-//! Whether the claims of a token let its bearer in. The token is the issuer's already when this is asked.
+//! Validates a JWT's claims against a role. The signature must already be verified.
 
 use std::time::Duration;
 
@@ -8,22 +8,21 @@ use serde_json::{Map, Value};
 
 use crate::logins::glob;
 
-/// How far the clocks of the issuer and the vault may be apart.
+/// Allowed clock skew between the issuer and the vault.
 const SKEW_SECS: u64 = 60;
 
-/// The claims of a token.
 pub(super) type Claims = Map<String, Value>;
 
-/// Who logs in.
+/// The identity extracted from the claims.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Subject {
     pub name: String,
     pub metadata: Vec<(String, String)>,
-    /// Those that the issuer counts it among.
+    /// The values of the role's groups claim.
     pub groups: Vec<String>,
 }
 
-/// The claim that failed. None of its values is repeated.
+/// A failed claim check. Never includes claim values.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum ClaimRefusal {
     #[error("claim \"exp\" is missing: the token would never end")]
@@ -53,7 +52,7 @@ pub(super) enum ClaimRefusal {
 }
 
 impl ClaimRefusal {
-    /// The same in the words of the audit log.
+    /// Returns the `detail` value for the audit record.
     pub(super) fn detail(&self) -> &'static str {
         match self {
             ClaimRefusal::NoEnd | ClaimRefusal::Expired => "expired login token",
@@ -70,7 +69,7 @@ impl ClaimRefusal {
     }
 }
 
-/// Lets the bearer in, or says which claim failed. `issuer`: the one that must have signed, where it is known.
+/// Validates the claims and extracts the subject. `issuer` is the required `iss` value, if any.
 pub(super) fn admit(
     role: &JwtRole,
     issuer: Option<&str>,
@@ -132,12 +131,12 @@ fn seconds(claim: &Value) -> Option<u64> {
     claim.as_u64().or_else(|| Some(with_fraction()?.as_secs()))
 }
 
-/// Whether a token has a claim of this name.
+/// Returns whether the claim is present.
 pub(super) fn has(claims: &Claims, name: &str) -> bool {
     find(claims, name).is_some()
 }
 
-/// A claim by its name, or within others by a JSON pointer (RFC 6901): `/kubernetes.io/namespace`.
+/// Looks up a claim by name or by JSON pointer (RFC 6901), such as `/kubernetes.io/namespace`.
 fn find<'a>(claims: &'a Claims, name: &str) -> Option<&'a Value> {
     let Some(path) = name.strip_prefix('/') else { return claims.get(name) };
     let (first, rest) = path.split_once('/').map_or((path, None), |(first, rest)| (first, Some(rest)));
@@ -154,7 +153,7 @@ fn text(value: &Value) -> Option<String> {
     }
 }
 
-/// One value, or those of a list.
+/// Converts a scalar or array claim to a list of strings.
 pub(super) fn texts(value: &Value) -> Vec<String> {
     match value {
         Value::Array(values) => values.iter().filter_map(text).collect(),
@@ -174,7 +173,7 @@ mod tests {
     const NOW_SECS: u64 = 1_800_000_000;
     const ISSUER: &str = "https://token.actions.githubusercontent.com";
 
-    /// As GitHub documents what a job's token claims, shortened.
+    /// A subset of the documented claims of a GitHub Actions token.
     fn github() -> Value {
         json!({
             "iss": ISSUER, "aud": "https://vault.example", "sub": "repo:org/app:ref:refs/heads/main",
@@ -257,7 +256,7 @@ mod tests {
         assert!(tried(&role(), &with("aud", &json!(["other", "https://vault.example"]))).is_ok());
     }
 
-    /// As Kubernetes documents a bound service account token.
+    /// Uses the claim layout of a Kubernetes bound service account token.
     #[test]
     fn claims_within_others_are_bound_by_a_pointer() {
         let claims = with("kubernetes.io", &json!({"namespace": "prod", "serviceaccount": {"name": "app"}}));

@@ -1,11 +1,11 @@
-//! What an issuer says of itself (OpenID Connect Discovery 1.0, section 3).
+//! OpenID provider metadata (OpenID Connect Discovery 1.0, section 3).
 
 use serde::Deserialize;
 
 use super::checked_url;
 use crate::logins::ProviderError;
 
-/// What is taken where an issuer doesn't say how its clients show who they are.
+/// The client authentication method to assume if the issuer lists none.
 const USUAL_CLIENT_AUTHENTICATION: &str = "client_secret_basic";
 
 #[derive(Debug, Clone, Deserialize)]
@@ -20,23 +20,20 @@ pub(super) struct Discovered {
 }
 
 impl Discovered {
-    /// Where people sign in.
     pub(super) fn authorization_endpoint(&self) -> Result<&str, ProviderError> {
         endpoint("authorization_endpoint", self.authorization_endpoint.as_deref())
     }
 
-    /// Where a code is changed for tokens.
     pub(super) fn token_endpoint(&self) -> Result<&str, ProviderError> {
         endpoint("token_endpoint", self.token_endpoint.as_deref())
     }
 
-    /// Where more is told of somebody who signed in, if anywhere.
     pub(super) fn userinfo_endpoint(&self) -> Result<Option<&str>, ProviderError> {
         let url = self.userinfo_endpoint.as_deref();
         url.map(|url| endpoint("userinfo_endpoint", Some(url))).transpose()
     }
 
-    /// Whether a client shows its secret in a header, and not in the form.
+    /// Returns whether to send the client secret with HTTP Basic authentication rather than in the form.
     pub(super) fn takes_secret_in_header(&self) -> bool {
         let methods = self.token_endpoint_auth_methods_supported.as_ref();
         methods.is_none_or(|methods| methods.iter().any(|method| method == USUAL_CLIENT_AUTHENTICATION))

@@ -1,4 +1,4 @@
-//! What the members of an issuer's group have besides what their role gives.
+//! Maps an issuer's groups to additional policies and roles.
 
 use std::collections::BTreeMap;
 
@@ -11,14 +11,14 @@ use crate::logins::settings::SettingInput;
 use crate::logins::token_input::{policies, roles};
 use crate::logins::{Logins, Mounted};
 
-/// Groups of one token that are looked up.
+/// Maximum groups looked up per token.
 const GROUPS_MAX: usize = 256;
 
-/// What is asked of a group. What isn't said stays as it was.
+/// An update to a group mapping. `None` leaves a field unchanged.
 #[derive(Debug, Clone, Default)]
 pub struct GroupInput {
     pub policies: Option<Vec<String>>,
-    /// Roles of the vault's own API.
+    /// Native API roles.
     pub roles: Option<Vec<String>>,
 }
 

@@ -1,18 +1,17 @@
-//! What the token of somebody who signed in must claim besides what every token must (OpenID Connect Core 1.0, section
-//! 3.1.3.7).
+//! Additional validation for ID tokens (OpenID Connect Core 1.0, section 3.1.3.7).
 
 use serde_json::Value;
 
 use super::claims::{ClaimRefusal, Claims, texts};
 
-/// That the token is for the vault as the issuer's client, and of the very sign-in that `nonce` was made for.
+/// Checks that the token was issued to this client for the sign-in identified by `nonce`.
 pub(super) fn check(claims: &Claims, client_id: &str, nonce: &str) -> Result<(), ClaimRefusal> {
     let text = |name: &str| claims.get(name).and_then(Value::as_str);
     let audiences = claims.get("aud").map(texts).unwrap_or_default();
     if !audiences.iter().any(|audience| audience == client_id) {
         return Err(ClaimRefusal::Client);
     }
-    // Whom it was given to, where it is for several.
+    // `azp` identifies the authorized party when there are several audiences.
     if claims.contains_key("azp") && text("azp") != Some(client_id) {
         return Err(ClaimRefusal::Client);
     }
@@ -22,8 +21,7 @@ pub(super) fn check(claims: &Claims, client_id: &str, nonce: &str) -> Result<(),
     Ok(())
 }
 
-/// Adds what the issuer tells of the person elsewhere. Only the same person's counts (section 5.3.2), and what the token itself
-/// claims is never replaced.
+/// Merges userinfo claims without overwriting the token's. The subjects must match (section 5.3.2).
 pub(super) fn complete(claims: &mut Claims, told: Claims) -> Result<(), ClaimRefusal> {
     if !claims.contains_key("sub") || told.get("sub") != claims.get("sub") {
         return Err(ClaimRefusal::OtherPerson);

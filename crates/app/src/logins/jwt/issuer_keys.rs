@@ -1,5 +1,5 @@
-//! What issuers publish, kept: asked for again when it is old, or when a token isn't signed with a key that is there. The last good
-//! keys outlive an outage of their issuer.
+//! Caches issuers' signing keys. They are refetched when they expire or fail to verify a token. The last good keys
+//! remain in use while an issuer is unavailable.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,26 +14,26 @@ use super::discovery::Discovered;
 use super::keys::{KeyError, KeySet, ShownToken};
 use crate::logins::{IdentityProvider, ProviderError};
 
-/// After this long keys are asked for again. An issuer that took one back is believed from then on.
+/// Bounds how long a withdrawn key is accepted while the issuer is reachable.
 const KEPT_FOR: Duration = Duration::from_secs(600);
-/// An issuer is asked at most once in this time, whatever tokens name.
+/// Limits the fetch rate that invalid tokens can cause.
 const ASKED_AT_MOST_EVERY: Duration = Duration::from_secs(10);
-/// Issuers whose keys are kept.
+/// Maximum cached issuers.
 const ISSUERS_MAX: usize = 64;
-/// What stands behind an issuer's URL (OpenID Connect Discovery 1.0, section 4).
+/// Appended to the issuer URL (OpenID Connect Discovery 1.0, section 4).
 const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
 
 /// Where an issuer publishes its keys.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(in crate::logins) struct Source {
     url: String,
-    /// The URL is that of the issuer, which tells where its keys are.
+    /// Whether `url` is an issuer URL for discovery rather than a JWKS URL.
     is_issuer: bool,
     ca_pem: Option<String>,
 }
 
 impl Source {
-    /// `None` where the keys are told outright.
+    /// Returns `None` for statically configured keys.
     pub(super) fn of(config: &JwtConfig) -> Option<Source> {
         let (url, is_issuer) = match &config.keys {
             JwtKeys::Public(_) => return None,
@@ -44,13 +44,13 @@ impl Source {
     }
 }
 
-/// Why a token can't be told to be the issuer's.
+/// An error verifying a token's signature.
 pub(super) enum VerifyError {
     Key(KeyError),
     Provider(ProviderError),
 }
 
-/// The keys of all issuers that were asked lately.
+/// The key cache for all issuers.
 pub(in crate::logins) struct IssuerKeys {
     provider: Arc<dyn IdentityProvider>,
     issuers: Mutex<HashMap<Source, Arc<Issuer>>>,
@@ -59,14 +59,14 @@ pub(in crate::logins) struct IssuerKeys {
 #[derive(Default)]
 struct Issuer {
     published: Mutex<Option<Arc<Published>>>,
-    /// Held by whoever asks; when that last was, and why it failed if it did.
+    /// The time and error of the last fetch. Locked while a fetch is in progress.
     asked: AsyncMutex<Option<(Instant, Option<ProviderError>)>>,
 }
 
-/// What an issuer published, and when it was read.
+/// An issuer's keys and metadata, with the time they were fetched.
 pub(super) struct Published {
     keys: KeySet,
-    /// What it says of itself, where it was found by its address.
+    /// The discovery document, if discovery is used.
     issuer: Option<Discovered>,
     at: Instant,
 }
@@ -76,7 +76,7 @@ impl IssuerKeys {
         IssuerKeys { provider, issuers: Mutex::default() }
     }
 
-    /// What a token claims, and the issuer that signed it where that is known.
+    /// Verifies the signature and returns the claims, with the issuer if known.
     pub(super) async fn verify(
         &self,
         source: &Source,
@@ -91,23 +91,23 @@ impl IssuerKeys {
         if let Some(known) = &known {
             let is_fresh = known.at.elapsed() < KEPT_FOR;
             match verified(known) {
-                // Some issuers give a new key the name of the old one: it looks like a wrong signature.
+                // Some issuers reuse a key ID for a new key, so a bad signature also triggers a refresh.
                 Err(KeyError::UnknownKey | KeyError::Signature) => {}
                 result if is_fresh => return result.map_err(VerifyError::Key),
-                // Somebody else is asking already.
+                // Another request is already refreshing the keys.
                 result if issuer.asked.try_lock().is_err() => return result.map_err(VerifyError::Key),
                 _ => {}
             }
         }
         match (self.refresh(source, &issuer).await, known) {
             (Ok(now), _) => verified(&now).map_err(VerifyError::Key),
-            // The last good keys outlive an outage.
+            // Fall back to the cached keys during an outage.
             (Err(_), Some(known)) => verified(&known).map_err(VerifyError::Key),
             (Err(error), None) => Err(VerifyError::Provider(error)),
         }
     }
 
-    /// What an issuer says of itself. As with keys, the last that is known outlives an outage.
+    /// Returns the discovery document, falling back to a stale copy during an outage.
     pub(super) async fn discovered(&self, source: &Source) -> Result<Discovered, ProviderError> {
         let issuer = self.issuer(source);
         let known = issuer.published();
@@ -119,7 +119,7 @@ impl IssuerKeys {
         published.issuer.clone().ok_or_else(none)
     }
 
-    /// Asks an issuer, whenever it was asked before: for somebody who may set the vault up.
+    /// Fetches the keys, bypassing the rate limit. Only for authorized configuration changes.
     pub(super) async fn ask(&self, source: &Source) -> Result<(), ProviderError> {
         let issuer = self.issuer(source);
         let mut asked = issuer.asked.lock().await;
@@ -129,7 +129,7 @@ impl IssuerKeys {
         Ok(())
     }
 
-    /// What the issuer publishes now, or published when it was asked a moment ago.
+    /// Fetches the keys, or returns the previous result if the last fetch was too recent.
     async fn refresh(&self, source: &Source, issuer: &Issuer) -> Result<Arc<Published>, ProviderError> {
         let mut asked = issuer.asked.lock().await;
         if let Some((at, failed)) = &*asked
@@ -156,7 +156,7 @@ impl IssuerKeys {
             let document = self.provider.document(&format!("{own}{DISCOVERY_PATH}"), ca_pem).await?;
             let found: Discovered = serde_json::from_slice(&document)
                 .map_err(|_| unusable("its discovery document has no issuer or no jwks_uri"))?;
-            // OpenID Connect Discovery 1.0, section 4.3: or one issuer could speak for another.
+            // Prevents one issuer from impersonating another (OpenID Connect Discovery 1.0, section 4.3).
             if found.issuer.strip_suffix('/').unwrap_or(&found.issuer) != own {
                 return Err(unusable("its discovery document is that of another issuer"));
             }
@@ -207,7 +207,7 @@ mod tests {
     use super::*;
     use crate::logins::{KubernetesApi, ProviderQuestion};
 
-    /// An issuer whose key has a name that changes. What is called `other 1` is another key, named `1`.
+    /// A mock issuer with a changeable key ID. `other 1` publishes a different key under the ID `1`.
     #[derive(Default)]
     struct Publisher {
         key_id: Mutex<Option<String>>,
@@ -277,7 +277,7 @@ mod tests {
         assert_eq!(publisher.asked(), 1);
     }
 
-    /// Its tokens were refused for ten minutes: the signature seemed to be wrong.
+    /// Regression test: after an issuer reused a key ID, its tokens were rejected until the cache expired.
     #[tokio::test(start_paused = true)]
     async fn a_new_key_under_the_old_name_is_found_as_soon_as_any_other() {
         let publisher = Arc::new(Publisher::default());

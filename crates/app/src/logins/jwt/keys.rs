@@ -1,4 +1,4 @@
-//! The public keys of an issuer, and whether a token is signed with one of them.
+//! Parses an issuer's public keys and verifies JWT signatures.
 
 use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, PublicKeyUse};
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, Validation, decode, decode_header};
@@ -8,13 +8,13 @@ use serde_json::Value;
 use super::JWT_BYTES_MAX;
 use super::claims::Claims;
 
-/// Keys of one issuer that are looked at: those that publish most have some ten.
+/// Maximum keys read from a JWKS. Issuers rarely publish more than ten.
 const KEYS_MAX: usize = 128;
-/// Bytes of a public point of P-256 and of P-384, uncompressed (SEC 1, section 2.3.3).
+/// Sizes of uncompressed P-256 and P-384 points (SEC 1, section 2.3.3).
 const P256_POINT_BYTES: usize = 65;
 const P384_POINT_BYTES: usize = 97;
 
-/// Why a token isn't the issuer's.
+/// An error parsing a JWT or verifying its signature.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(super) enum KeyError {
     #[error("this is no signed JSON web token")]
@@ -23,14 +23,14 @@ pub(super) enum KeyError {
     TooLong,
     #[error("the token is signed by an algorithm that isn't taken here")]
     Algorithm,
-    /// The issuer may have a new one.
+    /// The issuer may have rotated its keys.
     #[error("the token is signed with a key that the issuer doesn't publish")]
     UnknownKey,
     #[error("the token's signature is wrong")]
     Signature,
 }
 
-/// A token that somebody shows, of which nothing is believed yet.
+/// A JWT whose header is parsed but whose signature is not yet verified.
 pub(super) struct ShownToken<'a> {
     text: &'a str,
     algorithm: Algorithm,
@@ -40,12 +40,12 @@ pub(super) struct ShownToken<'a> {
 impl<'a> ShownToken<'a> {
     /// `taken`: the algorithms that may have signed it.
     pub(super) fn parse(text: &'a str, taken: &[Algorithm]) -> Result<ShownToken<'a>, KeyError> {
-        // What is read from a file or a pipe often ends with a line break.
+        // Input from a file or pipe often ends in a newline.
         let text = text.trim_ascii();
         if text.len() > JWT_BYTES_MAX {
             return Err(KeyError::TooLong);
         }
-        // One without a signature (`alg: none`) has no such header.
+        // Unsigned tokens (`alg: none`) fail to decode here.
         let header = decode_header(text).map_err(|_| KeyError::Malformed)?;
         if header.alg.family() == AlgorithmFamily::Hmac || !taken.contains(&header.alg) {
             return Err(KeyError::Algorithm);
@@ -59,24 +59,24 @@ pub(super) struct KeySet(Vec<PublicKey>);
 
 struct PublicKey {
     id: Option<String>,
-    /// The one algorithm that it is for, if it says so.
+    /// The key's `alg` restriction, if any.
     algorithm: Option<Algorithm>,
-    /// What a key of its kind can have signed by.
+    /// The algorithms supported by this key type.
     algorithms: &'static [Algorithm],
     key: DecodingKey,
 }
 
-/// As it is published (RFC 7517, section 5).
+/// A JWK Set (RFC 7517, section 5).
 #[derive(Deserialize)]
 struct Jwks {
     keys: Vec<Value>,
 }
 
 impl KeySet {
-    /// Keys in PEM; `None` if one of them is no public key that tokens are signed with.
+    /// Parses PEM keys. Returns `None` if any is not a supported public key.
     pub(super) fn of_pem(pems: &[String]) -> Option<KeySet> {
         let key = |pem: &String| {
-            // Somebody who gives a private key away should hear of it.
+            // Reject private keys so that the operator notices the mistake.
             if !pem.contains("PUBLIC KEY-----") || pem.contains("PRIVATE") {
                 return None;
             }
@@ -87,7 +87,7 @@ impl KeySet {
         pems.iter().map(key).collect::<Option<_>>().map(KeySet)
     }
 
-    /// A published set; `None` if it is none. A key of a kind that isn't known is passed over, as RFC 7517 asks.
+    /// Parses a JWK Set, ignoring unsupported key types as RFC 7517 recommends.
     pub(super) fn of_jwks(json: &[u8]) -> Option<KeySet> {
         let published: Jwks = serde_json::from_slice(json).ok()?;
         let keys = published.keys.into_iter().take(KEYS_MAX).filter_map(public_key);
@@ -98,9 +98,9 @@ impl KeySet {
         self.0.is_empty()
     }
 
-    /// What the token claims, if one of the keys signed it.
+    /// Returns the claims if any key verifies the signature.
     pub(super) fn verify(&self, shown: &ShownToken<'_>) -> Result<Claims, KeyError> {
-        // What is judged of the claims is judged elsewhere, by the vault's own clock.
+        // Claims are validated separately, against the cluster clock.
         let mut validation = Validation::new(shown.algorithm);
         validation.required_spec_claims.clear();
         (validation.validate_exp, validation.validate_aud) = (false, false);
@@ -111,7 +111,7 @@ impl KeySet {
                 return Ok(token.claims);
             }
         }
-        // Without a name it may be a key that isn't known yet.
+        // Without a key ID, the token may be signed by a key that has not been fetched yet.
         let is_named = shown.key_id.is_some();
         Err(if is_known && is_named { KeyError::Signature } else { KeyError::UnknownKey })
     }
@@ -121,7 +121,7 @@ impl PublicKey {
     fn may_have_signed(&self, shown: &ShownToken<'_>) -> bool {
         let is_named = match (&self.id, &shown.key_id) {
             (Some(own), Some(named)) => own == named,
-            // Keys in PEM have no names, and some issuers name none.
+            // PEM keys have no IDs, and some issuers omit them.
             _ => true,
         };
         is_named
@@ -141,7 +141,7 @@ fn public_key(published: Value) -> Option<PublicKey> {
             matches!(key.curve, EllipticCurve::P256 | EllipticCurve::P384)
         }
         AlgorithmParameters::OctetKeyPair(key) => key.curve == EllipticCurve::Ed25519,
-        // A shared secret, least of all a published one, proves nothing.
+        // A published symmetric key would let anyone sign tokens.
         _ => false,
     };
     let algorithm = match jwk.common.key_algorithm {
@@ -177,25 +177,25 @@ pub(super) mod tests {
     use super::super::ALGORITHMS;
     use super::*;
 
-    /// An Ed25519 key, as RFC 8410, section 10.3, prints it.
+    /// The example Ed25519 key from RFC 8410, section 10.3.
     const PRIVATE_PEM: &str = "-----BEGIN PRIVATE KEY-----\n\
         MC4CAQAwBQYDK2VwBCIEINTuctv5E1hK1bbY8fdp+K06/nwoy/HU++CXqI9EdVhC\n-----END PRIVATE KEY-----";
     const PUBLIC_PEM: &str = "-----BEGIN PUBLIC KEY-----\n\
         MCowBQYDK2VwAyEAGb9ECWmEzf6FQbrBZ9w7lshQhqowtrbLDFw4rXAxZuE=\n-----END PUBLIC KEY-----";
 
-    /// A token that is signed with the key above.
+    /// Signs a token with the test key.
     pub(in crate::logins::jwt) fn signed(kid: Option<&str>, claims: &Value) -> String {
         let header = Header { kid: kid.map(str::to_owned), ..Header::new(Algorithm::EdDSA) };
         encode(&header, claims, &EncodingKey::from_ed_pem(PRIVATE_PEM.as_bytes()).unwrap()).unwrap()
     }
 
-    /// The key above as it is published.
+    /// Returns a JWKS containing the test key.
     pub(in crate::logins::jwt) fn published(kid: &str) -> Vec<u8> {
         let key = DecodingKey::from_ed_pem(PUBLIC_PEM.as_bytes()).unwrap();
         published_as(kid, key.try_get_as_bytes().unwrap())
     }
 
-    /// Another key under the name.
+    /// Returns a JWKS with a different key under `kid`.
     pub(in crate::logins::jwt) fn other_published(kid: &str) -> Vec<u8> {
         published_as(kid, &[7; 32])
     }
@@ -245,7 +245,7 @@ pub(super) mod tests {
         assert_eq!(verified(&keys, &"x".repeat(JWT_BYTES_MAX + 1)), Err(KeyError::TooLong));
     }
 
-    /// A blank line behind it was taken for a part of its signature.
+    /// Regression test: a trailing newline was parsed as part of the signature.
     #[test]
     fn a_token_is_taken_with_the_line_breaks_around_it() {
         let keys = KeySet::of_pem(&[PUBLIC_PEM.to_owned()]).unwrap();

@@ -1,16 +1,16 @@
-//! Names and values as the query of a URL and a form have them.
+//! Percent-encodes query strings and form bodies.
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use zeroize::Zeroizing;
 
-/// All but what a URL has for no purpose of its own (RFC 3986, section 2.3).
+/// Everything except the unreserved characters (RFC 3986, section 2.3).
 const RESERVED: AsciiSet = NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
-/// Longest that one byte becomes.
+/// Maximum encoded length of one byte.
 const ENCODED_BYTES_MAX: usize = 3;
 
-/// Wiped, for a secret may be among them.
+/// The result is zeroized on drop because it may contain secrets.
 pub(super) fn encoded(pairs: &[(&str, &str)]) -> Zeroizing<String> {
-    // As long as it can become: a text that grows leaves copies of itself behind.
+    // Preallocate, because a reallocation would leave an unzeroized copy.
     let longest = pairs.iter().map(|(name, value)| name.len() + ENCODED_BYTES_MAX * value.len() + 2).sum();
     let mut text = Zeroizing::new(String::with_capacity(longest));
     for (name, value) in pairs {

@@ -1,16 +1,16 @@
-//! Where people may be led who signed in at an issuer.
+//! Validates OIDC redirect URIs.
 
-/// This machine, as browsers call it.
+/// Loopback origins, without a port.
 const LOOPBACK: [&str; 3] = ["http://localhost", "http://127.0.0.1", "http://[::1]"];
 
-/// Whether `uri` is one of those that a role allows. On the person's own machine the port doesn't count (RFC 8252, section 7.3):
-/// a program that listens there takes one that is free.
+/// Returns whether `uri` is allowed. The port of a loopback URI is ignored, because native clients listen on any free
+/// port (RFC 8252, section 7.3).
 pub(super) fn is_allowed(allowed: &[String], uri: &str) -> bool {
     let own = without_port(uri);
     allowed.iter().any(|allowed| allowed == uri || (own.is_some() && without_port(allowed) == own))
 }
 
-/// Host and path of a URI that leads to this machine.
+/// Returns the host and path of a loopback URI.
 fn without_port(uri: &str) -> Option<(&str, &str)> {
     let (host, rest) = LOOPBACK.iter().find_map(|host| Some((*host, uri.strip_prefix(host)?)))?;
     let (port, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));

@@ -1,4 +1,4 @@
-//! A role for tokens of an issuer, as somebody asks for it.
+//! Validates JWT and OIDC role definitions.
 
 use std::collections::BTreeMap;
 
@@ -9,13 +9,13 @@ use crate::error::AppError;
 use crate::logins::settings::{SettingInput, invalid};
 use crate::logins::token_input::TokenSettingsInput;
 
-/// Claims that one role binds, values that one of them may have, and claims that become metadata, each.
+/// Maximum entries in each of a role's lists and maps.
 const CLAIMS_MAX: usize = 64;
 
-/// What is asked of a role. What isn't said stays as it was.
+/// An update to a role. `None` leaves a field unchanged.
 #[derive(Debug, Clone, Default)]
 pub struct JwtRoleInput {
-    /// `jwt` or `oidc`. Where it isn't said it is as it was, or what has redirect URIs is for people.
+    /// `jwt` or `oidc`. Defaults to `oidc` if the role already has that type or has redirect URIs.
     pub role_type: Option<String>,
     pub user_claim: Option<String>,
     pub bound_audiences: Option<Vec<String>>,
@@ -25,9 +25,9 @@ pub struct JwtRoleInput {
     pub bound_claims_type: Option<String>,
     pub claim_mappings: Option<BTreeMap<String, String>>,
     pub groups_claim: Option<String>,
-    /// Where people may be led who signed in.
+    /// The URIs to which the issuer may redirect after sign-in.
     pub allowed_redirect_uris: Option<Vec<String>>,
-    /// What the issuer is asked for beside `openid`.
+    /// Scopes to request in addition to `openid`.
     pub scopes: Option<Vec<String>>,
     pub token: TokenSettingsInput,
 }
@@ -88,7 +88,7 @@ fn check(role: &JwtRole) -> Result<(), AppError> {
         return Err(AppError::Invalid(message.to_owned()));
     }
     let values = role.bound_claims.values();
-    // A claim without values, or `*` for one, would look like a bound and be none.
+    // Reject empty lists and bare `*` globs, which are not meaningful constraints.
     let binds_nothing =
         |value: &String| role.bound_claims_are_globs && value.chars().all(|letter| letter == '*');
     if values
@@ -112,7 +112,7 @@ fn check(role: &JwtRole) -> Result<(), AppError> {
     Ok(())
 }
 
-/// Only people are led anywhere, and they are led where the role says.
+/// Redirect URIs are required for OIDC roles and forbidden for JWT roles.
 fn check_redirects(role: &JwtRole) -> Result<(), AppError> {
     let uris = role.allowed_redirect_uris.as_deref().unwrap_or_default();
     if uris.is_empty() == role.is_interactive {
@@ -132,7 +132,7 @@ fn check_redirects(role: &JwtRole) -> Result<(), AppError> {
     uris.iter().try_for_each(|uri| checked_url("allowed_redirect_uris", uri).map(drop))
 }
 
-/// Whether whoever signs in has nothing but what a group has that the issuer counts them among.
+/// Returns whether this is an OIDC role that grants access only through group mappings.
 fn leaves_all_to_groups(role: &JwtRole) -> bool {
     let gives_nothing = role.token.policies.as_slice().is_empty() && role.token.roles.is_empty();
     role.is_interactive && role.groups_claim.is_some() && gives_nothing

@@ -1,5 +1,4 @@
-//! People who sign in at an issuer with a browser: the authorization code flow of OpenID Connect Core 1.0, section 3.1, with
-//! PKCE (RFC 7636).
+//! Browser sign-in with the authorization code flow (OpenID Connect Core 1.0, section 3.1) and PKCE (RFC 7636).
 
 mod state;
 
@@ -23,22 +22,22 @@ use crate::logins::{LoginError, Logins, Mounted, Origin, ProviderError, Provider
 use crate::service_tokens::MadeToken;
 use state::{Begun, Secrets};
 
-/// Somebody may have to find their telephone first.
+/// Time limit for a sign-in, long enough to complete multi-factor authentication.
 const SIGN_ON_MAX: Seconds = Seconds::new(600);
-/// Makes of an authorization one of OpenID Connect.
+/// The scope that makes an OAuth request an OpenID Connect request.
 const OPENID_SCOPE: &str = "openid";
 
-/// How somebody wants to sign in.
+/// A request to start a sign-in.
 pub struct SignOn<'a> {
-    /// Empty: that of the method.
+    /// An empty string selects the default role.
     pub role: &'a str,
-    /// Where the issuer is to lead the browser.
+    /// The URI to which the issuer redirects the browser.
     pub redirect_uri: &'a str,
-    /// Known to nobody but whoever begins: nobody else can go on. Empty where a client has none.
+    /// A client-held secret that is required to finish the sign-in. May be empty.
     pub client_nonce: &'a str,
 }
 
-/// What the browser brings from the issuer.
+/// The parameters of the issuer's callback.
 pub struct SignedOn<'a> {
     pub state: &'a str,
     pub code: Zeroizing<String>,
@@ -47,14 +46,14 @@ pub struct SignedOn<'a> {
     pub client_nonce: &'a str,
 }
 
-/// What the issuer gives for a code.
+/// The token endpoint's response.
 #[derive(Deserialize)]
 struct Tokens {
     id_token: SecretText,
     access_token: Option<SecretText>,
 }
 
-/// The vault as an issuer's client.
+/// The vault's OAuth client configuration for an issuer.
 struct Client {
     config: JwtConfig,
     id: String,
@@ -63,10 +62,7 @@ struct Client {
 }
 
 impl Logins {
-    /// Where a browser is to go to sign in.
-    ///
-    /// # Errors
-    /// [`LoginError::NotAdmitted`] for a redirect that the role doesn't allow.
+    /// Returns the authorization URL to open in the browser. Fails if the role does not allow the redirect URI.
     pub async fn begin_sign_on(&self, mounted: &Mounted, asked: SignOn<'_>) -> Result<String, LoginError> {
         let config: JwtConfig = self.config(mounted)?;
         let (name, role) = self.jwt_role(mounted, &config, asked.role, true)?;
@@ -94,10 +90,7 @@ impl Logins {
         Ok(format!("{address}{}{}", if address.contains('?') { '&' } else { '?' }, *query))
     }
 
-    /// A token for somebody whom the issuer led back.
-    ///
-    /// # Errors
-    /// [`LoginError::NotAdmitted`] says what failed.
+    /// Handles the issuer's callback and issues a token.
     pub async fn finish_sign_on(
         &self,
         mounted: &Mounted,
@@ -132,7 +125,7 @@ impl Logins {
         begun: &Begun,
         brought: SignedOn<'_>,
     ) -> Result<Subject, LoginError> {
-        // The role may have been changed meanwhile.
+        // The role may have changed since the sign-in started.
         check_redirect(role, &begun.redirect_uri)?;
         let client = self.client(mounted, config).await?;
         if brought.issuer.is_some_and(|issuer| issuer != client.issuer.issuer) {
@@ -148,7 +141,7 @@ impl Logins {
         {
             id_token::complete(&mut claims, told).map_err(|refusal| refused(&refusal))?;
         }
-        // That it is for the vault was looked at: a role may leave it at that.
+        // The audience was already checked against the client ID, so the role need not bind one.
         let mut role = role.clone();
         if role.bound_audiences.is_empty() {
             role.bound_audiences.push(client.id);
@@ -165,7 +158,7 @@ impl Logins {
         Ok(Client { config, id, secret, issuer })
     }
 
-    /// Changes the code for tokens (RFC 6749, section 4.1.3). An issuer gives them once.
+    /// Exchanges the single-use authorization code for tokens (RFC 6749, section 4.1.3).
     async fn redeem(
         &self,
         client: &Client,
@@ -217,7 +210,8 @@ impl Logins {
     }
 }
 
-/// Whether a role goes by claims that the token hasn't: many issuers tell groups and addresses elsewhere.
+/// Returns whether the role uses claims that the ID token lacks. Many issuers provide groups and email only through
+/// userinfo.
 fn asks_for_more(role: &JwtRole, claims: &Claims) -> bool {
     let mut named = [Some(&role.user_claim), role.groups_claim.as_ref()]
         .into_iter()
@@ -235,7 +229,7 @@ fn check_redirect(role: &JwtRole, uri: &str) -> Result<(), LoginError> {
     Err(LoginError::not_admitted("redirect of a sign-in", reason))
 }
 
-/// Both are encoded before they are joined (RFC 6749, section 2.3.1).
+/// Builds a Basic authorization header. The ID and secret are percent-encoded first (RFC 6749, section 2.3.1).
 fn basic(id: &str, secret: &str) -> Zeroizing<String> {
     let [id, secret] = [id, secret].map(|text| encoded(&[("", text)]));
     let [id, secret] = [&id, &secret].map(|text| text.trim_start_matches('='));

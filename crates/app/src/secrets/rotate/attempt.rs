@@ -1,6 +1,5 @@
-//! One attempt to rotate a secret with a target, in steps between which anything may stop: the next password is stored
-//! as a pending version, applied to the database, seen to be accepted by it, and only then current. What each step
-//! leaves behind is in the replicated state, and the next attempt goes on from there, on whichever node leads then.
+//! A crash-safe attempt to rotate a secret with a target. The new password is stored as a pending version, applied to
+//! the database, verified by logging in, and then promoted. Progress is replicated, so any later leader can resume.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +31,7 @@ use crate::secrets::key_timeout::KeyTimeout;
 /// Longest that one attempt may take; the state counts it as running a little longer.
 pub(super) const ATTEMPT_WITHIN: Duration = Duration::from_secs(ATTEMPT_MAX.get() * 3 / 4);
 
-/// A version that is to be applied: what the attempt is made of, opened.
+/// The decrypted credentials needed to apply a pending version.
 struct PendingLogin {
     login: Login,
     role: DatabaseIdentifier,
@@ -42,19 +41,19 @@ struct PendingLogin {
 /// An attempt that didn't make the pending version current.
 #[derive(Debug)]
 pub struct FailedAttempt {
-    /// As it was found, or as it was when the attempt began.
+    /// The secret at the start of the attempt.
     pub secret: Secret,
-    /// Its number; absent where it didn't come that far.
+    /// The attempt number, or `None` if the failure occurred before one was assigned.
     pub attempt: Option<u32>,
     pub error: AttemptError,
 }
 
-/// Why an attempt came to nothing.
+/// The cause of a failed attempt.
 #[derive(Debug, thiserror::Error)]
 #[error("{}: {detail}", fault.message())]
 pub struct AttemptError {
     fault: RotationFault,
-    /// For the log.
+    /// Details for the server log.
     detail: String,
 }
 
@@ -68,7 +67,7 @@ impl AttemptError {
         self.fault
     }
 
-    /// What the audit log says of it.
+    /// Returns the outcome for the audit record.
     #[must_use]
     pub fn outcome(&self) -> Outcome {
         if self.fault.is_unavailability() { Outcome::Unavailable } else { Outcome::Error }
@@ -107,17 +106,16 @@ impl From<AppError> for AttemptError {
     }
 }
 
-/// What attempts are made with.
 pub struct RotationDependencies {
     pub target: Arc<dyn CredentialTarget>,
     pub audit_log: Arc<AuditLog>,
     pub request_ids: RequestIds,
-    /// Read-locked while a change is made, from its record to what came of it.
+    /// Read-locked from the time a change is audited until its outcome is known.
     pub changes: RwLock<()>,
 }
 
 impl RotationDependencies {
-    /// The audit context of one change that the worker makes of a secret.
+    /// Creates the audit context for one change by the rotation worker.
     #[must_use]
     pub fn audit(&self, action: Action, name: &SecretName) -> AuditContext {
         let mut audit =
@@ -126,19 +124,15 @@ impl RotationDependencies {
         audit
     }
 
-    /// Waits until no change is between its record and what came of it: an attempt that was dropped there would leave a record
-    /// of a success that another node had, or nobody.
+    /// Waits for in-flight changes. Cancelling an attempt during one could leave a false success in the audit log.
     pub(crate) async fn no_change_under_way(&self) {
         drop(self.changes.write().await);
     }
 }
 
 impl Secrets {
-    /// Makes one attempt at the rotation of a secret with a target, for the leader's worker. Dropped at any moment, it
-    /// leaves a state that the next attempt goes on from.
-    ///
-    /// # Errors
-    /// [`FailedAttempt`].
+    /// Makes one rotation attempt on the leader. If the future is dropped, the next attempt resumes from the replicated
+    /// state.
     pub async fn attempt(
         &self,
         secret: Secret,
@@ -191,7 +185,7 @@ impl Secrets {
             return Err(AttemptError::of(RotationFault::Internal, "nothing to apply"));
         };
         let PendingLogin { login, role, password } = self.open_pending(begun, target).await?;
-        // An attempt before this one may have come as far as the database.
+        // An earlier attempt may already have changed the password in the database.
         let before = match attempt {
             ..=1 => Ok(Proof::Refused),
             _ => dependencies.target.prove(target, &role, &password).await,
@@ -235,7 +229,7 @@ impl Secrets {
         Ok(PendingLogin { login, role, password })
     }
 
-    /// What to log in with: the login secret, or the secret itself as its current version has it.
+    /// Returns the database credentials: the target's login secret if set, otherwise the secret's current version.
     async fn login(
         &self,
         view: &View,
@@ -274,7 +268,7 @@ impl Secrets {
     }
 }
 
-/// A change that was recorded as made and then was not has a second record that says so.
+/// If the change failed, appends an audit record that retracts the earlier success record.
 pub(super) async fn made_or_taken_back<T>(
     made: Result<T, AttemptError>,
     audit: &mut AuditContext,
@@ -287,7 +281,7 @@ pub(super) async fn made_or_taken_back<T>(
     made
 }
 
-/// The username of the next version: with two roles that alternate the one that isn't in use.
+/// Returns the next version's username. With alternating roles, this is the role that is not in use.
 pub(super) fn next_username(secret: &Secret, current: Plaintext) -> Plaintext {
     match secret.target.as_ref().map(|target| &target.roles) {
         Some(TargetRoles::Alternating(first, second)) => {
@@ -298,7 +292,7 @@ pub(super) fn next_username(secret: &Secret, current: Plaintext) -> Plaintext {
     }
 }
 
-/// Where it couldn't be told whether the password is there already, that is why the old one doesn't log in.
+/// If the login was refused, prefers the earlier probe's error: the new password may already be in place.
 fn told_apart(fault: DatabaseError, before: Option<DatabaseError>) -> DatabaseError {
     match before {
         Some(unproved) if fault.fault == RotationFault::LoginRefused => unproved,
@@ -306,7 +300,7 @@ fn told_apart(fault: DatabaseError, before: Option<DatabaseError>) -> DatabaseEr
     }
 }
 
-/// Whose password it is.
+/// Returns the database role whose password is rotated.
 pub(super) fn role_of(target: &Target, username: &Plaintext) -> Result<DatabaseIdentifier, AttemptError> {
     match &target.roles {
         TargetRoles::One(role) => Ok(role.clone()),

@@ -1,5 +1,5 @@
-//! Passwords that somebody gave as what a target has. Until the target was seen to take one, the vault keeps those that it may
-//! have instead, and logs in with them where the given one is refused.
+//! Verifies passwords that a caller claims are already set on the target. Until a login succeeds, the vault keeps the
+//! earlier passwords as fallbacks.
 
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::rotation::RotationFault;
@@ -16,14 +16,14 @@ use crate::secrets::Secrets;
 use crate::secrets::key_timeout::KeyTimeout;
 
 impl Secrets {
-    /// Whether all that is to be done is to see the current version log in. What is due for a rotation is rotated.
+    /// Returns whether the current version only needs a test login. A secret that is due is rotated instead.
     pub(super) fn is_to_be_confirmed(&self, secret: &Secret) -> bool {
         let now = self.replica.now(&self.replica.view()).unwrap_or_default();
         let is_due = secret.next_rotation_at.is_none_or(|at| at <= now);
         secret.pending().is_none() && !secret.fallbacks().is_empty() && !is_due
     }
 
-    /// Lets go of what was kept beside the current version, if the target takes that.
+    /// Releases the fallback versions if the target accepts the current password.
     pub(super) async fn confirm(
         &self,
         secret: &Secret,
@@ -60,8 +60,7 @@ impl Secrets {
         Ok(dependencies.target.prove(target, &role_of(target, &username)?, &password).await?)
     }
 
-    /// Sets the role's new password. Where the secret logs in as itself and is refused, each version is tried that the
-    /// target may have instead, the newest first.
+    /// Sets the role's new password. If the secret's own login is refused, tries its fallback versions, newest first.
     pub(super) async fn apply_as(
         &self,
         begun: &Secret,
@@ -76,7 +75,7 @@ impl Secrets {
                 break;
             }
             let view = self.replica.view();
-            // What can't be opened now leaves it at the refusal; the next attempt tries again.
+            // If decryption fails, report the login error. The next attempt retries.
             let opened = KeyTimeout::begin().of(self.open_login(&view, begun, *number)).await;
             drop(view);
             let Ok((username, known)) = opened else { break };

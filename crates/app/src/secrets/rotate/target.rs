@@ -1,5 +1,5 @@
-//! Rotating a secret with a target on request. Whichever node is asked, the leader's worker makes the attempt: here the
-//! next password is stored as a pending version, and waited for.
+//! On-demand rotation of a secret with a target. The receiving node stores the new password as a pending version and
+//! waits for the leader's worker to apply it.
 
 use std::time::Duration;
 
@@ -19,22 +19,21 @@ use crate::replica::ChangeError;
 use crate::secrets::key_timeout::KeyTimeout;
 use crate::secrets::{CHANGE_RETRIED_FOR, ExpectedVersion, OpenedSecret, Secrets};
 
-/// How long a request for a rotation waits for the database: the client has its answer within half a minute.
+/// Keeps the total response time below 30 seconds.
 const ANSWER_WITHIN: Duration = Duration::from_secs(25);
-/// How often the outcome of a rotation is looked for, which the leader makes.
 const LOOK_INTERVAL: Duration = Duration::from_millis(25);
 
-/// What the caller is told whose new password gave way to another.
+/// The error returned if a concurrent change replaced the new password.
 const OVERTAKEN: &str = "the secret was given another password meanwhile; read it, or rotate it again";
 
-/// A secret with a pending version, and what tells that from every other of its number.
+/// A secret with a pending version. The nonce distinguishes it from other versions with the same number.
 pub(super) struct Prepared {
     pub(super) secret: Secret,
     nonce: [u8; 24],
 }
 
 impl Prepared {
-    /// Whether it was promoted, and nothing since.
+    /// Returns whether the prepared version is now the current one.
     fn is_current(&self, view: &View, secret: &Secret) -> Result<bool, AppError> {
         let current = versions::get(&**view, &secret.name, secret.current)?;
         Ok(current.is_some_and(|current| current.sealed.nonce == self.nonce))
@@ -42,7 +41,7 @@ impl Prepared {
 }
 
 impl Secrets {
-    /// Has a pending version made current by the leader's worker, or prepared first, and waits for it.
+    /// Prepares a pending version, or expedites an existing one, and waits for the leader to promote it.
     pub(super) async fn rotate_with_target(
         &self,
         permit: &SecretPermit,
@@ -106,7 +105,7 @@ impl Secrets {
         Ok(Prepared { secret, nonce })
     }
 
-    /// Waits in this node's view until the pending version is current or has failed once more.
+    /// Polls the local state until the pending version is promoted or another attempt fails.
     async fn outcome_of(&self, prepared: &Prepared) -> Result<OpenedSecret, AppError> {
         let pending = &prepared.secret;
         let failures = |secret: &Secret| secret.rotation.as_ref().map_or(0, |rotation| rotation.failures);
@@ -141,7 +140,7 @@ fn not_in_place(secret: &Secret) -> AppError {
     AppError::unavailable(message, fault.map_or("", RotationFault::as_str))
 }
 
-/// The secret that a command on a pending version leaves behind.
+/// Extracts the secret from the effect of a command on its pending version.
 pub(super) fn pending_secret(effect: Effect) -> Result<Secret, ChangeError> {
     match effect {
         Effect::Pending(secret) => Ok(*secret),

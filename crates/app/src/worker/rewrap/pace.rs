@@ -1,4 +1,4 @@
-//! How fast a pass goes, when it pauses, and when it is given up.
+//! Rate limiting, backoff and failure limits for a rewrap pass.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -6,28 +6,28 @@ use std::time::Duration;
 use hyperion_vault_backoff::Backoff;
 use tokio::time::{Instant, sleep_until};
 
-/// Of a pass that doesn't get through to key management.
+/// Backoff while the KMS is unavailable.
 const PAUSES: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
-/// Pauses in a row after which a pass ends: some three minutes. The caller that waits for it learns why.
+/// Consecutive backoffs before the pass gives up, about three minutes in total.
 const PAUSES_MAX: u32 = 10;
-/// Refusals in a row after which a pass ends: what is refused so often isn't the fault of single versions.
+/// Consecutive rejections before the pass gives up. This many indicate a problem beyond individual versions.
 const REFUSALS_MAX: u32 = 20;
 
-/// Keeps the calls of a pass apart.
+/// Spaces KMS calls evenly.
 pub(super) struct RateLimit {
-    /// Between the beginnings of two calls.
+    /// Minimum time between the starts of two calls.
     interval: Duration,
     next: Mutex<Instant>,
 }
 
 impl RateLimit {
-    /// `per_sec_max`: absent for as fast as it goes.
+    /// `None` disables the limit.
     pub(super) fn new(per_sec_max: Option<u32>) -> RateLimit {
         let interval = per_sec_max.map_or(Duration::ZERO, |calls| Duration::from_secs(1) / calls.max(1));
         RateLimit { interval, next: Mutex::new(Instant::now()) }
     }
 
-    /// Waits for the next call's time. A call that is given up meanwhile leaves a gap, no more.
+    /// Waits for the next slot. If cancelled, the slot goes unused.
     pub(super) async fn turn(&self) {
         if !self.interval.is_zero() {
             sleep_until(self.take_turn()).await;
@@ -42,11 +42,11 @@ impl RateLimit {
     }
 }
 
-/// What went wrong lately in a pass, all its calls taken together.
+/// Tracks consecutive failures across all calls of a pass.
 #[derive(Default)]
 pub(super) struct FailureTracker(Mutex<FailureStreak>);
 
-/// Since something succeeded last.
+/// Failures since the last success.
 #[derive(Default)]
 struct FailureStreak {
     pauses: u32,
@@ -55,8 +55,8 @@ struct FailureStreak {
 }
 
 impl FailureTracker {
-    /// A call got nowhere. Those that were under way at once are one reason to pause; says for how long, if it is
-    /// a new one.
+    /// Records an outage and returns the new backoff delay. Returns `None` during an existing backoff, so concurrent
+    /// failures count once.
     pub(super) fn outage(&self) -> Option<Duration> {
         let (now, mut streak) = (Instant::now(), lock(&self.0));
         if streak.pause_ends.is_some_and(|ends| ends > now) {
@@ -68,7 +68,7 @@ impl FailureTracker {
         Some(pause)
     }
 
-    /// One key can't be re-wrapped, whenever it is tried.
+    /// Records a permanent failure for one key.
     pub(super) fn refusal(&self) {
         let mut streak = lock(&self.0);
         streak.refusals = streak.refusals.saturating_add(1);
@@ -78,7 +78,7 @@ impl FailureTracker {
         *lock(&self.0) = FailureStreak::default();
     }
 
-    /// Waits until the pause, if there is one, is over.
+    /// Waits for the current backoff, if any.
     pub(super) async fn pause(&self) {
         let ends = lock(&self.0).pause_ends;
         if let Some(ends) = ends {
@@ -86,7 +86,7 @@ impl FailureTracker {
         }
     }
 
-    /// Whether going on leads nowhere.
+    /// Returns whether the pass should give up.
     pub(super) fn are_too_many(&self) -> bool {
         let streak = lock(&self.0);
         streak.pauses > PAUSES_MAX || streak.refusals >= REFUSALS_MAX
@@ -130,7 +130,7 @@ mod tests {
     async fn pauses_double_up_to_half_a_minute_and_end_the_pass_after_three() {
         let (failures, mut pauses) = (FailureTracker::default(), Vec::new());
         loop {
-            // Eight calls at once are one reason.
+            // Eight concurrent failures trigger one backoff.
             let begun_by: Vec<_> = (0..8).filter_map(|_| failures.outage()).collect();
             assert_eq!(begun_by.len(), 1);
             if failures.are_too_many() {

@@ -1,7 +1,6 @@
-//! One pass: every data key that isn't wrapped by the target, in the order of the index of wraps.
+//! A rewrap pass over all data keys that are not yet wrapped by the target key, in index order.
 //!
-//! What is done has left the index, so that a pass that goes on, after a stop or on another leader, begins at its
-//! front and does nothing twice.
+//! Rewrapped keys are no longer pending, so a pass can restart from the beginning on any leader without repeating work.
 
 use std::fmt::Display;
 use std::pin::pin;
@@ -24,16 +23,16 @@ use super::pace::{FailureTracker, RateLimit};
 use crate::error::AppError;
 use crate::replica::Replica;
 
-/// Calls to key management at once: enough to hide how long one takes, too few to be felt by requests.
+/// Enough concurrent KMS calls to hide latency without slowing client requests.
 const CALLS_AT_ONCE: usize = 8;
-/// What was re-wrapped within this long is replicated together.
+/// Results within this window are replicated in one command.
 const GATHER: Duration = Duration::from_secs(1);
-/// How often a pass that waits looks whether this node still leads.
+/// How often a waiting pass checks that this node is still the leader.
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
-/// Failures of one pass that the log names; the rest only count.
+/// Maximum failures logged per pass. Further failures are only counted.
 const NAMED_FAILURES_MAX: u32 = 100;
 
-/// One pass, on the node that leads.
+/// A pass running on the leader.
 pub(super) struct Pass<'a> {
     pub(super) replica: &'a Replica,
     pub(super) keys: &'a dyn KeyProvider,
@@ -42,49 +41,47 @@ pub(super) struct Pass<'a> {
     pub(super) target: WrapEpoch,
     pub(super) rate: RateLimit,
     pub(super) failures: FailureTracker,
-    /// Failures that the log was told.
+    /// Failure count, used to limit logging.
     pub(super) named: AtomicU32,
 }
 
-/// How far a node went with a pass.
+/// The reason this node stopped running a pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PassEnd {
-    /// Everything was tried, or going on leads nowhere: the pass is to be ended.
+    /// All keys were tried, or the failure limit was reached.
     Done,
-    /// Another node goes on with it, or has ended it; or this one goes on after its next start.
+    /// This node lost leadership or is shutting down, or another node finished the pass.
     Interrupted,
 }
 
-/// What became of one version.
+/// The result of rewrapping one version.
 enum VersionOutcome {
     Rewrapped(RewrappedVersion),
-    /// It was removed meanwhile.
+    /// The version was deleted concurrently.
     Gone,
     Failed,
-    /// It was not tried.
+    /// The pass stopped before this version was rewrapped.
     Skipped,
 }
 
-/// Why a data key isn't wrapped anew.
+/// The reason a data key was not rewrapped.
 enum NotRewrapped {
     Failed,
     Skipped,
 }
 
-/// What is to be replicated together.
+/// Results replicated in one command.
 #[derive(Default)]
 struct Batch {
     versions: Vec<RewrappedVersion>,
     integrity_key: Option<RewrappedKey>,
     scanned: u64,
     failed: u64,
-    /// Whether nothing of its page comes after it.
+    /// Whether this is the last batch of the page.
     is_last: bool,
 }
 
 impl Pass<'_> {
-    /// # Errors
-    /// [`AppError`] when what was done can't be replicated now, or the state can't be read.
     pub(super) async fn run(&self) -> Result<PassEnd, AppError> {
         let mut last = None;
         while !self.failures.are_too_many() {
@@ -101,7 +98,7 @@ impl Pass<'_> {
         Ok(PassEnd::Done)
     }
 
-    /// Tries each version of the page, and replicates what came of them.
+    /// Rewraps each version in the page and replicates the results.
     async fn sweep(&self, page: Vec<Wrap>) -> Result<PassEnd, AppError> {
         let tries = stream::iter(page).map(|wrap| self.rewrap_version(wrap));
         let mut tried = pin!(tries.buffer_unordered(CALLS_AT_ONCE));
@@ -139,7 +136,7 @@ impl Pass<'_> {
         }
     }
 
-    /// The integrity key comes last. It is no version: of the counts it can only raise the failed ones.
+    /// Rewraps the integrity key as the last step. It is not a version, so it affects only the failure count.
     async fn rewrap_integrity_key(&self) -> Result<PassEnd, AppError> {
         let view = self.replica.view();
         let (pending, cluster) = (rewrap::pending(&*view)?.integrity_key, meta::cluster(&*view)?);
@@ -157,7 +154,7 @@ impl Pass<'_> {
         self.replicate(batch).await
     }
 
-    /// Has one data key wrapped by the target. What doesn't get through is tried again; what is refused, isn't.
+    /// Rewraps one data key. Retries outages but not rejections.
     async fn rewrap(
         &self,
         of: &(dyn Display + Sync),
@@ -228,7 +225,7 @@ impl Pass<'_> {
         self.replica.is_leader() && !self.stop.is_cancelled()
     }
 
-    /// What comes of `work`; nothing once it is no more this node's to do.
+    /// Runs `work`. Returns `None` if this node loses leadership or shuts down.
     async fn unless_interrupted<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         let interrupted = async {
             while self.goes_on() {
@@ -240,7 +237,7 @@ impl Pass<'_> {
             () = interrupted => None,
             done = work => Some(done),
         };
-        // It may have ended between two looks, early because this node leads no more.
+        // The work may have finished early because leadership was lost between polls.
         done.filter(|_| self.goes_on())
     }
 }

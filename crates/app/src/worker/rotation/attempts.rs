@@ -1,4 +1,4 @@
-//! Rotations of secrets with targets while they are under way, and what becomes of any that fails.
+//! Runs rotations with database targets in the background, and records rotation failures.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -22,14 +22,14 @@ use crate::error::AppError;
 use crate::replica::Replica;
 use crate::secrets::{AttemptError, FailedAttempt, RotationDependencies, Secrets};
 
-/// Attempts under way at once; each holds a connection or two to a database.
+/// Each running attempt holds up to two database connections.
 const ATTEMPTS_AT_ONCE: usize = 16;
-/// Attempts that wait for a place; the worker looks anew for what is due beyond them whenever one has ended.
+/// Maximum queued attempts. Other due secrets are picked up in a later round.
 const ATTEMPTS_WAITING_MAX: usize = 256;
-/// How often an attempt looks whether its node still leads: well within a heartbeat.
+/// How often an attempt checks leadership. Well below the heartbeat interval.
 const LEADERSHIP_LOOK: Duration = Duration::from_millis(25);
 
-/// The attempts of this node.
+/// The rotation attempts running on this node.
 pub struct RotationAttempts {
     pub(super) dependencies: RotationDependencies,
     replica: Arc<Replica>,
@@ -38,7 +38,7 @@ pub struct RotationAttempts {
     entropy: Arc<dyn Entropy>,
     stop: CancellationToken,
     slots: Semaphore,
-    /// The secrets of which an attempt is under way: one at a time for each.
+    /// Secrets with a running or queued attempt. Each has at most one.
     running: Mutex<BTreeSet<SecretName>>,
     failing: FailingSecrets,
 }
@@ -66,8 +66,8 @@ impl RotationAttempts {
         }
     }
 
-    /// Begins an attempt beside everything else, unless one is under way. It is dropped where it is, but not within a change,
-    /// when this node leads no more or stops; the next leader goes on with it.
+    /// Spawns an attempt, unless the secret has one or the queue is full. On shutdown or loss of leadership, the
+    /// attempt is cancelled between state changes and the next leader resumes it.
     pub(super) fn start(self: Arc<Self>, secret: Secret) {
         let mut running = self.running();
         if running.len() >= ATTEMPTS_AT_ONCE + ATTEMPTS_WAITING_MAX || !running.insert(secret.name.clone()) {
@@ -84,7 +84,7 @@ impl RotationAttempts {
     }
 
     async fn make(&self, secret: Secret) {
-        // Never closed.
+        // The semaphore is never closed.
         let Ok(_slot) = self.slots.acquire().await else { return };
         let Some(secret) = self.as_it_is_now(secret) else { return };
         let name = secret.name.clone();
@@ -99,7 +99,7 @@ impl RotationAttempts {
         }
     }
 
-    /// While it waited, somebody may have changed the secret, or have put its rotation off.
+    /// Reloads the secret, which may have been changed or rescheduled while the attempt was queued.
     fn as_it_is_now(&self, secret: Secret) -> Option<Secret> {
         let view = self.replica.view();
         let (found, now) = (secrets::get(&*view, &secret.name).ok()??, self.replica.now(&view).ok()?);
@@ -122,7 +122,7 @@ impl RotationAttempts {
         self.failing.succeeded(name);
     }
 
-    /// Has the log, the audit log and the state tell that a rotation failed, and when it is tried again.
+    /// Logs and audits a failed rotation, and schedules its retry.
     pub(super) async fn failed(&self, failed: FailedAttempt, audit: &mut AuditContext) {
         let FailedAttempt { secret, attempt, error } = failed;
         let kind = secret.target.as_ref().map_or("none", |target| target.kind.as_str());
@@ -157,12 +157,12 @@ impl RotationAttempts {
             retry_after_ms: retry_after_ms(failures, u64::from_be_bytes(random)),
         };
         match self.replica.propose_recorded(Command::FailRotation(command)).await? {
-            // The state takes no failure of what is pending but from an attempt that was announced. Where a given password
-            // was only to be confirmed, somebody asked for a rotation meanwhile.
+            // With a pending version, the state accepts failures only from registered attempts. If there are fallbacks,
+            // this was just a confirmation that raced with a rotation request.
             Outcome::Refused(refusal @ Refusal::RotationPending) if secret.fallbacks().is_empty() => {
                 Err(refusal.into())
             }
-            // Any other refusal says that somebody else went on with it.
+            // Any other refusal means that the rotation has moved on.
             _ => Ok(()),
         }
     }
@@ -172,7 +172,7 @@ impl RotationAttempts {
     }
 }
 
-/// Takes an attempt off the list, however it ends.
+/// Removes an attempt from the running set on drop.
 struct Running<'a> {
     attempts: &'a RotationAttempts,
     name: SecretName,

@@ -1,5 +1,5 @@
-//! What keeps failed rotations from being tried again at once where the state can't be told of them: below the feature
-//! level that can, or without a quorum.
+//! Local backoff for rotation failures that cannot be replicated, because the feature level is too low or there is no
+//! quorum.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -9,12 +9,11 @@ use hyperion_vault_backoff::Backoff;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 
-/// Failing secrets that are remembered; more are tried in every round.
+/// Maximum secrets tracked. Any others are retried in every round.
 const FAILING_MAX: usize = 65_536;
-/// After a failed rotation.
 const PAUSES: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(300));
 
-/// Keeps what fails from being tried again at once.
+/// The failure count and next retry time of each secret.
 #[derive(Default)]
 pub(super) struct FailingSecrets {
     failing: Mutex<BTreeMap<SecretName, (u32, Timestamp)>>,
@@ -28,7 +27,7 @@ impl FailingSecrets {
     pub(super) fn failed(&self, name: &SecretName, now: Timestamp) {
         let mut failing = self.lock();
         if failing.len() >= FAILING_MAX {
-            // Those whose time has come will fail anew, or are gone.
+            // Evict elapsed entries. They are added back if they fail again.
             failing.retain(|_, (_, at)| *at > now);
         }
         if failing.len() >= FAILING_MAX {

@@ -145,7 +145,7 @@ async fn a_denied_value_appears_in_no_response() {
         if round > 0 {
             rules.0.extend(Rules::random(&mut rng).0);
         }
-        // Only an exact path is certain to be closer than every random rule.
+        // Only an exact path is guaranteed to be more specific than every random rule.
         let denied = if round == 0 { "secret/data/app/*" } else { "secret/data/app/db" };
         rules.0.push((denied.to_owned(), "deny".to_owned()));
         let state = if round % 2 == 0 { State::Automatic } else { State::Map };

@@ -12,7 +12,7 @@ pub(super) struct Case {
     pub(super) access_check: Option<&'static str>,
 }
 
-/// What an allowed request does and a refused one doesn't.
+/// The observable effect of an allowed request.
 #[derive(Clone, Copy)]
 pub(super) enum Effect {
     Shows(&'static str),

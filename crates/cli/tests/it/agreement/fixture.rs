@@ -15,11 +15,11 @@ pub(super) enum State {
     Absent,
     /// A map with two versions.
     Map,
-    /// The same, with `cas_required`.
+    /// `Map` with `cas_required` set.
     CheckAndSet,
-    /// The same, with version 1 deleted.
+    /// `Map` with version 1 deleted.
     VersionDeleted,
-    /// The same, recoverably deleted. `$ID` in a request stands for its id.
+    /// `Map` after a recoverable delete. `$ID` in a request is replaced with the secret's id.
     Hidden,
     Automatic,
 }

@@ -23,7 +23,7 @@ async fn role_holder(fixture: &Fixture, action: &str) -> Caller {
     Caller::sign_in(&fixture.vault, &token_granted(&fixture.vault, action, &[(action, "app/db")]).await).await
 }
 
-/// `secret/*` matches `secret/rotate/`, so a rotation returned a denied value.
+/// Regression test: `secret/*` matches `secret/rotate/`, so a rotation returned a denied value.
 #[tokio::test]
 async fn a_deny_on_the_data_path_covers_native_only_operations() {
     let (fixture, caller) =
@@ -44,7 +44,7 @@ async fn a_deny_on_the_data_path_covers_native_only_operations() {
     assert_eq!(rotated["value"], fixture.admin.json("GET /v1/secrets/app/db").await["value"]);
 }
 
-/// Signing in created a session without a use limit.
+/// Regression test: signing in created a session without a use limit.
 #[tokio::test]
 async fn the_web_ui_and_the_apis_share_the_uses_of_a_token() {
     let (fixture, _) = start(State::Map, &[("secret/*", "read")]).await;
@@ -71,7 +71,7 @@ async fn sign_in_authenticates_the_token_in_the_form() {
     caller.expect(&format!("POST /ui/sign-in token={}", bound["token"].as_str().unwrap()), 401).await;
 }
 
-/// `versions_max: 0` needed no metadata capability.
+/// Regression test: `versions_max: 0` required no metadata capability.
 #[tokio::test]
 async fn writing_data_does_not_allow_erasing_history() {
     let (fixture, caller) = start(State::Map, &[("secret/data/*", "create update")]).await;
@@ -82,7 +82,7 @@ async fn writing_data_does_not_allow_erasing_history() {
     role_holder(&fixture, "update").await.expect(erase, 200).await;
 }
 
-/// Reading metadata was enough to list.
+/// Regression test: permission to read metadata was enough to list.
 #[tokio::test]
 async fn a_policy_lists_only_with_list_and_a_role_lists_its_names() {
     let (fixture, caller) = start(State::Map, &[("secret/*", "read")]).await;
@@ -92,7 +92,7 @@ async fn a_policy_lists_only_with_list_and_a_role_lists_its_names() {
     assert_eq!(role_holder(&fixture, "rotate").await.json("GET /v1/secrets").await[0]["name"], "app/db");
 }
 
-/// The native API ignored `cas_required`.
+/// Regression test: the native API ignored `cas_required`.
 #[tokio::test]
 async fn cas_required_binds_policies_in_the_native_api() {
     let (fixture, caller) = start(State::CheckAndSet, &[("secret/data/*", "update")]).await;

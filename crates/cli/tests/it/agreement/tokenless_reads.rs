@@ -1,4 +1,4 @@
-//! Operators are told when the native API ignores their policies for reads.
+//! Operators are warned when reads through the native API bypass their policies.
 
 use std::process::Command;
 
@@ -7,7 +7,7 @@ use crate::vault::{ADMIN, Vault};
 
 const ADVICE: &str = "Set VAULT_READ_AUTH=token";
 
-/// Whether the Health screen, `status` and the log of a new start warn.
+/// Whether the warning appears on the Health page, in `status` and in the startup log.
 async fn warnings(vault: &mut Vault) -> [bool; 3] {
     vault.resume();
     let health = Caller::sign_in(vault, ADMIN).await.expect("GET /ui/health", 200).await;

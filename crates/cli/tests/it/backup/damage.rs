@@ -1,4 +1,4 @@
-//! A file that is not what a vault wrote changes nothing.
+//! Corrupt or forged backups are rejected without changing the state.
 
 use hyperion_vault_api::backup::BACKUP_MEDIA_TYPE;
 use reqwest::Method;
@@ -7,7 +7,7 @@ use sha2::{Digest, Sha256};
 use super::{backup, content, put, refusal, restore};
 use crate::vault::Vault;
 
-/// Where the proof of the last line begins, counted from its end: see `backup/format.rs`.
+/// Length of the checksum suffix on the last line. See `backup/format.rs`.
 const SUM_BYTES: usize = ",\"sha256\":\"\"}\n".len() + 64;
 
 async fn filled() -> Vault {
@@ -19,7 +19,7 @@ async fn filled() -> Vault {
     vault
 }
 
-/// The same file with a right checksum: what somebody can write who knows the format and not the key.
+/// Recomputes the checksum, which requires no key.
 fn summed(file: &str) -> String {
     let end = file.len() - SUM_BYTES;
     format!("{},\"sha256\":\"{}\"}}\n", &file[..end], hex::encode(Sha256::digest(&file.as_bytes()[..end])))
@@ -75,7 +75,7 @@ async fn cut_lengthened_spliced_reordered_and_repeated_files_are_refused_with_th
     assert_eq!(content(&vault).await, before);
 }
 
-/// Git and mail programs convert the ends of lines, and PowerShell writes UTF-16.
+/// Git and mail clients convert line endings, and PowerShell writes UTF-16.
 #[tokio::test]
 async fn a_file_with_other_ends_of_lines_is_the_same_backup_and_one_in_utf_16_is_named() {
     let vault = filled().await;
@@ -88,18 +88,18 @@ async fn a_file_with_other_ends_of_lines_is_the_same_backup_and_one_in_utf_16_is
     assert_eq!(content(&vault).await, before);
 }
 
-/// The checksum is anybody's to compute. A backup was taken for the vault's own whatever it granted, until it had a MAC.
+/// Anyone can recompute the checksum, so only the MAC authenticates a backup.
 #[tokio::test]
 async fn a_file_that_somebody_else_made_right_is_refused_for_its_mac() {
     let vault = filled().await;
     let (before, file) = (content(&vault).await, backup(&vault).await);
-    // A taken bootstrap token left out, counts and order as they should be.
+    // Drop the record of the used bootstrap token and adjust the record count.
     let kept: Vec<&str> = file.lines().filter(|line| !line.contains(r#""type":"bootstrap""#)).collect();
     let records = format!("\"records\":{}", kept.len() - 2);
     let forged = kept.join("\n").replacen(&format!("\"records\":{}", kept.len() - 1), &records, 1) + "\n";
     let said = refusal(restore(&vault, "", summed(&forged)).await, 400).await;
     assert!(said.contains("changed since it was taken"), "{said}");
-    // Another vault's header, with the key that it names.
+    // Substitute another cluster's header, including its key.
     let stranger = filled().await;
     let theirs = backup(&stranger).await;
     let swapped = [theirs.lines().next().unwrap(), file.split_once('\n').unwrap().1].join("\n");

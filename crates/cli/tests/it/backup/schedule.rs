@@ -1,4 +1,4 @@
-//! Backups that the vault takes of itself.
+//! Scheduled backups to a directory and to S3.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -41,7 +41,7 @@ async fn a_directory_gets_whole_backups_and_keeps_the_newest_and_what_is_not_its
     vault.set("VAULT_BACKUP_DIR", directory.to_str().unwrap());
     vault.resume();
     put(&vault, "a", "one").await;
-    // Of another cluster, of nobody, and of a run that was interrupted.
+    // Another cluster's backup, an unrelated file and a partial backup.
     let others = ["hyperion-vault-00000000-20200101T000000Z-00000000000000000001.jsonl", "notes.txt"];
     until("there is a directory", async || directory.exists().then_some(())).await;
     others.iter().for_each(|other| fs::write(directory.join(other), "theirs").unwrap());
@@ -94,7 +94,7 @@ async fn a_directory_that_takes_nothing_is_told_of_and_stops_nothing_else() {
     assert!(metrics.contains(r#"hyperion_vault_scheduled_backups_total{result="failed"} 1"#), "{metrics}");
 }
 
-/// moto's S3, in a process of its own.
+/// A moto S3 emulator running as a child process.
 struct S3 {
     process: Child,
     url: String,
@@ -133,7 +133,7 @@ impl S3 {
         ]
     }
 
-    /// Names and contents of what is under the prefix; whoever asks.
+    /// Returns the key and content of every object in the bucket.
     fn stored(&self) -> Vec<(String, String)> {
         let script = format!(
             "import boto3, json; s3 = boto3.client('s3', endpoint_url='{}', region_name='us-east-1', \

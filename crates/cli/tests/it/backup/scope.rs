@@ -1,4 +1,4 @@
-//! Whose backup, and how much of it.
+//! Partial restores, and restores across clusters and master keys.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{backup, content, put, refusal, restore};
 use crate::vault::{MASTER_KEY, Vault, expect};
 
-/// 32 other bytes in base64.
+/// A second 32-byte master key, in base64.
 const OTHER_KEY: &str = "QW5vdGhlciBrZXksIGFsc28gb2YgMzIgYnl0ZXMuLi4=";
 
 #[tokio::test]
@@ -44,7 +44,7 @@ async fn a_prefix_restores_the_secrets_under_it_and_nothing_else() {
     assert_eq!(content(&vault).await, after);
 }
 
-/// What an operator does who has lost every node and every disk.
+/// Disaster recovery after the loss of all nodes and disks.
 #[tokio::test]
 async fn a_new_cluster_takes_the_backup_of_a_lost_one_and_its_tokens_count() {
     let lost = Vault::start(&[]);
@@ -57,7 +57,7 @@ async fn a_new_cluster_takes_the_backup_of_a_lost_one_and_its_tokens_count() {
     let mine = |method, path: &str| vault.request(method, path).bearer_auth("hvt_another-bootstrap-token");
     let request = mine(Method::POST, "/v1/restore").header("content-type", "application/x-ndjson").body(file);
     assert_eq!(request.send().await.unwrap().status(), 204);
-    // The caller's token took the place of the one of its name.
+    // The caller's token replaces the restored token of the same name.
     expect(mine(Method::GET, "/v1/tokens"), 200).await;
     expect(vault.admin(Method::GET, "/v1/tokens"), 401).await;
     let token = service["token"].as_str().unwrap();
@@ -94,7 +94,7 @@ async fn a_vault_of_another_master_key_says_which_one_the_backup_needs_and_takes
     let restored = restore(&new, "", file).await;
     assert_eq!(restored.status(), 204);
     assert_eq!(expect(new.request(Method::GET, "/v1/secrets/app/a"), 200).await["value"], "one");
-    // Then everything is moved onto the new key, and the old one isn't needed any more.
+    // After a rewrap, the old key is no longer needed.
     new.expect(Method::POST, "/v1/admin/kms/rewrap", Value::Null, 200).await;
     new.terminate();
     new.unset("VAULT_LOCAL_PREVIOUS_KEYS");
@@ -124,7 +124,7 @@ async fn values_that_could_not_be_read_here_are_taken_only_if_that_is_asked_for(
     expect(vault.request(Method::GET, "/v1/secrets/app/here"), 404).await;
 }
 
-/// A backup of the rehearsal, restored into production under the same master key, put its secrets and its tokens there.
+/// Guards against restoring a staging backup into a production cluster that shares its master key.
 #[tokio::test]
 async fn another_cluster_s_backup_takes_the_place_of_secrets_only_if_that_is_asked_for() {
     let (rehearsal, production) = (Vault::start(&[]), Vault::start(&[]));
@@ -139,7 +139,7 @@ async fn another_cluster_s_backup_takes_the_place_of_secrets_only_if_that_is_ask
     assert_eq!(read["value"], "of the rehearsal");
 }
 
-/// A restored value was rotated away within two seconds, since its rotation had been due since the backup.
+/// Otherwise an overdue rotation would replace the restored value within seconds.
 #[tokio::test]
 async fn schedules_begin_anew_and_a_dry_run_says_what_that_means() {
     let vault = Vault::start(&[("VAULT_ROTATION_ENABLED", "false")]);

@@ -1,14 +1,14 @@
-//! A vault that dies in the middle of a restore comes back as it was, or as the backup says.
+//! A restore is atomic across crashes.
 
 use std::time::Duration;
 
 use super::{backup, content, put, restore};
 use crate::vault::Vault;
 
-/// How long the restore of a few secrets may take on a busy machine.
+/// Generous enough for a small restore on a loaded machine.
 const WITHIN: Duration = Duration::from_secs(30);
 
-/// Runs a restore up to the step and kills the vault there.
+/// Pauses a restore at `step`, then kills and restarts the server.
 async fn kill_at(vault: &mut Vault, step: &str, file: String) {
     vault.terminate();
     vault.set("HYPERION_VAULT_PAUSE_RESTORE_AT", step);
@@ -48,8 +48,7 @@ async fn killed_at_any_step_a_vault_has_the_old_content_or_the_restored_one() {
     }
 }
 
-/// Who runs a restore and dies leaves it half staged. Another one is told so until it is given up, which takes two
-/// minutes.
+/// A partially staged restore blocks new ones until it is abandoned after two minutes.
 #[tokio::test]
 async fn a_restore_that_nobody_goes_on_with_keeps_another_waiting_and_nothing_else() {
     let mut vault = Vault::start(&[]);

@@ -1,4 +1,4 @@
-//! A backup and a restore of many secrets: in constant memory, and beside requests.
+//! Large backups and restores run in constant memory.
 
 use std::time::Duration;
 
@@ -12,10 +12,9 @@ use tokio::time::Instant;
 use crate::knob;
 use crate::vault::{Vault, expect, resident_bytes};
 
-/// What the server may grow by, whatever there is to back up or restore, once its cache of the state's pages is full:
-/// that has a bound of its own, and reading all of a large state fills it.
+/// Allowed memory growth once the page cache is full, regardless of the number of secrets.
 const GROWTH_BYTES_MAX: u64 = 64 * 1024 * 1024;
-/// That cache. A restore stages a second copy of everything, for which there is still room in it when there are few secrets.
+/// Size limit of the page cache. With few secrets, the copy staged by a restore can still grow the cache.
 const CACHE_BYTES: u64 = 128 * 1024 * 1024;
 const SECRETS: usize = 5_000;
 const SECRETS_LONG: usize = 1_000_000;
@@ -28,7 +27,7 @@ async fn create_all(vault: &Vault, count: usize) {
     created.buffer_unordered(64).count().await;
 }
 
-/// The most memory that the vault had while `work` ran, above what it had before, and what `work` came to.
+/// Returns the server's peak memory growth in bytes while `work` runs, and the result of `work`.
 async fn growth<T>(vault: &Vault, work: impl Future<Output = T>) -> (u64, T) {
     let (pid, before) = (vault.pid(), resident_bytes(vault.pid()));
     let mut most = before;
@@ -41,7 +40,7 @@ async fn growth<T>(vault: &Vault, work: impl Future<Output = T>) -> (u64, T) {
     }
 }
 
-/// `VAULT_TEST_LONG=1`: a million.
+/// Uses a million secrets with `VAULT_TEST_LONG=1`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backup_and_restore_take_no_more_memory_for_more_secrets() {
     let count = if knob::long() { SECRETS_LONG } else { SECRETS };
@@ -57,7 +56,7 @@ async fn backup_and_restore_take_no_more_memory_for_more_secrets() {
     assert!(grown < GROWTH_BYTES_MAX, "backing up took {grown} bytes");
     vault.expect(Method::DELETE, "/v1/secrets/many/0000000", json!(null), 204).await;
 
-    // Of a million one is enough: what the first leaves over takes minutes to remove.
+    // Restore only once in the long run, where cleaning up the replaced state takes minutes.
     for is_cache_full in if knob::long() { vec![true] } else { vec![false, true] } {
         let begun = Instant::now();
         let upload = async {
@@ -77,7 +76,7 @@ async fn backup_and_restore_take_no_more_memory_for_more_secrets() {
     }
 }
 
-/// Downloads a backup as it comes; says how long it is.
+/// Streams a backup to `path` and returns its size in bytes.
 async fn save(vault: &Vault, path: &std::path::Path) -> u64 {
     let answer = vault.admin(Method::GET, "/v1/backup").send().await.unwrap();
     let (mut chunks, mut bytes) = (answer.bytes_stream(), 0);

@@ -1,4 +1,4 @@
-//! Bodies that are not what an endpoint takes.
+//! Malformed request bodies.
 
 use reqwest::Method;
 use reqwest::header::CONTENT_TYPE;
@@ -6,7 +6,7 @@ use reqwest::header::CONTENT_TYPE;
 use super::{Answer, CANARY, ask, assert_unharmed, request};
 use crate::vault::{ADMIN, Vault};
 
-/// An endpoint that takes a body: its method, its path, and a body with every field it has, each as JSON.
+/// An endpoint that accepts a body, with a valid JSON value for each field.
 struct Taker {
     method: &'static str,
     path: &'static str,
@@ -14,7 +14,7 @@ struct Taker {
     required: &'static [&'static str],
 }
 
-/// `curl --data-binary @file` sends what an editor saved.
+/// `curl --data-binary @file` sends the file in whichever encoding the editor used.
 #[tokio::test]
 async fn a_body_that_an_editor_saved_is_read_or_refused_for_its_encoding() {
     let vault = Vault::start(&[]);
@@ -111,7 +111,7 @@ const TAKERS: [Taker; 8] = [
     },
 ];
 
-/// A role's rules are taken in two places; these stand in for any of their values.
+/// Kept separate because the tests also send it malformed permission rules.
 const RULES: Taker = Taker {
     method: "PUT",
     path: "/v1/roles/ops/permissions",
@@ -124,7 +124,7 @@ fn takers() -> impl Iterator<Item = &'static Taker> {
 }
 
 impl Taker {
-    /// Its body, with this in place of the field's value.
+    /// Returns the valid body with `field` set to `value`.
     fn body_with(&self, field: &str, value: &str) -> String {
         let value_of =
             |name: &str, own: &'static str| if name == field { value.to_owned() } else { own.to_owned() };
@@ -161,7 +161,7 @@ async fn vault() -> Vault {
     vault
 }
 
-/// What is no value of any field.
+/// Returns values that are invalid for every field.
 fn never_right() -> Vec<String> {
     let texts = [
         r#"{"CANARY x": "CANARY x"}"#,
@@ -333,7 +333,7 @@ async fn a_body_says_that_it_is_json() {
     assert_unharmed(&vault).await;
 }
 
-/// So many bytes, made of the endpoint's own body and of what JSON allows around it.
+/// Returns the valid body, padded with whitespace to `bytes`.
 fn body_of(taker: &Taker, bytes: usize) -> Vec<u8> {
     let mut body = taker.body_with("", "").into_bytes();
     body.resize(bytes, b' ');
@@ -354,7 +354,7 @@ async fn a_body_of_two_mebibytes_is_taken_and_one_byte_more_is_not() {
     assert_unharmed(&vault).await;
 }
 
-/// A client of the usual kind, which sends its whole body before it looks for an answer, gets to read the 413.
+/// A client that sends its entire body before reading must still receive the 413.
 #[tokio::test]
 async fn a_client_that_sends_too_much_is_told_so() {
     let vault = vault().await;

@@ -1,4 +1,4 @@
-//! Headers that nobody's client sends by accident.
+//! Malformed and oversized request headers.
 
 use reqwest::Method;
 use serde_json::json;
@@ -6,7 +6,7 @@ use serde_json::json;
 use super::{ask, assert_unharmed, request, send};
 use crate::vault::{ADMIN, Vault};
 
-/// A list of the secrets, asked for with these headers and no others.
+/// Builds a raw `GET /v1/secrets` with `headers` and no default token.
 fn list_with(headers: &[&[u8]]) -> Vec<u8> {
     let mut bytes = b"GET /v1/secrets HTTP/1.1\r\nHost: vault\r\nConnection: close\r\n".to_vec();
     for header in headers {
@@ -123,7 +123,7 @@ async fn if_match_is_a_star_or_a_list_of_tags_in_quotes() {
     assert_unharmed(&vault).await;
 }
 
-/// No name of a header and no value of one is any use for saying something to the log's reader.
+/// Headers must not allow log injection.
 #[tokio::test]
 async fn a_header_does_not_reach_the_log() {
     let vault = Vault::start(&[("VAULT_LOG", "debug")]);

@@ -1,4 +1,4 @@
-//! Paths and query strings that somebody made up.
+//! Malformed paths and query strings.
 
 use super::{Answer, ask, assert_unharmed, request};
 use crate::vault::Vault;
@@ -7,8 +7,7 @@ async fn get(vault: &Vault, target: &str) -> Answer {
     ask(vault, &request("GET", target.as_bytes(), &[], b"")).await
 }
 
-/// What may stand in no name, and what becomes of it in a path: 400 for what isn't a name, 404 for what isn't
-/// even text.
+/// Invalid names and the expected status: 400, or 404 if the name is not valid UTF-8.
 const HOSTILE: [(&str, u16); 17] = [
     ("%00", 400),
     ("CANARY%00", 400),
@@ -29,7 +28,7 @@ const HOSTILE: [(&str, u16); 17] = [
     ("CANARY%ED%A0%80", 404),
 ];
 
-/// What a secret may be called, though none is, and no role or token.
+/// Names that are valid for secrets but not for roles or tokens.
 const STRANGE: [&str; 9] = [
     "%252e%252e",
     "a%252FCANARY",
@@ -63,7 +62,7 @@ async fn a_hostile_name_in_a_path_is_refused() {
             let answer = ask(&vault, &request(method, path.as_bytes(), &[], b"")).await;
             answer.refused(status, &format!("{method} {path}"));
         }
-        // Other names have no slash: a raw one makes another path.
+        // These routes take one path segment, so an unescaped slash matches no route.
         let status = if name.contains('/') { 404 } else { status };
         for (method, path) in [
             ("GET", format!("/v1/roles/{name}")),
@@ -112,7 +111,7 @@ async fn a_path_that_only_looks_like_one_is_none() {
         let answer = ask(&vault, &request(method, target.as_bytes(), &[], b"")).await;
         answer.refused(status, &format!("{method} {target}"));
     }
-    // The absolute form (RFC 9112 §3.2.2) is for whom it names, and means the same path.
+    // The absolute form (RFC 9112 §3.2.2) routes to the same path.
     assert_eq!(get(&vault, "http://elsewhere/v1/secrets").await.status, 200);
     assert_unharmed(&vault).await;
 }
@@ -182,7 +181,7 @@ async fn a_query_has_known_parameters_once_and_within_bounds() {
     assert_unharmed(&vault).await;
 }
 
-/// What is no request line at all gets a bare answer from the connection, before there is a request.
+/// The HTTP layer rejects these before routing, so the response need not be JSON.
 #[tokio::test]
 async fn a_request_line_that_is_none_ends_the_connection() {
     let vault = Vault::start(&[]);

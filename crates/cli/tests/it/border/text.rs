@@ -1,4 +1,4 @@
-//! Text of every kind: what may be stored comes back as it was, and what may not is refused without an echo.
+//! Arbitrary Unicode round-trips in free-text fields, and is rejected without being echoed elsewhere.
 
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -10,11 +10,11 @@ use serde_json::{Value, json};
 use super::{CANARY, assert_unharmed};
 use crate::vault::{Vault, expect};
 
-/// Texts of each kind that one test sends.
+/// Number of random strings per test.
 const TEXTS: usize = 60;
 
-/// Characters that break what is not made for them: quotes and escapes of JSON and of terminals, NUL and other
-/// controls, marks that turn the direction of writing, joiners, ends of lines, the last code points of planes.
+/// Characters that often break text handling: JSON and terminal escapes, control characters, bidirectional marks,
+/// joiners, line separators and boundary code points.
 const ODD: [char; 28] = [
     '\0',
     '\u{1}',
@@ -46,7 +46,7 @@ const ODD: [char; 28] = [
     '\u{10ffff}',
 ];
 
-/// The same texts at every run.
+/// Generates a deterministic set of test strings.
 fn texts() -> Vec<String> {
     let character = prop_oneof![2 => select(&ODD[..]), 1 => any::<char>(), 1 => select(&['a', 'Z', ' '][..])];
     let text = proptest::collection::vec(character, 1..40).prop_map(|text| text.into_iter().collect());
@@ -56,7 +56,7 @@ fn texts() -> Vec<String> {
     alone.chain(mixed).collect()
 }
 
-/// Every UTF-16 unit as `\uXXXX`.
+/// Escapes every UTF-16 code unit as `\uXXXX`.
 fn escaped(text: &str) -> String {
     text.encode_utf16().map(|unit| format!("\\u{unit:04X}")).collect()
 }
@@ -86,7 +86,7 @@ async fn any_text_comes_back_as_it_was() {
     assert_unharmed(&vault).await;
 }
 
-/// Every field that is not free text: the path to ask, and the body around the text.
+/// Returns one request for each validated field, with `text` as its value.
 fn places(text: &str) -> [(Method, &'static str, Value); 11] {
     let rule = |action: &str, path: &str| json!([{"action": action, "path": path}]);
     [
@@ -108,7 +108,7 @@ fn places(text: &str) -> [(Method, &'static str, Value); 11] {
 async fn a_text_that_is_no_name_is_refused_without_an_echo() {
     let vault = Vault::start(&[]);
     for text in texts() {
-        // With a star before its end no text is a name, nor a prefix of names.
+        // A `*` before the end makes the string invalid both as a name and as a pattern.
         let text = format!("{CANARY}* {text}");
         for (method, path, body) in places(&text) {
             let answer = vault.admin(method, path).json(&body).send().await.unwrap();

@@ -1,4 +1,4 @@
-//! HTTP/1 as it comes over the wire: in pieces, in a hurry, half closed, too slow, or saying two things at once.
+//! HTTP/1 framing: chunking, pipelining, half-closed connections, slow clients and request smuggling.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{Answer, BOUNDED, ask, assert_unharmed, request, send};
 use crate::vault::{ADMIN, Vault, expect};
 
-/// The status lines in what came over one connection.
+/// Returns the status code of each response in `bytes`.
 fn statuses(bytes: &[u8]) -> Vec<u16> {
     let text = String::from_utf8_lossy(bytes);
     let lines = text.split("HTTP/1.").skip(1).filter_map(|rest| rest.get(2..5)?.parse().ok());
@@ -22,7 +22,6 @@ fn create(name: &str) -> String {
     json!({"name": name, "kind": "manual", "value": "v"}).to_string()
 }
 
-/// Whether there is a secret of this name.
 async fn exists(vault: &Vault, name: &str) -> bool {
     vault.request(Method::GET, &format!("/v1/secrets/{name}")).send().await.unwrap().status() == 200
 }
@@ -122,7 +121,7 @@ async fn a_client_that_waits_for_continue_is_told_to() {
     timeout(BOUNDED, stream.read_to_end(&mut answer)).await.unwrap().unwrap();
     assert_eq!(Answer::parse(&answer).status, 201);
 
-    // Who would send too much is told before it sends anything.
+    // An oversized body is rejected before the client sends it.
     let mut stream = TcpStream::connect(vault.address()).await.unwrap();
     let too_much = ["Expect: 100-continue", "Content-Type: application/json", "Content-Length: 2097153"];
     stream.write_all(&request("POST", b"/v1/secrets", &too_much, b"")).await.unwrap();
@@ -132,8 +131,8 @@ async fn a_client_that_waits_for_continue_is_told_to() {
     assert_unharmed(&vault).await;
 }
 
-/// A request within the body of another: what a proxy and the vault could read differently. Wherever the vault
-/// can't be sure of a body's length it serves at most one request of the connection, and never the hidden one.
+/// A proxy and the server could disagree about an ambiguous body length. The server must then handle at most one
+/// request on the connection, and never the smuggled one.
 #[tokio::test]
 async fn a_request_hidden_in_another_s_body_is_not_served() {
     let vault = Vault::start(&[]);
@@ -175,7 +174,7 @@ async fn a_request_hidden_in_another_s_body_is_not_served() {
         assert!(matches!(statuses(&answer)[..], [400]), "{what}: {}", String::from_utf8_lossy(&answer));
         assert!(exists(&vault, "kept").await, "{what}");
     }
-    // HTTP/1.0 knows no chunks.
+    // HTTP/1.0 has no chunked encoding.
     let old = format!("POST /v1/secrets HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n{hidden}");
     assert_eq!(statuses(&send(&vault, old.as_bytes()).await), [400]);
     assert!(exists(&vault, "kept").await);
@@ -199,7 +198,7 @@ async fn a_client_that_closes_its_half_holds_nothing_up() {
     assert_unharmed(&vault).await;
 }
 
-/// A connection on which these bytes are sent at once, and then one of `drip` each second: how long it lived.
+/// Sends `start`, then one byte of `drip` per second. Returns the connection's lifetime and the response statuses.
 async fn lifetime(vault: &Vault, start: &str, drip: &'static [u8]) -> (Duration, Vec<u16>) {
     let begun = Instant::now();
     let stream = TcpStream::connect(vault.address()).await.unwrap();
@@ -223,8 +222,8 @@ async fn lifetime(vault: &Vault, start: &str, drip: &'static [u8]) -> (Duration,
     (begun.elapsed(), statuses(&answer))
 }
 
-/// Nothing, half a line, half the headers, headers that never end, a body that doesn't come, one that stops.
-/// All at once, while others are served: waits for the limits as they are shipped, some ten seconds.
+/// Stalls connections at each stage of a request while serving other clients. Uses the default timeouts, so it takes
+/// about ten seconds.
 #[tokio::test]
 async fn who_is_slow_is_cut_and_keeps_nobody_waiting() {
     let vault = Vault::start(&[]);
@@ -267,8 +266,8 @@ async fn futures_of(vault: &Vault, slow: [(&str, &'static [u8], Option<u16>); 7]
     tokio::join!(a, b, c, d, e, f, g);
 }
 
-/// A body that trickles without end is cut too, after thirty seconds in all:
-/// `cargo nextest run -p hyperion-vault --run-ignored all a_body_that_trickles`.
+/// The total body timeout is thirty seconds. Run with `cargo nextest run -p hyperion-vault --run-ignored all
+/// a_body_that_trickles`.
 #[tokio::test]
 #[ignore = "waits for half a minute"]
 async fn a_body_that_trickles_is_cut() {
@@ -281,7 +280,6 @@ async fn a_body_that_trickles_is_cut() {
     assert_unharmed(&vault).await;
 }
 
-/// Bytes that are no HTTP at all.
 #[tokio::test]
 async fn noise_is_answered_by_closing() {
     let vault = Vault::start(&[]);

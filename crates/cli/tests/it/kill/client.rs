@@ -1,4 +1,4 @@
-//! A client that writes, one change after the other, and remembers what it was told.
+//! A client that writes sequentially and tracks the expected state of its secrets.
 
 use fastrand::Rng;
 use reqwest::Method;
@@ -7,19 +7,19 @@ use serde_json::Value;
 use super::known::{Change, Known};
 use crate::vault::{ADMIN, Vault, expect};
 
-/// Secrets of each client.
+/// Number of secrets per client.
 const SECRETS: usize = 5;
-/// A secret with so many versions is deleted next.
+/// A secret is deleted once it has this many versions.
 const VERSIONS_MAX: usize = 12;
 
-/// A change that was made, as the audit log must know it.
+/// An applied change, which must have an audit record.
 #[derive(Debug)]
 pub(super) struct Done {
-    /// Of its answer; none when the answer never came.
+    /// `None` if no response arrived.
     pub(super) request_id: Option<String>,
     name: String,
     action: &'static str,
-    /// The version that the change left behind; a deletion leaves none.
+    /// The resulting version, or `None` after a deletion.
     version: Option<u64>,
 }
 
@@ -35,10 +35,10 @@ impl Done {
 pub(super) struct Client {
     number: usize,
     rng: Rng,
-    /// Counts the changes, so that no two write the same text.
+    /// Counter that makes every written value unique.
     changes: u64,
     secrets: Vec<Option<Known>>,
-    /// The change whose answer never came, and of which secret.
+    /// The unacknowledged change and the index of its secret.
     pending: Option<(usize, Change)>,
     done: Vec<Done>,
 }
@@ -57,7 +57,7 @@ impl Client {
         format!("client-{}/secret-{index}", self.number)
     }
 
-    /// Makes changes until the vault is gone.
+    /// Sends random changes until the connection fails.
     pub(super) async fn write_until_cut(mut self, url: String, http: reqwest::Client) -> Client {
         loop {
             let index = self.rng.usize(..SECRETS);
@@ -104,8 +104,7 @@ impl Client {
         self.secrets[index] = after;
     }
 
-    /// Compares every secret with what is known of it. The change without an answer may have been made or not;
-    /// which, is known from here on.
+    /// Compares every secret with the model, and determines whether the unacknowledged change was applied.
     pub(super) async fn settle(&mut self, vault: &Vault, round: u64) -> Vec<Done> {
         let pending = self.pending.take();
         for index in 0..SECRETS {
@@ -134,7 +133,7 @@ fn matches(known: Option<&Known>, seen: Option<&Known>) -> bool {
     }
 }
 
-/// The id of the request and the value in the answer; nothing when the connection broke.
+/// Returns the request ID and the value in the response, or `None` if the connection failed.
 async fn answer(request: reqwest::RequestBuilder, change: &Change) -> Option<(String, Option<String>)> {
     let response = request.send().await.ok()?;
     let status = response.status().as_u16();
@@ -145,7 +144,7 @@ async fn answer(request: reqwest::RequestBuilder, change: &Change) -> Option<(St
     Some((id, body["value"].as_str().map(str::to_owned)))
 }
 
-/// The whole secret as the vault shows it; every part of it from another table.
+/// Reads a secret's metadata, versions and values, and asserts that they are consistent.
 async fn look(vault: &Vault, name: &str) -> Option<Known> {
     let list = vault.admin(Method::GET, &format!("/v1/secrets?limit=1&prefix={name}"));
     let metadata = expect(list, 200).await[0].clone();

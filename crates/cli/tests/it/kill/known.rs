@@ -1,17 +1,17 @@
-//! What a client knows of one of its secrets, and what a change makes of it.
+//! A model of a secret and of the changes applied to it.
 
 use serde_json::{Value, json};
 
 /// Long enough that no version expires during a run.
 const GRACE_SECS: u64 = 86_400;
 
-/// A secret as it stands, all its versions included: none of them expires.
+/// The expected state of a secret, including all versions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Known {
     pub(super) automatic: bool,
-    /// Each change of a manual secret's value writes the same text here: the two must never disagree.
+    /// Updated together with a manual secret's value, which exposes partially applied changes.
     pub(super) description: String,
-    /// From version 1 on; `None`: generated, and never seen.
+    /// Values from version 1 onwards. `None` is a generated value that the client never received.
     pub(super) values: Vec<Option<String>>,
 }
 
@@ -30,18 +30,17 @@ impl Known {
     }
 }
 
-/// One change.
 #[derive(Debug, Clone)]
 pub(super) enum Change {
     Create {
         automatic: bool,
         text: String,
     },
-    /// Value and description at once.
+    /// Sets both the value and the description.
     Update {
         text: String,
     },
-    /// The description alone: no new version.
+    /// Sets only the description, which creates no version.
     Describe {
         text: String,
     },
@@ -88,7 +87,7 @@ impl Change {
         }
     }
 
-    /// The word of the audit log.
+    /// Returns the audit action for this change.
     pub(super) fn action(&self) -> &'static str {
         match self {
             Change::Create { .. } => "secret.create",

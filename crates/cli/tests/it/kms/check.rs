@@ -1,4 +1,4 @@
-//! `hyperion-vault kms check`, as somebody who sets up a vault has it.
+//! The `hyperion-vault kms check` command.
 
 use std::process::{Command, Output};
 

@@ -1,4 +1,4 @@
-//! What AWS KMS says no to, and what somebody made of the vault's rows.
+//! KMS errors: disabled keys, missing permissions and tampered data keys.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -16,7 +16,7 @@ async fn a_secret_is_created_read_changed_and_rotated_under_a_key_of_aws() {
     let first = aws.vault.expect(Method::POST, "/v1/secrets", generated, 201).await;
     let second = aws.vault.expect(Method::POST, "/v1/secrets/b/rotate", Value::Null, 200).await;
     assert_ne!(first["value"], second["value"]);
-    // One data key a version, one for the cluster, and one of the probe.
+    // One data key per version, one for the cluster and one for the health probe.
     let seen = aws.emulator.seen();
     assert!((5..=6).contains(&seen.of("GenerateDataKey")), "{:?}", seen.calls);
 }
@@ -59,7 +59,7 @@ async fn a_missing_permission_is_named_in_the_log() {
     assert!(log.contains("AccessDeniedException") && log.contains("kms:GenerateDataKey"), "{log}");
 }
 
-/// Who can write the disk, or is the KMS, still can't have one value taken for another.
+/// A tampered data key must cause an error, never return another secret's value.
 #[tokio::test]
 async fn a_data_key_that_kms_does_not_know_for_this_place_is_an_internal_error_and_no_other_value() {
     let aws = AwsVault::start(&[("VAULT_DEK_CACHE_TTL_SECS", "0")]);

@@ -1,4 +1,4 @@
-//! Local mode: another master key, and the wrong one.
+//! Changing the master key in local mode, and starting with the wrong key.
 
 use reqwest::Method;
 use serde_json::{Value, json};

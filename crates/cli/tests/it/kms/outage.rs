@@ -1,4 +1,4 @@
-//! AWS KMS away, slow and throttled, and back.
+//! KMS outages, timeouts and throttling, and recovery from them.
 
 use std::time::Duration;
 
@@ -11,9 +11,9 @@ use super::{AwsVault, expect_unavailable, metric, until};
 use crate::emulator::EVERY_OPERATION;
 use crate::vault::{ADMIN, expect};
 
-/// Time in which a vault says that key management is away. The rest is the machine's.
+/// Maximum latency of a 503 while KMS is known to be unavailable.
 const SAYS_SO_WITHIN: Duration = Duration::from_millis(1_000);
-/// No client waits longer for key management.
+/// Maximum time that any request may wait for KMS.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 
 #[tokio::test]
@@ -30,7 +30,7 @@ async fn while_kms_is_stopped_cached_reads_go_on_and_the_rest_is_refused_within_
         aws.expect_value("read/lately", "v").await;
         times.push(aws.expect_unavailable("not/read").await);
     }
-    // All but one, which the machine may have held up.
+    // Tolerate one outlier caused by machine load.
     times.sort_unstable();
     assert!(times[18] < SAYS_SO_WITHIN, "{times:?}");
     let begun = Instant::now();
@@ -40,7 +40,7 @@ async fn while_kms_is_stopped_cached_reads_go_on_and_the_rest_is_refused_within_
     let (status, reason) = aws.readiness().await;
     assert!(status == 503 && reason.contains("key management"), "{status} {reason}");
 
-    // What takes no data key goes on.
+    // Operations that need no data key still work.
     aws.vault.expect(Method::GET, "/v1/secrets", Value::Null, 200).await;
     let token = json!({"name": "bot", "role": "admin"});
     aws.vault.expect(Method::POST, "/v1/tokens", token, 201).await;
@@ -69,7 +69,7 @@ async fn a_kms_that_never_answers_holds_no_client_longer_than_ten_seconds() {
     let (one, all) = tokio::join!(aws.read("s0"), batch.send());
     assert_eq!((one.status(), all.unwrap().status()), (503.try_into().unwrap(), 503.try_into().unwrap()));
     assert!(begun.elapsed() < ANSWER_MAX, "{:?}", begun.elapsed());
-    // One of them may be who looks whether it is back, and waits for that.
+    // One request may become the circuit breaker's probe and wait for KMS.
     let (one, other) = tokio::join!(aws.expect_unavailable("s1"), aws.expect_unavailable("s2"));
     assert!(one.min(other) < SAYS_SO_WITHIN, "the circuit is open: {one:?}, {other:?}");
 
@@ -77,7 +77,7 @@ async fn a_kms_that_never_answers_holds_no_client_longer_than_ten_seconds() {
     until("it recovers by itself", async || (aws.read("s0").await.status() == 200).then_some(())).await;
 }
 
-/// 200 clients at once for four seconds and more, at a service that takes 20 calls in each.
+/// Sends 200 concurrent reads while KMS allows 20 calls per second.
 #[tokio::test]
 async fn a_throttled_kms_serves_whom_it_can_and_the_others_are_told_to_come_back() {
     let aws = AwsVault::start(&[]);
@@ -102,7 +102,7 @@ async fn a_throttled_kms_serves_whom_it_can_and_the_others_are_told_to_come_back
     assert!(aws.emulator.seen().throttled > 0);
     assert_eq!(metric(&aws.vault, "hyperion_vault_kms_circuit_open").await, 0.0, "throttling is no outage");
 
-    // Whoever comes back is served in the end, at the pace of the service.
+    // Clients that retry eventually succeed.
     for name in &names {
         until("it is served", async || (aws.read(name).await.status() == 200).then_some(())).await;
     }
@@ -123,7 +123,7 @@ async fn what_was_read_lately_is_readable_through_an_outage_if_that_is_wanted() 
     vaults[0].expect_unavailable("a").await;
     vaults[1].expect_value("a", "v").await;
 
-    // Back, and disabled: the key is gone from memory with the first answer.
+    // Once KMS reports the key as disabled, the cached data key is evicted.
     vaults[1].emulator.disable(&vaults[1].key);
     vaults[1].emulator.open_port();
     until("it is refused", async || (vaults[1].read("a").await.status() == 503).then_some(())).await;
@@ -131,7 +131,7 @@ async fn what_was_read_lately_is_readable_through_an_outage_if_that_is_wanted() 
     assert_eq!(vaults[1].read("a").await.status(), 503);
 }
 
-/// Nobody is locked out, or let in, because the vault couldn't tell who it was.
+/// Tokens cannot be verified without KMS. Such requests must fail without counting towards lockout.
 #[tokio::test]
 async fn a_start_without_kms_serves_what_it_can_and_all_of_it_once_kms_is_back() {
     let mut aws = AwsVault::start(&[("VAULT_AUTH_MAX_FAILURES", "3")]);

@@ -1,4 +1,4 @@
-//! Re-wrapping after a rotation of the master key, and the move to another key.
+//! Rewrapping data keys after the master key is rotated or replaced.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::vault::Vault;
 
 const NAMES: [&str; 3] = ["a", "b/c", "in/grace"];
 
-/// Three secrets, one of which has a version in grace.
+/// Creates three secrets, one of which has a version in its grace period.
 async fn fill(aws: &AwsVault) {
     for name in NAMES {
         aws.create(name, name).await;
@@ -23,10 +23,10 @@ async fn fill(aws: &AwsVault) {
     aws.vault.expect(Method::PUT, "/v1/secrets/in/grace", json!({"value": "newer"}), 200).await;
 }
 
-/// Reads all of them with the help of nothing but the newest material.
+/// Asserts that all versions are readable with only the newest key material.
 async fn expect_readable(aws: &mut AwsVault, key: &str) {
     aws.emulator.forget_old_material(key);
-    // An empty cache.
+    // Restart to clear the data key cache.
     assert_eq!(aws.vault.terminate().code(), Some(0));
     aws.vault.resume();
     for (name, value) in
@@ -36,7 +36,7 @@ async fn expect_readable(aws: &mut AwsVault, key: &str) {
     }
 }
 
-/// Every stored version, of a vault that is stopped for it.
+/// Reads all stored versions from disk, stopping the server temporarily.
 async fn stored(vault: &mut Vault) -> BTreeMap<(String, u64), Version> {
     assert_eq!(vault.terminate().code(), Some(0));
     let node = open_node(vault).await;
@@ -90,7 +90,7 @@ async fn a_forced_pass_re_wraps_every_version_and_changes_nothing_else_of_it() {
     }
     aws.wait_ready().await;
 
-    // Done is done.
+    // A second pass has nothing to do.
     let again = rewrap(&aws.vault).await;
     assert_eq!((&again["rewrapped"], &again["failed"]), (&json!(0), &json!(0)));
     let key = aws.key.clone();
@@ -143,7 +143,7 @@ async fn everything_moves_to_another_key() {
     let done = rewrap(&aws.vault).await;
     assert_eq!((&done["rewrapped"], &done["failed"]), (&json!(4), &json!(0)), "what is new is wrapped by it");
 
-    // The old key isn't needed any more, not even for the tokens.
+    // Neither secrets nor tokens need the old key now.
     aws.emulator.schedule_deletion(&aws.key);
     expect_readable(&mut aws, &other).await;
     aws.expect_value("new", "v").await;

@@ -1,4 +1,4 @@
-//! However many logins there were, the state is as large as after a few once their tokens have ended.
+//! Logins leave no state behind once their tokens expire.
 
 use std::time::Duration;
 
@@ -17,9 +17,9 @@ use crate::vault::{ADMIN, Vault, expect};
 const LOGINS: u64 = 2_000;
 const LOGINS_LONG: u64 = 1_000_000;
 const TOKEN_TTL: &str = "5s";
-/// What counters and the places of numbers may differ by.
+/// Allowance for counters and longer integer encodings.
 const ROWS_SLACK_BYTES: u64 = 1_024;
-/// Five seconds of tokens at full speed, in a file that grows by doubling.
+/// Enough for five seconds of tokens at the maximum login rate, given that files grow by doubling.
 const FILE_BYTES_MAX: u64 = 256 << 20;
 
 async fn ask(vault: &Vault, method: Method, path: &str, body: Value) -> Value {
@@ -29,7 +29,7 @@ async fn ask(vault: &Vault, method: Method, path: &str, body: Value) -> Value {
     serde_json::from_slice(&answer.bytes().await.unwrap()).unwrap_or_default()
 }
 
-/// Lets a machine log in so many times, and waits until its tokens are gone.
+/// Performs `logins` AppRole logins and waits until the tokens are purged.
 async fn log_in(vault: &Vault, logins: u64) {
     ask(vault, Method::POST, "/v1/sys/auth/approle", json!({"type": "approle"})).await;
     let role = json!({"token_ttl": TOKEN_TTL, "token_max_ttl": TOKEN_TTL});
@@ -57,7 +57,7 @@ async fn log_in(vault: &Vault, logins: u64) {
         (left["data"]["keys"].as_array().is_none_or(|keys| keys.len() <= 1)).then_some(())
     })
     .await;
-    // What has ended is looked for each second here.
+    // Expired tokens are purged every second in this test.
     let mut applied = 0;
     until("nothing is left to remove", async || {
         tokio::time::sleep(Duration::from_secs(3)).await;

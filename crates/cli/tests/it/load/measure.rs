@@ -1,4 +1,4 @@
-//! What is measured: times of requests, the vault's own counters, its memory and its files, and what the disk can do.
+//! Measures request latency, server counters, storage size and fsync latency.
 
 use std::fs::{File, Metadata};
 use std::io::Write;
@@ -15,7 +15,6 @@ use crate::leak::files_under;
 use crate::stopped::open_node;
 use crate::vault::Vault;
 
-/// Times of requests.
 #[derive(Default)]
 pub(super) struct Times(Vec<Duration>);
 
@@ -54,7 +53,7 @@ impl std::fmt::Display for Times {
     }
 }
 
-/// The vault's counters at one moment.
+/// A snapshot of the server's metrics.
 pub(super) struct Counters(String);
 
 impl Counters {
@@ -63,7 +62,7 @@ impl Counters {
         Counters(answer.text().await.unwrap())
     }
 
-    /// The counter of this name, without the prefix that all have.
+    /// Returns the counter `hyperion_vault_<name>_total`.
     pub(super) fn get(&self, name: &str) -> u64 {
         let line = self.0.lines().find_map(|line| {
             line.strip_prefix("hyperion_vault_")?.strip_prefix(name)?.strip_prefix("_total ")
@@ -76,15 +75,14 @@ impl Counters {
     }
 }
 
-/// Bytes that the replicated state takes of the disk: the state, the log and the snapshots; the audit log is
-/// another thing. A file of the storage engine grows by doubling its length, and what was not written yet is a
-/// hole that takes nothing: so it is blocks that count here, not lengths.
+/// Returns the disk space allocated to the state, Raft log and snapshots, excluding the audit log. Counts blocks
+/// instead of lengths because the files are sparse.
 pub(super) fn occupied_bytes(data_dir: &Path) -> u64 {
     const BLOCK_BYTES: u64 = 512;
     storage_files(data_dir).map(|file| file.blocks() * BLOCK_BYTES).sum()
 }
 
-/// The lengths of the same files, holes and all.
+/// Returns the apparent size of the storage files, including holes.
 pub(super) fn file_bytes(data_dir: &Path) -> u64 {
     storage_files(data_dir).map(|file| file.len()).sum()
 }
@@ -92,12 +90,11 @@ pub(super) fn file_bytes(data_dir: &Path) -> u64 {
 fn storage_files(data_dir: &Path) -> impl Iterator<Item = Metadata> {
     let audit = data_dir.join("audit");
     let files = files_under(data_dir).into_iter().filter(move |file| !file.starts_with(&audit));
-    // A snapshot may be replaced between the two looks.
+    // A snapshot may be replaced after the directory is listed.
     files.filter_map(|file| file.metadata().ok())
 }
 
-/// Bytes of all rows of the state of a vault that doesn't run: of every table and index, keys and values, as they
-/// are stored. What the storage engine adds is what the rows are compared with.
+/// Returns the total size of all stored keys and values, without storage engine overhead. The server must be stopped.
 pub(super) async fn row_bytes(vault: &Vault) -> u64 {
     const PAGE_ROWS: usize = 10_000;
     let node = open_node(vault).await;
@@ -116,13 +113,13 @@ pub(super) async fn row_bytes(vault: &Vault) -> u64 {
     bytes
 }
 
-/// How long a small write takes to be on the disk of this directory, so many times, one after the other.
+/// Times `count` sequential 4 KiB synced writes in `directory`.
 pub(super) fn sync_times(directory: &Path, count: usize) -> Times {
     let mut probe = SyncProbe::new(directory);
     (0..count).fold(Times::default(), |times, _| probe.sync(times))
 }
 
-/// The same, now and then, until told to stop.
+/// Times a synced write every 10 ms until `stop` is cancelled.
 pub(super) fn sync_times_until(directory: &Path, stop: &CancellationToken) -> Times {
     let (mut probe, mut times) = (SyncProbe::new(directory), Times::default());
     while !stop.is_cancelled() {

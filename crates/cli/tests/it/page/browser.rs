@@ -1,5 +1,5 @@
-//! Debian's Chromium, told what to do by the DevTools protocol over a pair of pipes: JSON, each message with a zero byte behind
-//! it (<https://chromedevtools.github.io/devtools-protocol/>).
+//! Drives Chromium with the DevTools protocol: NUL-terminated JSON messages over a pair of pipes
+//! (<https://chromedevtools.github.io/devtools-protocol/>).
 
 use std::fs::{File, OpenOptions};
 use std::io::{BufRead, BufReader, Write};
@@ -10,11 +10,11 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-/// The shell gives the browser the pipes as its files 3 and 4, and ends it should a test hang.
+/// Passes the pipes as file descriptors 3 and 4. `timeout` kills the browser if a test hangs.
 const LAUNCH: &str = "exec timeout 100 chromium --headless=new --no-sandbox --disable-gpu --disable-dev-shm-usage \
     --no-first-run --disable-background-networking --disable-component-update --disable-default-apps --disable-sync \
     --remote-debugging-pipe --user-data-dir=\"$1/profile\" about:blank 3<\"$1/in\" 4>\"$1/out\"";
-/// How long a page may take on a busy machine.
+/// Long enough for a page to load on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 pub(super) struct Browser {
@@ -27,7 +27,7 @@ pub(super) struct Browser {
 }
 
 impl Browser {
-    /// With one page of this size.
+    /// Launches the browser and opens one tab with the given viewport size.
     pub(super) fn start(width: u32, height: u32) -> Browser {
         let home = TempDir::new().unwrap();
         let pipes = ["in", "out"].map(|name| home.path().join(name));
@@ -35,7 +35,7 @@ impl Browser {
         let mut shell = Command::new("sh");
         shell.args(["-c", LAUNCH, "sh"]).arg(home.path());
         let child = shell.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-        // In the order in which the shell opens them: each waits for its other end.
+        // Opening a FIFO blocks until its other end is open, so use the same order as the shell.
         let commands = OpenOptions::new().write(true).open(&pipes[0]).unwrap();
         let answers = BufReader::new(File::open(&pipes[1]).unwrap());
         let mut browser = Browser { child, commands, answers, last_id: 0, session: None, _home: home };
@@ -47,7 +47,7 @@ impl Browser {
         browser
     }
 
-    /// Makes a call and waits for its answer; events are passed over.
+    /// Sends a command and waits for its response, ignoring events.
     fn call(&mut self, method: &str, parameters: Value) -> Value {
         match self.ask(method, parameters) {
             Ok(result) => result,
@@ -86,7 +86,7 @@ impl Browser {
         self.call("Emulation.setScriptExecutionDisabled", json!({"value": true}));
     }
 
-    /// The value of an expression; null where the page is just being replaced.
+    /// Evaluates a JavaScript expression. Returns null if a navigation interrupts it.
     pub(super) fn eval(&mut self, expression: &str) -> Value {
         let asked = json!({"expression": expression, "returnByValue": true, "awaitPromise": true});
         let Ok(answer) = self.ask("Runtime.evaluate", asked) else { return Value::Null };
@@ -106,12 +106,11 @@ impl Browser {
         }
     }
 
-    /// Waits until the page says this.
     pub(super) fn wait_for_text(&mut self, text: &str) {
         self.wait_for(&format!("document.body.innerText.includes({})", json!(text)));
     }
 
-    /// Presses the first control that a person would know by this name, as a click does.
+    /// Clicks the first visible control labelled `name`, falling back to a prefix match.
     pub(super) fn click(&mut self, name: &str) {
         let found = format!(
             "(() => {{ const name = {}; const all = [...document.querySelectorAll('a, button, summary, label')]; \
@@ -124,14 +123,13 @@ impl Browser {
         self.wait_for(&found);
     }
 
-    /// Puts a text into a field, as if it had been pasted.
+    /// Replaces the content of a field with `text`.
     pub(super) fn fill(&mut self, selector: &str, text: &str) {
         let selector = json!(selector);
         self.wait_for(&format!("(() => {{ const it = document.querySelector({selector}); it?.focus(); it?.select?.(); return !!it }})()"));
         self.call("Input.insertText", json!({"text": text}));
     }
 
-    /// Presses a key as a keyboard does.
     pub(super) fn press(&mut self, key: &str) {
         let (code, text) = match key {
             "Enter" => (13, "\r"),

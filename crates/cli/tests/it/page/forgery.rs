@@ -1,4 +1,4 @@
-//! What isn't sent by a page of the session changes and reveals nothing.
+//! CSRF protection: cross-origin and cross-session requests can neither change nor reveal data.
 
 use hyperion_vault_web::endpoints::{Endpoint, ROUTES};
 use reqwest::{Client, Method, RequestBuilder, redirect};
@@ -7,7 +7,7 @@ use serde_json::json;
 use crate::trail::records;
 use crate::vault::{ADMIN, Vault};
 
-/// Signs in as a browser does: the session's cookie, and what its forms have.
+/// Signs in as the admin. Returns the client, the session cookie and the CSRF token.
 pub(super) async fn session(vault: &Vault) -> (Client, String, String) {
     let client = Client::builder().redirect(redirect::Policy::none()).build().unwrap();
     let base = format!("http://{}", vault.address());
@@ -64,7 +64,7 @@ async fn only_forms_of_the_session_are_listened_to() {
     let answer = ask(&[("origin", &base)], &own).await.unwrap();
     assert_eq!(answer.headers()["cache-control"], "no-store");
     assert!(answer.text().await.unwrap().contains("CANARY"));
-    // The cookie is for the page, and the API doesn't listen to it.
+    // The API does not accept the web UI's session cookie.
     let request = vault.request(Method::GET, "/v1/secrets").header("cookie", &cookie);
     assert_eq!(request.send().await.unwrap().status(), 401);
 }
@@ -74,7 +74,7 @@ async fn every_page_takes_a_session_and_every_form_its_token() {
     let vault = Vault::start(&[]);
     let (client, cookie, _) = session(&vault).await;
     let base = format!("http://{}", vault.address());
-    // For those who have no session yet, and for whoever was sent a code.
+    // Signing in and opening a share link require no session.
     let is_open =
         |endpoint| matches!(endpoint, Endpoint::PageSignIn | Endpoint::PageSignedIn | Endpoint::PageOnce);
     for route in ROUTES.iter().filter(|route| !route.is_probe() && !is_open(route.endpoint)) {
@@ -82,7 +82,7 @@ async fn every_page_takes_a_session_and_every_form_its_token() {
         let method = Method::from_bytes(route.method.as_bytes()).unwrap();
         let ask = || form(client.request(method.clone(), &address).header("origin", &base), "");
         assert_eq!(ask().send().await.unwrap().status(), 401, "{}", route.name);
-        // One request asks for that token.
+        // The endpoint that returns the CSRF token cannot require it.
         if method == Method::POST && route.endpoint != Endpoint::PageFormToken {
             let answer = ask().header("cookie", &cookie).send().await.unwrap();
             assert_eq!(answer.status(), 403, "{}", route.name);
@@ -133,7 +133,7 @@ async fn wrong_tokens_lock_out_and_a_value_takes_an_allowed_address() {
         let answer = form(guess, "with=token&token=a-guess").send().await.unwrap();
         assert_eq!(answer.status().as_u16(), status);
     }
-    // Whoever is signed in goes on.
+    // A lockout does not affect existing sessions.
     let page = client.get(format!("{base}/ui/secrets/")).header("cookie", &cookie).send().await.unwrap();
     assert_eq!(page.status(), 200);
 }

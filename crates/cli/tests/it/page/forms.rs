@@ -1,4 +1,4 @@
-//! What the page says and does without a browser: its forms as they are sent, and the pages that answer.
+//! Tests of the web UI that submit forms over HTTP, without a browser.
 
 use reqwest::{Client, Method};
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use super::put;
 use crate::callers::create_role;
 use crate::vault::Vault;
 
-/// Somebody who is signed in.
+/// An HTTP client with an admin session.
 struct Visitor {
     client: Client,
     cookie: String,
@@ -29,7 +29,7 @@ impl Visitor {
         answer.text().await.unwrap()
     }
 
-    /// The status, and what is said.
+    /// Submits a form and returns the response status and body.
     async fn send(&self, path: &str, fields: &str) -> (u16, String) {
         let request = self.client.post(format!("{}{path}", self.base));
         let request = request.header("cookie", &self.cookie).header("origin", &self.base);
@@ -47,7 +47,7 @@ async fn value_of(vault: &Vault, name: &str) -> Value {
     vault.expect(Method::GET, &format!("/v1/secrets/{name}"), Value::Null, 200).await
 }
 
-/// It said that no rule grants what anybody could read without a token.
+/// Regression test: the access check reported a denial for secrets that were readable without a token.
 #[tokio::test]
 async fn who_may_read_is_whoever_is_let_read() {
     let question = "/ui/access?who=shop&action=read&path=h/a";
@@ -64,7 +64,7 @@ async fn who_may_read_is_whoever_is_let_read() {
     }
 }
 
-/// What was pasted went lost where nobody had pressed another button before.
+/// Regression test: saving discarded pasted lines that had not been imported first.
 #[tokio::test]
 async fn what_was_pasted_is_saved_or_told_of() {
     let vault = Vault::start(&[]);
@@ -112,7 +112,7 @@ async fn secrets_are_compared_by_their_keys() {
     let vault = Vault::start(&[]);
     put_map(&vault, "o/st/map", json!({"A": "1", "B": "2", "NEW": "3"})).await;
     put_map(&vault, "o/pr/map", json!({"A": "1", "B": "x"})).await;
-    // More names than are read at once.
+    // Enough secrets to need more than one batch read.
     for number in 0..130 {
         put(&vault, &format!("o/st/v{number}"), "same").await;
         put(&vault, &format!("o/pr/v{number}"), "same").await;
@@ -158,7 +158,7 @@ async fn whoever_revokes_the_last_admin_token_is_told_how_to_have_one_again() {
     assert!(!visitor.see("/ui/access?show=tokens").await.contains(warning));
 }
 
-/// They were listed and revoked by clients of Vault alone.
+/// Regression test: login tokens could only be listed and revoked through the Vault API.
 #[tokio::test]
 async fn tokens_of_logins_are_listed_and_revoked() {
     let vault = Vault::start(&[]);

@@ -1,5 +1,5 @@
-//! `oidc-provider`, a certified identity provider, as `tests/oidc-provider/provider.mjs` runs it: it knows one person, `ada`, in the
-//! group `ops`, and signs the person in without being asked.
+//! Runs the certified `oidc-provider` package through `tests/oidc-provider/provider.mjs`. It signs in its only user,
+//! `ada` in the group `ops`, without prompting.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
@@ -25,7 +25,7 @@ impl Drop for Issuer {
 }
 
 impl Issuer {
-    /// One that leads people to these addresses.
+    /// Starts a provider that accepts the given redirect URIs.
     pub(super) fn start(redirects: &[String]) -> Issuer {
         let port = free_port().to_string();
         let script = root().join("crates/cli/tests/oidc-provider/provider.mjs");
@@ -41,7 +41,7 @@ impl Issuer {
         Issuer { child, address: format!("http://127.0.0.1:{port}") }
     }
 
-    /// Has a vault trust it, at the mount `oidc`: whoever is in the group `ops` reads what is below `shop/`.
+    /// Mounts the provider as the auth method `oidc`, and lets the group `ops` read `shop/*`.
     pub(super) async fn enable(&self, vault: &Vault, redirects: &[String]) {
         let config = json!({
             "oidc_discovery_url": self.address, "oidc_client_id": "vault", "oidc_client_secret": "a:secret/+%",
@@ -64,14 +64,15 @@ impl Issuer {
         }
     }
 
-    /// Has the next tokens be wrong in a claim, or signed by another issuer (`key`); none, if it is empty.
+    /// Makes `claim` invalid in subsequent tokens. `key` selects a wrong signing key, and an empty string clears the
+    /// fault.
     pub(super) async fn err_in(&self, claim: &str) {
         let said = Client::new().put(format!("{}/wrong/{claim}", self.address)).send().await.unwrap();
         assert_eq!(said.status(), 204);
     }
 }
 
-/// A browser without a picture: it keeps cookies, and goes where it is led.
+/// An HTTP client that stores cookies and can follow redirects step by step.
 pub(super) struct Wanderer {
     http: Client,
     cookies: BTreeMap<String, String>,
@@ -107,7 +108,7 @@ impl Wanderer {
         answer
     }
 
-    /// Where it is led from an address, up to the first that is called `end`, which isn't opened.
+    /// Follows redirects until a URL contains `end`, and returns that URL without requesting it.
     pub(super) async fn led_to(&mut self, address: &str, end: &str) -> String {
         let mut address = address.to_owned();
         for _ in 0..8 {
@@ -124,7 +125,7 @@ impl Wanderer {
     }
 }
 
-/// The answer of a vault to a call of its API.
+/// Posts `body` to the API and returns the response status and JSON body.
 pub(super) async fn status_of(vault: &Vault, path: &str, body: Value) -> (u16, Value) {
     let answer = vault.request(Method::POST, path).json(&body).send().await.unwrap();
     (answer.status().as_u16(), answer.json().await.unwrap())

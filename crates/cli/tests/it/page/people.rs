@@ -1,4 +1,4 @@
-//! People sign in: by a name and a password, and at an identity provider.
+//! User sign-in with a password and with OpenID Connect.
 
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Command, Stdio};
@@ -15,7 +15,7 @@ use crate::trail::records;
 use crate::validators::root;
 use crate::vault::Vault;
 
-/// Opens the callback, and what the vault says there.
+/// Requests the callback URL and returns the response status and body.
 async fn come_back(person: &mut Wanderer, address: &str) -> (u16, String) {
     let answer = person.open(address).await;
     (answer.status().as_u16(), answer.text().await.unwrap())
@@ -25,7 +25,7 @@ async fn come_back(person: &mut Wanderer, address: &str) -> (u16, String) {
 async fn a_person_signs_in_by_a_password_and_at_an_issuer() {
     let vault = Vault::start(&[]);
     put(&vault, "shop/db", "value").await;
-    // The issuer is on another site than this, as browsers see it.
+    // Use `localhost` so that the browser treats the issuer on 127.0.0.1 as cross-site.
     let base = format!("http://{}", vault.address().replace("127.0.0.1", "localhost"));
     let redirects = [format!("{base}/ui/signed-in")];
     let issuer = Issuer::start(&redirects);
@@ -37,7 +37,7 @@ async fn a_person_signs_in_by_a_password_and_at_an_issuer() {
     let mut browser = Browser::start(1280, 800);
     browser.open(&format!("{base}/ui/secrets/shop/db"));
     browser.click("Continue with single sign-on");
-    // Back at the page that was asked for.
+    // Sign-in returns to the originally requested page.
     browser.wait_for("location.pathname === '/ui/secrets/shop/db'");
     browser.click("Reveal");
     browser.wait_for("document.querySelector('.open')?.textContent === 'value'");
@@ -89,7 +89,7 @@ async fn only_the_very_sign_in_that_was_begun_is_finished() {
         issuer.err_in("").await;
     }
 
-    // Another browser's, and one of which the state was changed.
+    // The callback is rejected in another browser, or with a modified state.
     let callback = person.led_to(&begin, "/ui/signed-in").await;
     assert_eq!(come_back(&mut Wanderer::new(), &callback).await.0, 401);
     let altered = callback.replace("state=", "state=A");
@@ -100,7 +100,7 @@ async fn only_the_very_sign_in_that_was_begun_is_finished() {
     let (status, text) = come_back(&mut person, &callback).await;
     assert!(status == 200 && text.contains("url=/ui/audit"), "{status} {text}");
     assert!(person.cookie("vault_session").is_some() && person.cookie("vault_sign_on").is_none());
-    // The issuer takes a code once, whoever brings it.
+    // An authorization code cannot be replayed, even with the original cookie.
     person.forget();
     let again = vault.http.get(&callback).header("cookie", format!("vault_sign_on={kept}"));
     let again = again.send().await.unwrap();
@@ -124,7 +124,7 @@ async fn a_command_line_has_its_person_sign_in_with_a_browser() {
     let ports = [free_port(), free_port()];
     let redirects = ports.map(|port| format!("http://localhost:{port}/oidc/callback"));
     let issuer = Issuer::start(&redirects);
-    // The port is that of whoever listens.
+    // A loopback redirect URI matches any port.
     issuer.enable(&vault, &["http://localhost:8250/oidc/callback".to_owned()]).await;
     let address = format!("http://{}", vault.address());
     let home = TempDir::new().unwrap();
@@ -144,7 +144,7 @@ async fn a_command_line_has_its_person_sign_in_with_a_browser() {
     assert!(said.contains("Waiting for OIDC authentication"), "{said}");
 }
 
-/// Runs a command that prints where to sign in, signs in there, and what the command said after it.
+/// Runs a login command, signs in at the URL it prints, and returns its remaining output.
 async fn signed_in(mut command: Command, home: &TempDir, stdout: Stdio, stderr: Stdio) -> String {
     command.env("HOME", home.path()).env_remove("XDG_CONFIG_HOME").stdin(Stdio::null());
     let mut child = command.stdout(stdout).stderr(stderr).spawn().unwrap();

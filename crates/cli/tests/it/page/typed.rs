@@ -1,4 +1,4 @@
-//! What somebody typed, pasted or chose isn't lost or changed on its way to the vault.
+//! Typed, pasted and uploaded input reaches the server intact.
 
 use serde_json::{Value, json};
 
@@ -7,7 +7,7 @@ use super::{put, sign_in, value_of};
 use crate::trail::records;
 use crate::vault::{ADMIN, Vault};
 
-/// Chooses a file of these bytes for the `.env`.
+/// Selects a file containing `bytes` in the `.env` file input.
 fn choose_file(browser: &mut Browser, bytes: &[u8]) {
     browser.eval(&format!(
         "(() => {{ const chosen = new DataTransfer(); \
@@ -35,14 +35,14 @@ async fn files_and_lines_are_taken_as_they_are_meant() {
     let mut browser = Browser::start(1280, 800);
     sign_in(&mut browser, &vault, ADMIN);
     browser.open(&format!("http://{}/ui/new?as=map", vault.address()));
-    // `é` as Latin-1 has it was stored as U+FFFD.
+    // Regression test: a Latin-1 `é` was stored as U+FFFD.
     choose_file(&mut browser, b"A=caf\xe9");
     browser.wait_for_text("prod.env isn’t UTF-8 text");
     assert_eq!(browser.eval("document.querySelector('#paste').value"), "");
     choose_file(&mut browser, b"\xff\xfeA\0=\0\xe9\0");
     browser.wait_for("document.querySelector('#paste').value === 'A=é'");
     assert_eq!(browser.eval("document.querySelector('#paste-error').textContent"), "");
-    // A terminal copies the end of the line, too.
+    // Text copied from a terminal often has a trailing newline.
     assert_eq!(paste(&mut browser, "[name=pair_value]", "password\n"), "password");
 }
 
@@ -56,13 +56,13 @@ async fn a_form_outlives_the_session_that_it_was_typed_in() {
     browser.click("Edit Value");
     browser.wait_for("document.querySelector('[name=value]').value === 'first\\nsecond'");
     assert_eq!(browser.eval(super::IS_WITHIN), true);
-    // Nothing shows between the bar that saves and the navigation.
+    // There is no gap between the save bar and the navigation bar.
     let gap = "document.querySelector('.side').getBoundingClientRect().top \
                - document.querySelector('.save').getBoundingClientRect().bottom < 1";
     assert_eq!(browser.eval(gap), true);
     browser.fill("[name=value]", "first\nthird");
 
-    // Signed out in another tab, and in again as another session.
+    // Simulate signing out and back in from another tab.
     let send = |address: &str, body: &str| {
         format!(
             "fetch('{address}', {{ method: 'POST', body: new URLSearchParams({body}) }}).then((answer) => answer.ok)"
@@ -80,12 +80,12 @@ async fn a_form_outlives_the_session_that_it_was_typed_in() {
     browser.click("Save");
     browser.wait_for_text("conf saved");
     assert_eq!(value_of(&vault, "shop/conf").await, "first\nthird");
-    // It used to leave the record of a list that nobody had asked for.
+    // Regression test: refreshing the CSRF token was audited as a list operation.
     let records = records(&vault);
     let saved = records.iter().position(|record| record["action"] == "secret.update").unwrap();
     assert_eq!(records[saved - 1]["action"], "token.read");
 
-    // More than the vault takes at once stays in the page, too.
+    // An oversized form is rejected in the browser, so its input is not lost.
     browser.open(&format!("http://{}/ui/new?as=map", vault.address()));
     browser.eval("document.querySelector('#paste').value = 'A=' + 'x'.repeat(2 << 20)");
     browser.click("Create");

@@ -1,4 +1,4 @@
-//! Who changes the password, and by which means.
+//! Rotation through a login secret or a database function, and its setup from the CLI.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -8,13 +8,13 @@ use crate::postgres_server::Server;
 use crate::terminal::command;
 use crate::vault::Vault;
 
-/// The function as the documents advise it.
+/// Extracts the recommended SQL function from the documentation.
 fn function() -> &'static str {
     let document = include_str!("../../../../../docs/rotation.md");
     document.split("```sql\n").nth(1).unwrap().split("```").next().unwrap()
 }
 
-/// Lets the role `app` change its password by the function.
+/// Installs the rotation function and grants `app` access to it.
 pub(super) fn create_function(server: &Server) {
     server.sql(function());
     server.sql("GRANT USAGE ON SCHEMA replica TO app");

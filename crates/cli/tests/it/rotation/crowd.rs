@@ -1,4 +1,4 @@
-//! Many rotations at once: a database is not overrun, and one that doesn't answer holds up nobody else.
+//! Concurrent rotations: connections per host are limited, and an unresponsive database blocks no other rotation.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,12 +16,12 @@ use crate::knob;
 use crate::postgres_server::Server;
 use crate::vault::Vault;
 
-/// Connections that the vault may have to one host at once.
+/// Maximum number of concurrent connections to one host.
 const CONNECTIONS_MAX: usize = 16;
 const VAULTS: &str = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'hyperion-vault'";
 const DONE_WITHIN: Duration = Duration::from_secs(60);
 
-/// `VAULT_TEST_LONG=1`: 300.
+/// Uses 300 secrets with `VAULT_TEST_LONG=1`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_secrets_due_at_once_take_their_turns_at_the_database() {
     const INTERVAL: Duration = Duration::from_secs(3);
@@ -37,7 +37,7 @@ async fn many_secrets_due_at_once_take_their_turns_at_the_database() {
     });
     create_all(&vault, bodies).await;
     let before = versions(&vault).await;
-    // All come due while it is away.
+    // All rotations fall due while the server is stopped.
     vault.terminate();
     sleep(INTERVAL + INTERVAL / 10).await;
 
@@ -49,7 +49,7 @@ async fn many_secrets_due_at_once_take_their_turns_at_the_database() {
     stop.cancel();
     let (server, mut seen) = seen.await.unwrap();
     seen.retain(|connections| *connections > 0);
-    // The median: PostgreSQL may take a moment to notice that some were closed.
+    // Use the median, because PostgreSQL may briefly count closed connections.
     let usual = seen[seen.len() / 2];
     assert!((2..=CONNECTIONS_MAX).contains(&usual), "{usual} connections at once: {seen:?}");
     vault.resume();
@@ -59,7 +59,7 @@ async fn many_secrets_due_at_once_take_their_turns_at_the_database() {
     }
 }
 
-/// The password of a secret that is not rotated any more.
+/// Postpones further rotations, waits for any in progress and returns the password.
 async fn password_at_rest(vault: &Vault, name: &str) -> String {
     let path = format!("/v1/secrets/{name}");
     vault.expect(Method::PUT, &path, json!({"rotation_interval_secs": 86_400}), 200).await;
@@ -79,10 +79,10 @@ async fn password_at_rest(vault: &Vault, name: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_database_that_accepts_and_never_answers_holds_up_no_other_rotation() {
-    /// More than are tried at once: each takes three seconds to be given up.
+    /// Exceeds the concurrency limit. Each attempt times out after three seconds.
     const SILENT: usize = 40;
     const PLAIN: usize = 10;
-    /// A second each, and what the machine takes.
+    /// One second per rotation, plus a margin for loaded machines.
     const THREE_ROTATIONS_WITHIN: Duration = Duration::from_secs(9);
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let host = silent.local_addr().unwrap().to_string();
@@ -140,7 +140,7 @@ async fn until(vault: &Vault, what: &str, so: impl Fn(&BTreeMap<String, u64>) ->
     }
 }
 
-/// How many connections the vault had at each look, the fewest first. Looks all the time until it is stopped.
+/// Samples the number of database connections until `stop` is cancelled. Returns the samples in ascending order.
 fn connections_seen(server: Server, stop: CancellationToken) -> JoinHandle<(Server, Vec<usize>)> {
     tokio::task::spawn_blocking(move || {
         let mut seen = Vec::new();

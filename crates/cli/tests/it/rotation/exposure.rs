@@ -1,4 +1,4 @@
-//! Where a password that is rotated could be read by those who are not to have it.
+//! Rotated passwords must not leak into logs, metrics or metadata.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -15,7 +15,7 @@ async fn no_password_old_or_new_is_in_a_log_of_the_vaults_or_the_databases_or_in
         let (mut server, mut canaries) = (Server::start(), Canaries::default());
         let first = canary("the first password");
         canaries.add("the first password", &first);
-        // What the test says to the database itself is not to be found.
+        // Keep the test's own statements out of the database log.
         server.sql("ALTER ROLE postgres SET log_statement = 'none'");
         server.sql(&format!("CREATE ROLE app LOGIN PASSWORD '{first}'"));
         create_function(&server);
@@ -42,12 +42,12 @@ async fn no_password_old_or_new_is_in_a_log_of_the_vaults_or_the_databases_or_in
         let metadata = vault.expect(Method::GET, "/v1/secrets", Value::Null, 200).await;
         searcher.expect_none("the metadata", metadata.to_string().as_bytes());
         assert!(vault.log().contains(r#""level":"DEBUG""#) && vault.audit_path().exists());
-        // Its log, its audit log, and all else that it wrote.
+        // Covers the server log, the audit log and the data files.
         searcher.expect_none_under(vault.home());
     }
 }
 
-/// Has a password in the database that nobody may find anywhere.
+/// Rotates the secret and registers the old and new passwords as canaries.
 async fn rotate(vault: &Vault, canaries: &mut Canaries) {
     let before = super::password(vault).await;
     canaries.add("superseded", &before);

@@ -1,4 +1,4 @@
-//! The database's primary changes between two rotations.
+//! Rotation across a PostgreSQL failover.
 
 use reqwest::Method;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! The provider of Docker Compose, called as Compose calls it.
+//! The Docker Compose provider protocol.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! The socket that `LoadCredential=` asks, asked as systemd asks it.
+//! The socket protocol of systemd's `LoadCredential=`.
 
 use std::io::Read;
 use std::os::fd::OwnedFd;
@@ -11,10 +11,10 @@ use rustix::net::{AddressFamily, SocketAddrUnix, SocketType, bind, connect, sock
 use super::{command, piped, typed};
 use crate::vault::Vault;
 
-/// What systemd takes at most.
+/// The largest credential that systemd accepts.
 const CREDENTIAL_BYTES_MAX: usize = 1 << 20;
 
-/// What it reads, and how the program ended.
+/// Requests a credential as systemd does. Returns the bytes received and whether the command succeeded.
 fn load(vault: &Vault, words: &[&str], unit: &str, id: &str) -> (Vec<u8>, bool) {
     let path = vault.home().join("socket");
     let _ = std::fs::remove_file(&path);
@@ -29,7 +29,7 @@ fn load(vault: &Vault, words: &[&str], unit: &str, id: &str) -> (Vec<u8>, bool) 
     let mut program = command(vault, words);
     program.stdin(Stdio::from(connection.try_clone().unwrap())).stdout(Stdio::from(connection));
     let mut child = program.stderr(Stdio::null()).spawn().unwrap();
-    // It has the connection, and nobody else.
+    // Close our copies of the socket, so that the read ends when the child exits.
     drop(program);
     let mut read = Vec::new();
     UnixStream::from(asking).read_to_end(&mut read).unwrap();

@@ -1,4 +1,4 @@
-//! `secret edit`: an editor, on a file that no disk has.
+//! `secret edit`, which opens an editor on an in-memory file.
 
 use serde_json::{Value, json};
 
@@ -9,7 +9,7 @@ use crate::vault::{ADMIN, Vault};
 async fn an_editor_changes_a_secret_and_leaves_nothing_behind() {
     let vault = Vault::start(&[]);
     piped(&vault, &["secret", "put", "a"], "the old value");
-    // Says where the file is, and what the editor was told.
+    // The editor prints the file's path and any token that it inherited.
     let editor = "f() { echo \"at $1 ${VAULT_TOKEN:-none}\"; sed -i s/old/new/ \"$1\"; }; f";
     let line = format!("EDITOR='{editor}' {} secret edit a", env!("CARGO_BIN_EXE_hyperion-vault"));
     let (code, shown) = typed_line(&vault, &line, &[]);
@@ -42,7 +42,7 @@ async fn a_map_is_edited_as_yaml_and_keeps_what_is_no_text() {
     expect_code(&edit("sed -i 1s/^/[/"), 1, "YAML");
 }
 
-/// Each attempt was refused like the first.
+/// Regression test: every retry after a conflict used to fail too.
 #[tokio::test]
 async fn what_somebody_else_changed_meanwhile_is_replaced_once_it_was_told() {
     let vault = Vault::start(&[]);

@@ -1,17 +1,17 @@
-//! What people save with Notepad and PowerShell: with a byte-order mark, in UTF-16, with lines that end by CR and LF.
+//! Input files saved on Windows: byte-order marks, UTF-16 and CRLF line endings.
 
 use std::fs;
 
 use super::{command, expect_code, fed, piped, run, value_of};
 use crate::vault::{ADMIN, Vault};
 
-/// As Notepad saves it, and as PowerShell does.
+/// Encodes `text` as Notepad (UTF-8) and PowerShell (UTF-16) do, with a BOM and CRLF.
 fn saved(text: &str) -> [Vec<u8>; 2] {
     let text = format!("\u{feff}{}", text.replace('\n', "\r\n"));
     [text.as_bytes().to_vec(), text.encode_utf16().flat_map(u16::to_le_bytes).collect()]
 }
 
-/// The mark became a part of the password, and no token, target or backup was taken with one.
+/// A BOM must not become part of a value, or invalidate a token, target or backup.
 #[tokio::test]
 async fn what_was_saved_on_windows_is_taken_as_it_was_meant() {
     let vault = Vault::start(&[]);

@@ -1,4 +1,4 @@
-//! What was, and how to go back to it.
+//! The `secret history`, `diff`, `rollback`, `delete` and `undelete` commands.
 
 use reqwest::Method;
 use serde_json::Value;
@@ -83,7 +83,7 @@ async fn what_was_deleted_is_brought_back_unless_it_was_for_ever() {
     expect_code(&run(&vault, &["secret", "delete", "a", "--forever", "--yes"]), 0, "a is deleted");
     expect_code(&run(&vault, &["secret", "undelete", "a"]), 3, "");
 
-    // Which of several is meant is told by what the list has behind them.
+    // The ID in the last column selects among deleted secrets with the same name.
     for value in ["one", "two"] {
         piped(&vault, &["secret", "put", "twice"], value);
         run(&vault, &["secret", "delete", "twice", "--yes"]);

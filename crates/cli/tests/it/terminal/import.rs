@@ -1,4 +1,4 @@
-//! `secret import` and `secret export`: files of secrets, there and back.
+//! The `secret import` and `secret export` commands.
 
 use std::fs;
 use std::process::Command;
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{expect_code, piped, run, typed};
 use crate::vault::Vault;
 
-/// Everything that a `.env` may have.
+/// A `.env` file with comments, `export`, quoting, and empty and multiline values.
 const ENV: &str = "# of the staging system
 export DB_PASSWORD='pa$$ word'
 EMPTY=

@@ -1,4 +1,4 @@
-//! The token that `login` keeps is for the vault that it was kept for.
+//! A saved token is sent only to the server for which it was saved.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -8,7 +8,7 @@ use std::thread;
 use super::{command, expect_code, fed};
 use crate::vault::{ADMIN, Vault};
 
-/// Takes one request, as a vault of somebody else would, and hands it back.
+/// Starts a mock server for one request. Returns its address and a thread that yields the request head.
 fn stranger() -> (String, thread::JoinHandle<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://{}", listener.local_addr().unwrap());
@@ -25,7 +25,7 @@ fn stranger() -> (String, thread::JoinHandle<String>) {
     (address, asked.unwrap())
 }
 
-/// It went to whatever `--address` named.
+/// Regression test: the token used to be sent to any `--address`.
 #[tokio::test]
 async fn a_kept_token_goes_to_no_other_vault() {
     let vault = Vault::start(&[]);
@@ -37,7 +37,7 @@ async fn a_kept_token_goes_to_no_other_vault() {
     expect_code(&fed(&mut without(&["login"]), ADMIN.as_bytes()), 0, "is kept");
     let file = vault.home().join("config/hyperion-vault/token");
     let own = format!("http://{}", vault.address());
-    // As `login` wrote it, and with no address, as somebody may have written it by hand.
+    // Test the format written by `login` and a hand-written file without an address.
     for kept in [fs::read_to_string(&file).unwrap(), format!("{ADMIN}\n")] {
         fs::write(&file, kept).unwrap();
         expect_code(&without(&["role", "list"]).output().unwrap(), 0, "admin");

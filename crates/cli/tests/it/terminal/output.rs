@@ -1,4 +1,4 @@
-//! What goes out, and where to: the reader who has had enough, the terminal, the nodes, and files.
+//! CLI input and output: broken pipes, terminal state, node selection and output files.
 
 use std::net::TcpListener;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::{VALUE, command, expect_code, line_of, piped, run, typed, typed_line};
 use crate::vault::Vault;
 
-/// `completions bash | head -1` was a panic, and `secret list | true` a failure.
+/// Regression test: `completions bash | head -1` panicked and `secret list | true` failed.
 #[tokio::test]
 async fn a_reader_who_has_had_enough_is_no_failure() {
     let vault = Vault::start(&[]);
@@ -22,7 +22,7 @@ async fn a_reader_who_has_had_enough_is_no_failure() {
     }
 }
 
-/// It exited with 1 after it had restored everything, and a value that isn't valid with 0.
+/// Regression test: a successful restore exited with 1, and a failed verification with 0.
 #[tokio::test]
 async fn a_reader_who_has_had_enough_changes_no_exit_code() {
     let vault = Vault::start(&[]);
@@ -42,7 +42,7 @@ async fn a_reader_who_has_had_enough_changes_no_exit_code() {
     }
 }
 
-/// "corrupt message", it said.
+/// The underlying TLS error, "corrupt message", does not explain the mistake.
 #[tokio::test]
 async fn https_in_the_place_of_http_is_said_to_be_that() {
     let vault = Vault::start(&[]);
@@ -50,7 +50,7 @@ async fn https_in_the_place_of_http_is_said_to_be_that() {
     expect_code(&run(&vault, &["--address", &address, "secret", "list"]), 5, "speaks no TLS; is it http://");
 }
 
-/// The process ended with the echo off, and not every shell brings it back.
+/// Echo must be restored on exit, because not every shell does so.
 #[tokio::test]
 async fn ctrl_c_at_a_prompt_leaves_the_terminal_as_it_was() {
     let vault = Vault::start(&[]);
@@ -67,7 +67,7 @@ async fn a_username_moves_no_cursor() {
     assert!(code == Some(0) && shown.contains("root\\u{1b}[2J"), "{shown}");
 }
 
-/// The proxy of the environment saw the token.
+/// An HTTP proxy would see the token in plaintext.
 #[tokio::test]
 async fn what_is_in_clear_goes_through_no_proxy() {
     let vault = Vault::start(&[]);
@@ -76,12 +76,12 @@ async fn what_is_in_clear_goes_through_no_proxy() {
     expect_code(&listed.output().unwrap(), 0, "NAME");
 }
 
-/// It was waited for two minutes.
+/// Regression test: the CLI used to wait two minutes.
 #[tokio::test]
 async fn a_node_that_hangs_is_passed_over() {
     let vault = Vault::start(&[]);
     piped(&vault, &["secret", "put", "a"], VALUE);
-    // The system takes the connection, and nobody answers.
+    // The kernel accepts the connection, but nothing responds.
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let addresses = format!("http://{},http://{}", silent.local_addr().unwrap(), vault.address());
     let begun = Instant::now();
@@ -106,7 +106,7 @@ async fn an_address_counts_wherever_it_stands() {
     expect_code(&run(&vault, &["--address", &address, "completions", "bash"]), 1, "speaks to no cluster");
 }
 
-/// An empty file stayed, and the next attempt was refused for it.
+/// A leftover empty file would make the next attempt fail.
 #[tokio::test]
 async fn a_token_that_was_not_issued_leaves_no_file() {
     let vault = Vault::start(&[]);

@@ -1,4 +1,4 @@
-//! `run`: a real program with secrets in its environment, its signals, its end, and what it sees of rotations.
+//! The `run` command: secret injection, signal forwarding, exit codes and rotation handling.
 
 use std::fs;
 use std::path::Path;
@@ -25,7 +25,7 @@ pub(super) async fn until_said(path: &Path, words: &str) -> String {
     panic!("never {words:?}: {:?}", fs::read_to_string(path));
 }
 
-/// Starts a shell script under `run`, whose output goes to a file.
+/// Starts a shell script under `run`, with stdout redirected to the file `out`.
 pub(super) fn start(vault: &Vault, options: &[&str], script: &str) -> Child {
     let words = [&["run", "--env", "KEY=a"], options, &["--", "sh", "-c", script]].concat();
     let out = fs::File::create(vault.home().join("out")).unwrap();
@@ -88,7 +88,7 @@ async fn it_exits_as_the_program_does_and_passes_signals_on() {
     }
 }
 
-/// ALRM, IO and those of real time ended `run` and left the program alone, TTIN and TTOU stopped it, and WINCH was lost.
+/// Unless forwarded, these signals would terminate or stop `run` itself, or be lost.
 #[tokio::test]
 async fn every_signal_that_is_meant_for_a_program_reaches_it() {
     let vault = Vault::start(&[]);
@@ -109,13 +109,13 @@ async fn every_signal_that_is_meant_for_a_program_reaches_it() {
     assert_eq!(child.wait().unwrap().code(), Some(0));
 }
 
-/// `run` exited with 130, as a program does that has dealt with Ctrl-C: the shell went on with the next command.
+/// `run` must die from SIGINT. If it exits with 130 instead, the shell continues with the next command.
 #[tokio::test]
 async fn ctrl_c_ends_the_script_around_it() {
     let vault = Vault::start(&[]);
     piped(&vault, &["secret", "put", "a"], VALUE);
     let run = line_of(&["run", "--env", "KEY=a", "--", "sh", "-c", "echo migrating; exec sleep 20"]);
-    // At the terminal the keys are the program's; with its output in a pipe, the script's and so `run`'s too.
+    // On a terminal, only the child receives Ctrl-C. In a pipeline, the script and `run` receive it.
     for (name, line) in [("plain", run.clone()), ("piped", format!("{run} | cat"))] {
         fs::write(vault.home().join(name), format!("{line}\necho DEPLOYING\n")).unwrap();
         let (_, shown) =
@@ -153,7 +153,7 @@ async fn a_rotation_restarts_it_with_the_new_value_or_signals_it_and_an_outage_d
     child.wait().unwrap();
 }
 
-/// Only the direct child was told to end, and what a shell had started for it went on beside the new one.
+/// Signaling only the direct child would leave its descendants running next to the new process.
 #[tokio::test]
 async fn a_restart_ends_all_that_the_program_started() {
     let vault = Vault::start(&[]);
@@ -170,7 +170,7 @@ async fn a_restart_ends_all_that_the_program_started() {
     assert_eq!(child.wait().unwrap().code(), Some(143));
 }
 
-/// It came from the terminal and from `run`, so that a program which ends orderly at the first was cut off by the second.
+/// SIGINT must arrive only once, because a second one could abort the child's graceful shutdown.
 #[tokio::test]
 async fn at_a_terminal_the_keys_are_the_programs_and_afterwards_the_shells_again() {
     let vault = Vault::start(&[]);
@@ -188,7 +188,7 @@ async fn at_a_terminal_the_keys_are_the_programs_and_afterwards_the_shells_again
     assert!(code == Some(0) && shown.contains("has one") && shown.contains("the shell has two"), "{shown}");
 }
 
-/// `run` listens for signals, and what is listened for is no longer ignored by who is started.
+/// Installing a handler in `run` would reset an ignored signal to its default action in the child.
 #[tokio::test]
 async fn what_it_was_started_to_ignore_the_program_ignores_too() {
     let vault = Vault::start(&[]);
@@ -206,8 +206,7 @@ async fn what_it_was_started_to_ignore_the_program_ignores_too() {
     assert_eq!(ignored & 1, 1, "{said}");
 }
 
-/// The number alone was compared, and a secret that was deleted and made anew begins at 1 again: the program kept the old
-/// value for ever.
+/// A recreated secret starts at version 1 again, so comparing version numbers is not enough.
 #[tokio::test]
 async fn a_secret_that_was_made_anew_is_new_at_the_same_number() {
     let vault = Vault::start(&[]);
@@ -224,7 +223,7 @@ async fn a_secret_that_was_made_anew_is_new_at_the_same_number() {
     assert_eq!(child.wait().unwrap().code(), Some(0));
 }
 
-/// The vault takes connections and says nothing: a signal, and the program's own end, wait for no look.
+/// A stalled poll must not delay signal forwarding or exit.
 #[tokio::test]
 async fn a_vault_that_hangs_holds_up_no_signal_and_no_end() {
     let mut vault = Vault::start(&[]);
@@ -237,7 +236,7 @@ async fn a_vault_that_hangs_holds_up_no_signal_and_no_end() {
         let mut child = start(&vault, &["--on-rotate", "restart", "--poll", "1s"], script);
         until_said(&out, "begun").await;
         vault.signal("STOP");
-        // Time for a look to begin.
+        // Wait for a poll to start.
         sleep(Duration::from_millis(1_500)).await;
         if !ends {
             signal(&child, "TERM");
@@ -250,8 +249,8 @@ async fn a_vault_that_hangs_holds_up_no_signal_and_no_end() {
     vault.kill();
 }
 
-/// Starts `run` as process 1 of a namespace, as a container has it; absent where that isn't allowed. Answers with the
-/// process outside, which ends as it does, and with the number that `run` has there.
+/// Starts `run` as PID 1 of a new namespace, as in a container. Returns the `unshare` process and the host PID of
+/// `run`, or `None` if namespaces are not permitted.
 async fn start_as_process_1(vault: &Vault, script: &str) -> Option<(Child, String)> {
     let mut container = std::process::Command::new("unshare");
     container.args(["--pid", "--mount-proc", "--fork", "--kill-child"]);
@@ -272,14 +271,13 @@ async fn start_as_process_1(vault: &Vault, script: &str) -> Option<(Child, Strin
     Some((outside, run.trim().to_owned()))
 }
 
-/// Process 1 is sent no signal that it doesn't listen for, and `run` began to listen when it had its secrets: a container
-/// that was stopped while the vault was slow to answer had to be killed.
+/// PID 1 only receives signals that it handles, so `run` must install its handlers before it fetches secrets.
 #[tokio::test]
 async fn as_process_1_it_ends_when_it_is_told_to_before_there_is_a_program() {
     let mut vault = Vault::start(&[]);
     vault.signal("STOP");
     if let Some((mut outside, run)) = start_as_process_1(&vault, "true").await {
-        // It listens for SIGTERM, 15.
+        // Wait for the SIGTERM (15) handler to be installed.
         let listens = async || {
             let status = fs::read_to_string(format!("/proc/{run}/status")).unwrap();
             let caught =
@@ -295,7 +293,7 @@ async fn as_process_1_it_ends_when_it_is_told_to_before_there_is_a_program() {
     vault.kill();
 }
 
-/// Nobody else takes note of the end of those whose parent is gone: they filled the process table.
+/// Unreaped orphans would fill the process table.
 #[tokio::test]
 async fn as_process_1_it_buries_whom_the_program_left_behind() {
     let vault = Vault::start(&[]);

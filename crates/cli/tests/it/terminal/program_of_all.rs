@@ -1,4 +1,4 @@
-//! `run --all`: a program with all of a folder or a map.
+//! `run --all`, which exports a whole folder or map as environment variables.
 
 use super::{expect_code, piped, run, typed};
 use crate::vault::Vault;
@@ -18,7 +18,7 @@ async fn a_program_has_all_of_a_folder_or_a_map() {
     expect_code(&run(&vault, &words), 0, "of the shop|u|p|db");
 }
 
-/// `a#b` was always the part `b` of `a`.
+/// Regression test: `a#b` was always parsed as field `b` of secret `a`.
 #[tokio::test]
 async fn a_name_with_a_hash_is_found_and_a_zero_byte_told() {
     let vault = Vault::start(&[]);

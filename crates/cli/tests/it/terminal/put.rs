@@ -1,4 +1,4 @@
-//! `secret put`, where what is there, or what the token may do, isn't what the command expects.
+//! Edge cases of `secret put`.
 
 use std::fs;
 use std::process::Stdio;
@@ -16,7 +16,7 @@ async fn a_pipe_that_holds_nothing_changes_nothing() {
     assert!(run(&vault, &["secret", "put", "b", "--value-file", "/dev/null"]).status.success());
 }
 
-/// The value was dropped, and the command said that all was well.
+/// Regression test: the command used to ignore the value and report success.
 #[tokio::test]
 async fn a_value_is_never_dropped_without_a_word() {
     let vault = Vault::start(&[]);
@@ -35,7 +35,7 @@ async fn a_value_is_never_dropped_without_a_word() {
     assert_eq!(value_of(&vault, "b").await, "the first");
 }
 
-/// It was asked to change before it was asked to create, and the answer to the first was the one that was shown.
+/// `put` may try both an update and a create, and must report the error of the relevant one.
 #[tokio::test]
 async fn the_answer_is_that_to_what_was_meant() {
     let vault = Vault::start(&[]);
@@ -56,7 +56,7 @@ async fn the_answer_is_that_to_what_was_meant() {
     expect_code(&put(), 4, "status 403");
 }
 
-/// It took the username again, and a value was refused.
+/// The username does not have to be repeated.
 #[tokio::test]
 async fn a_value_for_a_secret_with_a_username_is_its_password() {
     let vault = Vault::start(&[]);

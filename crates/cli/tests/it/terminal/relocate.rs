@@ -1,4 +1,4 @@
-//! Finding secrets, and putting them elsewhere.
+//! The `secret find`, `cp` and `mv` commands.
 
 use super::{expect_code, piped, run, typed, value_of};
 use crate::vault::Vault;

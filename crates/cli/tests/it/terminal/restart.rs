@@ -1,4 +1,4 @@
-//! Commands that go on while the vault begins anew: on an empty disk, as before a restore.
+//! Long-running commands across a server restart on an empty disk.
 
 use std::fs;
 use std::process::Stdio;
@@ -10,8 +10,7 @@ use super::program::{signal, start, until_said};
 use super::{VALUE, command, piped};
 use crate::vault::Vault;
 
-/// The log of such a vault begins at a low index again, and its audit trail at record 1: what was asked for was still behind
-/// those of before, and `run` and `audit tail -f` heard of nothing any more.
+/// The log index and audit sequence start over, so `run` and `audit tail -f` must reset their cursors.
 #[tokio::test]
 async fn they_hear_of_what_happens_in_a_vault_that_began_anew() {
     let mut vault = Vault::start(&[]);
@@ -33,7 +32,7 @@ async fn they_hear_of_what_happens_in_a_vault_that_began_anew() {
     fs::remove_dir_all(vault.data_dir()).unwrap();
     vault.set("VAULT_API_LISTEN", &address);
     vault.resume();
-    // Its connections were those of the one before.
+    // Drop pooled connections to the killed process.
     vault.http = reqwest::Client::new();
     let body = json!({"name": "a", "kind": "manual", "value": "made anew"});
     vault.expect(Method::POST, "/v1/secrets", body, 201).await;

@@ -1,4 +1,4 @@
-//! A value that is handed over once.
+//! The `secret share` and `secret receive` commands.
 
 use super::{VALUE, expect_code, piped, run, typed};
 use crate::vault::Vault;

@@ -1,4 +1,4 @@
-//! `completions`, in the shell that they are for.
+//! Shell completions, tested in a real bash.
 
 use std::fs;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::path::Path;
 use super::{piped, run, typed_line};
 use crate::vault::Vault;
 
-/// The script asked for another state than it had set, and bash listed files from the second word on.
+/// Regression test: mismatched state names in the script made bash complete file names instead.
 #[tokio::test]
 async fn bash_completes_what_stands_behind_a_command() {
     let vault = Vault::start(&[]);

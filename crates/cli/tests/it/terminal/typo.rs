@@ -1,4 +1,4 @@
-//! Words that were mistyped.
+//! Suggestions for mistyped commands and flags.
 
 use super::{expect_code, run, typed};
 use crate::vault::Vault;

@@ -1,4 +1,4 @@
-//! The same secrets and tokens by the command line and by Vault's API, whose clients delete versions and log in.
+//! Interoperability between the CLI and the Vault-compatible API.
 
 use std::fs;
 use std::path::Path;
@@ -27,7 +27,7 @@ async fn map_of(vault: &Vault, name: &str) -> Value {
     vault.expect(Method::GET, &format!("/v1/secrets/{name}"), Value::Null, 200).await["data"].clone()
 }
 
-/// A secret whose value was deleted so stayed in the list, and nothing of its folder could be had.
+/// A secret whose current version is deleted is still listed, and must not make its folder unreadable.
 #[tokio::test]
 async fn a_folder_is_had_without_what_a_client_of_vaults_api_deleted() {
     let vault = Vault::start(&[]);
@@ -52,7 +52,7 @@ async fn a_folder_is_had_without_what_a_client_of_vaults_api_deleted() {
     expect_code(&run(&vault, &["run", "--all", "fold", "--", "true"]), 3, "no such folder");
 }
 
-/// `undelete` said that none was kept.
+/// Regression test: `undelete` did not find versions deleted through the KV API.
 #[tokio::test]
 async fn what_a_client_of_vaults_api_deleted_is_brought_back_or_written_anew() {
     let vault = Vault::start(&[]);
@@ -83,7 +83,7 @@ async fn what_a_client_of_vaults_api_deleted_is_brought_back_or_written_anew() {
     assert_eq!(map_of(&vault, "a").await, json!({"X":"1"}));
 }
 
-/// `bao kv undelete` succeeded, and nothing came back.
+/// Regression test: `bao kv undelete` reported success without restoring the secret.
 #[tokio::test]
 async fn a_client_of_vaults_api_brings_back_what_was_deleted_as_a_whole() {
     let vault = Vault::start(&[]);
@@ -99,7 +99,6 @@ async fn a_client_of_vaults_api_brings_back_what_was_deleted_as_a_whole() {
     vault.expect(Method::POST, "/v1/secret/undelete/never", undelete(1), 204).await;
 }
 
-/// It was refused, with the words for what had been given.
 #[tokio::test]
 async fn a_client_of_vaults_api_patches_a_value_and_a_password() {
     let vault = Vault::start(&[]);
@@ -133,7 +132,6 @@ fn log_in(vault: &Vault) -> Output {
     fed(login.env_remove("VAULT_TOKEN"), b"of eve, secret")
 }
 
-/// Only Vault's clients listed and revoked them.
 #[tokio::test]
 async fn tokens_that_logins_gave_are_listed_and_revoked() {
     let vault = with_userpass(&[], json!({})).await;
@@ -155,8 +153,8 @@ async fn tokens_that_logins_gave_are_listed_and_revoked() {
     vault.expect(Method::GET, "/v1/tokens?limit=1", Value::Null, 400).await;
 }
 
-/// It heard of no new version once the token had ended that `login` had kept. Takes as long as such a token lives, which has to
-/// be longer than a busy machine takes to start a program.
+/// `run` must keep polling after the saved token expires. The test lasts for the token's TTL, which has to exceed
+/// process startup time on a loaded machine.
 #[tokio::test]
 async fn run_renews_its_token_and_takes_the_one_of_a_new_login() {
     let settings = [("VAULT_READ_AUTH", "token")];
@@ -181,7 +179,7 @@ async fn run_renews_its_token_and_takes_the_one_of_a_new_login() {
     assert!(!renewed["records"].as_array().unwrap().is_empty(), "{renewed}");
 }
 
-/// Takes as long as the token lives at most.
+/// Waits until `run` reports a polling failure, which takes up to the token's maximum TTL.
 async fn until_refused(complaints: &Path) {
     for _ in 0..2_000 {
         if fs::read_to_string(complaints).is_ok_and(|said| said.contains("no look for new versions")) {
@@ -192,7 +190,6 @@ async fn until_refused(complaints: &Path) {
     panic!("its token never ended");
 }
 
-/// What `secret set` had set could be read back nowhere.
 #[tokio::test]
 async fn what_is_set_of_a_secret_is_shown() {
     let vault = Vault::start(&[]);
@@ -210,7 +207,7 @@ async fn what_is_set_of_a_secret_is_shown() {
     expect_code(&run(&vault, &["secret", "list"]), 0, "owner=team-a");
 }
 
-/// A token that had ended and was kept hid the one in the file.
+/// An expired saved token must not take precedence over `VAULT_JWT_FILE`.
 #[tokio::test]
 async fn a_login_by_the_environment_takes_the_place_of_a_kept_token_that_ended() {
     let vault = with_userpass(&[], json!({"token_max_ttl": "1s"})).await;

@@ -1,4 +1,4 @@
-//! Several vaults, by the names that `login --as` gives them.
+//! Named vaults saved with `login --as`.
 
 use super::{command, expect_code, fed, piped, typed_line, value_of};
 use crate::vault::{ADMIN, Vault};
@@ -8,7 +8,7 @@ async fn each_vault_is_spoken_to_by_its_name_with_its_own_token() {
     let (staging, production) = (Vault::start(&[]), Vault::start(&[]));
     piped(&staging, &["secret", "put", "a"], "of staging");
     piped(&production, &["secret", "put", "a"], "of production");
-    // What the environment has is that of production.
+    // The environment points at production.
     let with_environment = |words: &[&str]| {
         let mut command = command(&production, words);
         command.env("VAULT_TOKEN", "hvt_of-another-vault");

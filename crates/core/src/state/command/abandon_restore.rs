@@ -1,4 +1,4 @@
-//! Gives up a restore that is not switched in. The content stays as it is.
+//! Aborts a staged restore, leaving live data unchanged.
 
 use minicbor::{Decode, Encode};
 

@@ -1,5 +1,5 @@
-//! Changes a secret with a target, with material that the target is said to have already. Whoever says so may be mistaken: what
-//! it has instead stays until the new material was seen to log in there.
+//! Stores a password that the caller claims is already set on the rotation target. In case the caller is wrong, earlier
+//! passwords are retained until a login verifies the new one.
 
 use minicbor::{Decode, Encode};
 
@@ -13,7 +13,8 @@ pub struct AdoptMaterial {
     /// With material, which is applied.
     #[n(0)]
     pub change: UpdateSecret,
-    /// What the material is sealed as: [`adopted_number`](crate::secret::Secret::adopted_number) of the secret.
+    /// The version number used for sealing. Must equal the secret's
+    /// [`adopted_number`](crate::secret::Secret::adopted_number).
     #[n(1)]
     pub number: VersionNumber,
 }

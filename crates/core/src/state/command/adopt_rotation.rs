@@ -1,4 +1,4 @@
-//! Takes the master key's newest rotation as the one to compare later ones with. Nothing is re-wrapped for it.
+//! Records the latest master key rotation as the baseline for detecting later ones, without rewrapping any keys.
 
 use minicbor::{Decode, Encode};
 

@@ -1,4 +1,4 @@
-//! Anchors the head of a node's audit trail, so that the other nodes find out when it is cut or written anew.
+//! Replicates the head of a node's audit trail so that truncation or rewriting can be detected.
 
 use minicbor::{Decode, Encode};
 
@@ -10,16 +10,16 @@ use crate::time::Timestamp;
 pub struct AnchorAuditHead {
     #[n(0)]
     pub node_id: u64,
-    /// Number of its newest record that is on the disk.
+    /// Sequence number of the newest record on disk.
     #[n(1)]
     pub seq: u64,
     #[cbor(n(2), with = "minicbor::bytes")]
     pub hash: [u8; 32],
-    /// The trail doesn't go on from the head that was anchored last: it is another one.
+    /// Whether this starts a new trail instead of continuing from the last anchored head.
     #[n(3)]
     pub begins_anew: bool,
-    /// Number of the oldest record that the node keeps from now on: it removes none before that was applied, so that a
-    /// trail that begins later lost its beginning by somebody's hand. Absent from those of early builds.
+    /// Sequence number of the oldest record that the node will retain. The node prunes only after this command is
+    /// applied, so a trail that starts later has been tampered with. Older builds omit this field.
     #[n(4)]
     pub kept_from: Option<u64>,
 }
@@ -69,7 +69,7 @@ mod tests {
             command.apply(Timestamp::EPOCH, &mut self.0).unwrap()
         }
 
-        /// Trail, number and hash of all that are kept.
+        /// Returns the trail, sequence number and first hash byte of each retained head.
         fn kept(&self, node_id: u64) -> Vec<(u64, u64, u8)> {
             let kept = audit_heads::of_node(&self.0, node_id).unwrap();
             kept.iter().map(|head| (head.trail, head.seq, head.hash[0])).collect()
@@ -88,7 +88,7 @@ mod tests {
         assert_eq!(audit_heads::nodes(&BTreeMap::<Vec<u8>, Vec<u8>>::new()), Ok(vec![]));
     }
 
-    /// A node whose trail was cut would have replaced the proof by what was left.
+    /// Otherwise a node with a truncated trail could overwrite the evidence.
     #[test]
     fn a_head_that_does_not_lie_ahead_is_refused_unless_it_is_said_to_be_of_another_trail() {
         let mut heads = Heads::default();
@@ -103,7 +103,7 @@ mod tests {
         assert_eq!(heads.kept(1), [(1, 10, 1), (2, 3, 7), (2, 4, 8)], "what was anchored before stays");
     }
 
-    /// The beginning alone changes when fewer files are to be kept and nothing was recorded since.
+    /// Only `kept_from` changes if retention is reduced and no new records have been written.
     #[test]
     fn the_same_head_takes_another_beginning() {
         let mut heads = Heads::default();

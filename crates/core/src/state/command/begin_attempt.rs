@@ -1,4 +1,4 @@
-//! Announces an attempt to apply a pending version: from here on the database may have its password.
+//! Starts an attempt to apply a pending version. From this point on, the database may be using its password.
 
 use minicbor::{Decode, Encode};
 
@@ -15,13 +15,13 @@ pub struct BeginAttempt {
     pub name: SecretName,
     #[n(1)]
     pub id: SecretId,
-    /// The current version; the pending one is the one after it.
+    /// The expected current version, which immediately precedes the pending one.
     #[n(2)]
     pub expected: VersionNumber,
 }
 
 impl BeginAttempt {
-    /// An attempt that is running is taken over: it applies the same password, and what it comes to counts no more.
+    /// Supersedes any running attempt. That attempt applies the same password, and its result is ignored.
     pub(in crate::state) fn apply(
         &self,
         now: Timestamp,

@@ -1,4 +1,4 @@
-//! Begins a restore: from here on its records are staged beside the content, which stays as it is.
+//! Starts a restore. Records are staged in the inactive slot, leaving live data unchanged.
 
 use minicbor::{Decode, Encode};
 
@@ -33,7 +33,7 @@ impl BeginRestore {
             None if agreed.sweeping => return Ok(Refusal::RestoreSweeping.outcome()),
             None => {}
         }
-        // A backup doesn't say what the built-in role is: that is the law.
+        // The built-in role is defined in code and is never taken from a backup.
         if let Some(admin) = Role::built_in(now).filter(|_| self.prefix.is_none()) {
             content::put_role(&mut InSlot::other(rows), &admin)?;
         }

@@ -1,4 +1,4 @@
-//! Begins a pass: everything that isn't wrapped by the target is to be re-wrapped.
+//! Starts a pass to rewrap all data keys that are not in the target epoch.
 
 use minicbor::{Decode, Encode};
 
@@ -34,8 +34,7 @@ impl BeginRewrap {
         Ok(Effect::RewrapBegun { number }.outcome())
     }
 
-    /// Whether the state knows a later rotation of the same key: an answer of the KMS that is out of date must not
-    /// lead back.
+    /// Whether `target` is a later rotation of the same key. A stale KMS response must not move the target backwards.
     fn is_before(&self, target: &WrapEpoch) -> bool {
         self.target.kms_key_id == target.kms_key_id && self.target.rotation_at < target.rotation_at
     }

@@ -1,8 +1,8 @@
-//! Takes the bootstrap token that the nodes were started with, so that there is a first admin.
+//! Registers the configured bootstrap token as the first admin token.
 //!
-//! A value is taken once and never again, revoked or not, and none that was issued as another token. Another value is
-//! taken only while no live admin token exists: a team that revoked its last one isn't locked out for ever, and nobody who
-//! can only set a node's environment gains an admin token beside the living ones.
+//! Each value is accepted only once, even after revocation, and never if it was issued as another token. A new value is
+//! accepted only while no live admin token exists. This lets operators recover from revoking their last admin token,
+//! without letting someone who controls only a node's environment add one next to existing admins.
 
 use minicbor::{Decode, Encode};
 
@@ -18,27 +18,25 @@ use crate::state::{Outcome, Refusal, Rows, RowsMut, StateFault, find_bearer};
 use crate::time::Timestamp;
 use crate::token::TokenFingerprint;
 
-/// The name of the token that a bootstrap makes.
+/// Name given to the bootstrap token.
 pub const BOOTSTRAP_TOKEN_NAME: &str = "bootstrap-admin";
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Bootstrap {
     #[n(0)]
     pub fingerprint: TokenFingerprint,
-    /// Over [`Bootstrap::granted`].
+    /// MAC over [`Bootstrap::granted`].
     #[n(1)]
     pub mac: Option<GrantMac>,
 }
 
 impl Bootstrap {
-    /// What the token will grant, as the bytes that its MAC is over; none in practice when the names that the vault
-    /// itself gives are no names.
+    /// Returns the MAC input for the token. `None` only if the built-in names fail to parse, which would be a bug.
     #[must_use]
     pub fn granted(&self) -> Option<Vec<u8>> {
         self.token().map(|token| token.granted())
     }
 
-    /// The token that is issued.
     fn token(&self) -> Option<IssueToken> {
         admin_token(BOOTSTRAP_TOKEN_NAME, self.fingerprint, self.mac)
     }
@@ -63,8 +61,7 @@ impl Bootstrap {
     }
 }
 
-/// A token of the built-in role, from anywhere and for good; none in practice when the names that the vault itself gives
-/// are no names.
+/// Builds a non-expiring admin token with no address restrictions. Returns `None` if a name fails to parse.
 pub(super) fn admin_token(
     name: &str,
     fingerprint: TokenFingerprint,
@@ -74,7 +71,7 @@ pub(super) fn admin_token(
     Some(IssueToken { name, role, fingerprint, allowed_ips: None, expires_at: None, mac })
 }
 
-/// Whether it was a token of this vault before, whatever became of that.
+/// Whether the fingerprint belongs to a stored or revoked token.
 pub(super) fn is_known(rows: &dyn Rows, fingerprint: &TokenFingerprint) -> Result<bool, StateFault> {
     Ok(find_bearer(rows, fingerprint)?.is_some()
         || token_fingerprints::get(rows, fingerprint)?.is_some()
@@ -82,10 +79,7 @@ pub(super) fn is_known(rows: &dyn Rows, fingerprint: &TokenFingerprint) -> Resul
         || revocation_list::contains(rows, fingerprint)?)
 }
 
-/// Whether there is a token by which somebody could let others in.
-///
-/// # Errors
-/// [`StateFault`].
+/// Whether any unexpired, unrevoked named token has an admin role.
 pub fn live_admin_exists(rows: &dyn Rows, now: Timestamp) -> Result<bool, StateFault> {
     for token in tokens::all(rows)? {
         if token.live(now) && roles::get(rows, &token.role)?.is_some_and(|role| role.is_admin) {

@@ -1,4 +1,4 @@
-//! Deletes, undeletes and destroys single versions of a secret. The secret stays, even if no version of it can be read.
+//! Deletes, undeletes or destroys individual versions. The secret remains even if no version is readable.
 
 use minicbor::{Decode, Encode};
 
@@ -8,24 +8,23 @@ use crate::secret::{Secret, SecretId, VersionNumber};
 use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
 use crate::time::Timestamp;
 
-/// Versions that aren't there, are pending, or are as they should be already, are passed over. Each list has at most
-/// `COMMAND_ITEMS_MAX`.
+/// Skips versions that are missing, pending or already in the requested state. Each list holds at most
+/// `COMMAND_ITEMS_MAX` entries.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ChangeVersions {
     #[n(0)]
     pub name: SecretName,
     #[n(1)]
     pub id: SecretId,
-    /// Can't be read any more, until they are undeleted.
+    /// Versions to soft-delete.
     #[n(2)]
     pub delete: Vec<VersionNumber>,
-    /// Can be read again.
+    /// Versions to make readable again.
     #[n(3)]
     pub undelete: Vec<VersionNumber>,
-    /// Their material is removed for good.
+    /// Versions whose values are erased permanently.
     #[n(4)]
     pub destroy: Vec<VersionNumber>,
-    /// Who asks for it.
     #[n(5)]
     pub author: Option<Author>,
 }
@@ -47,14 +46,14 @@ impl ChangeVersions {
         self.undelete.iter().for_each(|number| chain.undelete(*number));
         self.destroy.iter().try_for_each(|number| chain.destroy(*number, author))?;
         if !was_readable && !self.undelete.is_empty() {
-            // A rotation that was due meanwhile would replace at once what was wanted back.
+            // Otherwise an overdue rotation would immediately replace the undeleted value.
             chain.secret = chain.secret.scheduled_anew(now);
         }
         chain.secret.updated_at = now;
         Ok(Effect::Versions(Box::new(chain.save()?)).outcome())
     }
 
-    /// Whether a version would go that a database may have.
+    /// Whether the command would delete or destroy a version that the target database may be using.
     fn takes_from_target(&self, secret: &Secret) -> bool {
         let is_in_use =
             |number: &VersionNumber| *number == secret.current || secret.fallbacks().contains(number);

@@ -1,4 +1,4 @@
-//! Notes that the target was seen to let the role log in with the current version: what was kept beside it can go.
+//! Records a successful login to the target with the current version, and retires the fallback versions.
 
 use minicbor::{Decode, Encode};
 
@@ -15,7 +15,7 @@ pub struct ConfirmVersion {
     pub name: SecretName,
     #[n(1)]
     pub id: SecretId,
-    /// The version that logged in.
+    /// The version used for the login.
     #[n(2)]
     pub expected: VersionNumber,
 }
@@ -30,7 +30,7 @@ impl ConfirmVersion {
             Ok(secret) => secret,
             Err(refusal) => return Ok(refusal.outcome()),
         };
-        // The target may have it by now.
+        // The target may have switched to the pending password since the login.
         if before.pending().is_some() {
             return Ok(Refusal::RotationPending.outcome());
         }

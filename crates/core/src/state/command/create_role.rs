@@ -22,13 +22,13 @@ pub struct CreateRole {
     /// At most `ROLE_RULES_MAX`.
     #[n(3)]
     pub rules: Vec<Rule>,
-    /// Over [`CreateRole::granted`].
+    /// MAC over [`CreateRole::granted`].
     #[n(4)]
     pub mac: Option<GrantMac>,
 }
 
 impl CreateRole {
-    /// What the role will grant, as the bytes that its MAC is over.
+    /// Returns the MAC input for the new role.
     #[must_use]
     pub fn granted(&self) -> Vec<u8> {
         grant::of_role(&self.name, self.description.as_ref(), self.is_admin, &self.rules)

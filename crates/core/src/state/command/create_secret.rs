@@ -28,7 +28,7 @@ pub struct CreateSecret {
     pub format: SecretFormat,
     #[n(4)]
     pub description: Option<Description>,
-    /// Present exactly when the kind is automatic.
+    /// Set if and only if the secret is automatic.
     #[n(5)]
     pub rotation_interval: Option<Seconds>,
     #[n(6)]
@@ -36,22 +36,23 @@ pub struct CreateSecret {
     /// Sealed as version [`VersionNumber::FIRST`].
     #[n(7)]
     pub sealed: SealedVersion,
-    /// Only for an automatic secret of format userpass. From level [`TARGETS_SINCE`](crate::state::TARGETS_SINCE) on.
+    /// Only for automatic userpass secrets. Requires feature level [`TARGETS_SINCE`](crate::state::TARGETS_SINCE).
     #[n(8)]
     pub target: Option<Target>,
-    /// From the same level on.
+    /// Requires feature level [`TARGETS_SINCE`](crate::state::TARGETS_SINCE).
     #[n(9)]
     pub generator: Option<Generator>,
-    /// Who creates it. Like the following from level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE) on.
+    /// Requires feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
     #[n(10)]
     pub author: Option<Author>,
-    /// Absent: as for each secret of the kind.
+    /// `None` uses the defaults for the secret's kind. Requires feature level
+    /// [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
     #[n(11)]
     pub history: Option<HistorySettings>,
 }
 
 impl CreateSecret {
-    /// Whether it says what members of a lower level would read past.
+    /// Whether the command sets fields that nodes below `TARGETS_SINCE` would silently ignore.
     pub(super) const fn needs_targets(&self) -> bool {
         self.target.is_some() || self.generator.is_some()
     }
@@ -61,7 +62,7 @@ impl CreateSecret {
         matches!(&self.generator, Some(generator) if generator.has_rules())
     }
 
-    /// The same, at a later level yet.
+    /// Whether the command requires feature level `HISTORY_SINCE`.
     pub(super) fn needs_history(&self) -> bool {
         self.author.is_some()
             || self.history.is_some()
@@ -99,7 +100,7 @@ impl CreateSecret {
         Ok(Effect::Secret(Box::new(secret)).outcome())
     }
 
-    /// Absent where it would say nothing that the rows of secret and version don't.
+    /// Builds the initial history, or returns `None` if it would add nothing to the secret and version rows.
     fn history(&self, mount: &SecretsMount, now: Timestamp) -> Option<History> {
         let settings = self.history.clone().unwrap_or_default();
         let life = settings.life(self.kind, mount);

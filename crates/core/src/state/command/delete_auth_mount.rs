@@ -1,5 +1,5 @@
-//! Takes a login method away, with all that is set below its mount. Nobody logs in by it from the first time on that this is
-//! said; it is to be said again until nothing is left.
+//! Disables an auth method and deletes its settings in batches. The first command blocks logins. Repeat it until no
+//! settings remain.
 
 use minicbor::{Decode, Encode};
 
@@ -22,7 +22,7 @@ impl DeleteAuthMount {
         now: Timestamp,
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
-        // The mount itself comes first.
+        // The mount's own row sorts first, so it is in the first batch.
         let found = auth_settings::of_mount(rows, &self.mount, SWEPT_ACCESS_MAX)?;
         found.iter().try_for_each(|setting| delete(setting, now, rows))?;
         Ok(Effect::Swept(found.len() as u64).outcome())

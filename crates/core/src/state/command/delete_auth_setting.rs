@@ -1,4 +1,5 @@
-//! Deletes a setting of a login method. The rows of the tokens that it gave stay until they end: `login_source.rs`.
+//! Deletes an auth setting. Tokens issued through it keep their rows until they expire; `login_source.rs` decides
+//! whether they remain valid.
 
 use minicbor::{Decode, Encode};
 

@@ -1,4 +1,4 @@
-//! Deletes a policy. Tokens go on naming it, and have nothing by it.
+//! Deletes a policy. Tokens keep the policy name, but it no longer grants anything.
 
 use minicbor::{Decode, Encode};
 

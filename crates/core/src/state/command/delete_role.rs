@@ -1,4 +1,4 @@
-//! Deletes a role that no unrevoked token has.
+//! Deletes a role unless an unrevoked token uses it.
 
 use minicbor::{Decode, Encode};
 

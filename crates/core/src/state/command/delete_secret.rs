@@ -1,4 +1,4 @@
-//! Deletes a secret and all its versions for good. A hidden one is named by its hidden name.
+//! Permanently deletes a secret and all its versions. Hidden secrets are addressed by their hidden name.
 
 use minicbor::{Decode, Encode};
 

@@ -1,4 +1,4 @@
-//! Ends a pass. The rotation counts as dealt with only when nothing is left to re-wrap.
+//! Ends a rewrap pass. The master key rotation is marked complete only if no keys remain to be rewrapped.
 
 use minicbor::{Decode, Encode};
 
@@ -8,7 +8,7 @@ use crate::time::Timestamp;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct EndRewrap {
-    /// The number of the pass.
+    /// The pass number.
     #[n(0)]
     pub pass: u64,
 }

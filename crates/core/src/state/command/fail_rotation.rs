@@ -1,4 +1,4 @@
-//! Notes that a rotation failed, why, and when it is tried again. What is current stays so, and what is pending too.
+//! Records a failed rotation and schedules a retry. The current and pending versions are kept.
 
 use minicbor::{Decode, Encode};
 
@@ -18,15 +18,15 @@ pub struct FailRotation {
     pub name: SecretName,
     #[n(1)]
     pub id: SecretId,
-    /// The current version.
+    /// The expected current version.
     #[n(2)]
     pub expected: VersionNumber,
-    /// The attempt that failed, where something is pending; absent where it didn't come that far.
+    /// Number of the failed attempt, or `None` if the rotation failed before storing a pending version.
     #[n(3)]
     pub attempt: Option<u32>,
     #[n(4)]
     pub fault: RotationFault,
-    /// At most [`RETRY_AFTER_MS_MAX`].
+    /// Clamped to [`RETRY_AFTER_MS_MAX`].
     #[n(5)]
     pub retry_after_ms: u64,
 }
@@ -55,7 +55,7 @@ impl FailRotation {
         Ok(Effect::Pending(Box::new(secret)).outcome())
     }
 
-    /// A statement that nobody waits for any more is not taken back by that.
+    /// A statement can still execute after the client has timed out or lost its connection.
     fn may_still_reach_the_database(&self, rows: &dyn Rows) -> Result<bool, StateFault> {
         let is_open = matches!(self.fault, RotationFault::TimedOut | RotationFault::Unreachable);
         Ok(is_open && meta::feature_level(rows)? >= SETTLED_ROTATION_SINCE)

@@ -1,4 +1,4 @@
-//! Makes a secret of a copy that is wholly staged. A move removes the source in the same instant.
+//! Publishes a fully staged copy. For a move, also removes the source atomically.
 
 use minicbor::{Decode, Encode};
 
@@ -12,7 +12,7 @@ use crate::state::table::{histories, secrets, versions};
 use crate::state::{Effect, Outcome, Refusal, Rows, RowsMut, StateFault};
 use crate::time::Timestamp;
 
-/// The first four say the same as in [`StageCopy`](super::StageCopy).
+/// The first four fields have the same meaning as in [`StageCopy`](super::StageCopy).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct FinishCopy {
     #[n(0)]
@@ -23,17 +23,17 @@ pub struct FinishCopy {
     pub to: SecretName,
     #[n(3)]
     pub id: SecretId,
-    /// The source goes for good.
+    /// Whether to delete the source permanently.
     #[n(4)]
     pub moves: bool,
 }
 
-/// A copy of which nothing is missing.
+/// A copy with all required versions staged.
 struct Complete {
     source: Secret,
     staged: Secret,
     staged_history: History,
-    /// What the copy's will be.
+    /// The history of the finished copy.
     history: History,
 }
 
@@ -44,7 +44,7 @@ impl FinishCopy {
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
         if let Some(there) = secrets::get(rows, &self.to)? {
-            // Said again after an answer was lost.
+            // The command may be retried after a lost response.
             let is_copy = there.id == self.id;
             return Ok(if is_copy {
                 Effect::Secret(Box::new(there)).outcome()
@@ -69,8 +69,8 @@ impl FinishCopy {
         Ok(Effect::Secret(Box::new(secret)).outcome())
     }
 
-    /// The copy is of the source as it is now: a version that came since the staging must be staged too, and one that went
-    /// goes.
+    /// Validates the staged copy against the current source. Versions added since staging must also be staged, and
+    /// versions removed since are dropped.
     fn complete(&self, now: Timestamp, rows: &dyn Rows) -> Result<Result<Complete, Refusal>, StateFault> {
         let found = version_editor::same(rows, &self.source, self.source_id)?;
         let source = match found.and_then(|source| self.check(&source).map(|()| source)) {
@@ -86,8 +86,8 @@ impl FinishCopy {
         Ok(Ok(Complete { source, staged, staged_history, history }))
     }
 
-    /// A database has one password, and one secret to look after it: that can move, and while a new password is on its way it
-    /// stays where it is.
+    /// Only one secret may manage a database password, so a secret with a target can be moved but not copied. It can't
+    /// be moved while a rotation is pending.
     fn check(&self, source: &Secret) -> Result<(), Refusal> {
         match (self.moves, source.target.is_some(), source.pending().is_some()) {
             (true, _, true) => Err(Refusal::RotationPending),
@@ -103,12 +103,12 @@ impl FinishCopy {
         Ok(secret.filter(is_copy).zip(histories::get(rows, &name)?))
     }
 
-    /// What is known of the source's versions, as the copy's.
+    /// Converts the source's history into the copy's.
     fn history(&self, mut history: History, source: &Secret, now: Timestamp) -> History {
         history.name = self.to.clone();
         history.versions.retain(|version| version.number <= source.current);
         let superseded = history.versions.iter_mut().filter(|version| version.number < source.current);
-        // What was kept for a target's sake the copy has no use for.
+        // A copy has no target, so it doesn't need fallback versions.
         for version in superseded.filter(|version| !self.moves && version.expires_at.is_none()) {
             version.expires_at = Some(now);
             version.has_expired = true;

@@ -1,4 +1,4 @@
-//! What the commands leave of the MACs that they bring.
+//! Tests for how commands store and clear grant MACs.
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 
@@ -81,7 +81,7 @@ fn the_integrity_key_is_installed_once_and_only_over_nothing() {
     assert_eq!(meta::integrity_key(&rows).unwrap().unwrap().wrapped, [1, 2]);
 }
 
-/// Whoever removed the key's row from a disk would have a new key vouch for what they wrote there.
+/// Otherwise an attacker could delete the key's row on disk and have a new key authenticate forged rows.
 #[test]
 fn no_integrity_key_is_installed_over_secrets_roles_or_tokens() {
     let secret = CreateSecret {
@@ -139,7 +139,7 @@ fn new_rules_bring_their_own_mac_for_this_very_role() {
     run(&mut rows, Command::SetRules(set.clone())).unwrap();
     assert_eq!((role(&rows).granted(), role(&rows).mac), (expected, Some(OTHER_MAC)));
 
-    // Made anew meanwhile, by way of another node.
+    // Simulate another node recreating the role concurrently.
     run(&mut rows, Command::DeleteRole(DeleteRole { name: ops() })).unwrap();
     run_at(&mut rows, 2_000, Command::CreateRole(create_role())).unwrap();
     let before = role(&rows);

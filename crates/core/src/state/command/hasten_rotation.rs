@@ -1,4 +1,4 @@
-//! Has a pending version tried again now instead of after its pause.
+//! Retries a pending rotation immediately, skipping the backoff delay.
 
 use minicbor::{Decode, Encode};
 
@@ -14,7 +14,7 @@ pub struct HastenRotation {
     pub name: SecretName,
     #[n(1)]
     pub id: SecretId,
-    /// The current version; the pending one is the one after it.
+    /// The expected current version, which immediately precedes the pending one.
     #[n(2)]
     pub expected: VersionNumber,
 }

@@ -1,4 +1,4 @@
-//! Secrets that are deleted and kept, copied and moved.
+//! Tests for soft-deleting, copying and moving secrets.
 
 use super::*;
 use crate::limits::{MOVED_BYTES_MAX, PURGED_BYTES_MAX};
@@ -39,7 +39,7 @@ impl Vault {
         deleted.into_iter().map(|secret| secret.name).collect()
     }
 
-    /// Stages versions of `from`, sealed anew, as a copy with this id.
+    /// Stages resealed versions of `from` for the copy `id`.
     pub(super) fn stage(
         &mut self,
         from: &Secret,
@@ -75,7 +75,7 @@ impl Vault {
         self.secret(Command::FinishCopy(FinishCopy { source, source_id, to, id, moves }))
     }
 
-    /// All of it, as a use case would.
+    /// Stages every version and finishes the copy, as the application does.
     pub(super) fn copy(&mut self, from: &str, to: &str, moves: bool) -> Result<Secret, Refusal> {
         let (source, id) = (self.found(from), self.new_id());
         let stored = versions::of_secret(&self.rows, &source.name).unwrap();
@@ -172,11 +172,11 @@ fn a_deleted_secret_is_removed_for_good_when_its_time_is_over_and_not_before() {
     assert_eq!(vault.rows.len(), empty + 1, "only the settings revision remains");
 }
 
-/// All nodes would wait for as long as it takes to write it.
+/// An unbounded command would stall every node while it is applied.
 #[test]
 fn no_command_moves_or_purges_more_than_its_share() {
     let mut vault = Vault::new();
-    // As if the first version were as large.
+    // Fake the size of the first version.
     let enlarge = |vault: &mut Vault, name: &SecretName, bytes| {
         let before = histories::get(&vault.rows, name).unwrap().unwrap();
         let mut history = before.clone();
@@ -202,7 +202,7 @@ fn no_command_moves_or_purges_more_than_its_share() {
     assert_eq!(vault.stage(&source, "b", id, [2]), Err(Refusal::SecretTooLarge));
 }
 
-/// Nobody would have known any more which password the database has.
+/// Dropping the pending version could lose the database's actual password.
 #[test]
 fn a_rotation_that_was_under_way_goes_on_when_its_secret_is_back() {
     let mut vault = Vault::new();
@@ -314,7 +314,7 @@ fn a_copy_that_nobody_goes_on_with_is_removed() {
     vault.check();
 }
 
-/// Two secrets would have given one database role two passwords.
+/// Otherwise two secrets would set conflicting passwords for one database role.
 #[test]
 fn a_secret_with_a_target_moves_and_is_not_copied() {
     let mut vault = Vault::new();

@@ -1,5 +1,5 @@
-//! Deletes a secret so that it can be brought back: all of it stays, under a hidden name, until its time is over. Its name is free
-//! at once.
+//! Soft-deletes a secret by moving it to a hidden name for the retention period. The original name can be reused
+//! immediately.
 
 use minicbor::{Decode, Encode};
 
@@ -16,22 +16,21 @@ use crate::time::{Seconds, Timestamp};
 pub struct HideSecret {
     #[n(0)]
     pub name: SecretName,
-    /// The secret's; another one of its name is not it. Absent: whichever has the name.
+    /// If set, the secret must have this ID.
     #[n(1)]
     pub id: Option<SecretId>,
-    /// The version that it must be at; absent: whichever.
+    /// If set, the secret must be at this version.
     #[n(2)]
     pub expected: Option<VersionNumber>,
-    /// How long it can be brought back.
+    /// How long the secret can be undeleted.
     #[n(3)]
     pub keep_for: Seconds,
-    /// Who deletes it.
     #[n(4)]
     pub author: Option<Author>,
 }
 
 impl HideSecret {
-    /// The effect has the secret as it was; its hidden name is that of [`SecretName::hidden`] and its id.
+    /// Returns the secret as it was before deletion. Pass its ID to [`SecretName::hidden`] to get the hidden name.
     pub(in crate::state) fn apply(
         &self,
         now: Timestamp,
@@ -49,7 +48,7 @@ impl HideSecret {
         if chain.ciphertext_bytes() > MOVED_BYTES_MAX {
             return Ok(Refusal::SecretTooLarge.outcome());
         }
-        // From here on it has a history, also where builds without them changed it last.
+        // Saving creates the history row if the secret doesn't have one yet.
         let before = chain.save()?;
         let hidden =
             Hidden { since: now, by: self.author.clone(), until: now.plus(self.keep_for), is_copy: false };

@@ -1,4 +1,4 @@
-//! Gives the cluster its identity and its admin role, once.
+//! Sets the cluster ID and creates the built-in admin role. Succeeds only once.
 
 use minicbor::{Decode, Encode};
 
@@ -23,7 +23,7 @@ impl InitializeCluster {
         if meta::cluster(rows)?.is_some() {
             return Ok(Refusal::ClusterInitialized.outcome());
         }
-        // Never the level of the build that applies this: members of different builds would part.
+        // Don't use this build's level, or nodes running different builds would diverge.
         let feature_level = FIRST_FEATURE_LEVEL;
         meta::put_cluster(rows, &meta::Cluster { id: self.cluster_id, created_at: now, feature_level })?;
         if let Some(admin) = Role::built_in(now) {
@@ -42,8 +42,8 @@ mod tests {
     use super::*;
     use crate::state::FEATURE_LEVEL;
 
-    /// The level written was that of the build that applied the command, so that members of different builds made
-    /// different rows of one log entry.
+    /// Regression test: each node stored its own build's level, so different builds produced different rows from the
+    /// same log entry.
     #[test]
     fn a_cluster_begins_at_the_first_level_whatever_build_applies_its_first_command() {
         let mut rows: BTreeMap<Vec<u8>, Vec<u8>> = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! Gives the cluster its integrity key, once, before there is anything that it would vouch for.
+//! Installs the cluster's integrity key. Succeeds only once, before any secrets or grants exist.
 
 use minicbor::{Decode, Encode};
 
@@ -6,7 +6,7 @@ use crate::state::table::access_counts::{self, AccessCounts};
 use crate::state::table::meta::{self, WrappedIntegrityKey};
 use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
 
-/// Roles of a cluster that has only the built-in one.
+/// Number of roles in a newly initialized cluster.
 const BUILT_IN_ROLES: u64 = 1;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -16,8 +16,8 @@ pub struct InstallIntegrityKey {
 }
 
 impl InstallIntegrityKey {
-    /// Refused where there are secrets or grants: whoever takes the key's row from a disk must not be given a new
-    /// key, over rows that they wrote.
+    /// Refuses if secrets or grants exist, so that deleting the key's row on disk can't get a new key installed over
+    /// forged rows.
     pub(in crate::state) fn apply(&self, rows: &mut dyn RowsMut) -> Result<Outcome, StateFault> {
         if meta::cluster(rows)?.is_none() {
             return Ok(Refusal::ClusterNotInitialized.outcome());

@@ -1,4 +1,4 @@
-//! Issues a token that the vault recognises as one of its own without a row of it.
+//! Issues a token that the vault can recognize as its own even after the token's row is removed.
 
 use minicbor::{Decode, Encode};
 

@@ -1,4 +1,4 @@
-//! Issues a service token: for a login, or for who has a token already.
+//! Issues a service token, either for a login or at the request of another token.
 
 use minicbor::{Decode, Encode};
 
@@ -13,7 +13,7 @@ use crate::time::Timestamp;
 pub struct IssueServiceToken {
     #[n(0)]
     pub grant: TokenGrant,
-    /// Over [`TokenGrant::granted`].
+    /// MAC over [`TokenGrant::granted`].
     #[n(1)]
     pub mac: GrantMac,
 }

@@ -1,4 +1,4 @@
-//! Issues a token. The name of a revoked one may be used again.
+//! Issues a named token. The name of a revoked token can be reused.
 
 use minicbor::{Decode, Encode};
 
@@ -19,19 +19,19 @@ pub struct IssueToken {
     pub role: RoleName,
     #[n(2)]
     pub fingerprint: TokenFingerprint,
-    /// At most `TOKEN_ALLOWED_IPS_MAX`; absent: from anywhere.
+    /// At most `TOKEN_ALLOWED_IPS_MAX` entries. `None` allows any address.
     #[n(4)]
     pub allowed_ips: Option<Vec<String>>,
-    /// Absent: it doesn't expire. Given by the proposer, since the MAC is over it. (Index 3 held a lifetime.)
+    /// `None` never expires. Set by the proposer because the MAC covers it. CBOR index 3 previously held a lifetime.
     #[n(5)]
     pub expires_at: Option<Timestamp>,
-    /// Over [`IssueToken::granted`].
+    /// MAC over [`IssueToken::granted`].
     #[n(6)]
     pub mac: Option<GrantMac>,
 }
 
 impl IssueToken {
-    /// What the token will grant, as the bytes that its MAC is over.
+    /// Returns the MAC input for the new token.
     #[must_use]
     pub fn granted(&self) -> Vec<u8> {
         let allowed_ips = self.allowed_ips.as_deref();
@@ -46,7 +46,7 @@ impl IssueToken {
         self.apply_as(None, now, rows)
     }
 
-    /// As [`Token::is_marked`].
+    /// Issues the token with the given [`Token::is_marked`] value.
     pub(super) fn apply_as(
         &self,
         is_marked: Option<bool>,
@@ -63,7 +63,7 @@ impl IssueToken {
         }
     }
 
-    /// Writes the token in place of an older one of its name, whatever state that is in.
+    /// Stores the token, unconditionally replacing any token with the same name.
     pub(super) fn replace(
         &self,
         is_marked: Option<bool>,

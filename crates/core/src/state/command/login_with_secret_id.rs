@@ -1,4 +1,4 @@
-//! Counts a use of a secret id and issues the token that it gives: both, or neither.
+//! Atomically consumes one use of a secret ID and issues a token.
 
 use minicbor::{Decode, Encode};
 
@@ -20,7 +20,7 @@ pub struct LoginWithSecretId {
     pub role: AuthName,
     #[n(2)]
     pub role_id: AppRoleId,
-    /// That of the secret id.
+    /// The secret ID's accessor.
     #[n(3)]
     pub accessor: Accessor,
     #[n(4)]

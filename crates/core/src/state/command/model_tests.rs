@@ -1,4 +1,4 @@
-//! Versions against a model that knows nothing of rows, indexes or histories: whatever the order of changes.
+//! Property tests that compare random command sequences with a storage-independent model of versioning.
 
 use proptest::prelude::*;
 
@@ -12,7 +12,7 @@ use crate::wrap::{WrapEpoch, wrapped_fingerprint};
 const NAMES: [&str; 3] = ["a", "a/b", "ab"];
 const MAX: u64 = 3;
 
-/// What somebody would expect who was told all that was done.
+/// The expected state after the steps run so far.
 #[derive(Clone, Default)]
 struct Model {
     secrets: BTreeMap<SecretName, Versions>,
@@ -23,7 +23,7 @@ struct Versions {
     grace_ms: u64,
     life_ms: Option<u64>,
     current: u64,
-    /// How many past ones are kept.
+    /// Number of past versions to retain.
     max: usize,
     known: BTreeMap<u64, Expected>,
 }
@@ -31,7 +31,7 @@ struct Versions {
 #[derive(Clone)]
 struct Expected {
     mark: u8,
-    /// When another took its place, and whether histories were kept by then.
+    /// When the version was superseded, and whether histories were enabled at the time.
     superseded_at: Option<(u64, bool)>,
     deleted_at: Option<u64>,
     is_destroyed: bool,
@@ -62,8 +62,8 @@ impl Versions {
         accepted.map(|version| version.mark).collect()
     }
 
-    /// The past versions that must be readable yet, by number: the last ones, as far as they count from the time of histories
-    /// on.
+    /// Returns the past versions that must still be readable: those within the retention limit that were superseded
+    /// after histories were enabled.
     fn readable(&self, now: u64) -> Vec<(u64, u8)> {
         let past = self.known.iter().rev().filter(|(_, version)| self.is_past(version, now)).take(self.max);
         let kept =
@@ -127,7 +127,7 @@ impl Vault {
         records
     }
 
-    /// With [`caller`]'s token, which must be an admin's.
+    /// Restores `records` as [`caller`], which must be an admin token.
     pub(super) fn restore(&mut self, id: [u8; 16], prefix: Option<&str>, records: Vec<ContentRecord>) {
         let prefix = prefix.map(str::to_owned);
         self.run(Command::BeginRestore(BeginRestore { id, prefix, revive_tokens: false })).unwrap();
@@ -195,7 +195,7 @@ impl Run {
         }
     }
 
-    /// What takes histories.
+    /// Runs a step that requires history support.
     fn later_step(&mut self, step: Step) {
         let now = self.vault.now_ms;
         let change = |name: usize, back: u64, which: usize, act: fn(&mut Expected, u64)| {
@@ -284,18 +284,18 @@ impl Run {
         }
     }
 
-    /// Brings back what there is: nothing changes, of which the indexes are a part.
+    /// Backs up and restores the current state, asserting that data and indexes are unchanged.
     fn restore(&mut self) {
         let (before, records) = (seen(&self.vault.rows), self.vault.back_up());
         self.vault.restore([self.mark; 16], None, records);
         let after = seen(&self.vault.rows);
         let is_content = |(key, _): &(&Vec<u8>, &Vec<u8>)| key[0] != 1;
         assert!(before.iter().filter(is_content).eq(after.iter().filter(is_content)));
-        // The tests read the first bank.
+        // Undo the slot switch, because the test helpers read the first slot directly.
         self.vault.rows = before;
     }
 
-    /// Wraps every data key anew: those of past, deleted and hidden versions too.
+    /// Rewraps every data key, including those of past, deleted and hidden versions.
     fn rewrap(&mut self) {
         let target = WrapEpoch { kms_key_id: "k".to_owned(), rotation_at: Some(self.vault.now()) };
         let begun = self.vault.run(Command::BeginRewrap(BeginRewrap { target: target.clone() }));

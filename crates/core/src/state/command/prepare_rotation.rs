@@ -1,5 +1,5 @@
-//! Stores the next version of a secret with a target as its pending one: before the database learns of a password, a
-//! quorum has it.
+//! Stores the next version of a secret as pending, so that a quorum has the password before it is sent to the target
+//! database.
 
 use minicbor::{Decode, Encode};
 
@@ -18,7 +18,7 @@ pub struct PrepareRotation {
     pub name: SecretName,
     #[n(1)]
     pub id: SecretId,
-    /// The version that the proposer saw; `sealed` is sealed as the one after it.
+    /// The current version as seen by the proposer. `sealed` is bound to the next version number.
     #[n(2)]
     pub expected: VersionNumber,
     #[n(3)]
@@ -52,7 +52,7 @@ impl PrepareRotation {
 
 fn check(chain: &VersionEditor<'_>, now: Timestamp) -> Result<Result<(), Refusal>, StateFault> {
     let secret = &chain.secret;
-    // Without a grace period, the version that is superseded leaves as the next one comes.
+    // Without a grace period, the superseded version stops counting as soon as the new one is promoted.
     let grows = secret.grace_period > Seconds::ZERO || !chain.has_reached(SETTLED_ROTATION_SINCE)?;
     Ok(if secret.kind != SecretKind::Automatic {
         Err(Refusal::NotAutomatic)

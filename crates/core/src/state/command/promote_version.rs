@@ -1,4 +1,4 @@
-//! Makes the pending version the current one: the database was seen to let the role log in with it.
+//! Makes the pending version current after a successful database login with its password.
 
 use minicbor::{Decode, Encode};
 
@@ -14,10 +14,10 @@ pub struct PromoteVersion {
     pub name: SecretName,
     #[n(1)]
     pub id: SecretId,
-    /// The current version; the pending one is the one after it.
+    /// The expected current version, which immediately precedes the pending one.
     #[n(2)]
     pub expected: VersionNumber,
-    /// The attempt by which it was seen. One that another took over from promotes nothing.
+    /// The attempt that verified the password. A superseded attempt can't promote.
     #[n(3)]
     pub attempt: u32,
 }

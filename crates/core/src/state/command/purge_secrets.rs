@@ -1,4 +1,4 @@
-//! Removes hidden secrets for good whose time is over: deleted ones that nobody wanted back, and copies that were given up.
+//! Permanently removes soft-deleted secrets and abandoned copies whose retention period has ended.
 
 use minicbor::{Decode, Encode};
 
@@ -12,14 +12,14 @@ use crate::time::Timestamp;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PurgeSecrets {
-    /// At most `COMMAND_ITEMS_MAX`, as the index names them.
+    /// Entries from the purge index, at most `COMMAND_ITEMS_MAX`.
     #[n(0)]
     pub due: Vec<PurgeDue>,
 }
 
 impl PurgeSecrets {
-    /// What is not due on the replicated clock stays. So does, until the next such command, what comes after
-    /// [`PURGED_BYTES_MAX`].
+    /// Skips entries that are not yet due by the replicated clock. Stops after [`PURGED_BYTES_MAX`], leaving the rest
+    /// for the next command.
     pub(in crate::state) fn apply(
         &self,
         now: Timestamp,

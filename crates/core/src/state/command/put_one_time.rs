@@ -1,4 +1,4 @@
-//! Stores an answer that is opened once.
+//! Stores a one-time response.
 
 use minicbor::{Decode, Encode};
 
@@ -12,7 +12,7 @@ use crate::token::TokenFingerprint;
 pub struct PutOneTime {
     #[n(0)]
     pub answer: OneTimeAnswer,
-    /// The code that opened it until now, if it gets another one: that ends with the same entry, or nothing changes.
+    /// When rewrapping, the fingerprint of the previous code. The replacement is atomic.
     #[n(1)]
     pub replaces: Option<TokenFingerprint>,
 }

@@ -1,4 +1,4 @@
-//! Writes a policy, a new one or in place of what it said before. Living tokens have it at once.
+//! Creates or replaces a policy. The change applies to existing tokens immediately.
 
 use minicbor::{Decode, Encode};
 
@@ -14,16 +14,17 @@ use crate::time::Timestamp;
 pub struct PutPolicy {
     #[n(0)]
     pub name: PolicyName,
-    /// At most [`POLICY_BYTES_MAX`](crate::policy::POLICY_BYTES_MAX). The proposer has read it: what can't be enforced isn't stored.
+    /// At most [`POLICY_BYTES_MAX`](crate::policy::POLICY_BYTES_MAX) bytes. The proposer validates the document, so
+    /// unenforceable policies are never stored.
     #[n(1)]
     pub text: String,
-    /// Over [`PutPolicy::granted`].
+    /// MAC over [`PutPolicy::granted`].
     #[n(2)]
     pub mac: GrantMac,
 }
 
 impl PutPolicy {
-    /// What the policy will grant, as the bytes that its MAC is over.
+    /// Returns the MAC input for the policy.
     #[must_use]
     pub fn granted(&self) -> Vec<u8> {
         grant::of_policy(&self.name, &self.text)
@@ -52,7 +53,7 @@ impl PutPolicy {
         Ok(Effect::Policy(Box::new(policy)).outcome())
     }
 
-    /// Whether there is room for it. One that gets no longer always has it.
+    /// Whether the policy fits the cluster limits. An update that doesn't grow the policy always fits.
     fn fits(&self, old: Option<&StoredPolicy>, rows: &dyn Rows) -> Result<bool, StateFault> {
         let counts = access_counts::get(rows)?;
         let grows_by = self.text.len().saturating_sub(old.map_or(0, |old| old.text.len())) as u64;

@@ -1,4 +1,4 @@
-//! Raises the cluster's feature level, for good, once every member's build knows it.
+//! Irreversibly raises the cluster's feature level once all members support it.
 
 use minicbor::{Decode, Encode};
 
@@ -8,7 +8,7 @@ use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct RaiseFeatureLevel {
-    /// Not above what any member knows; one that meets more than it knows halts.
+    /// Must be supported by every member. A node halts on an unsupported level.
     #[n(0)]
     pub level: u32,
 }
@@ -90,7 +90,7 @@ mod tests {
         assert!(fault.to_string().contains("run a newer version"), "{fault}");
     }
 
-    /// An older build that is started over the state of a newer one.
+    /// Simulates starting an older build on state written by a newer one.
     #[test]
     fn on_rows_of_a_level_that_this_build_does_not_know_nothing_is_applied() {
         let mut rows = initialized();

@@ -1,5 +1,5 @@
-//! Issues an admin token beside whatever there is, after the last one was lost. Who proposes it was told to by somebody who can
-//! read a node's files and have key management open the integrity key.
+//! Issues an additional admin token to recover from lost credentials. Requesting recovery requires access to a node's
+//! files and KMS permission to unwrap the integrity key.
 
 use minicbor::{Decode, Encode};
 
@@ -11,21 +11,20 @@ use crate::state::{Outcome, Refusal, RowsMut, StateFault};
 use crate::time::Timestamp;
 use crate::token::TokenFingerprint;
 
-/// The name of the token that a recovery makes.
+/// Name given to the recovery token.
 pub const RECOVERED_TOKEN_NAME: &str = "recovered-admin";
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct RecoverAdmin {
     #[n(0)]
     pub fingerprint: TokenFingerprint,
-    /// Over [`RecoverAdmin::granted`].
+    /// MAC over [`RecoverAdmin::granted`].
     #[n(1)]
     pub mac: Option<GrantMac>,
 }
 
 impl RecoverAdmin {
-    /// What the token will grant, as the bytes that its MAC is over; none in practice when the names that the vault
-    /// itself gives are no names.
+    /// Returns the MAC input for the token. `None` only if the built-in names fail to parse, which would be a bug.
     #[must_use]
     pub fn granted(&self) -> Option<Vec<u8>> {
         self.token().map(|token| token.granted())
@@ -35,7 +34,7 @@ impl RecoverAdmin {
         admin_token(RECOVERED_TOKEN_NAME, self.fingerprint, self.mac)
     }
 
-    /// An order counts once: found again on some disk, it revives nothing.
+    /// Each recovery request is single-use, so replaying one left on disk can't revive its token.
     pub(in crate::state) fn apply(
         &self,
         now: Timestamp,
@@ -49,7 +48,7 @@ impl RecoverAdmin {
         }
         let Some(token) = self.token() else { return Ok(Refusal::RoleNotFound.outcome()) };
         if tokens::get(rows, &token.name)?.is_some() {
-            // That of an earlier recovery is lost too, and must not come back with a backup.
+            // Revoke the previous recovery token, which is also lost, so that a restore can't revive it.
             RevokeToken { name: token.name.clone() }.apply(now, rows)?;
         }
         bootstraps::put(rows, &self.fingerprint, now)?;

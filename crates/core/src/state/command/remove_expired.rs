@@ -1,5 +1,5 @@
-//! Ends the grace of versions where it is over: they are removed, or kept as past ones. What has not expired on the replicated
-//! clock stays as it is.
+//! Processes expired grace periods, either removing the versions or retaining them as past versions. Skips versions
+//! that have not expired by the replicated clock.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::time::Timestamp;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct RemoveExpired {
-    /// At most `COMMAND_ITEMS_MAX`, as the index names them.
+    /// Entries from the expiry index, at most `COMMAND_ITEMS_MAX`.
     #[n(0)]
     pub due: Vec<ExpiryDue>,
 }
@@ -45,7 +45,8 @@ impl RemoveExpired {
     }
 }
 
-/// Ends the grace of versions of one secret together: which of them stay can only be told then. Answers which had expired.
+/// Expires one secret's versions as a batch, so that retention is evaluated once for all of them. Returns the entries
+/// that expired.
 fn expire<'d>(
     name: &SecretName,
     mut due: Vec<&'d ExpiryDue>,
@@ -61,7 +62,7 @@ fn expire<'d>(
     Ok(due)
 }
 
-/// Of a secret without a history.
+/// Removes the expired versions of a secret that has no history.
 fn remove_all<'d>(
     due: Vec<&'d ExpiryDue>,
     now: Timestamp,

@@ -1,4 +1,4 @@
-//! Revokes a secret id of an `AppRole`. The tokens that it gave live on.
+//! Revokes an `AppRole` secret ID. Tokens already issued with it remain valid.
 
 use minicbor::{Decode, Encode};
 
@@ -31,7 +31,7 @@ impl RemoveSecretId {
     }
 }
 
-/// Ends a secret id that is there. What an old backup could revive stays known by its fingerprint for as long.
+/// Removes an existing secret ID. If a restore could revive it, adds it to the revocation list until it expires.
 pub(super) fn end(
     secret_id: &AppRoleSecretId,
     now: Timestamp,

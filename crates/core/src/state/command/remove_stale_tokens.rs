@@ -1,5 +1,5 @@
-//! Removes tokens that count no longer, so that they take nobody's place. What an old backup could revive stays known by its
-//! fingerprint, and so does what nobody would recognise any more.
+//! Removes expired and revoked tokens to free capacity. A token's fingerprint is kept if a restore could revive it or
+//! the vault could not otherwise recognize it.
 
 use minicbor::{Decode, Encode};
 
@@ -15,7 +15,7 @@ use crate::token::Token;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct RemoveStaleTokens {
-    /// At most `COMMAND_ITEMS_MAX`. Those that count on the replicated clock stay.
+    /// At most `COMMAND_ITEMS_MAX` names. Tokens that are still valid by the replicated clock are skipped.
     #[n(0)]
     pub names: Vec<TokenName>,
 }
@@ -44,7 +44,7 @@ fn remove(token: &Token, since: Timestamp, now: Timestamp, rows: &mut dyn RowsMu
     role_tokens::remove(rows, &token.role, &token.name)?;
     service_token_children::orphan(rows, TokenParent::Named(token.fingerprint), now)?;
     meta::count(rows, |counts| counts.tokens = counts.tokens.saturating_sub(1))?;
-    // An expired one is expired in every backup too.
+    // An expired token is also expired in every backup.
     if token.is_marked == Some(true) && expired(token.expires_at, now) {
         revocations::remove(rows, &token.fingerprint)
     } else {

@@ -1,4 +1,4 @@
-//! Gives a service token another end, later or sooner.
+//! Extends or shortens a service token's lifetime.
 
 use minicbor::{Decode, Encode};
 
@@ -12,10 +12,10 @@ use crate::time::Timestamp;
 pub struct RenewServiceToken {
     #[n(0)]
     pub accessor: Accessor,
-    /// Given by the proposer, since the MAC is over it.
+    /// Set by the proposer because the MAC covers it.
     #[n(1)]
     pub expires_at: Timestamp,
-    /// Over what [`TokenGrant::renewed`](crate::service_token::TokenGrant::renewed) grants.
+    /// MAC over the grant returned by [`TokenGrant::renewed`](crate::service_token::TokenGrant::renewed).
     #[n(2)]
     pub mac: GrantMac,
 }

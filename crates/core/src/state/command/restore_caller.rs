@@ -1,5 +1,4 @@
-//! The caller who asks for a restore: the token that it was asked with stays, whatever the backup says, so that nobody is
-//! locked out by it.
+//! Preserves the token that requested a restore, so that the caller is not locked out by the backup's contents.
 
 use crate::name::TokenName;
 use crate::policy::Role;
@@ -9,18 +8,18 @@ use crate::state::{Bearer, Rows, RowsMut, StateFault, bearer, content};
 use crate::time::Timestamp;
 use crate::token::{Token, TokenFingerprint};
 
-/// An admin, by the token that asks.
+/// The admin who requested a restore.
 pub(super) struct RestoreCaller {
-    /// The token, and those that it descends from.
+    /// The caller's token followed by its ancestors.
     line: Vec<Bearer>,
     /// The roles of all of them.
     roles: Vec<Role>,
-    /// The name of the token, or the accessor of one without a name.
+    /// The token's name, or the accessor of a service token.
     pub(super) name: TokenName,
 }
 
 impl RestoreCaller {
-    /// Whose token this is, if it still counts and is an admin's.
+    /// Looks up the caller. Returns `None` unless the token is valid and has admin rights.
     pub(super) fn find(
         rows: &dyn Rows,
         fingerprint: &TokenFingerprint,
@@ -42,7 +41,8 @@ impl RestoreCaller {
         Ok(Some(RestoreCaller { line, roles, name }))
     }
 
-    /// Whether the backup has another role of one's name: its tokens would be granted what the backup doesn't grant them.
+    /// Whether the backup defines one of the caller's roles differently. Preserving that role would change the
+    /// permissions of restored tokens.
     pub(super) fn has_other_roles(&self, rows: &dyn Rows) -> Result<bool, StateFault> {
         for role in &self.roles {
             if roles::get(&OtherSlot(rows), &role.name)?.is_some_and(|staged| !grants_the_same(&staged, role))
@@ -53,7 +53,7 @@ impl RestoreCaller {
         Ok(false)
     }
 
-    /// Puts these tokens and roles among what is staged.
+    /// Copies the caller's tokens and roles into the staging slot.
     pub(super) fn keep(&self, rows: &mut dyn RowsMut) -> Result<(), StateFault> {
         let staged = &mut InSlot::other(rows);
         self.roles.iter().try_for_each(|role| content::put_role(staged, role))?;
@@ -71,7 +71,7 @@ fn name_of(bearer: &Bearer) -> Option<TokenName> {
     }
 }
 
-/// Those that are there.
+/// Returns the token's roles, skipping any that don't exist.
 fn roles_of(bearer: &Bearer, rows: &dyn Rows) -> Result<Vec<Role>, StateFault> {
     let names = match bearer {
         Bearer::Named(token) => std::slice::from_ref(&token.role),
@@ -85,7 +85,7 @@ fn grants_the_same(one: &Role, other: &Role) -> bool {
 }
 
 fn keep_named(token: &Token, staged: &mut dyn RowsMut) -> Result<(), StateFault> {
-    // A token of the backup that has this one's fingerprint under another name would answer for it.
+    // A restored token with the same fingerprint but a different name would shadow this one.
     match token_fingerprints::get(staged, &token.fingerprint)? {
         Some(name) if name != token.name => revoke(&name, token.created_at, staged)?,
         _ => {}

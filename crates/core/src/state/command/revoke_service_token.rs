@@ -1,4 +1,4 @@
-//! Revokes a service token, and with it all that descend from it.
+//! Revokes a service token and all its descendants.
 
 use minicbor::{Decode, Encode};
 

@@ -1,4 +1,4 @@
-//! Revokes a token. Its row stays, so that the list shows when.
+//! Revokes a named token. The row is kept so that listings show the revocation time.
 
 use minicbor::{Decode, Encode};
 
@@ -26,7 +26,7 @@ impl RevokeToken {
             return Ok(Refusal::TokenNotFound.outcome());
         };
         token.revoked_at = Some(now);
-        // Without it the row stays worthless, should somebody take the time away again.
+        // Without a MAC, the token stays invalid even if an attacker clears `revoked_at`.
         token.mac = None;
         tokens::put(rows, &token)?;
         role_tokens::remove(rows, &token.role, &token.name)?;

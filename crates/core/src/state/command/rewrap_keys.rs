@@ -1,4 +1,4 @@
-//! Puts re-wrapped data keys in the place of those that they are the same as. Nonces and ciphertexts stay.
+//! Stores rewrapped data keys. Nonces and ciphertexts are unchanged.
 
 use minicbor::{Decode, Encode};
 
@@ -11,10 +11,9 @@ use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
 use crate::time::Timestamp;
 use crate::wrap::{WrapEpoch, wrapped_fingerprint};
 
-/// A data key that was wrapped anew.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct RewrappedKey {
-    /// [`wrapped_fingerprint`] of the wrapped key that it was made from, and whose place alone it may take.
+    /// The [`wrapped_fingerprint`] of the original wrapped key. The stored key is replaced only if it matches.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub replaces: [u8; 32],
     #[n(1)]
@@ -23,7 +22,6 @@ pub struct RewrappedKey {
     pub wrapped: Vec<u8>,
 }
 
-/// A version whose data key was wrapped anew.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct RewrappedVersion {
     #[n(0)]
@@ -36,16 +34,15 @@ pub struct RewrappedVersion {
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct RewrapKeys {
-    /// The number of the pass.
+    /// The pass number.
     #[n(0)]
     pub pass: u64,
     /// At most `COMMAND_ITEMS_MAX`.
     #[n(1)]
     pub versions: Vec<RewrappedVersion>,
-    /// The cluster's integrity key, wrapped anew.
     #[n(2)]
     pub integrity_key: Option<RewrappedKey>,
-    /// Versions looked at since the last such command, failed ones included.
+    /// Number of versions examined since the previous batch, including failures.
     #[n(3)]
     pub scanned: u64,
     #[n(4)]
@@ -53,7 +50,7 @@ pub struct RewrapKeys {
 }
 
 impl RewrapKeys {
-    /// What was done before, or is no more what it was made from, is passed over.
+    /// Skips keys that have been rewrapped, replaced or removed since they were read.
     pub(in crate::state) fn apply(&self, rows: &mut dyn RowsMut) -> Result<Outcome, StateFault> {
         let Some(mut rewrap) = rewrap::get(rows)?.filter(|rewrap| number(rewrap.pass) == Some(self.pass))
         else {
@@ -85,7 +82,7 @@ impl RewrappedKey {
         self.replaces == wrapped_fingerprint(wrapped)
     }
 
-    /// What is known of another key than the target is its name alone.
+    /// The rotation time is known only for the target master key.
     fn rotation_at(&self, target: &WrapEpoch) -> Option<Timestamp> {
         target.rotation_at.filter(|_| self.kms_key_id == target.kms_key_id)
     }

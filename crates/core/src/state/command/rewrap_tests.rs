@@ -1,4 +1,4 @@
-//! Re-wrapping: what is pending is what a look at every version says, and nothing is replaced by what isn't the same.
+//! Tests that the rewrap index matches a full scan and that stale rewraps never replace a key.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -18,7 +18,7 @@ use crate::wrap::{WrapEpoch, wrapped_fingerprint};
 
 type Table = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// Secrets, with the wrapped key of each version told apart by a number.
+/// Test state in which a counter makes each wrapped key unique.
 struct Vault {
     rows: Table,
     now_ms: u64,
@@ -116,7 +116,7 @@ impl Vault {
         rewrap::get(&self.rows).unwrap().unwrap().pass.unwrap().number
     }
 
-    /// What a worker would propose for a version, wrapped by `key_id`.
+    /// Builds the entry that a worker would propose after rewrapping a version with `key_id`.
     fn rewrapped(&mut self, name: &SecretName, version: VersionNumber, key_id: &str) -> RewrappedVersion {
         let stored = versions::get(&self.rows, name, version).unwrap().unwrap();
         self.wrapped += 1;
@@ -155,7 +155,7 @@ impl Vault {
         rewrap::pending(&self.rows).unwrap()
     }
 
-    /// Every stored version, from the rows of the versions themselves.
+    /// Lists all stored versions by scanning their rows, bypassing the index.
     fn scanned(&self, names: &[SecretName]) -> Vec<(WrapEpoch, SecretName, VersionNumber)> {
         let of = |name: &SecretName| versions::of_secret(&self.rows, name).unwrap();
         let all = names.iter().flat_map(|name| {
@@ -230,7 +230,7 @@ fn a_key_is_replaced_only_by_what_was_made_from_it() {
     let made_of_the_first = vault.rewrapped(&name("a"), VersionNumber::FIRST, "k1");
     vault.delete(&name("a"));
     assert_eq!(vault.rewrap(vec![made_of_the_first.clone()]), Ok(Effect::Rewrapped(0)));
-    // Another secret of the same name and number.
+    // Recreate the secret with the same name and version number.
     vault.create(&name("a"), &old, 0).unwrap();
     let before = vault.rows.clone();
     assert_eq!(vault.rewrap(vec![made_of_the_first]), Ok(Effect::Rewrapped(0)));

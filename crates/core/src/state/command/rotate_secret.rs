@@ -1,4 +1,5 @@
-//! Gives an automatic secret its next version, on schedule or on request. One with a target is rotated in steps.
+//! Rotates an automatic secret in one step, on schedule or on request. Secrets with a target use multi-step rotation
+//! instead.
 
 use minicbor::{Decode, Encode};
 
@@ -15,12 +16,13 @@ pub struct RotateSecret {
     pub name: SecretName,
     #[n(1)]
     pub id: SecretId,
-    /// The version that the proposer saw; `sealed` is sealed as the one after it.
+    /// The current version as seen by the proposer. `sealed` is bound to the next version number.
     #[n(2)]
     pub expected: VersionNumber,
     #[n(3)]
     pub sealed: SealedVersion,
-    /// Who asks for it, which its schedule may be. From level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE) on.
+    /// The user or scheduler that requested the rotation. Requires feature level
+    /// [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
     #[n(4)]
     pub author: Option<Author>,
 }

@@ -1,4 +1,4 @@
-//! Rotation in steps: whatever happens between them, the password that the database may have is stored.
+//! Tests that multi-step rotation never loses a password that the database may be using.
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 
@@ -38,7 +38,7 @@ impl Vault {
         vault
     }
 
-    /// One whose one secret has a target.
+    /// Creates a vault containing one secret with a target.
     fn with_target(grace_secs: u64) -> Vault {
         let mut vault = Vault::new();
         vault.create(Some(target("db1")), grace_secs).unwrap();
@@ -53,7 +53,7 @@ impl Vault {
             Outcome::Applied(_) => Ok(self.secret_or(before)),
             Outcome::Refused(refusal) => {
                 let changed = self.rows.iter().filter(|(key, value)| before.get(*key) != Some(value));
-                // The clock alone.
+                // A refused command may change only the clock row.
                 assert!(changed.count() <= 1 && self.rows.len() >= before.len(), "{refusal}");
                 Err(refusal)
             }
@@ -101,7 +101,7 @@ impl Vault {
         }))
     }
 
-    /// The number of the attempt.
+    /// Starts an attempt and returns its number.
     fn begin(&mut self) -> Result<u32, Refusal> {
         let (name, expected) = (name(), self.expected());
         let begun = self.run(Command::BeginAttempt(BeginAttempt { name, id: ID, expected }))?;
@@ -192,7 +192,7 @@ impl Vault {
         }))
     }
 
-    /// As somebody gives what the target is said to have.
+    /// Adopts a password that the target is claimed to use already.
     fn adopt(&mut self, mark: u8) -> Result<Secret, Refusal> {
         let number = self.secret().adopted_number();
         self.adopt_as(number, mark)
@@ -226,14 +226,14 @@ impl Vault {
         versions::of_secret(&self.rows, &name()).unwrap()
     }
 
-    /// The material of the versions that count, by the marks that they were sealed with.
+    /// Returns the marker bytes of the currently accepted versions.
     fn live(&self) -> Vec<u8> {
         let now = Timestamp::from_unix_ms(self.now_ms);
         let live = versions::live(&self.rows, &self.secret(), now).unwrap();
         live.iter().map(|(_, version)| mark(&version.sealed)).collect()
     }
 
-    /// What the tables say of each other, whatever was done.
+    /// Asserts that the tables, indexes and counts are consistent.
     fn check(&self) {
         let stored = self.stored();
         let counts = meta::counts(&self.rows).unwrap();
@@ -270,7 +270,7 @@ fn target(host: &str) -> Target {
     Target::parse(&TargetText { kind: "postgres", hosts: &hosts, ..TargetText::default() }).unwrap()
 }
 
-/// Stands in where a command left no secret behind.
+/// Placeholder result for commands that run when no secret exists.
 fn nobody() -> Secret {
     let mut vault = Vault { rows: BTreeMap::new(), now_ms: 0 };
     vault.create(None, 0).unwrap()
@@ -364,7 +364,7 @@ fn a_pause_has_a_limit_and_can_be_cut_short() {
     vault.check();
 }
 
-/// Also a rotation without a target can fail, while key management is away.
+/// Rotations without a target can also fail, for example when the KMS is unavailable.
 #[test]
 fn what_fails_before_anything_is_pending_is_told_and_tried_again_too() {
     let mut vault = Vault::new();
@@ -441,7 +441,7 @@ fn a_pending_version_counts_towards_the_limit() {
     vault.check();
 }
 
-/// Rows of a cluster below the level must stay as its older members write them.
+/// Below the feature level, rows must match those written by older nodes.
 #[test]
 fn below_the_level_nothing_is_noted_of_rotations() {
     let mut vault = Vault { rows: BTreeMap::new(), now_ms: 1_000 };
@@ -488,8 +488,8 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
-    /// Whatever the order: tables agree, and a password that a database may have, since an attempt on it was begun, is
-    /// stored until another is current that the database was seen or said to have.
+    /// In any order of steps, the tables stay consistent, and an attempted password stays stored until a verified or
+    /// user-supplied password becomes current.
     #[test]
     fn no_order_of_steps_loses_a_password(steps in prop::collection::vec(step(), 1..60)) {
         let mut vault = Vault::with_target(30);
@@ -530,8 +530,8 @@ proptest! {
     }
 }
 
-/// `ALTER ROLE` waited for a lock, the attempt was given up, and the operator was let decide. Then the lock was gone, and
-/// the database had a password that the vault had just deleted.
+/// Regression test: an attempt timed out while `ALTER ROLE` waited for a lock, and the operator overrode the password.
+/// The statement then completed, setting a password that the vault had just deleted.
 #[test]
 fn an_attempt_that_may_still_reach_the_database_counts_as_running() {
     for fault in [RotationFault::TimedOut, RotationFault::Unreachable] {
@@ -547,8 +547,7 @@ fn an_attempt_that_may_still_reach_the_database_counts_as_running() {
     }
 }
 
-/// A rotation failed for want of key management, and was to be tried again in a minute. Meanwhile a person set a new
-/// value, which the retry then replaced.
+/// Regression test: a retry scheduled during a KMS outage overwrote a value that a user had set in the meantime.
 #[test]
 fn new_material_or_a_new_interval_ends_what_failed_before_it() {
     let mut vault = Vault::new();
@@ -561,7 +560,7 @@ fn new_material_or_a_new_interval_ends_what_failed_before_it() {
     vault.check();
 }
 
-/// Shortening the grace period to nothing was the advice, and did not help a secret with a target.
+/// Regression test: the recommended fix of setting the grace period to zero did not work for secrets with a target.
 #[test]
 fn a_full_chain_of_versions_keeps_no_rotation_without_a_grace_period() {
     let mut vault = Vault::with_target(60);
@@ -580,7 +579,7 @@ fn a_full_chain_of_versions_keeps_no_rotation_without_a_grace_period() {
     vault.check();
 }
 
-/// Members of different builds must make the same of one log.
+/// Nodes running different builds must derive the same state from the same log.
 #[test]
 fn below_their_level_failures_are_kept_as_they_were() {
     let mut vault = Vault::at_level(SETTLED_ROTATION_SINCE - 1);

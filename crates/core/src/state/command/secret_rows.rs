@@ -1,4 +1,4 @@
-//! What is done with a secret and all that is stored of it at once: it is removed, or given another name.
+//! Removes or renames a secret together with all its rows.
 
 use super::version_editor;
 use crate::name::SecretName;
@@ -9,7 +9,7 @@ use crate::state::table::versions::{self, PAGE_VERSIONS};
 use crate::state::table::{histories, meta, purge_due, rotation_due, secrets};
 use crate::state::{RowsMut, StateFault};
 
-/// Removes a secret and leaves nothing of it.
+/// Removes a secret with its versions, history and index entries.
 pub(super) fn remove(rows: &mut dyn RowsMut, secret: &Secret) -> Result<(), StateFault> {
     let name = &secret.name;
     let removed = each_version(rows, name, |rows, stored| {
@@ -34,7 +34,7 @@ pub(super) fn remove(rows: &mut dyn RowsMut, secret: &Secret) -> Result<(), Stat
     })
 }
 
-/// Gives a secret that has a history the name that it has in `after`.
+/// Renames a secret to `after.name`. The secret must have a history.
 pub(super) fn rename(rows: &mut dyn RowsMut, before: &Secret, after: &Secret) -> Result<(), StateFault> {
     move_versions(rows, &before.name, &after.name, |_| true)?;
     if let Some(mut history) = histories::get(rows, &before.name)? {
@@ -45,7 +45,7 @@ pub(super) fn rename(rows: &mut dyn RowsMut, before: &Secret, after: &Secret) ->
     version_editor::save(rows, Some(before), after)
 }
 
-/// Gives the rows of a secret's versions another name, and removes those that are not kept.
+/// Moves version rows to a new name, dropping those for which `is_kept` returns false.
 pub(super) fn move_versions(
     rows: &mut dyn RowsMut,
     from: &SecretName,
@@ -64,7 +64,7 @@ pub(super) fn move_versions(
     meta::count(rows, |counts| counts.versions = counts.versions.saturating_sub(removed))
 }
 
-/// Does something with each stored version, a few in memory at once. Says how many there were.
+/// Visits each stored version, one page at a time to bound memory use. Returns the number visited.
 fn each_version(
     rows: &mut dyn RowsMut,
     name: &SecretName,

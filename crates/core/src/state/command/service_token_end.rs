@@ -1,4 +1,4 @@
-//! How a service token ends: its row goes, and what an old backup could revive stays known by its fingerprint for as long.
+//! Service token removal. Tokens that a restore could revive stay on the revocation list until they expire.
 
 use crate::rotation::expired;
 use crate::service_token::ServiceToken;
@@ -6,7 +6,7 @@ use crate::state::table::{revocation_list, service_tokens};
 use crate::state::{RowsMut, StateFault, bearer};
 use crate::time::Timestamp;
 
-/// Ends a token that is there, whether its time has come or not.
+/// Removes an existing token, whether or not it has expired.
 pub(super) fn end(token: &ServiceToken, now: Timestamp, rows: &mut dyn RowsMut) -> Result<(), StateFault> {
     let is_past_at = token.is_past_at();
     if !expired(is_past_at, now) && bearer::is_in_backups(rows, token)? {

@@ -1,5 +1,4 @@
-//! Changes what a secret's owner says of its versions, and its custom metadata. Makes a secret without any version on demand: one
-//! that only metadata is known of.
+//! Updates a secret's versioning settings and custom metadata, or creates a metadata-only secret.
 
 use minicbor::{Decode, Encode};
 
@@ -12,36 +11,36 @@ use crate::state::table::{histories, meta, secrets};
 use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
 use crate::time::{Seconds, Timestamp};
 
-/// Absent fields stay as they are.
+/// Fields set to `None` are left unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SetHistory {
     #[n(0)]
     pub name: SecretName,
-    /// The secret's, or that of the one which is made.
+    /// ID of the secret to update or create.
     #[n(1)]
     pub id: SecretId,
-    /// Makes a manual secret of format map, without any version, and is refused where there is a secret.
+    /// Whether to create a manual map secret with no versions. Fails if the secret exists.
     #[n(2)]
     pub creates: bool,
-    /// Fewer than there are: those that are too many go when the next version becomes a past one.
+    /// After the limit is lowered, excess versions are pruned the next time a version becomes a past version.
     #[n(3)]
     pub versions_max: Option<Setting<VersionsMax>>,
     #[n(4)]
     pub requires_check_and_set: Option<bool>,
-    /// Of the versions that are made from now on. For manual secrets only.
+    /// Applies only to future versions of manual secrets.
     #[n(5)]
     pub delete_after: Option<Setting<Seconds>>,
     #[n(6)]
     pub custom_metadata: Option<MetadataChange>,
 }
 
-/// What becomes of a secret's custom metadata.
+/// An update to a secret's custom metadata.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum MetadataChange {
-    /// It is this, and nothing else.
+    /// Replaces all entries.
     #[n(0)]
     Replace(#[n(0)] CustomMetadata),
-    /// These texts are in it, and none under those keys; the others stay.
+    /// Removes the listed keys and inserts the given entries, leaving the others unchanged.
     #[n(1)]
     Merge(#[n(0)] CustomMetadata, #[n(1)] Vec<String>),
 }

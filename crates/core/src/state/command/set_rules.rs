@@ -16,16 +16,16 @@ pub struct SetRules {
     /// At most `ROLE_RULES_MAX`.
     #[n(1)]
     pub rules: Vec<Rule>,
-    /// Over [`SetRules::granted`].
+    /// MAC over [`SetRules::granted`].
     #[n(2)]
     pub mac: Option<GrantMac>,
-    /// When the role that the MAC was made for was created; another one of its name is not it.
+    /// Creation time of the role that the MAC was computed for. Guards against the role being recreated.
     #[n(3)]
     pub created_at: Option<Timestamp>,
 }
 
 impl SetRules {
-    /// What `role` will grant with these rules, as the bytes that its MAC is over.
+    /// Returns the MAC input for `role` with the new rules.
     #[must_use]
     pub fn granted(&self, role: &Role) -> Vec<u8> {
         grant::of_role(&role.name, role.description.as_ref(), role.is_admin, &self.rules)

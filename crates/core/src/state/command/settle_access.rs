@@ -1,21 +1,21 @@
-//! What a restore of everything makes of the service tokens and secret ids that it brings back: none that was revoked since the
-//! backup, and none older than it is by now.
+//! Reconciles service tokens and secret IDs during a full restore, preserving revocations and renewals made since the
+//! backup.
 
 use crate::state::slot::{InSlot, OtherSlot};
 use crate::state::table::{revocation_list, secret_ids, service_tokens};
 use crate::state::{RowsMut, StateFault};
 use crate::time::Timestamp;
 
-/// Tokens or secret ids that are read at once.
+/// Number of tokens or secret IDs read per page.
 const PAGE_ROWS: usize = 256;
 
-/// Removes what is staged and was revoked since the backup, or forgets that it was.
+/// Drops staged credentials that were revoked since the backup. If `revive` is set, clears their revocations instead.
 pub(super) fn settle(revive: bool, now: Timestamp, rows: &mut dyn RowsMut) -> Result<(), StateFault> {
     settle_tokens(revive, now, rows)?;
     settle_secret_ids(revive, rows)
 }
 
-/// A token that still counts goes on as it is, renewed since.
+/// Tokens that still exist keep their current state, including renewals.
 fn settle_tokens(revive: bool, now: Timestamp, rows: &mut dyn RowsMut) -> Result<(), StateFault> {
     let mut last = None;
     loop {

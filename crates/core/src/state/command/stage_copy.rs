@@ -1,5 +1,5 @@
-//! Stores some versions of a copy that is being made of a secret. The node that was asked for it has sealed them anew, for the
-//! copy's own name and id; everything else the copy has from the secret itself, when it is [finished](super::FinishCopy).
+//! Stages a batch of versions for a copy of a secret. The proposer has resealed them for the copy's name and ID. All
+//! other data is taken from the source when the copy is [finished](super::FinishCopy).
 
 use minicbor::{Decode, Encode};
 
@@ -12,21 +12,22 @@ use crate::state::table::{histories, meta, secrets, versions};
 use crate::state::{Effect, Outcome, Refusal, Rows, RowsMut, StateFault};
 use crate::time::{Seconds, Timestamp};
 
-/// Can be said again: versions that are staged stay as they are. Said at least once, without versions where the source has none.
+/// Idempotent: versions that are already staged are skipped. Must run at least once, even if the source has no
+/// versions.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct StageCopy {
-    /// What is copied; a hidden secret by its hidden name.
+    /// The secret to copy. Hidden secrets are addressed by their hidden name.
     #[n(0)]
     pub source: SecretName,
     #[n(1)]
     pub source_id: SecretId,
-    /// The name that the copy will have.
+    /// The destination name.
     #[n(2)]
     pub to: SecretName,
-    /// The copy's own: random, and the same in each command of it.
+    /// Random ID of the new secret. Must be the same in every command for this copy.
     #[n(3)]
     pub id: SecretId,
-    /// How long what is staged waits for more, or for its end, before it is removed.
+    /// How long the staged copy is retained without further progress.
     #[n(4)]
     pub keep_for: Seconds,
     /// At most `COMMAND_ITEMS_MAX`.
@@ -34,7 +35,7 @@ pub struct StageCopy {
     pub versions: Vec<CopiedVersion>,
 }
 
-/// A version of the source, sealed as the copy's version of the same number.
+/// A source version resealed for the copy, with the same version number.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct CopiedVersion {
     #[n(0)]
@@ -73,7 +74,7 @@ impl StageCopy {
         Ok(Effect::Done.outcome())
     }
 
-    /// What was staged before: nothing, at first.
+    /// Returns the staged secret and history, which are `None` and empty for the first batch.
     fn staged(&self, rows: &dyn Rows) -> Result<(Option<Secret>, History), StateFault> {
         let name = self.to.hidden(self.id.as_bytes());
         let history = histories::get(rows, &name)?;
@@ -82,7 +83,7 @@ impl StageCopy {
         Ok((before, history.unwrap_or(nothing)))
     }
 
-    /// Those that the source has and that aren't staged yet.
+    /// Returns the versions in this batch that exist in the source and are not yet staged.
     fn new_versions(
         &self,
         source: &Secret,
@@ -119,7 +120,7 @@ impl StageCopy {
         histories::put(rows, Some(staged), &history)
     }
 
-    /// The row that keeps what is staged. No version of it is current, so that nothing of it can be read.
+    /// Builds the hidden secret that owns the staged versions. It has no current version, so it can't be read.
     fn copy(&self, source: &Secret, name: SecretName, now: Timestamp) -> Secret {
         let hidden = Hidden { since: now, by: None, until: now.plus(self.keep_for), is_copy: true };
         Secret {
@@ -135,7 +136,7 @@ impl StageCopy {
     }
 }
 
-/// Whether a copy of `source` has to have the version: all that is stored of it, deleted ones included, but no pending one.
+/// Whether a copy must include `version`. Soft-deleted versions are included; pending and destroyed ones are not.
 pub(super) fn is_copied(version: &VersionMetadata, source: &Secret) -> bool {
     version.number <= source.current && !version.is_destroyed
 }

@@ -1,4 +1,4 @@
-//! Stages records of a restore beside the content.
+//! Writes a chunk of restore records to the inactive slot.
 
 use minicbor::{Decode, Encode};
 
@@ -12,7 +12,7 @@ use crate::time::Timestamp;
 pub struct StageRecords {
     #[cbor(n(0), with = "minicbor::bytes")]
     pub id: RestoreId,
-    /// Counts the chunks of the restore, from 0.
+    /// Zero-based chunk index.
     #[n(1)]
     pub chunk: u64,
     /// At most `STAGED_RECORDS_MAX`.
@@ -46,7 +46,7 @@ impl StageRecords {
     }
 }
 
-/// What the built-in role grants is the law, whatever a record says.
+/// Filters out the built-in role, which a backup must not redefine.
 fn is_staged(record: &ContentRecord) -> bool {
     !matches!(record, ContentRecord::Role(role) if role.is_built_in())
 }

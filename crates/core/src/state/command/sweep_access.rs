@@ -1,5 +1,4 @@
-//! Removes some of what counts no longer of all that lets others in: what has expired, and what belonged to something that is
-//! gone. Said again until nothing is due, it leaves nothing behind.
+//! Removes a batch of expired or orphaned access records. Repeat until nothing is due.
 
 use minicbor::{Decode, Encode};
 
@@ -16,7 +15,7 @@ use crate::time::Timestamp;
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SweepAccess {}
 
-/// What is looked for at once. To look passes over all that was removed lately.
+/// Number of deadlines fetched per scan. Batched because each scan has to skip recently removed rows.
 const SWEPT_AT_ONCE: usize = 256;
 
 impl SweepAccess {
@@ -32,7 +31,7 @@ impl SweepAccess {
                 break;
             }
             for due in due {
-                // One of those before may have taken it along.
+                // An earlier entry may already have removed this deadline.
                 if swept < SWEPT_ACCESS_MAX && deadlines::contains(rows, &due)? {
                     swept += 1 + sweep(&due, SWEPT_ACCESS_MAX - swept, now, rows)?;
                 }
@@ -42,7 +41,8 @@ impl SweepAccess {
     }
 }
 
-/// Sweeps what is due, at most `limit` of what belongs to it; says how many these were. Its deadline goes with the last.
+/// Processes a deadline, removing up to `limit` dependent records and returning their count. The deadline is removed
+/// once none remain.
 fn sweep(due: &Deadline, limit: usize, now: Timestamp, rows: &mut dyn RowsMut) -> Result<usize, StateFault> {
     let count = match &due.ending {
         Ending::ServiceToken(accessor) => {

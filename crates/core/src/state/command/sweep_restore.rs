@@ -1,4 +1,4 @@
-//! Removes some of the rows that a restore left over.
+//! Removes a batch of rows left over from a restore.
 
 use minicbor::{Decode, Encode};
 
@@ -23,7 +23,7 @@ impl SweepRestore {
     }
 }
 
-/// Removes at most [`SWEPT_ROWS_MAX`] rows; says how many.
+/// Removes up to [`SWEPT_ROWS_MAX`] rows and returns the count.
 fn sweep(rows: &mut dyn RowsMut) -> Result<usize, StateFault> {
     let mut swept = 0;
     for (from, to) in other_bank_ranges() {

@@ -1,7 +1,7 @@
-//! Switches a restore in that is wholly staged: on every node at the same place in the log, or not at all.
+//! Activates a fully staged restore atomically, at the same log index on every node.
 //!
-//! What stays of the content before: the token that asked, with its role, so that nobody is locked out by what they
-//! restore; that a bootstrap token was taken; and, unless told otherwise, that a token was revoked.
+//! The caller's token and roles are preserved so that the caller is not locked out. Used bootstrap tokens stay used,
+//! and revoked tokens stay revoked unless `revive_tokens` is set.
 
 use minicbor::{Decode, Encode};
 
@@ -17,17 +17,17 @@ use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
 use crate::time::Timestamp;
 use crate::token::TokenFingerprint;
 
-/// Tokens that are read at once.
+/// Number of tokens read per page.
 const PAGE_TOKENS: usize = 256;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SwitchRestore {
     #[cbor(n(0), with = "minicbor::bytes")]
     pub id: RestoreId,
-    /// How many were proposed; all of them must be staged.
+    /// Number of chunks proposed, all of which must have been staged.
     #[n(1)]
     pub chunks: u64,
-    /// The token that asks. Its name may be given to another while all is staged.
+    /// The requesting token, identified by fingerprint because its name could be reassigned during staging.
     #[n(2)]
     pub caller: TokenFingerprint,
 }
@@ -40,7 +40,7 @@ impl SwitchRestore {
     ) -> Result<Outcome, StateFault> {
         let agreed = restore::get(rows)?;
         if agreed.last.as_ref().is_some_and(|last| last.id == self.id) {
-            // Said again after an answer was lost.
+            // The command may be retried after a lost response.
             return Ok(Effect::Done.outcome());
         }
         let Some(staging) = agreed.staging.filter(|staging| staging.id == self.id) else {
@@ -98,7 +98,8 @@ fn keep_bootstraps(rows: &mut dyn RowsMut) -> Result<(), StateFault> {
     }
 }
 
-/// Revokes the staged tokens that were revoked since the backup, or forgets that they were.
+/// Reapplies revocations made since the backup to the staged tokens. If `revive` is set, clears those revocations
+/// instead.
 fn settle_revocations(revive: bool, rows: &mut dyn RowsMut) -> Result<(), StateFault> {
     let mut last = None;
     loop {
@@ -115,7 +116,7 @@ fn settle_revocations(revive: bool, rows: &mut dyn RowsMut) -> Result<(), StateF
     }
 }
 
-/// What was wrapped before the last rotations of the master key came back: a pass has something to do again.
+/// Marks rewrapping as incomplete, because restored data keys may predate the latest master key rotation.
 fn look_for_rewrapping(rows: &mut dyn RowsMut) -> Result<(), StateFault> {
     match rewrap::get(rows)? {
         Some(mut agreed) if agreed.sweeps => {
@@ -126,7 +127,7 @@ fn look_for_rewrapping(rows: &mut dyn RowsMut) -> Result<(), StateFault> {
     }
 }
 
-/// Makes the secrets whose names begin with `prefix`, hidden ones included, those that are staged.
+/// Replaces all secrets under `prefix`, including hidden ones, with the staged secrets.
 fn replace_prefix(prefix: &str, rows: &mut dyn RowsMut) -> Result<Result<(), Refusal>, StateFault> {
     let limit = PREFIX_RESTORE_SECRETS_MAX.saturating_add(1);
     let (there, staged) = (
@@ -145,7 +146,7 @@ fn replace_prefix(prefix: &str, rows: &mut dyn RowsMut) -> Result<Result<(), Ref
     Ok(Ok(()))
 }
 
-/// Puts a staged secret with its history and its versions among the content.
+/// Copies a staged secret, its history and its versions into the active slot.
 fn copy(secret: &Secret, rows: &mut dyn RowsMut) -> Result<(), StateFault> {
     let mut records = Vec::new();
     content::one_secret(&OtherSlot(rows), secret, &mut |record| {

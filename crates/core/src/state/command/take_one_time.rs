@@ -1,4 +1,4 @@
-//! Takes an answer that is opened once: it is gone from the log entry on that gives it, whichever node asked, and whichever dies.
+//! Returns and deletes a one-time response in a single log entry, so it can't be opened twice even if nodes fail.
 
 use minicbor::{Decode, Encode};
 

@@ -1,4 +1,4 @@
-//! Notes when tokens were last used: many uses of many tokens in one command.
+//! Updates the last-used times of a batch of tokens.
 
 use minicbor::{Decode, Encode};
 
@@ -13,7 +13,7 @@ use crate::token::TokenFingerprint;
 pub struct TokenUse {
     #[n(0)]
     pub name: TokenName,
-    /// Tells it from a later token of the same name.
+    /// Distinguishes the token from a newer one with the same name.
     #[n(1)]
     pub fingerprint: TokenFingerprint,
     #[n(2)]

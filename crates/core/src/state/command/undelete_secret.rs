@@ -1,4 +1,4 @@
-//! Gives a deleted secret that was kept its name back.
+//! Restores a soft-deleted secret under its original name.
 
 use minicbor::{Decode, Encode};
 
@@ -18,7 +18,7 @@ pub struct UndeleteSecret {
 }
 
 impl UndeleteSecret {
-    /// Refused while another secret has the name.
+    /// Fails if the name is in use.
     pub(in crate::state) fn apply(
         &self,
         now: Timestamp,
@@ -37,8 +37,8 @@ impl UndeleteSecret {
     }
 }
 
-/// What was due while it was deleted isn't made up for: the value that was wanted back would be replaced at once. But of which
-/// password its database has, the vault makes sure now.
+/// Restarts the schedule, since catching up on missed rotations would immediately replace the undeleted value. If the
+/// target's password is uncertain, schedules an attempt right away.
 pub(super) fn brought_back(mut secret: Secret, now: Timestamp) -> Secret {
     secret.next_rotation_at = next_rotation(secret.rotation_interval, now);
     let has_target = secret.target.is_some();

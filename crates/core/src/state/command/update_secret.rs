@@ -1,4 +1,4 @@
-//! Changes a secret's metadata, its material, or both. Metadata alone keeps the version.
+//! Updates a secret's metadata, value or both. Metadata-only updates don't create a version.
 
 use minicbor::{Decode, Encode};
 
@@ -13,14 +13,14 @@ use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
 use crate::target::Target;
 use crate::time::{Seconds, Timestamp};
 
-/// Absent fields stay as they are.
+/// Fields set to `None` are left unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct UpdateSecret {
     #[n(0)]
     pub name: SecretName,
     #[n(1)]
     pub id: SecretId,
-    /// The version that the proposer saw; `sealed` is sealed as the one after it.
+    /// The current version as seen by the proposer. `sealed` is bound to the next version number.
     #[n(2)]
     pub expected: VersionNumber,
     #[n(3)]
@@ -31,24 +31,25 @@ pub struct UpdateSecret {
     pub grace_period: Option<Seconds>,
     #[n(6)]
     pub sealed: Option<SealedVersion>,
-    /// Like the following from level [`TARGETS_SINCE`](crate::state::TARGETS_SINCE) on.
+    /// `target`, `generator` and `is_applied` require feature level [`TARGETS_SINCE`](crate::state::TARGETS_SINCE).
     #[n(7)]
     pub target: Option<Setting<Target>>,
     #[n(8)]
     pub generator: Option<Setting<Generator>>,
-    /// `sealed` is what the target has already: without this word, material of a secret with a target changes by
-    /// rotation alone. A pending version is discarded.
+    /// Declares that the target already uses the password in `sealed`, discarding any pending version. Without this
+    /// flag, the value of a secret with a target can change only through rotation.
     #[n(9)]
     pub is_applied: Option<bool>,
-    /// Who changes it. Like the following from level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE) on.
+    /// Requires feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
     #[n(10)]
     pub author: Option<Author>,
-    /// Fewer than there are: those that are too many go when the next version becomes a past one.
+    /// After the limit is lowered, excess versions are pruned the next time a version becomes a past version. Requires
+    /// feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
     #[n(11)]
     pub versions_max: Option<Setting<VersionsMax>>,
 }
 
-/// What becomes of something that may be absent.
+/// An update to an optional setting.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Setting<T> {
     #[n(0)]
@@ -67,7 +68,7 @@ impl<T: Clone> Setting<T> {
 }
 
 impl UpdateSecret {
-    /// Whether it says what members of a lower level would read past.
+    /// Whether the command sets fields that nodes below `TARGETS_SINCE` would silently ignore.
     pub(super) const fn needs_targets(&self) -> bool {
         self.target.is_some() || self.generator.is_some() || self.is_applied.is_some()
     }
@@ -77,7 +78,7 @@ impl UpdateSecret {
         matches!(&self.generator, Some(Setting::Set(generator)) if generator.has_rules())
     }
 
-    /// The same, at a later level yet.
+    /// Whether the command requires feature level `HISTORY_SINCE`.
     pub(super) fn needs_history(&self) -> bool {
         self.author.is_some()
             || self.versions_max.is_some()
@@ -132,8 +133,8 @@ impl UpdateSecret {
         Ok(Effect::Secret(Box::new(chain.save()?)).outcome())
     }
 
-    /// Nobody decides about a password that may be on its way to a database, and the only copy of one that a database
-    /// may have isn't given up but for one that it does have.
+    /// Rejects value and target changes during a running attempt. A pending password may be the only working one, so it
+    /// can be discarded only in favor of a password that the database already uses.
     fn check_target(&self, secret: &Secret, now: Timestamp) -> Result<(), Refusal> {
         let is_applied = self.is_applied == Some(true);
         if self.sealed.is_some() && secret.target.is_some() && !is_applied {
@@ -172,14 +173,14 @@ impl UpdateSecret {
     }
 }
 
-/// What failed was to replace what isn't current any more, or isn't due any more. What is pending is gone on with.
+/// Clears failures that a new value or interval has made obsolete. A pending rotation is left to continue.
 fn forget_failures(secret: &mut Secret, now: Timestamp) {
     if let Some(rotation) = secret.rotation.as_mut().filter(|rotation| rotation.pending.is_none()) {
         *rotation = rotation.begun_anew(now);
     }
 }
 
-/// What failed with the target as it was may be done with it as it is. An attempt on the old one counts no more.
+/// Schedules an immediate retry after a target change and invalidates any attempt against the old target.
 fn try_again_now(secret: &mut Secret, now: Timestamp) {
     let has_target = secret.target.is_some();
     let Some(rotation) = &mut secret.rotation else { return };
@@ -188,7 +189,7 @@ fn try_again_now(secret: &mut Secret, now: Timestamp) {
         pending.attempt_until = None;
         rotation.next_attempt_at = Some(now);
     } else if rotation.fallbacks.is_some() {
-        // Without a target there is nobody to ask for a proof.
+        // Without a target, the password can't be verified.
         rotation.next_attempt_at = has_target.then_some(now);
     }
 }

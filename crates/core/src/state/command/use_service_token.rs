@@ -1,4 +1,4 @@
-//! Counts a use of a service token that has so many at most. The last one still counts, and ends it.
+//! Consumes one use of a use-limited service token. The last use succeeds and removes the token.
 
 use minicbor::{Decode, Encode};
 

@@ -1,5 +1,5 @@
-//! What all commands that change the versions of a secret share: the current one gives way to the next, and what it supersedes
-//! is accepted through its grace and then past, or gone.
+//! Shared logic for commands that change versions. A superseded version stays valid for its grace period and is then
+//! retained as a past version or removed.
 
 use crate::auth::SecretsMount;
 use crate::history::{History, HistorySettings, VersionMetadata};
@@ -14,7 +14,7 @@ use crate::state::table::{auth_settings, expiry_due, histories, meta, secrets, v
 use crate::state::{Refusal, Rows, RowsMut, StateFault};
 use crate::time::{Seconds, Timestamp};
 
-/// The secret that a command was made for: the same one, whatever its version is.
+/// Loads a secret and checks its ID.
 pub(super) fn same(
     rows: &dyn Rows,
     name: &SecretName,
@@ -24,7 +24,7 @@ pub(super) fn same(
     Ok(found.ok_or(Refusal::SecretNotFound))
 }
 
-/// The secret that a command was made for: the same one, still at the version that the proposer saw.
+/// Loads a secret and checks its ID and current version.
 pub(super) fn expected(
     rows: &dyn Rows,
     name: &SecretName,
@@ -53,25 +53,26 @@ pub(super) fn attempted(
     }))
 }
 
-/// A secret and its versions while a command changes them. The rows of versions are written at once; the secret and its history
-/// by [`VersionEditor::save`].
+/// Edits a secret's versions within one command. Version rows are written immediately; the secret and its history are
+/// written by [`VersionEditor::save`].
 pub(super) struct VersionEditor<'a> {
     rows: &'a mut dyn RowsMut,
     before: Secret,
     pub(super) secret: Secret,
-    /// Absent below level [`HISTORY_SINCE`]: there the rows of the versions say all, as older members have it.
+    /// `None` below feature level [`HISTORY_SINCE`], where only version rows are used, for compatibility with older
+    /// nodes.
     known: Option<Known>,
     now: Timestamp,
 }
 
-/// What is known of the versions.
+/// A secret's history before and during an edit.
 struct Known {
     before: History,
     history: History,
-    /// What holds for all secrets.
+    /// Mount-wide settings.
     mount: SecretsMount,
     is_stored: bool,
-    /// A version's turn is over since: there may be too many of those.
+    /// Whether this edit produced a past version, which may exceed the retention limit.
     has_new_past: bool,
 }
 
@@ -94,25 +95,25 @@ impl<'a> VersionEditor<'a> {
         Ok(meta::feature_level(self.rows)? >= level)
     }
 
-    /// Absent below the level of histories.
+    /// Returns `None` below feature level [`HISTORY_SINCE`].
     pub(super) fn settings(&mut self) -> Option<&mut HistorySettings> {
         self.known.as_mut().map(|known| &mut known.history.settings)
     }
 
-    /// Of all stored versions; nothing is known of it below the level of histories.
+    /// Total size of all stored versions, or 0 below feature level [`HISTORY_SINCE`].
     pub(super) fn ciphertext_bytes(&self) -> u64 {
         self.known.as_ref().map_or(0, |known| known.history.ciphertext_bytes())
     }
 
-    /// Versions that count towards [`STORED_VERSIONS_MAX`].
+    /// Returns the number of versions that count towards [`STORED_VERSIONS_MAX`].
     pub(super) fn counted_versions(&self) -> u64 {
         let Some(known) = &self.known else { return self.secret.stored_versions };
         let is_counted = |version: &&VersionMetadata| !version.is_past(&self.secret, self.now);
         known.history.versions.iter().filter(is_counted).count() as u64
     }
 
-    /// Makes `sealed` the current version, in place of a pending one too. The one it supersedes stays through the secret's
-    /// grace period; with no grace its turn is over in this instant.
+    /// Makes `sealed` the current version, discarding any pending one. The previous version stays valid for the grace
+    /// period, if there is one.
     pub(super) fn advance(
         &mut self,
         sealed: &SealedVersion,
@@ -129,9 +130,8 @@ impl<'a> VersionEditor<'a> {
         Ok(Ok(()))
     }
 
-    /// Makes `sealed`, which is sealed as `number`, the current version of a secret with a target: material that the target is
-    /// said to have. What it may have instead stays until something later was seen to log in there, a pending version too
-    /// that was perhaps applied.
+    /// Makes a user-supplied target password current as version `number`. The previous version, and a pending version
+    /// that may have been applied, are kept as fallbacks until a login verifies a newer one.
     pub(super) fn adopt(
         &mut self,
         (sealed, number): (&SealedVersion, VersionNumber),
@@ -154,7 +154,7 @@ impl<'a> VersionEditor<'a> {
         self.store_next(sealed, author)?;
         self.secret.current = self.secret.current.next();
         while kept.len() > FALLBACK_VERSIONS_MAX {
-            // The first is the last that was seen to log in, or that was believed to.
+            // Keep the first entry, which is the last password known or assumed to work.
             self.retire(kept.remove(1))?;
         }
         let rotation = self.secret.rotation.get_or_insert_default();
@@ -181,7 +181,7 @@ impl<'a> VersionEditor<'a> {
         meta::count(self.rows, |counts| counts.versions += 1)
     }
 
-    /// Makes the pending version the current one, from now on.
+    /// Makes the pending version current and resets its creation time.
     pub(super) fn promote(&mut self) -> Result<(), StateFault> {
         self.supersede()?;
         self.settle()?;
@@ -196,24 +196,24 @@ impl<'a> VersionEditor<'a> {
         Ok(())
     }
 
-    /// Makes the version after the current one, which is stored, the current one.
+    /// Advances to the next version, which must already be stored, and retires the previous one.
     fn supersede(&mut self) -> Result<(), StateFault> {
         let superseded = self.secret.current;
         self.secret.current = superseded.next();
         self.retire(superseded)
     }
 
-    /// Lets go of what was kept for the target's sake: it has something later, or there is no target any more.
+    /// Retires the fallback versions once the target uses a newer password or has been removed.
     pub(super) fn settle(&mut self) -> Result<(), StateFault> {
         let kept = self.secret.rotation.as_mut().and_then(|rotation| rotation.fallbacks.take());
         kept.into_iter().flatten().try_for_each(|number| self.retire(number))
     }
 
-    /// Has a superseded version expire after the secret's grace period.
+    /// Schedules a superseded version to expire after the grace period.
     fn retire(&mut self, number: VersionNumber) -> Result<(), StateFault> {
         let at = self.now.plus(self.secret.grace_period);
         let Some(known) = &mut self.known else { return self.retire_by_row(number, at) };
-        // The first version of a secret that had none supersedes nothing.
+        // A metadata-only secret has no previous version.
         let Some(version) = known.history.version_mut(number) else { return Ok(()) };
         version.expires_at = Some(at);
         if at <= self.now || version.is_destroyed {
@@ -223,7 +223,7 @@ impl<'a> VersionEditor<'a> {
         Ok(())
     }
 
-    /// As members do that know no histories: without a grace period the version is removed.
+    /// Retires a version as nodes without history support do, removing it immediately if there is no grace period.
     fn retire_by_row(&mut self, number: VersionNumber, at: Timestamp) -> Result<(), StateFault> {
         let name = self.secret.name.clone();
         let Some(mut old) = versions::get(self.rows, &name, number)? else { return Ok(()) };
@@ -244,7 +244,7 @@ impl<'a> VersionEditor<'a> {
         self.forget(self.secret.current.next())
     }
 
-    /// Removes a version and what is known of it.
+    /// Removes a version and its metadata.
     fn forget(&mut self, number: VersionNumber) -> Result<(), StateFault> {
         self.remove_material(number)?;
         if let Some(known) = &mut self.known {
@@ -260,7 +260,7 @@ impl<'a> VersionEditor<'a> {
         meta::count(self.rows, |counts| counts.versions = counts.versions.saturating_sub(1))
     }
 
-    /// Ends the grace of a version that expires at `at`, if that has come. Says whether it did.
+    /// Marks a version as expired if its deadline is `at` and has passed. Returns whether it did.
     pub(super) fn expire(&mut self, number: VersionNumber, at: Timestamp) -> bool {
         let Some(known) = &mut self.known else { return false };
         let version = known.history.version_mut(number);
@@ -272,7 +272,7 @@ impl<'a> VersionEditor<'a> {
         true
     }
 
-    /// Deletes a version, unless it is deleted or destroyed.
+    /// Soft-deletes a version unless it is already deleted or destroyed.
     pub(super) fn delete(&mut self, number: VersionNumber, author: Option<&Author>) {
         let now = self.now;
         let version = self.settled_version(number);
@@ -282,7 +282,7 @@ impl<'a> VersionEditor<'a> {
         }
     }
 
-    /// Brings a deleted version back, for good: its life doesn't end once more.
+    /// Undeletes a version. Automatic deletion is not rescheduled.
     pub(super) fn undelete(&mut self, number: VersionNumber) {
         let now = self.now;
         let version = self.settled_version(number);
@@ -292,7 +292,7 @@ impl<'a> VersionEditor<'a> {
         }
     }
 
-    /// Removes the material of a version for good. That there was one stays known.
+    /// Permanently erases a version's value but keeps its metadata.
     pub(super) fn destroy(
         &mut self,
         number: VersionNumber,
@@ -311,17 +311,17 @@ impl<'a> VersionEditor<'a> {
         self.remove_material(number)
     }
 
-    /// What is known of a version that is stored and not pending.
+    /// Returns the metadata of a version that is neither pending nor destroyed.
     fn settled_version(&mut self, number: VersionNumber) -> Option<&mut VersionMetadata> {
         let current = self.secret.current;
         let version = self.known.as_mut()?.history.version_mut(number)?;
         (!version.is_destroyed && number <= current).then_some(version)
     }
 
-    /// Notes that a rotation is done, and schedules the next.
+    /// Records a completed rotation and schedules the next one.
     pub(super) fn rotated(&mut self) -> Result<(), StateFault> {
         self.secret.next_rotation_at = next_rotation(self.secret.rotation_interval, self.now);
-        // Members of a lower level don't keep it; all must do as they do until none is left.
+        // Older nodes don't store this field, so no node may write it until all are upgraded.
         if self.has_reached(TARGETS_SINCE)? {
             let done = RotationProgress { last_attempt_at: Some(self.now), ..RotationProgress::default() };
             self.secret.rotation = Some(done);
@@ -329,7 +329,7 @@ impl<'a> VersionEditor<'a> {
         Ok(())
     }
 
-    /// Writes the secret and its history, and lets go of the past versions that are too many since another became one.
+    /// Writes the secret and its history. If the edit produced a past version, first prunes to the retention limit.
     pub(super) fn save(mut self) -> Result<Secret, StateFault> {
         let surplus = match &self.known {
             Some(known) if known.has_new_past => known.history.surplus(&self.secret, &known.mount, self.now),
@@ -358,8 +358,7 @@ fn known(rows: &dyn Rows, name: &SecretName) -> Result<Known, StateFault> {
     Ok(Known { history: before.clone(), before, mount, is_stored, has_new_past: false })
 }
 
-/// Writes a secret in place of what it was `before`, whatever name it had, and moves its entries in the indexes of what is due
-/// along.
+/// Replaces `before` with `secret`, which may have a different name, and updates the rotation and purge indexes.
 pub(in crate::state) fn save(
     rows: &mut dyn RowsMut,
     before: Option<&Secret>,
@@ -381,14 +380,14 @@ pub(in crate::state) fn save(
     secrets::put(rows, secret)
 }
 
-/// A secret's entry in the index of due rotations.
+/// Returns the secret's entry in the rotation index.
 pub(super) fn rotation_entry(secret: &Secret) -> Option<RotationDue> {
     let at = secret.due_at()?;
     let overdue_since = secret.next_rotation_at.filter(|due| *due < at);
     Some(RotationDue { at, name: secret.name.clone(), overdue_since })
 }
 
-/// A hidden secret's entry in the index of those that will be removed.
+/// Returns a hidden secret's entry in the purge index.
 pub(super) fn purge_entry(secret: &Secret) -> Option<PurgeDue> {
     let hidden = secret.hidden.as_ref()?;
     Some(PurgeDue { at: hidden.until, name: secret.name.clone() })

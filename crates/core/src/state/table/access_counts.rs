@@ -1,4 +1,4 @@
-//! How many rows there are of what lets others in: policies, tokens of logins, settings. Of nothing there is no row.
+//! Counts of policies, service tokens, auth settings and secret IDs. The row is omitted when all counts are zero.
 
 use minicbor::{Decode, Encode};
 
@@ -9,10 +9,10 @@ use crate::state::{Rows, RowsMut, StateFault, row};
 pub struct AccessCounts {
     #[n(0)]
     pub policies: u64,
-    /// Bytes of their texts.
+    /// Combined size of all policy documents.
     #[n(1)]
     pub policy_bytes: u64,
-    /// Those that count no longer included, until they are removed.
+    /// Includes invalid tokens that have not been swept yet.
     #[n(2)]
     pub service_tokens: u64,
     #[n(3)]
@@ -21,8 +21,6 @@ pub struct AccessCounts {
     pub secret_ids: u64,
 }
 
-/// # Errors
-/// [`StateFault`].
 pub fn get(rows: &dyn Rows) -> Result<AccessCounts, StateFault> {
     Ok(row::get(rows, &key(Tag::AccessCounts, &[]))?.unwrap_or_default())
 }

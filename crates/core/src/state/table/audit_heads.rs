@@ -1,7 +1,7 @@
-//! The heads of the nodes' audit trails, as they were replicated: what a node's own files are held against.
+//! Replicated audit trail heads, used to verify each node's audit files.
 //!
-//! A trail that doesn't go on from its last anchored head is another one; the node then says that it begins anew, and
-//! what was anchored of the one before stays: the last head of each trail is the proof that there was one.
+//! A node that can't continue from its last anchored head starts a new trail. The last head of the previous trail is
+//! retained as evidence that it existed.
 
 use minicbor::{Decode, Encode};
 
@@ -10,33 +10,33 @@ use crate::limits::{AUDIT_HEADS_PER_NODE_MAX, AUDIT_TRAILS_PER_NODE_MAX};
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
 
-/// Nodes whose heads are kept, members or not.
+/// Maximum number of nodes listed, including former members.
 const NODES_MAX: usize = 1_024;
 
-/// A head of a node's audit trail.
+/// A replicated checkpoint of a node's audit trail.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct AnchoredHead {
     #[n(0)]
     pub node_id: u64,
-    /// Counts the trails of the node, from 1.
+    /// Per-node trail number, starting at 1.
     #[n(1)]
     pub trail: u64,
-    /// Number of the record.
+    /// Sequence number of the head record.
     #[n(2)]
     pub seq: u64,
-    /// Its hash.
+    /// Hash of the head record.
     #[cbor(n(3), with = "minicbor::bytes")]
     pub hash: [u8; 32],
-    /// When it was anchored.
+    /// When the head was anchored.
     #[n(4)]
     pub at: Timestamp,
-    /// Number of the oldest record that the node keeps. Absent from those of early builds.
+    /// Sequence number of the oldest record that the node retains. Older builds omit this field.
     #[n(5)]
     pub kept_from: Option<u64>,
 }
 
 impl AnchoredHead {
-    /// The latest record that the trail may begin with. Where none was told, it is the head itself.
+    /// Returns the highest sequence number at which an intact trail may start. Defaults to that of the head.
     #[must_use]
     pub fn begins_by(&self) -> u64 {
         self.kept_from.unwrap_or(self.seq)
@@ -54,48 +54,40 @@ fn key_of_node(node_id: u64) -> Vec<u8> {
     key(Tag::AuditHeads, &[&node_id.to_be_bytes()])
 }
 
-/// All heads kept of a node, oldest first.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns a node's retained heads, oldest first.
 pub fn of_node(rows: &dyn Rows, node_id: u64) -> Result<Vec<AnchoredHead>, StateFault> {
     records(rows, &key_of_node(node_id), &[], AUDIT_HEADS_PER_NODE_MAX.saturating_add(1))
 }
 
-/// The newest head of a node.
-///
-/// # Errors
-/// [`StateFault`].
 pub fn newest(rows: &dyn Rows, node_id: u64) -> Result<Option<AnchoredHead>, StateFault> {
     Ok(of_node(rows, node_id)?.pop())
 }
 
-/// The nodes that any head is kept of, by id.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns the IDs of all nodes with anchored heads, in ascending order.
 pub fn nodes(rows: &dyn Rows) -> Result<Vec<u64>, StateFault> {
     let (mut nodes, mut from) = (Vec::new(), Vec::new());
     while nodes.len() < NODES_MAX {
         let found: Vec<AnchoredHead> = records(rows, &key(Tag::AuditHeads, &[]), &from, 1)?;
         let Some(first) = found.first() else { break };
         nodes.push(first.node_id);
-        // The key of a head is longer than that of any node, and sorts before the next one's.
+        // Skip past this node's highest possible key to reach the next node.
         from = after(AnchoredHead { trail: u64::MAX, seq: u64::MAX, ..first.clone() }.key());
     }
     Ok(nodes)
 }
 
-/// Puts a head, and lets go what there is too much of.
+/// Stores a head and prunes heads that exceed the limits.
 pub(crate) fn put(rows: &mut dyn RowsMut, head: &AnchoredHead) -> Result<(), StateFault> {
     row::put(rows, &head.key(), head)?;
     let kept = of_node(rows, head.node_id)?;
     surplus(&kept).iter().try_for_each(|gone| Ok(rows.remove(&gone.key())?))
 }
 
-/// What goes of a node's heads, which are the oldest first. Of each trail the last head stays, or else a trail could be
-/// replaced and the proof outlived. Of too many trails the first stay, so that nobody gets rid of one by adding others; how
-/// many there were, the number of the newest tells.
+/// Selects heads to prune from `kept`, which is sorted oldest first.
+///
+/// The last head of each trail is retained so that evidence of a replaced trail doesn't age out. If there are too many
+/// trails, the second newest is dropped, so an attacker can't evict old trails by adding new ones. The newest trail's
+/// number still gives the total.
 fn surplus(kept: &[AnchoredHead]) -> &[AnchoredHead] {
     let trails: Vec<_> = kept.chunk_by(|one, next| one.trail == next.trail).collect();
     match trails.as_slice() {
@@ -118,7 +110,7 @@ mod tests {
         AnchoredHead { node_id: 1, trail, seq, hash: [7; 32], at: Timestamp::EPOCH, kept_from: Some(1) }
     }
 
-    /// Seventeen hours after a trail was replaced, nothing told any more that there had been another.
+    /// Regression test: all evidence of a replaced trail was pruned after 17 hours.
     #[test]
     fn the_last_head_of_a_replaced_trail_stays_however_many_come_after_it() {
         let mut rows = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! Fingerprints of every bootstrap token that was ever taken, so that a revoked one doesn't come back.
+//! Fingerprints of all used bootstrap tokens, which prevent a revoked one from being registered again.
 
 use super::{Tag, after, end_of_prefix, key};
 use crate::state::content::TakenBootstrap;
@@ -10,18 +10,12 @@ fn key_of(fingerprint: &TokenFingerprint) -> Vec<u8> {
     key(Tag::Bootstraps, &[fingerprint.as_bytes()])
 }
 
-/// When the bootstrap token was taken, if ever.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns when the bootstrap token was registered, if ever.
 pub fn taken_at(rows: &dyn Rows, fingerprint: &TokenFingerprint) -> Result<Option<Timestamp>, StateFault> {
     row::get(rows, &key_of(fingerprint))
 }
 
-/// At most `limit` of the bootstrap tokens that were taken, from the first whose fingerprint comes after `last`.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns up to `limit` used bootstrap tokens after `last`, ordered by fingerprint.
 pub fn page(
     rows: &dyn Rows,
     last: Option<&TokenFingerprint>,

@@ -1,4 +1,4 @@
-//! What ends by itself, by the time it does: one index for all that lets others in, so that one command finds what is due.
+//! A time-ordered expiry index shared by all access records, so that one command can find everything that is due.
 
 use minicbor::{Decode, Encode};
 
@@ -9,27 +9,27 @@ use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
 use crate::token::TokenFingerprint;
 
-/// What ends.
+/// The records to remove at a deadline.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Ending {
     #[n(0)]
     ServiceToken(#[n(0)] Accessor),
-    /// The tokens that descend from one that is gone.
+    /// The children of a removed or revoked token.
     #[n(1)]
     ChildrenOf(#[n(0)] TokenParent),
-    /// That something was revoked need not be remembered any longer.
+    /// A revocation list entry that is no longer needed.
     #[n(2)]
     Revocation(#[n(0)] TokenFingerprint),
     #[n(3)]
     OneTimeAnswer(#[n(0)] TokenFingerprint),
     #[n(4)]
     SecretId(#[n(0)] AppRoleId, #[n(1)] Accessor),
-    /// Those of a role that is gone.
+    /// The secret IDs of a deleted role.
     #[n(5)]
     SecretIdsOf(#[n(0)] AppRoleId),
 }
 
-/// When something ends.
+/// A scheduled removal.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Deadline {
     #[n(0)]
@@ -39,7 +39,7 @@ pub struct Deadline {
 }
 
 impl Ending {
-    /// The table it stands in, and its place there among all that end at the same time.
+    /// Returns the table tag, plus the kind and ID that order entries with the same deadline.
     fn place(&self) -> (Tag, u8, Vec<u8>) {
         match self {
             Ending::ServiceToken(accessor) => (Tag::Deadlines, 0, accessor.as_bytes().to_vec()),
@@ -61,10 +61,7 @@ impl Keyed for Deadline {
     }
 }
 
-/// What has ended by `now`, at most so much of each table: what ended first.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns the earliest deadlines at or before `now`, up to `limit` from each of the two tables.
 pub fn due(rows: &dyn Rows, now: Timestamp, limit: usize) -> Result<Vec<Deadline>, StateFault> {
     let mut due = Vec::new();
     for tag in [Tag::Deadlines, Tag::LastingDeadlines] {

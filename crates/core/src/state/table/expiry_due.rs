@@ -1,4 +1,4 @@
-//! Superseded versions by the time they expire.
+//! Index of superseded versions, ordered by expiry time.
 
 use minicbor::{Decode, Encode};
 
@@ -8,7 +8,7 @@ use crate::secret::VersionNumber;
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
 
-/// A superseded version and when its grace ends.
+/// A superseded version and the end of its grace period.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ExpiryDue {
     #[n(0)]
@@ -33,10 +33,7 @@ fn key_of(due: &ExpiryDue) -> Vec<u8> {
     )
 }
 
-/// The `limit` versions that expire first, expired already or not.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns the `limit` earliest entries, whether or not they are due.
 pub fn first(rows: &dyn Rows, limit: usize) -> Result<Vec<ExpiryDue>, StateFault> {
     records(rows, &key(Tag::ExpiryDue, &[]), &[], limit)
 }

@@ -1,8 +1,8 @@
-//! What is known of secrets' versions, by secret. Apart from the secret's own row, which each read takes, and from the rows of
-//! the versions, which can be large.
+//! Version histories by secret name. They are stored separately from secret rows, which every read loads, and from
+//! version rows, which can be large.
 //!
-//! A secret of which nothing needs to be said has no row: since it was made, or since builds that know no histories changed it
-//! last, no version of it was superseded. [`versions::history`](super::versions::history) tells it all the same.
+//! A secret may have no history row if it is unchanged since creation or was last changed by a build without history
+//! support. [`versions::history`](super::versions::history) then derives the history from the version rows.
 
 use std::collections::BTreeSet;
 
@@ -24,14 +24,12 @@ fn key_of(name: &SecretName) -> Vec<u8> {
     key(Tag::Histories, &[name.as_stored().as_bytes()])
 }
 
-/// # Errors
-/// [`StateFault`].
 pub fn get(rows: &dyn Rows, name: &SecretName) -> Result<Option<History>, StateFault> {
     record(rows, &key_of(name))
 }
 
-/// Writes a history in place of what was known `before`, whether that was stored or told by the rows of the versions. The index
-/// of what will expire goes along.
+/// Stores a history and updates the expiry index. `before` is the previous history, whether stored or derived from
+/// version rows.
 pub(crate) fn put(
     rows: &mut dyn RowsMut,
     before: Option<&History>,
@@ -47,7 +45,7 @@ pub(crate) fn put(
     row::put(rows, &key_of(&history.name), history)
 }
 
-/// Removes a history with its entries in the index of what will expire.
+/// Removes a history and its expiry index entries.
 pub(crate) fn remove(rows: &mut dyn RowsMut, history: &History) -> Result<(), StateFault> {
     for (at, version) in expiries(history) {
         expiry_due::remove(rows, &due(history, at, version))?;

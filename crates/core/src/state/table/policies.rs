@@ -1,4 +1,5 @@
-//! Policies by name. What the built-in ones grant is the law: `root` has no row, `default` one only once somebody wrote it.
+//! Policies by name. Built-in policies are defined in code: `root` never has a row, and `default` has one only if it
+//! was overwritten.
 
 use minicbor::{Decode, Encode};
 
@@ -8,25 +9,24 @@ use crate::policy_name::PolicyName;
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
 
-/// A policy, as stored.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct StoredPolicy {
     #[n(0)]
     pub name: PolicyName,
-    /// As it was sent; at most [`POLICY_BYTES_MAX`](crate::policy::POLICY_BYTES_MAX).
+    /// The document as submitted, at most [`POLICY_BYTES_MAX`](crate::policy::POLICY_BYTES_MAX) bytes.
     #[n(1)]
     pub text: String,
     #[n(2)]
     pub created_at: Timestamp,
     #[n(3)]
     pub updated_at: Timestamp,
-    /// Over [`StoredPolicy::granted`].
+    /// MAC over [`StoredPolicy::granted`].
     #[n(4)]
     pub mac: GrantMac,
 }
 
 impl StoredPolicy {
-    /// What the row grants, as the bytes that its MAC is over.
+    /// Returns the MAC input for the policy.
     #[must_use]
     pub fn granted(&self) -> Vec<u8> {
         grant::of_policy(&self.name, &self.text)
@@ -43,16 +43,11 @@ fn key_of(name: &PolicyName) -> Vec<u8> {
     key(Tag::Policies, &[name.as_str().as_bytes()])
 }
 
-/// # Errors
-/// [`StateFault`].
 pub fn get(rows: &dyn Rows, name: &PolicyName) -> Result<Option<StoredPolicy>, StateFault> {
     record(rows, &key_of(name))
 }
 
-/// At most `limit` policies whose names come after `last`, by name.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns up to `limit` policies after `last`, ordered by name.
 pub fn page(
     rows: &dyn Rows,
     last: Option<&PolicyName>,
@@ -62,7 +57,7 @@ pub fn page(
     records(rows, &key(Tag::Policies, &[]), &from, limit)
 }
 
-/// Puts a policy in place of what stood under its name.
+/// Inserts or replaces a policy and updates the counts.
 pub(crate) fn put(rows: &mut dyn RowsMut, policy: &StoredPolicy) -> Result<(), StateFault> {
     remove(rows, &policy.name)?;
     row::put(rows, &policy.key(), policy)?;

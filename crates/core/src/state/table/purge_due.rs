@@ -1,4 +1,4 @@
-//! Hidden secrets by the time when they are removed for good.
+//! Index of hidden secrets, ordered by purge time.
 
 use minicbor::{Decode, Encode};
 
@@ -7,7 +7,7 @@ use crate::name::SecretName;
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
 
-/// A hidden secret and until when it is kept.
+/// A hidden secret and the end of its retention period.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PurgeDue {
     #[n(0)]
@@ -23,10 +23,7 @@ impl Keyed for PurgeDue {
     }
 }
 
-/// The `limit` hidden secrets that go first, due already or not.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns the `limit` earliest entries, whether or not they are due.
 pub fn first(rows: &dyn Rows, limit: usize) -> Result<Vec<PurgeDue>, StateFault> {
     records(rows, &key(Tag::PurgeDue, &[]), &[], limit)
 }

@@ -1,4 +1,4 @@
-//! The restore that is under way, and the last one that was switched in.
+//! State of the running restore and the last completed one.
 
 use minicbor::{Decode, Encode};
 
@@ -9,58 +9,55 @@ use crate::time::Timestamp;
 
 const RESTORE: &[u8] = b"restore";
 
-/// The random identity of one restore.
+/// Random ID of a restore.
 pub type RestoreId = [u8; 16];
 
-/// What is agreed about restores. In the bank that is not in use stands what [`Restore::staging`] has staged so far;
-/// or, while [`Restore::sweeping`], what nobody needs any more; or nothing.
+/// Replicated restore state. The inactive slot holds staged data during [`Restore::staging`], obsolete data during
+/// [`Restore::sweeping`], and is otherwise empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Restore {
     #[n(0)]
     pub staging: Option<Staging>,
-    /// Rows are left over, of a restore that was given up or of what one took the place of.
+    /// Whether replaced data or rows from an aborted restore still need to be removed.
     #[n(1)]
     pub sweeping: bool,
-    /// The last restore that was switched in.
+    /// The last completed restore.
     #[n(2)]
     pub last: Option<EndedRestore>,
 }
 
-/// A restore under way.
+/// A restore in progress.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Staging {
     #[cbor(n(0), with = "minicbor::bytes")]
     pub id: RestoreId,
-    /// Only secrets whose names begin so are restored; absent: everything is.
+    /// Restricts the restore to secrets with this name prefix. `None` restores everything.
     #[n(1)]
     pub prefix: Option<String>,
-    /// Whether tokens that were revoked since the backup count again.
+    /// Whether tokens revoked since the backup become valid again.
     #[n(2)]
     pub revive_tokens: bool,
-    /// Chunks staged so far.
+    /// Number of chunks staged so far.
     #[n(3)]
     pub chunks: u64,
-    /// When the last of them was.
+    /// When the latest chunk was staged, or the start time if there is none yet.
     #[n(4)]
     pub last_chunk_at: Timestamp,
 }
 
-/// A restore that was switched in.
+/// A completed restore.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct EndedRestore {
     #[cbor(n(0), with = "minicbor::bytes")]
     pub id: RestoreId,
     #[n(1)]
     pub at: Timestamp,
-    /// Whose token asked for it.
+    /// The token that requested the restore.
     #[n(2)]
     pub by: TokenName,
 }
 
-/// What is agreed; nothing before the first restore.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns the restore state, or the default if no restore has been started.
 pub fn get(rows: &dyn Rows) -> Result<Restore, StateFault> {
     Ok(row::get(rows, &key(Tag::Meta, &[RESTORE]))?.unwrap_or_default())
 }

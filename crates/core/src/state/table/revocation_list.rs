@@ -1,5 +1,5 @@
-//! What was revoked or used up before its time, by fingerprint, as long as a backup may hold it living. As in a list of
-//! revoked certificates, an entry goes once what it names would have expired. No restore replaces it.
+//! Fingerprints of revoked or exhausted credentials that may still be valid in a backup. As in a certificate revocation
+//! list, an entry is dropped once its credential would have expired. Restores don't replace this table.
 
 use minicbor::{Decode, Encode};
 
@@ -9,12 +9,11 @@ use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
 use crate::token::TokenFingerprint;
 
-/// An entry of the list.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 struct Revocation {
     #[n(0)]
     fingerprint: TokenFingerprint,
-    /// When it would have expired; absent: never.
+    /// The credential's original expiry time, or `None` if it never expires.
     #[n(1)]
     until: Option<Timestamp>,
 }
@@ -35,8 +34,6 @@ fn key_of(fingerprint: &TokenFingerprint) -> Vec<u8> {
     key(Tag::RevocationList, &[fingerprint.as_bytes()])
 }
 
-/// # Errors
-/// [`StateFault`].
 pub fn contains(rows: &dyn Rows, fingerprint: &TokenFingerprint) -> Result<bool, StateFault> {
     Ok(record::<Revocation>(rows, &key_of(fingerprint))?.is_some())
 }

@@ -1,5 +1,5 @@
-//! When tokens were revoked, by fingerprint: what a backup from before doesn't know. No restore replaces it, and a name that is
-//! given to another token takes nothing out of it.
+//! Token revocation times by fingerprint, which keep old backups from reviving revoked tokens. Entries survive restores
+//! and reuse of the token's name.
 
 use super::{Tag, key, token_fingerprints, tokens};
 use crate::state::{Rows, RowsMut, StateFault, row};
@@ -10,15 +10,12 @@ fn key_of(fingerprint: &TokenFingerprint) -> Vec<u8> {
     key(Tag::Revocations, &[fingerprint.as_bytes()])
 }
 
-/// When a token was revoked here, whatever became of its name.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns when a token was revoked, even if its name has since been reused.
 pub fn get(rows: &dyn Rows, fingerprint: &TokenFingerprint) -> Result<Option<Timestamp>, StateFault> {
     if let Some(at) = row::get(rows, &key_of(fingerprint))? {
         return Ok(Some(at));
     }
-    // Revoked before revocations were remembered.
+    // Fall back to the token row for revocations that predate this table.
     let Some(name) = token_fingerprints::get(rows, fingerprint)? else { return Ok(None) };
     let known = tokens::get(rows, &name)?.filter(|known| known.fingerprint == *fingerprint);
     Ok(known.and_then(|known| known.revoked_at))

@@ -1,4 +1,4 @@
-//! How far re-wrapping is: what data keys are to be wrapped by, the pass that is under way, and the last one.
+//! Rewrap progress: the target epoch, the running pass and the last finished pass.
 
 use minicbor::{Decode, Encode};
 
@@ -9,35 +9,35 @@ use crate::wrap::WrapEpoch;
 
 const REWRAP: &[u8] = b"rewrap";
 
-/// What is agreed about re-wrapping.
+/// Replicated rewrap state.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Rewrap {
-    /// What data keys are to be wrapped by: the current master key since its newest known rotation.
+    /// The epoch to rewrap data keys to: the current master key at its latest known rotation.
     #[n(0)]
     pub target: WrapEpoch,
-    /// Whether what is wrapped by anything else is to be re-wrapped; not so for a baseline.
+    /// Whether keys from all other epochs need rewrapping. False if `target` is only a baseline.
     #[n(1)]
     pub sweeps: bool,
-    /// The rotation up to which nothing is left to re-wrap.
+    /// The latest master key rotation for which rewrapping is complete.
     #[n(2)]
     pub completed_rotation_at: Option<Timestamp>,
-    /// Passes begun so far; the number of the latest.
+    /// Number of passes started, which is also the latest pass number.
     #[n(3)]
     pub passes: u64,
-    /// The pass under way.
+    /// The running pass, if any.
     #[n(4)]
     pub pass: Option<Pass>,
-    /// The last pass that ended.
+    /// The last finished pass.
     #[n(5)]
     pub last: Option<EndedPass>,
 }
 
-/// A pass under way.
+/// Progress counters for a rewrap pass.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Pass {
     #[n(0)]
     pub number: u64,
-    /// Versions looked at.
+    /// Number of versions examined.
     #[n(1)]
     pub scanned: u64,
     #[n(2)]
@@ -46,7 +46,7 @@ pub struct Pass {
     pub failed: u64,
 }
 
-/// A pass that ended.
+/// The result of a finished pass.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct EndedPass {
     #[n(0)]
@@ -55,19 +55,19 @@ pub struct EndedPass {
     pub target: WrapEpoch,
     #[n(2)]
     pub ended_at: Timestamp,
-    /// Whether nothing was left to re-wrap.
+    /// Whether no keys remained to be rewrapped.
     #[n(3)]
     pub complete: bool,
 }
 
-/// What is still to be done.
+/// Remaining rewrap work.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pending {
-    /// Stored versions in all.
+    /// Total number of stored versions.
     pub total_versions: u64,
-    /// Those of them that are to be re-wrapped.
+    /// Number of versions that need rewrapping.
     pub versions: u64,
-    /// Whether the cluster's integrity key is to be.
+    /// Whether the integrity key needs rewrapping.
     pub integrity_key: bool,
 }
 
@@ -77,26 +77,21 @@ impl Pending {
         self.versions == 0 && !self.integrity_key
     }
 
-    /// The versions, and 1 where the integrity key alone is left: 0 says that no former master key is needed.
+    /// Returns the number of pending versions, or 1 if only the integrity key remains. Zero means that no previous
+    /// master key is needed.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.versions.max(u64::from(self.integrity_key))
     }
 }
 
-/// What is agreed; absent before re-wrapping was ever enabled or asked for.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns the rewrap state, or `None` if rewrapping has never been enabled or requested.
 pub fn get(rows: &dyn Rows) -> Result<Option<Rewrap>, StateFault> {
     row::get(rows, &key(Tag::Meta, &[REWRAP]))
 }
 
-/// What is still to be done, as far as the state knows the master key, from counts alone. A baseline asks for no sweep
-/// of what its own key wrapped before.
-///
-/// # Errors
-/// [`StateFault`].
+/// Computes the remaining work for the recorded target from counters, without a scan. For a baseline, earlier epochs of
+/// the same master key don't need rewrapping.
 pub fn pending(rows: &dyn Rows) -> Result<Pending, StateFault> {
     match get(rows)? {
         Some(rewrap) if rewrap.sweeps => {
@@ -108,11 +103,8 @@ pub fn pending(rows: &dyn Rows) -> Result<Pending, StateFault> {
     }
 }
 
-/// What is still to be done where new data keys are wrapped by the master key `key_id`: whatever was agreed, the keys of
-/// before can go only when nothing is wrapped by them. Absent: nobody knows which key it is, and everything counts.
-///
-/// # Errors
-/// [`StateFault`].
+/// Computes the remaining work given that `key_id` is the active master key. Data keys wrapped by other master keys are
+/// pending regardless of the recorded target. If `key_id` is unknown, everything is pending.
 pub fn pending_under(rows: &dyn Rows, key_id: Option<&str>) -> Result<Pending, StateFault> {
     let Some(key_id) = key_id else { return pending_but(rows, 0, |_| false) };
     match get(rows)? {
@@ -126,7 +118,7 @@ fn wrapped_by_others(rows: &dyn Rows, key_id: &str) -> Result<Pending, StateFaul
     pending_but(rows, done, |epoch| epoch.kms_key_id == key_id)
 }
 
-/// All but so many versions, and the integrity key unless `is_done` says that its wrap is as it should be.
+/// Counts all but `done` versions as pending, plus the integrity key unless `is_done` accepts its epoch.
 fn pending_but(
     rows: &dyn Rows,
     done: u64,

@@ -1,4 +1,4 @@
-//! The unrevoked tokens of each role: why a role can't be deleted yet.
+//! Index of unrevoked tokens by role, used to block deletion of roles that are in use.
 
 use super::{SEPARATOR, Tag, end_of_prefix, key};
 use crate::name::{RoleName, TokenName};
@@ -9,9 +9,6 @@ fn key_of(role: &RoleName, token: &TokenName) -> Vec<u8> {
 }
 
 /// Whether any unrevoked token has the role.
-///
-/// # Errors
-/// [`StateFault`].
 pub fn any(rows: &dyn Rows, role: &RoleName) -> Result<bool, StateFault> {
     let prefix = key(Tag::RoleTokens, &[role.as_str().as_bytes(), &[SEPARATOR]]);
     Ok(!rows.scan(&prefix, end_of_prefix(&prefix).as_deref(), 1)?.is_empty())

@@ -16,24 +16,16 @@ fn key_of(name: &RoleName) -> Vec<u8> {
     key(Tag::Roles, &[name.as_str().as_bytes()])
 }
 
-/// # Errors
-/// [`StateFault`].
 pub fn get(rows: &dyn Rows, name: &RoleName) -> Result<Option<Role>, StateFault> {
     record(rows, &key_of(name))
 }
 
-/// All roles, by name.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns all roles, ordered by name.
 pub fn all(rows: &dyn Rows) -> Result<Vec<Role>, StateFault> {
     records(rows, &key(Tag::Roles, &[]), &[], usize::try_from(ROLES_MAX).unwrap_or(usize::MAX))
 }
 
-/// At most `limit` roles whose names come after `last`, by name.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns up to `limit` roles after `last`, ordered by name.
 pub fn page(rows: &dyn Rows, last: Option<&RoleName>, limit: usize) -> Result<Vec<Role>, StateFault> {
     let from = last.map_or(Vec::new(), |last| after(key_of(last)));
     records(rows, &key(Tag::Roles, &[]), &from, limit)

@@ -1,5 +1,4 @@
-//! Automatic secrets by the time of their next rotation, or of the next attempt at one: what is due is found without a
-//! scan of all.
+//! Index of automatic secrets by next rotation or retry time, so that finding due secrets needs no full scan.
 
 use minicbor::{Decode, Encode};
 
@@ -8,14 +7,14 @@ use crate::name::SecretName;
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
 
-/// A secret and when the worker is to look after it.
+/// A secret and the time at which the rotation worker should process it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct RotationDue {
     #[n(0)]
     pub at: Timestamp,
     #[n(1)]
     pub name: SecretName,
-    /// When its rotation was due, where that was before and is to be tried again.
+    /// The original due time, if this entry is an attempt at an overdue rotation.
     #[n(2)]
     pub overdue_since: Option<Timestamp>,
 }
@@ -30,18 +29,12 @@ fn key_of(due: &RotationDue) -> Vec<u8> {
     key(Tag::RotationDue, &[&due.at.as_unix_ms().to_be_bytes(), due.name.as_stored().as_bytes()])
 }
 
-/// The `limit` secrets that are due first, due already or not.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns the `limit` earliest entries, whether or not they are due.
 pub fn first(rows: &dyn Rows, limit: usize) -> Result<Vec<RotationDue>, StateFault> {
     page(rows, None, limit)
 }
 
-/// The `limit` secrets that are due next after `last`.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns up to `limit` entries after `last`, ordered by due time.
 pub fn page(
     rows: &dyn Rows,
     last: Option<&RotationDue>,

@@ -1,4 +1,4 @@
-//! Secrets by name. Hidden ones stand in a table of their own, so that no list has to look past them.
+//! Secrets by name. Hidden secrets have a separate table so that listings don't have to skip them.
 
 use super::{Keyed, Tag, after, key, record, records};
 use crate::name::SecretName;
@@ -16,18 +16,12 @@ fn key_of(name: &SecretName) -> Vec<u8> {
     key(table, &[name.as_stored().as_bytes()])
 }
 
-/// The secret that has this name; a hidden one only by its hidden name.
-///
-/// # Errors
-/// [`StateFault`].
+/// Looks up a secret. Hidden secrets are found only by their hidden name.
 pub fn get(rows: &dyn Rows, name: &SecretName) -> Result<Option<Secret>, StateFault> {
     record(rows, &key_of(name))
 }
 
-/// At most `limit` secrets whose names begin with `prefix` and come after `after_name`, by name. No hidden ones.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns up to `limit` visible secrets under `prefix` that sort after `after_name`, ordered by name.
 pub fn page(
     rows: &dyn Rows,
     prefix: &str,
@@ -38,10 +32,7 @@ pub fn page(
     records(rows, &key(Tag::Secrets, &[prefix.as_bytes()]), &from, limit)
 }
 
-/// At most `limit` secrets whose names begin with `prefix` and don't come before `first`, by name. No hidden ones.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns up to `limit` visible secrets under `prefix`, ordered by name and starting at `first` (inclusive).
 pub fn page_from(
     rows: &dyn Rows,
     prefix: &str,
@@ -51,11 +42,7 @@ pub fn page_from(
     records(rows, &key(Tag::Secrets, &[prefix.as_bytes()]), &key(Tag::Secrets, &[first.as_bytes()]), limit)
 }
 
-/// At most `limit` secrets that are deleted and kept, whose names begin with `prefix` and whose hidden names come after `last`,
-/// by name.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns up to `limit` soft-deleted secrets under `prefix` that sort after `last`, ordered by hidden name.
 pub fn deleted_page(
     rows: &dyn Rows,
     prefix: &str,
@@ -64,7 +51,7 @@ pub fn deleted_page(
 ) -> Result<Vec<Secret>, StateFault> {
     let mut from = last.map_or(Vec::new(), |last| after_in(Tag::HiddenSecrets, last));
     let mut found = Vec::new();
-    // Copies that are being made stand between them; there are few.
+    // Skip unfinished copies, which share this table but are rare.
     while found.len() < limit {
         let prefix = key(Tag::HiddenSecrets, &[prefix.as_bytes()]);
         let page: Vec<Secret> = records(rows, &prefix, &from, limit - found.len())?;
@@ -88,10 +75,7 @@ pub fn deleted_of(
     deleted_page(rows, &name.hidden_prefix(), last, limit)
 }
 
-/// At most `limit` secrets, hidden ones among them, whose names begin with `prefix` and come after `last`, by name.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns up to `limit` visible and hidden secrets under `prefix` that sort after `last`, ordered by name.
 pub fn page_of_all(
     rows: &dyn Rows,
     prefix: &str,
@@ -108,7 +92,7 @@ pub fn page_of_all(
     Ok(found)
 }
 
-/// The first key of `table` that can be that of a name after `last`.
+/// Returns the smallest key in `table` that sorts after `last`.
 fn after_in(table: Tag, last: &SecretName) -> Vec<u8> {
     after(key(table, &[last.as_stored().as_bytes()]))
 }

@@ -1,4 +1,4 @@
-//! The service tokens that descend from each token, the nearest generation alone.
+//! Index from each token to its direct child service tokens.
 
 use minicbor::{Decode, Encode};
 
@@ -17,7 +17,7 @@ pub(crate) struct Child {
 }
 
 impl TokenParent {
-    /// No two have the same, and none begins with another's.
+    /// Returns a unique, prefix-free key encoding.
     pub(super) fn to_key(self) -> Vec<u8> {
         match self {
             TokenParent::Named(fingerprint) => [&[0], fingerprint.as_bytes().as_slice()].concat(),
@@ -32,7 +32,7 @@ impl Keyed for Child {
     }
 }
 
-/// At most `limit` of a token's children.
+/// Returns up to `limit` children of `parent`.
 pub(crate) fn of(rows: &dyn Rows, parent: TokenParent, limit: usize) -> Result<Vec<Child>, StateFault> {
     records(rows, &key(Tag::ServiceTokenChildren, &[&parent.to_key()]), &[], limit)
 }
@@ -45,7 +45,7 @@ pub(crate) fn remove(rows: &mut dyn RowsMut, child: &Child) -> Result<(), StateF
     Ok(rows.remove(&child.key())?)
 }
 
-/// Has the children of a token that is gone removed in the background. They count no longer already.
+/// Schedules background removal of the children of a removed or revoked token. They are already invalid.
 pub(crate) fn orphan(
     rows: &mut dyn RowsMut,
     parent: TokenParent,

@@ -1,4 +1,4 @@
-//! Service tokens by accessor, with what finds them by fingerprint, by parent and by the time they expire.
+//! Service tokens by accessor, with indexes by fingerprint, parent and expiry time.
 
 use super::deadlines::{self, Deadline, Ending};
 use super::service_token_children::{self, Child};
@@ -22,14 +22,10 @@ fn fingerprint_key(fingerprint: &TokenFingerprint) -> Vec<u8> {
     key(Tag::ServiceTokenFingerprints, &[fingerprint.as_bytes()])
 }
 
-/// # Errors
-/// [`StateFault`].
 pub fn get(rows: &dyn Rows, accessor: &Accessor) -> Result<Option<ServiceToken>, StateFault> {
     record(rows, &key_of(accessor))
 }
 
-/// # Errors
-/// [`StateFault`].
 pub fn by_fingerprint(
     rows: &dyn Rows,
     fingerprint: &TokenFingerprint,
@@ -38,17 +34,14 @@ pub fn by_fingerprint(
     Ok(get(rows, &accessor)?.filter(|token| token.grant.fingerprint == *fingerprint))
 }
 
-/// At most `limit` tokens whose accessors come after `last`, by accessor. Some may have expired, or descend from one that is
-/// gone.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns up to `limit` tokens after `last`, ordered by accessor. May include expired tokens and descendants of
+/// removed ones.
 pub fn page(rows: &dyn Rows, last: Option<&Accessor>, limit: usize) -> Result<Vec<ServiceToken>, StateFault> {
     let from = last.map_or(Vec::new(), |last| after(key_of(last)));
     records(rows, &key(Tag::ServiceTokens, &[]), &from, limit)
 }
 
-/// Puts a token in place of what stood under its accessor.
+/// Inserts or replaces a token and updates the indexes.
 pub(crate) fn put(rows: &mut dyn RowsMut, token: &ServiceToken) -> Result<(), StateFault> {
     match get(rows, &token.grant.accessor)? {
         Some(old) if old.grant == token.grant => {}
@@ -64,7 +57,7 @@ pub(crate) fn put(rows: &mut dyn RowsMut, token: &ServiceToken) -> Result<(), St
     row::put(rows, &token.key(), token)
 }
 
-/// Removes a token that is there. What descends from it counts no longer from here on, and is removed in the background.
+/// Removes an existing token. Its descendants become invalid immediately and are removed in the background.
 pub(crate) fn remove(rows: &mut dyn RowsMut, token: &ServiceToken, now: Timestamp) -> Result<(), StateFault> {
     rows.remove(&token.key())?;
     remove_from_indexes(rows, &token.grant)?;

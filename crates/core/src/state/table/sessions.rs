@@ -1,7 +1,7 @@
-//! Which changes were applied, by the node they came from: why a repetition is known as one.
+//! Tracks applied commands per originating node in order to detect duplicates.
 //!
-//! One row a node, rewritten with each of its changes and therefore small: of a session whose changes arrived in
-//! order it holds one number. Rows stay when a node leaves; there are as many as nodes ever took part.
+//! Each node has one row, which is rewritten for every command and must stay small. A session whose commands arrive in
+//! order needs only one sequence number. Rows are kept after a node leaves the cluster.
 
 use std::mem;
 
@@ -10,34 +10,33 @@ use minicbor::{Decode, Encode};
 use super::{Keyed, Tag, key, record};
 use crate::state::{Origin, Rows, RowsMut, StateFault, row};
 
-/// Sessions of a node that are remembered: those that a change came from last. A repetition is at most some
-/// seconds younger than its change, so a node would have to start this often within that time to be forgotten.
+/// Number of most recently active sessions retained per node. Retries arrive within seconds, so a duplicate is missed
+/// only if the node restarts this many times in that interval.
 pub const SESSIONS_KEPT: usize = 4;
 
-/// Changes of a session up to the highest that can be told apart. A change further behind counts as applied
-/// before: not to make it can be mended by asking again, to make it twice can't.
+/// Size of the deduplication window, which ends at the highest sequence number. Older commands are treated as
+/// duplicates, since a dropped command can be resubmitted but a repeated one can't be undone.
 pub const WINDOW_SEQUENCES: u64 = 4_096;
 
-/// The sessions of one node.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 struct NodeSessions {
     #[n(0)]
     node_id: u64,
-    /// At most [`SESSIONS_KEPT`]; the one that a change came from last stands last.
+    /// At most [`SESSIONS_KEPT`] sessions, most recently active last.
     #[n(1)]
     sessions: Vec<Session>,
 }
 
-/// What was applied of one session.
+/// The applied sequence numbers of one session.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 struct Session {
     #[n(0)]
     id: u64,
-    /// Everything up to here was applied, or has fallen out of the window.
+    /// All sequence numbers up to and including this one were applied or have left the window.
     #[n(1)]
     floor: u64,
-    /// Bit n, lowest first, says whether `floor + 1 + n` was applied. Bit 0 is never set, the last byte never
-    /// zero, and there are at most [`WINDOW_SEQUENCES`] bits.
+    /// Bitmap in which bit n (least significant first) is set if `floor + 1 + n` was applied. Bit 0 is never set, the
+    /// last byte is never zero, and there are at most [`WINDOW_SEQUENCES`] bits.
     #[cbor(n(2), with = "minicbor::bytes")]
     above: Vec<u8>,
 }
@@ -52,7 +51,7 @@ fn key_of(node_id: u64) -> Vec<u8> {
     key(Tag::Sessions, &[&node_id.to_be_bytes()])
 }
 
-/// Notes a change as applied. False, and nothing is written: it was before, or is too old to tell.
+/// Records a command as applied. Returns false without writing if it is a duplicate or older than the window.
 pub(in crate::state) fn note(rows: &mut dyn RowsMut, origin: Origin) -> Result<bool, StateFault> {
     let mut node = of_node(rows, origin.node_id)?;
     let is_new = node.note(origin.session, origin.sequence);
@@ -96,7 +95,7 @@ impl Session {
         true
     }
 
-    /// Sets bit `offset`, which is below [`WINDOW_SEQUENCES`]; false when it was set.
+    /// Sets bit `offset`, which must be below [`WINDOW_SEQUENCES`]. Returns false if it was already set.
     fn mark(&mut self, offset: u64) -> bool {
         let (index, bit) = (bytes_of(offset), 1 << (offset % 8));
         if self.above.len() <= index {
@@ -108,14 +107,14 @@ impl Session {
         !was_set
     }
 
-    /// How many bits are set before the first that isn't.
+    /// Counts the consecutive set bits at the start of the bitmap.
     fn run(&self) -> u64 {
         let full = self.above.iter().take_while(|byte| **byte == u8::MAX).count();
         let rest = self.above.get(full).map_or(0, |byte| byte.trailing_ones());
         full as u64 * 8 + u64::from(rest)
     }
 
-    /// Moves the floor up.
+    /// Advances the floor and shifts the bitmap to match.
     fn rise(&mut self, by: u64) {
         self.floor = self.floor.saturating_add(by);
         self.above.drain(..bytes_of(by).min(self.above.len()));
@@ -130,7 +129,7 @@ impl Session {
     }
 }
 
-/// The whole bytes in so many bits.
+/// Converts bits to bytes, rounding down.
 fn bytes_of(bits: u64) -> usize {
     usize::try_from(bits / 8).unwrap_or(usize::MAX)
 }

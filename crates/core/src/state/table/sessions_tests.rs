@@ -1,4 +1,4 @@
-//! Each change noted once, in a row that stays small: the window against a plain set.
+//! Tests for the correctness and row size of the deduplication window.
 
 #![allow(clippy::unwrap_used)]
 
@@ -10,7 +10,7 @@ use super::*;
 
 type Table = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// Four sessions with a whole window each, and what CBOR and the row add.
+/// Four sessions with full windows, plus CBOR and row overhead.
 const ROW_BYTES_MAX: usize = SESSIONS_KEPT * (WINDOW_SEQUENCES as usize / 8 + 32) + 32;
 
 fn origin(session: u64, sequence: u64) -> Origin {
@@ -25,7 +25,7 @@ fn row_bytes(rows: &Table) -> usize {
     rows.values().map(Vec::len).max().unwrap()
 }
 
-/// What the row must say, kept without a thought of its size.
+/// Reference model that stores every applied sequence number.
 #[derive(Default)]
 struct Model {
     applied: BTreeSet<u64>,
@@ -39,7 +39,8 @@ impl Model {
     }
 }
 
-/// Goes up by steps that are mostly small, looks back now and then, and leaves the window at times.
+/// Generates sequence numbers with mostly small increments, some backward steps and occasional jumps outside the
+/// window.
 fn any_arrivals() -> impl Strategy<Value = Vec<u64>> {
     let step = prop_oneof![
         8 => 0..4_i64,
@@ -57,7 +58,7 @@ fn any_arrivals() -> impl Strategy<Value = Vec<u64>> {
     })
 }
 
-/// A window's worth of changes in a random order, some of them several times.
+/// Generates up to a full window of shuffled sequence numbers, with some duplicates.
 fn shuffled_with_repetitions() -> impl Strategy<Value = Vec<u64>> {
     (1..=WINDOW_SEQUENCES).prop_flat_map(|highest| {
         prop::collection::vec(1..=highest, 0..64)

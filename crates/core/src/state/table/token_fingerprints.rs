@@ -1,4 +1,4 @@
-//! The names of tokens by their fingerprints: how a bearer is found.
+//! Index from fingerprint to token name, used to look up bearer tokens.
 
 use super::{Tag, key, meta};
 use crate::name::TokenName;
@@ -10,8 +10,6 @@ fn key_of(fingerprint: &TokenFingerprint) -> Vec<u8> {
     key(Tag::TokenFingerprints, &[fingerprint.as_bytes()])
 }
 
-/// # Errors
-/// [`StateFault`].
 pub fn get(rows: &dyn Rows, fingerprint: &TokenFingerprint) -> Result<Option<TokenName>, StateFault> {
     row::get(rows, &key_of(fingerprint))
 }
@@ -24,14 +22,14 @@ pub(crate) fn put(
     row::put(rows, &key_of(fingerprint), name)
 }
 
-/// Takes the place of the token `name` away. One that another token has by now stays with that.
+/// Removes the entry for token `name`, unless the fingerprint now belongs to another token.
 pub(crate) fn remove(
     rows: &mut dyn RowsMut,
     fingerprint: &TokenFingerprint,
     name: &TokenName,
 ) -> Result<(), StateFault> {
     let is_others = get(rows, fingerprint)?.is_some_and(|owner| owner != *name);
-    // Members of a lower level remove it all the same.
+    // Older nodes remove the entry unconditionally, so do the same below this feature level.
     if is_others && meta::feature_level(rows)? >= KNOWN_TOKENS_SINCE {
         return Ok(());
     }

@@ -16,24 +16,16 @@ fn key_of(name: &TokenName) -> Vec<u8> {
     key(Tag::Tokens, &[name.as_str().as_bytes()])
 }
 
-/// # Errors
-/// [`StateFault`].
 pub fn get(rows: &dyn Rows, name: &TokenName) -> Result<Option<Token>, StateFault> {
     record(rows, &key_of(name))
 }
 
-/// All tokens, revoked ones included, by name.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns all tokens, including revoked ones, ordered by name.
 pub fn all(rows: &dyn Rows) -> Result<Vec<Token>, StateFault> {
     records(rows, &key(Tag::Tokens, &[]), &[], usize::try_from(TOKENS_MAX).unwrap_or(usize::MAX))
 }
 
-/// At most `limit` tokens whose names come after `last`, by name.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns up to `limit` tokens after `last`, ordered by name.
 pub fn page(rows: &dyn Rows, last: Option<&TokenName>, limit: usize) -> Result<Vec<Token>, StateFault> {
     let from = last.map_or(Vec::new(), |last| after(key_of(last)));
     records(rows, &key(Tag::Tokens, &[]), &from, limit)

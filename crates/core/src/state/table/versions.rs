@@ -1,5 +1,5 @@
-//! Versions by secret and number. Once written, the row of a version changes only when its data key is wrapped anew, or when it
-//! is promoted: what else is to be said of it stands in the secret's [history](super::histories).
+//! Versions by secret name and number. Mutable metadata lives in the secret's [history](super::histories), if it has
+//! one, so a version row changes only on rewrap or promotion.
 
 use super::{SEPARATOR, Tag, after, end_of_prefix, histories, key, wraps};
 use crate::history::{History, HistorySettings, VersionMetadata, VersionState};
@@ -11,7 +11,7 @@ use crate::state::content::StoredVersion;
 use crate::state::{CorruptRow, Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
 
-/// Versions that are read at once: they are what can be large.
+/// Number of versions read per page. Kept small because versions can be large.
 pub(in crate::state) const PAGE_VERSIONS: usize = 16;
 
 fn key_of(name: &SecretName, number: VersionNumber) -> Vec<u8> {
@@ -22,23 +22,19 @@ fn prefix_of(name: &SecretName) -> Vec<u8> {
     key(Tag::Versions, &[name.as_stored().as_bytes(), &[SEPARATOR]])
 }
 
-/// The row of a version, whatever state that is in: see [`find`].
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns a version row regardless of its state. Use [`find`] to take the state into account.
 pub fn get(rows: &dyn Rows, name: &SecretName, number: VersionNumber) -> Result<Option<Version>, StateFault> {
     row::get(rows, &key_of(name, number))
 }
 
-/// The row of the version that a read answers with, if [`Secret::is_readable`] says that it may.
+/// Returns the current version's row. The caller must check [`Secret::is_readable`].
 ///
-/// # Errors
-/// [`StateFault`]; among them that a later version is stored which isn't pending. Which one is current is not sealed: somebody
-/// else than the vault has set it back.
+/// Reports corruption if a newer version exists that is not pending. The current version number is not authenticated,
+/// so this indicates that it was rolled back outside the vault.
 pub fn current(rows: &dyn Rows, secret: &Secret) -> Result<Option<Version>, StateFault> {
     let (key, prefix) = (key_of(&secret.name, secret.current), prefix_of(&secret.name));
     let newest = if secret.pending().is_some() { secret.current.next() } else { secret.current };
-    // The current one, the pending one, and one that must not be there. Every read does this: one way down the tree is enough.
+    // This runs on every read, so use one scan for the current version, the pending one and any unexpected newer one.
     let limit = if newest == secret.current { 2 } else { 3 };
     let found = rows.scan(&key, end_of_prefix(&prefix).as_deref(), limit)?;
     if found.last().is_some_and(|(last, _)| *last > key_of(&secret.name, newest)) {
@@ -48,19 +44,16 @@ pub fn current(rows: &dyn Rows, secret: &Secret) -> Result<Option<Version>, Stat
     Ok(current.map(|(key, value)| row::decode(key, value)).transpose()?)
 }
 
-/// A version as it was found at some moment.
+/// A version and its state at lookup time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FoundVersion {
     pub metadata: VersionMetadata,
     pub state: VersionState,
-    /// Its material, exactly where the state lets it be read.
+    /// The sealed value, present only if `state` is readable.
     pub version: Option<Version>,
 }
 
-/// A version by its number, as it is at `now`; absent where nothing is known of it, or no more.
-///
-/// # Errors
-/// [`StateFault`].
+/// Looks up a version and its state at `now`. Returns `None` if it never existed or is no longer retained.
 pub fn find(
     rows: &dyn Rows,
     secret: &Secret,
@@ -79,7 +72,7 @@ pub fn find(
     Ok(Some(FoundVersion { metadata, state, version }))
 }
 
-/// The row of a version with the end of its grace, wherever that is noted.
+/// Loads a version row, taking `expires_at` from `metadata`.
 fn material(
     rows: &dyn Rows,
     secret: &Secret,
@@ -89,10 +82,7 @@ fn material(
     Ok(stored.map(|version| Version { expires_at: metadata.expires_at, ..version }))
 }
 
-/// The versions of a secret whose values are accepted at `now`, oldest first: the current one and those in grace.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns the versions accepted at `now`, oldest first: the current version and those in their grace period.
 pub fn live(
     rows: &dyn Rows,
     secret: &Secret,
@@ -115,21 +105,18 @@ pub fn live(
     Ok(live)
 }
 
-/// What is known of a secret's versions at `now`, and its settings.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns a secret's history, deriving it from the version rows if none is stored.
 pub fn history(rows: &dyn Rows, secret: &Secret, now: Timestamp) -> Result<History, StateFault> {
     if let Some(history) = histories::get(rows, &secret.name)? {
         return Ok(history);
     }
     let mut history = history_by_rows(rows, &secret.name)?;
-    // Without a history, what has expired is removed, and until then as good as gone.
+    // Without a stored history, expired versions are awaiting removal and must not be reported.
     history.versions.retain(|version| !expired(version.expires_at, now));
     Ok(history)
 }
 
-/// What the rows of a secret's versions say, where it has no history.
+/// Derives a history from a secret's version rows.
 pub(in crate::state) fn history_by_rows(rows: &dyn Rows, name: &SecretName) -> Result<History, StateFault> {
     let mut versions: Vec<VersionMetadata> = Vec::new();
     loop {
@@ -141,21 +128,14 @@ pub(in crate::state) fn history_by_rows(rows: &dyn Rows, name: &SecretName) -> R
     }
 }
 
-/// All stored versions of a secret with their rows, oldest first, whatever state they are in. There can be many large ones: see
-/// [`page`].
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns all stored versions in any state, oldest first. The result can be large; use [`page`] to bound memory use.
 pub fn of_secret(rows: &dyn Rows, name: &SecretName) -> Result<Vec<(VersionNumber, Version)>, StateFault> {
     let limit = STORED_VERSIONS_MAX.saturating_add(u64::from(PAST_VERSIONS_MAX));
     let found = page(rows, name, None, usize::try_from(limit).unwrap_or(usize::MAX))?;
     Ok(found.into_iter().map(|stored| (stored.number, stored.version)).collect())
 }
 
-/// At most `limit` of the stored versions of a secret that come after `last`, oldest first.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns up to `limit` stored versions after `last`, oldest first.
 pub fn page(
     rows: &dyn Rows,
     name: &SecretName,
@@ -178,7 +158,7 @@ fn number_of(key: &[u8]) -> Result<VersionNumber, CorruptRow> {
     }
 }
 
-/// Writes a version that isn't there yet.
+/// Inserts a new version and adds it to the wrap index.
 pub(crate) fn add(
     rows: &mut dyn RowsMut,
     name: &SecretName,
@@ -189,7 +169,7 @@ pub(crate) fn add(
     row::put(rows, &key_of(name, number), version)
 }
 
-/// Writes a version that is there and stays wrapped as it is.
+/// Overwrites an existing version. Its wrap epoch must be unchanged.
 pub(crate) fn amend(
     rows: &mut dyn RowsMut,
     name: &SecretName,
@@ -199,7 +179,7 @@ pub(crate) fn amend(
     row::put(rows, &key_of(name, number), version)
 }
 
-/// Writes a version in place of what it was before it was re-wrapped.
+/// Replaces a version with its rewrapped form and updates the wrap index.
 pub(crate) fn rewrap(
     rows: &mut dyn RowsMut,
     name: &SecretName,
@@ -211,7 +191,7 @@ pub(crate) fn rewrap(
     add(rows, name, number, after)
 }
 
-/// Removes `version`, which is what stands there.
+/// Removes a version and its wrap index entry. `version` must match the stored row.
 pub(crate) fn remove(
     rows: &mut dyn RowsMut,
     name: &SecretName,

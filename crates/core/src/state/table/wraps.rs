@@ -1,7 +1,6 @@
-//! The stored versions by what wrapped their data keys, and how many there are of each: what is still to be
-//! re-wrapped is found and counted without looking at all of them.
+//! Index and counts of versions by wrap epoch, so that pending rewrap work can be found without a full scan.
 //!
-//! Kept by [`versions`](super::versions) alone, in step with its rows.
+//! Only [`versions`](super::versions) updates this index, together with its own rows.
 
 use minicbor::{Decode, Encode};
 
@@ -11,10 +10,10 @@ use crate::secret::VersionNumber;
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::wrap::{WrapEpoch, WrapEpochId};
 
-/// Epochs that are looked through. There are more only where the master key is made anew at each start.
+/// Maximum number of epochs scanned. Exceeded only if the master key is regenerated on every start.
 const EPOCHS_MAX: usize = 10_000;
 
-/// An epoch, and how many stored versions are wrapped in it.
+/// The number of stored versions in an epoch.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct EpochCount {
     #[n(0)]
@@ -29,7 +28,7 @@ impl Keyed for EpochCount {
     }
 }
 
-/// A stored version in the index.
+/// The index entry for a stored version.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Wrap {
     #[cbor(n(0), with = "minicbor::bytes")]
@@ -51,37 +50,24 @@ fn count_key(epoch: &WrapEpochId) -> Vec<u8> {
     key(Tag::WrapEpochs, &[epoch])
 }
 
-/// How many stored versions are wrapped in `epoch`.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns the number of stored versions in `epoch`.
 pub fn count(rows: &dyn Rows, epoch: &WrapEpoch) -> Result<u64, StateFault> {
     let found: Option<EpochCount> = record(rows, &count_key(&epoch.id()))?;
     Ok(found.map_or(0, |found| found.versions))
 }
 
-/// How many stored versions are wrapped by the master key of this id, in whichever of its epochs.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns the number of stored versions across all epochs of a master key.
 pub fn count_of_key(rows: &dyn Rows, kms_key_id: &str) -> Result<u64, StateFault> {
     let of_key = epochs(rows)?.into_iter().filter(|counted| counted.epoch.kms_key_id == kms_key_id);
     Ok(of_key.map(|counted| counted.versions).sum())
 }
 
-/// All epochs in which any version is wrapped.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns all epochs that contain at least one version.
 pub fn epochs(rows: &dyn Rows) -> Result<Vec<EpochCount>, StateFault> {
     records(rows, &key(Tag::WrapEpochs, &[]), &[], EPOCHS_MAX)
 }
 
-/// At most `limit` versions that are wrapped in another epoch than `target`, from the first that comes after
-/// `last` in the order of the index.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns up to `limit` versions outside the `target` epoch, in index order, starting after `last`.
 pub fn pending(
     rows: &dyn Rows,
     target: &WrapEpoch,
@@ -125,7 +111,7 @@ pub(super) fn remove(
     recount(rows, epoch, &wrap.epoch, |versions| versions.saturating_sub(1))
 }
 
-/// `id` is that of `epoch`: it takes a hash, which each change of a secret would have to make many times.
+/// Updates an epoch's count. `id` must equal `epoch.id()`, and is passed in to avoid recomputing the hash.
 fn recount(
     rows: &mut dyn RowsMut,
     epoch: &WrapEpoch,

@@ -1,4 +1,4 @@
-//! What the buttons of the form do but for the one that saves: each leaves the form another one, and changes nothing else.
+//! Editor actions that update the form without saving it.
 
 use hyperion_vault_app::secrets::OpenedSecret;
 use hyperion_vault_core::generator::Generator as Rule;
@@ -14,7 +14,7 @@ use crate::form::Form;
 use crate::material::taken;
 use crate::view::{Alphabet, Edit, Entry, EnvLine, EnvLineFate, Field, Format, Generated, Pair, Plaintext};
 
-/// Does what the button that was pressed stands for; false for the one that saves.
+/// Applies the submitted button's action. Returns `false` if the caller must handle the button.
 pub(super) fn press(edit: &mut Edit, form: &Form, entropy: &dyn Entropy) -> bool {
     if let Some(label) = form.button("change") {
         put(edit, label, Entry::blank());
@@ -44,7 +44,7 @@ pub(super) fn press(edit: &mut Edit, form: &Form, entropy: &dyn Entropy) -> bool
     true
 }
 
-/// Puts a value as it is now into its field, to be changed in part; else says why it can't stand there.
+/// Loads the stored value into its field for editing, or returns an error message for the user.
 pub(super) fn open(edit: &mut Edit, label: &str, opened: &OpenedSecret) -> Result<(), String> {
     let Some(Entry::Kept { reference }) = entry_of(edit, label) else { return Ok(()) };
     let seen = edit.edited.as_ref().map_or(0, |edited| edited.version);
@@ -52,7 +52,7 @@ pub(super) fn open(edit: &mut Edit, label: &str, opened: &OpenedSecret) -> Resul
         return Err(changed_meanwhile(opened.version.get()));
     }
     let value = taken(&opened.material, reference).map_err(|error| sentence(&error.to_string()))?;
-    // A browser's field has line feeds alone, and no zero byte.
+    // A textarea cannot preserve CR or NUL.
     let text = std::str::from_utf8(&value).ok().filter(|text| !text.contains(['\r', '\0'])).ok_or(
         "A field of a page can’t hold this value as it is: it is no text, or has the line ends of Windows. Download it, \
          and replace it.",
@@ -62,8 +62,8 @@ pub(super) fn open(edit: &mut Edit, label: &str, opened: &OpenedSecret) -> Resul
     Ok(())
 }
 
-/// Sees to what was pasted or made up and stands in no field yet, before anything is saved: it is taken where that is clear,
-/// and else nothing is saved.
+/// Imports pending `.env` text before saving. Fails if it is invalid or conflicts with a typed value, or if a generated
+/// value is unused.
 pub(super) fn settle(edit: &mut Edit) -> Result<(), Option<String>> {
     let has_text = edit.env.as_ref().is_some_and(|env| !env.typed().trim().is_empty());
     if edit.format == Format::Pairs && has_text {
@@ -91,7 +91,7 @@ pub(super) fn settle(edit: &mut Edit) -> Result<(), Option<String>> {
     Ok(())
 }
 
-/// Whether a value of this key was typed.
+/// Whether the user entered a value for `key`.
 fn is_typed(edit: &Edit, key: &str) -> bool {
     let mut typed = edit.pairs.iter().filter(|pair| has_typed(&pair.value));
     typed.any(|pair| pair.key.value == key)
@@ -101,7 +101,7 @@ fn has_typed(entry: &Entry) -> bool {
     matches!(entry, Entry::Typed { text, .. } if !text.typed().is_empty())
 }
 
-/// Whether a value was made up that stands in no field, and nothing was typed where it would go.
+/// Whether a generated value is unused and its target field has no input.
 fn has_unused(edit: &Edit) -> bool {
     let Some(generated) = &edit.generator.generated else { return false };
     let is_it =
@@ -111,9 +111,9 @@ fn has_unused(edit: &Edit) -> bool {
     !is_used && !entry_of(edit, &edit.generator.used_for).is_some_and(has_typed)
 }
 
-/// What the form says of itself: how many values are others, and how good one is that was made up.
+/// Updates the number of changed values and the entropy of the generated value.
 pub(super) fn count(edit: &mut Edit) {
-    // What was made up is shown as long as it may be used.
+    // The generated value is resubmitted with the form, but its entropy is not.
     if let Some(generated) = &mut edit.generator.generated {
         let length = generated.value.typed().len();
         generated.entropy_bits = entropy_bits(edit.generator.alphabet, length);
@@ -158,7 +158,7 @@ fn put(edit: &mut Edit, label: &str, entry: Entry) {
     }
 }
 
-/// The lines as they would be taken, all or none.
+/// Parses the pasted `.env` text. One invalid line rejects the whole input.
 fn env(edit: &Edit) -> Result<Entries, String> {
     let text = edit.env.as_ref().map(Plaintext::typed).unwrap_or_default();
     let entries = read(text.as_bytes(), Some(InputFormat::Env)).map_err(|error| {

@@ -1,4 +1,4 @@
-//! The form as it stands: empty, of a secret, or as it was sent.
+//! Builds the editor's state from defaults, a stored secret or a submitted form.
 
 use hyperion_vault_app::secrets::DescribedSecret;
 use hyperion_vault_core::history::VersionsMax;

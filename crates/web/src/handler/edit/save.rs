@@ -1,4 +1,4 @@
-//! From the form to a new secret or a change of one. What is wrong is written to the field that it is about.
+//! Validates the editor form and creates or updates the secret. Errors are attached to their fields.
 
 use std::collections::BTreeSet;
 
@@ -25,15 +25,14 @@ use crate::material::taken;
 use crate::session::Visitor;
 use crate::view::{Edit, Entry, Field, Format};
 
-/// Why nothing was saved.
 pub(super) enum Unsaved {
-    /// Something is wrong with the form: this, or what a field says.
+    /// Validation failed. Holds a form-level message, or `None` if the error is attached to a field.
     Refused(Option<String>),
     Failed(Failure),
 }
 
 impl<E: Into<Failure>> From<E> for Unsaved {
-    /// What the person can do something about is told at the form.
+    /// Converts user-correctable errors to form messages.
     fn from(error: E) -> Unsaved {
         match error.into() {
             Failure::Request(RequestError::App(AppError::OtherVersion { current })) => {
@@ -53,7 +52,7 @@ pub(super) fn changed_meanwhile(current: impl std::fmt::Display) -> String {
     )
 }
 
-/// Creates what the form says, and answers with its name.
+/// Creates the secret and returns its name.
 pub(super) async fn create(
     page: &Page,
     visitor: &Visitor,
@@ -185,7 +184,7 @@ fn change(
     Ok(change.keeping(keeping, None))
 }
 
-/// What the pairs of the form make of those that there are; nothing where they are the same.
+/// Builds a merge patch from the form's key-value pairs. Returns `None` if nothing changed.
 async fn patch(
     page: &Page,
     visitor: &Visitor,
@@ -202,7 +201,7 @@ async fn patch(
         left.remove(key);
         match &pair.value {
             Entry::Kept { reference } if reference == key => {}
-            // Another name for a value that nobody typed: the vault looks it up.
+            // The key was renamed without a new value, so read the stored one.
             Entry::Kept { reference } => {
                 let current = opened(page, visitor, name, None, call).await?;
                 let text = String::from_utf8_lossy(&taken(&current.material, reference)?).into_owned();
@@ -220,7 +219,7 @@ async fn patch(
     Ok(Some(parse_map(&changes)?))
 }
 
-/// That each key stands there once, and none without a name has a value.
+/// Checks that keys are unique and that every value has a key.
 fn check_keys(edit: &mut Edit) -> Result<(), Unsaved> {
     let mut known = BTreeSet::new();
     let mut is_wrong = false;
@@ -238,9 +237,9 @@ fn check_keys(edit: &mut Edit) -> Result<(), Unsaved> {
     if is_wrong { Err(Unsaved::Refused(None)) } else { Ok(()) }
 }
 
-/// A map of texts, and of nothing where a pair goes.
+/// Builds a JSON map of strings. `None` becomes `null`, which removes the key in a patch.
 fn parse_map(pairs: &[(&str, Option<&str>)]) -> Result<SecretMap, AppError> {
-    // An escape takes six letters at most, and nothing that grows leaves a copy behind.
+    // Reserve the worst case of six bytes per escaped byte: reallocating would leave plaintext in freed memory.
     let length: usize = pairs.iter().map(|(key, text)| 6 * (key.len() + text.map_or(0, str::len)) + 12).sum();
     let mut json = Zeroizing::new(Vec::with_capacity(length + 2));
     json.push(b'{');
@@ -268,7 +267,7 @@ fn versions_max(field: &mut Field) -> Result<Option<VersionsMax>, Unsaved> {
     Ok(parsed)
 }
 
-/// What was typed, if anything was.
+/// Returns the entered value, or `None` if the field is empty or unchanged.
 fn value_of(entry: &Entry) -> Option<Bytes> {
     Some(text_of(entry)).filter(|text| !text.is_empty()).map(|text| Bytes::from(text.as_bytes()))
 }

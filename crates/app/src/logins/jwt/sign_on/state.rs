@@ -1,6 +1,5 @@
-//! What belongs to a sign-in from its beginning to its end. No node keeps it, so that any of them can take the second step:
-//! it goes with the browser, sealed in the parameter `state`. The secrets of the sign-in are made from that text, by a key
-//! that only the cluster has, and are nowhere else.
+//! The state of a sign-in in progress. It is encrypted into the `state` parameter rather than stored, so any node can
+//! handle the callback. The PKCE verifier and nonce are derived from that parameter with the cluster's integrity key.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -15,17 +14,17 @@ use crate::error::AppError;
 use crate::grants::GrantVerifier;
 use crate::logins::Logins;
 
-/// Keep the uses of the cluster's key apart. None begins as another does.
+/// Domain separators for key derivation. None is a prefix of another.
 const STATE: &[u8] = b"sign-on state\0";
 const VERIFIER: &[u8] = b"sign-on verifier\0";
 const NONCE: &[u8] = b"sign-on nonce\0";
 
-/// A sign-in that was begun.
+/// A sign-in that is waiting for its callback.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Begun {
     pub role: String,
     pub redirect_uri: String,
-    /// Then it is too late to go on.
+    /// Expiry time in Unix milliseconds.
     pub ends_at_ms: u64,
 }
 
@@ -35,11 +34,11 @@ impl Begun {
     }
 }
 
-/// What the vault alone knows of a sign-in until it ends.
+/// The secrets derived for one sign-in.
 pub(super) struct Secrets {
-    /// Shows the issuer that who has the code is who began (RFC 7636).
+    /// Proves to the issuer that the code is redeemed by the client that started the flow (RFC 7636).
     pub verifier: Zeroizing<String>,
-    /// Stands in the token, and so tells which sign-in it is of.
+    /// Binds the ID token to this sign-in.
     pub nonce: Zeroizing<String>,
 }
 
@@ -65,7 +64,7 @@ impl Logins {
         Ok(URL_SAFE_NO_PAD.encode(sealed.map_err(AppError::internal)?))
     }
 
-    /// `None` for what this cluster didn't seal for this method and this client.
+    /// Returns `None` unless this cluster encrypted `state` for the same mount and client nonce.
     pub(super) fn open_state(
         &self,
         mount: &AuthName,

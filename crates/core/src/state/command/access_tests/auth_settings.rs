@@ -1,4 +1,4 @@
-//! Settings of login methods and secret ids: what is stored, refused and counted.
+//! Tests for storing, validating and counting auth settings and secret IDs.
 
 use super::*;
 use crate::auth::{
@@ -26,7 +26,7 @@ pub(super) fn app_role(id: u8, role_id: &str) -> AuthSetting {
     })
 }
 
-/// That of byte 1 for the role with id 1, for ever.
+/// Returns a non-expiring secret ID for role 1, derived from `byte`.
 pub(super) fn secret_id(byte: u8) -> SecretIdGrant {
     SecretIdGrant {
         role: AppRoleId::from_bytes([1; 16]),
@@ -41,7 +41,7 @@ pub(super) fn secret_id(byte: u8) -> SecretIdGrant {
     }
 }
 
-/// The MAC of a setting tells one from another, as the real one does.
+/// Returns a fake MAC that, like a real one, differs between settings.
 fn mac_of(mount: &str, called: &str, setting: &AuthSetting) -> GrantMac {
     let granted = auth_settings::granted(&name(mount), &name(called), setting);
     GrantMac::from_bytes(*TokenFingerprint::of(&granted.unwrap()).as_bytes())
@@ -70,7 +70,7 @@ impl Vault {
         self.run(Command::AddSecretId(AddSecretId { mount, role, grant, mac: MAC }))
     }
 
-    /// Logs in with a secret id, and gets the token of `token`.
+    /// Logs in with a secret ID. The issued token's accessor is derived from `token`.
     fn log_in(&mut self, secret_id: u8, token: u8) -> Result<ServiceToken, Refusal> {
         self.service_token(Command::LoginWithSecretId(LoginWithSecretId {
             mount: name("approle"),
@@ -152,7 +152,7 @@ fn a_login_counts_the_secret_id_and_gives_a_token_or_does_neither() {
     assert_eq!(access_counts::get(&vault.seen()).unwrap().secret_ids, 0);
 }
 
-/// A secret id is no token: as one it would be good for whatever a token without policies may do.
+/// If accepted as a token, a secret ID would grant every operation that needs no policy.
 #[test]
 fn nobody_is_let_in_by_a_secret_id_alone() {
     let mut vault = Vault::with_app_role();

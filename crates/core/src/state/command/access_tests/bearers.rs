@@ -1,4 +1,4 @@
-//! Whose token a request has.
+//! Tests for bearer token authentication.
 
 use super::*;
 use crate::state::Bearer;
@@ -26,7 +26,7 @@ fn tokens_of_both_kinds_are_found_with_all_that_they_count_by() {
     assert_eq!(vault.authenticate(fingerprint(9)), Err(BearerRefusal::Unknown));
 }
 
-/// What a token restricted to a network made would have been good from anywhere.
+/// Otherwise a network-restricted token could create a child that works from anywhere.
 #[test]
 fn no_token_counts_from_where_one_that_it_descends_from_does_not() {
     let mut vault = Vault::new();

@@ -1,4 +1,4 @@
-//! Tokens of logins whose method, role or user is gone.
+//! Tests for login tokens whose auth method, role or user has been deleted.
 
 use super::auth_settings::{app_role, name};
 use super::*;
@@ -12,7 +12,7 @@ fn user() -> AuthSetting {
     AuthSetting::User(User { password_hash: GuardedBytes::new(vec![1]), token: TokenSettings::default() })
 }
 
-/// Each change comes a second after the one before.
+/// Helpers that create a setting or token first advance the clock by one second.
 impl Vault {
     fn put_setting(&mut self, mount: &str, called: &str, setting: AuthSetting) {
         self.now_ms += 1_000;
@@ -41,7 +41,7 @@ impl Vault {
             .unwrap();
     }
 
-    /// Which of the tokens could still be given.
+    /// Returns the tokens whose login source is still valid.
     fn standing(&self, bytes: impl IntoIterator<Item = u8>) -> Vec<u8> {
         let rows = self.seen();
         let stands = |byte: &u8| {
@@ -52,7 +52,7 @@ impl Vault {
     }
 }
 
-/// A user who was deleted went on reading, and renewed the token for as long as there was a period.
+/// Regression test: a deleted user could keep reading secrets and renew a periodic token indefinitely.
 #[test]
 fn no_token_outlives_its_user_or_its_method() {
     let mut vault = Vault::new();
@@ -96,7 +96,7 @@ fn every_method_is_asked_for_what_it_gave_the_token_for() {
         (AuthMethod::UserPass, "login/it", "username", user()),
     ];
     for mount in ["login", "team/login"] {
-        // A mount with a slash is found by the page alone, where people sign in.
+        // Mounts containing a slash are reachable only through web UI sign-in.
         let is_reached = |call: &str| !mount.contains('/') || call != "login";
         for (method, call, key, setting) in
             settings.clone().into_iter().filter(|(_, call, ..)| is_reached(call))
@@ -112,7 +112,7 @@ fn every_method_is_asked_for_what_it_gave_the_token_for() {
     }
 }
 
-/// A restored backup may be of a cluster whose clock was ahead.
+/// A backup may come from a cluster whose clock was ahead.
 #[test]
 fn a_setting_from_the_future_shuts_nobody_out() {
     let mut vault = Vault::new();
@@ -128,7 +128,7 @@ fn a_setting_from_the_future_shuts_nobody_out() {
     assert!(login_stands(&rows, &bearer, vault.now()).unwrap());
 }
 
-/// The backup may be from before the login method was enabled.
+/// The backup may predate the caller's auth method.
 #[test]
 fn who_restores_is_not_shut_out_by_what_the_backup_does_not_have() {
     let mut vault = Vault::new();

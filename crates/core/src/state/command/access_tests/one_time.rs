@@ -1,4 +1,4 @@
-//! Answers that are opened once.
+//! Tests for one-time responses.
 
 use super::*;
 use crate::limits::{ONE_TIME_ANSWERS_BYTES_MAX, ONE_TIME_ANSWERS_MAX, ONE_TIME_BYTES_MAX};
@@ -58,7 +58,7 @@ fn an_expired_answer_is_given_to_nobody() {
     assert_eq!(vault.access_rows(), Table::new());
 }
 
-/// Between taking an answer and storing it anew it could have been lost.
+/// Taking the response and storing it again in separate steps could lose it.
 #[test]
 fn an_answer_gets_another_code_in_one_step() {
     let mut vault = Vault::new();

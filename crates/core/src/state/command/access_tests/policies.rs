@@ -1,4 +1,4 @@
-//! Policies: written, replaced, deleted, and how much there may be of them.
+//! Tests for writing, replacing and deleting policies, and for policy limits.
 
 use super::*;
 use crate::limits::{POLICIES_BYTES_MAX, POLICIES_MAX};

@@ -1,4 +1,4 @@
-//! Service tokens: issued, renewed, used up, revoked with all that descend from them.
+//! Tests for issuing, renewing, using and revoking service tokens.
 
 use proptest::prelude::*;
 
@@ -13,13 +13,13 @@ impl Vault {
         self.now().plus(Seconds::new(seconds))
     }
 
-    /// Indexes and counts are those of the tokens that are there.
+    /// Asserts that the indexes and counts match the stored tokens.
     fn check(&self) {
         let (seen, mut anew) = (self.seen(), Table::new());
         let tokens = service_tokens::page(&seen, None, usize::MAX).unwrap();
         tokens.iter().for_each(|token| service_tokens::put(&mut anew, token).unwrap());
         let mut rows = self.access_rows();
-        // What is still to be removed is derived from what is gone.
+        // Cleanup rows refer to removed tokens, so they can't be rebuilt from the remaining ones.
         rows.retain(|key, _| !is_of_what_is_gone(key));
         assert_eq!(rows, anew);
     }
@@ -117,7 +117,7 @@ fn tokens_have_limits_of_their_own() {
     assert_eq!(vault.issue(grant(accessor(99))), Err(Refusal::TooManyServiceTokens));
 }
 
-/// A million of them at a time are kept in memory and on each disk.
+/// Every node may hold up to a million tokens in memory and on disk.
 #[test]
 fn a_login_takes_less_than_600_bytes_in_five_rows() {
     let mut vault = Vault::new();
@@ -220,7 +220,7 @@ fn a_record_of_a_backup_says_what_it_is_and_has_its_mac_made_anew() {
     assert_eq!(Command::StageRecords(stage(ContentRecord::Access(Box::new(record)))).level(), 9);
 }
 
-/// What a token is, without any rows.
+/// Storage-independent reference model of a token.
 #[derive(Debug, Clone)]
 struct Model {
     parent: Option<usize>,
@@ -236,7 +236,7 @@ fn model_counts(tokens: &[Model], index: usize, now: Timestamp) -> bool {
 }
 
 proptest! {
-    /// Tokens 0 and 1 have names; the others are made on the way.
+    /// Tokens 0 and 1 are named tokens. The rest are service tokens issued during the test.
     #[test]
     fn a_token_counts_exactly_while_it_and_all_it_descends_from_do_and_leaves_nothing(
         steps in prop::collection::vec((0u8..8, any::<prop::sample::Index>(), 0u64..30), 1..60),
@@ -304,7 +304,7 @@ proptest! {
         vault.now_ms += 1_000_000;
         vault.sweep();
         let mut left = vault.access_rows();
-        // What never expires and was revoked is remembered for ever.
+        // Revocations of non-expiring tokens are kept forever.
         left.retain(|key, _| key[0] != Tag::RevocationList as u8);
         prop_assert_eq!(left, Table::new());
     }
