@@ -67,7 +67,7 @@ fn is_outvoted<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::peers::fixture::{CLUSTER, OTHER_CLUSTER, boot, heartbeat, member, members, stored};
+    use crate::message::fixture::{CLUSTER, OTHER_CLUSTER, boot, heartbeat, member, members, stored};
 
     #[test]
     fn only_the_disk_that_the_membership_names_stands() {

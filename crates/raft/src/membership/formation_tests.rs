@@ -4,7 +4,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::peers::fixture::{address_of, boot_of, fresh, heartbeat};
+use crate::message::fixture::{address_of, boot_of, fresh, heartbeat};
 
 fn configured(count: u64) -> BTreeMap<u64, String> {
     (1..=count).map(|id| (id, address_of(id))).collect()

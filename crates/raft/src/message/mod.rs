@@ -37,3 +37,7 @@ pub(crate) use membership::{MemberChangeResponse, node_list};
 pub(crate) use question::{Question, Reply};
 pub(crate) use rejection::Rejection;
 pub(crate) use snapshot::SnapshotHeader;
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
+pub(crate) mod fixture;

@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
 use super::*;
-use crate::peers::fixture::{CLUSTER, OTHER_CLUSTER, boot, boot_of, caller, heartbeat, log_id, members};
+use crate::message::fixture::{CLUSTER, OTHER_CLUSTER, boot, boot_of, caller, heartbeat, log_id, members};
 
 const ALL: [Call; 10] = Call::ALL;
 

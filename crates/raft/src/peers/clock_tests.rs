@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use tokio::time::{advance, timeout};
 
 use super::*;
-use crate::peers::fixture::members;
+use crate::message::fixture::members;
 
 const NOON_MS: u64 = 1_800_000_000_000;
 const HOUR_MS: u64 = 3_600_000;

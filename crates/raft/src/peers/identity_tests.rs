@@ -4,7 +4,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::peers::fixture::{CLUSTER, OTHER_CLUSTER, boot, heartbeat, log_id, member};
+use crate::message::fixture::{CLUSTER, OTHER_CLUSTER, boot, heartbeat, log_id, member};
 
 /// A member that was let in with its fourth start, and acknowledged entry 90 of term 3 then.
 fn known() -> (MemberNode, PeerHistory) {

@@ -15,10 +15,6 @@ mod stale_address;
 mod status;
 mod table;
 
-#[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
-pub(crate) mod fixture;
-
 pub(crate) use clock::ClusterClock;
 #[cfg(test)]
 pub(crate) use identity::DiskLoss;

@@ -32,7 +32,7 @@ fn stale_address<'a>(node_id: u64, address: &str, membership: &'a StoredMembersh
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::peers::fixture::{address_of, members};
+    use crate::message::fixture::{address_of, members};
 
     #[test]
     fn a_member_that_was_moved_is_looked_for_at_its_old_address() {

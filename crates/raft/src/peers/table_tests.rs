@@ -6,10 +6,10 @@ use tokio::time::advance;
 
 use super::*;
 use crate::config::NodeConfig;
-use crate::peers::PeerIdentity;
-use crate::peers::fixture::{
+use crate::message::fixture::{
     CLUSTER, OTHER_CLUSTER, address_of, boot, boot_of, caller, fresh, heartbeat, log_id, members,
 };
+use crate::peers::PeerIdentity;
 
 /// Node 1, configured with nodes 2 and 3.
 fn table() -> Arc<PeerTable> {
@@ -126,7 +126,7 @@ async fn a_member_that_moved_is_another_peer() {
     let mut nodes: BTreeMap<u64, MemberNode> =
         moved.membership().nodes().map(|(id, member)| (*id, member.clone())).collect();
     nodes.get_mut(&2).unwrap().address = "elsewhere:7000".to_owned();
-    peers.set_membership(Arc::new(crate::peers::fixture::stored(&[&[1, 2, 3]], nodes)));
+    peers.set_membership(Arc::new(crate::message::fixture::stored(&[&[1, 2, 3]], nodes)));
     assert!(peers.route(2).is_err(), "nobody answered there yet");
     hear(&peers, heartbeat(2));
     assert!(peers.route(2).is_ok());

@@ -3,7 +3,7 @@
 use hyperion_vault_core::time::Timestamp;
 
 use super::*;
-use crate::peers::fixture::heartbeat;
+use crate::message::fixture::heartbeat;
 
 fn config(node_id: u64) -> NodeConfig {
     NodeConfig { peers: (1..=5).map(|id| (id, String::new())).collect(), ..NodeConfig::new(node_id, [0; 40]) }

@@ -5,8 +5,8 @@ use tokio::time::Instant;
 
 use super::*;
 use crate::identity::Boot;
+use crate::message::fixture::{address_of, boot, boot_of, heartbeat, log_id, members, stored};
 use crate::peers::DiskLoss;
-use crate::peers::fixture::{address_of, boot, boot_of, heartbeat, log_id, members, stored};
 
 /// What node 1 sees, which leads a cluster of three that needs nothing done.
 struct Scenario {
