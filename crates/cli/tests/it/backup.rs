@@ -168,8 +168,9 @@ async fn a_dry_run_names_what_would_be_added_changed_and_removed_and_changes_not
     vault.expect(Method::DELETE, "/v1/secrets/gone", Value::Null, 204).await;
     vault.expect(Method::POST, "/v1/roles", json!({"name": "later"}), 201).await;
     vault.expect(Method::DELETE, "/v1/tokens/before", Value::Null, 204).await;
+    let policy = json!({"policy": "path \"secret/data/a\" { capabilities = [\"read\"] }"});
+    vault.expect(Method::POST, "/v1/sys/policies/acl/later", policy, 200).await;
     for (path, body) in [
-        ("sys/policies/acl/later", json!({"policy": "path \"secret/data/a\" { capabilities = [\"read\"] }"})),
         ("sys/auth/ci", json!({"type": "approle"})),
         ("auth/ci/role/shop", json!({"token_policies": "later"})),
     ] {

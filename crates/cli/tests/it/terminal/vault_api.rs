@@ -120,7 +120,9 @@ async fn a_client_of_vaults_api_patches_a_value_and_a_password() {
 async fn with_userpass(settings: &[(&str, &str)], life: Value) -> Vault {
     let vault = Vault::start(settings);
     vault.expect(Method::POST, "/v1/sys/auth/userpass", json!({"type": "userpass"}), 204).await;
-    vault.expect(Method::POST, "/v1/sys/policies/acl/reader", json!({"policy": POLICY}), 204).await;
+    // With tokenless reads, the response carries a warning.
+    let status = if settings.contains(&("VAULT_READ_AUTH", "token")) { 204 } else { 200 };
+    vault.expect(Method::POST, "/v1/sys/policies/acl/reader", json!({"policy": POLICY}), status).await;
     let mut user = json!({"password": "of eve, secret", "token_policies": "reader"});
     user.as_object_mut().unwrap().extend(life.as_object().unwrap().clone());
     vault.expect(Method::POST, "/v1/auth/userpass/users/eve", user, 204).await;
