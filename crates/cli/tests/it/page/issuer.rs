@@ -53,9 +53,9 @@ impl Issuer {
         });
         let policy = r#"path "secret/data/shop/*" { capabilities = ["read"] }
             path "secret/metadata/*" { capabilities = ["list", "read"] }"#;
+        vault.expect(Method::POST, "/v1/sys/policies/acl/shop", json!({"policy": policy}), 200).await;
         for (path, body) in [
             ("sys/auth/oidc", json!({"type": "oidc"})),
-            ("sys/policies/acl/shop", json!({"policy": policy})),
             ("auth/oidc/config", config),
             ("auth/oidc/role/people", role),
             ("auth/oidc/group/ops", json!({"token_policies": "shop"})),
