@@ -24,16 +24,21 @@ pub(crate) fn encode_after(prefix: &[u8], value: &impl Encode<()>) -> Result<Vec
 
 #[cfg(test)]
 mod tests {
-    use std::cell::RefCell;
+    use minicbor::encode::{Encoder, Error, Write};
 
     use super::*;
 
+    struct Unencodable;
+
+    impl Encode<()> for Unencodable {
+        fn encode<W: Write>(&self, _: &mut Encoder<W>, (): &mut ()) -> Result<(), Error<W::Error>> {
+            Err(Error::message("unencodable"))
+        }
+    }
+
     #[test]
     fn a_failed_encoding_is_an_error_and_not_empty_bytes() {
-        let value = RefCell::new(7_u8);
-        assert_eq!(encode_after(b"a", &value), Ok(vec![b'a', 7]));
-        // minicbor refuses to encode a mutably borrowed cell.
-        let _borrow = value.borrow_mut();
-        assert_eq!(encode_after(b"a", &value), Err(EncodeError));
+        assert_eq!(encode_after(b"a", &7_u8), Ok(vec![b'a', 7]));
+        assert_eq!(encode_after(b"a", &Unencodable), Err(EncodeError));
     }
 }
