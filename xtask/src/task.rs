@@ -89,11 +89,11 @@ pub(crate) fn bench(root: &Path, arguments: &[&str]) -> anyhow::Result<bool> {
     Ok(bench.args(arguments).status().context("can't run the benchmark")?.success())
 }
 
-/// Runs Vault's own clients against a server with Vault's API; `arguments` say which, and go to `compat/run.py`.
+/// Runs Vault's own clients against a server with Vault's API; `arguments` say which, and go to `vault-client-tests/run.py`.
 pub(crate) fn compat(root: &Path, arguments: &[&str]) -> anyhow::Result<bool> {
     needs::meet(needs::COMPAT_NEEDS, root)?;
     let mut clients = Command::new(root.join("target/tools/vault-clients/bin/python"));
-    clients.arg("compat/run.py").args(arguments).current_dir(root);
+    clients.arg("vault-client-tests/run.py").args(arguments).current_dir(root);
     Ok(clients.status().context("can't run the clients")?.success())
 }
 

@@ -126,9 +126,9 @@ pub(crate) const PACKAGE_NEEDS: &[Need] = &[Need {
 }];
 
 /// Vault's own clients, and the server that they are held against.
-const CLIENTS_REQUIREMENTS: &str = "compat/requirements.txt";
+const CLIENTS_REQUIREMENTS: &str = "vault-client-tests/requirements.txt";
 const CLIENTS_ENVIRONMENT: &str = "target/tools/vault-clients";
-const NODE_VAULT_PACKAGES: &str = "compat/node";
+const NODE_VAULT_PACKAGES: &str = "vault-client-tests/node";
 const NODE_VAULT_ENVIRONMENT: &str = "target/tools/node-vault";
 
 pub(crate) const VAULT_CLIENTS: Need = Need {

@@ -1,5 +1,4 @@
-//! Vault's own clients, unchanged, against this vault. What each call is to answer is in the folder `compat`, where the same
-//! tests are held against OpenBao too.
+//! Runs unmodified Vault clients against the server. The tests are in `vault-client-tests`, and also pass against OpenBao.
 
 use std::process::Command;
 
@@ -8,7 +7,7 @@ use crate::validators::{root, said};
 
 fn python() -> Command {
     let mut python = Command::new(root().join("target/tools/vault-clients/bin/python"));
-    python.current_dir(root()).env("PYTHONPATH", "compat").env("PYTHONDONTWRITEBYTECODE", "1");
+    python.current_dir(root()).env("PYTHONPATH", "vault-client-tests").env("PYTHONDONTWRITEBYTECODE", "1");
     python
 }
 
@@ -21,7 +20,13 @@ fn assert_succeeds(command: &mut Command) {
 
 fn ask(groups: &[&str]) {
     let mut tests = python();
-    tests.args(["compat/run.py", "--target", "vault", "--program", env!("CARGO_BIN_EXE_hyperion-vault")]);
+    tests.args([
+        "vault-client-tests/run.py",
+        "--target",
+        "vault",
+        "--program",
+        env!("CARGO_BIN_EXE_hyperion-vault"),
+    ]);
     tests.args(groups.iter().flat_map(|group| ["--group", group]));
     assert_succeeds(&mut tests);
 }
@@ -50,5 +55,5 @@ fn random_operations_get_the_same_responses_as_from_openbao() {
 
 #[test]
 fn the_differential_test_detects_and_shrinks_differences() {
-    assert_succeeds(python().args(["-m", "pytest", "-q", "compat/differential"]));
+    assert_succeeds(python().args(["-m", "pytest", "-q", "vault-client-tests/differential"]));
 }

@@ -21,7 +21,7 @@ EXEMPT = {
     # OpenBao maps groups through its identity store instead.
     "LIST auth/jwt/group",
     *(f"{method} auth/jwt/group/{{}}" for method in ("GET", "POST", "DELETE")),
-    # These need an external issuer. The examples in compat/logins run them against both servers.
+    # These need an external issuer. The examples in ../logins run them against both servers.
     *(f"POST auth/{method}/login" for method in ("jwt", "kubernetes", "certificate")),
     "POST auth/{}/oidc/auth_url",
     "GET auth/{}/oidc/callback",
@@ -35,7 +35,7 @@ def generated() -> set[str]:
 def problems(source: Path = SOURCE) -> list[str]:
     """Checks both directions, so the test also fails if the source changes into a form that isn't recognized."""
     served, covered = set(_served(source)), generated() | EXEMPT
-    return [f"{route} has no generator in compat/differential/generators" for route in sorted(served - covered)] + [
+    return [f"{route} has no generator in differential/generators" for route in sorted(served - covered)] + [
         f"{route} was not found in {source}" for route in sorted(covered - served)
     ]
 

@@ -1,4 +1,4 @@
-"""Runs the tests against a server that it starts, and says which calls fail and how: `python compat/run.py --help`."""
+"""Runs the tests against a server that it starts, and says which calls fail and how: `python vault-client-tests/run.py --help`."""
 
 import argparse
 import contextlib

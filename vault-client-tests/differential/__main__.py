@@ -1,4 +1,4 @@
-"""The command line: `PYTHONPATH=compat python -m differential --help`."""
+"""The command line: `PYTHONPATH=vault-client-tests python -m differential --help`."""
 
 import argparse
 import sys
