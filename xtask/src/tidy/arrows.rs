@@ -25,11 +25,10 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("core", &[]),
     ("backoff", &[]),
     ("fixtures", &["core"]),
-    ("app-fixtures", &["app", "fixtures"]),
 ];
 
 /// What only tests may know.
-const FOR_TESTS: &[&str] = &["fixtures", "app-fixtures"];
+const FOR_TESTS: &[&str] = &["fixtures"];
 
 /// Crates of others that only these of ours may know.
 const OWNED: &[(&str, &[&str])] = &[
@@ -57,7 +56,7 @@ fn wrong_arrows((file, own): (&TextFile, &str)) -> Vec<Finding> {
     for dependency in dependencies(&file.text).filter(|dependency| dependency.section == Section::Product) {
         let (line, dependency) = (dependency.line, dependency.name);
         if let Some(ours) = dependency.strip_prefix(PREFIX) {
-            if FOR_TESTS.contains(&ours) && !FOR_TESTS.contains(&own) {
+            if FOR_TESTS.contains(&ours) {
                 let what = format!("`{ours}` is for tests alone: move it to `[dev-dependencies]`");
                 findings.push(Finding::new(&file.path, line, what));
             } else if !reaches(own, ours) {

@@ -117,7 +117,6 @@ mod tests {
     fn tests_may_name_what_they_like() {
         assert!(!found("crates/server/tests/it/a.rs", "use http::StatusCode;"));
         assert!(!found("crates/fixtures/src/a.rs", "use http::StatusCode;"));
-        assert!(!found("crates/app-fixtures/src/a.rs", "use http::StatusCode;"));
         assert!(!found("crates/server/src/a.rs", "#[cfg(test)] mod tests { use http::StatusCode; }"));
     }
 }

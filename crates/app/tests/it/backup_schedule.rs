@@ -1,0 +1,85 @@
+//! Backups on a schedule, of a vault that nobody changes.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use hyperion_vault_app::backup::{BackupDependencies, BackupDirectory, BackupName, Backups, Schedule};
+use hyperion_vault_app::replica::Replica;
+use hyperion_vault_app::worker::{BackupTimer, Job, ScheduledBackup};
+use hyperion_vault_audit::AuditConfig;
+use hyperion_vault_core::time::Seconds;
+use hyperion_vault_fixtures::clock::{START_MS, SetClock};
+use hyperion_vault_fixtures::entropy::TestEntropy;
+use hyperion_vault_kms::KeyProvider;
+use hyperion_vault_telemetry::metrics::Metrics;
+use hyperion_vault_telemetry::request_id::RequestIds;
+use tempfile::TempDir;
+
+use crate::audit_fixture::{log_path, open};
+use crate::grants_fixture::World;
+
+const DAY: Seconds = Seconds::new(86_400);
+const DAY_MS: u64 = 86_400_000;
+
+/// An idle vault that backs itself up once a day.
+struct Idle {
+    clock: Arc<SetClock>,
+    worker: ScheduledBackup,
+    dir: TempDir,
+}
+
+impl Idle {
+    async fn new(keep: u32) -> Idle {
+        let (world, clock, dir) = (World::new(), SetClock::new(), TempDir::new().unwrap());
+        let grants = world.started().await.grants;
+        let backups = Backups::new(BackupDependencies {
+            replica: Arc::new(Replica::new(Arc::clone(&world.disk) as Arc<_>, Arc::clone(&clock) as Arc<_>)),
+            grants,
+            keys: Arc::clone(&world.kms) as Arc<dyn KeyProvider>,
+            entropy: Arc::new(TestEntropy),
+            spool_dir: dir.path().to_owned(),
+        });
+        let schedule = Schedule { interval: DAY, keep };
+        let worker = ScheduledBackup {
+            backups: Arc::new(backups),
+            store: Arc::new(BackupDirectory::new(dir.path().join("backups"))),
+            schedule,
+            audit_log: Arc::new(open(&AuditConfig::at(log_path(dir.path())))),
+            request_ids: RequestIds::new(Arc::new(TestEntropy)),
+            metrics: Arc::new(Metrics::new(Vec::new())),
+            next: BackupTimer::new(&schedule),
+        };
+        Idle { clock, worker, dir }
+    }
+
+    /// What is kept after so many days, on each of which another node leads.
+    async fn after(&mut self, days: u64) -> Vec<String> {
+        self.clock.set(START_MS + days * DAY_MS);
+        self.worker.next = BackupTimer::new(&self.worker.schedule);
+        self.worker.round().await;
+        files(&self.dir.path().join("backups"))
+    }
+}
+
+fn files(directory: &Path) -> Vec<String> {
+    let files = std::fs::read_dir(directory).unwrap();
+    let mut names: Vec<_> =
+        files.map(|file| file.unwrap().file_name().to_string_lossy().into_owned()).collect();
+    names.sort();
+    names
+}
+
+/// A backup was called after the last change. That of an idle vault got the name of the one before, took its place and
+/// was then removed as one too many.
+#[tokio::test]
+async fn as_many_backups_of_an_idle_vault_are_kept_as_are_to_be() {
+    for keep in [1, 3] {
+        let mut vault = Idle::new(keep).await;
+        for days in 0..6 {
+            let kept = vault.after(days).await;
+            assert_eq!(kept.len() as u64, u64::from(keep).min(days + 1), "day {days}: {kept:?}");
+            let newest = BackupName::parse(kept.last().unwrap()).unwrap();
+            assert_eq!(newest.at().as_unix_ms(), START_MS + days * DAY_MS, "called after its own day");
+        }
+    }
+}

@@ -1,0 +1,32 @@
+//! Opens and reads an audit log.
+//!
+//! The tests of `app` include this file by path, because `fixtures` cannot depend on `audit` without a cycle.
+
+use std::path::{Path, PathBuf};
+
+use hyperion_vault_audit::{AuditConfig, AuditLog, Query, Record, query};
+use hyperion_vault_fixtures::clock::SetClock;
+
+pub(crate) fn log_path(directory: &Path) -> PathBuf {
+    directory.join("audit/audit.jsonl")
+}
+
+pub(crate) fn open(config: &AuditConfig) -> AuditLog {
+    AuditLog::open(config.clone(), SetClock::new(), 1).unwrap()
+}
+
+/// All records, the oldest first.
+pub(crate) fn records(path: &Path) -> Vec<Record> {
+    let mut all = Vec::new();
+    let mut asked = Query::default();
+    loop {
+        let page = query(path, &asked).unwrap();
+        assert_eq!(page.unreadable, 0);
+        all.extend(page.records);
+        asked.before = page.next_before;
+        if asked.before.is_none() {
+            all.reverse();
+            return all;
+        }
+    }
+}

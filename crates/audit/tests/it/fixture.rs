@@ -1,0 +1,75 @@
+//! What the tests of the audit log share.
+
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+
+use hyperion_vault_audit::{Action, Actor, AuditConfig, AuditLog, AuditSync, BatchSecret, Event, Outcome};
+use hyperion_vault_core::name::SecretName;
+
+use crate::audit_fixture::{log_path, open};
+
+/// Small segments, all kept.
+pub(crate) fn small_segments(directory: &Path) -> AuditConfig {
+    AuditConfig { segment_bytes_max: 2_000, segments_max: 0, ..AuditConfig::at(log_path(directory)) }
+}
+
+pub(crate) fn always(config: AuditConfig) -> AuditConfig {
+    AuditConfig { sync: AuditSync::Always, ..config }
+}
+
+/// A read of the secret `name`.
+pub(crate) fn read_of(name: &str) -> Event {
+    Event {
+        request_id: format!("request-for-{name}"),
+        actor: Actor::Anonymous,
+        client: Some(IpAddr::from([10, 0, 0, 7])),
+        action: Action::SecretRead,
+        name: Some(name.to_owned()),
+        secrets: Vec::new(),
+        version: Some(3),
+        pass: None,
+        status: Some(200),
+        outcome: Outcome::Ok,
+        detail: None,
+    }
+}
+
+/// A batch read of secrets, each with the version that was revealed.
+pub(crate) fn batch_read_of(secrets: &[(&str, Option<u64>)]) -> Event {
+    let secrets = secrets
+        .iter()
+        .map(|(name, version)| BatchSecret { name: SecretName::parse(name).unwrap(), version: *version });
+    Event {
+        action: Action::SecretBatchRead,
+        name: None,
+        secrets: secrets.collect(),
+        version: None,
+        ..read_of("batch")
+    }
+}
+
+/// A closed log of `count` reads of `secret-1`, `secret-2`, …
+pub(crate) async fn written_log(config: &AuditConfig, count: u64) -> AuditLog {
+    let log = open(config);
+    for number in 1..=count {
+        log.append(read_of(&format!("secret-{number}"))).await.unwrap();
+    }
+    log.close().await.unwrap();
+    log
+}
+
+/// The active file and the segments, the oldest first.
+pub(crate) fn files(path: &Path) -> Vec<PathBuf> {
+    let mut files: Vec<_> = std::fs::read_dir(path.parent().unwrap())
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+        .filter(|file| file != path && !file.to_string_lossy().ends_with(".lock"))
+        .collect();
+    files.sort();
+    files.push(path.to_owned());
+    files
+}
+
+pub(crate) fn lines(file: &Path) -> Vec<String> {
+    std::fs::read_to_string(file).unwrap().lines().map(str::to_owned).collect()
+}

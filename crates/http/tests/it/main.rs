@@ -1,0 +1,10 @@
+//! Integration tests for connection handling, using real sockets.
+
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
+
+mod connection_slots;
+mod harness;
+mod limits;
+mod listen;
+mod shutdown;
+mod tls;

@@ -1,0 +1,120 @@
+//! PgBouncer before a PostgreSQL, in a process of its own: a connection is lent for a transaction and then serves the
+//! next client of the same role as it was left.
+
+use std::fs::{self, Permissions};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use hyperion_vault_fixtures::postgres_server::{Identity, SUPERUSER, SUPERUSER_PASSWORD, Server};
+use tempfile::TempDir;
+
+/// Where Debian has it.
+const PROGRAM: &str = "/usr/sbin/pgbouncer";
+const SET_UP: &str = "PgBouncer is not installed: run `cargo xtask setup`";
+/// It doesn't run as root. `nobody` of Debian's, which every system has.
+const UNPRIVILEGED_ID: u32 = 65_534;
+/// Ports that somebody else took between their choice and their use.
+const START_ATTEMPTS: u32 = 5;
+const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+/// Half a minute, on a machine that has much else to do.
+const START_LOOKS_MAX: u32 = 1_500;
+
+/// Ends it when standard input is closed: with the value that holds it, or with its process.
+const RUN: &str = r#""$0" --quiet "$1" <&- & pool=$!
+exec 3<&0
+(read -r _ <&3; kill -KILL $pool) & exec 3<&-
+exec 2>/dev/null
+wait $pool"#;
+
+/// One connection for each role, by whose password the role's clients log in.
+const SETTINGS: &str = "
+[pgbouncer]
+listen_addr = 127.0.0.1
+unix_socket_dir =
+pool_mode = transaction
+default_pool_size = 1
+auth_type = scram-sha-256
+server_login_retry = 1
+";
+
+/// Ends with this value.
+pub(crate) struct Pool {
+    pub(crate) port: u16,
+    process: Child,
+    _dir: TempDir,
+}
+
+impl Pool {
+    /// With TLS, which it then demands, where there is an identity.
+    ///
+    /// # Panics
+    /// When PgBouncer isn't installed: these tests are never skipped.
+    pub(crate) fn before(server: &Server, identity: Option<Identity<'_>>) -> Pool {
+        assert!(Path::new(PROGRAM).exists(), "{SET_UP}");
+        (0..START_ATTEMPTS)
+            .find_map(|_| Pool::start(server, identity.as_ref()))
+            .expect("PgBouncer didn't start")
+    }
+
+    fn start(server: &Server, identity: Option<&Identity<'_>>) -> Option<Pool> {
+        let dir = tempfile::tempdir().unwrap();
+        let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port();
+        let file = |name: &str, text: &str| {
+            let path = dir.path().join(name);
+            fs::write(&path, text).unwrap();
+            fs::set_permissions(&path, Permissions::from_mode(0o600)).unwrap();
+            path.display().to_string()
+        };
+        let mut settings = format!("[databases]\n* = host=127.0.0.1 port={}\n{SETTINGS}", server.port());
+        let users = file("users", &format!("\"{SUPERUSER}\" \"{SUPERUSER_PASSWORD}\"\n"));
+        settings += &format!("listen_port = {port}\nauth_user = {SUPERUSER}\nauth_file = {users}\n");
+        if let Some(identity) = identity {
+            let (key, certificate) = (file("key", identity.key), file("certificate", identity.certificate));
+            settings += "client_tls_sslmode = require\n";
+            settings += &format!("client_tls_key_file = {key}\nclient_tls_cert_file = {certificate}\n");
+        }
+        let settings = file("pool.ini", &settings);
+        let mut command = Command::new("sh");
+        command.args(["-c", RUN, PROGRAM, &settings]).stdin(Stdio::piped());
+        if fs::metadata("/proc/self").unwrap().uid() == 0 {
+            for owned in fs::read_dir(dir.path()).unwrap().map(|file| file.unwrap().path()) {
+                chown(owned, Some(UNPRIVILEGED_ID), Some(UNPRIVILEGED_ID)).unwrap();
+            }
+            chown(dir.path(), Some(UNPRIVILEGED_ID), Some(UNPRIVILEGED_ID)).unwrap();
+            command.uid(UNPRIVILEGED_ID).gid(UNPRIVILEGED_ID);
+        }
+        let process = command.current_dir("/").spawn().unwrap();
+        let mut pool = Pool { port, process, _dir: dir };
+        pool.is_up().then_some(pool)
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "a process of its own is waited for")]
+    fn is_up(&mut self) -> bool {
+        for _ in 0..START_LOOKS_MAX {
+            if self.process.try_wait().unwrap().is_some() {
+                return false;
+            }
+            if TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).is_ok() {
+                return true;
+            }
+            std::thread::sleep(LOOK_INTERVAL);
+        }
+        false
+    }
+
+    /// `host:port` of the target.
+    pub(crate) fn host(&self) -> String {
+        format!("localhost:{}", self.port)
+    }
+}
+
+impl Drop for Pool {
+    fn drop(&mut self) {
+        drop(self.process.stdin.take());
+        let _ = self.process.wait();
+    }
+}
