@@ -96,7 +96,7 @@ mod tests {
         let home = tempfile::TempDir::new().unwrap();
         let other = 65_534;
         if std::os::unix::fs::chown(home.path(), Some(other), Some(other)).is_err() {
-            return; // only root hands anything over
+            return hyperion_vault_fixtures::prerequisite::skip("permission to change file ownership");
         }
         let order = RecoverAdmin { fingerprint: TokenFingerprint::from_bytes([1; 32]), mac: None };
         let path = home.path().join("vault.admin-order");
