@@ -8,18 +8,18 @@ use thiserror::Error;
 
 /// An error parsing an action or outcome name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("not an {of} of the audit log")]
-pub struct UnknownWord {
-    of: &'static str,
+#[error("unknown audit {kind}")]
+pub struct UnknownName {
+    kind: &'static str,
 }
 
 /// Defines an enum whose variants are serialized as fixed strings.
-macro_rules! words {
-    ($(#[$doc:meta])* $name:ident, $of:literal: $($variant:ident = $word:literal,)+) => {
+macro_rules! string_enum {
+    ($(#[$doc:meta])* $name:ident, $kind:literal: $($variant:ident = $text:literal,)+) => {
         $(#[$doc])*
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
         pub enum $name {
-            $(#[serde(rename = $word)] $variant,)+
+            $(#[serde(rename = $text)] $variant,)+
         }
 
         impl $name {
@@ -30,7 +30,7 @@ macro_rules! words {
             #[must_use]
             pub const fn as_str(self) -> &'static str {
                 match self {
-                    $($name::$variant => $word,)+
+                    $($name::$variant => $text,)+
                 }
             }
         }
@@ -42,16 +42,16 @@ macro_rules! words {
         }
 
         impl FromStr for $name {
-            type Err = UnknownWord;
+            type Err = UnknownName;
 
-            fn from_str(word: &str) -> Result<$name, UnknownWord> {
-                $name::ALL.iter().copied().find(|known| known.as_str() == word).ok_or(UnknownWord { of: $of })
+            fn from_str(text: &str) -> Result<$name, UnknownName> {
+                $name::ALL.iter().copied().find(|known| known.as_str() == text).ok_or(UnknownName { kind: $kind })
             }
         }
     };
 }
 
-words! {
+string_enum! {
     /// The requested operation.
     Action, "action":
     SecretCreate = "secret.create",
@@ -145,7 +145,7 @@ words! {
     Unknown = "unknown",
 }
 
-words! {
+string_enum! {
     /// The result of an operation.
     Outcome, "outcome":
     Ok = "ok",
@@ -169,9 +169,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_action_has_a_word_of_its_own_that_leads_back_to_it() {
-        let words: HashSet<_> = Action::ALL.iter().map(|action| action.as_str()).collect();
-        assert_eq!(words.len(), Action::ALL.len());
+    fn action_names_are_unique_and_round_trip() {
+        let names: HashSet<_> = Action::ALL.iter().map(|action| action.as_str()).collect();
+        assert_eq!(names.len(), Action::ALL.len());
         for action in Action::ALL {
             assert_eq!(action.as_str().parse(), Ok(*action));
             assert_eq!(serde_json::to_string(action).unwrap(), format!("\"{action}\""));
@@ -179,9 +179,9 @@ mod tests {
     }
 
     #[test]
-    fn a_word_that_is_none_is_refused_without_being_echoed() {
-        let refused = "secret.steal".parse::<Action>().unwrap_err();
-        assert_eq!(refused.to_string(), "not an action of the audit log");
+    fn rejects_unknown_name_without_echoing_it() {
+        let error = "secret.steal".parse::<Action>().unwrap_err();
+        assert_eq!(error.to_string(), "unknown audit action");
         assert!("OK".parse::<Outcome>().is_err());
     }
 }

@@ -31,7 +31,7 @@ const HEX_BYTES: usize = 64;
 pub(super) const LINE_BYTES_MAX: usize = 448 << 10;
 
 /// Number of client-influenced text fields: request ID, actor and name.
-const CALLER_TEXTS: usize = 3;
+const CLIENT_TEXT_FIELDS: usize = 3;
 /// A character outside the Basic Multilingual Plane is escaped as a `\uXXXX` surrogate pair.
 const ESCAPED_CHAR_BYTES_MAX: usize = 12;
 /// Worst-case expansion per byte of a name: a two-byte character becomes `\uXXXX`.
@@ -41,14 +41,14 @@ const BATCH_SECRET_FRAME_BYTES: usize = br#"{"name":"","version":},"#.len();
 /// Decimal digits in the largest version number.
 const VERSION_DIGITS_MAX: usize = u64::MAX.ilog10() as usize + 1;
 const _: () = assert!(
-    CALLER_TEXTS * (TEXT_CHARS_MAX + 1) * ESCAPED_CHAR_BYTES_MAX
+    CLIENT_TEXT_FIELDS * (TEXT_CHARS_MAX + 1) * ESCAPED_CHAR_BYTES_MAX
         + BATCH_NAMES_MAX
             * (SECRET_NAME_BYTES_MAX * ESCAPED_NAME_BYTE_BYTES_MAX
                 + BATCH_SECRET_FRAME_BYTES
                 + VERSION_DIGITS_MAX)
         + 2_048
         < LINE_BYTES_MAX,
-    "the longest record with all its fixed members has to fit a line"
+    "the largest possible record must fit in one line"
 );
 
 /// A record's hash, which also commits to all earlier records.
@@ -103,7 +103,8 @@ impl Serialize for Hash {
 impl<'de> Deserialize<'de> for Hash {
     fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Hash, D::Error> {
         let text = String::deserialize(from)?;
-        Hash::from_hex(text.as_bytes()).ok_or_else(|| serde::de::Error::custom("not 64 hexadecimal digits"))
+        Hash::from_hex(text.as_bytes())
+            .ok_or_else(|| serde::de::Error::custom("expected 64 hexadecimal digits"))
     }
 }
 
@@ -125,7 +126,7 @@ impl Head {
 pub fn seal(record: &Record, prev: &Hash, out: &mut Vec<u8>) -> io::Result<Head> {
     let start = out.len();
     record.serialize(&mut serde_json::Serializer::with_formatter(&mut *out, AsciiFormatter))?;
-    out.pop(); // the closing brace of the record, which moves behind the chain
+    out.pop(); // Remove the closing brace to append the chain fields.
     out.extend_from_slice(PREV_OPEN);
     out.extend_from_slice(&prev.to_hex().map_err(io::Error::other)?);
     out.push(b'"');
@@ -155,7 +156,7 @@ impl Link {
 
 /// Verifies the format and hash of a single line. `line` must not include the newline.
 pub fn check(line: &[u8]) -> Result<Link, LineError> {
-    let (version, seq) = leading_members(line).ok_or(LineError::Malformed)?;
+    let (version, seq) = parse_header(line).ok_or(LineError::Malformed)?;
     if version != u64::from(FORMAT_VERSION) {
         return Err(LineError::UnknownFormat(u32::try_from(version).unwrap_or(u32::MAX)));
     }
@@ -167,8 +168,8 @@ pub fn check(line: &[u8]) -> Result<Link, LineError> {
 }
 
 /// Parses a line's sequence number without verifying its hash.
-pub(super) fn seq_of(line: &[u8]) -> Option<u64> {
-    leading_members(line).map(|(_, seq)| seq)
+pub(super) fn parse_seq(line: &[u8]) -> Option<u64> {
+    parse_header(line).map(|(_, seq)| seq)
 }
 
 fn link_hash(prev: &Hash, hashed: &[u8]) -> Hash {
@@ -186,7 +187,7 @@ fn split(line: &[u8]) -> Option<(&[u8], Hash, Hash)> {
 }
 
 /// Parses the format version and sequence number, which come first in every format version.
-fn leading_members(line: &[u8]) -> Option<(u64, u64)> {
+fn parse_header(line: &[u8]) -> Option<(u64, u64)> {
     let (version, rest) = number(line.strip_prefix(br#"{"v":"#)?)?;
     let (seq, _) = number(rest.strip_prefix(br#","seq":"#)?)?;
     Some((version, seq))
@@ -206,11 +207,11 @@ impl Formatter for AsciiFormatter {
     fn write_string_fragment<W: ?Sized + Write>(&mut self, to: &mut W, text: &str) -> io::Result<()> {
         let mut rest = text;
         while let Some(at) = rest.find(|c: char| !matches!(c, ' '..='~')) {
-            let (plain, odd) = rest.split_at(at);
+            let (plain, special) = rest.split_at(at);
             to.write_all(plain.as_bytes())?;
-            let mut chars = odd.chars();
-            if let Some(odd) = chars.next() {
-                odd.encode_utf16(&mut [0; 2]).iter().try_for_each(|unit| write!(to, "\\u{unit:04x}"))?;
+            let mut chars = special.chars();
+            if let Some(special) = chars.next() {
+                special.encode_utf16(&mut [0; 2]).iter().try_for_each(|unit| write!(to, "\\u{unit:04x}"))?;
             }
             rest = chars.as_str();
         }

@@ -1,8 +1,8 @@
-//! What the audit log is told of one operation, gathered on its way.
+//! Collects the audit fields of one operation as it runs.
 //!
-//! An operation leaves one record. A change is recorded as done before it is proposed, because nothing may
-//! change without its record; should it then end otherwise, a second record with the same request id says
-//! so. Everything else is recorded when its end is known, before the answer leaves.
+//! An operation normally produces one record. A write is recorded as successful before it is proposed, so that no
+//! change goes unaudited. If its actual outcome differs, a second record with the same request ID corrects the first.
+//! Other operations are recorded on completion, before the response is sent.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -12,26 +12,26 @@ use hyperion_vault_core::state::table::rewrap::Pass;
 
 use crate::{Action, Actor, AuditError, AuditLog, BatchSecret, Event, Outcome, PassRecord};
 
-/// How an operation ended: the outcome and, for a request, the status of its answer.
+/// The outcome of an operation and, for a request, its HTTP status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Completion {
     pub status: Option<u16>,
     pub outcome: Outcome,
 }
 
-/// What the audit log is told of one operation.
+/// The audit record being built for one operation.
 pub struct AuditContext {
     log: Arc<AuditLog>,
     event: Event,
     success_status: Option<u16>,
-    /// How it was last recorded to have ended, and at which version.
+    /// The outcome and secret version in the last record written.
     recorded: Option<(Completion, Option<u64>)>,
     /// The next change repeats one that may already be recorded.
     is_restarted: bool,
 }
 
 impl AuditContext {
-    /// Of a request, before anything is known of it but where it came from.
+    /// Creates a context for a request that has not been routed or authenticated yet.
     #[must_use]
     pub fn of_request(log: Arc<AuditLog>, request_id: String, client: IpAddr) -> AuditContext {
         let mut audit = AuditContext::start(log, request_id, Action::Unknown, Actor::Anonymous);
@@ -39,7 +39,7 @@ impl AuditContext {
         audit
     }
 
-    /// Of something that the vault does of itself.
+    /// Creates a context for a background operation.
     #[must_use]
     pub fn of_worker(
         log: Arc<AuditLog>,
@@ -67,23 +67,23 @@ impl AuditContext {
         AuditContext { log, event, success_status: None, recorded: None, is_restarted: false }
     }
 
-    /// What is asked for, and the status that success will have.
+    /// Sets the requested action and the HTTP status to record on success.
     pub fn asks(&mut self, action: Action, success_status: u16) {
         self.event.action = action;
         self.success_status = Some(success_status);
     }
 
-    /// Success will have another status than was said, such as 200 in place of 204 for a warning.
+    /// Overrides the success status, for example with 200 instead of 204 when the response carries a warning.
     pub fn succeeds_with(&mut self, status: u16) {
         self.success_status = Some(status);
     }
 
-    /// Who asks.
+    /// Sets the actor to the named token.
     pub fn actor(&mut self, token: &str) {
         self.event.actor = Actor::Token(token.to_owned());
     }
 
-    /// Who makes what is changed, as the records name them; absent where nobody is known.
+    /// Returns the actor as the author of a change, or `None` if it is anonymous or not a valid author name.
     #[must_use]
     pub fn author(&self) -> Option<Author> {
         match &self.event.actor {
@@ -92,49 +92,49 @@ impl AuditContext {
         }
     }
 
-    /// The secret, role or token that it is about, as it was given.
+    /// Sets the name of the secret, role or token, as supplied by the client.
     pub fn about(&mut self, name: &str) {
         self.event.name = Some(name.to_owned());
     }
 
-    /// The secrets that a batch asks for; nothing of them is revealed yet.
+    /// Sets the secrets requested by a batch. Their versions are set later by [`versions`](Self::versions).
     pub fn about_all(&mut self, names: &[SecretName]) {
-        let asked = names.iter().map(|name| BatchSecret { name: name.clone(), version: None });
-        self.event.secrets = asked.collect();
+        let secrets = names.iter().map(|name| BatchSecret { name: name.clone(), version: None });
+        self.event.secrets = secrets.collect();
     }
 
-    /// The version that it is about.
+    /// Sets the secret version.
     pub fn version(&mut self, version: u64) {
         self.event.version = Some(version);
     }
 
-    /// The versions of a secret that are changed by their numbers: one as the version that it is about, several each by itself.
+    /// Sets the affected versions of a secret. Multiple versions are recorded as a list of name and version pairs.
     pub fn about_versions(&mut self, name: &SecretName, versions: &[u64]) {
         match versions {
             [version] => self.version(*version),
             versions => {
-                let each = versions
+                let secrets = versions
                     .iter()
                     .map(|version| BatchSecret { name: name.clone(), version: Some(*version) });
-                self.event.secrets = each.collect();
+                self.event.secrets = secrets.collect();
             }
         }
     }
 
-    /// The pass of re-wrapping that it begins or ends.
+    /// Sets the rewrap pass that the operation starts or finishes.
     pub fn pass(&mut self, pass: &Pass) {
         let Pass { number, scanned, rewrapped, failed } = *pass;
         self.event.pass = Some(PassRecord { number, scanned, rewrapped, failed });
     }
 
-    /// What the answer reveals of a batch: for each secret, in the order asked, the version or none.
+    /// Sets the version returned for each secret of a batch, in request order.
     pub fn versions(&mut self, versions: impl IntoIterator<Item = Option<u64>>) {
         for (secret, version) in self.event.secrets.iter_mut().zip(versions) {
             secret.version = version;
         }
     }
 
-    /// Why it ended as it did, in fixed words.
+    /// Sets a short reason for the outcome.
     pub fn detail(&mut self, detail: &'static str) {
         self.event.detail = Some(detail);
     }
@@ -144,10 +144,10 @@ impl AuditContext {
         &self.event.request_id
     }
 
-    /// Records a change as done, before it is.
+    /// Records a change as successful before it is made.
     ///
     /// # Errors
-    /// [`AuditError`]: the change must not be made.
+    /// Fails if the record cannot be written. The caller must not make the change.
     pub async fn record_before_change(&mut self) -> Result<(), AuditError> {
         let end = Completion { status: self.success_status, outcome: Outcome::Ok };
         if std::mem::take(&mut self.is_restarted) { self.finish(end).await } else { self.record(end).await }
@@ -159,18 +159,15 @@ impl AuditContext {
         self.is_restarted = true;
     }
 
-    /// Records how it ended, unless that is what was recorded already.
+    /// Records the final outcome, unless it matches the last record.
     ///
     /// # Errors
-    /// [`AuditError`]: nothing may be revealed.
+    /// Fails if the record cannot be written. The caller must not return any secret data.
     pub async fn finish(&mut self, end: Completion) -> Result<(), AuditError> {
         if self.recorded == Some((end, self.event.version)) { Ok(()) } else { self.record(end).await }
     }
 
-    /// Records that a change was not made, if it was recorded as made.
-    ///
-    /// # Errors
-    /// [`AuditError`].
+    /// Corrects an earlier record of a change that did not happen. Does nothing if no record was written.
     pub async fn take_back(&mut self, outcome: Outcome) -> Result<(), AuditError> {
         match self.recorded {
             Some(_) => self.finish(Completion { status: None, outcome }).await,

@@ -15,7 +15,7 @@ pub(super) trait Disk: Send + Sync + 'static {
     /// Appends all of `bytes`, in a single system call if possible.
     fn append(&self, file: &File, bytes: &[u8]) -> io::Result<()>;
     /// Truncates the file to `len` bytes.
-    fn cut(&self, file: &File, len: u64) -> io::Result<()>;
+    fn truncate(&self, file: &File, len: u64) -> io::Result<()>;
     /// Syncs the file's data and length to disk.
     fn sync(&self, file: &File) -> io::Result<()>;
     /// Durably renames a file without overwriting `to`. Safe to retry after a partial failure.
@@ -39,7 +39,7 @@ impl Disk for OsDisk {
         file.write_all(bytes)
     }
 
-    fn cut(&self, file: &File, len: u64) -> io::Result<()> {
+    fn truncate(&self, file: &File, len: u64) -> io::Result<()> {
         file.set_len(len)
     }
 

@@ -23,9 +23,9 @@ impl fmt::Display for Step {
         f.write_str(match self {
             Step::Encode => "encoding a record",
             Step::Write => "writing",
-            Step::Cut => "taking back a failed write",
+            Step::Cut => "truncating a partial write",
             Step::Sync => "syncing",
-            Step::Rotate => "changing files",
+            Step::Rotate => "rotating the file",
         })
     }
 }
@@ -36,7 +36,7 @@ pub enum AuditError {
     #[error("audit log: {step} failed: {kind}")]
     Failed { step: Step, kind: io::ErrorKind },
     /// The write timed out. The record may still be written later.
-    #[error("audit log: the disk does not answer")]
+    #[error("audit log: write timed out")]
     Stalled,
     #[error("audit log: closed")]
     Closed,
@@ -51,20 +51,20 @@ impl AuditError {
 /// An error validating a single line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum LineError {
-    #[error("this is not a record")]
+    #[error("malformed record")]
     Malformed,
-    #[error("the record has format version {0}, which this program does not know")]
+    #[error("unsupported record format version {0}")]
     UnknownFormat(u32),
-    #[error("the line was edited: its hash is wrong")]
+    #[error("hash mismatch: the record was modified")]
     WrongHash,
 }
 
 /// An error opening the log, which prevents the server from starting.
 #[derive(Debug, Error)]
 pub enum AuditOpenError {
-    #[error("audit log {}: {doing}: {source}", path.display())]
-    Io { path: PathBuf, doing: &'static str, source: io::Error },
-    #[error("audit log {}: another process is writing it", path.display())]
+    #[error("audit log {}: {context}: {source}", path.display())]
+    Io { path: PathBuf, context: &'static str, source: io::Error },
+    #[error("audit log {}: locked by another process", path.display())]
     Locked { path: PathBuf },
     #[error("audit log {}: not a regular file", path.display())]
     NotAFile { path: PathBuf },
@@ -72,12 +72,12 @@ pub enum AuditOpenError {
     #[error("audit log {}:{line}: {fault}; move the log aside to start a new one", path.display())]
     Damaged { path: PathBuf, line: u64, fault: LineError },
     /// The file has more unterminated trailing data than a crash could leave.
-    #[error("audit log {}: the last {bytes} bytes hold no end of a line", path.display())]
+    #[error("audit log {}: no newline in the last {bytes} bytes", path.display())]
     Garbage { path: PathBuf, bytes: u64 },
 }
 
 impl AuditOpenError {
-    pub(super) fn io(path: &Path, doing: &'static str) -> impl FnOnce(io::Error) -> AuditOpenError {
-        move |source| AuditOpenError::Io { path: path.to_owned(), doing, source }
+    pub(super) fn io(path: &Path, context: &'static str) -> impl FnOnce(io::Error) -> AuditOpenError {
+        move |source| AuditOpenError::Io { path: path.to_owned(), context, source }
     }
 }

@@ -24,7 +24,7 @@ use super::{
 /// the next sync succeeds without reporting the loss.
 #[derive(Default)]
 struct FaultyDisk {
-    failing: Mutex<Failing>,
+    failing: Mutex<FaultPlan>,
     /// Synced bytes by inode.
     synced: Mutex<HashMap<u64, u64>>,
     /// Syncs block while this lock is held.
@@ -40,86 +40,86 @@ async fn synced(log: &AuditLog) {
 
 /// Which operations fail.
 #[derive(Default)]
-struct Failing {
+struct FaultPlan {
     /// If set, only operations with this name are counted and can fail.
     only: Option<&'static str>,
     /// Indexes of the operations that fail.
     numbers: Range<usize>,
-    met: usize,
+    operations: usize,
     /// If set, a failing write still writes all of its bytes.
-    writes_whole: bool,
+    completes_writes: bool,
 }
 
 impl FaultyDisk {
     fn failing(numbers: Range<usize>) -> Arc<FaultyDisk> {
         let disk = Arc::<FaultyDisk>::default();
-        disk.fail(Failing { numbers, ..Failing::default() });
+        disk.fail(FaultPlan { numbers, ..FaultPlan::default() });
         disk
     }
 
-    fn fail(&self, failing: Failing) {
+    fn fail(&self, failing: FaultPlan) {
         *self.failing.lock().unwrap() = failing;
     }
 
     fn heal(&self) {
-        self.fail(Failing::default());
+        self.fail(FaultPlan::default());
     }
 
-    fn meet(&self, operation: &'static str) -> io::Result<()> {
+    fn inject_fault(&self, operation: &'static str) -> io::Result<()> {
         let mut failing = self.failing.lock().unwrap();
         if failing.only.is_some_and(|only| only != operation) {
             return Ok(());
         }
-        let number = failing.met;
-        failing.met += 1;
+        let number = failing.operations;
+        failing.operations += 1;
         if failing.numbers.contains(&number) { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
     }
 
-    fn write_in_part(&self, file: &File, bytes: &[u8]) {
-        let len = if self.failing.lock().unwrap().writes_whole { bytes.len() } else { bytes.len() / 2 };
+    fn partial_write(&self, file: &File, bytes: &[u8]) {
+        let len = if self.failing.lock().unwrap().completes_writes { bytes.len() } else { bytes.len() / 2 };
         OsDisk.append(file, &bytes[..len]).unwrap();
     }
 
     fn lose_unsynced(&self, file: &File) {
-        let found = file.metadata().unwrap();
-        let synced = self.synced.lock().unwrap().get(&found.ino()).copied().unwrap_or(0);
+        let metadata = file.metadata().unwrap();
+        let synced = self.synced.lock().unwrap().get(&metadata.ino()).copied().unwrap_or(0);
         // Use a second handle, because an append-mode handle cannot write at an offset.
         let path = format!("/proc/self/fd/{}", file.as_raw_fd());
         let pages = OpenOptions::new().write(true).open(path).unwrap();
-        let lost = usize::try_from(found.len().saturating_sub(synced)).unwrap();
+        let lost = usize::try_from(metadata.len().saturating_sub(synced)).unwrap();
         pages.write_all_at(&vec![0; lost], synced).unwrap();
     }
 }
 
 impl Disk for FaultyDisk {
     fn create(&self, path: &Path) -> io::Result<File> {
-        self.meet("create")?;
+        self.inject_fault("create")?;
         OsDisk.create(path)
     }
 
     fn append(&self, file: &File, bytes: &[u8]) -> io::Result<()> {
-        self.meet("append").inspect_err(|_| self.write_in_part(file, bytes))?;
+        self.inject_fault("append").inspect_err(|_| self.partial_write(file, bytes))?;
         OsDisk.append(file, bytes)
     }
 
-    fn cut(&self, file: &File, len: u64) -> io::Result<()> {
-        self.meet("cut")?;
-        OsDisk.cut(file, len)
+    fn truncate(&self, file: &File, len: u64) -> io::Result<()> {
+        self.inject_fault("cut")?;
+        OsDisk.truncate(file, len)
     }
 
     fn sync(&self, file: &File) -> io::Result<()> {
         drop(self.busy.blocking_lock());
-        let found = file.metadata()?;
-        self.meet("sync").inspect_err(|_| self.lose_unsynced(file))?;
-        self.synced.lock().unwrap().insert(found.ino(), found.len());
+        let metadata = file.metadata()?;
+        self.inject_fault("sync").inspect_err(|_| self.lose_unsynced(file))?;
+        self.synced.lock().unwrap().insert(metadata.ino(), metadata.len());
         Ok(())
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.meet("rename")?;
-        let found = std::fs::metadata(from)?;
-        let synced = self.synced.lock().unwrap().get(&found.ino()).copied();
-        assert_eq!(synced, Some(found.len()), "a file is synced before it is moved aside");
+        self.inject_fault("rename")?;
+        let metadata = std::fs::metadata(from)?;
+        let synced = self.synced.lock().unwrap().get(&metadata.ino()).copied();
+        assert_eq!(synced, Some(metadata.len()), "file must be synced before rotation");
         OsDisk.rename(from, to)
     }
 }
@@ -176,7 +176,7 @@ async fn append_all(log: &AuditLog, count: usize) -> Vec<String> {
 /// Injects `run` consecutive failures at each starting position in turn.
 async fn sweep(sync: AuditSync, run: usize) {
     const EVENTS: usize = 24;
-    let mut refusals = 0;
+    let mut rejections = 0;
     for first in 0..64 {
         let directory = tempfile::tempdir().unwrap();
         let config = config(directory.path(), sync);
@@ -189,32 +189,32 @@ async fn sweep(sync: AuditSync, run: usize) {
         assert_eq!(log.health(), Ok(()), "operation {first}");
         log.close().await.unwrap();
 
-        refusals += EVENTS - accepted.len();
+        rejections += EVENTS - accepted.len();
         let summary =
             verify(&path, Some(log.head())).unwrap_or_else(|finding| panic!("operation {first}: {finding}"));
         assert_eq!(summary.last_seq, log.head().seq);
         assert_eq!(recorded(&path), [accepted, vec!["last".to_owned()]].concat(), "operation {first}");
     }
-    assert!(refusals > 30, "only {refusals} refusals: the sweep does not reach what it is meant to");
+    assert!(rejections > 30, "only {rejections} appends failed, so too few faults were injected");
 }
 
 #[tokio::test]
-async fn any_one_operation_may_fail_when_each_group_is_synced() {
+async fn always_mode_survives_single_failure() {
     sweep(AuditSync::Always, 1).await;
 }
 
 #[tokio::test]
-async fn any_run_of_operations_may_fail_when_each_group_is_synced() {
+async fn always_mode_survives_consecutive_failures() {
     sweep(AuditSync::Always, 4).await;
 }
 
 #[tokio::test]
-async fn any_run_of_operations_may_fail_when_syncs_come_later() {
+async fn batch_mode_survives_consecutive_failures() {
     sweep(AuditSync::Batch, 4).await;
 }
 
 #[tokio::test]
-async fn with_batch_an_append_does_not_wait_for_the_disk() {
+async fn batch_mode_append_does_not_wait_for_sync() {
     let directory = tempfile::tempdir().unwrap();
     let disk = FaultyDisk::failing(0..0);
     let log = open(&disk, config(directory.path(), AuditSync::Batch));
@@ -229,7 +229,7 @@ async fn with_batch_an_append_does_not_wait_for_the_disk() {
 
 /// Linux reports a failed write-back once and may then drop the pages: syncing again proves nothing.
 #[tokio::test]
-async fn records_whose_sync_failed_in_the_background_are_written_again_elsewhere() {
+async fn rewrites_records_after_failed_background_sync() {
     let directory = tempfile::tempdir().unwrap();
     let config = AuditConfig { segment_bytes_max: 1 << 20, ..config(directory.path(), AuditSync::Batch) };
     let path = config.path.clone();
@@ -237,7 +237,7 @@ async fn records_whose_sync_failed_in_the_background_are_written_again_elsewhere
     let log = open(&disk, config);
     log.append(event("synced".to_owned())).await.unwrap();
     synced(&log).await;
-    disk.fail(Failing { only: Some("sync"), numbers: 0..usize::MAX, ..Failing::default() });
+    disk.fail(FaultPlan { only: Some("sync"), numbers: 0..usize::MAX, ..FaultPlan::default() });
     log.append(event("lost by the disk".to_owned())).await.unwrap();
     while log.stats().syncs < 2 {
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -249,16 +249,16 @@ async fn records_whose_sync_failed_in_the_background_are_written_again_elsewhere
 
     disk.heal();
     while log.health().is_err() {
-        tokio::time::sleep(Duration::from_millis(20)).await; // it mends itself, without a request
+        tokio::time::sleep(Duration::from_millis(20)).await; // Recovery needs no further append.
     }
     log.close().await.unwrap();
     assert_eq!(recorded(&path), ["synced", "lost by the disk"]);
     let summary = verify(&path, Some(log.head())).unwrap();
-    assert_eq!((summary.last_seq, summary.segments), (3, 1), "two records and one that says it was mended");
+    assert_eq!((summary.last_seq, summary.segments), (3, 1), "two records and a recovery record");
 }
 
 #[tokio::test]
-async fn nothing_is_written_behind_a_half_line_that_can_not_be_cut_off() {
+async fn rejects_appends_until_partial_line_is_truncated() {
     let directory = tempfile::tempdir().unwrap();
     let config = config(directory.path(), AuditSync::Batch);
     let path = config.path.clone();
@@ -267,7 +267,7 @@ async fn nothing_is_written_behind_a_half_line_that_can_not_be_cut_off() {
     log.append(event("before".to_owned())).await.unwrap();
     synced(&log).await;
     let good_len = std::fs::metadata(&path).unwrap().len();
-    disk.fail(Failing { numbers: 0..usize::MAX, ..Failing::default() });
+    disk.fail(FaultPlan { numbers: 0..usize::MAX, ..FaultPlan::default() });
     for _ in 0..3 {
         log.append(event("refused".to_owned())).await.unwrap_err();
     }
@@ -281,7 +281,7 @@ async fn nothing_is_written_behind_a_half_line_that_can_not_be_cut_off() {
 }
 
 #[tokio::test]
-async fn what_a_failed_write_left_in_the_file_is_not_shown_as_recorded() {
+async fn query_omits_records_of_failed_write() {
     let directory = tempfile::tempdir().unwrap();
     let config = config(directory.path(), AuditSync::Batch);
     let path = config.path.clone();
@@ -289,28 +289,28 @@ async fn what_a_failed_write_left_in_the_file_is_not_shown_as_recorded() {
     let log = open(&disk, config);
     log.append(event("before".to_owned())).await.unwrap();
     synced(&log).await;
-    disk.fail(Failing { numbers: 0..usize::MAX, writes_whole: true, ..Failing::default() });
+    disk.fail(FaultPlan { numbers: 0..usize::MAX, completes_writes: true, ..FaultPlan::default() });
     log.append(event("refused".to_owned())).await.unwrap_err();
-    assert!(std::fs::read_to_string(&path).unwrap().contains("refused"), "it could not be cut off");
+    assert!(std::fs::read_to_string(&path).unwrap().contains("refused"), "truncation should have failed");
     let page = log.query(Query::default()).await.unwrap();
     assert_eq!((page.records.len(), page.records[0].name.as_deref()), (1, Some("before")));
 }
 
 /// The replacement file cannot be trusted until it has been synced.
 #[tokio::test]
-async fn records_written_again_are_synced_before_anything_else_is_answered() {
+async fn syncs_rewritten_records_before_acknowledging() {
     let directory = tempfile::tempdir().unwrap();
     let config = AuditConfig { segment_bytes_max: 1 << 20, ..config(directory.path(), AuditSync::Batch) };
     let path = config.path.clone();
     let disk = FaultyDisk::failing(0..0);
     let log = open(&disk, config);
     // The background sync fails, the truncated file syncs successfully, and then the new file's sync fails.
-    disk.fail(Failing { only: Some("sync"), numbers: 0..1, ..Failing::default() });
+    disk.fail(FaultPlan { only: Some("sync"), numbers: 0..1, ..FaultPlan::default() });
     log.append(event("lost by the disk".to_owned())).await.unwrap();
     while log.stats().syncs < 1 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    disk.fail(Failing { only: Some("sync"), numbers: 1..2, ..Failing::default() });
+    disk.fail(FaultPlan { only: Some("sync"), numbers: 1..2, ..FaultPlan::default() });
     log.append(event("refused".to_owned())).await.unwrap_err();
     log.append(event("after".to_owned())).await.unwrap();
     log.close().await.unwrap();

@@ -55,9 +55,11 @@ impl Active {
 
     /// Returns whether `path` still refers to this file and has the expected length.
     fn is_at(&self, path: &Path) -> io::Result<bool> {
-        let own = self.file.metadata()?;
+        let opened = self.file.metadata()?;
         match fs::metadata(path) {
-            Ok(found) => Ok((found.dev(), found.ino(), found.len()) == (own.dev(), own.ino(), self.len)),
+            Ok(on_disk) => {
+                Ok((on_disk.dev(), on_disk.ino(), on_disk.len()) == (opened.dev(), opened.ino(), self.len))
+            }
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
             Err(error) => Err(error),
         }
@@ -91,15 +93,15 @@ impl Journal {
         Journal { config, disk, syncer, retention, active, unsynced: Vec::new(), in_file: 0 }
     }
 
-    /// Accepts `lines`, of which the first is the record `first_seq`: as far as the configuration asks for
-    /// when it returns. No lines: makes the file if there is none. To be called once the journal is settled.
+    /// Writes `lines`, which start at record `first_seq`, with the configured durability. Creates the active file if
+    /// needed, even if `lines` is empty. Call `repair` first.
     ///
     /// # Errors
-    /// None of `lines` was accepted. Trying again is safe and may succeed.
+    /// On error, none of `lines` was accepted, and the call is safe to retry.
     pub(super) fn commit(&mut self, lines: &[u8], first_seq: u64) -> Result<(), AuditError> {
         self.make_room(lines.len())?;
         self.ensure_active(first_seq)?;
-        let is_rewriting = !self.carried().is_empty();
+        let is_rewriting = !self.pending_rewrite().is_empty();
         self.write(lines)?;
         if is_rewriting || self.config.sync == AuditSync::Always {
             self.flush().inspect_err(|_| self.reject(lines.len()))?;
@@ -115,23 +117,22 @@ impl Journal {
         Ok(())
     }
 
-    /// Whether there is something to do without a record to write: lines that are not known to be on the disk, or a file that
-    /// somebody else touched.
-    pub(super) fn is_restless(&self) -> bool {
-        let is_touched = |active: &Active| active.is_at(&self.config.path).is_ok_and(|is_at| !is_at);
-        !self.unsynced.is_empty() || self.active.as_ref().is_some_and(is_touched)
+    /// Returns whether there are unsynced lines or the active file was modified externally.
+    pub(super) fn needs_maintenance(&self) -> bool {
+        let is_modified = |active: &Active| active.is_at(&self.config.path).is_ok_and(|is_at| !is_at);
+        !self.unsynced.is_empty() || self.active.as_ref().is_some_and(is_modified)
     }
 
     /// Recovers from earlier failures so that the journal is writable. Returns `true` if it abandoned an externally
     /// modified file. Safe to retry on error.
-    pub(super) fn settle(&mut self) -> Result<bool, AuditError> {
+    pub(super) fn repair(&mut self) -> Result<bool, AuditError> {
         let (synced, failed) = self.syncer.progress();
         self.forget_synced(synced);
         if failed.is_some() {
             self.retire(synced)?;
         }
-        self.cut_back()?;
-        self.leave_touched_file()
+        self.truncate_partial_write()?;
+        self.abandon_modified_file()
     }
 
     fn forget_synced(&mut self, synced: u64) {
@@ -146,37 +147,38 @@ impl Journal {
     /// Truncates a file whose sync failed to its synced length, then rotates it.
     fn retire(&mut self, synced: u64) -> Result<(), AuditError> {
         let Some(active) = &mut self.active else { return Ok(()) };
-        self.disk.cut(&active.file, synced).map_err(AuditError::at(Step::Cut))?;
+        self.disk.truncate(&active.file, synced).map_err(AuditError::at(Step::Cut))?;
         self.disk.sync(&active.file).map_err(AuditError::at(Step::Sync))?;
         active.len = synced;
         active.is_dirty = false;
         self.in_file = 0;
-        self.move_aside()
+        self.rotate()
     }
 
-    fn cut_back(&mut self) -> Result<(), AuditError> {
+    fn truncate_partial_write(&mut self) -> Result<(), AuditError> {
         if let Some(active) = self.active.as_mut().filter(|active| active.is_dirty) {
-            self.disk.cut(&active.file, active.len).map_err(AuditError::at(Step::Cut))?;
+            self.disk.truncate(&active.file, active.len).map_err(AuditError::at(Step::Cut))?;
             active.is_dirty = false;
         }
         Ok(())
     }
 
-    fn leave_touched_file(&mut self) -> Result<bool, AuditError> {
+    fn abandon_modified_file(&mut self) -> Result<bool, AuditError> {
         let Some(active) = &self.active else { return Ok(false) };
         if active.is_at(&self.config.path).map_err(AuditError::at(Step::Write))? {
             return Ok(false);
         }
-        tracing::error!(path = %self.config.path.display(), "audit log was moved or changed by somebody else");
-        let is_own =
-            |found: fs::Metadata, own: fs::Metadata| (found.dev(), found.ino()) == (own.dev(), own.ino());
-        let own = active.file.metadata().map_err(AuditError::at(Step::Write))?;
-        let is_in_place = fs::metadata(&self.config.path).is_ok_and(|found| is_own(found, own));
+        tracing::error!(path = %self.config.path.display(), "audit log file was moved or modified by another process");
+        let is_same_file = |on_disk: fs::Metadata, opened: fs::Metadata| {
+            (on_disk.dev(), on_disk.ino()) == (opened.dev(), opened.ino())
+        };
+        let opened = active.file.metadata().map_err(AuditError::at(Step::Write))?;
+        let is_in_place = fs::metadata(&self.config.path).is_ok_and(|on_disk| is_same_file(on_disk, opened));
         self.flush()?;
         self.unsynced.clear();
         self.in_file = 0;
         if is_in_place {
-            self.move_aside()?;
+            self.rotate()?;
         }
         self.active = None;
         Ok(true)
@@ -185,10 +187,10 @@ impl Journal {
     /// Rotates the file if it is full, and syncs if too much data is pending.
     fn make_room(&mut self, lines_len: usize) -> Result<(), AuditError> {
         let len = self.active.as_ref().map_or(0, |active| active.len);
-        let coming = (self.carried().len() + lines_len) as u64;
-        if len > 0 && len.saturating_add(coming) > self.config.segment_bytes_max {
+        let incoming_bytes = (self.pending_rewrite().len() + lines_len) as u64;
+        if len > 0 && len.saturating_add(incoming_bytes) > self.config.segment_bytes_max {
             self.flush()?;
-            self.move_aside()?;
+            self.rotate()?;
         }
         if self.in_file > 0 && self.unsynced.len() + lines_len > UNSYNCED_BYTES_MAX {
             self.flush()?;
@@ -197,7 +199,7 @@ impl Journal {
     }
 
     /// Renames the active file to a segment, or deletes it if it is empty. The file must be synced.
-    fn move_aside(&mut self) -> Result<(), AuditError> {
+    fn rotate(&mut self) -> Result<(), AuditError> {
         let Some(active) = &self.active else { return Ok(()) };
         let path = &self.config.path;
         let moved = match active.len {
@@ -213,9 +215,9 @@ impl Journal {
         if self.active.is_some() {
             return Ok(());
         }
-        let carried = self.carried().iter().filter(|byte| **byte == b'\n').count() as u64;
+        let pending_rewrite = self.pending_rewrite().iter().filter(|byte| **byte == b'\n').count() as u64;
         let file = self.disk.create(&self.config.path).map_err(AuditError::at(Step::Rotate))?;
-        let active = Active::new(file, first_seq.saturating_sub(carried), 0);
+        let active = Active::new(file, first_seq.saturating_sub(pending_rewrite), 0);
         self.syncer.attach(Arc::clone(&active.file), 0);
         self.retention.begin(active.first_seq);
         self.active = Some(active);
@@ -223,24 +225,24 @@ impl Journal {
     }
 
     /// Returns the accepted lines that must be rewritten because their file was retired.
-    fn carried(&self) -> &[u8] {
+    fn pending_rewrite(&self) -> &[u8] {
         self.unsynced.get(self.in_file..).unwrap_or_default()
     }
 
     fn write(&mut self, lines: &[u8]) -> Result<(), AuditError> {
-        let carried = self.unsynced.get(self.in_file..).unwrap_or_default();
+        let pending_rewrite = self.unsynced.get(self.in_file..).unwrap_or_default();
         let Some(active) = &mut self.active else { return Err(AuditError::Closed) };
-        let written = if carried.is_empty() {
+        let written = if pending_rewrite.is_empty() {
             self.disk.append(&active.file, lines)
         } else {
-            self.disk.append(&active.file, &[carried, lines].concat())
+            self.disk.append(&active.file, &[pending_rewrite, lines].concat())
         };
         if let Err(error) = written {
             active.is_dirty = true;
-            let _ = self.cut_back(); // when it fails it is tried again before the next write
+            let _ = self.truncate_partial_write(); // A failure here is retried before the next write.
             return Err(AuditError::at(Step::Write)(error));
         }
-        active.len += (carried.len() + lines.len()) as u64;
+        active.len += (pending_rewrite.len() + lines.len()) as u64;
         self.syncer.wrote(active.len);
         self.unsynced.extend_from_slice(lines);
         self.in_file = self.unsynced.len();

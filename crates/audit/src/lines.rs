@@ -12,7 +12,7 @@ const BLOCK_BYTES: usize = 64 << 10;
 /// A line, excluding its newline.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Line<'a> {
-    Whole(&'a [u8]),
+    Complete(&'a [u8]),
     /// A final line with no terminating newline.
     Torn(&'a [u8]),
     /// The line exceeds [`LINE_BYTES_MAX`], so it cannot be a valid record.
@@ -37,7 +37,7 @@ impl<R: BufRead> ForwardLines<R> {
         (&mut self.reader).take(limit as u64).read_until(b'\n', &mut self.buffer)?;
         Ok(match self.buffer.split_last() {
             None => None,
-            Some((b'\n', line)) => Some(Line::Whole(line)),
+            Some((b'\n', line)) => Some(Line::Complete(line)),
             Some(_) if self.buffer.len() == limit => Some(Line::TooLong),
             Some(_) => Some(Line::Torn(&self.buffer)),
         })
@@ -73,7 +73,7 @@ impl<'a> BackwardLines<'a> {
         };
         let line = self.buffer.get(from..self.end).unwrap_or_default();
         self.end = from;
-        Ok(Some(line.strip_suffix(b"\n").map_or(Line::Torn(line), Line::Whole)))
+        Ok(Some(line.strip_suffix(b"\n").map_or(Line::Torn(line), Line::Complete)))
     }
 
     /// Returns the buffer offset of the last line. If the line is too long, skips it and returns `None`.
@@ -116,8 +116,8 @@ impl<'a> BackwardLines<'a> {
     }
 }
 
-/// Where the last complete line in the first `len` bytes of `file` ends: 0 when there is none, and none
-/// when there is none in the last `within` bytes.
+/// Returns the end offset of the last complete line in the first `len` bytes of `file`, or 0 if there is no newline.
+/// Returns `None` if it gives up after scanning `within` bytes.
 pub(super) fn end_of_last_line(file: &File, len: u64, within: u64) -> io::Result<Option<u64>> {
     let mut start = len;
     while start > 0 && len - start < within {
@@ -147,26 +147,26 @@ mod tests {
 
     use super::*;
 
-    fn file_of(bytes: &[u8]) -> File {
+    fn temp_file(bytes: &[u8]) -> File {
         let mut file = tempfile::tempfile().unwrap();
         file.write_all(bytes).unwrap();
         file
     }
 
-    fn shown(line: &Line<'_>) -> String {
+    fn describe(line: &Line<'_>) -> String {
         match line {
-            Line::Whole(line) => format!("whole {}", line.len()),
+            Line::Complete(line) => format!("whole {}", line.len()),
             Line::Torn(line) => format!("torn {}", line.len()),
             Line::TooLong => "too long".to_owned(),
         }
     }
 
     fn backward(bytes: &[u8]) -> Vec<String> {
-        let file = file_of(bytes);
+        let file = temp_file(bytes);
         let mut lines = BackwardLines::new(&file, bytes.len() as u64);
         let mut all = Vec::new();
         while let Some(line) = lines.next().unwrap() {
-            all.push(shown(&line));
+            all.push(describe(&line));
         }
         all
     }
@@ -175,13 +175,13 @@ mod tests {
         let mut lines = ForwardLines::new(BufReader::new(bytes));
         let mut all = Vec::new();
         while let Some(line) = lines.next().unwrap() {
-            all.push(shown(&line));
+            all.push(describe(&line));
         }
         all
     }
 
     #[test]
-    fn a_line_too_long_is_skipped_and_those_around_it_are_not() {
+    fn skips_only_the_overlong_line() {
         let mut bytes = b"one\n".to_vec();
         bytes.extend(vec![b'x'; LINE_BYTES_MAX + BLOCK_BYTES]);
         bytes.extend(b"\nthree\n");
@@ -190,21 +190,21 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_the_last_line_is_searched_only_so_far_back() {
+    fn newline_search_is_bounded() {
         let mut bytes = b"one\n".to_vec();
         bytes.extend(vec![0; 2 * BLOCK_BYTES]);
-        let file = file_of(&bytes);
+        let file = temp_file(&bytes);
         let len = bytes.len() as u64;
         assert_eq!(end_of_last_line(&file, len, 4 * BLOCK_BYTES as u64).unwrap(), Some(4));
         assert_eq!(end_of_last_line(&file, len, BLOCK_BYTES as u64).unwrap(), None);
-        assert_eq!(end_of_last_line(&file_of(b"torn"), 4, 100).unwrap(), Some(0));
-        assert_eq!(end_of_last_line(&file_of(b""), 0, 100).unwrap(), Some(0));
+        assert_eq!(end_of_last_line(&temp_file(b"torn"), 4, 100).unwrap(), Some(0));
+        assert_eq!(end_of_last_line(&temp_file(b""), 0, 100).unwrap(), Some(0));
     }
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
         #[test]
-        fn backwards_gives_what_forwards_gives_in_the_other_order(
+        fn backward_reader_reverses_forward_reader(
             lines in prop::collection::vec(0..LINE_BYTES_MAX, 0..24),
             torn in 0..LINE_BYTES_MAX,
         ) {

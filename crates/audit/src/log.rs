@@ -86,30 +86,31 @@ impl AuditLog {
     ) -> Result<AuditLog, AuditOpenError> {
         let path = config.path.clone();
         let recovered = recover(&path)?;
-        let forward = config.is_forwarded.then(StdoutCopy::start).transpose();
-        let forward = forward.map_err(AuditOpenError::io(&path, "no thread to print it"))?;
-        let shared = Arc::new(Shared::new(recovered.head, RetentionMark::new(config.is_anchored), forward));
+        let stdout_copy = config.is_forwarded.then(StdoutCopy::start).transpose();
+        let stdout_copy = stdout_copy.map_err(AuditOpenError::io(&path, "cannot start the stdout writer"))?;
+        let shared =
+            Arc::new(Shared::new(recovered.head, RetentionMark::new(config.is_anchored), stdout_copy));
         let active_first_seq = recovered.active.as_ref().map(Active::first_seq);
         let retention = Retention::open(&config, active_first_seq, Arc::clone(&shared.retention_mark))
-            .map_err(AuditOpenError::io(&path, "the segments can't be listed"))?;
+            .map_err(AuditOpenError::io(&path, "cannot list segments"))?;
         let syncer = Syncer::start(Arc::clone(&disk), Arc::clone(&shared.syncs))
-            .map_err(AuditOpenError::io(&path, "no thread for it"))?;
+            .map_err(AuditOpenError::io(&path, "cannot start the sync thread"))?;
         let mut writer = Writer {
             journal: Journal::new(config, disk, syncer, retention, recovered.active),
             head: recovered.head,
             clock: Arc::clone(&clock),
             node,
             shared: Arc::clone(&shared),
-            note: (recovered.cut_bytes > 0)
-                .then(|| Cow::Owned(format!("cut {} bytes of a torn line", recovered.cut_bytes))),
+            note: (recovered.truncated_bytes > 0)
+                .then(|| Cow::Owned(format!("cut {} bytes of a torn line", recovered.truncated_bytes))),
             lock: recovered.lock,
         };
-        writer.tend();
+        writer.maintain();
         let (queue, jobs) = queue();
         thread::Builder::new()
             .name("audit-writer".to_owned())
             .spawn(move || writer.run(&jobs))
-            .map_err(AuditOpenError::io(&path, "no thread for it"))?;
+            .map_err(AuditOpenError::io(&path, "cannot start the writer thread"))?;
         Ok(AuditLog { path, clock, queue, queue_slot: Arc::new(Semaphore::new(QUEUE_RECORDS_MAX)), shared })
     }
 
@@ -132,12 +133,12 @@ impl AuditLog {
             Ok(queue_slot) => queue_slot,
             Err(_) => Arc::clone(&self.queue_slot).acquire_owned().await.map_err(|_| closed())?,
         };
-        let (answer, answered) = oneshot::channel();
-        let wake = self.queue.put(Job::Append(PendingRecord { event, answer, queue_slot }))?;
+        let (reply, receiver) = oneshot::channel();
+        let wake = self.queue.put(Job::Append(PendingRecord { event, reply, queue_slot }))?;
         // Let other tasks on this thread add their records to the batch.
         tokio::task::yield_now().await;
         drop(wake);
-        answered.await.map_err(|_| closed())?
+        receiver.await.map_err(|_| closed())?
     }
 
     /// Returns an error if the last write failed or the writer is stalled. The writer retries every second, so health
@@ -164,19 +165,19 @@ impl AuditLog {
     }
 
     /// Returns a page of records, newest first. See [`query`].
-    pub async fn query(&self, mut asked: Query) -> std::io::Result<Page> {
+    pub async fn query(&self, mut filter: Query) -> std::io::Result<Page> {
         // Exclude in-flight records, which may still be rolled back.
         let end = self.head().seq.saturating_add(1);
-        asked.before = Some(asked.before.map_or(end, |before| before.min(end)));
+        filter.before = Some(filter.before.map_or(end, |before| before.min(end)));
         let path = self.path.clone();
-        tokio::task::spawn_blocking(move || query(&path, &asked)).await.map_err(std::io::Error::other)?
+        tokio::task::spawn_blocking(move || query(&path, &filter)).await.map_err(std::io::Error::other)?
     }
 
     /// Syncs the log to disk and returns its head.
     pub async fn synced_head(&self) -> Result<Head, AuditError> {
-        let (answer, answered) = oneshot::channel();
-        drop(self.queue.put(Job::Sync(answer))?);
-        answered.await.map_err(|_| AuditError::Closed)?
+        let (reply, receiver) = oneshot::channel();
+        drop(self.queue.put(Job::Sync(reply))?);
+        receiver.await.map_err(|_| AuditError::Closed)?
     }
 
     /// Returns the sequence number of the oldest record to retain. Older records can be deleted after
@@ -204,8 +205,8 @@ impl AuditLog {
 
     /// Writes and syncs pending records, then closes the files. Later calls to [`append`](Self::append) fail.
     pub async fn close(&self) -> Result<(), AuditError> {
-        let (answer, answered) = oneshot::channel();
-        drop(self.queue.put(Job::Close(answer))?);
-        answered.await.map_err(|_| AuditError::Closed)?
+        let (reply, receiver) = oneshot::channel();
+        drop(self.queue.put(Job::Close(reply))?);
+        receiver.await.map_err(|_| AuditError::Closed)?
     }
 }

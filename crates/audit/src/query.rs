@@ -9,7 +9,7 @@ use hyperion_vault_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::action::{Action, Outcome};
-use super::chain::{check, seq_of};
+use super::chain::{check, parse_seq};
 use super::lines::{BackwardLines, ForwardLines, Line};
 use super::record::{Record, is_same_actor};
 use super::seek::end_of_records_before;
@@ -83,11 +83,11 @@ impl Query {
         self.from.is_none_or(|from| record.time >= from)
             && self.to.is_none_or(|to| record.time < to)
             && self.actor.as_ref().is_none_or(|actor| is_same_actor(&record.actor, actor))
-            && self.name.as_ref().is_none_or(|name| names(record, name))
+            && self.name.as_ref().is_none_or(|name| refers_to(record, name))
             && (self.actions.is_empty() || self.actions.contains(&record.action))
             && (self.outcomes.is_empty() || self.outcomes.contains(&record.outcome))
-            && (self.actor_part.is_empty() || holds(&record.actor, &self.actor_part))
-            && (self.about.is_empty() || is_about(record, &self.about))
+            && (self.actor_part.is_empty() || contains_ignore_case(&record.actor, &self.actor_part))
+            && (self.about.is_empty() || matches_name_or_client(record, &self.about))
     }
 
     /// Returns whether `record` is so old that no earlier record can match.
@@ -105,19 +105,19 @@ impl Query {
     }
 }
 
-fn holds(text: &str, part: &str) -> bool {
+fn contains_ignore_case(text: &str, part: &str) -> bool {
     text.to_lowercase().contains(&part.to_lowercase())
 }
 
-fn is_about(record: &Record, part: &str) -> bool {
-    record.name.as_deref().is_some_and(|name| holds(name, part))
-        || record.secrets.iter().any(|secret| holds(&secret.name, part))
+fn matches_name_or_client(record: &Record, part: &str) -> bool {
+    record.name.as_deref().is_some_and(|name| contains_ignore_case(name, part))
+        || record.secrets.iter().any(|secret| contains_ignore_case(&secret.name, part))
         || record.client.is_some_and(|client| client.to_string().starts_with(part))
 }
 
 /// Returns whether the record refers to `name`, directly or within a batch.
-fn names(record: &Record, name: &str) -> bool {
-    record.name.as_deref() == Some(name) || record.secrets.iter().any(|among| among.name == name)
+fn refers_to(record: &Record, name: &str) -> bool {
+    record.name.as_deref() == Some(name) || record.secrets.iter().any(|secret| secret.name == name)
 }
 
 /// A page of query results.
@@ -139,32 +139,32 @@ pub fn query(active: &Path, query: &Query) -> io::Result<Page> {
     // a segment, its first sequence number identifies the duplicate.
     let newest = open(active)?;
     let newest_first_seq = newest.as_ref().map(first_record).transpose()?.flatten().map(|first| first.seq);
-    let mut walk = Walk::new(query);
+    let mut scan = Scan::new(query);
     if let Some(file) = newest
-        && walk.file(&file, newest_first_seq)?.is_break()
+        && scan.file(&file, newest_first_seq)?.is_break()
     {
-        return Ok(walk.page);
+        return Ok(scan.page);
     }
     for segment in segments(active)?.iter().rev() {
         if newest_first_seq.is_some_and(|first| segment.first_seq >= first) {
             continue;
         }
-        if walk.segment(segment)?.is_break() {
+        if scan.segment(segment)?.is_break() {
             break;
         }
     }
-    Ok(walk.page)
+    Ok(scan.page)
 }
 
-struct Walk<'a> {
+struct Scan<'a> {
     query: &'a Query,
     page: Page,
     scan_bytes_left: u64,
 }
 
-impl<'a> Walk<'a> {
-    fn new(query: &'a Query) -> Walk<'a> {
-        Walk { query, page: Page::default(), scan_bytes_left: SCAN_BYTES_MAX }
+impl<'a> Scan<'a> {
+    fn new(query: &'a Query) -> Scan<'a> {
+        Scan { query, page: Page::default(), scan_bytes_left: SCAN_BYTES_MAX }
     }
 
     fn segment(&mut self, segment: &Segment) -> io::Result<ControlFlow<()>> {
@@ -206,15 +206,15 @@ impl<'a> Walk<'a> {
 
     fn line(&mut self, line: &Line<'_>, cursor: &mut Option<u64>) -> ControlFlow<()> {
         match line {
-            Line::Whole(line) => return self.record(line, cursor),
-            Line::Torn(_) => {} // being written just now
+            Line::Complete(line) => return self.record(line, cursor),
+            Line::Torn(_) => {} // A write is in progress.
             Line::TooLong => self.page.unreadable += 1,
         }
         ControlFlow::Continue(())
     }
 
     fn record(&mut self, line: &[u8], cursor: &mut Option<u64>) -> ControlFlow<()> {
-        let seq = seq_of(line);
+        let seq = parse_seq(line);
         if seq.is_some_and(|seq| !self.query.is_below_cursor(seq)) {
             return ControlFlow::Continue(());
         }
@@ -243,7 +243,7 @@ fn first_record(mut file: &File) -> io::Result<Option<Record>> {
     io::Seek::rewind(&mut file)?;
     let mut lines = ForwardLines::new(BufReader::new(file));
     Ok(match lines.next()? {
-        Some(Line::Whole(line)) => serde_json::from_slice(line).ok(),
+        Some(Line::Complete(line)) => serde_json::from_slice(line).ok(),
         _ => None,
     })
 }

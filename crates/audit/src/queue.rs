@@ -20,14 +20,14 @@ const GROUP_RECORDS_MAX: usize = 512;
 /// A queued event and the channel for its result.
 pub(super) struct PendingRecord {
     pub(super) event: Event,
-    pub(super) answer: oneshot::Sender<Result<Appended, AuditError>>,
+    pub(super) reply: oneshot::Sender<Result<Appended, AuditError>>,
     /// Holds queue capacity until the record has been processed.
     pub(super) queue_slot: OwnedSemaphorePermit,
 }
 
 #[expect(
     clippy::large_enum_variant,
-    reason = "all but the last job are records, and a box would cost each an allocation"
+    reason = "most jobs are appends, and boxing would add an allocation to each"
 )]
 pub(super) enum Job {
     Append(PendingRecord),
@@ -44,7 +44,7 @@ pub(super) enum Work {
     /// The log handle was dropped.
     Abandoned,
     /// No job arrived before the timeout.
-    Quiet,
+    Idle,
 }
 
 /// The sending half of the queue.
@@ -66,7 +66,7 @@ struct State {
     is_due: bool,
     is_abandoned: bool,
     /// Set when the writer has exited.
-    has_ended: bool,
+    is_closed: bool,
 }
 
 pub(super) fn queue() -> (Queue, Jobs) {
@@ -78,7 +78,7 @@ impl Queue {
     /// Enqueues a job. Dropping the returned guard wakes the writer.
     pub(super) fn put(&self, job: Job) -> Result<Wake<'_>, AuditError> {
         let mut state = self.0.lock();
-        if state.has_ended {
+        if state.is_closed {
             return Err(AuditError::Closed);
         }
         state.jobs.push_back(job);
@@ -116,7 +116,7 @@ impl Jobs {
             let waited = self.0.woken.wait_timeout(state, timeout).unwrap_or_else(PoisonError::into_inner);
             state = waited.0;
             if waited.1.timed_out() && !state.is_due {
-                return Work::Quiet;
+                return Work::Idle;
             }
         }
         state.take()
@@ -126,7 +126,7 @@ impl Jobs {
 impl Drop for Jobs {
     fn drop(&mut self) {
         let mut state = self.0.lock();
-        state.has_ended = true;
+        state.is_closed = true;
         // Dropping the jobs closes their reply channels, which notifies the callers.
         state.jobs.clear();
     }
@@ -143,16 +143,16 @@ impl State {
                     self.jobs.push_front(other);
                     break;
                 }
-                Some(Job::Sync(answer)) => return self.left(Work::Sync(answer)),
-                Some(Job::Close(answer)) => return self.left(Work::Close(answer)),
+                Some(Job::Sync(reply)) => return self.update_due(Work::Sync(reply)),
+                Some(Job::Close(reply)) => return self.update_due(Work::Close(reply)),
                 None if group.is_empty() => return Work::Abandoned,
                 None => break,
             }
         }
-        self.left(Work::Group(group))
+        self.update_due(Work::Group(group))
     }
 
-    fn left(&mut self, work: Work) -> Work {
+    fn update_due(&mut self, work: Work) -> Work {
         self.is_due = !self.jobs.is_empty();
         work
     }

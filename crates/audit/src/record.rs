@@ -17,12 +17,12 @@ pub const FORMAT_VERSION: u32 = 1;
 /// truncated.
 pub(super) const TEXT_CHARS_MAX: usize = 512;
 /// Appended to truncated text. The result is too long to equal any valid name.
-const CUT_MARK: char = '…';
+const TRUNCATION_MARK: char = '…';
 /// Actor name for unauthenticated callers.
 const ANONYMOUS: &str = "anonymous";
 /// Actor prefixes for background workers and for tokens with ambiguous names.
-const WORKER_MARK: &str = "system:";
-const TOKEN_MARK: &str = "token:";
+const WORKER_PREFIX: &str = "system:";
+const TOKEN_PREFIX: &str = "token:";
 
 /// The initiator of an operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,26 +41,26 @@ impl Actor {
     #[must_use]
     pub fn into_text(self) -> String {
         match self {
-            Actor::Token(name) if is_ambiguous(&name) => format!("{TOKEN_MARK}{name}"),
+            Actor::Token(name) if is_ambiguous(&name) => format!("{TOKEN_PREFIX}{name}"),
             Actor::Token(name) => name,
             Actor::Anonymous => ANONYMOUS.to_owned(),
-            Actor::System(worker) => format!("{WORKER_MARK}{worker}"),
+            Actor::System(worker) => format!("{WORKER_PREFIX}{worker}"),
         }
     }
 }
 
 /// Returns whether a token name could be mistaken for another actor.
 fn is_ambiguous(name: &str) -> bool {
-    name == ANONYMOUS || name.starts_with(WORKER_MARK) || name.starts_with(TOKEN_MARK)
+    name == ANONYMOUS || name.starts_with(WORKER_PREFIX) || name.starts_with(TOKEN_PREFIX)
 }
 
 /// Compares actor names, allowing for older records that prefix `token:` to every name containing a colon.
 pub(super) fn is_same_actor(one: &str, other: &str) -> bool {
-    without_needless_mark(one) == without_needless_mark(other)
+    strip_redundant_prefix(one) == strip_redundant_prefix(other)
 }
 
-fn without_needless_mark(actor: &str) -> &str {
-    actor.strip_prefix(TOKEN_MARK).filter(|name| !is_ambiguous(name)).unwrap_or(actor)
+fn strip_redundant_prefix(actor: &str) -> &str {
+    actor.strip_prefix(TOKEN_PREFIX).filter(|name| !is_ambiguous(name)).unwrap_or(actor)
 }
 
 /// One secret in a batch request. `Name` is a parsed name in an [`Event`] and a string in a [`Record`].
@@ -143,12 +143,12 @@ impl Record {
             seq,
             time,
             node,
-            request_id: cut(event.request_id),
-            actor: cut(event.actor.into_text()),
+            request_id: truncate(event.request_id),
+            actor: truncate(event.actor.into_text()),
             client: event.client.map(|address| address.to_canonical()),
             action: event.action,
-            name: event.name.map(cut),
-            secrets: event.secrets.iter().map(listed).collect(),
+            name: event.name.map(truncate),
+            secrets: event.secrets.iter().map(to_batch_record).collect(),
             version: event.version,
             pass: event.pass,
             status: event.status,
@@ -176,16 +176,16 @@ impl Record {
     }
 }
 
-fn listed(secret: &BatchSecret<SecretName>) -> BatchSecret<String> {
+fn to_batch_record(secret: &BatchSecret<SecretName>) -> BatchSecret<String> {
     BatchSecret { name: secret.name.to_string(), version: secret.version }
 }
 
-fn cut(mut text: String) -> String {
+fn truncate(mut text: String) -> String {
     if text.len() > TEXT_CHARS_MAX
         && let Some((end, _)) = text.char_indices().nth(TEXT_CHARS_MAX)
     {
         text.truncate(end);
-        text.push(CUT_MARK);
+        text.push(TRUNCATION_MARK);
     }
     text
 }
@@ -196,35 +196,35 @@ mod tests {
 
     use super::*;
 
-    fn text_of_token(name: &str) -> String {
+    fn token_actor(name: &str) -> String {
         Actor::Token(name.to_owned()).into_text()
     }
 
     #[test]
-    fn a_token_can_not_be_named_so_that_it_passes_for_somebody_else() {
-        assert_eq!(text_of_token("deploy"), "deploy");
+    fn token_name_cannot_impersonate_another_actor() {
+        assert_eq!(token_actor("deploy"), "deploy");
         assert_eq!(Actor::Anonymous.into_text(), "anonymous");
         assert_eq!(Actor::System("rotation").into_text(), "system:rotation");
-        assert_eq!(text_of_token("anonymous"), "token:anonymous");
-        assert_eq!(text_of_token("system:rotation"), "token:system:rotation");
-        assert_eq!(text_of_token("token:deploy"), "token:token:deploy");
+        assert_eq!(token_actor("anonymous"), "token:anonymous");
+        assert_eq!(token_actor("system:rotation"), "token:system:rotation");
+        assert_eq!(token_actor("token:deploy"), "token:token:deploy");
     }
 
     /// Regression test: login actors were recorded as `token:github/…` and could not be found by their documented name.
     #[test]
-    fn whoever_logged_in_is_found_by_name_in_old_records_and_new_ones() {
+    fn login_actor_matches_old_and_new_records() {
         let job = "github/repo:org/shop:ref:refs/heads/main";
-        assert_eq!(text_of_token(job), job);
+        assert_eq!(token_actor(job), job);
         let before = format!("token:{job}");
         assert!(is_same_actor(&before, job) && is_same_actor(job, &before) && is_same_actor(job, job));
         for other in ["system:rotation", "anonymous", "token:deploy"] {
-            assert!(!is_same_actor(&text_of_token(other), other), "{other}");
+            assert!(!is_same_actor(&token_actor(other), other), "{other}");
         }
     }
 
     #[test]
-    fn a_text_is_cut_at_its_limit_between_characters_and_marked() {
-        assert_eq!(cut("ü".repeat(TEXT_CHARS_MAX)), "ü".repeat(TEXT_CHARS_MAX));
-        assert_eq!(cut("ü".repeat(TEXT_CHARS_MAX + 1)), "ü".repeat(TEXT_CHARS_MAX) + "…");
+    fn truncates_long_text_at_char_boundary() {
+        assert_eq!(truncate("ü".repeat(TEXT_CHARS_MAX)), "ü".repeat(TEXT_CHARS_MAX));
+        assert_eq!(truncate("ü".repeat(TEXT_CHARS_MAX + 1)), "ü".repeat(TEXT_CHARS_MAX) + "…");
     }
 }

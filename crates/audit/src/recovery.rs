@@ -4,7 +4,7 @@ use std::fs::{File, TryLockError};
 use std::io::{BufReader, Read};
 use std::path::Path;
 
-use super::chain::{Head, check, seq_of};
+use super::chain::{Head, check, parse_seq};
 use super::disk::{create_directory, open_lock, reopen};
 use super::error::{AuditOpenError, LineError};
 use super::journal::{Active, UNSYNCED_BYTES_MAX};
@@ -22,64 +22,64 @@ pub(super) struct Recovered {
     pub(super) active: Option<Active>,
     pub(super) head: Head,
     /// Size of the partial line that was truncated, if any.
-    pub(super) cut_bytes: u64,
+    pub(super) truncated_bytes: u64,
 }
 
 /// Locks the log at `path`, truncates any partial line and finds the chain's head.
 pub(super) fn recover(path: &Path) -> Result<Recovered, AuditOpenError> {
-    create_directory(path).map_err(AuditOpenError::io(path, "the directory can't be made"))?;
+    create_directory(path).map_err(AuditOpenError::io(path, "cannot create the directory"))?;
     let lock = lock(path)?;
     let Some(file) = open_active(path)? else {
-        return Ok(Recovered { lock, active: None, head: head_of_segments(path)?, cut_bytes: 0 });
+        return Ok(Recovered { lock, active: None, head: read_segments_head(path)?, truncated_bytes: 0 });
     };
-    let found = file.metadata().map_err(AuditOpenError::io(path, "can't be read"))?.len();
-    let len = cut_torn_line(path, &file, found)?;
-    let head = match head_of(path, &file, len)? {
+    let found = file.metadata().map_err(AuditOpenError::io(path, "cannot read"))?.len();
+    let len = truncate_partial_line(path, &file, found)?;
+    let head = match read_head(path, &file, len)? {
         Some(head) => head,
-        None => head_of_segments(path)?,
+        None => read_segments_head(path)?,
     };
     let first_seq = if len == 0 { head.seq.saturating_add(1) } else { first_seq(path)? };
     let active = Active::new(file, first_seq, len);
-    Ok(Recovered { lock, active: Some(active), head, cut_bytes: found - len })
+    Ok(Recovered { lock, active: Some(active), head, truncated_bytes: found - len })
 }
 
 fn lock(path: &Path) -> Result<File, AuditOpenError> {
-    let lock = open_lock(&lock_path(path)).map_err(AuditOpenError::io(path, "the lock can't be made"))?;
+    let lock = open_lock(&lock_path(path)).map_err(AuditOpenError::io(path, "cannot open the lock file"))?;
     match lock.try_lock() {
         Ok(()) => Ok(lock),
         Err(TryLockError::WouldBlock) => Err(AuditOpenError::Locked { path: path.to_owned() }),
-        Err(TryLockError::Error(error)) => Err(AuditOpenError::io(path, "can't be locked")(error)),
+        Err(TryLockError::Error(error)) => Err(AuditOpenError::io(path, "cannot acquire the lock")(error)),
     }
 }
 
 fn open_active(path: &Path) -> Result<Option<File>, AuditOpenError> {
     match std::fs::metadata(path) {
         Ok(found) if !found.is_file() => Err(AuditOpenError::NotAFile { path: path.to_owned() }),
-        Ok(_) => reopen(path).map(Some).map_err(AuditOpenError::io(path, "can't be opened")),
+        Ok(_) => reopen(path).map(Some).map_err(AuditOpenError::io(path, "cannot open")),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(AuditOpenError::io(path, "can't be opened")(error)),
+        Err(error) => Err(AuditOpenError::io(path, "cannot open")(error)),
     }
 }
 
 /// Truncates a partial last line, syncs the file and returns its new length.
-fn cut_torn_line(path: &Path, file: &File, len: u64) -> Result<u64, AuditOpenError> {
+fn truncate_partial_line(path: &Path, file: &File, len: u64) -> Result<u64, AuditOpenError> {
     let end = end_of_last_line(file, len, TORN_BYTES_MAX)
-        .map_err(AuditOpenError::io(path, "can't be read"))?
+        .map_err(AuditOpenError::io(path, "cannot read"))?
         .ok_or_else(|| AuditOpenError::Garbage { path: path.to_owned(), bytes: TORN_BYTES_MAX })?;
     if end < len {
-        file.set_len(end).map_err(AuditOpenError::io(path, "a torn line can't be cut off"))?;
+        file.set_len(end).map_err(AuditOpenError::io(path, "cannot truncate a partial line"))?;
     }
-    file.sync_data().map_err(AuditOpenError::io(path, "can't be synced"))?;
+    file.sync_data().map_err(AuditOpenError::io(path, "cannot sync"))?;
     Ok(end)
 }
 
 /// Reads the head from a file's last line. Returns `None` if the file is empty.
-fn head_of(path: &Path, file: &File, len: u64) -> Result<Option<Head>, AuditOpenError> {
+fn read_head(path: &Path, file: &File, len: u64) -> Result<Option<Head>, AuditOpenError> {
     let mut lines = BackwardLines::new(file, len);
-    let last = lines.next().map_err(AuditOpenError::io(path, "can't be read"))?;
+    let last = lines.next().map_err(AuditOpenError::io(path, "cannot read"))?;
     let checked = match last {
         None => return Ok(None),
-        Some(Line::Whole(line)) => check(line),
+        Some(Line::Complete(line)) => check(line),
         Some(Line::Torn(_) | Line::TooLong) => Err(LineError::Malformed),
     };
     match checked {
@@ -90,15 +90,15 @@ fn head_of(path: &Path, file: &File, len: u64) -> Result<Option<Head>, AuditOpen
 
 /// Reads the head from the newest non-empty segment. If newer segments were emptied, numbering resumes after the start
 /// of the newest one, and verification reports the loss.
-fn head_of_segments(path: &Path) -> Result<Head, AuditOpenError> {
-    let all = segments(path).map_err(AuditOpenError::io(path, "the segments can't be listed"))?;
+fn read_segments_head(path: &Path) -> Result<Head, AuditOpenError> {
+    let all = segments(path).map_err(AuditOpenError::io(path, "cannot list segments"))?;
     let Some(newest) = all.last() else { return Ok(Head::GENESIS) };
     let mut found = Head::GENESIS;
     for segment in all.iter().rev() {
-        let unreadable = || AuditOpenError::io(&segment.path, "can't be read");
+        let unreadable = || AuditOpenError::io(&segment.path, "cannot read");
         let file = File::open(&segment.path).map_err(unreadable())?;
         let len = file.metadata().map_err(unreadable())?.len();
-        if let Some(head) = head_of(&segment.path, &file, len)? {
+        if let Some(head) = read_head(&segment.path, &file, len)? {
             found = head;
             break;
         }
@@ -107,10 +107,10 @@ fn head_of_segments(path: &Path) -> Result<Head, AuditOpenError> {
 }
 
 fn first_seq(path: &Path) -> Result<u64, AuditOpenError> {
-    let start = File::open(path).map_err(AuditOpenError::io(path, "can't be read"))?;
+    let start = File::open(path).map_err(AuditOpenError::io(path, "cannot read"))?;
     let mut lines = ForwardLines::new(BufReader::new(start));
-    match lines.next().map_err(AuditOpenError::io(path, "can't be read"))? {
-        Some(Line::Whole(line)) => seq_of(line),
+    match lines.next().map_err(AuditOpenError::io(path, "cannot read"))? {
+        Some(Line::Complete(line)) => parse_seq(line),
         _ => None,
     }
     .ok_or_else(|| AuditOpenError::Damaged {
@@ -122,14 +122,14 @@ fn first_seq(path: &Path) -> Result<u64, AuditOpenError> {
 
 /// Counts the file's lines, to report the position of a damaged record.
 fn count_lines(path: &Path) -> Result<u64, AuditOpenError> {
-    let file = File::open(path).map_err(AuditOpenError::io(path, "can't be read"))?;
-    let mut ends = 0;
+    let file = File::open(path).map_err(AuditOpenError::io(path, "cannot read"))?;
+    let mut newlines = 0;
     let (mut reader, mut block) = (BufReader::new(file), [0; 8 << 10]);
     loop {
-        let read = reader.read(&mut block).map_err(AuditOpenError::io(path, "can't be read"))?;
+        let read = reader.read(&mut block).map_err(AuditOpenError::io(path, "cannot read"))?;
         if read == 0 {
-            return Ok(ends);
+            return Ok(newlines);
         }
-        ends += block.iter().take(read).filter(|byte| **byte == b'\n').count() as u64;
+        newlines += block.iter().take(read).filter(|byte| **byte == b'\n').count() as u64;
     }
 }

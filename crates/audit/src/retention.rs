@@ -18,7 +18,7 @@ use super::segment::segments;
 /// Expired segments awaiting release may use this much space, or as much as the retained segments if that is more.
 /// Beyond that, the oldest is deleted anyway: a full disk causes an outage, while early deletion only raises an alert.
 const WAITING_BYTES: u64 = 64 << 20;
-/// What the operating system counts a file's space in.
+/// The unit of `st_blocks`, in bytes.
 const BLOCK_BYTES: u64 = 512;
 
 /// The retention boundary, shared with the anchoring worker.
@@ -71,7 +71,7 @@ impl Retention {
         let waiting_max = segments_max.max(usize::try_from(waiting).unwrap_or(usize::MAX));
         let retention =
             Retention { active: config.path.clone(), segments_max, waiting_max, files, retention_mark };
-        retention.tell();
+        retention.publish_boundary();
         Ok(retention)
     }
 
@@ -81,7 +81,7 @@ impl Retention {
         while self.files.pop_back_if(|last| *last >= first_seq).is_some() {}
         self.files.push_back(first_seq);
         self.remove_old();
-        self.tell();
+        self.publish_boundary();
     }
 
     /// Returns the number of segments over the retention limit.
@@ -90,7 +90,7 @@ impl Retention {
         if self.segments_max == 0 { 0 } else { full.saturating_sub(self.segments_max) }
     }
 
-    fn tell(&self) {
+    fn publish_boundary(&self) {
         if let Some(from) = self.files.get(self.excess()) {
             self.retention_mark.from.store(*from, Ordering::Relaxed);
         }
@@ -104,7 +104,7 @@ impl Retention {
                 return;
             }
             if let Err(error) = remove_before(&self.active, next) {
-                tracing::warn!(%error, "old segments of the audit log can't be removed");
+                tracing::warn!(%error, "failed to delete old audit log segments");
                 return;
             }
             self.files.pop_front();
@@ -141,7 +141,7 @@ mod tests {
 
     /// A cluster outage must not fill the disk.
     #[test]
-    fn only_so_many_old_files_wait_while_nothing_can_be_anchored() {
+    fn limits_segments_awaiting_release() {
         let directory = tempfile::tempdir().unwrap();
         let config = AuditConfig { segments_max: 3, ..AuditConfig::at(directory.path().join("audit.jsonl")) };
         let retention_mark = Arc::new(RetentionMark::new(true));
@@ -150,8 +150,8 @@ mod tests {
             retention.begin(first_seq);
             (retention.files.front().copied().unwrap(), retention_mark.from())
         };
-        assert_eq!((1..=7).map(&mut begin).last(), Some((1, 4)), "three wait");
-        assert_eq!(begin(8), (2, 5), "a fourth doesn't");
+        assert_eq!((1..=7).map(&mut begin).last(), Some((1, 4)), "three segments await release");
+        assert_eq!(begin(8), (2, 5), "the oldest is deleted");
         retention_mark.release(5);
         assert_eq!(begin(9), (5, 6));
     }

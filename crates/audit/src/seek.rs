@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 
-use super::chain::{LINE_BYTES_MAX, seq_of};
+use super::chain::{LINE_BYTES_MAX, parse_seq};
 
 /// Large enough for a partial line followed by a complete one.
 const WINDOW_BYTES: usize = 2 * (LINE_BYTES_MAX + 1);
@@ -52,7 +52,7 @@ fn line_from(file: &File, len: u64, known_start: u64, from: u64) -> io::Result<P
         return Ok(Probe::NoLine);
     }
     let start = window_start + skipped as u64;
-    Ok(match (seq_of(rest), line_end(rest)) {
+    Ok(match (parse_seq(rest), line_end(rest)) {
         (Some(seq), Some(line_len)) => Probe::Line { start, end: start + line_len as u64, seq },
         _ => Probe::Damaged,
     })
@@ -83,7 +83,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
         #[test]
-        fn the_place_found_by_halving_is_the_place_found_by_counting(
+        fn binary_search_matches_linear_scan(
             paddings in prop::collection::vec(0..2_000usize, 0..40),
             first in 1..1_000u64,
             offset in 0..50u64,
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_something_else_is_called_damaged() {
+    fn reports_malformed_file() {
         let mut file = tempfile::tempfile().unwrap();
         file.write_all(&[b'x'; 100_000]).unwrap();
         assert_eq!(end_of_records_before(&file, 100_000, 5).unwrap(), None);

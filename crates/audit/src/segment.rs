@@ -9,8 +9,7 @@ use std::path::{Path, PathBuf};
 
 use super::disk::directory;
 
-/// Digits of the first record's number in a segment's name: those of the largest `u64`, so that names sort
-/// like numbers.
+/// Width of the zero-padded sequence number in a segment name. Fits any `u64`, so names sort numerically.
 const SEQ_DIGITS: usize = 20;
 
 /// A rotated log file.
@@ -50,8 +49,10 @@ impl Files {
 }
 
 fn is_at(file: &File, path: &Path) -> bool {
-    let place = |found: fs::Metadata| (found.dev(), found.ino());
-    file.metadata().map(place).is_ok_and(|own| fs::metadata(path).map(place).is_ok_and(|found| found == own))
+    let file_id = |found: fs::Metadata| (found.dev(), found.ino());
+    file.metadata()
+        .map(file_id)
+        .is_ok_and(|opened| fs::metadata(path).map(file_id).is_ok_and(|found| found == opened))
 }
 
 /// Opens a file, returning `None` if it does not exist.
@@ -100,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_twenty_digits_after_the_name_of_the_log_make_a_segment() {
+    fn segment_names_require_twenty_digit_suffix() {
         let directory = tempfile::tempdir().unwrap();
         let active = directory.path().join("audit.jsonl");
         for other in ["audit.jsonl", "audit.jsonl.lock", "audit.jsonl.1", "audit.jsonl.0000000000000000000x"]

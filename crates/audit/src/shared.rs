@@ -27,7 +27,7 @@ pub(super) struct Shared {
     pub(super) syncs: Arc<Syncs>,
     pub(super) retention_mark: Arc<RetentionMark>,
     /// Set if records are also written to stdout.
-    pub(super) forward: Option<StdoutCopy>,
+    pub(super) stdout_copy: Option<StdoutCopy>,
 }
 
 /// Number and total duration of syncs.
@@ -48,7 +48,7 @@ impl Syncs {
 }
 
 impl Shared {
-    pub(super) fn new(head: Head, retention_mark: RetentionMark, forward: Option<StdoutCopy>) -> Shared {
+    pub(super) fn new(head: Head, retention_mark: RetentionMark, stdout_copy: Option<StdoutCopy>) -> Shared {
         Shared {
             head: Mutex::new(head),
             failure: Mutex::new(None),
@@ -59,7 +59,7 @@ impl Shared {
             breaks: AtomicU64::new(0),
             syncs: Arc::default(),
             retention_mark: Arc::new(retention_mark),
-            forward,
+            stdout_copy,
         }
     }
 
@@ -115,7 +115,7 @@ impl Shared {
             sync_time: Duration::from_nanos(self.syncs.nanoseconds.load(Ordering::Relaxed)),
             failures: self.failures.load(Ordering::Relaxed),
             breaks: self.breaks.load(Ordering::Relaxed),
-            unprinted: self.forward.as_ref().map_or(0, StdoutCopy::dropped),
+            unprinted: self.stdout_copy.as_ref().map_or(0, StdoutCopy::dropped),
         }
     }
 }

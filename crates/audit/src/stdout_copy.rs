@@ -10,12 +10,12 @@ use hyperion_vault_telemetry::output::LineWriter;
 use hyperion_vault_telemetry::throttle::LogThrottle;
 
 /// Maximum time to wait for buffered lines when closing the log.
-const LAST_LINES_WITHIN: Duration = Duration::from_secs(1);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Writes to stdout on a background thread, which exits after this is dropped.
 pub(super) struct StdoutCopy {
     output: LineWriter,
-    told_of: AtomicU64,
+    reported_drops: AtomicU64,
     throttle: LogThrottle,
 }
 
@@ -23,7 +23,7 @@ impl StdoutCopy {
     pub(super) fn start() -> io::Result<StdoutCopy> {
         let stream = io::stdout().as_fd().try_clone_to_owned()?;
         let output = LineWriter::start("audit-stdout", stream)?;
-        Ok(StdoutCopy { output, told_of: AtomicU64::new(0), throttle: LogThrottle::default() })
+        Ok(StdoutCopy { output, reported_drops: AtomicU64::new(0), throttle: LogThrottle::default() })
     }
 
     /// Queues complete lines, or drops them if the buffer is full.
@@ -31,14 +31,14 @@ impl StdoutCopy {
         self.output.put(lines);
         // The thread may also drop lines later, so compare with the last observed count.
         let dropped = self.dropped();
-        if dropped > self.told_of.swap(dropped, Ordering::Relaxed) && self.throttle.allows("") {
-            tracing::warn!("standard output doesn't take the audit log; records are left out there");
+        if dropped > self.reported_drops.swap(dropped, Ordering::Relaxed) && self.throttle.allows("") {
+            tracing::warn!("stdout is blocked or closed; dropping the stdout copy of audit records");
         }
     }
 
     /// Waits briefly for queued lines to be written.
     pub(super) fn flush(&self) {
-        self.output.flush(LAST_LINES_WITHIN);
+        self.output.flush(FLUSH_TIMEOUT);
     }
 
     /// Returns the number of dropped records.

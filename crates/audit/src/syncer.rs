@@ -14,7 +14,7 @@ use super::shared::Syncs;
 
 /// Delay between the first unsynced write and the sync. Together with the sync itself, this must stay within the 50 ms
 /// documented for [`AuditSync::Batch`](super::AuditSync::Batch).
-const GATHER: Duration = Duration::from_millis(25);
+const SYNC_DELAY: Duration = Duration::from_millis(25);
 
 /// Write and sync progress of the active file.
 #[derive(Default)]
@@ -115,9 +115,9 @@ impl Shared {
 
     fn work(&self, disk: &dyn Disk, syncs: &Syncs) {
         while let Some((file, written)) = self.wait_for_work() {
-            let begun = Instant::now();
+            let started = Instant::now();
             let result = disk.sync(&file);
-            syncs.took(begun.elapsed());
+            syncs.took(started.elapsed());
             self.finish(&file, written, result, syncs);
         }
     }
@@ -134,7 +134,7 @@ impl Shared {
         }
         let (state, _) = self
             .changed
-            .wait_timeout_while(state, GATHER, |state| !state.urgent && !state.stopping)
+            .wait_timeout_while(state, SYNC_DELAY, |state| !state.urgent && !state.stopping)
             .unwrap_or_else(PoisonError::into_inner);
         Some((Arc::clone(state.file.as_ref()?), state.written))
     }
@@ -147,7 +147,7 @@ impl Shared {
                 Err(error) => state.failed = Some(error.kind()),
             }
         }
-        syncs.count(); // under the lock: whoever sees it sees the result
+        syncs.count(); // Counted under the lock, so an observer of the count also sees the result.
         self.changed.notify_all();
     }
 }

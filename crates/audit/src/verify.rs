@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-use super::chain::{Hash, Head, Link, check, seq_of};
+use super::chain::{Hash, Head, Link, check, parse_seq};
 use super::error::LineError;
 use super::lines::{ForwardLines, Line};
 use super::segment::{Files, Segment};
@@ -21,8 +21,8 @@ use super::segment::{Files, Segment};
 /// Maximum number of attempts when retention deletes a segment during verification.
 const LISTINGS_MAX: usize = 16;
 /// Maximum number of times to poll for an in-progress write to finish its line.
-const LINE_END_LOOKS_MAX: usize = 25;
-const LINE_END_LOOK_INTERVAL: Duration = Duration::from_millis(10);
+const NEWLINE_POLLS_MAX: usize = 25;
+const NEWLINE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The result of a successful verification.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,29 +53,29 @@ pub struct VerifyError {
 pub enum Damage {
     #[error("{0}")]
     Line(LineError),
-    #[error("records up to {last} are gone from here")]
+    #[error("records up to {last} are missing")]
     Removed { last: u64 },
-    #[error("record {found} stands here; the lines were reordered or repeated")]
+    #[error("found record {found} instead; lines were reordered or duplicated")]
     Reordered { found: u64 },
-    #[error("the line before, or this one and all after it, was replaced: they don't belong together")]
+    #[error("broken hash chain: this record or the previous one was replaced")]
     Unlinked,
-    #[error("the line is cut off")]
+    #[error("the line is truncated")]
     Cut,
-    #[error("the file is empty: the records that it held were taken out of it")]
+    #[error("the segment is empty: its records were removed")]
     Emptied,
-    #[error("records up to {last} are missing between two files: a segment is gone, or the end of one")]
+    #[error("records up to {last} are missing between two files: a segment was deleted or truncated")]
     MissingSegment { last: u64 },
-    #[error("the segment was replaced: it starts with another record than its name says")]
+    #[error("the segment was replaced: it does not continue the previous segment")]
     ReplacedSegment,
-    #[error("the end of the log is cut off: it went on to record {last}")]
+    #[error("the log is truncated: expected records up to {last}")]
     CutTail { last: u64 },
-    #[error("the log was written anew: this record had another hash")]
+    #[error("the log was rewritten: the hash does not match the expected head")]
     Rewritten,
-    #[error("the record to compare with is older than the oldest one kept")]
+    #[error("the expected head is older than the oldest retained record")]
     HeadNotKept,
-    #[error("there is no log")]
+    #[error("audit log not found")]
     NoLog,
-    #[error("can't be read: {0}")]
+    #[error("cannot read: {0}")]
     Unreadable(#[from] io::Error),
 }
 
@@ -101,25 +101,26 @@ fn verify_listed(active: &Path, expected: &[Head]) -> Result<Summary, VerifyErro
         |error| VerifyError { file: active.to_owned(), line: 0, seq: 0, what: Damage::Unreadable(error) };
     let Files { segments, newest } = Files::of(active).map_err(unreadable)?;
     let newest_expected = expected.last().copied();
-    let mut walk = Walk { expected: expected.iter().copied().collect(), newest_expected, ..Walk::default() };
+    let mut verifier =
+        Verifier { expected: expected.iter().copied().collect(), newest_expected, ..Verifier::default() };
     for segment in &segments {
-        walk.segment(active, segment)?;
+        verifier.segment(active, segment)?;
     }
     match &newest {
-        Some(newest) => walk.active(active, newest)?,
-        None if segments.is_empty() => return Err(walk.finding(active, Damage::NoLog)),
+        Some(newest) => verifier.active(active, newest)?,
+        None if segments.is_empty() => return Err(verifier.error_at(active, Damage::NoLog)),
         None => {}
     }
-    walk.finish(active)?;
-    let head = walk.head;
-    Ok(Summary { first_seq: walk.first_seq, last_seq: head.seq, head, segments: segments.len() as u64 })
+    verifier.finish(active)?;
+    let head = verifier.head;
+    Ok(Summary { first_seq: verifier.first_seq, last_seq: head.seq, head, segments: segments.len() as u64 })
 }
 
 /// Returns the file's length, waiting briefly for an in-progress write to finish its line. A line that stays incomplete
 /// is included, so that it is reported as truncated.
-#[expect(clippy::disallowed_methods, reason = "verifying blocks, and is no work for the runtime")]
+#[expect(clippy::disallowed_methods, reason = "verification runs on a blocking thread")]
 fn written_len(file: &File) -> io::Result<u64> {
-    for _ in 0..LINE_END_LOOKS_MAX {
+    for _ in 0..NEWLINE_POLLS_MAX {
         let len = file.metadata()?.len();
         let mut last = *b"\n";
         if len > 0 {
@@ -128,13 +129,13 @@ fn written_len(file: &File) -> io::Result<u64> {
         if last == *b"\n" {
             return Ok(len);
         }
-        std::thread::sleep(LINE_END_LOOK_INTERVAL);
+        std::thread::sleep(NEWLINE_POLL_INTERVAL);
     }
     Ok(file.metadata()?.len())
 }
 
 /// Verification state at the current line.
-struct Walk {
+struct Verifier {
     /// Expected heads not yet reached, oldest first.
     expected: VecDeque<Head>,
     newest_expected: Option<Head>,
@@ -146,9 +147,9 @@ struct Walk {
     line: u64,
 }
 
-impl Default for Walk {
-    fn default() -> Walk {
-        Walk {
+impl Default for Verifier {
+    fn default() -> Verifier {
+        Verifier {
             expected: VecDeque::new(),
             newest_expected: None,
             head: Head::GENESIS,
@@ -159,12 +160,12 @@ impl Default for Walk {
     }
 }
 
-impl Walk {
+impl Verifier {
     fn next_seq(&self) -> u64 {
         self.head.seq.saturating_add(1)
     }
 
-    fn finding(&self, file: &Path, what: Damage) -> VerifyError {
+    fn error_at(&self, file: &Path, what: Damage) -> VerifyError {
         VerifyError { file: file.to_owned(), line: self.line, seq: self.next_seq(), what }
     }
 
@@ -176,22 +177,22 @@ impl Walk {
         self.line = 1;
         if segment.first_seq > self.next_seq() {
             let expected = Segment::new(active, self.next_seq());
-            return Err(self.finding(&expected.path, Damage::MissingSegment { last: segment.first_seq - 1 }));
+            return Err(self.error_at(&expected.path, Damage::MissingSegment { last: segment.first_seq - 1 }));
         }
         if segment.first_seq < self.next_seq() {
-            return Err(self.finding(&segment.path, Damage::ReplacedSegment));
+            return Err(self.error_at(&segment.path, Damage::ReplacedSegment));
         }
-        let file = File::open(&segment.path).map_err(|error| self.finding(&segment.path, error.into()))?;
+        let file = File::open(&segment.path).map_err(|error| self.error_at(&segment.path, error.into()))?;
         self.file(&segment.path, file, true)?;
         if self.line == 1 {
-            return Err(self.finding(&segment.path, Damage::Emptied));
+            return Err(self.error_at(&segment.path, Damage::Emptied));
         }
         Ok(())
     }
 
     fn active(&mut self, active: &Path, file: &File) -> Result<(), VerifyError> {
         self.line = 1;
-        let len = written_len(file).map_err(|error| self.finding(active, error.into()))?;
+        let len = written_len(file).map_err(|error| self.error_at(active, error.into()))?;
         self.file(active, file.take(len), false)
     }
 
@@ -205,14 +206,14 @@ impl Walk {
     fn file(&mut self, path: &Path, file: impl Read, is_segment: bool) -> Result<(), VerifyError> {
         let mut lines = ForwardLines::new(BufReader::new(file));
         loop {
-            let checked = match lines.next().map_err(|error| self.finding(path, error.into()))? {
+            let checked = match lines.next().map_err(|error| self.error_at(path, error.into()))? {
                 None => return Ok(()),
-                Some(Line::Whole(line)) => check(line).map_err(Damage::Line),
+                Some(Line::Complete(line)) => check(line).map_err(Damage::Line),
                 Some(Line::Torn(_)) => Err(Damage::Cut),
                 Some(Line::TooLong) => Err(Damage::Line(LineError::Malformed)),
             };
-            let link = checked.map_err(|what| self.finding(path, what))?;
-            self.place(&link, is_segment, &mut lines).map_err(|what| self.finding(path, what))?;
+            let link = checked.map_err(|what| self.error_at(path, what))?;
+            self.check_link(&link, is_segment, &mut lines).map_err(|what| self.error_at(path, what))?;
             self.head = link.head();
             self.prev = Some(link.hash);
             self.line += 1;
@@ -220,7 +221,7 @@ impl Walk {
     }
 
     /// Checks that a valid record has the expected sequence number and previous hash.
-    fn place(
+    fn check_link(
         &mut self,
         link: &Link,
         is_segment: bool,
@@ -236,7 +237,7 @@ impl Walk {
             });
         }
         if link.seq > next {
-            return Err(match stands_in(rest, next)? {
+            return Err(match contains_seq(rest, next)? {
                 true => Damage::Reordered { found: link.seq },
                 false => Damage::Removed { last: link.seq - 1 },
             });
@@ -251,9 +252,9 @@ impl Walk {
     /// Checks a record against the expected heads.
     fn compare(&mut self, link: &Link) -> Result<(), Damage> {
         while let Some(expected) = self.expected.pop_front_if(|expected| expected.seq <= link.seq) {
-            let is_other = (link.seq == expected.seq && link.hash != expected.hash)
+            let is_mismatch = (link.seq == expected.seq && link.hash != expected.hash)
                 || (link.seq == expected.seq.saturating_add(1) && link.prev != expected.hash);
-            if is_other {
+            if is_mismatch {
                 return Err(Damage::Rewritten);
             }
         }
@@ -263,20 +264,20 @@ impl Walk {
     fn finish(&self, active: &Path) -> Result<(), VerifyError> {
         let Some(expected) = self.newest_expected else { return Ok(()) };
         if expected.seq > self.head.seq {
-            return Err(self.finding(active, Damage::CutTail { last: expected.seq }));
+            return Err(self.error_at(active, Damage::CutTail { last: expected.seq }));
         }
         if expected.seq.saturating_add(1) < self.first_seq {
-            return Err(self.finding(active, Damage::HeadNotKept));
+            return Err(self.error_at(active, Damage::HeadNotKept));
         }
         Ok(())
     }
 }
 
 /// Returns whether record `seq` appears later in the file.
-fn stands_in(rest: &mut ForwardLines<impl io::BufRead>, seq: u64) -> io::Result<bool> {
+fn contains_seq(rest: &mut ForwardLines<impl io::BufRead>, seq: u64) -> io::Result<bool> {
     while let Some(line) = rest.next()? {
-        if let Line::Whole(line) = line
-            && seq_of(line) == Some(seq)
+        if let Line::Complete(line) = line
+            && parse_seq(line) == Some(seq)
         {
             return Ok(true);
         }

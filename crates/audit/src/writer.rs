@@ -18,11 +18,11 @@ use super::record::{Event, Record};
 use super::shared::Shared;
 
 /// How often an idle writer retries after a failure and checks for external modification.
-const TEND_INTERVAL: Duration = Duration::from_secs(1);
+const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 /// Detail of the recovery record written after a write failure.
 const WRITABLE_AGAIN: &str = "writing had failed; requests were refused until now";
 /// Detail of the recovery record written after an external modification.
-const TOUCHED: &str = "the file was moved or cut by somebody else; records may be missing";
+const MODIFIED_EXTERNALLY: &str = "the file was moved or cut by somebody else; records may be missing";
 
 pub(super) struct Writer {
     pub(super) journal: Journal,
@@ -39,26 +39,26 @@ impl Writer {
     /// Processes jobs until the log is closed or dropped.
     pub(super) fn run(mut self, jobs: &Jobs) {
         loop {
-            match jobs.next(TEND_INTERVAL) {
+            match jobs.next(MAINTENANCE_INTERVAL) {
                 Work::Group(group) => self.commit(group),
-                Work::Sync(answer) => self.sync(answer),
-                Work::Close(answer) => return self.close(Some(answer)),
+                Work::Sync(reply) => self.sync(reply),
+                Work::Close(reply) => return self.close(Some(reply)),
                 Work::Abandoned => return self.close(None),
-                Work::Quiet if self.note.is_some() || self.journal.is_restless() => self.tend(),
-                Work::Quiet => {}
+                Work::Idle if self.note.is_some() || self.journal.needs_maintenance() => self.maintain(),
+                Work::Idle => {}
             }
         }
     }
 
     /// Repairs the journal and writes any pending recovery record.
-    pub(super) fn tend(&mut self) {
+    pub(super) fn maintain(&mut self) {
         self.commit(Vec::new());
     }
 
     fn commit(&mut self, group: Vec<PendingRecord>) {
         self.shared.begin(self.clock.now());
         let (events, waiting): (Vec<_>, Vec<_>) =
-            group.into_iter().map(|one| (one.event, (one.answer, one.queue_slot))).unzip();
+            group.into_iter().map(|record| (record.event, (record.reply, record.queue_slot))).unzip();
         let committed = self.write(events);
         match committed {
             Ok(head) => self.succeeded(head),
@@ -66,16 +66,16 @@ impl Writer {
         }
         self.shared.end();
         let first_seq = self.head.seq.saturating_sub(waiting.len() as u64).saturating_add(1);
-        for ((answer, _room), seq) in waiting.into_iter().zip(first_seq..) {
+        for ((reply, _queue_slot), seq) in waiting.into_iter().zip(first_seq..) {
             // The receiver is gone if the request was cancelled. Its record remains in the log.
-            let _ = answer.send(committed.map(|_| Appended { seq }));
+            let _ = reply.send(committed.map(|_| Appended { seq }));
         }
     }
 
     /// Chains and writes `events`, and returns the new head without updating `self.head`.
     fn write(&mut self, events: Vec<Event>) -> Result<Head, AuditError> {
-        if self.journal.settle()? {
-            self.note.get_or_insert(Cow::Borrowed(TOUCHED));
+        if self.journal.repair()? {
+            self.note.get_or_insert(Cow::Borrowed(MODIFIED_EXTERNALLY));
         }
         let now = self.clock.now();
         let mut lines = Vec::new();
@@ -90,8 +90,8 @@ impl Writer {
             head = chain(Record::of(event, head.seq + 1, now, self.node), head)?;
         }
         self.journal.commit(&lines, self.head.seq + 1)?;
-        if let Some(forward) = &self.shared.forward {
-            forward.send(&lines);
+        if let Some(stdout_copy) = &self.shared.stdout_copy {
+            stdout_copy.send(&lines);
         }
         Ok(head)
     }
@@ -99,7 +99,7 @@ impl Writer {
     fn succeeded(&mut self, head: Head) {
         let records = head.seq.saturating_sub(self.head.seq);
         if self.shared.recovered() {
-            tracing::info!("audit log can be written again");
+            tracing::info!("audit log is writable again");
         }
         self.note = None;
         self.head = head;
@@ -113,23 +113,23 @@ impl Writer {
         self.note.get_or_insert(Cow::Borrowed(WRITABLE_AGAIN));
     }
 
-    fn sync(&mut self, answer: oneshot::Sender<Result<Head, AuditError>>) {
+    fn sync(&mut self, reply: oneshot::Sender<Result<Head, AuditError>>) {
         let synced = self.journal.flush();
-        let _ = answer.send(synced.map(|()| self.head));
+        let _ = reply.send(synced.map(|()| self.head));
     }
 
-    fn close(mut self, answer: Option<oneshot::Sender<Result<(), AuditError>>>) {
-        if self.journal.is_restless() {
-            self.tend();
+    fn close(mut self, reply: Option<oneshot::Sender<Result<(), AuditError>>>) {
+        if self.journal.needs_maintenance() {
+            self.maintain();
         }
         let flushed = self.journal.flush();
         self.shared.failed(AuditError::Closed);
         drop((self.journal, self.lock));
-        if let Some(forward) = &self.shared.forward {
-            forward.flush();
+        if let Some(stdout_copy) = &self.shared.stdout_copy {
+            stdout_copy.flush();
         }
-        if let Some(answer) = answer {
-            let _ = answer.send(flushed);
+        if let Some(reply) = reply {
+            let _ = reply.send(flushed);
         }
     }
 }
