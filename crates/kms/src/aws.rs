@@ -1,15 +1,14 @@
-//! AWS KMS, by its official SDK. A key is asked for in the region that its name says, or at a replica near by.
+//! The AWS KMS provider. Requests go to the region in the key's ARN, or to a local replica of a multi-Region key.
 //!
-//! By which credentials it is asked, where and through which endpoint is the SDK's own matter: it reads `AWS_*`, the profile,
-//! or the machine's metadata service. What it retries by itself is turned off; [`RetryingKeyProvider`](crate::RetryingKeyProvider) does
-//! that for every provider.
+//! The SDK resolves credentials, region and endpoint from `AWS_*` variables, the profile or instance metadata. Its own
+//! retries are disabled in favour of [`RetryingKeyProvider`](crate::RetryingKeyProvider).
 
 mod credentials;
 mod environment;
 mod failure;
 mod key_name;
 mod regions;
-mod set_up;
+mod setup;
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,9 +25,9 @@ use zeroize::Zeroizing;
 use crate::provider::{CurrentKey, GeneratedDataKey, KeyProvider, KmsError, Outage, WrappedDataKey};
 pub use environment::AwsEnvironment;
 use failure::{failure, has_no_rotations};
-use key_name::{are_replicas, name_in, region_of};
+use key_name::{are_replicas, arn_region, key_id_in_region};
 use regions::{RegionalKey, Regions};
-use set_up::connect;
+use setup::connect;
 
 /// Maximum number of `ListKeyRotations` pages to read. At 100 rotations per page, real keys stay far below this.
 const ROTATION_PAGES_MAX: usize = 1_000;
@@ -46,7 +45,7 @@ pub struct AwsProvider {
     key_id: String,
     regions: OnceCell<Regions>,
     /// Whether the warning about unavailable rotation history has been logged.
-    told_of_rotations: AtomicBool,
+    rotation_warning_logged: AtomicBool,
 }
 
 impl AwsProvider {
@@ -56,7 +55,7 @@ impl AwsProvider {
         AwsProvider {
             key_id: config.key_id,
             regions: OnceCell::new(),
-            told_of_rotations: AtomicBool::new(false),
+            rotation_warning_logged: AtomicBool::new(false),
         }
     }
 
@@ -74,16 +73,16 @@ impl AwsProvider {
     /// configured ARN, so that nodes in different regions recognize them as the same key.
     fn wrapped(&self, key_id: Option<String>, ciphertext: Option<Blob>) -> Result<WrappedDataKey, KmsError> {
         let (Some(key_id), Some(ciphertext)) = (key_id, ciphertext) else {
-            return Err(incomplete("a wrapped data key and the key that wrapped it"));
+            return Err(incomplete_response("the ciphertext or key ID"));
         };
         let key_id = if are_replicas(&key_id, &self.key_id) { self.key_id.clone() } else { key_id };
         Ok(WrappedDataKey { key_id, bytes: ciphertext.into_inner() })
     }
 
     /// Returns the time of the key's latest rotation. `ListKeyRotations` does not accept aliases.
-    async fn newest_rotation_of(&self, key_arn: &str) -> Result<Option<Timestamp>, KmsError> {
+    async fn fetch_newest_rotation(&self, key_arn: &str) -> Result<Option<Timestamp>, KmsError> {
         let regions = self.regions().await?;
-        regions.ask(key_arn, regions.candidates(key_arn), newest_rotation).await
+        regions.call_with_failover(key_arn, regions.candidates(key_arn), newest_rotation).await
     }
 }
 
@@ -109,14 +108,15 @@ impl KeyProvider for AwsProvider {
     async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
         let regions = self.regions().await?;
         let call = |RegionalKey { client, key_id, .. }: RegionalKey| async move {
-            let asked = client.generate_data_key().key_id(&key_id).key_spec(DataKeySpec::Aes256);
-            let answer = asked.set_encryption_context(Some(pairs(context))).send().await;
-            answer.map_err(|error| failure(&error, "kms:GenerateDataKey", &key_id))
+            let request = client.generate_data_key().key_id(&key_id).key_spec(DataKeySpec::Aes256);
+            let response = request.set_encryption_context(Some(pairs(context))).send().await;
+            response.map_err(|error| failure(&error, "kms:GenerateDataKey", &key_id))
         };
-        let answer = regions.ask(&self.key_id, regions.candidates(&self.key_id), call).await?;
+        let response =
+            regions.call_with_failover(&self.key_id, regions.candidates(&self.key_id), call).await?;
         Ok(GeneratedDataKey {
-            plaintext: data_key(answer.plaintext)?,
-            wrapped: self.wrapped(answer.key_id, answer.ciphertext_blob)?,
+            plaintext: data_key(response.plaintext)?,
+            wrapped: self.wrapped(response.key_id, response.ciphertext_blob)?,
         })
     }
 
@@ -127,11 +127,12 @@ impl KeyProvider for AwsProvider {
     ) -> Result<DataKey, KmsError> {
         let regions = self.regions().await?;
         let call = |RegionalKey { client, key_id, .. }: RegionalKey| async move {
-            let asked = client.decrypt().key_id(&key_id).ciphertext_blob(Blob::new(wrapped.bytes.as_slice()));
-            let answer = asked.set_encryption_context(Some(pairs(context))).send().await;
-            data_key(answer.map_err(|error| failure(&error, "kms:Decrypt", &key_id))?.plaintext)
+            let request =
+                client.decrypt().key_id(&key_id).ciphertext_blob(Blob::new(wrapped.bytes.as_slice()));
+            let response = request.set_encryption_context(Some(pairs(context))).send().await;
+            data_key(response.map_err(|error| failure(&error, "kms:Decrypt", &key_id))?.plaintext)
         };
-        regions.ask(&wrapped.key_id, regions.candidates(&wrapped.key_id), call).await
+        regions.call_with_failover(&wrapped.key_id, regions.candidates(&wrapped.key_id), call).await
     }
 
     async fn rewrap_data_key(
@@ -140,36 +141,38 @@ impl KeyProvider for AwsProvider {
         context: &EncryptionContext,
     ) -> Result<WrappedDataKey, KmsError> {
         let regions = self.regions().await?;
-        let source_in = |region: &str| name_in(region, &from.key_id, regions.home());
+        let source_in = |region: &str| key_id_in_region(region, &from.key_id, regions.home());
         let mut candidates = regions.candidates(&self.key_id);
         candidates.retain(|candidate| source_in(&candidate.region).is_some());
         if candidates.is_empty() {
-            return Err(in_another_region(&from.key_id, &self.key_id, regions.home()));
+            return Err(cross_region_error(&from.key_id, &self.key_id, regions.home()));
         }
         let call = |RegionalKey { client, key_id, region }: RegionalKey| async move {
             let source = source_in(&region).unwrap_or_default();
-            let asked = client.re_encrypt().ciphertext_blob(Blob::new(from.bytes.as_slice()));
-            let asked = asked.source_key_id(&source).set_source_encryption_context(Some(pairs(context)));
-            let asked =
-                asked.destination_key_id(&key_id).set_destination_encryption_context(Some(pairs(context)));
+            let request = client.re_encrypt().ciphertext_blob(Blob::new(from.bytes.as_slice()));
+            let request = request.source_key_id(&source).set_source_encryption_context(Some(pairs(context)));
+            let request =
+                request.destination_key_id(&key_id).set_destination_encryption_context(Some(pairs(context)));
             let from_to = format!("{source} to {key_id}");
             let permissions = "kms:ReEncryptFrom, kms:ReEncryptTo";
-            asked.send().await.map_err(|error| failure(&error, permissions, &from_to))
+            request.send().await.map_err(|error| failure(&error, permissions, &from_to))
         };
-        let answer = regions.ask(&self.key_id, candidates, call).await?;
-        self.wrapped(answer.key_id, answer.ciphertext_blob)
+        let response = regions.call_with_failover(&self.key_id, candidates, call).await?;
+        self.wrapped(response.key_id, response.ciphertext_blob)
     }
 
     /// Resolves the key's ARN by generating a throwaway data key, which follows aliases and needs no extra permission.
     /// AWS does not expose the rotation history of keys in other accounts.
     async fn current_key(&self) -> Result<CurrentKey, KmsError> {
         let key_id = self.generate_data_key(&EncryptionContext::for_probe()).await?.wrapped.key_id;
-        let rotated_at = match self.newest_rotation_of(&key_id).await {
-            Err(untold @ KmsError::Misconfigured { .. }) => {
-                if !self.told_of_rotations.swap(true, Ordering::Relaxed) {
-                    tracing::warn!("rotations of the master key aren't known, nor followed: {untold}");
+        let rotated_at = match self.fetch_newest_rotation(&key_id).await {
+            Err(error @ KmsError::Misconfigured { .. }) => {
+                if !self.rotation_warning_logged.swap(true, Ordering::Relaxed) {
+                    tracing::warn!(
+                        "cannot list master key rotations, so they will not trigger rewrapping: {error}"
+                    );
                 }
-                Err(untold)
+                Err(error)
             }
             newest => Ok(newest?),
         };
@@ -181,18 +184,20 @@ impl KeyProvider for AwsProvider {
     }
 
     /// Each region counts as a separate service.
-    fn other_service_of(&self, key_id: &str) -> Option<String> {
+    fn other_service_for(&self, key_id: &str) -> Option<String> {
         let regions = self.regions.get()?;
-        regions.first_of(key_id).filter(|region| regions.first_of(&self.key_id).as_ref() != Some(region))
+        regions
+            .preferred_region(key_id)
+            .filter(|region| regions.preferred_region(&self.key_id).as_ref() != Some(region))
     }
 }
 
 /// Builds the error for a cross-region rewrap, which AWS KMS does not support.
-fn in_another_region(from: &str, to: &str, home: &str) -> KmsError {
-    let (there, here) = (region_of(from).unwrap_or(home), region_of(to).unwrap_or(home));
+fn cross_region_error(from: &str, to: &str, home: &str) -> KmsError {
+    let (from_region, to_region) = (arn_region(from).unwrap_or(home), arn_region(to).unwrap_or(home));
     let detail = format!(
-        "AWS KMS re-wraps within one region, and {from} is in {there}, {to} in {here}; re-wrap to a multi-Region key in \
-         {there} first, then set its replica in {here}"
+        "AWS KMS cannot re-wrap across regions: {from} is in {from_region}, but {to} is in {to_region}; re-wrap to a multi-Region key in \
+         {from_region} first, then configure its replica in {to_region}"
     );
     KmsError::Misconfigured { detail }
 }
@@ -205,11 +210,11 @@ fn pairs(context: &EncryptionContext) -> HashMap<String, String> {
 fn data_key(plaintext: Option<Blob>) -> Result<DataKey, KmsError> {
     let bytes = Zeroizing::new(plaintext.map(Blob::into_inner).unwrap_or_default());
     let key = bytes.as_slice().try_into().map(DataKey::from_bytes);
-    key.map_err(|_| incomplete("a data key of 32 bytes"))
+    key.map_err(|_| incomplete_response("a 32-byte data key"))
 }
 
-fn incomplete(what: &str) -> KmsError {
-    KmsError::Unavailable { outage: Outage::Faulty, detail: format!("AWS KMS answered without {what}") }
+fn incomplete_response(missing: &str) -> KmsError {
+    KmsError::Unavailable { outage: Outage::Faulty, detail: format!("AWS KMS response is missing {missing}") }
 }
 
 /// Rounds to the nearest millisecond, because AWS encodes timestamps as floating-point seconds.

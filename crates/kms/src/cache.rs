@@ -63,7 +63,7 @@ pub struct CachingKeyProvider<P> {
     fingerprints: Fingerprints,
     ttl: Duration,
     /// Whether keys may be served beyond `ttl` during an outage.
-    bears_outages: bool,
+    serves_stale: bool,
     contact: ProviderContact,
     hits: AtomicU64,
     misses: AtomicU64,
@@ -73,13 +73,13 @@ pub struct CachingKeyProvider<P> {
 impl<P: KeyProvider> CachingKeyProvider<P> {
     #[must_use]
     pub fn new(provider: P, config: CacheConfig) -> CachingKeyProvider<P> {
-        let off = config.ttl.is_zero() || config.entries_max == 0;
+        let is_disabled = config.ttl.is_zero() || config.entries_max == 0;
         CachingKeyProvider {
             provider,
-            cache: (!off).then(|| build_cache(config)),
+            cache: (!is_disabled).then(|| build_cache(config)),
             fingerprints: Fingerprints::default(),
             ttl: config.ttl,
-            bears_outages: !config.outage_ttl.is_zero(),
+            serves_stale: !config.outage_ttl.is_zero(),
             contact: ProviderContact::default(),
             hits: AtomicU64::new(0),
             misses: AtomicU64::new(0),
@@ -101,7 +101,7 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
     /// idle, and the period bounds how long expired keys stay in memory.
     pub async fn evict_expired(&self) {
         let Some(cache) = &self.cache else { return };
-        if self.bears_outages {
+        if self.serves_stale {
             self.wipe_stale(cache).await;
         }
         cache.run_pending_tasks().await;
@@ -110,9 +110,10 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
     /// Evicts each stale key if the provider has responded since the key expired.
     async fn wipe_stale(&self, cache: &Cache<Fingerprint, Arc<CachedKey>>) {
         let stale = cache.iter().filter(|(_, cached)| !cached.is_fresh(self.ttl));
-        let stale: Vec<_> = stale.map(|(print, cached)| (*print, cached.unwrapped_at + self.ttl)).collect();
+        let stale: Vec<_> =
+            stale.map(|(fingerprint, cached)| (*fingerprint, cached.unwrapped_at + self.ttl)).collect();
         let Some(latest) = stale.iter().map(|(_, since)| *since).max() else { return };
-        if !self.contact.reached_since(latest) && self.contact.may_be_probed() {
+        if !self.contact.reached_since(latest) && self.contact.try_start_probe() {
             // The call updates `contact`, so its result is not needed.
             let _ = self.generate_data_key(&EncryptionContext::for_probe()).await;
         }
@@ -129,7 +130,7 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
         wrapped: &WrappedDataKey,
         context: &EncryptionContext,
     ) -> Result<DataKey, KmsError> {
-        let fingerprint = self.fingerprints.of(wrapped, context);
+        let fingerprint = self.fingerprints.compute(wrapped, context);
         let found = cache.get(&fingerprint).await;
         if let Some(key) =
             found.as_ref().filter(|cached| self.is_fresh(cached)).and_then(|cached| cached.copy())
@@ -160,7 +161,7 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
 
     /// Without an outage TTL, the map's own expiry guarantees freshness.
     fn is_fresh(&self, cached: &CachedKey) -> bool {
-        !self.bears_outages || cached.is_fresh(self.ttl)
+        !self.serves_stale || cached.is_fresh(self.ttl)
     }
 
     /// Unwraps a stale key again, falling back to the cached copy if the provider is down.
@@ -172,15 +173,15 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
         wrapped: &WrappedDataKey,
         context: &EncryptionContext,
     ) -> Result<DataKey, KmsError> {
-        let asked_at = Instant::now();
+        let requested_at = Instant::now();
         let mut failed = stale.renewing.lock().await;
         let renewed = cache.get(&fingerprint).await.filter(|cached| self.is_fresh(cached));
         if let Some(key) = renewed.and_then(|cached| cached.copy()) {
             return Ok(key);
         }
         // Callers that waited on a failed renewal share its error.
-        if let Some((_, error)) = failed.as_ref().filter(|(at, _)| *at >= asked_at) {
-            return stale.instead_of(error.clone());
+        if let Some((_, error)) = failed.as_ref().filter(|(at, _)| *at >= requested_at) {
+            return stale.fallback(error.clone());
         }
         match self.call_provider(wrapped, context).await {
             Ok(key) => {
@@ -193,7 +194,7 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
                     // The provider explicitly rejected the key, so it must not be served again.
                     cache.invalidate(&fingerprint).await;
                 }
-                stale.instead_of(error)
+                stale.fallback(error)
             }
         }
     }
@@ -204,14 +205,14 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
         context: &EncryptionContext,
     ) -> Result<DataKey, KmsError> {
         self.provider_calls.fetch_add(1, Ordering::Relaxed);
-        self.contact.note(self.provider.unwrap_data_key(wrapped, context).await)
+        self.contact.record(self.provider.unwrap_data_key(wrapped, context).await)
     }
 }
 
 #[async_trait]
 impl<P: KeyProvider> KeyProvider for CachingKeyProvider<P> {
     async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        self.contact.note(self.provider.generate_data_key(context).await)
+        self.contact.record(self.provider.generate_data_key(context).await)
     }
 
     async fn unwrap_data_key(
@@ -233,11 +234,11 @@ impl<P: KeyProvider> KeyProvider for CachingKeyProvider<P> {
         wrapped: &WrappedDataKey,
         context: &EncryptionContext,
     ) -> Result<WrappedDataKey, KmsError> {
-        self.contact.note(self.provider.rewrap_data_key(wrapped, context).await)
+        self.contact.record(self.provider.rewrap_data_key(wrapped, context).await)
     }
 
     async fn current_key(&self) -> Result<CurrentKey, KmsError> {
-        self.contact.note(self.provider.current_key().await)
+        self.contact.record(self.provider.current_key().await)
     }
 
     async fn health(&self) -> Result<(), KmsError> {
@@ -258,7 +259,7 @@ fn build_cache(config: CacheConfig) -> Cache<Fingerprint, Arc<CachedKey>> {
 }
 
 /// Returns whether the error means that the provider is down. Throttling does not count.
-fn is_silence(error: &KmsError) -> bool {
+fn is_outage(error: &KmsError) -> bool {
     matches!(error, KmsError::Unavailable { outage, .. } if *outage != Outage::Throttled)
 }
 
@@ -273,12 +274,12 @@ struct LastContact {
 }
 
 impl ProviderContact {
-    /// Passes an answer on. Whatever it says, somebody said it, unless it tells that nobody did.
-    fn note<T>(&self, answered: Result<T, KmsError>) -> Result<T, KmsError> {
-        if !answered.as_ref().err().is_some_and(is_silence) {
+    /// Records the time of contact unless the result indicates an outage, and returns the result unchanged.
+    fn record<T>(&self, result: Result<T, KmsError>) -> Result<T, KmsError> {
+        if !result.as_ref().err().is_some_and(is_outage) {
             self.lock().reached_at = Some(Instant::now());
         }
-        answered
+        result
     }
 
     fn reached_since(&self, since: Instant) -> bool {
@@ -286,13 +287,13 @@ impl ProviderContact {
     }
 
     /// Returns `true` at most once per `PROBE_INTERVAL`.
-    fn may_be_probed(&self) -> bool {
+    fn try_start_probe(&self) -> bool {
         let mut last = self.lock();
-        let may = last.probed_at.is_none_or(|at| at.elapsed() >= PROBE_INTERVAL);
-        if may {
+        let is_due = last.probed_at.is_none_or(|at| at.elapsed() >= PROBE_INTERVAL);
+        if is_due {
             last.probed_at = Some(Instant::now());
         }
-        may
+        is_due
     }
 
     fn lock(&self) -> MutexGuard<'_, LastContact> {
@@ -319,8 +320,8 @@ impl CachedKey {
     }
 
     /// Returns the stale key if `error` indicates an outage, or the error otherwise.
-    fn instead_of(&self, error: KmsError) -> Result<DataKey, KmsError> {
-        let key = if is_silence(&error) { self.copy() } else { None };
+    fn fallback(&self, error: KmsError) -> Result<DataKey, KmsError> {
+        let key = if is_outage(&error) { self.copy() } else { None };
         key.ok_or(error)
     }
 
@@ -344,7 +345,7 @@ type Fingerprint = [u64; 2];
 struct Fingerprints([RandomState; 2]);
 
 impl Fingerprints {
-    fn of(&self, wrapped: &WrappedDataKey, context: &EncryptionContext) -> Fingerprint {
+    fn compute(&self, wrapped: &WrappedDataKey, context: &EncryptionContext) -> Fingerprint {
         self.0.each_ref().map(|keyed| keyed.hash_one((wrapped, context)))
     }
 }
@@ -354,15 +355,15 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_evicted_key_is_wiped_even_while_somebody_holds_its_entry() {
+    async fn eviction_zeroizes_referenced_key() {
         let ttl = Duration::from_secs(1);
         let cache = build_cache(CacheConfig { ttl, outage_ttl: Duration::ZERO, entries_max: 10 });
-        let held = Arc::new(CachedKey::new(&DataKey::from_bytes(&[7; 32])));
-        cache.insert([0; 2], Arc::clone(&held)).await;
+        let entry = Arc::new(CachedKey::new(&DataKey::from_bytes(&[7; 32])));
+        cache.insert([0; 2], Arc::clone(&entry)).await;
         cache.run_pending_tasks().await;
-        assert!(held.copy().is_some_and(|key| key.expose() == &[7; 32]));
+        assert!(entry.copy().is_some_and(|key| key.expose() == &[7; 32]));
         tokio::time::sleep(ttl + Duration::from_millis(50)).await;
         cache.run_pending_tasks().await;
-        assert!(held.copy().is_none());
+        assert!(entry.copy().is_none());
     }
 }

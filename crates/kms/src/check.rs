@@ -11,7 +11,7 @@ use crate::provider::{GeneratedDataKey, KeyProvider, KmsError, Outage};
 const STEP_MAX: Duration = Duration::from_secs(10);
 /// Transient errors are retried, as they would be by a running vault.
 const TRIES_MAX: u32 = 5;
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The result of one diagnostic step.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,83 +30,86 @@ pub struct CheckStep {
 /// key generation fails, the remaining steps are skipped.
 pub async fn check(provider: &dyn KeyProvider) -> Vec<CheckStep> {
     let context = EncryptionContext::for_probe();
-    let (made, took) = step(|| provider.generate_data_key(&context)).await;
-    let found = made.as_ref().map(|made| made.wrapped.key_id.clone()).map_err(KmsError::clone);
-    let mut steps = vec![required("make a data key", "kms:GenerateDataKey", found, took)];
-    if let Ok(made) = made {
-        steps.push(unwrapped(provider, &made, &context).await);
-        steps.push(refused_elsewhere(provider, &made).await);
-        steps.extend(for_rewrapping(provider, &made, &context).await);
+    let (generated, took) = step(|| provider.generate_data_key(&context)).await;
+    let summary =
+        generated.as_ref().map(|generated| generated.wrapped.key_id.clone()).map_err(KmsError::clone);
+    let mut steps = vec![required("generate a data key", "kms:GenerateDataKey", summary, took)];
+    if let Ok(generated) = generated {
+        steps.push(check_unwrap(provider, &generated, &context).await);
+        steps.push(check_wrong_context(provider, &generated).await);
+        steps.extend(check_rewrap(provider, &generated, &context).await);
     }
     steps
 }
 
-async fn unwrapped(
+async fn check_unwrap(
     provider: &dyn KeyProvider,
-    made: &GeneratedDataKey,
+    generated: &GeneratedDataKey,
     context: &EncryptionContext,
 ) -> CheckStep {
-    let (unwrapped, took) = step(|| provider.unwrap_data_key(&made.wrapped, context)).await;
-    let found = unwrapped.and_then(|key| match key.expose() == made.plaintext.expose() {
-        true => Ok("the same key".to_owned()),
-        false => Err(KmsError::Tampered { detail: "another data key came back".to_owned() }),
+    let (unwrapped, took) = step(|| provider.unwrap_data_key(&generated.wrapped, context)).await;
+    let summary = unwrapped.and_then(|key| match key.expose() == generated.plaintext.expose() {
+        true => Ok("key matches".to_owned()),
+        false => {
+            Err(KmsError::Tampered { detail: "the unwrapped key differs from the generated key".to_owned() })
+        }
     });
-    required("unwrap it", "kms:Decrypt", found, took)
+    required("unwrap it", "kms:Decrypt", summary, took)
 }
 
 /// A provider that ignores the encryption context would allow wrapped keys to be moved between secrets.
-async fn refused_elsewhere(provider: &dyn KeyProvider, made: &GeneratedDataKey) -> CheckStep {
-    let elsewhere = EncryptionContext::for_integrity_key(&[0; 16]);
-    let (unwrapped, took) = step(|| provider.unwrap_data_key(&made.wrapped, &elsewhere)).await;
-    let found = match unwrapped {
-        Err(KmsError::Tampered { .. }) => Ok("refused, as it must be".to_owned()),
+async fn check_wrong_context(provider: &dyn KeyProvider, generated: &GeneratedDataKey) -> CheckStep {
+    let wrong_context = EncryptionContext::for_integrity_key(&[0; 16]);
+    let (unwrapped, took) = step(|| provider.unwrap_data_key(&generated.wrapped, &wrong_context)).await;
+    let summary = match unwrapped {
+        Err(KmsError::Tampered { .. }) => Ok("rejected as expected".to_owned()),
         Err(other) => Err(other),
         Ok(_) => Err(KmsError::Misconfigured {
-            detail: "it was unwrapped: the encryption context isn't bound".to_owned(),
+            detail: "the KMS does not enforce the encryption context".to_owned(),
         }),
     };
-    required("unwrap it for another place", "kms:Decrypt", found, took)
+    required("unwrap with a wrong context", "kms:Decrypt", summary, took)
 }
 
-async fn for_rewrapping(
+async fn check_rewrap(
     provider: &dyn KeyProvider,
-    made: &GeneratedDataKey,
+    generated: &GeneratedDataKey,
     context: &EncryptionContext,
 ) -> [CheckStep; 2] {
     let (current, took) = step(|| provider.current_key()).await;
-    let found = current.and_then(|current| current.rotated_at).map(|newest| match newest {
+    let summary = current.and_then(|current| current.rotated_at).map(|newest| match newest {
         Some(_) => "rotated before".to_owned(),
         None => "never rotated".to_owned(),
     });
-    let rotations = optional("list the key's rotations", "kms:ListKeyRotations", found, took);
-    let (rewrapped, took) = step(|| provider.rewrap_data_key(&made.wrapped, context)).await;
-    let found = rewrapped.map(|rewrapped| rewrapped.key_id);
-    [rotations, optional("re-wrap it", "kms:ReEncryptFrom, kms:ReEncryptTo", found, took)]
+    let rotations = optional("list the key's rotations", "kms:ListKeyRotations", summary, took);
+    let (rewrapped, took) = step(|| provider.rewrap_data_key(&generated.wrapped, context)).await;
+    let summary = rewrapped.map(|rewrapped| rewrapped.key_id);
+    [rotations, optional("re-wrap it", "kms:ReEncryptFrom, kms:ReEncryptTo", summary, took)]
 }
 
-async fn step<T, Calling>(call: impl Fn() -> Calling) -> (Result<T, KmsError>, Duration)
+async fn step<T, Fut>(call: impl Fn() -> Fut) -> (Result<T, KmsError>, Duration)
 where
-    Calling: Future<Output = Result<T, KmsError>>,
+    Fut: Future<Output = Result<T, KmsError>>,
 {
-    let begun = Instant::now();
-    let answered = timeout(STEP_MAX, patiently(call)).await.unwrap_or_else(|_| {
-        let detail = format!("no answer within {} s", STEP_MAX.as_secs());
+    let started = Instant::now();
+    let result = timeout(STEP_MAX, with_retries(call)).await.unwrap_or_else(|_| {
+        let detail = format!("no response within {} s", STEP_MAX.as_secs());
         Err(KmsError::Unavailable { outage: Outage::TimedOut, detail })
     });
-    (answered, begun.elapsed())
+    (result, started.elapsed())
 }
 
-async fn patiently<T, Calling>(call: impl Fn() -> Calling) -> Result<T, KmsError>
+async fn with_retries<T, Fut>(call: impl Fn() -> Fut) -> Result<T, KmsError>
 where
-    Calling: Future<Output = Result<T, KmsError>>,
+    Fut: Future<Output = Result<T, KmsError>>,
 {
     let mut tries = 1;
     loop {
         match call().await {
             Err(KmsError::Unavailable { .. }) if tries < TRIES_MAX => tries += 1,
-            answered => return answered,
+            result => return result,
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_DELAY).await;
     }
 }
 

@@ -13,9 +13,9 @@ use tokio::time::Instant;
 /// Number of consecutive failures that opens the circuit.
 const FAILURES_MAX: u32 = 5;
 /// A timeout counts as several failures because it delays the caller more than a refused connection.
-const TIMED_OUT_COUNTS: u32 = 3;
+const TIMEOUT_WEIGHT: u32 = 3;
 /// Delay before each probe.
-const PAUSES: Backoff = Backoff::new(PAUSE_FIRST, PAUSE_MAX);
+const PROBE_BACKOFF: Backoff = Backoff::new(PAUSE_FIRST, PAUSE_MAX);
 const PAUSE_FIRST: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
@@ -23,9 +23,9 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AttemptOutcome {
     /// The provider responded, possibly with a rejection.
-    Answered,
+    Responded,
     /// The provider was unreachable or had an internal error.
-    Unanswered,
+    Failed,
     TimedOut,
 }
 
@@ -46,7 +46,7 @@ struct Open {
     probing: bool,
 }
 
-/// The leave for one attempt. An attempt that is given up without an end counts as none.
+/// Permits one attempt. Dropping it without reporting an outcome does not count as a failure.
 pub(crate) struct CallPermit<'a> {
     circuit: &'a Circuit,
     probe: bool,
@@ -84,13 +84,13 @@ pub(crate) enum CircuitChange {
 }
 
 impl CallPermit<'_> {
-    pub(crate) fn ended(self, outcome: AttemptOutcome) -> Option<CircuitChange> {
+    pub(crate) fn finish(self, outcome: AttemptOutcome) -> Option<CircuitChange> {
         let mut state = self.circuit.lock();
         let was_open = state.open.is_some();
         match outcome {
-            AttemptOutcome::Answered => *state = State::default(),
-            AttemptOutcome::Unanswered => state.failed(1, self.probe),
-            AttemptOutcome::TimedOut => state.failed(TIMED_OUT_COUNTS, self.probe),
+            AttemptOutcome::Responded => *state = State::default(),
+            AttemptOutcome::Failed => state.failed(1, self.probe),
+            AttemptOutcome::TimedOut => state.failed(TIMEOUT_WEIGHT, self.probe),
         }
         match (was_open, state.open.is_some()) {
             (false, true) => Some(CircuitChange::Open),
@@ -111,8 +111,8 @@ impl Drop for CallPermit<'_> {
 }
 
 impl State {
-    fn failed(&mut self, counts: u32, probe: bool) {
-        self.failures = self.failures.saturating_add(counts);
+    fn failed(&mut self, weight: u32, probe: bool) {
+        self.failures = self.failures.saturating_add(weight);
         let pauses = match &self.open {
             // Ignore attempts that started before the circuit opened.
             Some(_) if !probe => return,
@@ -120,7 +120,8 @@ impl State {
             None if self.failures < FAILURES_MAX => return,
             None => 1,
         };
-        self.open = Some(Open { until: Instant::now() + PAUSES.pause(pauses), pauses, probing: false });
+        self.open =
+            Some(Open { until: Instant::now() + PROBE_BACKOFF.pause(pauses), pauses, probing: false });
     }
 }
 
@@ -130,25 +131,25 @@ mod tests {
     use super::*;
 
     fn end(circuit: &Circuit, outcome: AttemptOutcome) {
-        circuit.enter().unwrap().ended(outcome);
+        circuit.enter().unwrap().finish(outcome);
     }
 
     fn opened() -> Circuit {
         let circuit = Circuit::default();
         for _ in 0..FAILURES_MAX {
-            end(&circuit, AttemptOutcome::Unanswered);
+            end(&circuit, AttemptOutcome::Failed);
         }
         circuit
     }
 
     #[tokio::test(start_paused = true)]
-    async fn it_opens_after_five_failures_in_a_row_or_two_that_took_their_time() {
+    async fn opens_after_five_failures_or_two_timeouts() {
         let circuit = Circuit::default();
         for _ in 0..3 {
             for _ in 0..FAILURES_MAX - 1 {
-                end(&circuit, AttemptOutcome::Unanswered);
+                end(&circuit, AttemptOutcome::Failed);
             }
-            end(&circuit, AttemptOutcome::Answered);
+            end(&circuit, AttemptOutcome::Responded);
         }
         assert!(circuit.is_closed());
         assert!(!opened().is_closed() && opened().enter().is_none());
@@ -159,7 +160,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn one_is_let_through_after_each_pause_and_an_answer_closes_it() {
+    async fn allows_one_probe_per_delay_and_closes_on_response() {
         let circuit = opened();
         for pause_secs in [1, 2, 4, 5, 5] {
             tokio::time::advance(Duration::from_millis(pause_secs * 1_000 - 1)).await;
@@ -167,29 +168,29 @@ mod tests {
             tokio::time::advance(Duration::from_millis(1)).await;
             let probe = circuit.enter().unwrap();
             assert!(circuit.enter().is_none(), "one at a time");
-            probe.ended(AttemptOutcome::Unanswered);
+            probe.finish(AttemptOutcome::Failed);
             assert!(circuit.enter().is_none(), "the next pause has begun");
         }
         tokio::time::advance(PAUSE_MAX).await;
-        end(&circuit, AttemptOutcome::Answered);
+        end(&circuit, AttemptOutcome::Responded);
         assert!(circuit.is_closed() && circuit.enter().is_some());
     }
 
     #[tokio::test(start_paused = true)]
-    async fn it_tells_of_each_turn_once() {
+    async fn reports_each_transition_once() {
         let circuit = Circuit::default();
-        let turns: Vec<_> =
-            (0..FAILURES_MAX).map(|_| circuit.enter().unwrap().ended(AttemptOutcome::Unanswered)).collect();
-        assert_eq!(turns, [None, None, None, None, Some(CircuitChange::Open)]);
+        let transitions: Vec<_> =
+            (0..FAILURES_MAX).map(|_| circuit.enter().unwrap().finish(AttemptOutcome::Failed)).collect();
+        assert_eq!(transitions, [None, None, None, None, Some(CircuitChange::Open)]);
         tokio::time::advance(PAUSE_FIRST).await;
-        assert_eq!(circuit.enter().unwrap().ended(AttemptOutcome::Unanswered), None, "still open");
+        assert_eq!(circuit.enter().unwrap().finish(AttemptOutcome::Failed), None, "still open");
         tokio::time::advance(PAUSE_MAX).await;
-        assert_eq!(circuit.enter().unwrap().ended(AttemptOutcome::Answered), Some(CircuitChange::Closed));
-        assert_eq!(circuit.enter().unwrap().ended(AttemptOutcome::Answered), None);
+        assert_eq!(circuit.enter().unwrap().finish(AttemptOutcome::Responded), Some(CircuitChange::Closed));
+        assert_eq!(circuit.enter().unwrap().finish(AttemptOutcome::Responded), None);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn one_who_gives_up_lets_the_next_one_try() {
+    async fn cancelled_probe_allows_another() {
         let circuit = opened();
         tokio::time::advance(PAUSE_FIRST).await;
         drop(circuit.enter().unwrap());
@@ -197,11 +198,11 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn failures_of_before_it_opened_make_no_pause_longer() {
+    async fn earlier_attempts_do_not_extend_delay() {
         let circuit = Circuit::default();
         let early: Vec<_> = (0..50).map(|_| circuit.enter().unwrap()).collect();
         for permit in early {
-            permit.ended(AttemptOutcome::Unanswered);
+            permit.finish(AttemptOutcome::Failed);
         }
         tokio::time::advance(PAUSE_FIRST).await;
         assert!(circuit.enter().is_some());

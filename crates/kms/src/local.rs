@@ -25,7 +25,7 @@ const URL_SAFE_BASE64: GeneralPurpose = GeneralPurpose::new(&URL_SAFE, PADDING_O
 pub enum MasterKeyError {
     #[error("is not base64")]
     NotBase64,
-    #[error("must be the base64 of {KEY_BYTES} bytes, but is that of {bytes}")]
+    #[error("must decode to {KEY_BYTES} bytes, but decodes to {bytes}")]
     Length { bytes: usize },
 }
 
@@ -78,17 +78,17 @@ impl LocalProvider {
         Ok(WrappedDataKey { key_id: self.key_id().to_owned(), bytes })
     }
 
-    fn unknown(&self, key_id: &str) -> KmsError {
+    fn unknown_key_error(&self, key_id: &str) -> KmsError {
         let detail = format!(
-            "data key was wrapped under {key_id}, but the master key is {}{}; set the key that wrapped it, as \
-             VAULT_LOCAL_MASTER_KEY or among VAULT_LOCAL_PREVIOUS_KEYS",
+            "data key was wrapped under {key_id}, but the master key is {}{}; set the wrapping key in \
+             VAULT_LOCAL_MASTER_KEY or VAULT_LOCAL_PREVIOUS_KEYS",
             self.key_id(),
-            if self.previous.is_empty() { "" } else { " and it isn't among the previous ones" }
+            if self.previous.is_empty() { "" } else { " and no previous key matches" }
         );
         KmsError::Misconfigured { detail }
     }
 
-    fn refused(&self, wrapped: &WrappedDataKey, error: UnwrapError) -> KmsError {
+    fn tampered_error(&self, wrapped: &WrappedDataKey, error: UnwrapError) -> KmsError {
         KmsError::Tampered { detail: format!("{error} (key {})", wrapped.key_id) }
     }
 }
@@ -108,9 +108,9 @@ impl KeyProvider for LocalProvider {
     ) -> Result<DataKey, KmsError> {
         let known = std::iter::once(&self.master_key).chain(&self.previous);
         let Some(master_key) = known.into_iter().find(|key| key.key_id() == wrapped.key_id) else {
-            return Err(self.unknown(&wrapped.key_id));
+            return Err(self.unknown_key_error(&wrapped.key_id));
         };
-        unwrap(master_key, &wrapped.bytes, context).map_err(|error| self.refused(wrapped, error))
+        unwrap(master_key, &wrapped.bytes, context).map_err(|error| self.tampered_error(wrapped, error))
     }
 
     async fn rewrap_data_key(

@@ -36,8 +36,8 @@ pub enum CallResult {
 }
 
 impl CallResult {
-    pub(crate) fn of<T>(answered: &Result<T, KmsError>) -> CallResult {
-        match answered {
+    pub(crate) fn of<T>(result: &Result<T, KmsError>) -> CallResult {
+        match result {
             Ok(_) => CallResult::Ok,
             Err(KmsError::Unavailable { outage, .. }) => CallResult::Unavailable(*outage),
             Err(KmsError::Misconfigured { .. }) => CallResult::Misconfigured,

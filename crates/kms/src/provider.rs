@@ -28,10 +28,8 @@ pub trait KeyProvider: Send + Sync + 'static {
         context: &EncryptionContext,
     ) -> Result<WrappedDataKey, KmsError>;
 
-    /// The master key that new data keys are wrapped under, and its newest rotation.
-    ///
-    /// # Errors
-    /// [`KmsError`]. That rotations aren't told to this caller is none.
+    /// Returns the current master key and its latest rotation. Inaccessible rotation history is reported in
+    /// [`CurrentKey::rotated_at`] and does not fail the call.
     async fn current_key(&self) -> Result<CurrentKey, KmsError>;
 
     /// Checks that the provider can generate and unwrap keys.
@@ -44,7 +42,7 @@ pub trait KeyProvider: Send + Sync + 'static {
 
     /// Identifies the service that hosts a master key, if it differs from the current key's service. Services can fail
     /// independently.
-    fn other_service_of(&self, _key_id: &str) -> Option<String> {
+    fn other_service_for(&self, _key_id: &str) -> Option<String> {
         None
     }
 }
@@ -80,13 +78,13 @@ pub struct CurrentKey {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum KmsError {
     /// A transient failure that can be retried.
-    #[error("key management is unavailable ({outage}): {detail}")]
+    #[error("KMS is unavailable ({outage}): {detail}")]
     Unavailable { outage: Outage, detail: String },
     /// Access was denied, or the master key is disabled, missing or wrong. Requires operator action.
-    #[error("key management is misconfigured: {detail}")]
+    #[error("KMS is misconfigured: {detail}")]
     Misconfigured { detail: String },
     /// The wrapped key failed authentication, so the stored data was modified or moved to another context.
-    #[error("wrapped data key is not authentic: {detail}")]
+    #[error("wrapped data key failed authentication: {detail}")]
     Tampered { detail: String },
 }
 
@@ -158,7 +156,7 @@ impl<P: KeyProvider + ?Sized> KeyProvider for Arc<P> {
         (**self).is_reachable()
     }
 
-    fn other_service_of(&self, key_id: &str) -> Option<String> {
-        (**self).other_service_of(key_id)
+    fn other_service_for(&self, key_id: &str) -> Option<String> {
+        (**self).other_service_for(key_id)
     }
 }

@@ -27,15 +27,15 @@ pub const ATTEMPT_MAX: Duration = Duration::from_secs(2);
 pub const CALL_MAX: Duration = Duration::from_secs(4);
 /// Latest start of an attempt, relative to the start of the call. Leaves each attempt at least one second, so that a
 /// timeout indicates a slow provider rather than an exhausted budget.
-const BEGIN_MAX: Duration = Duration::from_secs(3);
+const ATTEMPT_START_MAX: Duration = Duration::from_secs(3);
 /// Maximum number of concurrent provider calls. Time spent queuing counts towards the call timeout.
-const CALLS_AT_ONCE_MAX: usize = 64;
+const CONCURRENT_CALLS_MAX: usize = 64;
 /// Maximum number of additional services with their own circuit breaker. AWS has about 40 regions.
 const SERVICES_MAX: usize = 64;
 /// How long a successful health check is cached.
-const HEALTHY_FOR: Duration = Duration::from_secs(30);
+const HEALTHY_TTL: Duration = Duration::from_secs(30);
 /// How long a failed health check is cached.
-const UNHEALTHY_FOR: Duration = Duration::from_secs(5);
+const UNHEALTHY_TTL: Duration = Duration::from_secs(5);
 
 /// The retry policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,7 +56,7 @@ pub struct RetryingKeyProvider<P> {
     others: std::sync::Mutex<HashMap<String, Arc<Service>>>,
     slots: Semaphore,
     /// Time and result of the last health check.
-    last_trip: Mutex<Option<(Instant, Result<(), KmsError>)>>,
+    last_health_check: Mutex<Option<(Instant, Result<(), KmsError>)>>,
 }
 
 /// Circuit breaker state for one failure domain, such as an AWS region.
@@ -70,9 +70,9 @@ struct Service {
 impl Service {
     fn report(&self, change: Option<CircuitChange>, error: Option<&KmsError>) {
         match (change, error) {
-            (Some(CircuitChange::Closed), _) => tracing::info!("key management can be reached again"),
+            (Some(CircuitChange::Closed), _) => tracing::info!("KMS is reachable again"),
             (Some(CircuitChange::Open), Some(error)) => {
-                tracing::warn!("key management is not asked for a while: {error}");
+                tracing::warn!("KMS circuit breaker opened: {error}");
                 *self.opened_by.lock().unwrap_or_else(PoisonError::into_inner) = error.to_string();
             }
             _ => {}
@@ -80,10 +80,10 @@ impl Service {
     }
 
     fn circuit_open(&self) -> KmsError {
-        let why = self.opened_by.lock().unwrap_or_else(PoisonError::into_inner);
+        let cause = self.opened_by.lock().unwrap_or_else(PoisonError::into_inner);
         KmsError::Unavailable {
             outage: Outage::CircuitOpen,
-            detail: format!("it is not asked for now, as {why}"),
+            detail: format!("requests are paused after repeated failures: {cause}"),
         }
     }
 }
@@ -103,14 +103,14 @@ impl<P: KeyProvider> RetryingKeyProvider<P> {
             observer,
             service: Arc::default(),
             others: std::sync::Mutex::default(),
-            slots: Semaphore::new(CALLS_AT_ONCE_MAX),
-            last_trip: Mutex::new(None),
+            slots: Semaphore::new(CONCURRENT_CALLS_MAX),
+            last_health_check: Mutex::new(None),
         }
     }
 
     /// Returns the service that hosts `key_id`.
-    fn service_of(&self, key_id: &str) -> Arc<Service> {
-        let Some(other) = self.provider.other_service_of(key_id) else { return Arc::clone(&self.service) };
+    fn service_for(&self, key_id: &str) -> Arc<Service> {
+        let Some(other) = self.provider.other_service_for(key_id) else { return Arc::clone(&self.service) };
         let mut others = self.others.lock().unwrap_or_else(PoisonError::into_inner);
         if others.len() >= SERVICES_MAX && !others.contains_key(&other) {
             return Arc::default();
@@ -120,98 +120,98 @@ impl<P: KeyProvider> RetryingKeyProvider<P> {
 
     /// Retries transient failures until the retry limit or deadline is reached or the circuit opens. Returns the last
     /// attempt's result.
-    async fn call<T, Calling>(
+    async fn call<T, Fut>(
         &self,
         service: &Service,
         operation: Operation,
-        attempt: impl Fn() -> Calling + Send + Sync,
+        attempt: impl Fn() -> Fut + Send + Sync,
     ) -> Result<T, KmsError>
     where
-        Calling: Future<Output = Result<T, KmsError>> + Send,
+        Fut: Future<Output = Result<T, KmsError>> + Send,
         T: Send,
     {
-        let begun = Instant::now();
+        let started = Instant::now();
         let mut failures = 0;
         loop {
-            let answered = self.attempt(service, operation, begun, &attempt).await;
-            let Err(KmsError::Unavailable { outage, .. }) = &answered else { return answered };
+            let result = self.attempt(service, operation, started, &attempt).await;
+            let Err(KmsError::Unavailable { outage, .. }) = &result else { return result };
             failures += 1;
-            let again_at = Instant::now() + retry::pause(*outage, failures, &*self.entropy);
-            let late = again_at > begun + BEGIN_MAX;
+            let retry_at = Instant::now() + retry::pause(*outage, failures, &*self.entropy);
+            let late = retry_at > started + ATTEMPT_START_MAX;
             if late || failures > self.config.retries_max || !service.circuit.is_closed() {
-                return answered;
+                return result;
             }
-            sleep_until(again_at).await;
+            sleep_until(retry_at).await;
         }
     }
 
     /// Makes one attempt within the call's remaining time.
-    async fn attempt<T, Calling>(
+    async fn attempt<T, Fut>(
         &self,
         service: &Service,
         operation: Operation,
-        call_begun: Instant,
-        attempt: &(impl Fn() -> Calling + Send + Sync),
+        call_started: Instant,
+        attempt: &(impl Fn() -> Fut + Send + Sync),
     ) -> Result<T, KmsError>
     where
-        Calling: Future<Output = Result<T, KmsError>> + Send,
+        Fut: Future<Output = Result<T, KmsError>> + Send,
         T: Send,
     {
-        let (_slot, permit) = match self.enter(service, call_begun + BEGIN_MAX).await {
+        let (_slot, permit) = match self.enter(service, call_started + ATTEMPT_START_MAX).await {
             Ok(entered) => entered,
-            Err(turned_away) => {
-                let turned_away = Err(turned_away);
-                self.observer.called(operation, CallResult::of(&turned_away), Duration::ZERO);
-                return turned_away;
+            Err(rejection) => {
+                let rejection = Err(rejection);
+                self.observer.called(operation, CallResult::of(&rejection), Duration::ZERO);
+                return rejection;
             }
         };
-        let begun = Instant::now();
-        let until = (begun + ATTEMPT_MAX).min(call_begun + CALL_MAX);
-        let step = tracing::debug_span!("key_management", operation = operation.as_str());
-        let answered = timeout_at(until, attempt()).instrument(step).await;
-        let answered = answered.unwrap_or_else(|_| Err(timed_out(begun.elapsed())));
-        self.observer.called(operation, CallResult::of(&answered), begun.elapsed());
-        let change = permit.ended(outcome(&answered));
-        service.report(change, answered.as_ref().err());
-        answered
+        let started = Instant::now();
+        let deadline = (started + ATTEMPT_MAX).min(call_started + CALL_MAX);
+        let span = tracing::debug_span!("key_management", operation = operation.as_str());
+        let result = timeout_at(deadline, attempt()).instrument(span).await;
+        let result = result.unwrap_or_else(|_| Err(timed_out(started.elapsed())));
+        self.observer.called(operation, CallResult::of(&result), started.elapsed());
+        let change = permit.finish(outcome(&result));
+        service.report(change, result.as_ref().err());
+        result
     }
 
-    /// A place among the calls, by then, and the circuit's leave to make one.
+    /// Waits until `deadline` for a concurrency slot, then acquires a circuit breaker permit.
     async fn enter<'a>(
         &'a self,
         service: &'a Service,
-        by: Instant,
+        deadline: Instant,
     ) -> Result<(SemaphorePermit<'a>, CallPermit<'a>), KmsError> {
-        let Ok(Ok(slot)) = timeout_at(by, self.slots.acquire()).await else { return Err(crowded()) };
+        let Ok(Ok(slot)) = timeout_at(deadline, self.slots.acquire()).await else {
+            return Err(concurrency_limit_error());
+        };
         let permit = service.circuit.enter().ok_or_else(|| service.circuit_open())?;
         Ok((slot, permit))
     }
 
     async fn round_trip(&self) -> Result<(), KmsError> {
         let context = EncryptionContext::for_probe();
-        let made = self.generate_data_key(&context).await?;
-        self.unwrap_data_key(&made.wrapped, &context).await.map(|_| ())
+        let generated = self.generate_data_key(&context).await?;
+        self.unwrap_data_key(&generated.wrapped, &context).await.map(|_| ())
     }
 }
 
 /// Reports the local concurrency limit as throttling.
-fn crowded() -> KmsError {
-    let detail = format!("{CALLS_AT_ONCE_MAX} calls at once left no place for this one");
+fn concurrency_limit_error() -> KmsError {
+    let detail = format!("limit of {CONCURRENT_CALLS_MAX} concurrent calls reached");
     KmsError::Unavailable { outage: Outage::Throttled, detail }
 }
 
 fn timed_out(after: Duration) -> KmsError {
-    let detail = format!("no answer within {:.1} s", after.as_secs_f32());
+    let detail = format!("no response within {:.1} s", after.as_secs_f32());
     KmsError::Unavailable { outage: Outage::TimedOut, detail }
 }
 
-fn outcome<T>(answered: &Result<T, KmsError>) -> AttemptOutcome {
-    match answered {
+fn outcome<T>(result: &Result<T, KmsError>) -> AttemptOutcome {
+    match result {
         Err(KmsError::Unavailable { outage: Outage::TimedOut, .. }) => AttemptOutcome::TimedOut,
-        Err(KmsError::Unavailable { outage, .. }) if *outage != Outage::Throttled => {
-            AttemptOutcome::Unanswered
-        }
-        _ => AttemptOutcome::Answered,
+        Err(KmsError::Unavailable { outage, .. }) if *outage != Outage::Throttled => AttemptOutcome::Failed,
+        _ => AttemptOutcome::Responded,
     }
 }
 
@@ -226,7 +226,7 @@ impl<P: KeyProvider> KeyProvider for RetryingKeyProvider<P> {
         wrapped: &WrappedDataKey,
         context: &EncryptionContext,
     ) -> Result<DataKey, KmsError> {
-        self.call(&self.service_of(&wrapped.key_id), Operation::Unwrap, || {
+        self.call(&self.service_for(&wrapped.key_id), Operation::Unwrap, || {
             self.provider.unwrap_data_key(wrapped, context)
         })
         .await
@@ -237,7 +237,7 @@ impl<P: KeyProvider> KeyProvider for RetryingKeyProvider<P> {
         wrapped: &WrappedDataKey,
         context: &EncryptionContext,
     ) -> Result<WrappedDataKey, KmsError> {
-        self.call(&self.service_of(&wrapped.key_id), Operation::Rewrap, || {
+        self.call(&self.service_for(&wrapped.key_id), Operation::Rewrap, || {
             self.provider.rewrap_data_key(wrapped, context)
         })
         .await
@@ -249,17 +249,17 @@ impl<P: KeyProvider> KeyProvider for RetryingKeyProvider<P> {
 
     /// Generates and unwraps a key. The result is cached and shared between callers.
     async fn health(&self) -> Result<(), KmsError> {
-        let mut last = self.last_trip.lock().await;
+        let mut last = self.last_health_check.lock().await;
         match &*last {
-            Some((at, Ok(()))) if self.service.circuit.is_closed() && at.elapsed() < HEALTHY_FOR => {
+            Some((at, Ok(()))) if self.service.circuit.is_closed() && at.elapsed() < HEALTHY_TTL => {
                 return Ok(());
             }
-            Some((at, failed @ Err(_))) if at.elapsed() < UNHEALTHY_FOR => return failed.clone(),
+            Some((at, failed @ Err(_))) if at.elapsed() < UNHEALTHY_TTL => return failed.clone(),
             _ => {}
         }
-        let tripped = self.round_trip().await;
-        *last = Some((Instant::now(), tripped.clone()));
-        tripped
+        let result = self.round_trip().await;
+        *last = Some((Instant::now(), result.clone()));
+        result
     }
 
     fn is_reachable(&self) -> bool {

@@ -7,11 +7,11 @@ use hyperion_vault_core::ports::Entropy;
 
 use crate::provider::Outage;
 
-const LONGEST: Duration = Duration::from_secs(2);
+const DELAY_MAX: Duration = Duration::from_secs(2);
 /// Backoff for outages. The first five attempts fit within one second.
-const BOUNDS: Backoff = Backoff::new(Duration::from_millis(50), LONGEST);
+const BOUNDS: Backoff = Backoff::new(Duration::from_millis(50), DELAY_MAX);
 /// Throttled calls back off for longer to reduce load.
-const BOUNDS_THROTTLED: Backoff = Backoff::new(Duration::from_millis(200), LONGEST);
+const BOUNDS_THROTTLED: Backoff = Backoff::new(Duration::from_millis(200), DELAY_MAX);
 
 /// Returns a random delay up to a bound that doubles with each failure ("full jitter"), so that concurrent callers do
 /// not retry in lockstep. `failures` starts at 1.
@@ -35,17 +35,17 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_pause_doubles_up_to_two_seconds() {
+    fn maximum_delay_doubles_up_to_two_seconds() {
         let longest = |outage| {
             (1..=8).map(|failures| pause(outage, failures, &Constant(0xff)).as_millis()).collect::<Vec<_>>()
         };
         assert_eq!(longest(Outage::Unreachable), [50, 100, 200, 400, 800, 1_600, 2_000, 2_000]);
         assert_eq!(longest(Outage::Throttled), [200, 400, 800, 1_600, 2_000, 2_000, 2_000, 2_000]);
-        assert_eq!(pause(Outage::Faulty, u32::MAX, &Constant(0xff)), LONGEST);
+        assert_eq!(pause(Outage::Faulty, u32::MAX, &Constant(0xff)), DELAY_MAX);
     }
 
     #[test]
-    fn a_pause_is_anything_from_none_to_the_longest() {
+    fn jitter_covers_full_range() {
         assert_eq!(pause(Outage::Unreachable, 3, &Constant(0)), Duration::ZERO);
         let middle = pause(Outage::Unreachable, 3, &Constant(0x80));
         assert!((Duration::from_millis(99)..Duration::from_millis(102)).contains(&middle), "{middle:?}");

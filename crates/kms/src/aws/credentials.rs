@@ -1,5 +1,5 @@
-//! The credentials to ask with. They may take seconds to come by: a command of the profile's, a sign-in service far away. They
-//! are fetched by a task of its own, which goes on when the caller has no more time: the next finds what it brought.
+//! Fetches AWS credentials in a background task. A credential process or SSO can take seconds, so the fetch continues
+//! after a caller times out, and later callers use its result.
 
 use std::error::Error as _;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,11 +15,11 @@ use super::failure::chain;
 
 pub(super) const FETCH_MAX: Duration = Duration::from_secs(30);
 /// How long a successful result is reused.
-const FRESH_FOR: Duration = Duration::from_secs(10);
+const SUCCESS_TTL: Duration = Duration::from_secs(10);
 /// How long an error is reused. Kept short so that newly installed credentials are picked up quickly.
-const NONE_FOR: Duration = Duration::from_millis(100);
+const ERROR_TTL: Duration = Duration::from_millis(100);
 
-type Fetched = Result<Credentials, Arc<CredentialsError>>;
+type FetchResult = Result<Credentials, Arc<CredentialsError>>;
 
 /// Wraps a credentials provider so that callers share one background fetch.
 #[derive(Debug)]
@@ -34,12 +34,12 @@ pub(super) struct FetchedCredentials<P> {
 #[derive(Debug)]
 struct FetchOutcome {
     at: Instant,
-    fetched: Fetched,
+    result: FetchResult,
 }
 
 impl FetchOutcome {
     fn is_fresh(&self) -> bool {
-        self.at.elapsed() < if self.fetched.is_ok() { FRESH_FOR } else { NONE_FOR }
+        self.at.elapsed() < if self.result.is_ok() { SUCCESS_TTL } else { ERROR_TTL }
     }
 }
 
@@ -51,16 +51,15 @@ impl<P: ProvideCredentials + 'static> FetchedCredentials<P> {
     /// Subscribes to the running or recently completed fetch, or starts a new one.
     fn fetch(&self) -> watch::Receiver<Option<FetchOutcome>> {
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(fetch) = last.as_ref().filter(|fetch| is_of_use(fetch)) {
+        if let Some(fetch) = last.as_ref().filter(|fetch| is_reusable(fetch)) {
             return fetch.clone();
         }
         let (sender, receiver) = watch::channel(None);
         let source = Arc::clone(&self.source);
         tokio::spawn(async move {
-            let fetched = timeout(FETCH_MAX, source.provide_credentials()).await;
-            let fetched = fetched.unwrap_or_else(|_| Err(CredentialsError::provider_timed_out(FETCH_MAX)));
-            sender
-                .send_replace(Some(FetchOutcome { at: Instant::now(), fetched: fetched.map_err(Arc::new) }));
+            let result = timeout(FETCH_MAX, source.provide_credentials()).await;
+            let result = result.unwrap_or_else(|_| Err(CredentialsError::provider_timed_out(FETCH_MAX)));
+            sender.send_replace(Some(FetchOutcome { at: Instant::now(), result: result.map_err(Arc::new) }));
         });
         *last = Some(receiver.clone());
         receiver
@@ -68,23 +67,23 @@ impl<P: ProvideCredentials + 'static> FetchedCredentials<P> {
 
     async fn credentials(&self) -> provider::Result {
         let mut fetch = self.fetch();
-        let ended = timeout(self.wait_max, fetch.wait_for(Option::is_some)).await;
-        let Ok(ended) = ended else { return Err(CredentialsError::provider_timed_out(self.wait_max)) };
-        match ended.map_err(CredentialsError::unhandled)?.as_ref().map(|ended| &ended.fetched) {
+        let outcome = timeout(self.wait_max, fetch.wait_for(Option::is_some)).await;
+        let Ok(outcome) = outcome else { return Err(CredentialsError::provider_timed_out(self.wait_max)) };
+        match outcome.map_err(CredentialsError::unhandled)?.as_ref().map(|outcome| &outcome.result) {
             Some(Ok(credentials)) => Ok(credentials.clone()),
-            Some(Err(error)) => Err(repeated(error)),
+            Some(Err(error)) => Err(clone_error(error)),
             None => Err(CredentialsError::not_loaded_no_source()),
         }
     }
 }
 
 /// A fetch is reusable if its result is fresh or its task is still running.
-fn is_of_use(fetch: &watch::Receiver<Option<FetchOutcome>>) -> bool {
+fn is_reusable(fetch: &watch::Receiver<Option<FetchOutcome>>) -> bool {
     fetch.borrow().as_ref().map_or_else(|| fetch.has_changed().is_ok(), FetchOutcome::is_fresh)
 }
 
-/// An error of the same kind and for the same reason, for another caller.
-fn repeated(error: &CredentialsError) -> CredentialsError {
+/// Copies an error's kind and message, because `CredentialsError` is not `Clone`.
+fn clone_error(error: &CredentialsError) -> CredentialsError {
     let reason = error.source().map(chain).unwrap_or_default();
     match error {
         CredentialsError::CredentialsNotLoaded(_) => CredentialsError::not_loaded(reason),
@@ -119,25 +118,25 @@ mod tests {
 
     use super::*;
 
-    const TAKES: Duration = Duration::from_secs(5);
+    const LATENCY: Duration = Duration::from_secs(5);
     const WAIT_MAX: Duration = Duration::from_secs(2);
 
     /// A slow provider that returns sequentially numbered credentials.
     #[derive(Debug, Default)]
-    struct Slow {
+    struct SlowProvider {
         fetches: AtomicUsize,
-        has_none: bool,
+        fails: bool,
     }
 
-    impl ProvideCredentials for Slow {
+    impl ProvideCredentials for SlowProvider {
         fn provide_credentials<'a>(&'a self) -> future::ProvideCredentials<'a>
         where
             Self: 'a,
         {
             future::ProvideCredentials::new(async {
                 let number = self.fetches.fetch_add(1, Ordering::Relaxed) + 1;
-                sleep(TAKES).await;
-                match self.has_none {
+                sleep(LATENCY).await;
+                match self.fails {
                     true => Err(CredentialsError::not_loaded("none")),
                     false => Ok(Credentials::new(number.to_string(), "secret", None, None, "test")),
                 }
@@ -147,32 +146,32 @@ mod tests {
 
     /// Regression test: every call timed out before the credentials arrived, and the next call restarted the fetch.
     #[tokio::test(start_paused = true)]
-    async fn a_fetch_goes_on_when_nobody_waits_any_more_and_serves_all_who_ask() {
-        let credentials = FetchedCredentials::new(Slow::default(), WAIT_MAX);
-        let asked = || async { Ok(credentials.credentials().await?.access_key_id().to_owned()) };
-        let timed_out = |asked: Result<String, CredentialsError>| {
-            matches!(asked, Err(CredentialsError::ProviderTimedOut(_)))
+    async fn fetch_continues_after_caller_times_out() {
+        let credentials = FetchedCredentials::new(SlowProvider::default(), WAIT_MAX);
+        let key_id = || async { Ok(credentials.credentials().await?.access_key_id().to_owned()) };
+        let timed_out = |key_id: Result<String, CredentialsError>| {
+            matches!(key_id, Err(CredentialsError::ProviderTimedOut(_)))
         };
-        assert!(timed_out(asked().await) && timed_out(asked().await));
-        assert_eq!(asked().await.unwrap(), "1");
-        assert_eq!(asked().await.unwrap(), "1");
-        advance(FRESH_FOR).await;
-        assert!(timed_out(asked().await));
-        advance(TAKES).await;
-        assert_eq!(asked().await.unwrap(), "2");
+        assert!(timed_out(key_id().await) && timed_out(key_id().await));
+        assert_eq!(key_id().await.unwrap(), "1");
+        assert_eq!(key_id().await.unwrap(), "1");
+        advance(SUCCESS_TTL).await;
+        assert!(timed_out(key_id().await));
+        advance(LATENCY).await;
+        assert_eq!(key_id().await.unwrap(), "2");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn that_there_are_none_is_said_to_all_who_wait_and_looked_at_again_soon() {
-        let none = Slow { has_none: true, ..Slow::default() };
-        let credentials = FetchedCredentials::new(none, TAKES * 2);
+    async fn error_is_shared_and_cached_briefly() {
+        let none = SlowProvider { fails: true, ..SlowProvider::default() };
+        let credentials = FetchedCredentials::new(none, LATENCY * 2);
         let (one, other) = tokio::join!(credentials.credentials(), credentials.credentials());
         for error in [one.unwrap_err(), other.unwrap_err()] {
             assert!(matches!(error, CredentialsError::CredentialsNotLoaded(_)), "{error:?}");
             assert_eq!(chain(&error), "the credential provider was not enabled: none");
         }
         assert_eq!(credentials.source.fetches.load(Ordering::Relaxed), 1);
-        advance(NONE_FOR).await;
+        advance(ERROR_TTL).await;
         credentials.credentials().await.unwrap_err();
         assert_eq!(credentials.source.fetches.load(Ordering::Relaxed), 2);
     }

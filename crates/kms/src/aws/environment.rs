@@ -9,7 +9,7 @@ use aws_types::service_config::ServiceConfigKey;
 
 use super::credentials::{FETCH_MAX, FetchedCredentials};
 use super::failure::{NO_CREDENTIALS, chain};
-use super::set_up::{credentials, region};
+use super::setup::{credentials, region};
 
 /// Fallback region. S3-compatible stores without regions accept this one.
 const REGION_DEFAULT: &str = "us-east-1";
@@ -38,8 +38,9 @@ impl AwsEnvironment {
     pub fn endpoint_of(&self, service: &str) -> Option<String> {
         let key =
             ServiceConfigKey::builder().service_id(service).env("AWS_ENDPOINT_URL").profile("endpoint_url");
-        let own = self.config.service_config().and_then(|config| config.load_config(key.build().ok()?));
-        own.or_else(|| self.config.endpoint_url().map(str::to_owned))
+        let service_endpoint =
+            self.config.service_config().and_then(|config| config.load_config(key.build().ok()?));
+        service_endpoint.or_else(|| self.config.endpoint_url().map(str::to_owned))
     }
 
     /// Returns whether uploads should include a checksum even when the service does not require one.
@@ -50,7 +51,7 @@ impl AwsEnvironment {
 
     /// Returns the current credentials, or an error message that explains how to configure them.
     pub async fn credentials(&self) -> Result<Credentials, String> {
-        let found = self.credentials.provide_credentials().await;
-        found.map_err(|error| format!("{NO_CREDENTIALS}: {}", chain(&error)))
+        let result = self.credentials.provide_credentials().await;
+        result.map_err(|error| format!("{NO_CREDENTIALS}: {}", chain(&error)))
     }
 }

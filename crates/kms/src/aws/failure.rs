@@ -1,4 +1,4 @@
-//! The errors of AWS KMS, sorted by what can be done about them.
+//! Classifies AWS KMS errors as transient failures, misconfiguration or tampering.
 
 use std::error::Error;
 
@@ -36,10 +36,10 @@ const FAULTY: [&str; 4] = [
 /// Placeholder for responses without an error code.
 const NO_CODE: &str = "unknown error";
 /// Shown before the SDK's own message, which lists every credential source it tried.
-pub(super) const NO_CREDENTIALS: &str = "there are no AWS credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, name a \
-                              profile by AWS_PROFILE, or give the machine a role";
+pub(super) const NO_CREDENTIALS: &str = "no AWS credentials found; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, set \
+                              AWS_PROFILE, or attach an IAM role to the instance";
 /// Reported when the caller times out while the fetch continues in the background.
-const CREDENTIALS_TO_COME: &str = "the AWS credentials are still being fetched";
+const CREDENTIALS_PENDING: &str = "the AWS credentials are still being fetched";
 
 /// Classifies the error from a call that requires `permission` on `key`. Never uses the error's `Debug` output, which
 /// may include the response body.
@@ -50,12 +50,12 @@ where
     match error {
         SdkError::ServiceError(service) => {
             let status = service.raw().status().as_u16();
-            let said = service.err();
-            of_answer(status, said.code().unwrap_or(NO_CODE), said.message(), permission, key)
+            let details = service.err();
+            classify_response(status, details.code().unwrap_or(NO_CODE), details.message(), permission, key)
         }
-        SdkError::TimeoutError(_) => unavailable(Outage::TimedOut, "no answer in time".to_owned()),
-        SdkError::DispatchFailure(_) => of_dispatch(error),
-        SdkError::ResponseError(_) => unavailable(Outage::Faulty, "an answer that can't be read".to_owned()),
+        SdkError::TimeoutError(_) => unavailable(Outage::TimedOut, "request timed out".to_owned()),
+        SdkError::DispatchFailure(_) => classify_dispatch(error),
+        SdkError::ResponseError(_) => unavailable(Outage::Faulty, "invalid response".to_owned()),
         _ => KmsError::Misconfigured { detail: chain(error) },
     }
 }
@@ -65,8 +65,14 @@ pub(super) fn has_no_rotations<E: ProvideErrorMetadata>(error: &SdkError<E, Http
     error.code() == Some(UNSUPPORTED)
 }
 
-fn of_answer(status: u16, code: &str, message: Option<&str>, permission: &str, key: &str) -> KmsError {
-    let message: String = message.unwrap_or("no reason is given").chars().take(TEXT_CHARS_MAX).collect();
+fn classify_response(
+    status: u16,
+    code: &str,
+    message: Option<&str>,
+    permission: &str,
+    key: &str,
+) -> KmsError {
+    let message: String = message.unwrap_or("no error message").chars().take(TEXT_CHARS_MAX).collect();
     let detail = format!("{code} ({status}) for {permission} on {key}: {message}");
     if TAMPERED.contains(&code) {
         KmsError::Tampered { detail }
@@ -89,23 +95,21 @@ fn advice(code: &str) -> &'static str {
         }
         "DisabledException" => "enable the key",
         "KMSInvalidStateException" => "cancel the key's deletion, or wait until it is usable",
-        "NotFoundException" => "set the right key, region and account",
+        "NotFoundException" => "check the key ID, region and account",
         "InvalidKeyUsageException" => "use a symmetric key for encryption",
         "UnrecognizedClientException"
         | "InvalidClientTokenId"
         | "ExpiredTokenException"
         | "IncompleteSignatureException"
         | "InvalidSignatureException"
-        | "MissingAuthenticationTokenException" => {
-            "give the vault valid AWS credentials, and the machine the right time"
-        }
-        NO_CODE => "see whether AWS_ENDPOINT_URL_KMS and proxies lead to AWS KMS",
-        _ => "see the reason that AWS KMS gives",
+        | "MissingAuthenticationTokenException" => "check the AWS credentials and the system clock",
+        NO_CODE => "check that AWS_ENDPOINT_URL_KMS and any proxy point to AWS KMS",
+        _ => "see the AWS KMS documentation for this error",
     }
 }
 
 /// Classifies a failure to send the request, such as a connection error or missing credentials.
-fn of_dispatch<E>(error: &SdkError<E, HttpResponse>) -> KmsError
+fn classify_dispatch<E>(error: &SdkError<E, HttpResponse>) -> KmsError
 where
     E: Error + 'static,
 {
@@ -115,7 +119,7 @@ where
     let credentials = sources(error).find_map(|source| source.downcast_ref::<CredentialsError>());
     match credentials {
         Some(CredentialsError::ProviderTimedOut(_)) => {
-            unavailable(Outage::Unreachable, format!("{CREDENTIALS_TO_COME}: {}", chain(error)))
+            unavailable(Outage::Unreachable, format!("{CREDENTIALS_PENDING}: {}", chain(error)))
         }
         Some(CredentialsError::ProviderError(_)) => unavailable(Outage::Unreachable, chain(error)),
         Some(_) => KmsError::Misconfigured { detail: format!("{NO_CREDENTIALS}: {}", chain(error)) },
@@ -152,15 +156,15 @@ mod tests {
     use super::*;
 
     fn class(status: u16, code: &str) -> &'static str {
-        match of_answer(status, code, None, "kms:Decrypt", "key") {
+        match classify_response(status, code, None, "kms:Decrypt", "key") {
             KmsError::Tampered { .. } => "tampered",
-            KmsError::Misconfigured { .. } => "ours",
+            KmsError::Misconfigured { .. } => "misconfigured",
             KmsError::Unavailable { outage, .. } => outage.as_str(),
         }
     }
 
     #[test]
-    fn every_error_of_the_service_is_sorted_by_what_can_be_done_about_it() {
+    fn classifies_service_errors() {
         for (status, code, expected) in [
             (400, "ThrottlingException", "throttled"),
             (503, "Throttling", "throttled"),
@@ -170,11 +174,11 @@ mod tests {
             (503, "SomethingNew", "faulty"),
             (400, "KeyUnavailableException", "faulty"),
             (400, "DependencyTimeoutException", "faulty"),
-            (400, "AccessDeniedException", "ours"),
-            (400, "DisabledException", "ours"),
-            (400, "NotFoundException", "ours"),
-            (400, "KMSInvalidStateException", "ours"),
-            (403, "SomethingNew", "ours"),
+            (400, "AccessDeniedException", "misconfigured"),
+            (400, "DisabledException", "misconfigured"),
+            (400, "NotFoundException", "misconfigured"),
+            (400, "KMSInvalidStateException", "misconfigured"),
+            (403, "SomethingNew", "misconfigured"),
             (400, "InvalidCiphertextException", "tampered"),
             (400, "IncorrectKeyException", "tampered"),
         ] {
@@ -183,8 +187,9 @@ mod tests {
     }
 
     #[test]
-    fn what_an_operator_must_mend_names_the_permission_the_key_and_what_to_do() {
-        let error = of_answer(400, "AccessDeniedException", Some("no"), "kms:Decrypt", "arn:k").to_string();
+    fn misconfiguration_includes_permission_key_and_advice() {
+        let error =
+            classify_response(400, "AccessDeniedException", Some("no"), "kms:Decrypt", "arn:k").to_string();
         for part in ["AccessDeniedException", "kms:Decrypt", "arn:k", "grant the permission"] {
             assert!(error.contains(part), "{error}");
         }

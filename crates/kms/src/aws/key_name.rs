@@ -30,18 +30,18 @@ impl Arn<'_> {
 
 /// Validates a region name, which becomes part of a host name and may come from an untrusted backup.
 fn is_region(text: &str) -> bool {
-    let is_part = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
-    !text.is_empty() && text.bytes().all(is_part)
+    let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+    !text.is_empty() && text.bytes().all(is_allowed)
 }
 
 /// Returns the key's region if `key_id` is an ARN.
-pub(super) fn region_of(key_id: &str) -> Option<&str> {
+pub(super) fn arn_region(key_id: &str) -> Option<&str> {
     Arn::parse(key_id).map(|arn| arn.region)
 }
 
 /// Returns the key's identifier in `region`, or `None` if it cannot exist there. Identifiers without a region belong to
 /// `home`.
-pub(super) fn name_in(region: &str, key_id: &str, home: &str) -> Option<String> {
+pub(super) fn key_id_in_region(region: &str, key_id: &str, home: &str) -> Option<String> {
     match Arn::parse(key_id) {
         None => (region == home).then(|| key_id.to_owned()),
         Some(arn) if arn.region == region => Some(key_id.to_owned()),
@@ -54,9 +54,9 @@ pub(super) fn name_in(region: &str, key_id: &str, home: &str) -> Option<String> 
 
 /// Returns whether two ARNs refer to the same multi-Region key.
 pub(super) fn are_replicas(one: &str, other: &str) -> bool {
-    let anywhere =
+    let strip_region =
         |key_id| Arn::parse(key_id).filter(Arn::is_multi_region).map(|arn| Arn { region: "", ..arn });
-    anywhere(one).is_some_and(|one| anywhere(other) == Some(one))
+    strip_region(one).is_some_and(|one| strip_region(other) == Some(one))
 }
 
 #[cfg(test)]
@@ -67,9 +67,9 @@ mod tests {
     const US: &str = "us-east-1";
 
     #[test]
-    fn an_arn_tells_its_region_and_nothing_else_does() {
+    fn parses_region_only_from_valid_arn() {
         for arn in ["arn:aws:kms:eu-central-1:123456789012:key/k", "arn:aws-cn:kms:eu-central-1:1:alias/a"] {
-            assert_eq!(region_of(arn), Some(EU), "{arn}");
+            assert_eq!(arn_region(arn), Some(EU), "{arn}");
         }
         for other in [
             "",
@@ -80,28 +80,28 @@ mod tests {
             "arn:aws:kms::1:k",
             "arn:aws:kms:example.com/:1:key/k",
         ] {
-            assert_eq!(region_of(other), None, "{other}");
+            assert_eq!(arn_region(other), None, "{other}");
         }
     }
 
     #[test]
-    fn only_a_multi_region_key_has_a_name_in_other_regions() {
+    fn only_multi_region_keys_map_to_other_regions() {
         let (multi, replica) =
             ("arn:aws:kms:eu-central-1:1:key/mrk-a", Some("arn:aws:kms:us-east-1:1:key/mrk-a".to_owned()));
-        assert_eq!(name_in(US, multi, EU), replica);
-        assert_eq!(name_in(EU, multi, US).as_deref(), Some(multi));
+        assert_eq!(key_id_in_region(US, multi, EU), replica);
+        assert_eq!(key_id_in_region(EU, multi, US).as_deref(), Some(multi));
         for single in ["arn:aws:kms:eu-central-1:1:key/a", "arn:aws:kms:eu-central-1:1:alias/mrk-a"] {
-            assert_eq!(name_in(US, single, US), None);
-            assert_eq!(name_in(EU, single, US).as_deref(), Some(single));
+            assert_eq!(key_id_in_region(US, single, US), None);
+            assert_eq!(key_id_in_region(EU, single, US).as_deref(), Some(single));
         }
         for without_region in ["mrk-a", "a", "alias/a"] {
-            assert_eq!(name_in(EU, without_region, EU).as_deref(), Some(without_region));
-            assert_eq!(name_in(US, without_region, EU), None);
+            assert_eq!(key_id_in_region(EU, without_region, EU).as_deref(), Some(without_region));
+            assert_eq!(key_id_in_region(US, without_region, EU), None);
         }
     }
 
     #[test]
-    fn replicas_differ_by_their_region_alone() {
+    fn replicas_differ_only_in_region() {
         let key = "arn:aws:kms:eu-central-1:1:key/mrk-a";
         assert!(are_replicas(key, "arn:aws:kms:us-east-1:1:key/mrk-a") && are_replicas(key, key));
         let others = ["arn:aws:kms:us-east-1:2:key/mrk-a", "arn:aws:kms:us-east-1:1:key/mrk-b", "mrk-a"];

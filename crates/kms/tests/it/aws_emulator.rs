@@ -56,13 +56,13 @@ async fn decrypt(client: &Client, blob: &[u8], context: HashMap<String, String>)
 }
 
 #[tokio::test]
-async fn a_context_opens_only_what_was_made_for_it_pair_by_pair() {
+async fn decrypt_requires_exact_context() {
     let emulator = Emulator::start();
     let client = client(&emulator);
-    let made = generate(&client, &emulator.create_key()).await.unwrap();
-    let blob = made.ciphertext_blob.unwrap().into_inner();
+    let generated = generate(&client, &emulator.create_key()).await.unwrap();
+    let blob = generated.ciphertext_blob.unwrap().into_inner();
     let opened = decrypt(&client, &blob, context("a", "bc")).await;
-    assert_eq!(opened.unwrap(), made.plaintext.unwrap().into_inner());
+    assert_eq!(opened.unwrap(), generated.plaintext.unwrap().into_inner());
     for other in [context("ab", "c"), context("a", "b"), HashMap::new()] {
         assert_eq!(decrypt(&client, &blob, other).await.unwrap_err(), "InvalidCiphertextException");
     }
@@ -70,18 +70,18 @@ async fn a_context_opens_only_what_was_made_for_it_pair_by_pair() {
 
 /// All emulators of a run are forked from one process.
 #[tokio::test]
-async fn two_emulators_have_no_key_and_no_fault_in_common() {
+async fn emulators_are_isolated() {
     let (one, other) = (Emulator::start(), Emulator::start());
-    let (of_one, of_other) = (one.create_key(), other.create_key());
-    assert_ne!(of_one, of_other);
+    let (first_key, second_key) = (one.create_key(), other.create_key());
+    assert_ne!(first_key, second_key);
     one.close_port();
     let client = client(&other);
-    generate(&client, &of_other).await.unwrap();
-    assert_eq!(generate(&client, &of_one).await.unwrap_err(), "NotFoundException");
+    generate(&client, &second_key).await.unwrap();
+    assert_eq!(generate(&client, &first_key).await.unwrap_err(), "NotFoundException");
 }
 
 #[tokio::test]
-async fn a_rotation_keeps_the_old_material_until_it_is_forgotten() {
+async fn rotation_retains_old_key_material() {
     let emulator = Emulator::start();
     let (client, key) = (client(&emulator), emulator.create_key());
     let before = generate(&client, &key).await.unwrap().ciphertext_blob.unwrap().into_inner();
@@ -97,7 +97,7 @@ async fn a_rotation_keeps_the_old_material_until_it_is_forgotten() {
 }
 
 #[tokio::test]
-async fn a_key_is_found_under_its_own_names_only() {
+async fn resolves_key_by_id_arn_or_alias() {
     let emulator = Emulator::start();
     let (client, arn) = (client(&emulator), emulator.create_key());
     emulator.create_alias("alias/vault", &arn);
@@ -106,14 +106,14 @@ async fn a_key_is_found_under_its_own_names_only() {
     for name in [arn.as_str(), id, "alias/vault", &alias_arn] {
         assert_eq!(generate(&client, name).await.unwrap().key_id.unwrap(), arn, "{name}");
     }
-    let elsewhere = arn.replace(REGION, "eu-west-1");
-    for name in [elsewhere.as_str(), "alias/other", "00000000-0000-0000-0000-000000000000"] {
+    let other_region = arn.replace(REGION, "eu-west-1");
+    for name in [other_region.as_str(), "alias/other", "00000000-0000-0000-0000-000000000000"] {
         assert_eq!(generate(&client, name).await.unwrap_err(), "NotFoundException", "{name}");
     }
 }
 
 #[tokio::test]
-async fn rotations_come_in_pages_and_under_no_alias() {
+async fn rotation_list_is_paginated_and_rejects_aliases() {
     let emulator = Emulator::start();
     let (client, key) = (client(&emulator), emulator.create_key());
     emulator.create_alias("alias/vault", &key);
@@ -126,12 +126,12 @@ async fn rotations_come_in_pages_and_under_no_alias() {
     assert_eq!((rest.rotations().len(), rest.truncated), (1, false));
     let by_alias = client.list_key_rotations().key_id("alias/vault").send().await.code();
     assert_eq!(by_alias.unwrap_err(), "NotFoundException");
-    let astray = client.list_key_rotations().key_id(&key).marker("astray").send().await.code();
-    assert_eq!(astray.unwrap_err(), "InvalidMarkerException");
+    let invalid_marker = client.list_key_rotations().key_id(&key).marker("astray").send().await.code();
+    assert_eq!(invalid_marker.unwrap_err(), "InvalidMarkerException");
 }
 
 #[tokio::test]
-async fn moving_a_ciphertext_takes_the_right_to_both_keys() {
+async fn reencrypt_requires_both_permissions() {
     let emulator = Emulator::start();
     let (client, old, new) = (client(&emulator), emulator.create_key(), emulator.create_key());
     let blob = generate(&client, &old).await.unwrap().ciphertext_blob.unwrap();
@@ -144,8 +144,8 @@ async fn moving_a_ciphertext_takes_the_right_to_both_keys() {
             .code()
             .map(|moved| moved.key_id.unwrap())
     };
-    for lacking in [&["kms:ReEncryptFrom", "kms:Decrypt"], &["kms:ReEncryptTo", "kms:Encrypt"]] {
-        emulator.allow_only(lacking);
+    for actions in [&["kms:ReEncryptFrom", "kms:Decrypt"], &["kms:ReEncryptTo", "kms:Encrypt"]] {
+        emulator.allow_only(actions);
         assert_eq!(moved().await.unwrap_err(), "AccessDeniedException");
     }
     emulator.allow_only(&["kms:ReEncrypt*"]);
@@ -153,27 +153,27 @@ async fn moving_a_ciphertext_takes_the_right_to_both_keys() {
 }
 
 #[tokio::test]
-async fn who_signs_with_another_access_key_is_turned_away() {
+async fn rejects_unknown_access_key() {
     let emulator = Emulator::start();
-    let stranger = Credentials::new("AKIASTRANGERSTRANGER", SECRET_ACCESS_KEY, None, None, "test");
-    let refused = generate(&client_with(&emulator, stranger), &emulator.create_key()).await;
-    assert_eq!(refused.unwrap_err(), "UnrecognizedClientException");
+    let unknown = Credentials::new("AKIASTRANGERSTRANGER", SECRET_ACCESS_KEY, None, None, "test");
+    let result = generate(&client_with(&emulator, unknown), &emulator.create_key()).await;
+    assert_eq!(result.unwrap_err(), "UnrecognizedClientException");
 }
 
 #[tokio::test]
-async fn many_calls_are_served_at_once() {
+async fn serves_concurrent_calls() {
     let emulator = Emulator::start();
     let (client, key) = (client(&emulator), emulator.create_key());
     emulator.stall(EVERY_OPERATION, Duration::from_secs(3));
-    for made in join_all((0..64).map(|_| generate(&client, &key))).await {
-        made.unwrap();
+    for generated in join_all((0..64).map(|_| generate(&client, &key))).await {
+        generated.unwrap();
     }
     let seen = emulator.seen();
     assert_eq!((seen.of("GenerateDataKey"), seen.in_flight_max), (64, 64));
 }
 
 #[tokio::test]
-async fn a_port_that_was_closed_opens_with_the_same_keys() {
+async fn keys_survive_reopening_port() {
     let emulator = Emulator::start();
     let (client, key) = (client(&emulator), emulator.create_key());
     generate(&client, &key).await.unwrap();

@@ -17,9 +17,8 @@ use crate::emulator::{ACCESS_KEY_ID, EVERY_OPERATION, Emulator, Failure, REGION,
 use crate::fixture::context;
 
 const ALIAS: &str = "alias/vault";
-/// How long a call that is not answered takes here, and how long one that is may take. The limits of the product are its
-/// decorator's.
-const GIVEN_UP_AFTER: Duration = Duration::from_millis(400);
+/// SDK timeouts for stalled and normal calls. In production, `RetryingKeyProvider` enforces the timeouts.
+const SHORT_TIMEOUT: Duration = Duration::from_millis(400);
 const CALL_MAX: Duration = Duration::from_secs(20);
 
 fn provider(emulator: &Emulator, key: &str) -> AwsProvider {
@@ -38,7 +37,7 @@ fn provider_with(emulator: &Emulator, key: &str, call_max: Duration) -> AwsProvi
     AwsProvider::with_client(AwsConfig { key_id: key.to_owned() }, Client::from_conf(config))
 }
 
-fn place() -> EncryptionContext {
+fn test_context() -> EncryptionContext {
     context("db/password", 3)
 }
 
@@ -47,12 +46,12 @@ async fn with_data_key() -> (Emulator, String, AwsProvider, GeneratedDataKey) {
     let emulator = Emulator::start();
     let key = emulator.create_key();
     let provider = provider(&emulator, &key);
-    let made = provider.generate_data_key(&place()).await.unwrap();
-    (emulator, key, provider, made)
+    let generated = provider.generate_data_key(&test_context()).await.unwrap();
+    (emulator, key, provider, generated)
 }
 
-async fn opens(provider: &AwsProvider, wrapped: &WrappedDataKey) -> Result<[u8; 32], KmsError> {
-    Ok(*provider.unwrap_data_key(wrapped, &place()).await?.expose())
+async fn unwrap_key(provider: &AwsProvider, wrapped: &WrappedDataKey) -> Result<[u8; 32], KmsError> {
+    Ok(*provider.unwrap_data_key(wrapped, &test_context()).await?.expose())
 }
 
 fn misconfigured(result: Result<impl Sized, KmsError>) -> String {
@@ -76,63 +75,66 @@ fn is_tampered(result: &Result<impl Sized, KmsError>) -> bool {
 }
 
 #[tokio::test]
-async fn a_data_key_opens_for_its_place_and_no_other() {
-    let (_emulator, key, provider, made) = with_data_key().await;
-    assert_eq!(made.wrapped.key_id, key);
-    assert_eq!(opens(&provider, &made.wrapped).await.unwrap(), *made.plaintext.expose());
+async fn data_key_is_bound_to_context() {
+    let (_emulator, key, provider, generated) = with_data_key().await;
+    assert_eq!(generated.wrapped.key_id, key);
+    assert_eq!(unwrap_key(&provider, &generated.wrapped).await.unwrap(), *generated.plaintext.expose());
     for other in [context("db/password", 4), context("db/passwor", 3), EncryptionContext::for_probe()] {
-        assert!(is_tampered(&provider.unwrap_data_key(&made.wrapped, &other).await));
-        assert!(is_tampered(&provider.rewrap_data_key(&made.wrapped, &other).await));
+        assert!(is_tampered(&provider.unwrap_data_key(&generated.wrapped, &other).await));
+        assert!(is_tampered(&provider.rewrap_data_key(&generated.wrapped, &other).await));
     }
 }
 
 #[tokio::test]
-async fn an_altered_wrapped_key_is_told_from_an_outage_wherever_it_was_altered() {
-    let (_emulator, _, provider, made) = with_data_key().await;
-    for at in 0..made.wrapped.bytes.len() {
-        let mut altered = made.wrapped.clone();
+async fn modified_wrapped_key_is_reported_as_tampered() {
+    let (_emulator, _, provider, generated) = with_data_key().await;
+    for at in 0..generated.wrapped.bytes.len() {
+        let mut altered = generated.wrapped.clone();
         altered.bytes[at] ^= 1;
-        assert!(is_tampered(&opens(&provider, &altered).await), "byte {at}");
+        assert!(is_tampered(&unwrap_key(&provider, &altered).await), "byte {at}");
     }
-    let cut = WrappedDataKey { bytes: made.wrapped.bytes[..20].to_vec(), ..made.wrapped };
-    assert!(is_tampered(&opens(&provider, &cut).await));
+    let truncated = WrappedDataKey { bytes: generated.wrapped.bytes[..20].to_vec(), ..generated.wrapped };
+    assert!(is_tampered(&unwrap_key(&provider, &truncated).await));
 }
 
 #[tokio::test]
-async fn a_wrapped_key_that_is_said_to_be_of_another_master_key_is_not_authentic() {
-    let (emulator, _, provider, made) = with_data_key().await;
+async fn wrong_key_id_is_reported_as_tampered() {
+    let (emulator, _, provider, generated) = with_data_key().await;
     let key_id = emulator.create_key();
-    assert!(is_tampered(&opens(&provider, &WrappedDataKey { key_id, ..made.wrapped }).await));
+    assert!(is_tampered(&unwrap_key(&provider, &WrappedDataKey { key_id, ..generated.wrapped }).await));
 }
 
 #[tokio::test]
-async fn what_the_operator_must_mend_says_which_permission_on_which_key_and_what_to_do() {
-    let (emulator, key, provider, made) = with_data_key().await;
+async fn misconfiguration_includes_permission_key_and_advice() {
+    let (emulator, key, provider, generated) = with_data_key().await;
     emulator.disable(&key);
-    let detail = misconfigured(opens(&provider, &made.wrapped).await);
+    let detail = misconfigured(unwrap_key(&provider, &generated.wrapped).await);
     for part in ["DisabledException", "kms:Decrypt", key.as_str(), "enable the key"] {
         assert!(detail.contains(part), "{detail}");
     }
     emulator.enable(&key);
     emulator.schedule_deletion(&key);
-    assert!(misconfigured(provider.generate_data_key(&place()).await).contains("cancel the key's deletion"));
+    assert!(
+        misconfigured(provider.generate_data_key(&test_context()).await)
+            .contains("cancel the key's deletion")
+    );
     emulator.cancel_deletion(&key);
     emulator.enable(&key);
 
     emulator.allow_only(&["kms:Decrypt"]);
-    let detail = misconfigured(provider.generate_data_key(&place()).await);
+    let detail = misconfigured(provider.generate_data_key(&test_context()).await);
     assert!(detail.contains("AccessDenied") && detail.contains("kms:GenerateDataKey"), "{detail}");
-    opens(&provider, &made.wrapped).await.unwrap();
+    unwrap_key(&provider, &generated.wrapped).await.unwrap();
     emulator.heal();
 
-    let nowhere = self::provider(&emulator, &key.replace(|c: char| c.is_ascii_digit(), "0"));
-    assert!(misconfigured(nowhere.health().await).contains("set the right key"));
+    let missing_key = self::provider(&emulator, &key.replace(|c: char| c.is_ascii_digit(), "0"));
+    assert!(misconfigured(missing_key.health().await).contains("check the key ID"));
     provider.health().await.unwrap();
 }
 
 #[tokio::test]
-async fn what_may_go_better_is_told_apart_by_how_it_failed() {
-    let (emulator, _, provider, made) = with_data_key().await;
+async fn classifies_transient_failures() {
+    let (emulator, _, provider, generated) = with_data_key().await;
     for (failure, expected) in [
         (Failure::Code("ThrottlingException"), Outage::Throttled),
         (Failure::Code("KMSInternalException"), Outage::Faulty),
@@ -142,67 +144,68 @@ async fn what_may_go_better_is_told_apart_by_how_it_failed() {
         (Failure::Hangup, Outage::Unreachable),
     ] {
         emulator.fail(EVERY_OPERATION, failure);
-        assert_eq!(outage(opens(&provider, &made.wrapped).await), expected);
+        assert_eq!(outage(unwrap_key(&provider, &generated.wrapped).await), expected);
         assert_eq!(outage(provider.health().await), expected);
-        assert_eq!(outage(provider.rewrap_data_key(&made.wrapped, &place()).await), expected);
+        assert_eq!(outage(provider.rewrap_data_key(&generated.wrapped, &test_context()).await), expected);
         assert_eq!(outage(provider.current_key().await), expected);
         emulator.heal();
     }
     emulator.close_port();
-    assert_eq!(outage(opens(&provider, &made.wrapped).await), Outage::Unreachable);
+    assert_eq!(outage(unwrap_key(&provider, &generated.wrapped).await), Outage::Unreachable);
     emulator.open_port();
-    opens(&provider, &made.wrapped).await.unwrap();
+    unwrap_key(&provider, &generated.wrapped).await.unwrap();
 }
 
 #[tokio::test]
-async fn a_call_that_is_not_answered_ends_in_time() {
-    let (emulator, key, provider, made) = with_data_key().await;
+async fn stalled_call_times_out() {
+    let (emulator, key, provider, generated) = with_data_key().await;
     emulator.stall(&["Decrypt"], CALL_MAX);
-    let asked = Instant::now();
-    let impatient = provider_with(&emulator, &key, GIVEN_UP_AFTER);
-    assert_eq!(outage(opens(&impatient, &made.wrapped).await), Outage::TimedOut);
-    assert!(asked.elapsed() < CALL_MAX / 2);
+    let started = Instant::now();
+    let short_timeout = provider_with(&emulator, &key, SHORT_TIMEOUT);
+    assert_eq!(outage(unwrap_key(&short_timeout, &generated.wrapped).await), Outage::TimedOut);
+    assert!(started.elapsed() < CALL_MAX / 2);
     provider.health().await.unwrap();
 }
 
 #[tokio::test]
-async fn what_is_stored_names_the_key_and_not_the_alias_so_that_the_alias_can_move() {
+async fn stores_key_arn_instead_of_alias() {
     let emulator = Emulator::start();
     let (old, new) = (emulator.create_key(), emulator.create_key());
     emulator.create_alias(ALIAS, &old);
     let provider = provider(&emulator, ALIAS);
-    let made = provider.generate_data_key(&place()).await.unwrap();
-    assert_eq!(made.wrapped.key_id, old);
+    let generated = provider.generate_data_key(&test_context()).await.unwrap();
+    assert_eq!(generated.wrapped.key_id, old);
     emulator.update_alias(ALIAS, &new);
-    assert_eq!(opens(&provider, &made.wrapped).await.unwrap(), *made.plaintext.expose());
+    assert_eq!(unwrap_key(&provider, &generated.wrapped).await.unwrap(), *generated.plaintext.expose());
     assert_eq!(provider.current_key().await.unwrap().key_id, new);
-    assert_eq!(provider.generate_data_key(&place()).await.unwrap().wrapped.key_id, new);
+    assert_eq!(provider.generate_data_key(&test_context()).await.unwrap().wrapped.key_id, new);
 }
 
 #[tokio::test]
-async fn a_re_wrapped_key_is_the_same_key_and_needs_the_old_material_no_more() {
-    let (emulator, key, provider, made) = with_data_key().await;
+async fn rewrapped_key_does_not_need_old_key_material() {
+    let (emulator, key, provider, generated) = with_data_key().await;
     emulator.rotate(&key);
-    let rewrapped = provider.rewrap_data_key(&made.wrapped, &place()).await.unwrap();
+    let rewrapped = provider.rewrap_data_key(&generated.wrapped, &test_context()).await.unwrap();
     assert_eq!(rewrapped.key_id, key);
-    assert_ne!(rewrapped.bytes, made.wrapped.bytes);
+    assert_ne!(rewrapped.bytes, generated.wrapped.bytes);
     emulator.forget_old_material(&key);
-    assert_eq!(opens(&provider, &rewrapped).await.unwrap(), *made.plaintext.expose());
-    assert!(opens(&provider, &made.wrapped).await.is_err());
+    assert_eq!(unwrap_key(&provider, &rewrapped).await.unwrap(), *generated.plaintext.expose());
+    assert!(unwrap_key(&provider, &generated.wrapped).await.is_err());
 }
 
 #[tokio::test]
-async fn re_wrapping_leads_to_the_configured_key_from_any_other() {
-    let (emulator, old, provider, made) = with_data_key().await;
+async fn rewraps_to_configured_key() {
+    let (emulator, old, provider, generated) = with_data_key().await;
     let new = emulator.create_key();
-    let rewrapped = self::provider(&emulator, &new).rewrap_data_key(&made.wrapped, &place()).await.unwrap();
+    let rewrapped =
+        self::provider(&emulator, &new).rewrap_data_key(&generated.wrapped, &test_context()).await.unwrap();
     assert_eq!(rewrapped.key_id, new);
     emulator.disable(&old);
-    assert_eq!(opens(&provider, &rewrapped).await.unwrap(), *made.plaintext.expose());
+    assert_eq!(unwrap_key(&provider, &rewrapped).await.unwrap(), *generated.plaintext.expose());
 }
 
 #[tokio::test]
-async fn the_newest_rotation_is_found_behind_any_number_of_pages() {
+async fn finds_latest_rotation_across_pages() {
     let emulator = Emulator::start();
     let key = emulator.create_key();
     let provider = provider(&emulator, &key);
@@ -219,14 +222,14 @@ async fn the_newest_rotation_is_found_behind_any_number_of_pages() {
 }
 
 #[tokio::test]
-async fn no_error_shows_a_key_or_a_credential() {
-    let (emulator, key, provider, made) = with_data_key().await;
+async fn errors_omit_keys_and_credentials() {
+    let (emulator, key, provider, generated) = with_data_key().await;
     emulator.disable(&key);
-    let mut errors = vec![opens(&provider, &made.wrapped).await.unwrap_err()];
+    let mut errors = vec![unwrap_key(&provider, &generated.wrapped).await.unwrap_err()];
     errors.push(provider.health().await.unwrap_err());
     emulator.close_port();
-    errors.push(opens(&provider, &made.wrapped).await.unwrap_err());
-    let plaintext = made.plaintext.expose().map(|byte| format!("{byte:02x}")).concat();
+    errors.push(unwrap_key(&provider, &generated.wrapped).await.unwrap_err());
+    let plaintext = generated.plaintext.expose().map(|byte| format!("{byte:02x}")).concat();
     for error in errors {
         for text in [error.to_string(), format!("{error:?}")] {
             assert!(!text.contains(SECRET_ACCESS_KEY) && !text.contains(&plaintext), "{text}");

@@ -100,9 +100,9 @@ fn cached(service: &Arc<Service>, ttl: Duration, entries_max: u64) -> Arc<Cachin
 }
 
 /// Generates a data key for version 1 of `name` and returns its wrapped and plaintext forms.
-async fn made(service: &Service, name: &str) -> (WrappedDataKey, [u8; 32]) {
-    let made = service.generate_data_key(&context(name, 1)).await.unwrap();
-    (made.wrapped, *made.plaintext.expose())
+async fn generate_key(service: &Service, name: &str) -> (WrappedDataKey, [u8; 32]) {
+    let generated = service.generate_data_key(&context(name, 1)).await.unwrap();
+    (generated.wrapped, *generated.plaintext.expose())
 }
 
 async fn unwrap(keys: &impl KeyProvider, wrapped: &WrappedDataKey, name: &str) -> Result<[u8; 32], KmsError> {
@@ -110,10 +110,10 @@ async fn unwrap(keys: &impl KeyProvider, wrapped: &WrappedDataKey, name: &str) -
 }
 
 #[tokio::test]
-async fn the_second_read_asks_nobody() {
+async fn second_read_hits_cache() {
     let service = Service::new();
     let keys = cached(&service, LONG, 10);
-    let (wrapped, key) = made(&service, "a").await;
+    let (wrapped, key) = generate_key(&service, "a").await;
     for _ in 0..3 {
         assert_eq!(unwrap(&keys, &wrapped, "a").await, Ok(key));
     }
@@ -126,7 +126,7 @@ async fn the_second_read_asks_nobody() {
 async fn concurrent_misses_of_one_key_make_one_call() {
     let service = Service::gated();
     let keys = cached(&service, LONG, 10);
-    let (wrapped, key) = made(&service, "a").await;
+    let (wrapped, key) = generate_key(&service, "a").await;
     let waiting: Vec<_> = (0..50)
         .map(|_| {
             let (keys, wrapped) = (Arc::clone(&keys), wrapped.clone());
@@ -137,8 +137,8 @@ async fn concurrent_misses_of_one_key_make_one_call() {
         tokio::task::yield_now().await;
     }
     service.gate.add_permits(Semaphore::MAX_PERMITS);
-    for answer in join_all(waiting).await {
-        assert_eq!(answer.unwrap(), Ok(key));
+    for result in join_all(waiting).await {
+        assert_eq!(result.unwrap(), Ok(key));
     }
     assert_eq!(service.calls(), 1);
 }
@@ -147,8 +147,8 @@ async fn concurrent_misses_of_one_key_make_one_call() {
 async fn misses_of_different_keys_do_not_wait_for_each_other() {
     let service = Service::gated();
     let keys = cached(&service, LONG, 10);
-    let (first, _) = made(&service, "a").await;
-    let (second, key) = made(&service, "b").await;
+    let (first, _) = generate_key(&service, "a").await;
+    let (second, key) = generate_key(&service, "b").await;
     let stuck = tokio::spawn({
         let keys = Arc::clone(&keys);
         async move { unwrap(&keys, &first, "a").await }
@@ -163,34 +163,34 @@ async fn misses_of_different_keys_do_not_wait_for_each_other() {
 }
 
 #[tokio::test]
-async fn when_the_one_who_asks_gives_up_another_asks() {
+async fn waiter_retries_after_loader_is_cancelled() {
     let service = Service::gated();
     let keys = cached(&service, LONG, 10);
-    let (wrapped, key) = made(&service, "a").await;
-    let ask = || {
+    let (wrapped, key) = generate_key(&service, "a").await;
+    let spawn_unwrap = || {
         let (keys, wrapped) = (Arc::clone(&keys), wrapped.clone());
         tokio::spawn(async move { unwrap(&keys, &wrapped, "a").await })
     };
-    let gives_up = ask();
+    let cancelled = spawn_unwrap();
     while service.calls() < 1 {
         tokio::task::yield_now().await;
     }
-    let waits = ask();
+    let waiter = spawn_unwrap();
     while keys.stats().misses < 2 {
         tokio::task::yield_now().await;
     }
-    gives_up.abort();
+    cancelled.abort();
     service.gate.add_permits(Semaphore::MAX_PERMITS);
-    assert_eq!(waits.await.unwrap(), Ok(key));
+    assert_eq!(waiter.await.unwrap(), Ok(key));
     assert_eq!(service.calls(), 2);
 }
 
 #[tokio::test]
-async fn what_is_cached_is_readable_while_the_service_is_down_and_the_rest_is_not() {
+async fn serves_only_cached_keys_during_outage() {
     let service = Service::new();
     let keys = cached(&service, LONG, 10);
-    let (read_before, key) = made(&service, "a").await;
-    let (never_read, _) = made(&service, "b").await;
+    let (read_before, key) = generate_key(&service, "a").await;
+    let (never_read, _) = generate_key(&service, "b").await;
     unwrap(&keys, &read_before, "a").await.unwrap();
     service.set_down(true);
     assert_eq!(unwrap(&keys, &read_before, "a").await, Ok(key));
@@ -199,10 +199,10 @@ async fn what_is_cached_is_readable_while_the_service_is_down_and_the_rest_is_no
 }
 
 #[tokio::test]
-async fn an_error_is_not_remembered() {
+async fn errors_are_not_cached() {
     let service = Service::new();
     let keys = cached(&service, LONG, 10);
-    let (wrapped, key) = made(&service, "a").await;
+    let (wrapped, key) = generate_key(&service, "a").await;
     service.set_down(true);
     assert_eq!(unwrap(&keys, &wrapped, "a").await, Err(unavailable()));
     service.set_down(false);
@@ -211,29 +211,29 @@ async fn an_error_is_not_remembered() {
 }
 
 #[tokio::test]
-async fn a_moved_or_altered_row_never_hits() {
+async fn moved_or_modified_key_misses_cache() {
     let service = Service::new();
     let keys = cached(&service, LONG, 10);
-    let (wrapped, _) = made(&service, "a").await;
+    let (wrapped, _) = generate_key(&service, "a").await;
     unwrap(&keys, &wrapped, "a").await.unwrap();
 
-    let tampered = |answer: Result<DataKey, KmsError>| matches!(answer, Err(KmsError::Tampered { .. }));
+    let tampered = |result: Result<DataKey, KmsError>| matches!(result, Err(KmsError::Tampered { .. }));
     assert!(tampered(keys.unwrap_data_key(&wrapped, &context("b", 1)).await), "another name");
     assert!(tampered(keys.unwrap_data_key(&wrapped, &context("a", 2)).await), "another version");
     let mut altered = wrapped.clone();
     altered.bytes[30] ^= 1;
     assert!(tampered(keys.unwrap_data_key(&altered, &context("a", 1)).await), "other bytes");
     let foreign = WrappedDataKey { key_id: "local:0000000000000000".to_owned(), ..wrapped };
-    let answer = keys.unwrap_data_key(&foreign, &context("a", 1)).await;
-    assert!(matches!(answer, Err(KmsError::Misconfigured { .. })), "another master key");
+    let result = keys.unwrap_data_key(&foreign, &context("a", 1)).await;
+    assert!(matches!(result, Err(KmsError::Misconfigured { .. })), "another master key");
     assert_eq!(keys.stats().hits, 0);
 }
 
 #[tokio::test]
-async fn an_expired_key_is_asked_for_again() {
+async fn expired_key_is_unwrapped_again() {
     let service = Service::new();
     let keys = cached(&service, SHORT, 10);
-    let (wrapped, key) = made(&service, "a").await;
+    let (wrapped, key) = generate_key(&service, "a").await;
     unwrap(&keys, &wrapped, "a").await.unwrap();
     tokio::time::sleep(SHORT * 2).await;
     assert_eq!(unwrap(&keys, &wrapped, "a").await, Ok(key));
@@ -241,12 +241,12 @@ async fn an_expired_key_is_asked_for_again() {
 }
 
 #[tokio::test]
-async fn expired_keys_leave_an_idle_cache_at_the_next_sweep() {
+async fn sweep_evicts_expired_keys() {
     let service = Service::new();
     let keys = cached(&service, SHORT, 1_000);
     for number in 0..500 {
         let name = format!("s{number}");
-        let (wrapped, _) = made(&service, &name).await;
+        let (wrapped, _) = generate_key(&service, &name).await;
         unwrap(&keys, &wrapped, &name).await.unwrap();
     }
     tokio::time::sleep(SHORT * 2).await;
@@ -255,12 +255,12 @@ async fn expired_keys_leave_an_idle_cache_at_the_next_sweep() {
 }
 
 #[tokio::test]
-async fn the_number_of_keys_is_bounded_and_a_full_cache_asks_once_a_read() {
+async fn cache_size_is_bounded() {
     let service = Service::new();
     let keys = cached(&service, LONG, 20);
     for number in 0..1_000 {
         let name = format!("s{number}");
-        let (wrapped, key) = made(&service, &name).await;
+        let (wrapped, key) = generate_key(&service, &name).await;
         assert_eq!(unwrap(&keys, &wrapped, &name).await, Ok(key));
     }
     keys.evict_expired().await;
@@ -269,22 +269,22 @@ async fn the_number_of_keys_is_bounded_and_a_full_cache_asks_once_a_read() {
 }
 
 #[tokio::test]
-async fn a_key_made_to_seal_with_is_not_remembered() {
+async fn generated_keys_are_not_cached() {
     let service = Service::new();
     let keys = cached(&service, LONG, 10);
-    let made = keys.generate_data_key(&context("a", 1)).await.unwrap();
+    let generated = keys.generate_data_key(&context("a", 1)).await.unwrap();
     keys.evict_expired().await;
     assert_eq!(keys.stats().entries, 0);
-    unwrap(&keys, &made.wrapped, "a").await.unwrap();
+    unwrap(&keys, &generated.wrapped, "a").await.unwrap();
     assert_eq!(service.calls(), 1);
 }
 
 #[tokio::test]
-async fn no_time_or_no_room_turns_it_off() {
+async fn zero_ttl_or_capacity_disables_cache() {
     for (ttl, entries_max) in [(Duration::ZERO, 10), (LONG, 0)] {
         let service = Service::new();
         let keys = cached(&service, ttl, entries_max);
-        let (wrapped, key) = made(&service, "a").await;
+        let (wrapped, key) = generate_key(&service, "a").await;
         for _ in 0..3 {
             assert_eq!(unwrap(&keys, &wrapped, "a").await, Ok(key));
         }
@@ -294,9 +294,9 @@ async fn no_time_or_no_room_turns_it_off() {
 }
 
 #[tokio::test]
-async fn any_time_to_live_is_taken() {
+async fn accepts_maximum_ttl() {
     let service = Service::new();
     let keys = cached(&service, Duration::MAX, 10);
-    let (wrapped, key) = made(&service, "a").await;
+    let (wrapped, key) = generate_key(&service, "a").await;
     assert_eq!(unwrap(&keys, &wrapped, "a").await, Ok(key));
 }

@@ -10,49 +10,49 @@ use hyperion_vault_kms::{
 use crate::fixture::{context, local_provider};
 
 /// A provider that can deny one operation or ignore the encryption context.
-struct Lacking {
+struct RestrictedProvider {
     local: LocalProvider,
-    lacks: Option<Operation>,
-    binds: bool,
+    denied: Option<Operation>,
+    binds_context: bool,
 }
 
-impl Lacking {
+impl RestrictedProvider {
     fn permit(&self, operation: Operation) -> Result<(), KmsError> {
-        match self.lacks == Some(operation) {
+        match self.denied == Some(operation) {
             true => Err(KmsError::Misconfigured { detail: "denied".to_owned() }),
             false => Ok(()),
         }
     }
 
     /// Returns the context to use, which is constant if context binding is disabled.
-    fn bound(&self, stated: &EncryptionContext) -> EncryptionContext {
-        if self.binds { stated.clone() } else { context("whatever", 1) }
+    fn effective_context(&self, requested: &EncryptionContext) -> EncryptionContext {
+        if self.binds_context { requested.clone() } else { context("whatever", 1) }
     }
 }
 
 #[async_trait]
-impl KeyProvider for Lacking {
-    async fn generate_data_key(&self, stated: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
+impl KeyProvider for RestrictedProvider {
+    async fn generate_data_key(&self, requested: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
         self.permit(Operation::Generate)?;
-        self.local.generate_data_key(&self.bound(stated)).await
+        self.local.generate_data_key(&self.effective_context(requested)).await
     }
 
     async fn unwrap_data_key(
         &self,
         wrapped: &WrappedDataKey,
-        stated: &EncryptionContext,
+        requested: &EncryptionContext,
     ) -> Result<DataKey, KmsError> {
         self.permit(Operation::Unwrap)?;
-        self.local.unwrap_data_key(wrapped, &self.bound(stated)).await
+        self.local.unwrap_data_key(wrapped, &self.effective_context(requested)).await
     }
 
     async fn rewrap_data_key(
         &self,
         wrapped: &WrappedDataKey,
-        stated: &EncryptionContext,
+        requested: &EncryptionContext,
     ) -> Result<WrappedDataKey, KmsError> {
         self.permit(Operation::Rewrap)?;
-        self.local.rewrap_data_key(wrapped, &self.bound(stated)).await
+        self.local.rewrap_data_key(wrapped, &self.effective_context(requested)).await
     }
 
     async fn current_key(&self) -> Result<CurrentKey, KmsError> {
@@ -66,19 +66,19 @@ impl KeyProvider for Lacking {
 }
 
 /// Returns the permissions of the failed steps and the total number of steps.
-async fn failed(lacks: Option<Operation>, binds: bool) -> (Vec<&'static str>, usize) {
-    let steps = check(&Lacking { local: local_provider(), lacks, binds }).await;
+async fn failed(denied: Option<Operation>, binds_context: bool) -> (Vec<&'static str>, usize) {
+    let steps = check(&RestrictedProvider { local: local_provider(), denied, binds_context }).await;
     let failed = steps.iter().filter(|step| step.result.is_err()).map(|step| step.permission).collect();
     (failed, steps.len())
 }
 
 #[tokio::test]
-async fn all_is_well_where_nothing_is_missing() {
+async fn passes_with_all_permissions() {
     assert_eq!(failed(None, true).await, (vec![], 5));
 }
 
 #[tokio::test]
-async fn every_missing_permission_is_named() {
+async fn reports_each_missing_permission() {
     let without = |operation| failed(Some(operation), true);
     assert_eq!(without(Operation::Generate).await, (vec!["kms:GenerateDataKey"], 1));
     assert_eq!(without(Operation::Unwrap).await, (vec!["kms:Decrypt", "kms:Decrypt"], 5));
@@ -87,15 +87,17 @@ async fn every_missing_permission_is_named() {
 }
 
 #[tokio::test]
-async fn a_provider_that_unwraps_for_any_place_is_found_out() {
-    let steps = check(&Lacking { local: local_provider(), lacks: None, binds: false }).await;
+async fn detects_ignored_encryption_context() {
+    let steps =
+        check(&RestrictedProvider { local: local_provider(), denied: None, binds_context: false }).await;
     let failed: Vec<_> = steps.iter().filter(|step| step.result.is_err()).map(|step| step.name).collect();
-    assert_eq!(failed, ["unwrap it for another place"]);
+    assert_eq!(failed, ["unwrap with a wrong context"]);
 }
 
 #[tokio::test]
-async fn only_what_rewrapping_takes_can_be_done_without() {
-    let steps = check(&Lacking { local: local_provider(), lacks: None, binds: true }).await;
+async fn only_rewrap_steps_are_optional() {
+    let steps =
+        check(&RestrictedProvider { local: local_provider(), denied: None, binds_context: true }).await;
     let optional: Vec<_> = steps.iter().filter(|step| !step.required).map(|step| step.permission).collect();
     assert_eq!(optional, ["kms:ListKeyRotations", "kms:ReEncryptFrom, kms:ReEncryptTo"]);
 }

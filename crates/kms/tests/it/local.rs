@@ -17,18 +17,18 @@ async fn unwrap(
 }
 
 #[tokio::test]
-async fn a_generated_key_unwraps_in_its_context_alone() {
+async fn data_key_is_bound_to_context() {
     let provider = local_provider();
-    let made = provider.generate_data_key(&context("a", 1)).await.unwrap();
-    assert_eq!(unwrap(&provider, &made.wrapped, "a", 1).await, Ok(*made.plaintext.expose()));
+    let generated = provider.generate_data_key(&context("a", 1)).await.unwrap();
+    assert_eq!(unwrap(&provider, &generated.wrapped, "a", 1).await, Ok(*generated.plaintext.expose()));
     for (name, version) in [("a", 2), ("b", 1)] {
-        let refused = unwrap(&provider, &made.wrapped, name, version).await;
-        assert!(matches!(refused, Err(KmsError::Tampered { .. })), "{name} {version}");
+        let result = unwrap(&provider, &generated.wrapped, name, version).await;
+        assert!(matches!(result, Err(KmsError::Tampered { .. })), "{name} {version}");
     }
 }
 
 #[tokio::test]
-async fn every_generated_key_is_another() {
+async fn generated_keys_are_unique() {
     let provider = local_provider();
     let first = provider.generate_data_key(&context("a", 1)).await.unwrap();
     let second = provider.generate_data_key(&context("a", 1)).await.unwrap();
@@ -37,36 +37,39 @@ async fn every_generated_key_is_another() {
 }
 
 #[tokio::test]
-async fn nodes_with_the_same_master_key_read_each_other() {
-    let made = local_provider().generate_data_key(&context("a", 1)).await.unwrap();
-    assert_eq!(unwrap(&local_provider(), &made.wrapped, "a", 1).await, Ok(*made.plaintext.expose()));
+async fn providers_with_same_master_key_interoperate() {
+    let generated = local_provider().generate_data_key(&context("a", 1)).await.unwrap();
+    assert_eq!(
+        unwrap(&local_provider(), &generated.wrapped, "a", 1).await,
+        Ok(*generated.plaintext.expose())
+    );
 }
 
 #[tokio::test]
-async fn an_ephemeral_key_is_another_each_time_and_that_is_told_from_tampering() {
+async fn ephemeral_key_mismatch_is_misconfiguration() {
     let entropy = entropy();
     let before = LocalProvider::ephemeral(entropy.clone());
     let after = LocalProvider::ephemeral(entropy);
-    let made = before.generate_data_key(&context("a", 1)).await.unwrap();
-    let error = unwrap(&after, &made.wrapped, "a", 1).await.unwrap_err();
+    let generated = before.generate_data_key(&context("a", 1)).await.unwrap();
+    let error = unwrap(&after, &generated.wrapped, "a", 1).await.unwrap_err();
     assert!(matches!(error, KmsError::Misconfigured { .. }));
     assert!(error.to_string().contains(before.key_id()) && error.to_string().contains(after.key_id()));
 }
 
 #[tokio::test]
-async fn every_flipped_byte_is_tampering() {
+async fn detects_modified_bytes() {
     let provider = local_provider();
-    let made = provider.generate_data_key(&context("a", 1)).await.unwrap();
-    for place in 0..made.wrapped.bytes.len() {
-        let mut altered = made.wrapped.clone();
-        altered.bytes[place] ^= 0x40;
-        let refused = unwrap(&provider, &altered, "a", 1).await;
-        assert!(matches!(refused, Err(KmsError::Tampered { .. })), "byte {place}");
+    let generated = provider.generate_data_key(&context("a", 1)).await.unwrap();
+    for index in 0..generated.wrapped.bytes.len() {
+        let mut altered = generated.wrapped.clone();
+        altered.bytes[index] ^= 0x40;
+        let result = unwrap(&provider, &altered, "a", 1).await;
+        assert!(matches!(result, Err(KmsError::Tampered { .. })), "byte {index}");
     }
 }
 
 #[tokio::test]
-async fn it_is_healthy() {
+async fn health_check_succeeds() {
     assert_eq!(local_provider().health().await, Ok(()));
 }
 
@@ -75,7 +78,7 @@ fn parse_error(text: &str) -> MasterKeyError {
 }
 
 #[test]
-fn a_master_key_is_base64_of_32_bytes_as_any_tool_writes_it() {
+fn parses_base64_variants() {
     let id = |text: &str| parse_master_key(text).expect(text).key_id().to_owned();
     let expected = MasterKey::from_bytes(&[3; 32]).key_id().to_owned();
     let unpadded = MASTER_KEY.trim_end_matches('=');
@@ -88,14 +91,14 @@ fn a_master_key_is_base64_of_32_bytes_as_any_tool_writes_it() {
 }
 
 #[test]
-fn a_master_key_of_another_length_says_which() {
+fn reports_wrong_master_key_length() {
     assert_eq!(parse_error(""), MasterKeyError::Length { bytes: 0 });
     assert_eq!(parse_error("AAAA"), MasterKeyError::Length { bytes: 3 });
     assert_eq!(parse_error(&"A".repeat(64)), MasterKeyError::Length { bytes: 48 });
 }
 
 #[test]
-fn what_is_not_base64_is_refused_without_being_repeated() {
+fn rejects_invalid_base64_without_echoing_it() {
     for text in ["a secret passphrase!", "+-+-", "AwMDA", "AwMDAwM=AwMDAwM=", "ÄÖÜ"] {
         assert_eq!(parse_error(text), MasterKeyError::NotBase64, "{text}");
         assert!(!parse_error(text).to_string().contains(text));
@@ -106,33 +109,33 @@ fn what_is_not_base64_is_refused_without_being_repeated() {
 const OTHER_KEY: &str = "BAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQ=";
 
 #[tokio::test]
-async fn a_previous_key_opens_what_it_wrapped_and_wraps_nothing_new() {
+async fn previous_key_is_used_only_for_unwrapping() {
     let old = local_provider();
-    let made = old.generate_data_key(&context("a", 1)).await.unwrap();
+    let generated = old.generate_data_key(&context("a", 1)).await.unwrap();
     let key = |text| parse_master_key(text).unwrap();
     let both = LocalProvider::new(key(OTHER_KEY), vec![key(MASTER_KEY)], entropy());
-    let opened = both.unwrap_data_key(&made.wrapped, &context("a", 1)).await.unwrap();
-    assert_eq!(opened.expose(), made.plaintext.expose());
+    let opened = both.unwrap_data_key(&generated.wrapped, &context("a", 1)).await.unwrap();
+    assert_eq!(opened.expose(), generated.plaintext.expose());
     assert_ne!(both.key_id(), old.key_id());
     assert_eq!(both.generate_data_key(&context("a", 1)).await.unwrap().wrapped.key_id, both.key_id());
 
-    let moved = both.rewrap_data_key(&made.wrapped, &context("a", 1)).await.unwrap();
+    let moved = both.rewrap_data_key(&generated.wrapped, &context("a", 1)).await.unwrap();
     assert_eq!(moved.key_id, both.current_key().await.unwrap().key_id);
-    let alone = LocalProvider::new(key(OTHER_KEY), vec![], entropy());
+    let new_only = LocalProvider::new(key(OTHER_KEY), vec![], entropy());
     assert_eq!(
-        alone.unwrap_data_key(&moved, &context("a", 1)).await.unwrap().expose(),
-        made.plaintext.expose()
+        new_only.unwrap_data_key(&moved, &context("a", 1)).await.unwrap().expose(),
+        generated.plaintext.expose()
     );
-    assert!(both.rewrap_data_key(&made.wrapped, &context("b", 1)).await.is_err(), "for its place alone");
+    assert!(both.rewrap_data_key(&generated.wrapped, &context("b", 1)).await.is_err(), "wrong context");
 }
 
 #[tokio::test]
-async fn a_wrong_key_is_told_from_an_altered_one() {
-    let made = local_provider().generate_data_key(&context("a", 1)).await.unwrap();
+async fn wrong_master_key_is_misconfiguration() {
+    let generated = local_provider().generate_data_key(&context("a", 1)).await.unwrap();
     let other = LocalProvider::new(parse_master_key(OTHER_KEY).unwrap(), vec![], entropy());
-    let error = other.unwrap_data_key(&made.wrapped, &context("a", 1)).await.err().unwrap();
+    let error = other.unwrap_data_key(&generated.wrapped, &context("a", 1)).await.err().unwrap();
     let KmsError::Misconfigured { detail } = &error else { panic!("{error}") };
-    for part in [made.wrapped.key_id.as_str(), other.key_id(), "VAULT_LOCAL_PREVIOUS_KEYS"] {
+    for part in [generated.wrapped.key_id.as_str(), other.key_id(), "VAULT_LOCAL_PREVIOUS_KEYS"] {
         assert!(detail.contains(part), "{detail}");
     }
 }

@@ -12,6 +12,6 @@ mod local;
 mod outage;
 mod resilient;
 mod scripted;
-mod set_up;
+mod setup;
 
 use hyperion_vault_fixtures::emulator;

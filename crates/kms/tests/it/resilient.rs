@@ -13,226 +13,226 @@ use hyperion_vault_kms::{
 use tokio::time::Instant;
 
 use crate::fixture::{context, entropy, local_provider};
-use crate::scripted::{Ends, Scripted, Told, outage};
+use crate::scripted::{Behavior, MockProvider, RecordingObserver, outage};
 
-type Keys = RetryingKeyProvider<Arc<Scripted>>;
+type Keys = RetryingKeyProvider<Arc<MockProvider>>;
 
-fn patient(provider: &Arc<Scripted>, retries_max: u32) -> Keys {
+fn with_retries(provider: &Arc<MockProvider>, retries_max: u32) -> Keys {
     let config = ResilientConfig { retries_max };
-    RetryingKeyProvider::new(Arc::clone(provider), config, entropy(), Arc::new(Told::default()))
+    RetryingKeyProvider::new(Arc::clone(provider), config, entropy(), Arc::new(RecordingObserver::default()))
 }
 
-fn scripted(script: impl IntoIterator<Item = Ends>, afterwards: Ends) -> Arc<Scripted> {
-    Arc::new(Scripted::new(script, afterwards))
+fn scripted(script: impl IntoIterator<Item = Behavior>, fallback: Behavior) -> Arc<MockProvider> {
+    Arc::new(MockProvider::new(script, fallback))
 }
 
 /// Generates a data key and returns the result and elapsed time.
 async fn call(keys: &Keys) -> (Result<(), KmsError>, Duration) {
-    let begun = Instant::now();
-    let made = keys.generate_data_key(&context("a", 1)).await;
-    (made.map(|_| ()), begun.elapsed())
+    let started = Instant::now();
+    let generated = keys.generate_data_key(&context("a", 1)).await;
+    (generated.map(|_| ()), started.elapsed())
 }
 
-fn of(ended: &Result<(), KmsError>) -> Outage {
-    match ended {
+fn outage_kind(outcome: &Result<(), KmsError>) -> Outage {
+    match outcome {
         Err(KmsError::Unavailable { outage, .. }) => *outage,
         other => panic!("{other:?}"),
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_may_go_better_is_tried_again_as_often_as_is_set() {
+async fn retries_transient_errors_up_to_limit() {
     for failing in [Outage::Throttled, Outage::TimedOut, Outage::Unreachable, Outage::Faulty] {
-        let provider = scripted([outage(failing)], Ends::Well);
-        assert_eq!(call(&patient(&provider, 1)).await.0, Ok(()), "{failing}");
+        let provider = scripted([outage(failing)], Behavior::Succeed);
+        assert_eq!(call(&with_retries(&provider, 1)).await.0, Ok(()), "{failing}");
         assert_eq!(provider.calls(), 2);
 
         let provider = scripted([], outage(failing));
-        assert_eq!(of(&call(&patient(&provider, 0)).await.0), failing);
+        assert_eq!(outage_kind(&call(&with_retries(&provider, 0)).await.0), failing);
         assert_eq!(provider.calls(), 1, "no retries");
     }
     let provider = scripted([], outage(Outage::Throttled));
-    call(&patient(&provider, 5)).await.0.unwrap_err();
+    call(&with_retries(&provider, 5)).await.0.unwrap_err();
     assert_eq!(provider.calls(), 6);
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_answer_is_not_asked_for_again() {
+async fn does_not_retry_permanent_errors() {
     let detail = String::new();
-    for answer in [KmsError::Misconfigured { detail: detail.clone() }, KmsError::Tampered { detail }] {
-        let provider = scripted([], Ends::With(answer.clone()));
-        assert_eq!(call(&patient(&provider, 5)).await.0, Err(answer));
+    for result in [KmsError::Misconfigured { detail: detail.clone() }, KmsError::Tampered { detail }] {
+        let provider = scripted([], Behavior::Fail(result.clone()));
+        assert_eq!(call(&with_retries(&provider, 5)).await.0, Err(result));
         assert_eq!(provider.calls(), 1);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_provider_that_refuses_connections_is_given_up_within_a_second() {
+async fn unreachable_provider_fails_fast() {
     let provider = scripted([], outage(Outage::Unreachable));
-    let keys = patient(&provider, 5);
-    let (ended, took) = call(&keys).await;
-    assert_eq!(of(&ended), Outage::Unreachable);
+    let keys = with_retries(&provider, 5);
+    let (outcome, took) = call(&keys).await;
+    assert_eq!(outage_kind(&outcome), Outage::Unreachable);
     assert!(took < Duration::from_secs(1), "{took:?}");
     assert!(!keys.is_reachable());
     for _ in 0..100 {
-        let (ended, took) = call(&keys).await;
-        assert_eq!((of(&ended), took), (Outage::CircuitOpen, Duration::ZERO));
+        let (outcome, took) = call(&keys).await;
+        assert_eq!((outage_kind(&outcome), took), (Outage::CircuitOpen, Duration::ZERO));
     }
     assert_eq!(provider.calls(), 5);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_provider_that_never_answers_holds_nobody_longer_than_a_call_may_take() {
-    let provider = scripted([], Ends::Never);
-    let keys = patient(&provider, 5);
-    let (ended, took) = call(&keys).await;
-    assert_eq!(of(&ended), Outage::TimedOut);
+async fn stalled_provider_times_out() {
+    let provider = scripted([], Behavior::Hang);
+    let keys = with_retries(&provider, 5);
+    let (outcome, took) = call(&keys).await;
+    assert_eq!(outage_kind(&outcome), Outage::TimedOut);
     assert!(took >= ATTEMPT_MAX && took <= CALL_MAX, "{took:?}");
     assert_eq!(call(&keys).await.1, Duration::ZERO, "the circuit is open");
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_recovers_by_itself_within_seconds_of_the_provider() {
+async fn recovers_after_outage() {
     let provider = scripted([], outage(Outage::Unreachable));
-    let keys = patient(&provider, 5);
+    let keys = with_retries(&provider, 5);
     for _ in 0..30 {
         call(&keys).await.0.unwrap_err();
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
-    let asked = provider.calls();
-    assert!(asked < 5 + 15, "few are let through while it is away: {asked}");
-    provider.end_from_now_on(Ends::Well);
-    let back = Instant::now();
+    let calls = provider.calls();
+    assert!(calls < 5 + 15, "too many calls during the outage: {calls}");
+    provider.set_fallback(Behavior::Succeed);
+    let recovered_at = Instant::now();
     while call(&keys).await.0.is_err() {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    assert!(back.elapsed() <= Duration::from_secs(5), "{:?}", back.elapsed());
+    assert!(recovered_at.elapsed() <= Duration::from_secs(5), "{:?}", recovered_at.elapsed());
     assert!(keys.is_reachable());
 }
 
 #[tokio::test(start_paused = true)]
-async fn of_many_who_call_after_the_pause_one_is_let_through() {
+async fn allows_only_one_concurrent_probe() {
     let provider = scripted([], outage(Outage::Unreachable));
-    let keys = patient(&provider, 5);
+    let keys = with_retries(&provider, 5);
     call(&keys).await.0.unwrap_err();
     tokio::time::sleep(Duration::from_secs(1)).await;
-    provider.end_from_now_on(Ends::Well);
-    provider.take(Duration::from_millis(100));
+    provider.set_fallback(Behavior::Succeed);
+    provider.set_latency(Duration::from_millis(100));
     let before = provider.calls();
-    let ended = join_all((0..100).map(|_| call(&keys))).await;
+    let outcome = join_all((0..100).map(|_| call(&keys))).await;
     assert_eq!(provider.calls(), before + 1);
-    assert_eq!(ended.iter().filter(|(ended, _)| ended.is_ok()).count(), 1);
-    assert!(ended.iter().filter(|(ended, _)| ended.is_err()).all(|(_, took)| took.is_zero()));
-    assert_eq!(call(&keys).await.0, Ok(()), "its answer closed it");
+    assert_eq!(outcome.iter().filter(|(outcome, _)| outcome.is_ok()).count(), 1);
+    assert!(outcome.iter().filter(|(outcome, _)| outcome.is_err()).all(|(_, took)| took.is_zero()));
+    assert_eq!(call(&keys).await.0, Ok(()), "the probe should close the circuit");
 }
 
 #[tokio::test(start_paused = true)]
-async fn throttling_opens_nothing() {
+async fn throttling_does_not_open_circuit() {
     let provider = scripted([], outage(Outage::Throttled));
-    let keys = patient(&provider, 5);
+    let keys = with_retries(&provider, 5);
     for _ in 0..10 {
-        assert_eq!(of(&call(&keys).await.0), Outage::Throttled);
+        assert_eq!(outage_kind(&call(&keys).await.0), Outage::Throttled);
     }
     assert!(keys.is_reachable());
     assert!(provider.calls() > 40, "most retries fit into a call's time: {}", provider.calls());
 }
 
 #[tokio::test(start_paused = true)]
-async fn calls_at_once_are_bounded_and_all_of_them_come_to_an_end_in_time() {
-    let provider = scripted([], Ends::Well);
-    provider.take(Duration::from_millis(700));
-    let keys = patient(&provider, 5);
-    let begun = Instant::now();
-    let ended = join_all((0..1_000).map(|_| call(&keys))).await;
-    assert_eq!(provider.at_once_max(), 64);
-    assert!(begun.elapsed() <= CALL_MAX);
-    let served = ended.iter().filter(|(ended, _)| ended.is_ok()).count();
+async fn limits_concurrency_and_queue_time() {
+    let provider = scripted([], Behavior::Succeed);
+    provider.set_latency(Duration::from_millis(700));
+    let keys = with_retries(&provider, 5);
+    let started = Instant::now();
+    let outcome = join_all((0..1_000).map(|_| call(&keys))).await;
+    assert_eq!(provider.in_flight_max(), 64);
+    assert!(started.elapsed() <= CALL_MAX);
+    let served = outcome.iter().filter(|(outcome, _)| outcome.is_ok()).count();
     assert_eq!(served, 64 * 5, "five rounds begin within three seconds");
-    let crowded = ended.iter().filter(|(ended, _)| ended.is_err());
-    assert!(crowded.map(|(ended, _)| of(ended)).all(|outage| outage == Outage::Throttled));
-    assert!(keys.is_reachable(), "that they were too many says nothing about the provider");
+    let rejected = outcome.iter().filter(|(outcome, _)| outcome.is_err());
+    assert!(rejected.map(|(outcome, _)| outage_kind(outcome)).all(|outage| outage == Outage::Throttled));
+    assert!(keys.is_reachable(), "the concurrency limit must not open the circuit");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_call_that_runs_out_of_time_says_what_its_last_attempt_came_to() {
+async fn returns_last_error_at_deadline() {
     let provider = scripted([], outage(Outage::Throttled));
-    let keys = patient(&provider, 1_000);
-    let (ended, took) = call(&keys).await;
-    assert_eq!(of(&ended), Outage::Throttled);
+    let keys = with_retries(&provider, 1_000);
+    let (outcome, took) = call(&keys).await;
+    assert_eq!(outage_kind(&outcome), Outage::Throttled);
     assert!(took <= CALL_MAX, "{took:?}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_is_turned_away_hears_why_nobody_is_asked() {
+async fn circuit_open_error_includes_cause() {
     let provider = scripted([], outage(Outage::Faulty));
-    let keys = patient(&provider, 5);
+    let keys = with_retries(&provider, 5);
     call(&keys).await.0.unwrap_err();
-    let turned_away = call(&keys).await.0.unwrap_err().to_string();
-    assert!(turned_away.contains("circuit open") && turned_away.contains("faulty"), "{turned_away}");
-    assert_eq!(keys.health().await.unwrap_err().to_string(), turned_away);
+    let rejection = call(&keys).await.0.unwrap_err().to_string();
+    assert!(rejection.contains("circuit open") && rejection.contains("faulty"), "{rejection}");
+    assert_eq!(keys.health().await.unwrap_err().to_string(), rejection);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_caller_who_hangs_up_leaves_his_place_and_the_circuit_as_they_were() {
-    let provider = scripted([], Ends::Never);
-    let keys = patient(&provider, 0);
+async fn cancellation_releases_slot_without_opening_circuit() {
+    let provider = scripted([], Behavior::Hang);
+    let keys = with_retries(&provider, 0);
     for _ in 0..200 {
-        let given_up = tokio::time::timeout(Duration::from_millis(1), call(&keys)).await;
-        assert!(given_up.is_err());
+        let cancelled = tokio::time::timeout(Duration::from_millis(1), call(&keys)).await;
+        assert!(cancelled.is_err());
     }
-    provider.end_from_now_on(Ends::Well);
+    provider.set_fallback(Behavior::Succeed);
     assert_eq!(call(&keys).await, (Ok(()), Duration::ZERO));
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_attempt_is_told_of() {
-    let provider = scripted([outage(Outage::Throttled), outage(Outage::Faulty)], Ends::Well);
-    let told = Arc::new(Told::default());
+async fn observer_sees_every_attempt() {
+    let provider = scripted([outage(Outage::Throttled), outage(Outage::Faulty)], Behavior::Succeed);
+    let observer = Arc::new(RecordingObserver::default());
     let keys = RetryingKeyProvider::new(
         Arc::clone(&provider),
         ResilientConfig { retries_max: 5 },
         entropy(),
-        Arc::clone(&told) as Arc<_>,
+        Arc::clone(&observer) as Arc<_>,
     );
     keys.current_key().await.unwrap();
     let results =
         [CallResult::Unavailable(Outage::Throttled), CallResult::Unavailable(Outage::Faulty), CallResult::Ok];
-    assert_eq!(told.all(), results.map(|result| (Operation::CurrentKey, result)));
+    assert_eq!(observer.all(), results.map(|result| (Operation::CurrentKey, result)));
 }
 
 #[tokio::test(start_paused = true)]
-async fn health_is_a_round_trip_now_and_then_for_all_who_ask() {
-    let provider = scripted([], Ends::Well);
-    let keys = patient(&provider, 0);
-    for answered in join_all((0..50).map(|_| keys.health())).await {
-        assert_eq!(answered, Ok(()));
+async fn health_check_is_cached_and_shared() {
+    let provider = scripted([], Behavior::Succeed);
+    let keys = with_retries(&provider, 0);
+    for result in join_all((0..50).map(|_| keys.health())).await {
+        assert_eq!(result, Ok(()));
     }
-    assert_eq!(provider.calls(), 2, "a key made and unwrapped");
+    assert_eq!(provider.calls(), 2, "one generate and one unwrap call");
 
-    provider.end_from_now_on(Ends::With(KmsError::Misconfigured { detail: "disabled".to_owned() }));
-    assert_eq!(keys.health().await, Ok(()), "vouched for by the last trip");
+    provider.set_fallback(Behavior::Fail(KmsError::Misconfigured { detail: "disabled".to_owned() }));
+    assert_eq!(keys.health().await, Ok(()), "the previous result should be cached");
     tokio::time::advance(Duration::from_secs(30)).await;
     for _ in 0..10 {
         assert!(matches!(keys.health().await, Err(KmsError::Misconfigured { .. })));
     }
     assert_eq!(provider.calls(), 3);
-    provider.end_from_now_on(Ends::Well);
+    provider.set_fallback(Behavior::Succeed);
     tokio::time::advance(Duration::from_secs(5)).await;
     assert_eq!(keys.health().await, Ok(()));
 }
 
 /// A provider whose keys are split across two services.
-struct WithAnother {
-    here: LocalProvider,
-    there: Scripted,
+struct TwoServices {
+    local: LocalProvider,
+    remote: MockProvider,
 }
 
-const THERE: &str = "a key of there";
+const REMOTE_KEY_ID: &str = "remote key";
 
 #[async_trait]
-impl KeyProvider for WithAnother {
+impl KeyProvider for TwoServices {
     async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        self.here.generate_data_key(context).await
+        self.local.generate_data_key(context).await
     }
 
     async fn unwrap_data_key(
@@ -240,9 +240,9 @@ impl KeyProvider for WithAnother {
         wrapped: &WrappedDataKey,
         context: &EncryptionContext,
     ) -> Result<DataKey, KmsError> {
-        match wrapped.key_id == THERE {
-            true => self.there.unwrap_data_key(wrapped, context).await,
-            false => self.here.unwrap_data_key(wrapped, context).await,
+        match wrapped.key_id == REMOTE_KEY_ID {
+            true => self.remote.unwrap_data_key(wrapped, context).await,
+            false => self.local.unwrap_data_key(wrapped, context).await,
         }
     }
 
@@ -251,39 +251,39 @@ impl KeyProvider for WithAnother {
         wrapped: &WrappedDataKey,
         context: &EncryptionContext,
     ) -> Result<WrappedDataKey, KmsError> {
-        self.here.rewrap_data_key(wrapped, context).await
+        self.local.rewrap_data_key(wrapped, context).await
     }
 
     async fn current_key(&self) -> Result<CurrentKey, KmsError> {
-        self.here.current_key().await
+        self.local.current_key().await
     }
 
     async fn health(&self) -> Result<(), KmsError> {
         Ok(())
     }
 
-    fn other_service_of(&self, key_id: &str) -> Option<String> {
-        (key_id == THERE).then(|| "there".to_owned())
+    fn other_service_for(&self, key_id: &str) -> Option<String> {
+        (key_id == REMOTE_KEY_ID).then(|| "there".to_owned())
     }
 }
 
 /// Regression test: reads from an unavailable region opened the circuit for all regions.
 #[tokio::test(start_paused = true)]
-async fn a_service_that_is_away_keeps_no_other_from_being_asked() {
-    let (here, there) = (local_provider(), Scripted::new([], outage(Outage::Unreachable)));
-    let provider = WithAnother { here, there };
+async fn services_have_independent_circuits() {
+    let (local, remote) = (local_provider(), MockProvider::new([], outage(Outage::Unreachable)));
+    let provider = TwoServices { local, remote };
     let keys = RetryingKeyProvider::new(
         provider,
         ResilientConfig { retries_max: 5 },
         entropy(),
-        Arc::new(Told::default()),
+        Arc::new(RecordingObserver::default()),
     );
-    let made = keys.generate_data_key(&context("a", 1)).await.unwrap();
-    let lost = WrappedDataKey { key_id: THERE.to_owned(), bytes: Vec::new() };
+    let generated = keys.generate_data_key(&context("a", 1)).await.unwrap();
+    let lost = WrappedDataKey { key_id: REMOTE_KEY_ID.to_owned(), bytes: Vec::new() };
     for expected in [Outage::Unreachable, Outage::CircuitOpen] {
         let unwrapped = keys.unwrap_data_key(&lost, &context("a", 1)).await.map(drop);
-        assert_eq!(of(&unwrapped), expected);
-        keys.unwrap_data_key(&made.wrapped, &context("a", 1)).await.unwrap();
+        assert_eq!(outage_kind(&unwrapped), expected);
+        keys.unwrap_data_key(&generated.wrapped, &context("a", 1)).await.unwrap();
         assert!(keys.is_reachable());
     }
 }

@@ -16,37 +16,37 @@ use crate::fixture::local_provider;
 
 /// The scripted behaviour of one call.
 #[derive(Clone)]
-pub(crate) enum Ends {
-    Well,
-    With(KmsError),
-    Never,
+pub(crate) enum Behavior {
+    Succeed,
+    Fail(KmsError),
+    Hang,
 }
 
-/// What is scripted comes first; then every call ends as `afterwards` says.
-pub(crate) struct Scripted {
+/// Follows `script` until it is exhausted, then applies `fallback` to every call.
+pub(crate) struct MockProvider {
     local: LocalProvider,
-    script: Mutex<VecDeque<Ends>>,
-    afterwards: Mutex<Ends>,
-    takes: Mutex<Duration>,
+    script: Mutex<VecDeque<Behavior>>,
+    fallback: Mutex<Behavior>,
+    latency: Mutex<Duration>,
     calls: AtomicUsize,
-    at_once: AtomicUsize,
-    at_once_max: AtomicUsize,
+    in_flight: AtomicUsize,
+    in_flight_max: AtomicUsize,
 }
 
-pub(crate) fn outage(outage: Outage) -> Ends {
-    Ends::With(KmsError::Unavailable { outage, detail: "scripted".to_owned() })
+pub(crate) fn outage(outage: Outage) -> Behavior {
+    Behavior::Fail(KmsError::Unavailable { outage, detail: "scripted".to_owned() })
 }
 
-impl Scripted {
-    pub(crate) fn new(script: impl IntoIterator<Item = Ends>, afterwards: Ends) -> Scripted {
-        Scripted {
+impl MockProvider {
+    pub(crate) fn new(script: impl IntoIterator<Item = Behavior>, fallback: Behavior) -> MockProvider {
+        MockProvider {
             local: local_provider(),
             script: Mutex::new(script.into_iter().collect()),
-            afterwards: Mutex::new(afterwards),
-            takes: Mutex::default(),
+            fallback: Mutex::new(fallback),
+            latency: Mutex::default(),
             calls: AtomicUsize::new(0),
-            at_once: AtomicUsize::new(0),
-            at_once_max: AtomicUsize::new(0),
+            in_flight: AtomicUsize::new(0),
+            in_flight_max: AtomicUsize::new(0),
         }
     }
 
@@ -54,47 +54,47 @@ impl Scripted {
         self.calls.load(Ordering::SeqCst)
     }
 
-    pub(crate) fn at_once_max(&self) -> usize {
-        self.at_once_max.load(Ordering::SeqCst)
+    pub(crate) fn in_flight_max(&self) -> usize {
+        self.in_flight_max.load(Ordering::SeqCst)
     }
 
-    pub(crate) fn end_from_now_on(&self, ends: Ends) {
-        *self.afterwards.lock().unwrap() = ends;
+    pub(crate) fn set_fallback(&self, behavior: Behavior) {
+        *self.fallback.lock().unwrap() = behavior;
     }
 
-    pub(crate) fn take(&self, takes: Duration) {
-        *self.takes.lock().unwrap() = takes;
+    pub(crate) fn set_latency(&self, latency: Duration) {
+        *self.latency.lock().unwrap() = latency;
     }
 
-    async fn end(&self) -> Result<(), KmsError> {
+    async fn simulate_call(&self) -> Result<(), KmsError> {
         self.calls.fetch_add(1, Ordering::SeqCst);
-        let at_once = self.at_once.fetch_add(1, Ordering::SeqCst) + 1;
-        self.at_once_max.fetch_max(at_once, Ordering::SeqCst);
-        let _under_way = UnderWay(&self.at_once);
-        let takes = *self.takes.lock().unwrap();
-        tokio::time::sleep(takes).await;
+        let in_flight = self.in_flight.fetch_add(1, Ordering::SeqCst) + 1;
+        self.in_flight_max.fetch_max(in_flight, Ordering::SeqCst);
+        let _guard = InFlightGuard(&self.in_flight);
+        let latency = *self.latency.lock().unwrap();
+        tokio::time::sleep(latency).await;
         let scripted = self.script.lock().unwrap().pop_front();
-        match scripted.unwrap_or_else(|| self.afterwards.lock().unwrap().clone()) {
-            Ends::Well => Ok(()),
-            Ends::With(error) => Err(error),
-            Ends::Never => std::future::pending().await,
+        match scripted.unwrap_or_else(|| self.fallback.lock().unwrap().clone()) {
+            Behavior::Succeed => Ok(()),
+            Behavior::Fail(error) => Err(error),
+            Behavior::Hang => std::future::pending().await,
         }
     }
 }
 
 /// Decrements the in-flight count on drop, including when the call is cancelled.
-struct UnderWay<'a>(&'a AtomicUsize);
+struct InFlightGuard<'a>(&'a AtomicUsize);
 
-impl Drop for UnderWay<'_> {
+impl Drop for InFlightGuard<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::SeqCst);
     }
 }
 
 #[async_trait]
-impl KeyProvider for Scripted {
+impl KeyProvider for MockProvider {
     async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        self.end().await?;
+        self.simulate_call().await?;
         self.local.generate_data_key(context).await
     }
 
@@ -103,7 +103,7 @@ impl KeyProvider for Scripted {
         wrapped: &WrappedDataKey,
         context: &EncryptionContext,
     ) -> Result<DataKey, KmsError> {
-        self.end().await?;
+        self.simulate_call().await?;
         self.local.unwrap_data_key(wrapped, context).await
     }
 
@@ -112,31 +112,31 @@ impl KeyProvider for Scripted {
         wrapped: &WrappedDataKey,
         context: &EncryptionContext,
     ) -> Result<WrappedDataKey, KmsError> {
-        self.end().await?;
+        self.simulate_call().await?;
         self.local.rewrap_data_key(wrapped, context).await
     }
 
     async fn current_key(&self) -> Result<CurrentKey, KmsError> {
-        self.end().await?;
+        self.simulate_call().await?;
         self.local.current_key().await
     }
 
     async fn health(&self) -> Result<(), KmsError> {
-        self.end().await
+        self.simulate_call().await
     }
 }
 
 /// Records every observed call.
 #[derive(Default)]
-pub(crate) struct Told(Mutex<Vec<(Operation, CallResult)>>);
+pub(crate) struct RecordingObserver(Mutex<Vec<(Operation, CallResult)>>);
 
-impl KmsObserver for Told {
+impl KmsObserver for RecordingObserver {
     fn called(&self, operation: Operation, result: CallResult, _: Duration) {
         self.0.lock().unwrap().push((operation, result));
     }
 }
 
-impl Told {
+impl RecordingObserver {
     pub(crate) fn all(&self) -> Vec<(Operation, CallResult)> {
         self.0.lock().unwrap().clone()
     }

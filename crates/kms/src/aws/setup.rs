@@ -17,7 +17,7 @@ use aws_config::{BehaviorVersion, Region};
 use aws_sdk_kms::Client;
 
 use super::credentials::FetchedCredentials;
-use super::key_name::region_of;
+use super::key_name::arn_region;
 use crate::provider::KmsError;
 use crate::resilient::ATTEMPT_MAX;
 
@@ -55,11 +55,11 @@ pub(super) async fn credentials(
 }
 
 pub(super) async fn region(key_id: &str) -> Option<Region> {
-    let machine = imds::region::ImdsRegionProvider::builder().imds_client(metadata()).build();
+    let instance = imds::region::ImdsRegionProvider::builder().imds_client(metadata()).build();
     RegionProviderChain::first_try(EnvironmentVariableRegionProvider::new())
         .or_else(ProfileFileRegionProvider::new())
-        .or_else(region_of(key_id).map(|region| Region::new(region.to_owned())))
-        .or_else(machine)
+        .or_else(arn_region(key_id).map(|region| Region::new(region.to_owned())))
+        .or_else(instance)
         .region()
         .await
 }
@@ -70,6 +70,7 @@ fn metadata() -> imds::Client {
 }
 
 fn no_region() -> KmsError {
-    let detail = "there is no AWS region; set AWS_REGION, or VAULT_KMS_KEY_ID to the key's ARN".to_owned();
+    let detail =
+        "no AWS region configured; set AWS_REGION, or set VAULT_KMS_KEY_ID to the key's ARN".to_owned();
     KmsError::Misconfigured { detail }
 }
