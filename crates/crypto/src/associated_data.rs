@@ -18,14 +18,13 @@ pub struct AssociatedData<'a> {
 }
 
 impl AssociatedData<'_> {
-    /// The bytes that are authenticated:
+    /// Encodes the authenticated bytes:
     ///
     /// ```text
     /// domain, ends in 0 | format u8 | secret id, 16 bytes | version u64 BE | name length u64 BE | name
     /// ```
     ///
-    /// All but the name is of fixed length and the name's length is stated, so that two different places never
-    /// have the same bytes.
+    /// The encoding is unambiguous because the name is length-prefixed and all other fields have a fixed size.
     pub(crate) fn encode(&self, format: u8) -> Vec<u8> {
         let name = self.name.as_str().as_bytes();
         let mut bytes = Vec::with_capacity(DOMAIN.len() + 1 + 16 + 8 + 8 + name.len());

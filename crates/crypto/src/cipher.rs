@@ -17,7 +17,7 @@ pub const TAG_BYTES: usize = 16;
 
 /// Deliberately opaque, because distinguishing failure causes could leak information.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct CipherRefused;
+pub(crate) struct CipherError;
 
 /// Returns the ciphertext with the tag appended. Fails only if the plaintext exceeds the cipher's 256 GiB limit.
 pub(crate) fn encrypt(
@@ -25,13 +25,12 @@ pub(crate) fn encrypt(
     nonce: &[u8; NONCE_BYTES],
     associated_data: &[u8],
     plaintext: &[u8],
-) -> Result<Vec<u8>, CipherRefused> {
+) -> Result<Vec<u8>, CipherError> {
     // Reserve space for the tag up front. Reallocating would leave a copy of the plaintext in freed memory.
     let mut buffer = Zeroizing::new(Vec::with_capacity(plaintext.len() + TAG_BYTES));
     buffer.extend_from_slice(plaintext);
     let (key, nonce) = derive(key, nonce)?;
-    key.seal_in_place_append_tag(nonce, Aad::from(associated_data), &mut *buffer)
-        .map_err(|_| CipherRefused)?;
+    key.seal_in_place_append_tag(nonce, Aad::from(associated_data), &mut *buffer).map_err(|_| CipherError)?;
     Ok(std::mem::take(&mut *buffer))
 }
 
@@ -42,18 +41,18 @@ pub(crate) fn decrypt(
     nonce: &[u8; NONCE_BYTES],
     associated_data: &[u8],
     ciphertext: &[u8],
-) -> Result<Vec<u8>, CipherRefused> {
+) -> Result<Vec<u8>, CipherError> {
     let mut buffer = Zeroizing::new(ciphertext.to_vec());
     let (key, nonce) = derive(key, nonce)?;
     let opened = key.open_in_place(nonce, Aad::from(associated_data), &mut buffer);
-    let length = opened.map_err(|_| CipherRefused)?.len();
+    let length = opened.map_err(|_| CipherError)?.len();
     buffer.truncate(length);
     Ok(std::mem::take(&mut *buffer))
 }
 
 /// Derives the RFC 8439 key and nonce as specified in section 2.3 of the draft. aws-lc zeroizes its copy of the key on
 /// drop.
-fn derive(key: &[u8; KEY_BYTES], nonce: &[u8; NONCE_BYTES]) -> Result<(LessSafeKey, Nonce), CipherRefused> {
+fn derive(key: &[u8; KEY_BYTES], nonce: &[u8; NONCE_BYTES]) -> Result<(LessSafeKey, Nonce), CipherError> {
     let (mut hashed, mut rest) = ([0; 16], [0; 12]);
     let (first, last) = nonce.split_at(hashed.len());
     hashed.copy_from_slice(first);
@@ -61,7 +60,7 @@ fn derive(key: &[u8; KEY_BYTES], nonce: &[u8; NONCE_BYTES]) -> Result<(LessSafeK
     let mut subkey = hchacha::<R20>(key.into(), &hashed.into());
     let unbound = UnboundKey::new(&CHACHA20_POLY1305, &subkey);
     subkey.as_mut_slice().zeroize();
-    Ok((LessSafeKey::new(unbound.map_err(|_| CipherRefused)?), Nonce::assume_unique_for_key(rest)))
+    Ok((LessSafeKey::new(unbound.map_err(|_| CipherError)?), Nonce::assume_unique_for_key(rest)))
 }
 
 #[cfg(test)]
@@ -77,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_the_cipher_of_the_draft() {
+    fn matches_draft_test_vector() {
         let (key, nonce) = (draft("key").try_into().unwrap(), draft("nonce").try_into().unwrap());
         let (aad, plaintext) = (draft("associated_data"), draft("plaintext"));
         let ciphertext = [draft("ciphertext"), draft("tag")].concat();
@@ -86,9 +85,9 @@ mod tests {
     }
 
     #[test]
-    fn less_than_a_tag_is_refused() {
+    fn rejects_ciphertext_shorter_than_tag() {
         for length in 0..TAG_BYTES {
-            assert_eq!(decrypt(&[0; 32], &[0; 24], b"", &vec![0; length]), Err(CipherRefused));
+            assert_eq!(decrypt(&[0; 32], &[0; 24], b"", &vec![0; length]), Err(CipherError));
         }
     }
 

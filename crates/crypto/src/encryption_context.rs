@@ -19,7 +19,7 @@ impl EncryptionContext {
         EncryptionContext { pairs }
     }
 
-    /// That of a cluster's integrity key: `{"cluster": <id, in hexadecimal digits>, "purpose": "integrity"}`.
+    /// Context for a cluster's integrity key: `{"cluster": <hex ID>, "purpose": "integrity"}`.
     #[must_use]
     pub fn for_integrity_key(cluster_id: &[u8; 16]) -> EncryptionContext {
         let cluster = format!("{:032x}", u128::from_be_bytes(*cluster_id));

@@ -22,17 +22,17 @@ pub struct Sealed {
 
 /// The plaintext exceeds the cipher's 256 GiB limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("plaintext is too long to be sealed")]
+#[error("plaintext is too long to encrypt")]
 pub struct SealError;
 
 /// An error decrypting a sealed version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
     /// The data is corrupt or was written by a newer release.
-    #[error("envelope format {0} is not known")]
+    #[error("unsupported envelope format {0}")]
     UnknownFormat(u8),
     /// Authentication failed. A wrong key, wrong associated data and a modified ciphertext are indistinguishable.
-    #[error("sealed version was altered or belongs elsewhere")]
+    #[error("decryption failed: the ciphertext was modified, or the key or context is wrong")]
     Refused,
 }
 
@@ -45,9 +45,9 @@ pub fn seal(
     associated_data: &AssociatedData<'_>,
     plaintext: &Plaintext,
 ) -> Result<Sealed, SealError> {
-    let bound_to = associated_data.encode(ENVELOPE_FORMAT);
+    let aad = associated_data.encode(ENVELOPE_FORMAT);
     let ciphertext =
-        cipher::encrypt(key.expose(), &nonce, &bound_to, plaintext.expose()).map_err(|_| SealError)?;
+        cipher::encrypt(key.expose(), &nonce, &aad, plaintext.expose()).map_err(|_| SealError)?;
     Ok(Sealed { format: ENVELOPE_FORMAT, nonce, ciphertext })
 }
 
@@ -60,8 +60,8 @@ pub fn open(
     if sealed.envelope_format != ENVELOPE_FORMAT {
         return Err(OpenError::UnknownFormat(sealed.envelope_format));
     }
-    let bound_to = associated_data.encode(sealed.envelope_format);
-    cipher::decrypt(key.expose(), &sealed.nonce, &bound_to, &sealed.ciphertext)
+    let aad = associated_data.encode(sealed.envelope_format);
+    cipher::decrypt(key.expose(), &sealed.nonce, &aad, &sealed.ciphertext)
         .map(Plaintext::from)
         .map_err(|_| OpenError::Refused)
 }

@@ -23,20 +23,21 @@ pub fn generated_value(random: &Zeroizing<[u8; GENERATED_RANDOM_BYTES]>) -> Plai
 #[must_use]
 pub fn generated_from(alphabet: &[u8], length: usize, mut fill: impl FnMut(&mut [u8])) -> Plaintext {
     // The largest multiple of the alphabet size that does not exceed 256.
-    let fair = 256 - 256 % alphabet.len().max(1);
+    let unbiased_limit = 256 - 256 % alphabet.len().max(1);
     let mut value = Zeroizing::new(Vec::with_capacity(length));
     let mut random = Zeroizing::new([0; GENERATED_RANDOM_BYTES]);
     while value.len() < length && !alphabet.is_empty() {
         fill(random.as_mut_slice());
-        let drawn = random.iter().map(|byte| usize::from(*byte)).filter(|byte| *byte < fair);
-        let drawn = drawn.filter_map(|byte| alphabet.get(byte % alphabet.len()));
+        let sample = random.iter().map(|byte| usize::from(*byte)).filter(|byte| *byte < unbiased_limit);
+        let sample = sample.filter_map(|byte| alphabet.get(byte % alphabet.len()));
         let missing = length - value.len();
-        value.extend(drawn.take(missing));
+        value.extend(sample.take(missing));
     }
     Plaintext::from(value.as_slice())
 }
 
-/// The same with a character of each of `required` at places drawn at random: parts of the alphabet, fewer than `length`.
+/// Like [`generated_from`], but includes a character from each `required` set at a random position. The sets must be
+/// subsets of `alphabet`, and there must be at most `length` of them.
 #[must_use]
 pub fn generated_with<'r>(
     alphabet: &[u8],
@@ -52,21 +53,21 @@ pub fn generated_with<'r>(
     value.extend_from_slice(generated_from(alphabet, free, &mut fill).expose());
     // Fisher-Yates shuffle.
     for last in (1..value.len()).rev() {
-        value.swap(last, drawn_below(last + 1, &mut fill));
+        value.swap(last, random_below(last + 1, &mut fill));
     }
     Plaintext::from(value.as_slice())
 }
 
 /// Returns a uniformly distributed number in `0..limit`. `limit` must not exceed 65,536.
-fn drawn_below(limit: usize, mut fill: impl FnMut(&mut [u8])) -> usize {
+fn random_below(limit: usize, mut fill: impl FnMut(&mut [u8])) -> usize {
     const VALUES: usize = 1 << 16;
-    let fair = VALUES - VALUES % limit.max(1);
+    let unbiased_limit = VALUES - VALUES % limit.max(1);
     loop {
         let mut random = [0; 2];
         fill(&mut random);
-        let drawn = usize::from(u16::from_be_bytes(random));
-        if drawn < fair {
-            return drawn % limit.max(1);
+        let sample = usize::from(u16::from_be_bytes(random));
+        if sample < unbiased_limit {
+            return sample % limit.max(1);
         }
     }
 }
@@ -89,38 +90,41 @@ mod tests {
     }
 
     #[test]
-    fn each_character_of_an_alphabet_is_as_likely_as_any_other() {
+    fn characters_are_uniformly_distributed() {
         for size in [2_u8, 10, 62, 94] {
             let alphabet: Vec<u8> = (b'!'..b'!' + size).collect();
-            let fair = 256 - 256 % usize::from(size);
+            let unbiased_limit = 256 - 256 % usize::from(size);
             // This length consumes three full cycles of the generator.
-            let value = generated_from(&alphabet, 3 * fair, counting());
+            let value = generated_from(&alphabet, 3 * unbiased_limit, counting());
             let mut counts = BTreeMap::new();
             for character in value.expose() {
                 *counts.entry(*character).or_insert(0) += 1;
             }
             assert_eq!(counts.len(), usize::from(size));
-            assert!(counts.values().all(|count| *count == 3 * fair / usize::from(size)), "{counts:?}");
+            assert!(
+                counts.values().all(|count| *count == 3 * unbiased_limit / usize::from(size)),
+                "{counts:?}"
+            );
         }
     }
 
     /// Regression test: some passwords lacked a required digit or special character.
     #[test]
-    fn what_is_required_is_there_wherever() {
+    fn required_characters_appear_at_random_positions() {
         let mut fill = counting();
-        let mut places = std::collections::BTreeSet::new();
+        let mut positions = std::collections::BTreeSet::new();
         for _ in 0..500 {
             let value = generated_with(b"abcdefgh0123456789!", ["0123456789", "!"], 8, &mut fill);
             let value = value.expose();
             assert_eq!(value.len(), 8);
             assert!(value.iter().any(u8::is_ascii_digit));
-            places.extend(value.iter().position(|character| *character == b'!'));
+            positions.extend(value.iter().position(|character| *character == b'!'));
         }
-        assert_eq!(places.len(), 8, "no place is known");
+        assert_eq!(positions.len(), 8, "every position must occur");
     }
 
     #[test]
-    fn it_is_as_long_as_asked_for() {
+    fn generates_requested_length() {
         for length in [1, 31, 32, 33, 1_024] {
             assert_eq!(generated_from(b"abc", length, counting()).len(), length);
         }
@@ -131,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_43_characters_of_the_url_safe_alphabet() {
+    fn default_value_is_43_base64url_characters() {
         assert_eq!(generated([0; 32]), b"AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA");
         assert_eq!(generated([0xfb; 32]), b"-_v7-_v7-_v7-_v7-_v7-_v7-_v7-_v7-_v7-_v7-_s");
         assert_eq!(generated([0xff; 32]).len(), 43);

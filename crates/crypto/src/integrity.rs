@@ -22,44 +22,41 @@ pub struct IntegrityKey(KeyBytes);
 
 impl IntegrityKey {
     #[must_use]
-    #[expect(
-        clippy::expect_used,
-        reason = "HKDF-SHA256 refuses only more than 8,160 bytes, and these are 32"
-    )]
+    #[expect(clippy::expect_used, reason = "HKDF-SHA256 supports up to 8,160 output bytes")]
     pub fn from_data_key(data_key: &DataKey) -> IntegrityKey {
         let hkdf = Hkdf::<Sha256>::new(None, data_key.expose());
         let fill = |key: &mut [u8; KEY_BYTES]| {
-            hkdf.expand(MAC_KEY_LABEL, key).expect("fewer bytes than HKDF can give");
+            hkdf.expand(MAC_KEY_LABEL, key).expect("output length is valid for HKDF");
         };
         IntegrityKey(KeyBytes::filled_by(fill))
     }
 
     /// Computes the MAC of an encoded grant.
     #[must_use]
-    pub fn mac(&self, granted: &[u8]) -> GrantMac {
-        GrantMac::from_bytes(self.hmac(granted).finalize().into_bytes().into())
+    pub fn mac(&self, grant: &[u8]) -> GrantMac {
+        GrantMac::from_bytes(self.hmac(grant).finalize().into_bytes().into())
     }
 
     /// Verifies the MAC of an encoded grant in constant time.
     #[must_use]
-    pub fn verify(&self, granted: &[u8], mac: &GrantMac) -> bool {
-        self.hmac(granted).verify_slice(mac.as_bytes()).is_ok()
+    pub fn verify(&self, grant: &[u8], mac: &GrantMac) -> bool {
+        self.hmac(grant).verify_slice(mac.as_bytes()).is_ok()
     }
 
-    /// What seals a short secret that the vault itself shows to another service, such as the token that it asks Kubernetes
-    /// with. Each place has its own.
+    /// Derives the key that encrypts a credential for an external service, such as the Kubernetes TokenReview JWT. Each
+    /// `context` yields a different key.
     #[must_use]
-    pub fn code_for(&self, place: &[u8]) -> OneTimeCode {
-        let made: [u8; KEY_BYTES] =
-            self.hmac(&[SEALING_LABEL, place].concat()).finalize().into_bytes().into();
-        let made = Zeroizing::new(made);
-        OneTimeCode::filled_by(|code| code.copy_from_slice(made.as_slice()))
+    pub fn code_for(&self, context: &[u8]) -> OneTimeCode {
+        let derived: [u8; KEY_BYTES] =
+            self.hmac(&[SEALING_LABEL, context].concat()).finalize().into_bytes().into();
+        let derived = Zeroizing::new(derived);
+        OneTimeCode::filled_by(|code| code.copy_from_slice(derived.as_slice()))
     }
 
     #[expect(clippy::expect_used, reason = "HMAC takes a key of any length")]
-    fn hmac(&self, granted: &[u8]) -> Hmac<Sha256> {
-        let mut hmac = Hmac::<Sha256>::new_from_slice(self.0.expose()).expect("a key of any length");
-        hmac.update(granted);
+    fn hmac(&self, grant: &[u8]) -> Hmac<Sha256> {
+        let mut hmac = Hmac::<Sha256>::new_from_slice(self.0.expose()).expect("HMAC accepts any key length");
+        hmac.update(grant);
         hmac
     }
 }

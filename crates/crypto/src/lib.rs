@@ -1,17 +1,16 @@
-//! From secret material to bytes that may be stored, and back. The whole cipher path of the vault is in this
-//! crate, and nothing else is.
+//! Envelope encryption of secret values. The crate contains only cryptographic code, to keep it easy to audit.
 //!
 //! ```text
 //! Material --payload--> Plaintext --envelope, under a DataKey used once--> SealedVersion
 //!                                     DataKey --wrap, under the MasterKey--> wrapped data key
 //! ```
 //!
-//! Pure: no I/O, no clock, no randomness. Nonces, keys and random bytes are arguments, and whoever passes them
-//! answers for their quality. The one AEAD is XChaCha20-Poly1305 (`cipher.rs`); keys are told apart by
-//! HKDF-SHA256 labels (`wrap.rs`). Every stored format begins with, or binds, its version.
+//! This crate performs no I/O and has no clock or random number generator. Callers must supply securely generated
+//! nonces and keys. The only AEAD is XChaCha20-Poly1305 (`cipher.rs`), and HKDF-SHA256 labels separate derived keys
+//! (`wrap.rs`). Every stored format is versioned.
 //!
-//! No type that holds plaintext or key material has `Debug`, `Display`, `Clone` or a serialization, and each is
-//! wiped when dropped. No error says anything about either.
+//! Types that hold plaintext or keys are zeroized on drop and do not implement `Debug`, `Display`, `Clone` or
+//! serialization. Errors never contain plaintext or keys.
 
 mod associated_data;
 mod cipher;

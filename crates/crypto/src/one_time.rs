@@ -43,9 +43,9 @@ impl OneTimeCode {
     ///
     /// Cannot fail for plaintexts within the vault's size limits.
     pub fn seal(&self, nonce: [u8; NONCE_BYTES], plaintext: &Plaintext) -> Result<Vec<u8>, SealError> {
-        let bound_to = associated_data(ONE_TIME_FORMAT);
-        let ciphertext = cipher::encrypt(self.key().expose(), &nonce, &bound_to, plaintext.expose())
-            .map_err(|_| SealError)?;
+        let aad = associated_data(ONE_TIME_FORMAT);
+        let ciphertext =
+            cipher::encrypt(self.key().expose(), &nonce, &aad, plaintext.expose()).map_err(|_| SealError)?;
         Ok([[ONE_TIME_FORMAT].as_slice(), nonce.as_slice(), ciphertext.as_slice()].concat())
     }
 
@@ -61,13 +61,10 @@ impl OneTimeCode {
             .map_err(|_| OpenError::Refused)
     }
 
-    #[expect(
-        clippy::expect_used,
-        reason = "HKDF-SHA256 refuses only more than 8,160 bytes, and these are 32"
-    )]
+    #[expect(clippy::expect_used, reason = "HKDF-SHA256 supports up to 8,160 output bytes")]
     fn key(&self) -> KeyBytes {
         let hkdf = Hkdf::<Sha256>::new(None, self.0.expose());
-        KeyBytes::filled_by(|key| hkdf.expand(KEY_LABEL, key).expect("fewer bytes than HKDF can give"))
+        KeyBytes::filled_by(|key| hkdf.expand(KEY_LABEL, key).expect("output length is valid for HKDF"))
     }
 }
 

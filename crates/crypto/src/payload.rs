@@ -32,11 +32,11 @@ pub enum Material {
 /// newer format or a bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PayloadError {
-    #[error("payload ends early")]
+    #[error("payload is truncated")]
     Truncated,
-    #[error("payload format {0} is not known")]
+    #[error("unsupported payload format {0}")]
     UnknownFormat(u8),
-    #[error("payload kind {0} is not known")]
+    #[error("unsupported payload kind {0}")]
     UnknownKind(u8),
     /// The username exceeds 4 GiB, far beyond the vault's limits.
     #[error("username is too long")]
@@ -80,8 +80,7 @@ impl Material {
         }
     }
 
-    /// # Errors
-    /// [`PayloadError`] says what the plaintext is not.
+    /// Decodes a decrypted payload. Fails if it is truncated or has an unknown format or kind.
     pub fn decode(plaintext: &Plaintext) -> Result<Material, PayloadError> {
         let ([format, kind], body) = plaintext.expose().split_first_chunk().ok_or(PayloadError::Truncated)?;
         match (*format, *kind) {
@@ -126,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn the_layout_is_the_documented_one() {
+    fn encoding_matches_documented_layout() {
         let opaque = Material::Opaque(b"value".as_slice().into());
         assert_eq!(opaque.encode().unwrap().expose(), b"\x01\x00value");
         let both = user_pass(b"user", b"pass");
@@ -138,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn every_way_to_be_no_payload_has_its_name() {
+    fn rejects_malformed_payloads() {
         assert_eq!(decode_error(b""), PayloadError::Truncated);
         assert_eq!(decode_error(b"\x01"), PayloadError::Truncated);
         assert_eq!(decode_error(b"\x02\x00value"), PayloadError::UnknownFormat(2));
@@ -150,7 +149,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn opaque_material_comes_back(value in proptest::collection::vec(any::<u8>(), 0..200)) {
+        fn opaque_value_round_trips(value in proptest::collection::vec(any::<u8>(), 0..200)) {
             let material = Material::Opaque(value.as_slice().into());
             let decoded = Material::decode(&material.encode().unwrap()).unwrap();
             let Material::Opaque(decoded) = decoded else { panic!("not opaque") };
@@ -158,7 +157,7 @@ mod tests {
         }
 
         #[test]
-        fn userpass_material_comes_back_split_where_it_was(
+        fn userpass_value_round_trips(
             user in proptest::collection::vec(any::<u8>(), 0..100),
             pass in proptest::collection::vec(any::<u8>(), 0..100),
         ) {
@@ -168,7 +167,7 @@ mod tests {
         }
 
         #[test]
-        fn no_bytes_panic(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
+        fn decoding_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
             let _ = Material::decode(&Plaintext::from(bytes));
         }
     }

@@ -44,7 +44,7 @@ pub struct MasterKey {
 
 /// Encrypting a data key failed. This cannot happen for a 32-byte key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("data key can't be wrapped")]
+#[error("failed to wrap the data key")]
 pub struct WrapError;
 
 /// An error unwrapping a data key.
@@ -53,11 +53,11 @@ pub enum UnwrapError {
     #[error("wrapped data key has the wrong length")]
     Length,
     /// The data is corrupt or was written by a newer release.
-    #[error("wrapped data key has the unknown format {0}")]
+    #[error("unsupported wrapped data key format {0}")]
     UnknownFormat(u8),
     /// Authentication failed because of a wrong master key, a wrong context or modified data. To detect a wrong master
     /// key, compare [`MasterKey::key_id`] with the stored key ID.
-    #[error("wrapped data key was altered or belongs elsewhere")]
+    #[error("the wrapped data key was modified, or the master key or context is wrong")]
     Refused,
 }
 
@@ -96,8 +96,8 @@ pub fn wrap(
     context: &EncryptionContext,
     data_key: &DataKey,
 ) -> Result<Vec<u8>, WrapError> {
-    let bound_to = associated_data(WRAP_FORMAT, context);
-    let encrypted = cipher::encrypt(master_key.wrapping_key.expose(), &nonce, &bound_to, data_key.expose())
+    let aad = associated_data(WRAP_FORMAT, context);
+    let encrypted = cipher::encrypt(master_key.wrapping_key.expose(), &nonce, &aad, data_key.expose())
         .map_err(|_| WrapError)?;
     let mut wrapped = Vec::with_capacity(WRAPPED_BYTES);
     wrapped.push(WRAP_FORMAT);
@@ -120,8 +120,8 @@ pub fn unwrap(
     if wrapped.len() != WRAPPED_BYTES {
         return Err(UnwrapError::Length);
     }
-    let bound_to = associated_data(*format, context);
-    let key = cipher::decrypt(master_key.wrapping_key.expose(), nonce, &bound_to, encrypted)
+    let aad = associated_data(*format, context);
+    let key = cipher::decrypt(master_key.wrapping_key.expose(), nonce, &aad, encrypted)
         .map(Zeroizing::new)
         .map_err(|_| UnwrapError::Refused)?;
     key.first_chunk().map(DataKey::from_bytes).ok_or(UnwrapError::Length)
@@ -139,10 +139,7 @@ fn key_id(bytes: [u8; KEY_ID_BYTES]) -> String {
     })
 }
 
-#[expect(
-    clippy::expect_used,
-    reason = "HKDF-SHA256 refuses only more than 8,160 bytes, and no caller asks so much"
-)]
+#[expect(clippy::expect_used, reason = "HKDF-SHA256 supports up to 8,160 output bytes")]
 fn expand(hkdf: &Hkdf<Sha256>, label: &[u8], out: &mut [u8]) {
-    hkdf.expand(label, out).expect("fewer bytes than HKDF can give");
+    hkdf.expand(label, out).expect("output length is valid for HKDF");
 }

@@ -12,15 +12,15 @@ const NONCE: [u8; 24] = [9; 24];
 
 /// Owned counterpart of `AssociatedData`.
 #[derive(Debug, Clone, PartialEq)]
-struct Place {
+struct Binding {
     id: SecretId,
     name: SecretName,
     version: VersionNumber,
 }
 
-impl Place {
-    fn new(id: [u8; 16], name: &str, version: u64) -> Place {
-        Place {
+impl Binding {
+    fn new(id: [u8; 16], name: &str, version: u64) -> Binding {
+        Binding {
             id: SecretId::from_bytes(id),
             name: SecretName::parse(name).unwrap(),
             version: VersionNumber::new(version),
@@ -47,28 +47,28 @@ impl Place {
     }
 }
 
-fn here() -> Place {
-    Place::new([1; 16], "prod/db", 3)
+fn binding() -> Binding {
+    Binding::new([1; 16], "prod/db", 3)
 }
 
 #[test]
-fn format_1_is_written_and_read_as_ever() {
+fn format_1_matches_test_vector() {
     let vectors = Vectors::new(include_str!("../vectors/sealed_version_v1.txt"));
     let (id, name) = (SecretId::from_bytes(vectors.array("secret_id")), vectors.name());
-    let place = AssociatedData { secret_id: &id, name: &name, version: vectors.version() };
+    let aad = AssociatedData { secret_id: &id, name: &name, version: vectors.version() };
     let key = || DataKey::from_bytes(&vectors.array("data_key"));
     let plaintext = Plaintext::from(vectors.bytes("plaintext"));
 
-    let sealed = seal(key(), vectors.array("nonce"), &place, &plaintext).unwrap();
+    let sealed = seal(key(), vectors.array("nonce"), &aad, &plaintext).unwrap();
     assert_eq!((sealed.format, &sealed.ciphertext), (1, &vectors.bytes("ciphertext")));
 
     let stored = sealed.with_wrapped_key(String::new(), Vec::new());
-    assert_eq!(open(&key(), &stored, &place).unwrap().expose(), vectors.bytes("plaintext"));
+    assert_eq!(open(&key(), &stored, &aad).unwrap().expose(), vectors.bytes("plaintext"));
 }
 
 #[test]
-fn the_record_carries_the_wrapped_key_and_hides_the_plaintext() {
-    let sealed = here().seal(b"a rather long plaintext");
+fn record_contains_wrapped_key_and_no_plaintext() {
+    let sealed = binding().seal(b"a rather long plaintext");
     assert_eq!((sealed.kms_key_id.as_str(), sealed.wrapped_data_key.as_slice()), ("kms:1", &[1, 2, 3][..]));
     assert_eq!((sealed.envelope_format, sealed.nonce), (ENVELOPE_FORMAT, NONCE));
     assert_eq!(sealed.ciphertext.len(), 23 + 16);
@@ -78,74 +78,74 @@ fn the_record_carries_the_wrapped_key_and_hides_the_plaintext() {
 }
 
 #[test]
-fn it_opens_at_no_other_name_version_or_secret() {
-    let sealed = here().seal(b"value");
-    assert_eq!(here().open(&sealed).unwrap(), b"value");
-    for elsewhere in [
-        Place::new([1; 16], "prod/db2", 3),
-        Place::new([1; 16], "prod/d", 3),
-        Place::new([1; 16], "Prod/db", 3),
-        Place::new([1; 16], "prod/db", 4),
-        Place::new([1; 16], "prod/db", 3 << 8),
-        Place::new([2; 16], "prod/db", 3),
+fn rejects_wrong_associated_data() {
+    let sealed = binding().seal(b"value");
+    assert_eq!(binding().open(&sealed).unwrap(), b"value");
+    for other in [
+        Binding::new([1; 16], "prod/db2", 3),
+        Binding::new([1; 16], "prod/d", 3),
+        Binding::new([1; 16], "Prod/db", 3),
+        Binding::new([1; 16], "prod/db", 4),
+        Binding::new([1; 16], "prod/db", 3 << 8),
+        Binding::new([2; 16], "prod/db", 3),
     ] {
-        assert_eq!(elsewhere.open(&sealed), Err(OpenError::Refused), "{elsewhere:?}");
+        assert_eq!(other.open(&sealed), Err(OpenError::Refused), "{other:?}");
     }
 }
 
 #[test]
-fn it_opens_under_no_other_key() {
-    let sealed = here().seal(b"value");
+fn rejects_wrong_key() {
+    let sealed = binding().seal(b"value");
     for bit in 0..256 {
         let mut key = KEY;
         key[bit / 8] ^= 1 << (bit % 8);
-        assert_eq!(here().open_with(&key, &sealed), Err(OpenError::Refused));
+        assert_eq!(binding().open_with(&key, &sealed), Err(OpenError::Refused));
     }
 }
 
 #[test]
-fn every_flipped_bit_of_nonce_and_ciphertext_refuses() {
-    let sealed = here().seal(b"value");
+fn rejects_bit_flips_in_nonce_and_ciphertext() {
+    let sealed = binding().seal(b"value");
     for bit in 0..sealed.nonce.len() * 8 {
         let mut altered = sealed.clone();
         altered.nonce[bit / 8] ^= 1 << (bit % 8);
-        assert_eq!(here().open(&altered), Err(OpenError::Refused), "nonce bit {bit}");
+        assert_eq!(binding().open(&altered), Err(OpenError::Refused), "nonce bit {bit}");
     }
     for bit in 0..sealed.ciphertext.len() * 8 {
         let mut altered = sealed.clone();
         altered.ciphertext[bit / 8] ^= 1 << (bit % 8);
-        assert_eq!(here().open(&altered), Err(OpenError::Refused), "ciphertext bit {bit}");
+        assert_eq!(binding().open(&altered), Err(OpenError::Refused), "ciphertext bit {bit}");
     }
 }
 
 #[test]
-fn a_cut_or_lengthened_ciphertext_refuses() {
-    let sealed = here().seal(b"value");
+fn rejects_truncated_or_extended_ciphertext() {
+    let sealed = binding().seal(b"value");
     for length in (0..sealed.ciphertext.len()).chain([sealed.ciphertext.len() + 1]) {
         let mut altered = sealed.clone();
         altered.ciphertext.resize(length, 0);
-        assert_eq!(here().open(&altered), Err(OpenError::Refused), "{length}");
+        assert_eq!(binding().open(&altered), Err(OpenError::Refused), "{length}");
     }
 }
 
 #[test]
-fn another_format_is_refused_by_name() {
+fn rejects_unknown_format() {
     for format in (0..=u8::MAX).filter(|format| *format != ENVELOPE_FORMAT) {
-        let altered = SealedVersion { envelope_format: format, ..here().seal(b"value") };
-        assert_eq!(here().open(&altered), Err(OpenError::UnknownFormat(format)));
+        let altered = SealedVersion { envelope_format: format, ..binding().seal(b"value") };
+        assert_eq!(binding().open(&altered), Err(OpenError::UnknownFormat(format)));
     }
 }
 
-fn places() -> impl Strategy<Value = Place> {
+fn bindings() -> impl Strategy<Value = Binding> {
     // Keep the ranges small so that two bindings often differ in only one field.
     (0u8..3, "[ab]{1,3}(/[ab]{1,2})?", 1u64..4)
-        .prop_map(|(id, name, version)| Place::new([id; 16], &name, version))
+        .prop_map(|(id, name, version)| Binding::new([id; 16], &name, version))
 }
 
 proptest! {
     #[test]
-    fn it_opens_exactly_where_it_was_sealed(
-        sealed_for in places(), opened_at in places(), plaintext in proptest::collection::vec(any::<u8>(), 0..300),
+    fn decrypts_only_with_matching_associated_data(
+        sealed_for in bindings(), opened_at in bindings(), plaintext in proptest::collection::vec(any::<u8>(), 0..300),
     ) {
         let sealed = sealed_for.seal(&plaintext);
         let expected = if sealed_for == opened_at { Ok(plaintext.clone()) } else { Err(OpenError::Refused) };

@@ -51,8 +51,8 @@ const _: fn() = || {
 /// complement so that the search pattern itself does not match.
 fn is_in_memory(complement: &[u8; 32]) -> bool {
     const STACK_BYTES: u64 = 256 * 1024;
-    let mut piece = [0; 8192];
-    let here = std::ptr::from_ref(&piece).addr() as u64;
+    let mut chunk = [0; 8192];
+    let stack_address = std::ptr::from_ref(&chunk).addr() as u64;
     let memory = File::open("/proc/self/mem").unwrap();
     let map = std::fs::read_to_string("/proc/self/maps").unwrap();
     let writable = map.lines().filter(|line| line.contains(" rw-p "));
@@ -61,28 +61,31 @@ fn is_in_memory(complement: &[u8; 32]) -> bool {
         u64::from_str_radix(from, 16).unwrap()..u64::from_str_radix(to, 16).unwrap()
     });
     ranges.any(|range| {
-        // Pieces overlap, so that nothing is missed between two.
-        range.step_by(piece.len() - complement.len()).filter(|at| at.abs_diff(here) > STACK_BYTES).any(|at| {
-            let read = memory.read_at(&mut piece, at).unwrap_or(0);
-            let mut found = piece[..read].windows(complement.len());
-            found.any(|bytes| bytes.iter().zip(complement).all(|(byte, other)| *byte == !other))
-        })
+        // Chunks overlap so that a key spanning a boundary is found.
+        range
+            .step_by(chunk.len() - complement.len())
+            .filter(|at| at.abs_diff(stack_address) > STACK_BYTES)
+            .any(|at| {
+                let read = memory.read_at(&mut chunk, at).unwrap_or(0);
+                let mut found = chunk[..read].windows(complement.len());
+                found.any(|bytes| bytes.iter().zip(complement).all(|(byte, other)| *byte == !other))
+            })
     })
 }
 
 #[test]
-fn the_cipher_leaves_no_copy_of_the_key_that_it_works_with() {
+fn cipher_zeroizes_subkey() {
     let (key, nonce) = ([21; 32], [22; 24]);
     let mut subkey: [u8; 32] = hchacha::<R20>(&key.into(), &[22; 16].into()).into();
-    let held = UnboundKey::new(&CHACHA20_POLY1305, &subkey).unwrap();
+    let live_key = UnboundKey::new(&CHACHA20_POLY1305, &subkey).unwrap();
     subkey.iter_mut().for_each(|byte| *byte = !*byte);
-    assert!(is_in_memory(&subkey), "a copy that is there has to be found");
-    drop(held);
+    assert!(is_in_memory(&subkey), "the scan must find a live key");
+    drop(live_key);
     assert!(!is_in_memory(&subkey));
 
     let (secret_id, name) = (SecretId::from_bytes([1; 16]), SecretName::parse("a").unwrap());
-    let place = AssociatedData { secret_id: &secret_id, name: &name, version: VersionNumber::new(1) };
-    let sealed = seal(DataKey::from_bytes(&key), nonce, &place, &Plaintext::from("hunter2".to_owned()));
+    let aad = AssociatedData { secret_id: &secret_id, name: &name, version: VersionNumber::new(1) };
+    let sealed = seal(DataKey::from_bytes(&key), nonce, &aad, &Plaintext::from("hunter2".to_owned()));
     assert!(sealed.is_ok() && !is_in_memory(&subkey));
 }
 
@@ -97,7 +100,7 @@ fn plaintexts_compare_by_content() {
 }
 
 #[test]
-fn a_data_key_is_what_it_was_filled_with() {
+fn data_key_is_initialized_in_place() {
     let key = DataKey::filled_by(|bytes| bytes.fill(5));
     assert_eq!(key.expose(), &[5; 32]);
 }

@@ -14,7 +14,7 @@ fn key(first: u8) -> IntegrityKey {
 /// The expected value was computed with Python's `hmac` and `hashlib`. The HMAC-SHA256 key is unsalted HKDF-SHA256 of
 /// the bytes 0 to 31, with the label `hyperion-vault integrity key: grants, v1`.
 #[test]
-fn the_mac_is_hmac_sha256_under_a_derived_key() {
+fn mac_matches_test_vector() {
     let mac = key(0).mac(b"what a row grants");
     assert_eq!(
         hex::encode(mac.as_bytes()),
@@ -23,7 +23,7 @@ fn the_mac_is_hmac_sha256_under_a_derived_key() {
 }
 
 #[test]
-fn a_mac_is_good_for_its_facts_and_its_key_alone() {
+fn mac_rejects_wrong_data_or_key() {
     let mac = key(0).mac(b"facts");
     assert!(key(0).verify(b"facts", &mac));
     assert!(!key(0).verify(b"fact", &mac));
@@ -36,7 +36,7 @@ fn a_mac_is_good_for_its_facts_and_its_key_alone() {
 }
 
 #[test]
-fn the_context_of_an_integrity_key_names_its_cluster() {
+fn integrity_key_context_includes_cluster_id() {
     let context = EncryptionContext::for_integrity_key(&[0xab; 16]);
     let pairs: Vec<_> = context.pairs().collect();
     let id = "ab".repeat(16);

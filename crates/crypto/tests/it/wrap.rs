@@ -30,7 +30,7 @@ fn unwrapped(
 }
 
 #[test]
-fn format_1_is_written_and_read_as_ever() {
+fn format_1_matches_test_vector() {
     let vectors = Vectors::new(include_str!("../vectors/wrapped_data_key_v1.txt"));
     let master_key = MasterKey::from_bytes(&vectors.array("master_key"));
     let context = EncryptionContext::for_version(&vectors.name(), vectors.version());
@@ -43,7 +43,7 @@ fn format_1_is_written_and_read_as_ever() {
 }
 
 #[test]
-fn nodes_that_hold_one_master_key_share_the_same_secret_as_ever() {
+fn cluster_secret_matches_test_vector() {
     let vectors = Vectors::new(include_str!("../vectors/cluster_secret_v1.txt"));
     let master_key = MasterKey::from_bytes(&vectors.array("master_key"));
     assert_eq!(*master_key.cluster_secret(), vectors.array("cluster_secret"));
@@ -51,22 +51,22 @@ fn nodes_that_hold_one_master_key_share_the_same_secret_as_ever() {
 }
 
 #[test]
-fn the_context_of_a_version_is_its_name_and_number() {
+fn version_context_contains_name_and_number() {
     let context = context("prod/db", 12);
     assert_eq!(context.pairs().collect::<Vec<_>>(), [("secret", "prod/db"), ("version", "12")]);
 }
 
 #[test]
-fn it_unwraps_in_no_other_context() {
+fn rejects_wrong_context() {
     assert_eq!(unwrapped(&master_key(), &wrapped(), &context("prod/db", 3)), Ok(DATA_KEY));
     for (name, version) in [("prod/db", 4), ("prod/db", 33), ("prod/d", 3), ("prod/db3", 3)] {
-        let elsewhere = context(name, version);
-        assert_eq!(unwrapped(&master_key(), &wrapped(), &elsewhere), Err(UnwrapError::Refused));
+        let other = context(name, version);
+        assert_eq!(unwrapped(&master_key(), &wrapped(), &other), Err(UnwrapError::Refused));
     }
 }
 
 #[test]
-fn another_master_key_is_told_by_its_id() {
+fn key_id_distinguishes_master_keys() {
     let other = MasterKey::from_bytes(&[4; 32]);
     assert_eq!(unwrapped(&other, &wrapped(), &context("prod/db", 3)), Err(UnwrapError::Refused));
     assert_ne!(other.key_id(), master_key().key_id());
@@ -74,16 +74,16 @@ fn another_master_key_is_told_by_its_id() {
 }
 
 #[test]
-fn a_key_id_is_local_and_16_hexadecimal_digits() {
+fn key_id_has_local_prefix_and_16_hex_digits() {
     let key = master_key();
     let digits = key.key_id().strip_prefix("local:").unwrap();
     assert_eq!(digits.len(), 16);
     assert!(digits.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f')));
-    assert!(!digits.contains("0303"), "nothing of the key itself");
+    assert!(!digits.contains("0303"), "the ID must not reveal the key");
 }
 
 #[test]
-fn every_flipped_bit_refuses() {
+fn rejects_bit_flips() {
     for bit in 0..wrapped().len() * 8 {
         let mut altered = wrapped();
         altered[bit / 8] ^= 1 << (bit % 8);
@@ -93,25 +93,25 @@ fn every_flipped_bit_refuses() {
 }
 
 #[test]
-fn every_other_length_refuses() {
+fn rejects_wrong_length() {
     let right = wrapped().len();
     for length in (0..right).chain([right + 1, right + 32]) {
         let mut altered = wrapped();
         altered.resize(length, 0);
-        let refused = unwrapped(&master_key(), &altered, &context("prod/db", 3));
-        assert_eq!(refused, Err(UnwrapError::Length), "{length}");
+        let result = unwrapped(&master_key(), &altered, &context("prod/db", 3));
+        assert_eq!(result, Err(UnwrapError::Length), "{length}");
     }
 }
 
 #[test]
-fn the_data_key_does_not_show() {
+fn wrapped_key_contains_no_plaintext() {
     assert!(!wrapped().windows(4).any(|part| part == [7; 4]));
     assert_eq!(wrapped()[0], WRAP_FORMAT);
 }
 
 proptest! {
     #[test]
-    fn no_two_contexts_encode_alike(
+    fn context_encoding_is_injective(
         a in "[a1]{1,4}", b in "[a1]{1,4}", version_a in 1u64..200, version_b in 1u64..200,
     ) {
         let (first, second) = (context(&a, version_a), context(&b, version_b));
@@ -119,7 +119,7 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_unwrap_by_chance(bytes in proptest::collection::vec(any::<u8>(), 0..120)) {
+    fn rejects_random_bytes(bytes in proptest::collection::vec(any::<u8>(), 0..120)) {
         prop_assert!(unwrap(&master_key(), &bytes, &context("a", 1)).is_err());
     }
 }
