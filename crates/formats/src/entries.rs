@@ -5,7 +5,7 @@ use std::fmt;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use indexmap::IndexMap;
-use indexmap::map::Entry as Place;
+use indexmap::map::Entry as MapEntry;
 use zeroize::Zeroizing;
 
 use crate::limits::{ENTRIES_MAX, KEY_BYTES_MAX};
@@ -32,22 +32,22 @@ pub enum Remark {
     Variable,
     Comment,
     Escape,
-    LastBlank,
+    TrailingWhitespace,
 }
 
 /// An error inserting an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum EntryError {
-    #[error("is there already{}", on_line(*first))]
+    #[error("duplicate key{}", on_line(*first))]
     Duplicate { first: Option<usize> },
-    #[error("a key has 1 to {KEY_BYTES_MAX} bytes, and no control characters")]
+    #[error("key must be 1 to {KEY_BYTES_MAX} bytes long and contain no control characters")]
     Key,
     #[error("more than {ENTRIES_MAX} entries")]
     TooMany,
 }
 
 fn on_line(line: Option<usize>) -> String {
-    line.map(|line| format!(", on line {line}")).unwrap_or_default()
+    line.map(|line| format!(", first defined on line {line}")).unwrap_or_default()
 }
 
 impl Remark {
@@ -55,10 +55,10 @@ impl Remark {
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
-            Remark::Variable => "holds what looks like a variable, which is taken as it stands",
-            Remark::Comment => "ends where a blank and # begin a comment",
-            Remark::Escape => "holds an escape that programs read differently, which is taken as it stands",
-            Remark::LastBlank => "ends in a blank",
+            Remark::Variable => "looks like it contains a variable, which is not expanded",
+            Remark::Comment => "has a trailing # comment, which is not part of the value",
+            Remark::Escape => "contains a non-portable escape sequence, which is kept literally",
+            Remark::TrailingWhitespace => "ends with whitespace",
         }
     }
 }
@@ -69,10 +69,7 @@ impl Entries {
         self.insert_entry(key.to_owned(), Entry::new(text))
     }
 
-    /// Bytes that are no text, for the manifest of a Kubernetes Secret: no other format has a notation for them.
-    ///
-    /// # Errors
-    /// As above.
+    /// Like [`insert`](Self::insert), but for binary data, which only Kubernetes Secret manifests can represent.
     pub fn insert_bytes(&mut self, key: &str, bytes: &[u8]) -> Result<(), EntryError> {
         let base64 = Zeroizing::new(STANDARD.encode(bytes));
         self.insert_entry(key.to_owned(), Entry { is_base64: true, ..Entry::new(base64) })
@@ -84,10 +81,10 @@ impl Entries {
         }
         let is_full = self.0.len() >= ENTRIES_MAX;
         match self.0.entry(key) {
-            Place::Occupied(there) => Err(EntryError::Duplicate { first: there.get().line }),
-            Place::Vacant(_) if is_full => Err(EntryError::TooMany),
-            Place::Vacant(place) => {
-                place.insert(entry);
+            MapEntry::Occupied(existing) => Err(EntryError::Duplicate { first: existing.get().line }),
+            MapEntry::Vacant(_) if is_full => Err(EntryError::TooMany),
+            MapEntry::Vacant(slot) => {
+                slot.insert(entry);
                 Ok(())
             }
         }
@@ -126,7 +123,7 @@ impl Entry {
     }
 
     /// Creates an entry from the JSON encoding of a non-string value.
-    pub(crate) fn of_json(text: Zeroizing<String>) -> Entry {
+    pub(crate) fn from_json(text: Zeroizing<String>) -> Entry {
         Entry { is_json: true, ..Entry::new(text) }
     }
 

@@ -1,21 +1,21 @@
-//! `.env` files. There is no standard: shells, Docker Compose, systemd's `EnvironmentFile=` and the libraries called dotenv
-//! share most of it. Where they agree, so does this; where they don't:
+//! `.env` files. The format has no standard. This module follows the syntax shared by shells, Docker Compose,
+//! systemd's `EnvironmentFile=` and dotenv libraries, and resolves their differences as follows:
 //!
 //! ```text
-//! KEY=$HOME  KEY="${X}"   never expanded, with a remark: a password may hold $
-//! KEY=a #b                a, with a remark: a blank and # begin a comment, but for systemd. KEY=a#b is a#b, but for Node.js
-//! KEY="a\nb"              two lines, as for Compose and dotenv; shells and systemd keep the backslash. So \r and \t
-//! KEY="a\bc"              as it stands, with a remark: to Compose and Python, \a \b \f \v are control characters
-//! KEY='it\'s'             it's, as for Compose and dotenv. At the end of a line, \' closes the value, as in a shell
-//! KEY='a\\b'              both backslashes, but for dotenv for Python
-//! KEY=a\                  the backslash, which to shells and systemd joins the next line
-//! KEY=`a`                 with the backticks, but for Node.js
-//! KEY: a                  as KEY=a, as for Compose and dotenv for Node.js
-//! KEY                     an error. Compose takes the value from its own environment
-//! KEY twice               an error. Elsewhere the last counts
+//! KEY=$HOME  KEY="${X}"   not expanded (with a warning), because passwords may contain $
+//! KEY=a #b                a (with a warning), unlike systemd. KEY=a#b is a#b, unlike Node.js
+//! KEY="a\nb"              \n, \r and \t are unescaped, as in Compose and dotenv but not shells or systemd
+//! KEY="a\bc"              literal (with a warning); Compose and Python unescape \a \b \f \v
+//! KEY='it\'s'             it's, as in Compose and dotenv. At the end of a line, \' closes the value, as in a shell
+//! KEY='a\\b'              keeps both backslashes, unlike Python's dotenv
+//! KEY=a\                  keeps the backslash; shells and systemd treat it as a line continuation
+//! KEY=`a`                 keeps the backticks, unlike Node.js
+//! KEY: a                  same as KEY=a, as in Compose and Node.js
+//! KEY                     error; Compose takes the value from its environment
+//! duplicate KEY           error; other parsers use the last value
 //! ```
 //!
-//! What is written is read by all of them as it was meant, as far as there is such a notation.
+//! Where possible, the writer chooses quoting that all of these parsers interpret identically.
 
 mod read;
 mod write;

@@ -1,15 +1,15 @@
-//! What other tools export: secrets with their paths.
+//! Parses exports from other secret managers.
 //!
 //! ```text
-//! Vault, OpenBao  vault kv get -format=json PATH     one secret, without its path
-//!                 {"app/db": {…}, …} of such answers, or folders within folders as of `medusa export`, JSON or YAML. An
-//!                 object whose members are all objects is a folder
-//! Infisical       infisical export --format=json     by folder. dotenv, yaml and csv too, which don't name the folder and
-//!                 may have \n for a line's end
-//! Doppler         doppler secrets download --no-file --format json     env and yaml too. At PROJECT/CONFIG
-//! Bitwarden       .json, or .csv, which has logins and notes alone. At FOLDER/NAME
-//! pass            pass show NAME      one secret, without its path: the password, `key: value` lines, notes
-//! 1Password       export.data out of a .1pux, or .csv. At VAULT/TITLE
+//! Vault, OpenBao  vault kv get -format=json PATH     one secret, without a path
+//!                 a map from paths to such responses, or nested folders from `medusa export`, in JSON or YAML.
+//!                 An object that contains only objects is a folder
+//! Infisical       infisical export --format=json     one secret per folder. The dotenv, yaml and csv formats omit
+//!                 the folder and may encode newlines as \n
+//! Doppler         doppler secrets download --no-file --format json (or env, yaml). Imported as PROJECT/CONFIG
+//! Bitwarden       .json, or .csv (logins and notes only). Imported as FOLDER/NAME
+//! pass            pass show NAME      one secret, without a path: the password, `key: value` lines and notes
+//! 1Password       export.data from a .1pux archive, or .csv. Imported as VAULT/TITLE
 //! ```
 
 mod bitwarden;
@@ -29,7 +29,7 @@ use crate::read_error::{ReadError, ReadErrorCause};
 use crate::tree::Tree;
 use crate::{json, yaml};
 
-const ZIP_BEGINNING: &[u8] = b"PK\x03\x04";
+const ZIP_MAGIC: &[u8] = b"PK\x03\x04";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tool {
@@ -80,7 +80,7 @@ pub enum Reason {
     Reference,
     Passkey,
     /// A value that the tool adds to every export.
-    OfTheTool,
+    ToolMetadata,
 }
 
 impl Reason {
@@ -88,21 +88,21 @@ impl Reason {
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
-            Reason::Deleted => "deleted there",
-            Reason::Empty => "nothing is in it",
-            Reason::History => "older passwords",
-            Reason::Description => "describes the secret, and is none",
-            Reason::File => "a file, which the export only names",
-            Reason::Reference => "refers to something else",
-            Reason::Passkey => "a passkey, which works in its own tool alone",
-            Reason::OfTheTool => "added by the tool itself",
+            Reason::Deleted => "deleted in the source",
+            Reason::Empty => "empty item",
+            Reason::History => "password history",
+            Reason::Description => "metadata, not a secret value",
+            Reason::File => "attachments are not imported",
+            Reason::Reference => "reference to another field or item",
+            Reason::Passkey => "passkeys cannot be imported",
+            Reason::ToolMetadata => "added by the exporting tool",
         }
     }
 }
 
 /// Parses an unencrypted export from `tool`.
 pub fn import(tool: Tool, bytes: &[u8]) -> Result<Import, ReadError> {
-    if bytes.starts_with(ZIP_BEGINNING) {
+    if bytes.starts_with(ZIP_MAGIC) {
         return Err(ReadErrorCause::Archive.into());
     }
     let text = read::text(bytes)?;

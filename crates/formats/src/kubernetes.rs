@@ -10,23 +10,23 @@ use zeroize::{Zeroize, Zeroizing};
 use crate::entries::Entries;
 use crate::limits::{KUBERNETES_NAME_BYTES_MAX, KUBERNETES_SECRET_BYTES_MAX};
 use crate::read_error::{ReadError, ReadErrorCause};
-use crate::text::GrowingText;
-use crate::tree::{Members, Tree};
+use crate::text::SecretBuffer;
+use crate::tree::{Mapping, Tree};
 use crate::write::WriteError;
 use crate::yaml;
 
 /// Returns the decoded data of a Secret manifest. Documents that are not Kubernetes manifests are returned unchanged.
-pub(crate) fn unwrapped(mut tree: Tree) -> Result<Tree, ReadError> {
-    if tree.text_of("apiVersion").is_none() || tree.text_of("kind").is_none() {
+pub(crate) fn extract_secret_data(mut tree: Tree) -> Result<Tree, ReadError> {
+    if tree.get_str("apiVersion").is_none() || tree.get_str("kind").is_none() {
         return Ok(tree);
     }
-    if tree.text_of("kind") != Some("Secret") {
+    if tree.get_str("kind") != Some("Secret") {
         return Err(ReadErrorCause::NotASecret.into());
     }
-    let mut texts = Members::default();
+    let mut texts = Mapping::default();
     if let Some(Tree::Map(data)) = tree.take("data") {
         for (key, line, value) in data.into_parts() {
-            let Some(text) = decoded(&value) else {
+            let Some(text) = decode_base64(&value) else {
                 return Err(ReadError::of(&key, line, ReadErrorCause::NotBase64Text));
             };
             texts.insert(key, line, Tree::Text(text))?;
@@ -40,7 +40,7 @@ pub(crate) fn unwrapped(mut tree: Tree) -> Result<Tree, ReadError> {
     Ok(Tree::Map(texts))
 }
 
-fn decoded(value: &Tree) -> Option<Zeroizing<String>> {
+fn decode_base64(value: &Tree) -> Option<Zeroizing<String>> {
     let base64 = match value {
         Tree::Text(text) => text.as_str(),
         value if value.is_null() => "",
@@ -60,11 +60,11 @@ fn decoded(value: &Tree) -> Option<Zeroizing<String>> {
     }
 }
 
-pub(crate) fn write(entries: &Entries, name: &str) -> Result<GrowingText, WriteError> {
+pub(crate) fn write(entries: &Entries, name: &str) -> Result<SecretBuffer, WriteError> {
     if !is_name(name) {
         return Err(WriteError::KubernetesName);
     }
-    let mut out = GrowingText::default();
+    let mut out = SecretBuffer::default();
     out.push_str("apiVersion: v1\nkind: Secret\nmetadata:\n  name: \"");
     out.push_str(name);
     out.push_str("\"\ntype: Opaque\ndata:");

@@ -1,13 +1,13 @@
-//! The files that people keep secrets in, and what programs and clusters take them from: text in, entries out, and back.
+//! Readers and writers for secret file formats: `.env`, JSON, YAML, Java properties and Kubernetes manifests.
 //!
 //! ```text
 //! read(b"DB_PASSWORD='pa$$'", None)                 one entry, DB_PASSWORD, with its line
 //! write(&entries, OutputFormat::Yaml)               DB_PASSWORD: "pa$$"
 //! Variables::default().of_secret("app/db-password") DB_PASSWORD
-//! import(Tool::Bitwarden, &bytes)                   secrets with their paths, and what was left out
+//! import(Tool::Bitwarden, &bytes)                   secrets with their paths, and skipped items
 //! ```
 //!
-//! Pure: no file, no network. No error repeats a value, and [`Entries`] shows its keys alone.
+//! This crate performs no I/O. Errors and the `Debug` output of [`Entries`] never include values.
 
 mod entries;
 mod env;

@@ -11,7 +11,7 @@ pub(crate) const NESTING_LEVELS_MAX: usize = 32;
 /// Maximum number of values in a JSON or YAML document, including nested values.
 pub(crate) const VALUES_MAX: usize = 1_000_000;
 /// Maximum total size of YAML anchor and alias expansions, in bytes.
-pub(crate) const REPEATED_BYTES_MAX: usize = FILE_BYTES_MAX;
+pub(crate) const ALIAS_BYTES_MAX: usize = FILE_BYTES_MAX;
 /// Maximum line length in a Docker env-file: Go's `bufio.MaxScanTokenSize` minus the newline.
 pub(crate) const DOCKER_LINE_BYTES_MAX: usize = 64 * 1024 - 1;
 /// Maximum length of a Kubernetes Secret's name or key, in bytes.

@@ -8,28 +8,28 @@ use std::str::Chars;
 
 use crate::entries::{Entries, Entry, Remark};
 use crate::read_error::{ReadError, ReadErrorCause};
-use crate::text::GrowingText;
+use crate::text::SecretBuffer;
 
-const BLANKS: [char; 3] = [' ', '\t', '\x0c'];
+const WHITESPACE: [char; 3] = [' ', '\t', '\x0c'];
 
 pub(crate) fn read(text: &str) -> Result<Entries, ReadError> {
     let mut entries = Entries::default();
-    let mut lines = text.split('\n').map(|line| line.trim_start_matches(BLANKS)).zip(1..);
+    let mut lines = text.split('\n').map(|line| line.trim_start_matches(WHITESPACE)).zip(1..);
     while let Some((first, number)) = lines.next() {
         if first.is_empty() || first.starts_with(['#', '!']) {
             continue;
         }
-        let mut whole = GrowingText::default();
+        let mut logical_line = SecretBuffer::default();
         let mut line = first;
-        while let Some(part) = continued(line) {
-            whole.push_str(part);
+        while let Some(part) = strip_continuation(line) {
+            logical_line.push_str(part);
             line = lines.next().map_or("", |(next, _)| next);
         }
-        whole.push_str(line);
-        let (key, value) = split(whole.as_str());
-        let key = unescaped(key).map_err(|cause| ReadError::at(number, cause))?.finish();
-        let text = unescaped(value).map_err(|cause| ReadError::of(&key, number, cause))?;
-        let remarks = if value.ends_with(BLANKS) { vec![Remark::LastBlank] } else { Vec::new() };
+        logical_line.push_str(line);
+        let (key, value) = split(logical_line.as_str());
+        let key = unescape(key).map_err(|cause| ReadError::at(number, cause))?.finish();
+        let text = unescape(value).map_err(|cause| ReadError::of(&key, number, cause))?;
+        let remarks = if value.ends_with(WHITESPACE) { vec![Remark::TrailingWhitespace] } else { Vec::new() };
         let entry = Entry::new(text.finish()).on_line(number).with_remarks(remarks);
         let inserted = entries.insert_entry(key.as_str().to_owned(), entry);
         inserted.map_err(|error| ReadError::of(&key, number, error))?;
@@ -38,7 +38,7 @@ pub(crate) fn read(text: &str) -> Result<Entries, ReadError> {
 }
 
 /// Strips an unescaped trailing backslash. Returns `None` if the line is not continued.
-fn continued(line: &str) -> Option<&str> {
+fn strip_continuation(line: &str) -> Option<&str> {
     let backslashes = line.len() - line.trim_end_matches('\\').len();
     line.strip_suffix('\\').filter(|_| backslashes % 2 == 1)
 }
@@ -47,17 +47,17 @@ fn continued(line: &str) -> Option<&str> {
 fn split(line: &str) -> (&str, &str) {
     let mut is_escaped = false;
     let end = line.find(|character: char| {
-        let is_end = !is_escaped && (matches!(character, '=' | ':') || BLANKS.contains(&character));
+        let is_end = !is_escaped && (matches!(character, '=' | ':') || WHITESPACE.contains(&character));
         is_escaped = character == '\\' && !is_escaped;
         is_end
     });
     let (key, rest) = line.split_at(end.unwrap_or(line.len()));
-    let rest = rest.trim_start_matches(BLANKS);
-    (key, rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start_matches(BLANKS))
+    let rest = rest.trim_start_matches(WHITESPACE);
+    (key, rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start_matches(WHITESPACE))
 }
 
-fn unescaped(text: &str) -> Result<GrowingText, ReadErrorCause> {
-    let mut out = GrowingText::default();
+fn unescape(text: &str) -> Result<SecretBuffer, ReadErrorCause> {
+    let mut out = SecretBuffer::default();
     let mut characters = text.chars();
     while let Some(character) = characters.next() {
         if character != '\\' {
@@ -70,7 +70,7 @@ fn unescaped(text: &str) -> Result<GrowingText, ReadErrorCause> {
             Some('r') => out.push('\r'),
             Some('f') => out.push('\x0c'),
             Some('u') => out.push(unicode(&mut characters).ok_or(ReadErrorCause::UnicodeEscape)?),
-            Some(itself) => out.push(itself),
+            Some(literal) => out.push(literal),
             None => {}
         }
     }
@@ -80,8 +80,8 @@ fn unescaped(text: &str) -> Result<GrowingText, ReadErrorCause> {
 /// Parses the digits after `\u`. Characters above U+FFFF use a UTF-16 surrogate pair.
 fn unicode(characters: &mut Chars<'_>) -> Option<char> {
     let first = unit(characters)?;
-    let is_half = (0xd800..0xdc00).contains(&first);
-    let second = if is_half {
+    let is_high_surrogate = (0xd800..0xdc00).contains(&first);
+    let second = if is_high_surrogate {
         *characters = characters.as_str().strip_prefix("\\u")?.chars();
         Some(unit(characters)?)
     } else {
@@ -97,8 +97,8 @@ fn unit(characters: &mut Chars<'_>) -> Option<u16> {
     u16::from_str_radix(digits, 16).ok().filter(|_| is_hexadecimal)
 }
 
-pub(crate) fn write(entries: &Entries) -> GrowingText {
-    let mut out = GrowingText::default();
+pub(crate) fn write(entries: &Entries) -> SecretBuffer {
+    let mut out = SecretBuffer::default();
     for (key, entry) in entries.iter() {
         push_escaped(&mut out, key, |character, _| matches!(character, ' ' | '=' | ':' | '#' | '!'));
         out.push('=');
@@ -111,7 +111,7 @@ pub(crate) fn write(entries: &Entries) -> GrowingText {
 }
 
 /// `is_special` receives a character and its index, and returns whether to escape it.
-fn push_escaped(out: &mut GrowingText, text: &str, is_special: impl Fn(char, usize) -> bool) {
+fn push_escaped(out: &mut SecretBuffer, text: &str, is_special: impl Fn(char, usize) -> bool) {
     for (at, character) in text.chars().enumerate() {
         match character {
             '\\' => out.push_str("\\\\"),

@@ -6,7 +6,7 @@ use zeroize::Zeroizing;
 use crate::entries::Entries;
 use crate::limits::FILE_BYTES_MAX;
 use crate::read_error::{ReadError, ReadErrorCause};
-use crate::text::with_line_feeds;
+use crate::text::normalize_newlines;
 use crate::{env, json, kubernetes, properties, yaml};
 
 /// An input file format. Kubernetes Secret manifests are detected within JSON and YAML, and their data is extracted.
@@ -34,9 +34,9 @@ impl InputFormat {
 
     /// Detects the format from the first non-blank, non-comment line. A dotted key implies Java properties, since
     /// variable names have no dots.
-    fn of_content(text: &str) -> Option<InputFormat> {
-        let is_said = |line: &&str| !line.is_empty() && !line.starts_with(['#', ';', '!']);
-        let Some(line) = text.lines().map(str::trim).find(is_said) else { return Some(InputFormat::Env) };
+    fn detect(text: &str) -> Option<InputFormat> {
+        let is_content = |line: &&str| !line.is_empty() && !line.starts_with(['#', ';', '!']);
+        let Some(line) = text.lines().map(str::trim).find(is_content) else { return Some(InputFormat::Env) };
         if line.starts_with(['{', '[']) {
             return Some(InputFormat::Json);
         }
@@ -65,30 +65,24 @@ pub(crate) fn text(bytes: &[u8]) -> Result<Zeroizing<String>, ReadError> {
     if bytes.len() > FILE_BYTES_MAX {
         return Err(ReadErrorCause::TooLarge.into());
     }
-    Ok(with_line_feeds(decode(bytes)?))
+    Ok(normalize_newlines(decode(bytes)?))
 }
 
 pub(crate) fn entries(text: &str, format: Option<InputFormat>) -> Result<Entries, ReadError> {
-    match format.or_else(|| InputFormat::of_content(text)).ok_or(ReadErrorCause::UnknownFormat)? {
+    match format.or_else(|| InputFormat::detect(text)).ok_or(ReadErrorCause::UnknownFormat)? {
         InputFormat::Env => env::read(text),
-        InputFormat::Json => kubernetes::unwrapped(json::read(text)?)?.into_entries(),
-        InputFormat::Yaml => kubernetes::unwrapped(yaml::read(text)?)?.into_entries(),
+        InputFormat::Json => kubernetes::extract_secret_data(json::read(text)?)?.into_entries(),
+        InputFormat::Yaml => kubernetes::extract_secret_data(yaml::read(text)?)?.into_entries(),
         InputFormat::Properties => properties::read(text),
     }
 }
 
-/// The members of a map as the vault keeps it: an object in JSON. Unlike a file, it is never taken for a manifest.
-///
-/// # Errors
-/// [`ReadError`] names line, key and cause.
+/// Parses a map secret from a JSON object. Unlike [`read`], never treats the input as a Kubernetes manifest.
 pub fn read_map(json: &str) -> Result<Entries, ReadError> {
     json::read(json)?.into_entries()
 }
 
-/// The same in YAML, as somebody edited it.
-///
-/// # Errors
-/// [`ReadError`] names line, key and cause.
+/// Like [`read_map`], but parses YAML.
 pub fn read_yaml_map(yaml: &str) -> Result<Entries, ReadError> {
     yaml::read(yaml)?.into_entries()
 }

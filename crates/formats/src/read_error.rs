@@ -5,7 +5,7 @@ use std::fmt;
 use hyperion_vault_core::text_file::TextFileError;
 
 use crate::entries::EntryError;
-use crate::limits::{FILE_BYTES_MAX, NESTING_LEVELS_MAX, REPEATED_BYTES_MAX, VALUES_MAX};
+use crate::limits::{ALIAS_BYTES_MAX, FILE_BYTES_MAX, NESTING_LEVELS_MAX, VALUES_MAX};
 
 const MIB: usize = 1024 * 1024;
 
@@ -22,56 +22,56 @@ pub struct ReadError {
 pub enum ReadErrorCause {
     #[error(transparent)]
     NotText(#[from] TextFileError),
-    #[error("is larger than {} MiB", FILE_BYTES_MAX / MIB)]
+    #[error("file is larger than {} MiB", FILE_BYTES_MAX / MIB)]
     TooLarge,
-    #[error("its content doesn't tell its format: name it")]
+    #[error("cannot detect the file format; specify it explicitly")]
     UnknownFormat,
     #[error(transparent)]
     Entry(#[from] EntryError),
 
-    #[error("no = behind a key of letters, digits, _, - and .")]
+    #[error("expected KEY=value, where KEY contains only letters, digits, _, - and .")]
     NoAssignment,
     #[error("the closing {0} is missing")]
     Unclosed(char),
-    #[error("there is text behind the closing {0}")]
-    BehindQuote(char),
+    #[error("unexpected text after the closing {0}")]
+    TextAfterQuote(char),
 
-    #[error("\\u needs the four hexadecimal digits of a character")]
+    #[error("invalid Unicode escape sequence")]
     UnicodeEscape,
 
-    #[error("isn't JSON: {0}")]
+    #[error("invalid JSON: {0}")]
     Json(String),
-    #[error("isn't YAML: {0}")]
+    #[error("invalid YAML: {0}")]
     Yaml(String),
-    #[error("isn't CSV")]
+    #[error("invalid CSV")]
     Csv,
-    #[error("must be keys with values")]
+    #[error("expected a map of keys to values")]
     NotAMap,
-    #[error("a key must be a text")]
-    KeyIsNoText,
-    #[error("more than one document")]
+    #[error("key must not be a list or map")]
+    NonScalarKey,
+    #[error("multiple YAML documents are not supported")]
     SeveralDocuments,
-    #[error("<< isn't taken: write out what it merges")]
+    #[error("merge keys (<<) are not supported; list the merged keys explicitly")]
     MergeKey,
-    #[error("a tag such as !vault or !!binary isn't taken")]
+    #[error("tags such as !vault or !!binary are not supported")]
     Tag,
-    #[error("more than {NESTING_LEVELS_MAX} levels")]
+    #[error("nested more than {NESTING_LEVELS_MAX} levels deep")]
     TooDeep,
     #[error("more than {VALUES_MAX} values")]
     TooManyValues,
-    #[error("anchors and aliases repeat more than {} MiB", REPEATED_BYTES_MAX / MIB)]
-    TooMuchRepeated,
+    #[error("anchors and aliases expand to more than {} MiB", ALIAS_BYTES_MAX / MIB)]
+    AliasExpansionLimit,
 
-    #[error("is a manifest of Kubernetes, but not one Secret")]
+    #[error("Kubernetes manifest must be of kind Secret")]
     NotASecret,
-    #[error("isn't text in base64")]
+    #[error("value is not base64-encoded UTF-8 text")]
     NotBase64Text,
 
-    #[error("isn't an export of this tool that is known")]
+    #[error("not a recognized export format for this tool")]
     UnknownExport,
-    #[error("is encrypted: export it without")]
+    #[error("export is encrypted; export again without encryption")]
     Encrypted,
-    #[error("is an archive: unpack it, and take export.data")]
+    #[error("file is a ZIP archive; extract it first (for 1Password, import export.data)")]
     Archive,
 }
 

@@ -6,9 +6,9 @@ use zeroize::Zeroizing;
 
 /// A string builder that zeroizes its old buffer when it grows, and its contents on drop.
 #[derive(Default)]
-pub(crate) struct GrowingText(Zeroizing<String>);
+pub(crate) struct SecretBuffer(Zeroizing<String>);
 
-impl GrowingText {
+impl SecretBuffer {
     pub(crate) fn push_str(&mut self, more: &str) {
         let needed = self.0.len() + more.len();
         if needed > self.0.capacity() {
@@ -32,7 +32,7 @@ impl GrowingText {
     }
 }
 
-impl fmt::Write for GrowingText {
+impl fmt::Write for SecretBuffer {
     fn write_str(&mut self, more: &str) -> fmt::Result {
         self.push_str(more);
         Ok(())
@@ -40,7 +40,7 @@ impl fmt::Write for GrowingText {
 }
 
 /// Converts CRLF and CR line endings to LF.
-pub(crate) fn with_line_feeds(text: Zeroizing<String>) -> Zeroizing<String> {
+pub(crate) fn normalize_newlines(text: Zeroizing<String>) -> Zeroizing<String> {
     if !text.contains('\r') {
         return text;
     }

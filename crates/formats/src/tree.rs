@@ -1,13 +1,13 @@
 //! A parsed JSON or YAML document with line numbers for its keys.
 
 use indexmap::IndexMap;
-use indexmap::map::Entry as Place;
+use indexmap::map::Entry as MapEntry;
 use zeroize::Zeroizing;
 
 use crate::entries::{Entries, Entry, EntryError};
 use crate::json;
 use crate::read_error::{ReadError, ReadErrorCause};
-use crate::text::GrowingText;
+use crate::text::SecretBuffer;
 
 /// A JSON or YAML value.
 #[derive(Clone)]
@@ -16,28 +16,28 @@ pub(crate) enum Tree {
     /// A number, `true`, `false` or `null`, stored as JSON source text.
     Literal(Zeroizing<String>),
     List(Vec<Tree>),
-    Map(Members),
+    Map(Mapping),
 }
 
 /// The entries of a map, in document order.
 #[derive(Clone, Default)]
-pub(crate) struct Members(IndexMap<String, Member>);
+pub(crate) struct Mapping(IndexMap<String, MappingValue>);
 
 #[derive(Clone)]
-struct Member {
+struct MappingValue {
     line: usize,
     value: Tree,
 }
 
-impl Members {
+impl Mapping {
     pub(crate) fn insert(&mut self, key: String, line: usize, value: Tree) -> Result<(), ReadError> {
         match self.0.entry(key) {
-            Place::Occupied(there) => {
-                let first = Some(there.get().line);
-                Err(ReadError::of(there.key(), line, EntryError::Duplicate { first }))
+            MapEntry::Occupied(existing) => {
+                let first = Some(existing.get().line);
+                Err(ReadError::of(existing.key(), line, EntryError::Duplicate { first }))
             }
-            Place::Vacant(place) => {
-                place.insert(Member { line, value });
+            MapEntry::Vacant(slot) => {
+                slot.insert(MappingValue { line, value });
                 Ok(())
             }
         }
@@ -61,18 +61,18 @@ impl Tree {
 
     /// Returns the value for `key`, or `None` if it is missing or `self` is not a map.
     pub(crate) fn get(&self, key: &str) -> Option<&Tree> {
-        let Tree::Map(members) = self else { return None };
-        members.0.get(key).map(|member| &member.value)
+        let Tree::Map(mapping) = self else { return None };
+        mapping.0.get(key).map(|member| &member.value)
     }
 
     /// Removes and returns the value for `key`.
     pub(crate) fn take(&mut self, key: &str) -> Option<Tree> {
-        let Tree::Map(members) = self else { return None };
-        members.0.shift_remove(key).map(|member| member.value)
+        let Tree::Map(mapping) = self else { return None };
+        mapping.0.shift_remove(key).map(|member| member.value)
     }
 
     /// Returns the value for `key` if it is a string.
-    pub(crate) fn text_of(&self, key: &str) -> Option<&str> {
+    pub(crate) fn get_str(&self, key: &str) -> Option<&str> {
         match self.get(key) {
             Some(Tree::Text(text)) => Some(text),
             _ => None,
@@ -80,7 +80,7 @@ impl Tree {
     }
 
     /// Returns the value for `key` if it is a list, or an empty slice otherwise.
-    pub(crate) fn list_of(&self, key: &str) -> &[Tree] {
+    pub(crate) fn get_list(&self, key: &str) -> &[Tree] {
         match self.get(key) {
             Some(Tree::List(items)) => items,
             _ => &[],
@@ -96,8 +96,8 @@ impl Tree {
     pub(crate) fn into_entries(self) -> Result<Entries, ReadError> {
         let mut entries = Entries::default();
         match self {
-            Tree::Map(members) => {
-                for (key, line, value) in members.into_parts() {
+            Tree::Map(mapping) => {
+                for (key, line, value) in mapping.into_parts() {
                     let inserted = entries.insert_entry(key.clone(), value.into_entry().on_line(line));
                     inserted.map_err(|error| ReadError::of(&key, line, error))?;
                 }
@@ -112,16 +112,16 @@ impl Tree {
     pub(crate) fn into_entry(self) -> Entry {
         match self {
             Tree::Text(text) => Entry::new(text),
-            Tree::Literal(literal) => Entry::of_json(literal),
+            Tree::Literal(literal) => Entry::from_json(literal),
             tree => {
-                let mut notation = GrowingText::default();
-                tree.push_json(&mut notation);
-                Entry::of_json(notation.finish())
+                let mut source = SecretBuffer::default();
+                tree.push_json(&mut source);
+                Entry::from_json(source.finish())
             }
         }
     }
 
-    fn push_json(&self, out: &mut GrowingText) {
+    fn push_json(&self, out: &mut SecretBuffer) {
         match self {
             Tree::Text(text) => json::push_quoted(out, text),
             Tree::Literal(literal) => out.push_str(literal),
@@ -133,9 +133,9 @@ impl Tree {
                 }
                 out.push(']');
             }
-            Tree::Map(members) => {
+            Tree::Map(mapping) => {
                 out.push('{');
-                for (at, (key, _, value)) in members.iter().enumerate() {
+                for (at, (key, _, value)) in mapping.iter().enumerate() {
                     out.push_str(if at == 0 { "" } else { "," });
                     json::push_quoted(out, key);
                     out.push(':');

@@ -6,10 +6,10 @@ use std::collections::HashMap;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum VariableError {
     #[error(
-        "{name} makes no name of a variable: those have letters of A-Z, digits and _, and no digit first"
+        "cannot derive a variable name from {name}: use ASCII letters, digits and _, and do not start with a digit"
     )]
     Impossible { name: String },
-    #[error("{name} and {other} are both {variable}")]
+    #[error("{name} and {other} both map to the variable {variable}")]
     Clash { name: String, other: String, variable: String },
 }
 
@@ -30,18 +30,18 @@ impl Variables {
     /// Assigns a variable named after the secret's last path segment, in uppercase. Fails if the result is invalid or
     /// already assigned.
     pub fn of_secret(&mut self, name: &str) -> Result<String, VariableError> {
-        self.claim(name, converted(name.rsplit('/').next().unwrap_or(name)))
+        self.claim(name, to_variable_name(name.rsplit('/').next().unwrap_or(name)))
     }
 
     /// Assigns a variable for a map key. Keys that are valid variable names are unchanged, since they may come from a
     /// `.env` file. Fails if the result is invalid or already assigned.
     pub fn of_key(&mut self, key: &str) -> Result<String, VariableError> {
-        self.claim(key, if is_variable(key) { key.to_owned() } else { converted(key) })
+        self.claim(key, if is_variable(key) { key.to_owned() } else { to_variable_name(key) })
     }
 
     fn claim(&mut self, name: &str, variable: String) -> Result<String, VariableError> {
         let name = name.to_owned();
-        if !is_variable(&variable) || !variable.contains(|letter: char| letter.is_ascii_alphanumeric()) {
+        if !is_variable(&variable) || !variable.contains(|ch: char| ch.is_ascii_alphanumeric()) {
             return Err(VariableError::Impossible { name });
         }
         if let Some(other) = self.sources.get(&variable) {
@@ -52,10 +52,10 @@ impl Variables {
     }
 }
 
-/// In capitals, with `_` for signs. Letters of other scripts stay, and make it impossible.
-fn converted(name: &str) -> String {
-    let letter = |letter: char| if letter.is_alphanumeric() { letter.to_ascii_uppercase() } else { '_' };
-    name.chars().map(letter).collect()
+/// Converts to uppercase and replaces punctuation with `_`. Non-ASCII letters are kept, so validation rejects them.
+fn to_variable_name(name: &str) -> String {
+    let convert = |ch: char| if ch.is_alphanumeric() { ch.to_ascii_uppercase() } else { '_' };
+    name.chars().map(convert).collect()
 }
 
 /// Checks for a portable variable name: ASCII letters, digits and `_`, not starting with a digit.

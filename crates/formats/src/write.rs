@@ -5,7 +5,7 @@ use zeroize::Zeroizing;
 use crate::entries::Entries;
 use crate::json::push_quoted;
 use crate::limits::DOCKER_LINE_BYTES_MAX;
-use crate::text::GrowingText;
+use crate::text::SecretBuffer;
 use crate::variable::is_variable;
 use crate::{env, json, kubernetes, properties, yaml};
 
@@ -56,21 +56,25 @@ pub enum Program {
 /// The entries cannot be represented in the requested format.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WriteError {
-    #[error("{key} is no name of a variable: those have letters of A-Z, digits and _, and no digit first")]
+    #[error(
+        "{key} is not a valid variable name: use ASCII letters, digits and _, and do not start with a digit"
+    )]
     NotAVariable { key: String },
-    #[error("{key} holds bytes that are no text")]
+    #[error("{key} contains binary data, which this format does not support")]
     NoText { key: String },
-    #[error("{key} holds a zero byte, which no variable can")]
+    #[error("{key} contains a NUL byte, which is not allowed in an environment variable")]
     ZeroByte { key: String },
-    #[error("{key} has several lines, for which an env-file of Docker has no notation")]
+    #[error("{key} contains a line break, which Docker env-files do not support")]
     LineBreak { key: String },
-    #[error("{key} is longer than the {DOCKER_LINE_BYTES_MAX} bytes that Docker reads of a line")]
+    #[error("{key} exceeds Docker's line limit of {DOCKER_LINE_BYTES_MAX} bytes")]
     LineTooLong { key: String },
-    #[error("{key} is no key of a Kubernetes Secret: those have letters of A-Z, digits, -, _ and .")]
+    #[error(
+        "{key} is not a valid Kubernetes Secret key: use up to 253 ASCII letters, digits, -, _ and ., without leading dots"
+    )]
     KubernetesKey { key: String },
-    #[error("the name of a Kubernetes Secret has small letters of a-z, digits, - and . between them")]
+    #[error("Kubernetes Secret name must be a DNS subdomain: up to 253 lowercase letters, digits, - and .")]
     KubernetesName,
-    #[error("a Kubernetes Secret holds at most 1 MiB")]
+    #[error("data exceeds the 1 MiB limit of a Kubernetes Secret")]
     KubernetesSize,
 }
 
@@ -90,8 +94,8 @@ impl Program {
 
 /// Serializes all entries in order. Fails if `format` cannot represent one of them.
 pub fn write(entries: &Entries, format: OutputFormat<'_>) -> Result<Written, WriteError> {
-    let is_text_alone = !matches!(format, OutputFormat::KubernetesSecret { .. });
-    if let Some((key, _)) = entries.iter().find(|(_, entry)| is_text_alone && entry.is_base64()) {
+    let is_text_only = !matches!(format, OutputFormat::KubernetesSecret { .. });
+    if let Some((key, _)) = entries.iter().find(|(_, entry)| is_text_only && entry.is_base64()) {
         return Err(WriteError::NoText { key: key.to_owned() });
     }
     let text = match format {
@@ -114,8 +118,8 @@ pub(crate) fn check_variable(key: &str, text: &str) -> Result<(), WriteError> {
     if text.contains('\0') { Err(WriteError::ZeroByte { key: key.to_owned() }) } else { Ok(()) }
 }
 
-fn docker_env(entries: &Entries) -> Result<GrowingText, WriteError> {
-    let mut out = GrowingText::default();
+fn docker_env(entries: &Entries) -> Result<SecretBuffer, WriteError> {
+    let mut out = SecretBuffer::default();
     for (key, entry) in entries.iter() {
         let text = entry.text();
         check_variable(key, text)?;
@@ -133,11 +137,11 @@ fn docker_env(entries: &Entries) -> Result<GrowingText, WriteError> {
     Ok(out)
 }
 
-fn compose_provider(entries: &Entries) -> Result<GrowingText, WriteError> {
-    let mut out = GrowingText::default();
+fn compose_provider(entries: &Entries) -> Result<SecretBuffer, WriteError> {
+    let mut out = SecretBuffer::default();
     for (key, entry) in entries.iter() {
         check_variable(key, entry.text())?;
-        let mut message = GrowingText::default();
+        let mut message = SecretBuffer::default();
         for part in [key, "=", entry.text()] {
             message.push_str(part);
         }

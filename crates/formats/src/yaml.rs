@@ -10,22 +10,22 @@ use zeroize::Zeroizing;
 
 use crate::entries::Entries;
 use crate::json::push_quoted;
-use crate::limits::{NESTING_LEVELS_MAX, REPEATED_BYTES_MAX, VALUES_MAX};
+use crate::limits::{ALIAS_BYTES_MAX, NESTING_LEVELS_MAX, VALUES_MAX};
 use crate::read_error::{ReadError, ReadErrorCause};
-use crate::text::GrowingText;
-use crate::tree::{Members, Tree};
+use crate::text::SecretBuffer;
+use crate::tree::{Mapping, Tree};
 
 /// Approximate memory overhead per value.
 const VALUE_BYTES: usize = 64;
 /// Words that YAML 1.1 or 1.2 parses as booleans or null unless quoted.
-const WORDS: [&str; 9] = ["true", "false", "yes", "no", "on", "off", "y", "n", "null"];
+const RESERVED_WORDS: [&str; 9] = ["true", "false", "yes", "no", "on", "off", "y", "n", "null"];
 
 pub(crate) fn read(text: &str) -> Result<Tree, ReadError> {
     let events = Parser::new_from_str(text);
-    let mut reader = Reader { events, anchored: HashMap::new(), values: 0, repeated_bytes: 0 };
+    let mut reader = Reader { events, anchored: HashMap::new(), values: 0, alias_bytes: 0 };
     let mut document = None;
     while let Some(next) = reader.events.next() {
-        let (event, line) = located(next)?;
+        let (event, line) = with_line(next)?;
         match event {
             Event::StreamStart { .. }
             | Event::DocumentStart { .. }
@@ -40,14 +40,14 @@ pub(crate) fn read(text: &str) -> Result<Tree, ReadError> {
     Ok(document.unwrap_or_else(Tree::null))
 }
 
-fn located(next: ParseResult<'_>) -> Result<(Event<'_>, usize), ReadError> {
+fn with_line(next: ParseResult<'_>) -> Result<(Event<'_>, usize), ReadError> {
     let (event, span) = next.map_err(|error| {
-        let what = match error.kind() {
+        let message = match error.kind() {
             // The parser's message quotes the character, which may be part of a secret.
-            ErrorKind::UnexpectedCharacter { .. } => "a value that begins so must be in quotes".to_owned(),
+            ErrorKind::UnexpectedCharacter { .. } => "unexpected character; quote the value".to_owned(),
             kind => kind.to_string(),
         };
-        ReadError::at(error.marker().line(), ReadErrorCause::Yaml(what))
+        ReadError::at(error.marker().line(), ReadErrorCause::Yaml(message))
     })?;
     Ok((event, span.start.line()))
 }
@@ -57,14 +57,14 @@ struct Reader<'a> {
     /// Anchored values by anchor ID.
     anchored: HashMap<usize, Tree>,
     values: usize,
-    repeated_bytes: usize,
+    alias_bytes: usize,
 }
 
 impl<'a> Reader<'a> {
     /// Returns the next event inside a sequence or mapping, where the end of the input is an error.
     fn next(&mut self) -> Result<(Event<'a>, usize), ReadError> {
         let next = self.events.next();
-        located(next.ok_or(ReadErrorCause::Yaml("it ends too early".to_owned()))?)
+        with_line(next.ok_or(ReadErrorCause::Yaml("unexpected end of input".to_owned()))?)
     }
 
     fn tree(&mut self, event: Event<'a>, line: usize, level: usize) -> Result<Tree, ReadError> {
@@ -79,7 +79,7 @@ impl<'a> Reader<'a> {
         let has_foreign_tag = event.tag().is_some_and(|tag| tag.core_suffix().is_none());
         let tree = match event {
             _ if has_foreign_tag => return Err(ReadError::at(line, ReadErrorCause::Tag)),
-            Event::Alias { anchor_id, .. } => return self.repeated(anchor_id, line),
+            Event::Alias { anchor_id, .. } => return self.expand_alias(anchor_id, line),
             Event::Scalar { value, style, tag, .. } => {
                 scalar(Zeroizing::new(value.into_owned()), style, tag.as_deref())
             }
@@ -106,15 +106,15 @@ impl<'a> Reader<'a> {
     }
 
     fn map(&mut self, level: usize) -> Result<Tree, ReadError> {
-        let mut members = Members::default();
+        let mut mapping = Mapping::default();
         loop {
             let (event, line) = self.next()?;
             if matches!(event, Event::MappingEnd { .. }) {
-                return Ok(Tree::Map(members));
+                return Ok(Tree::Map(mapping));
             }
             let key = self.key(event, line, level)?;
             let (event, value_line) = self.next()?;
-            members.insert(key, line, self.tree(event, value_line, level + 1)?)?;
+            mapping.insert(key, line, self.tree(event, value_line, level + 1)?)?;
         }
     }
 
@@ -124,34 +124,36 @@ impl<'a> Reader<'a> {
         }
         match self.tree(event, line, level + 1)? {
             Tree::Text(text) | Tree::Literal(text) => Ok(text.as_str().to_owned()),
-            Tree::List(_) | Tree::Map(_) => Err(ReadError::at(line, ReadErrorCause::KeyIsNoText)),
+            Tree::List(_) | Tree::Map(_) => Err(ReadError::at(line, ReadErrorCause::NonScalarKey)),
         }
     }
 
-    fn repeated(&mut self, anchor: usize, line: usize) -> Result<Tree, ReadError> {
+    fn expand_alias(&mut self, anchor: usize, line: usize) -> Result<Tree, ReadError> {
         // The parser rejects undefined anchors, so a missing entry means that the anchored value is still being parsed.
-        let within_itself = || ReadErrorCause::Yaml("an alias stands within what it repeats".to_owned());
-        let tree = self.anchored.remove(&anchor).ok_or_else(|| ReadError::at(line, within_itself()))?;
+        let recursive_alias = || ReadErrorCause::Yaml("recursive alias".to_owned());
+        let tree = self.anchored.remove(&anchor).ok_or_else(|| ReadError::at(line, recursive_alias()))?;
         let copy = self.copy(&tree, line);
         self.anchored.insert(anchor, tree);
         copy
     }
 
     fn copy(&mut self, tree: &Tree, line: usize) -> Result<Tree, ReadError> {
-        self.repeated_bytes += bytes_of(tree);
-        if self.repeated_bytes > REPEATED_BYTES_MAX {
-            return Err(ReadError::at(line, ReadErrorCause::TooMuchRepeated));
+        self.alias_bytes += estimate_bytes(tree);
+        if self.alias_bytes > ALIAS_BYTES_MAX {
+            return Err(ReadError::at(line, ReadErrorCause::AliasExpansionLimit));
         }
         Ok(tree.clone())
     }
 }
 
-fn bytes_of(tree: &Tree) -> usize {
+fn estimate_bytes(tree: &Tree) -> usize {
     VALUE_BYTES
         + match tree {
             Tree::Text(text) | Tree::Literal(text) => text.len(),
-            Tree::List(items) => items.iter().map(bytes_of).sum(),
-            Tree::Map(members) => members.iter().map(|(key, _, value)| key.len() + bytes_of(value)).sum(),
+            Tree::List(items) => items.iter().map(estimate_bytes).sum(),
+            Tree::Map(mapping) => {
+                mapping.iter().map(|(key, _, value)| key.len() + estimate_bytes(value)).sum()
+            }
         }
 }
 
@@ -163,7 +165,7 @@ fn scalar(text: Zeroizing<String>, style: ScalarStyle, tag: Option<&Tag>) -> Tre
         _ if is_text => Tree::Text(text),
         "" | "~" | "null" | "Null" | "NULL" => Tree::null(),
         "true" | "false" => Tree::Literal(text),
-        notation if is_number(notation) => Tree::Literal(text),
+        source if is_number(source) => Tree::Literal(text),
         _ => Tree::Text(text),
     }
 }
@@ -174,13 +176,13 @@ fn is_number(text: &str) -> bool {
 }
 
 /// Quotes all string values, because parsers disagree about the types of plain scalars.
-pub(crate) fn write(entries: &Entries) -> GrowingText {
-    let mut out = GrowingText::default();
+pub(crate) fn write(entries: &Entries) -> SecretBuffer {
+    let mut out = SecretBuffer::default();
     for (key, entry) in entries.iter() {
         push_key(&mut out, key);
         out.push_str(": ");
         match entry.json() {
-            Some(notation) => out.push_str(notation),
+            Some(source) => out.push_str(source),
             None => push_quoted(&mut out, entry.text()),
         }
         out.push('\n');
@@ -191,9 +193,9 @@ pub(crate) fn write(entries: &Entries) -> GrowingText {
     out
 }
 
-pub(crate) fn push_key(out: &mut GrowingText, key: &str) {
+pub(crate) fn push_key(out: &mut SecretBuffer, key: &str) {
     let is_plain = key.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_')
         && key.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte))
-        && !WORDS.iter().any(|word| key.eq_ignore_ascii_case(word));
+        && !RESERVED_WORDS.iter().any(|word| key.eq_ignore_ascii_case(word));
     if is_plain { out.push_str(key) } else { push_quoted(out, key) }
 }

@@ -2,9 +2,9 @@
 
 use crate::entries::{Entries, Entry, Remark};
 use crate::read_error::{ReadError, ReadErrorCause};
-use crate::text::GrowingText;
+use crate::text::SecretBuffer;
 
-const BLANKS: [char; 2] = [' ', '\t'];
+const WHITESPACE: [char; 2] = [' ', '\t'];
 
 pub(crate) fn read(text: &str) -> Result<Entries, ReadError> {
     let mut entries = Entries::default();
@@ -26,7 +26,7 @@ struct Reader<'a> {
     line: usize,
 }
 
-type Value = (GrowingText, Vec<Remark>);
+type Value = (SecretBuffer, Vec<Remark>);
 
 impl<'a> Reader<'a> {
     /// Skips blank lines and comments. Returns `false` at the end of the input.
@@ -54,9 +54,9 @@ impl<'a> Reader<'a> {
         let (key, rest) = line.split_at(line.find(['=', ':']).ok_or(ReadErrorCause::NoAssignment)?);
         let is_colon_within = rest.strip_prefix(':').is_some_and(|rest| !is_blank_or_empty(rest));
         let key = key.trim();
-        let exported = key.strip_prefix("export").filter(|rest| rest.starts_with(BLANKS));
+        let exported = key.strip_prefix("export").filter(|rest| rest.starts_with(WHITESPACE));
         let key = exported.map_or(key, str::trim_start);
-        let is_key = |letter: char| letter.is_alphanumeric() || "_-.".contains(letter);
+        let is_key = |ch: char| ch.is_alphanumeric() || "_-.".contains(ch);
         if is_colon_within || key.is_empty() || !key.chars().all(is_key) {
             return Err(ReadErrorCause::NoAssignment);
         }
@@ -66,7 +66,7 @@ impl<'a> Reader<'a> {
     }
 
     fn take_value(&mut self) -> Result<Value, ReadErrorCause> {
-        let begin = self.rest.trim_start_matches(BLANKS);
+        let begin = self.rest.trim_start_matches(WHITESPACE);
         let (quoted, quote) = match (begin.strip_prefix('\''), begin.strip_prefix('"')) {
             (Some(quoted), _) => (quoted, '\''),
             (_, Some(quoted)) => (quoted, '"'),
@@ -77,17 +77,17 @@ impl<'a> Reader<'a> {
         let value = value.ok_or(ReadErrorCause::Unclosed(quote))?;
         let taken = quoted.get(..quoted.len() - self.rest.len()).unwrap_or_default();
         self.line += taken.matches('\n').count();
-        let behind = self.take_line().trim_start();
-        if behind.is_empty() || behind.starts_with('#') {
+        let trailing = self.take_line().trim_start();
+        if trailing.is_empty() || trailing.starts_with('#') {
             Ok(value)
         } else {
-            Err(ReadErrorCause::BehindQuote(quote))
+            Err(ReadErrorCause::TextAfterQuote(quote))
         }
     }
 
     fn take_unquoted(&mut self) -> Value {
         let line = self.take_line();
-        let is_comment = |at: &usize| line.get(..*at).is_some_and(|before| before.ends_with(BLANKS));
+        let is_comment = |at: &usize| line.get(..*at).is_some_and(|before| before.ends_with(WHITESPACE));
         let comment = line.match_indices('#').map(|(at, _)| at).find(is_comment);
         let value = line.get(..comment.unwrap_or(line.len())).unwrap_or_default().trim();
         let mut remarks = Vec::new();
@@ -97,14 +97,14 @@ impl<'a> Reader<'a> {
         if comment.is_some() {
             remarks.push(Remark::Comment);
         }
-        let mut text = GrowingText::default();
+        let mut text = SecretBuffer::default();
         text.push_str(value);
         (text, remarks)
     }
 
     /// Returns `None` if the closing quote is missing.
     fn take_single_quoted(&mut self) -> Option<Value> {
-        let mut text = GrowingText::default();
+        let mut text = SecretBuffer::default();
         loop {
             let (part, rest) = self.rest.split_once('\'')?;
             self.rest = rest;
@@ -121,7 +121,7 @@ impl<'a> Reader<'a> {
 
     /// Returns `None` if the closing quote is missing.
     fn take_double_quoted(&mut self) -> Option<Value> {
-        let (mut text, mut remarks) = (GrowingText::default(), Vec::new());
+        let (mut text, mut remarks) = (SecretBuffer::default(), Vec::new());
         loop {
             let (part, rest) = self.rest.split_at(self.rest.find(['"', '\\'])?);
             text.push_str(part);
@@ -137,7 +137,7 @@ impl<'a> Reader<'a> {
                 'n' => text.push('\n'),
                 'r' => text.push('\r'),
                 't' => text.push('\t'),
-                itself @ ('"' | '\\' | '$' | '`') => text.push(itself),
+                literal @ ('"' | '\\' | '$' | '`') => text.push(literal),
                 other => {
                     text.push('\\');
                     text.push(other);
@@ -152,13 +152,13 @@ impl<'a> Reader<'a> {
 }
 
 fn is_blank_or_empty(text: &str) -> bool {
-    text.is_empty() || text.starts_with(BLANKS)
+    text.is_empty() || text.starts_with(WHITESPACE)
 }
 
 /// Scans only leading whitespace, because this may be called for every quote in a line.
 fn is_end_of_line(text: &str) -> bool {
-    let behind = text.trim_start_matches(BLANKS);
-    behind.is_empty() || behind.starts_with('\n')
+    let trailing = text.trim_start_matches(WHITESPACE);
+    trailing.is_empty() || trailing.starts_with('\n')
 }
 
 /// Detects `$NAME`, `${…}` and `$(…)`.

@@ -1,7 +1,7 @@
 //! The `.env` writer.
 
 use crate::entries::Entries;
-use crate::text::GrowingText;
+use crate::text::SecretBuffer;
 use crate::write::{Misread, Program, WriteError, Written, check_variable};
 
 /// The quoting style for a value.
@@ -15,7 +15,7 @@ enum Quoting {
 }
 
 pub(crate) fn write(entries: &Entries) -> Result<Written, WriteError> {
-    let mut out = GrowingText::default();
+    let mut out = SecretBuffer::default();
     let mut misread = Vec::new();
     for (key, entry) in entries.iter() {
         let text = entry.text();
@@ -41,7 +41,7 @@ impl Quoting {
         }
     }
 
-    fn push(self, out: &mut GrowingText, text: &str) {
+    fn push(self, out: &mut SecretBuffer, text: &str) {
         match self {
             Quoting::None => out.push_str(text),
             Quoting::Single => {

@@ -27,18 +27,18 @@ fn read_json(text: &str, collector: &mut Collector) -> Result<(), ReadError> {
     let Some(Tree::List(items)) = export.get("items") else {
         return Err(ReadErrorCause::UnknownExport.into());
     };
-    let folders = export.list_of("folders").iter().chain(export.list_of("collections"));
+    let folders = export.get_list("folders").iter().chain(export.get_list("collections"));
     let folders: HashMap<&str, &str> =
-        folders.filter_map(|folder| Some((folder.text_of("id")?, folder.text_of("name")?))).collect();
+        folders.filter_map(|folder| Some((folder.get_str("id")?, folder.get_str("name")?))).collect();
     for item in items {
-        let collection = item.list_of("collectionIds").first().and_then(|id| match id {
+        let collection = item.get_list("collectionIds").first().and_then(|id| match id {
             Tree::Text(id) => Some(id.as_str()),
             _ => None,
         });
-        let folder = item.text_of("folderId").or(collection).and_then(|id| folders.get(id)).copied();
-        let path = path(folder.unwrap_or_default(), item.text_of("name").unwrap_or_default());
-        if item.text_of("deletedDate").is_some() {
-            collector.leave_out(&path, None, Reason::Deleted);
+        let folder = item.get_str("folderId").or(collection).and_then(|id| folders.get(id)).copied();
+        let path = path(folder.unwrap_or_default(), item.get_str("name").unwrap_or_default());
+        if item.get_str("deletedDate").is_some() {
+            collector.skip(&path, None, Reason::Deleted);
         } else {
             let path = collector.claim(path);
             read_item(item, path, collector)?;
@@ -53,16 +53,16 @@ fn read_item(item: &Tree, path: String, collector: &mut Collector) -> Result<(),
         for name in ["username", "password", "totp"] {
             fields.add_value(name, login.get(name))?;
         }
-        for uri in login.list_of("uris") {
+        for uri in login.get_list("uris") {
             fields.add_value("url", uri.get("uri"))?;
         }
-        if !login.list_of("fido2Credentials").is_empty() {
-            collector.leave_out(&path, Some("passkey"), Reason::Passkey);
+        if !login.get_list("fido2Credentials").is_empty() {
+            collector.skip(&path, Some("passkey"), Reason::Passkey);
         }
     }
     // Cards, identities, SSH keys and other item types store their fields in a nested object.
-    if let Tree::Map(members) = item {
-        for (_, _, part) in members.iter().filter(|(name, _, _)| !matches!(*name, "login" | "secureNote")) {
+    if let Tree::Map(mapping) = item {
+        for (_, _, part) in mapping.iter().filter(|(name, _, _)| !matches!(*name, "login" | "secureNote")) {
             let Tree::Map(part) = part else { continue };
             for (name, _, value) in part.iter() {
                 fields.add_value(name, Some(value))?;
@@ -70,16 +70,16 @@ fn read_item(item: &Tree, path: String, collector: &mut Collector) -> Result<(),
         }
     }
     fields.add_value("notes", item.get("notes"))?;
-    for field in item.list_of("fields") {
-        let name = field.text_of("name").unwrap_or_default();
+    for field in item.get_list("fields") {
+        let name = field.get_str("name").unwrap_or_default();
         if matches!(field.get("type"), Some(Tree::Literal(kind)) if **kind == LINKED) {
-            collector.leave_out(&path, Some(name), Reason::Reference);
+            collector.skip(&path, Some(name), Reason::Reference);
         } else {
             fields.add_value(name, field.get("value"))?;
         }
     }
-    if !item.list_of("passwordHistory").is_empty() {
-        collector.leave_out(&path, Some("passwordHistory"), Reason::History);
+    if !item.get_list("passwordHistory").is_empty() {
+        collector.skip(&path, Some("passwordHistory"), Reason::History);
     }
     collector.add(path, fields.finish());
     Ok(())

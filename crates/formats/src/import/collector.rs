@@ -19,14 +19,14 @@ impl Collector {
     /// Adds a secret, or skips it if it has no fields. `path` must be unique.
     pub(super) fn add(&mut self, path: String, fields: Entries) {
         if fields.is_empty() {
-            self.leave_out(&path, None, Reason::Empty);
+            self.skip(&path, None, Reason::Empty);
         } else {
             self.import.secrets.push(ImportedSecret { path, fields });
         }
     }
 
     /// Records a skipped field, or a skipped item if `field` is `None`.
-    pub(super) fn leave_out(&mut self, path: &str, field: Option<&str>, reason: Reason) {
+    pub(super) fn skip(&mut self, path: &str, field: Option<&str>, reason: Reason) {
         let field = field.map(str::to_owned);
         self.import.left_out.push(LeftOut { path: path.to_owned(), field, reason });
     }
@@ -45,7 +45,7 @@ pub(super) fn path(folders: &str, title: &str) -> String {
 }
 
 fn segment(name: &str) -> String {
-    let is_sign = |letter: char| letter.is_control() || letter == '*';
-    let name = name.trim().replace(is_sign, "-");
+    let is_forbidden = |ch: char| ch.is_control() || ch == '*';
+    let name = name.trim().replace(is_forbidden, "-");
     if matches!(name.as_str(), "." | "..") { name.replace('.', "-") } else { name }
 }

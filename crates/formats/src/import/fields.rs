@@ -32,7 +32,7 @@ impl Fields {
         if entry.text().is_empty() {
             return Ok(());
         }
-        let name: String = name.trim().chars().filter(|letter| !letter.is_control()).collect();
+        let name: String = name.trim().chars().filter(|ch| !ch.is_control()).collect();
         let name = name.get(..name.floor_char_boundary(NAME_BYTES_MAX)).unwrap_or_default();
         let name = self.names.claim(if name.is_empty() { "field".to_owned() } else { name.to_owned() });
         Ok(self.entries.insert_entry(name, entry)?)

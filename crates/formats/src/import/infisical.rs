@@ -8,7 +8,7 @@ use super::rows::rows;
 use super::{Import, Reason, is_json};
 use crate::entries::{Entries, Entry};
 use crate::read_error::{ReadError, ReadErrorCause};
-use crate::text::GrowingText;
+use crate::text::SecretBuffer;
 use crate::tree::Tree;
 use crate::{json, yaml};
 
@@ -40,12 +40,12 @@ fn read_json(text: &str, collector: &mut Collector) -> Result<(), ReadError> {
     };
     let mut folders: IndexMap<String, Entries> = IndexMap::new();
     for secret in &secrets {
-        let (Some(key), Some(value)) = (secret.text_of("key"), secret.get("value")) else {
+        let (Some(key), Some(value)) = (secret.get_str("key"), secret.get("value")) else {
             return Err(ReadErrorCause::UnknownExport.into());
         };
-        let folder = secret.text_of("secretPath").unwrap_or_default().trim_matches('/');
-        if secret.text_of("comment").is_some_and(|comment| !comment.is_empty()) {
-            collector.leave_out(folder, Some(&format!("comment of {key}")), Reason::Description);
+        let folder = secret.get_str("secretPath").unwrap_or_default().trim_matches('/');
+        if secret.get_str("comment").is_some_and(|comment| !comment.is_empty()) {
+            collector.skip(folder, Some(&format!("comment of {key}")), Reason::Description);
         }
         let entries = folders.entry(folder.to_owned()).or_default();
         let inserted = entries.insert_entry(key.to_owned(), value.clone().into_entry());
@@ -66,7 +66,7 @@ fn dotenv(text: &str) -> Result<Entries, ReadError> {
         let Some((key, first)) = assignment(line) else {
             return Err(ReadError::at(number, ReadErrorCause::NoAssignment));
         };
-        let mut value = GrowingText::default();
+        let mut value = SecretBuffer::default();
         value.push_str(first);
         while let Some((line, _)) =
             lines.next_if(|(line, _)| !value.as_str().ends_with('\'') || assignment(line).is_none())
@@ -89,7 +89,6 @@ fn dotenv(text: &str) -> Result<Entries, ReadError> {
 fn assignment(line: &str) -> Option<(&str, &str)> {
     let (key, value) = line.split_once("='")?;
     let key = key.strip_prefix("export ").unwrap_or(key);
-    let is_key =
-        !key.is_empty() && key.chars().all(|letter| letter.is_alphanumeric() || "_-.".contains(letter));
+    let is_key = !key.is_empty() && key.chars().all(|ch| ch.is_alphanumeric() || "_-.".contains(ch));
     is_key.then_some((key, value))
 }

@@ -19,9 +19,9 @@ fn read_json(text: &str, collector: &mut Collector) -> Result<(), ReadError> {
     let Some(Tree::List(accounts)) = export.get("accounts") else {
         return Err(ReadErrorCause::UnknownExport.into());
     };
-    for vault in accounts.iter().flat_map(|account| account.list_of("vaults")) {
-        let name = vault.get("attrs").and_then(|about| about.text_of("name")).unwrap_or_default();
-        for item in vault.list_of("items") {
+    for vault in accounts.iter().flat_map(|account| account.get_list("vaults")) {
+        let name = vault.get("attrs").and_then(|about| about.get_str("name")).unwrap_or_default();
+        for item in vault.get_list("items") {
             // Older exports nest the item one level deeper.
             read_item(item.get("item").unwrap_or(item), name, collector)?;
         }
@@ -32,16 +32,16 @@ fn read_json(text: &str, collector: &mut Collector) -> Result<(), ReadError> {
 fn read_item(item: &Tree, vault: &str, collector: &mut Collector) -> Result<(), ReadError> {
     let none = Tree::null();
     let (overview, details) = (item.get("overview").unwrap_or(&none), item.get("details").unwrap_or(&none));
-    let path = path(&vault.replace('/', "-"), overview.text_of("title").unwrap_or_default());
+    let path = path(&vault.replace('/', "-"), overview.get_str("title").unwrap_or_default());
     let is_deleted = matches!(item.get("trashed"), Some(Tree::Literal(trashed)) if **trashed == "true");
-    if is_deleted || matches!(item.text_of("state"), Some("trashed" | "deleted")) {
-        collector.leave_out(&path, None, Reason::Deleted);
+    if is_deleted || matches!(item.get_str("state"), Some("trashed" | "deleted")) {
+        collector.skip(&path, None, Reason::Deleted);
         return Ok(());
     }
     let path = collector.claim(path);
     let mut fields = Fields::default();
-    for field in details.list_of("loginFields") {
-        let mut names = ["designation", "name", "id"].into_iter().filter_map(|name| field.text_of(name));
+    for field in details.get_list("loginFields") {
+        let mut names = ["designation", "name", "id"].into_iter().filter_map(|name| field.get_str(name));
         let name = names.find(|name| !name.is_empty()).unwrap_or_default();
         fields.add_value(name, field.get("value"))?;
     }
@@ -49,17 +49,17 @@ fn read_item(item: &Tree, vault: &str, collector: &mut Collector) -> Result<(), 
     fields.add_value("password", details.get("password"))?;
     add_urls(overview, &mut fields)?;
     fields.add_value("notes", details.get("notesPlain"))?;
-    for field in details.list_of("sections").iter().flat_map(|section| section.list_of("fields")) {
+    for field in details.get_list("sections").iter().flat_map(|section| section.get_list("fields")) {
         add_field(field, &path, &mut fields, collector)?;
     }
     if details.get("documentAttributes").is_some_and(|file| !file.is_null()) {
-        collector.leave_out(&path, Some("document"), Reason::File);
+        collector.skip(&path, Some("document"), Reason::File);
     }
-    if !details.list_of("passwordHistory").is_empty() {
-        collector.leave_out(&path, Some("passwordHistory"), Reason::History);
+    if !details.get_list("passwordHistory").is_empty() {
+        collector.skip(&path, Some("passwordHistory"), Reason::History);
     }
-    if !overview.list_of("tags").is_empty() {
-        collector.leave_out(&path, Some("tags"), Reason::Description);
+    if !overview.get_list("tags").is_empty() {
+        collector.skip(&path, Some("tags"), Reason::Description);
     }
     collector.add(path, fields.finish());
     Ok(())
@@ -67,7 +67,7 @@ fn read_item(item: &Tree, vault: &str, collector: &mut Collector) -> Result<(), 
 
 /// Uses the `urls` list, falling back to `url`. The primary URL may appear in both.
 fn add_urls(overview: &Tree, fields: &mut Fields) -> Result<(), ReadError> {
-    let urls = overview.list_of("urls");
+    let urls = overview.get_list("urls");
     for url in urls {
         fields.add_value("url", url.get("url"))?;
     }
@@ -81,13 +81,13 @@ fn add_field(
     fields: &mut Fields,
     collector: &mut Collector,
 ) -> Result<(), ReadError> {
-    let title = field.text_of("title").filter(|title| !title.is_empty()).or(field.text_of("id"));
+    let title = field.get_str("title").filter(|title| !title.is_empty()).or(field.get_str("id"));
     let title = title.unwrap_or_default();
     let Some(Tree::Map(values)) = field.get("value") else { return Ok(()) };
     for (kind, _, value) in values.iter() {
         match kind {
-            "file" => collector.leave_out(path, Some(title), Reason::File),
-            "reference" if !value.is_null() => collector.leave_out(path, Some(title), Reason::Reference),
+            "file" => collector.skip(path, Some(title), Reason::File),
+            "reference" if !value.is_null() => collector.skip(path, Some(title), Reason::Reference),
             "totp" => fields.add_value("totp", Some(value))?,
             // Skip derived data such as the fingerprint.
             "sshKey" => fields.add_value(title, value.get("privateKey"))?,
@@ -111,7 +111,7 @@ fn read_csv(text: &str, collector: &mut Collector) -> Result<(), ReadError> {
         }
         let path = collector.claim(path("", row.get("Title")));
         if !row.get("Tags").is_empty() {
-            collector.leave_out(&path, Some("tags"), Reason::Description);
+            collector.skip(&path, Some("tags"), Reason::Description);
         }
         collector.add(path, fields.finish());
     }

@@ -5,17 +5,17 @@ use super::Import;
 use super::collector::Collector;
 use super::fields::Fields;
 use crate::read_error::ReadError;
-use crate::text::GrowingText;
+use crate::text::SecretBuffer;
 
-const TOTP_BEGINNING: &str = "otpauth://";
+const TOTP_PREFIX: &str = "otpauth://";
 
 pub(super) fn read(text: &str) -> Result<Import, ReadError> {
     let mut fields = Fields::default();
     let (password, rest) = text.split_once('\n').unwrap_or((text, ""));
     fields.add("password", password)?;
-    let mut notes = GrowingText::default();
+    let mut notes = SecretBuffer::default();
     for line in rest.lines() {
-        if line.starts_with(TOTP_BEGINNING) {
+        if line.starts_with(TOTP_PREFIX) {
             fields.add("totp", line)?;
         } else if let Some((name, value)) = line.split_once(": ").filter(|(name, _)| !name.trim().is_empty())
         {

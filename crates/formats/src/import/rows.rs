@@ -28,8 +28,8 @@ pub(super) fn rows(text: &str, columns: &[&str]) -> Result<Vec<Row>, ReadError> 
         let mut reader =
             ReaderBuilder::new().flexible(true).delimiter(separator).from_reader(text.as_bytes());
         let header = Rc::new(reader.headers().map_err(|error| unreadable(&error))?.clone());
-        let is_there = |column: &&str| header.iter().any(|name| name.trim().eq_ignore_ascii_case(column));
-        if columns.iter().all(is_there) {
+        let has_column = |column: &&str| header.iter().any(|name| name.trim().eq_ignore_ascii_case(column));
+        if columns.iter().all(has_column) {
             let rows = reader.into_records().map(|cells| {
                 let cells = cells.map_err(|error| unreadable(&error))?;
                 Ok(Row { header: Rc::clone(&header), cells })

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 pub(super) struct UniqueNames(HashMap<String, usize>);
 
 impl UniqueNames {
-    /// `name`, or `name-2` and so on where that is taken.
+    /// Reserves and returns `name`, or the first unused of `name-2`, `name-3` and so on.
     pub(super) fn claim(&mut self, name: String) -> String {
         let Some(first) = self.0.get(&name).copied() else {
             self.0.insert(name.clone(), 2);

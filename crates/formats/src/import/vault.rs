@@ -6,7 +6,7 @@ use crate::read_error::{ReadError, ReadErrorCause};
 use crate::tree::Tree;
 
 pub(super) fn read(tree: Tree) -> Result<Import, ReadError> {
-    if is_of_another_tool(&tree) {
+    if is_other_tool_export(&tree) {
         return Err(ReadErrorCause::UnknownExport.into());
     }
     let mut collector = Collector::default();
@@ -15,7 +15,7 @@ pub(super) fn read(tree: Tree) -> Result<Import, ReadError> {
 }
 
 /// Detects Bitwarden and 1Password exports, which would otherwise be imported as one large secret.
-fn is_of_another_tool(tree: &Tree) -> bool {
+fn is_other_tool_export(tree: &Tree) -> bool {
     let has_list = |name| matches!(tree.get(name), Some(Tree::List(_)));
     (tree.get("encrypted").is_some() && has_list("items")) || has_list("accounts")
 }
@@ -24,8 +24,8 @@ fn visit(path: String, tree: Tree, collector: &mut Collector) -> Result<(), Read
     if !is_folder(&tree) {
         return add(path, tree, collector);
     }
-    let Tree::Map(members) = tree else { return Ok(()) };
-    for (name, _, member) in members.into_parts() {
+    let Tree::Map(mapping) = tree else { return Ok(()) };
+    for (name, _, member) in mapping.into_parts() {
         let name = name.trim_matches('/');
         let path = if path.is_empty() { name.to_owned() } else { format!("{path}/{name}") };
         visit(path, member, collector)?;
@@ -42,11 +42,11 @@ fn add(path: String, mut secret: Tree, collector: &mut Collector) -> Result<(), 
     }
     if let Some(metadata) = version_metadata(&secret) {
         if metadata.get("custom_metadata").is_some_and(|custom| !custom.is_null()) {
-            collector.leave_out(&path, Some("custom_metadata"), Reason::Description);
+            collector.skip(&path, Some("custom_metadata"), Reason::Description);
         }
         secret = secret.take("data").unwrap_or_else(Tree::null);
         if secret.is_null() {
-            collector.leave_out(&path, None, Reason::Deleted);
+            collector.skip(&path, None, Reason::Deleted);
             return Ok(());
         }
     }
@@ -61,7 +61,7 @@ fn version_metadata(tree: &Tree) -> Option<&Tree> {
 }
 
 fn is_folder(tree: &Tree) -> bool {
-    let Tree::Map(members) = tree else { return false };
-    let is_all = members.iter().all(|(_, _, member)| matches!(member, Tree::Map(_)));
-    is_all && members.iter().next().is_some() && version_metadata(tree).is_none()
+    let Tree::Map(mapping) = tree else { return false };
+    let is_all = mapping.iter().all(|(_, _, member)| matches!(member, Tree::Map(_)));
+    is_all && mapping.iter().next().is_some() && version_metadata(tree).is_none()
 }

@@ -2,14 +2,14 @@
 
 use hyperion_vault_formats::{Entries, InputFormat, OutputFormat, Remark, read, write};
 
-use crate::{entries, refusal, texts, written};
+use crate::{entries, parse_error, texts, written};
 
 fn document(text: &str, format: InputFormat) -> Entries {
     read(text.as_bytes(), Some(format)).unwrap()
 }
 
 #[test]
-fn a_number_stays_as_it_was_written_and_a_nested_value_is_one_entry() {
+fn preserves_numbers_and_encodes_nested_values() {
     let json = r#"{
   "PORT": 5432, "PIN": 0.10, "BIG": 12345678901234567890123, "ON": true, "NONE": null,
   "db": {"user": "a\u00e9\n", "hosts": ["x", 1]}
@@ -42,7 +42,7 @@ db:
 }
 
 #[test]
-fn yaml_makes_nothing_else_of_a_text() {
+fn yaml_keeps_ambiguous_scalars_as_strings() {
     let yaml = "A: yes
 B: 0123
 C: 1:30
@@ -70,7 +70,7 @@ I: 1_000
 }
 
 #[test]
-fn aliases_repeat_a_value_but_not_without_end() {
+fn yaml_alias_expansion_is_bounded() {
     let yaml = "A: &a secret\nB: *a\nC: {x: *a}\n";
     assert_eq!(
         texts(&document(yaml, InputFormat::Yaml)),
@@ -81,35 +81,39 @@ fn aliases_repeat_a_value_but_not_without_end() {
         let alias = format!("*a{}, ", level - 1).repeat(9);
         bomb.push_str(&format!("a{level}: &a{level} [{alias}]\n"));
     }
-    let refused = refusal(&bomb, InputFormat::Yaml);
-    assert!(refused.ends_with("anchors and aliases repeat more than 16 MiB"), "{refused}");
-    assert!(refusal("A: &a [*a]\n", InputFormat::Yaml).contains("an alias stands within what it repeats"));
+    let message = parse_error(&bomb, InputFormat::Yaml);
+    assert!(message.ends_with("anchors and aliases expand to more than 16 MiB"), "{message}");
+    assert!(parse_error("A: &a [*a]\n", InputFormat::Yaml).contains("recursive alias"));
 }
 
 #[test]
-fn a_fault_in_a_document_is_named_by_its_line_and_never_by_a_value() {
+fn errors_report_line_and_omit_values() {
     use InputFormat::{Json, Yaml};
     for (text, format, error) in [
-        ("{\"A\": \"hunter2\",\n\"A\": 1}", Json, "line 2: A: is there already, on line 1"),
-        ("{\"x\": {\n\"A\": 1,\n\"A\": 2}}", Json, "line 3: A: is there already, on line 2"),
-        ("{\"A\": \"hunter2\"\n\"B\": 1}", Json, "line 2: isn't JSON: expected `,` or `}`"),
-        ("{\n\"A\": \"hunter2\\ud800\"}", Json, "line 2: isn't JSON: unexpected end of hex escape"),
-        ("\"hunter2\"", Json, "must be keys with values"),
-        ("[1]", Json, "must be keys with values"),
-        ("A: hunter2\nB: 1\nA: hunter2\n", Yaml, "line 3: A: is there already, on line 1"),
-        ("A: 1\nB: @hunter2\n", Yaml, "line 2: isn't YAML: a value that begins so must be in quotes"),
-        ("A: 1\nB: !vault hunter2\n", Yaml, "line 2: a tag such as !vault or !!binary isn't taken"),
-        ("A: &x {a: 1}\nB:\n  <<: *x\n", Yaml, "line 3: << isn't taken: write out what it merges"),
-        ("A: 1\n---\nB: 2\n", Yaml, "line 3: more than one document"),
-        ("? [a]\n: 1\n", Yaml, "line 1: a key must be a text"),
-        ("hunter2\n", Yaml, "must be keys with values"),
+        ("{\"A\": \"hunter2\",\n\"A\": 1}", Json, "line 2: A: duplicate key, first defined on line 1"),
+        ("{\"x\": {\n\"A\": 1,\n\"A\": 2}}", Json, "line 3: A: duplicate key, first defined on line 2"),
+        ("{\"A\": \"hunter2\"\n\"B\": 1}", Json, "line 2: invalid JSON: expected `,` or `}`"),
+        ("{\n\"A\": \"hunter2\\ud800\"}", Json, "line 2: invalid JSON: unexpected end of hex escape"),
+        ("\"hunter2\"", Json, "expected a map of keys to values"),
+        ("[1]", Json, "expected a map of keys to values"),
+        ("A: hunter2\nB: 1\nA: hunter2\n", Yaml, "line 3: A: duplicate key, first defined on line 1"),
+        ("A: 1\nB: @hunter2\n", Yaml, "line 2: invalid YAML: unexpected character; quote the value"),
+        ("A: 1\nB: !vault hunter2\n", Yaml, "line 2: tags such as !vault or !!binary are not supported"),
+        (
+            "A: &x {a: 1}\nB:\n  <<: *x\n",
+            Yaml,
+            "line 3: merge keys (<<) are not supported; list the merged keys explicitly",
+        ),
+        ("A: 1\n---\nB: 2\n", Yaml, "line 3: multiple YAML documents are not supported"),
+        ("? [a]\n: 1\n", Yaml, "line 1: key must not be a list or map"),
+        ("hunter2\n", Yaml, "expected a map of keys to values"),
     ] {
-        assert_eq!(refusal(text, format), error);
+        assert_eq!(parse_error(text, format), error);
     }
 }
 
 #[test]
-fn properties_are_read_as_java_does() {
+fn parses_java_properties_syntax() {
     let text =
         "# c\n! c\na=1\nb: 2\nc 3\n  d\\ e\\==\\=4\\u00e9\\ud83d\\ude00\nf=x \\\n    y\\\\\ng\nh=end \n";
     let read = document(text, InputFormat::Properties);
@@ -117,18 +121,18 @@ fn properties_are_read_as_java_does() {
         [("a", "1"), ("b", "2"), ("c", "3"), ("d e=", "=4é😀"), ("f", "x y\\"), ("g", ""), ("h", "end ")];
     assert_eq!(texts(&read), expected);
     assert_eq!(read.get("g").unwrap().line(), Some(9));
-    assert_eq!(read.get("h").unwrap().remarks(), [Remark::LastBlank]);
+    assert_eq!(read.get("h").unwrap().remarks(), [Remark::TrailingWhitespace]);
     for (text, error) in [
-        ("a=1\nb=hunter2\\u00g1", "line 2: b: \\u needs the four hexadecimal digits of a character"),
-        ("a=\\ud83dhunter2", "line 1: a: \\u needs the four hexadecimal digits of a character"),
-        ("a=1\na:hunter2", "line 2: a: is there already, on line 1"),
+        ("a=1\nb=hunter2\\u00g1", "line 2: b: invalid Unicode escape sequence"),
+        ("a=\\ud83dhunter2", "line 1: a: invalid Unicode escape sequence"),
+        ("a=1\na:hunter2", "line 2: a: duplicate key, first defined on line 1"),
     ] {
-        assert_eq!(refusal(text, InputFormat::Properties), error);
+        assert_eq!(parse_error(text, InputFormat::Properties), error);
     }
 }
 
 #[test]
-fn a_secret_of_kubernetes_is_read_as_what_it_holds() {
+fn reads_kubernetes_secret_data() {
     let manifest = r#"apiVersion: v1
 kind: Secret
 metadata:
@@ -144,16 +148,22 @@ stringData:
     assert_eq!(texts(&read), [("A", "secret"), ("B", ""), ("C", "plain")]);
     assert_eq!(read.get("A").unwrap().line(), Some(6));
     for (text, error) in [
-        ("apiVersion: v1\nkind: ConfigMap\ndata: {}\n", "is a manifest of Kubernetes, but not one Secret"),
-        ("apiVersion: v1\nkind: Secret\ndata:\n  A: hunter2!\n", "line 4: A: isn't text in base64"),
-        ("apiVersion: v1\nkind: Secret\ndata:\n  A: //8=\n", "line 4: A: isn't text in base64"),
+        ("apiVersion: v1\nkind: ConfigMap\ndata: {}\n", "Kubernetes manifest must be of kind Secret"),
+        (
+            "apiVersion: v1\nkind: Secret\ndata:\n  A: hunter2!\n",
+            "line 4: A: value is not base64-encoded UTF-8 text",
+        ),
+        (
+            "apiVersion: v1\nkind: Secret\ndata:\n  A: //8=\n",
+            "line 4: A: value is not base64-encoded UTF-8 text",
+        ),
     ] {
-        assert_eq!(refusal(text, InputFormat::Yaml), error);
+        assert_eq!(parse_error(text, InputFormat::Yaml), error);
     }
 }
 
 #[test]
-fn a_secret_of_kubernetes_has_a_name_keys_and_a_size_that_it_can_have() {
+fn validates_kubernetes_name_keys_and_size() {
     let format = |name| OutputFormat::KubernetesSecret { name };
     let manifest = written(&entries([("DB_PASSWORD", "hunter2"), ("no", "")]), format("shop.staging"));
     let expected = r#"apiVersion: v1
@@ -171,8 +181,8 @@ data:
         assert!(write(&entries([("A", "")]), format(name)).is_err(), "{name}");
     }
     for key in ["a/b", "..a", ".", "ä", "a b"] {
-        let refused = write(&entries([(key, "")]), format("a")).err().unwrap().to_string();
-        assert!(refused.starts_with(key), "{refused}");
+        let message = write(&entries([(key, "")]), format("a")).err().unwrap().to_string();
+        assert!(message.starts_with(key), "{message}");
     }
     let too_large = "x".repeat(1024 * 1024 + 1);
     assert!(write(&entries([("A", too_large.as_str())]), format("a")).is_err());

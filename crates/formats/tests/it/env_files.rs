@@ -2,14 +2,14 @@
 
 use hyperion_vault_formats::{Entries, InputFormat, Misread, OutputFormat, Program, Remark, read, write};
 
-use crate::{entries, refusal, texts, written};
+use crate::{entries, parse_error, texts, written};
 
 fn env(text: &str) -> Entries {
     read(text.as_bytes(), Some(InputFormat::Env)).unwrap()
 }
 
 #[test]
-fn common_notations_are_read() {
+fn parses_common_syntax() {
     let read = env(r#"
 # for the shop
 PLAIN=value
@@ -48,13 +48,13 @@ LAST=x"#);
 }
 
 #[test]
-fn a_quote_behind_a_backslash_closes_a_value_only_at_the_end_of_its_line() {
+fn escaped_quote_closes_value_only_at_end_of_line() {
     assert_eq!(texts(&env(r"A='it\'s'")), [("A", "it's")]);
     assert_eq!(texts(&env("A='C:\\dir\\'\nB='x'")), [("A", r"C:\dir\"), ("B", "x")]);
 }
 
 #[test]
-fn a_variable_is_never_expanded_and_a_preview_says_so() {
+fn warns_about_variables_without_expanding_them() {
     let read = env("A=pa$word\nB=\"${X}\"\nC='$X'\nD=\"\\$X\"\nE=5$\nF=$(id)\n");
     assert_eq!(
         texts(&read),
@@ -65,7 +65,7 @@ fn a_variable_is_never_expanded_and_a_preview_says_so() {
 }
 
 #[test]
-fn what_programs_read_differently_has_a_remark() {
+fn warns_about_non_portable_syntax() {
     let read = env("A=pass #word\nB=\"C:\\backup\"\nC= # to be filled in\n");
     assert_eq!(texts(&read), [("A", "pass"), ("B", r"C:\backup"), ("C", "")]);
     let remarks: Vec<_> = read.iter().flat_map(|(_, entry)| entry.remarks()).collect();
@@ -73,22 +73,22 @@ fn what_programs_read_differently_has_a_remark() {
 }
 
 #[test]
-fn a_fault_is_named_by_its_line_and_key_and_never_by_a_value() {
-    let expected = "no = behind a key of letters, digits, _, - and .";
+fn errors_report_line_and_key_and_omit_values() {
+    let expected = "expected KEY=value, where KEY contains only letters, digits, _, - and .";
     for (text, error) in [
         ("A=1\n\nhunter2\n", format!("line 3: {expected}")),
         ("hunter2+/=\n", format!("line 1: {expected}")),
         ("A=1\nA='hunter2\n\n", "line 2: A: the closing ' is missing".to_owned()),
         ("A=\"hunter2\\", "line 1: A: the closing \" is missing".to_owned()),
-        ("A='x' hunter2", "line 1: A: there is text behind the closing '".to_owned()),
-        ("A='hunter2\n'\nB=2\nA=hunter2", "line 4: A: is there already, on line 1".to_owned()),
+        ("A='x' hunter2", "line 1: A: unexpected text after the closing '".to_owned()),
+        ("A='hunter2\n'\nB=2\nA=hunter2", "line 4: A: duplicate key, first defined on line 1".to_owned()),
     ] {
-        assert_eq!(refusal(text, InputFormat::Env), error);
+        assert_eq!(parse_error(text, InputFormat::Env), error);
     }
 }
 
 #[test]
-fn a_value_is_written_in_the_notation_that_most_programs_share() {
+fn writes_portable_quoting() {
     let (plain, spaced) = (("A", "https://x.org/a_b-c@1,2:3=4%5+6"), ("B", "two words"));
     let values = [plain, spaced, ("C", ""), ("D", "it's"), ("E", "$5 \"`x`\""), ("F", "a\nb")];
     let env = "A=https://x.org/a_b-c@1,2:3=4%5+6\nB='two words'\nC=\nD=\"it's\"\nE='$5 \"`x`\"'\nF='a\nb'\n";
@@ -96,7 +96,7 @@ fn a_value_is_written_in_the_notation_that_most_programs_share() {
 }
 
 #[test]
-fn who_would_read_another_value_is_named() {
+fn reports_incompatible_parsers() {
     let written = write(&entries([("A", "fine"), ("B", "it's $5")]), OutputFormat::Env);
     let misread = written.ok().unwrap().misread;
     let by = |by| Misread { key: "B".to_owned(), by };
@@ -104,21 +104,21 @@ fn who_would_read_another_value_is_named() {
 }
 
 #[test]
-fn what_no_variable_can_be_is_refused_by_its_key() {
+fn rejects_invalid_variables() {
     for format in [OutputFormat::Env, OutputFormat::DockerEnv, OutputFormat::ComposeProvider] {
         for (key, text, error) in [
-            ("db-password", "x", "db-password is no name of a variable"),
-            ("2FA", "x", "2FA is no name of a variable"),
-            ("A", "hunter\0", "A holds a zero byte"),
+            ("db-password", "x", "db-password is not a valid variable name"),
+            ("2FA", "x", "2FA is not a valid variable name"),
+            ("A", "hunter\0", "A contains a NUL byte"),
         ] {
-            let refused = write(&entries([(key, text)]), format).err().unwrap().to_string();
-            assert!(refused.starts_with(error) && !refused.contains("hunter"), "{refused}");
+            let message = write(&entries([(key, text)]), format).err().unwrap().to_string();
+            assert!(message.starts_with(error) && !message.contains("hunter"), "{message}");
         }
     }
 }
 
 #[test]
-fn an_env_file_of_docker_has_no_quotes_and_no_second_line() {
+fn docker_env_values_are_unquoted_single_lines() {
     let written = written(&entries([("A", " two 'words' "), ("B", "")]), OutputFormat::DockerEnv);
     assert_eq!(written, "A= two 'words' \nB=\n");
     let too_long = "x".repeat(65_536);

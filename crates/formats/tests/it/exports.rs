@@ -25,7 +25,7 @@ fn left_out(import: &Import) -> Vec<(&str, Option<&str>, Reason)> {
 }
 
 #[test]
-fn vault_answers_one_secret_or_a_tree_of_them() {
+fn imports_vault_secret_or_tree() {
     let one = sample(Tool::Vault, "vault/kv_get.json");
     assert_eq!(secrets(&one), [("", vec![("password", "hunter2"), ("port", "5432")])]);
     assert_eq!(left_out(&one), [("", Some("custom_metadata"), Reason::Description)]);
@@ -46,7 +46,7 @@ fn vault_answers_one_secret_or_a_tree_of_them() {
 }
 
 #[test]
-fn infisical_exports_the_same_in_each_format() {
+fn imports_all_infisical_formats() {
     let json = sample(Tool::Infisical, "infisical/export.json");
     assert_eq!(
         secrets(&json),
@@ -62,17 +62,17 @@ fn infisical_exports_the_same_in_each_format() {
 }
 
 #[test]
-fn doppler_exports_a_config_with_its_name() {
+fn imports_doppler_config() {
     for name in ["doppler/doppler.json", "doppler/doppler.env"] {
         let import = sample(Tool::Doppler, name);
         assert_eq!(secrets(&import), [("shop/prd", vec![("API_KEY", "a\"b\\c\nd")])]);
-        assert!(import.left_out.iter().all(|left| left.reason == Reason::OfTheTool));
+        assert!(import.left_out.iter().all(|left| left.reason == Reason::ToolMetadata));
         assert_eq!(import.left_out.len(), 3);
     }
 }
 
 #[test]
-fn bitwarden_exports_logins_notes_and_more() {
+fn imports_bitwarden_json() {
     let json = sample(Tool::Bitwarden, "bitwarden/export.json");
     let login = vec![
         ("username", "me@mail.example"),
@@ -111,7 +111,7 @@ fn bitwarden_exports_logins_notes_and_more() {
 }
 
 #[test]
-fn bitwarden_exports_csv_for_people_and_organizations() {
+fn imports_bitwarden_csv() {
     let login = vec![
         ("username", "me@mail.example"),
         ("password", "hunter2"),
@@ -133,7 +133,7 @@ fn bitwarden_exports_csv_for_people_and_organizations() {
 }
 
 #[test]
-fn pass_shows_one_secret() {
+fn imports_pass_secret() {
     let fields = vec![
         ("password", "hunter2"),
         ("username", "me@mail.example"),
@@ -145,7 +145,7 @@ fn pass_shows_one_secret() {
 }
 
 #[test]
-fn one_password_exports_items_with_their_fields() {
+fn imports_one_password_items() {
     let data = sample(Tool::OnePassword, "one_password/export.data");
     let login = vec![
         ("username", "root"),
@@ -173,23 +173,31 @@ fn one_password_exports_items_with_their_fields() {
 }
 
 #[test]
-fn what_is_no_plain_export_is_refused_by_its_cause() {
+fn rejects_encrypted_or_unknown_exports() {
     for (tool, text, error) in [
-        (Tool::Bitwarden, r#"{"encrypted": true, "data": "2.x"}"#, "is encrypted: export it without"),
-        (Tool::Bitwarden, "{}", "isn't an export of this tool that is known"),
-        (Tool::Bitwarden, "Title,Url\n", "isn't an export of this tool that is known"),
-        (Tool::OnePassword, "{}", "isn't an export of this tool that is known"),
-        (Tool::OnePassword, "PK\x03\x04", "is an archive: unpack it, and take export.data"),
-        (Tool::Infisical, "[1]", "isn't an export of this tool that is known"),
+        (
+            Tool::Bitwarden,
+            r#"{"encrypted": true, "data": "2.x"}"#,
+            "export is encrypted; export again without encryption",
+        ),
+        (Tool::Bitwarden, "{}", "not a recognized export format for this tool"),
+        (Tool::Bitwarden, "Title,Url\n", "not a recognized export format for this tool"),
+        (Tool::OnePassword, "{}", "not a recognized export format for this tool"),
+        (
+            Tool::OnePassword,
+            "PK\x03\x04",
+            "file is a ZIP archive; extract it first (for 1Password, import export.data)",
+        ),
+        (Tool::Infisical, "[1]", "not a recognized export format for this tool"),
         (Tool::Infisical, "A='hunter2\n", "line 1: A: the closing ' is missing"),
-        (Tool::Vault, "hunter2", "must be keys with values"),
+        (Tool::Vault, "hunter2", "expected a map of keys to values"),
     ] {
         assert_eq!(import(tool, text.as_bytes()).unwrap_err().to_string(), error);
     }
 }
 
 #[test]
-fn samples_with_windows_line_ends_are_the_same() {
+fn accepts_bom_and_crlf() {
     for (tool, name) in [
         (Tool::Bitwarden, "bitwarden/export.csv"),
         (Tool::Infisical, "infisical/export.env"),
@@ -203,7 +211,7 @@ fn samples_with_windows_line_ends_are_the_same() {
 
 /// Regression test: exports saved from a spreadsheet were not recognized.
 #[test]
-fn rows_are_divided_by_commas_semicolons_or_tabs() {
+fn detects_csv_delimiter() {
     for (tool, name) in [
         (Tool::Bitwarden, "bitwarden/export.csv"),
         (Tool::OnePassword, "one_password/export.csv"),
@@ -225,7 +233,7 @@ fn rows_are_divided_by_commas_semicolons_or_tabs() {
 
 /// Regression test: a Bitwarden export was imported as one secret with the keys `encrypted`, `folders` and `items`.
 #[test]
-fn an_export_of_another_tool_is_none_of_vault() {
+fn vault_importer_rejects_other_exports() {
     for name in ["bitwarden/export.json", "one_password/export.data"] {
         assert!(import(Tool::Vault, &bytes(name)).is_err(), "{name}");
     }

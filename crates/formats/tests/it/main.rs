@@ -32,6 +32,6 @@ fn written(entries: &Entries, format: OutputFormat<'_>) -> String {
 }
 
 /// Returns the error message from parsing invalid input.
-fn refusal(text: &str, format: InputFormat) -> String {
+fn parse_error(text: &str, format: InputFormat) -> String {
     read(text.as_bytes(), Some(format)).unwrap_err().to_string()
 }

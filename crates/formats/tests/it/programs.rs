@@ -1,4 +1,4 @@
-//! Real programs read what is written as it was meant.
+//! Tests that third-party parsers read the generated files correctly.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -19,21 +19,21 @@ const SYSTEMD: &str = "/usr/lib/systemd/user-environment-generators/30-systemd-e
 
 type Values = BTreeMap<String, String>;
 
-/// The same ones each time.
+/// Generates a deterministic set of values.
 fn values() -> Values {
     let (strategy, mut runner) = (value(), TestRunner::deterministic());
     let mut value = || strategy.new_tree(&mut runner).unwrap().current();
     (0..VALUES).map(|number| (format!("K{number}"), value())).collect()
 }
 
-fn of(values: &Values) -> Entries {
+fn to_entries(values: &Values) -> Entries {
     entries(values.iter().map(|(key, text)| (key.as_str(), text.as_str())))
 }
 
-/// Those values that this program is said to read in a `.env` as they were meant: most of them.
-fn read_by(program: Program) -> Values {
+/// Returns the values for which the `.env` writer reports no incompatibility with `program`.
+fn supported_values(program: Program) -> Values {
     let mut values = values();
-    let misread = write(&of(&values), OutputFormat::Env).ok().unwrap().misread;
+    let misread = write(&to_entries(&values), OutputFormat::Env).ok().unwrap().misread;
     let misread: BTreeSet<String> =
         misread.into_iter().filter(|misread| misread.by == program).map(|misread| misread.key).collect();
     values.retain(|key, _| !misread.contains(key));
@@ -41,8 +41,8 @@ fn read_by(program: Program) -> Values {
     values
 }
 
-fn assert_same(read: &Values, meant: &Values, program: &str) {
-    for (key, text) in meant {
+fn assert_same(read: &Values, expected: &Values, program: &str) {
+    for (key, text) in expected {
         assert_eq!(read.get(key), Some(text), "{program}, {key}");
     }
 }
@@ -53,7 +53,7 @@ fn output(command: &mut Command) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// What `env -0` prints.
+/// Parses the output of `env -0`.
 fn environment(output: &str) -> Values {
     let pairs = output.split('\0').filter_map(|pair| pair.split_once('='));
     pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
@@ -65,9 +65,9 @@ fn program(name: &str) -> PathBuf {
 
 #[test]
 fn shells_read_a_dot_env() {
-    let (folder, values) = (tempfile::tempdir().unwrap(), read_by(Program::Shell));
+    let (folder, values) = (tempfile::tempdir().unwrap(), supported_values(Program::Shell));
     let file = folder.path().join("test.env");
-    std::fs::write(&file, written(&of(&values), OutputFormat::Env)).unwrap();
+    std::fs::write(&file, written(&to_entries(&values), OutputFormat::Env)).unwrap();
     for shell in ["sh", "bash"] {
         let read = output(Command::new(shell).args(["-c", "set -a; . \"$0\"; env -0"]).arg(&file));
         assert_same(&environment(&read), &values, shell);
@@ -80,16 +80,16 @@ fn systemd_reads_a_dot_env() {
         skip("systemd");
         return;
     }
-    let (folder, mut values) = (tempfile::tempdir().unwrap(), read_by(Program::Systemd));
-    // What isn't as in `EnvironmentFile=` here: variables are expanded, and an empty value is none.
+    let (folder, mut values) = (tempfile::tempdir().unwrap(), supported_values(Program::Systemd));
+    // Unlike `EnvironmentFile=`, the generator expands variables and drops empty values.
     values.retain(|_, text| !text.is_empty() && !text.contains('$'));
-    // It prints what is blank to Unicode alone without quotes.
+    // The generator does not quote non-ASCII whitespace, so it would be trimmed when parsed below.
     values.retain(|_, text| text.trim() == text.trim_matches([' ', '\t', '\n']));
     std::fs::create_dir(folder.path().join("environment.d")).unwrap();
     let file = folder.path().join("environment.d/test.conf");
-    std::fs::write(file, written(&of(&values), OutputFormat::Env)).unwrap();
+    std::fs::write(file, written(&to_entries(&values), OutputFormat::Env)).unwrap();
     let printed = output(Command::new(SYSTEMD).env("XDG_CONFIG_HOME", folder.path()));
-    // It prints them in quotes.
+    // The generator's output uses `.env` quoting.
     let read = read(printed.as_bytes(), Some(InputFormat::Env)).unwrap();
     let read = read.iter().map(|(key, entry)| (key.to_owned(), entry.text().to_owned())).collect();
     assert_same(&read, &values, "systemd");
@@ -97,10 +97,11 @@ fn systemd_reads_a_dot_env() {
 
 #[test]
 fn python_reads_a_dot_env_and_yaml() {
-    let (folder, env, yaml) = (tempfile::tempdir().unwrap(), read_by(Program::DotenvForPython), values());
+    let (folder, env, yaml) =
+        (tempfile::tempdir().unwrap(), supported_values(Program::DotenvForPython), values());
     let (env_file, yaml_file) = (folder.path().join("test.env"), folder.path().join("test.yaml"));
-    std::fs::write(&env_file, written(&of(&env), OutputFormat::Env)).unwrap();
-    std::fs::write(&yaml_file, written(&of(&yaml), OutputFormat::Yaml)).unwrap();
+    std::fs::write(&env_file, written(&to_entries(&env), OutputFormat::Env)).unwrap();
+    std::fs::write(&yaml_file, written(&to_entries(&yaml), OutputFormat::Yaml)).unwrap();
     let python = tools::folder().join("readers/bin/python");
     assert!(python.exists(), "the readers are not set up: run `cargo xtask setup`");
     let read = output(Command::new(python).arg(program("read.py")).args([env_file, yaml_file]));
@@ -117,7 +118,7 @@ fn java_reads_properties() {
     }
     let (folder, values) = (tempfile::tempdir().unwrap(), values());
     let file = folder.path().join("test.properties");
-    std::fs::write(&file, written(&of(&values), OutputFormat::Properties)).unwrap();
+    std::fs::write(&file, written(&to_entries(&values), OutputFormat::Properties)).unwrap();
     let read =
         output(Command::new("java").arg("-XX:TieredStopAtLevel=1").arg(program("Read.java")).arg(file));
     assert_same(&environment(&read), &values, "Java");

@@ -9,23 +9,24 @@ use crate::{entries, texts, written};
 
 /// Generates arbitrary strings, and strings of characters that are special in some format.
 pub(crate) fn value() -> impl Strategy<Value = String> {
-    let signs = "'\"`\\$#!=:;~&*@%|<>{}[]()-+?,. \t\r\nabfnrtuvx0179\u{7f}\u{85}\u{a0}\u{2028}\u{feff}é😀";
-    let signs: Vec<char> = signs.chars().collect();
+    let special_chars =
+        "'\"`\\$#!=:;~&*@%|<>{}[]()-+?,. \t\r\nabfnrtuvx0179\u{7f}\u{85}\u{a0}\u{2028}\u{feff}é😀";
+    let special_chars: Vec<char> = special_chars.chars().collect();
     prop_oneof![
         any::<String>().prop_map(|text| text.replace('\0', "")),
-        vec(select(signs), 0..14).prop_map(String::from_iter)
+        vec(select(special_chars), 0..14).prop_map(String::from_iter)
     ]
 }
 
 fn check(values: &[(&str, &str)], output: OutputFormat<'_>, input: InputFormat) {
     let text = written(&entries(values.iter().copied()), output);
-    let again = read(text.as_bytes(), Some(input)).map_err(|error| format!("{error}: {text:?}")).unwrap();
-    assert_eq!(texts(&again), values, "{text:?}");
+    let parsed = read(text.as_bytes(), Some(input)).map_err(|error| format!("{error}: {text:?}")).unwrap();
+    assert_eq!(texts(&parsed), values, "{text:?}");
 }
 
 proptest! {
     #[test]
-    fn variables_are_read_back_the_same(values in btree_map("[A-Za-z_][A-Za-z0-9_]{0,8}", value(), 0..5)) {
+    fn variables_round_trip(values in btree_map("[A-Za-z_][A-Za-z0-9_]{0,8}", value(), 0..5)) {
         let values: Vec<_> = values.iter().map(|(key, text)| (key.as_str(), text.as_str())).collect();
         check(&values, OutputFormat::Env, InputFormat::Env);
         check(&values, OutputFormat::KubernetesSecret { name: "a" }, InputFormat::Yaml);
@@ -40,7 +41,7 @@ proptest! {
     }
 
     #[test]
-    fn an_env_file_is_read_by_docker_as_it_was_meant(text in value()) {
+    fn docker_env_values_are_written_verbatim(text in value()) {
         // A value is either written verbatim or rejected for containing a line break.
         if let Ok(written) = write(&entries([("KEY", text.as_str())]), OutputFormat::DockerEnv) {
             prop_assert_eq!(written.text.as_str(), format!("KEY={text}\n"));
@@ -51,7 +52,7 @@ proptest! {
     }
 
     #[test]
-    fn documents_are_read_back_the_same(values in btree_map("\\PC{1,9}", value(), 0..5)) {
+    fn documents_round_trip(values in btree_map("\\PC{1,9}", value(), 0..5)) {
         let values: Vec<_> = values.iter().map(|(key, text)| (key.as_str(), text.as_str())).collect();
         check(&values, OutputFormat::Json, InputFormat::Json);
         check(&values, OutputFormat::Yaml, InputFormat::Yaml);
@@ -60,7 +61,7 @@ proptest! {
     }
 
     #[test]
-    fn any_text_is_read_or_refused(text in value()) {
+    fn parsing_never_panics(text in value()) {
         for format in [InputFormat::Env, InputFormat::Json, InputFormat::Yaml, InputFormat::Properties] {
             let _ = read(text.as_bytes(), Some(format));
             let _ = read(format!("A: {text}\nB={text}").as_bytes(), Some(format));

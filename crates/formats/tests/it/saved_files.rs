@@ -12,7 +12,7 @@ const FILES: [(InputFormat, &str); 4] = [
 ];
 
 #[test]
-fn a_file_is_the_same_however_an_editor_saved_it() {
+fn accepts_common_encodings_and_line_endings() {
     for (format, text) in FILES {
         let utf_16 = |bytes: fn(u16) -> [u8; 2]| -> Vec<u8> {
             format!("\u{feff}{text}").encode_utf16().flat_map(bytes).collect()
@@ -39,14 +39,14 @@ fn a_file_is_the_same_however_an_editor_saved_it() {
 }
 
 #[test]
-fn what_is_no_text_is_refused_by_its_cause() {
-    let refused = |bytes: &[u8]| read(bytes, None).unwrap_err().to_string();
-    assert_eq!(refused(b"A=\xff"), "is not UTF-8 text from byte 2 on: save it as UTF-8");
-    assert_eq!(refused(b"hunter2"), "its content doesn't tell its format: name it");
+fn rejects_binary_or_unrecognized_input() {
+    let message = |bytes: &[u8]| read(bytes, None).unwrap_err().to_string();
+    assert_eq!(message(b"A=\xff"), "is not UTF-8 text from byte 2 on: save it as UTF-8");
+    assert_eq!(message(b"hunter2"), "cannot detect the file format; specify it explicitly");
 }
 
 #[test]
-fn the_format_is_known_by_the_name_of_the_file() {
+fn detects_format_from_file_name() {
     for (name, format) in [
         (".env", Some(InputFormat::Env)),
         ("deploy/.env.staging", Some(InputFormat::Env)),
@@ -62,7 +62,7 @@ fn the_format_is_known_by_the_name_of_the_file() {
 }
 
 #[test]
-fn the_format_is_known_by_the_content() {
+fn detects_format_from_content() {
     for (text, expected) in [
         ("# c\nA=1: 2\n", vec![("A", "1: 2")]),
         ("\n{\"A\": 1}", vec![("A", "1")]),

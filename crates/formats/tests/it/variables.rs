@@ -3,7 +3,7 @@
 use hyperion_vault_formats::{VariableError, Variables};
 
 #[test]
-fn a_secret_is_called_by_the_last_part_of_its_name() {
+fn derives_variable_from_last_path_segment() {
     let mut variables = Variables::default();
     for (name, variable) in [
         ("app/staging/db-password", "DB_PASSWORD"),
@@ -15,7 +15,7 @@ fn a_secret_is_called_by_the_last_part_of_its_name() {
 }
 
 #[test]
-fn a_key_stays_as_it_is_where_it_can() {
+fn keeps_valid_keys_unchanged() {
     let mut variables = Variables::default();
     for (key, variable) in
         [("http_proxy", "http_proxy"), ("HTTP_PROXY", "HTTP_PROXY"), ("spring.url", "SPRING_URL")]
@@ -25,12 +25,12 @@ fn a_key_stays_as_it_is_where_it_can() {
 }
 
 #[test]
-fn clashes_and_impossible_names_are_reported_by_name() {
+fn reports_collisions_and_invalid_names() {
     let mut variables = Variables::default();
     for name in ["2fa", "a/größe", "a/--", "a/"] {
         assert_eq!(variables.of_secret(name), Err(VariableError::Impossible { name: name.to_owned() }));
     }
     variables.of_secret("a/db-password").unwrap();
     let clash = variables.of_secret("b/db.password").unwrap_err();
-    assert_eq!(clash.to_string(), "b/db.password and a/db-password are both DB_PASSWORD");
+    assert_eq!(clash.to_string(), "b/db.password and a/db-password both map to the variable DB_PASSWORD");
 }
