@@ -17,7 +17,7 @@ pub(super) struct ConnectionSlots {
 
 impl ConnectionSlots {
     pub(super) fn new(connections_max: usize, connections_per_address_max: usize) -> ConnectionSlots {
-        let clients = Clients { each_max: connections_per_address_max, taken: Mutex::default() };
+        let clients = Clients { per_client_max: connections_per_address_max, counts: Mutex::default() };
         ConnectionSlots { all: Arc::new(Semaphore::new(connections_max)), clients: Arc::new(clients) }
     }
 
@@ -49,14 +49,14 @@ pub(super) struct FreeSlot {
 impl FreeSlot {
     /// Assigns the slot to a client, or returns `None` if that client is at its limit. `address` must be canonical.
     pub(super) fn take(self, address: IpAddr) -> Option<ConnectionSlot> {
-        let client = client_of(address);
-        let mut taken = self.clients.taken();
-        let count = taken.get(&client).copied().unwrap_or_default();
-        if count >= self.clients.each_max {
+        let client = client_key(address);
+        let mut counts = self.clients.counts();
+        let count = counts.get(&client).copied().unwrap_or_default();
+        if count >= self.clients.per_client_max {
             return None;
         }
-        taken.insert(client, count + 1);
-        drop(taken);
+        counts.insert(client, count + 1);
+        drop(counts);
         Some(ConnectionSlot { _permit: self.permit, client, clients: self.clients })
     }
 }
@@ -70,7 +70,7 @@ pub(super) struct ConnectionSlot {
 
 impl Drop for ConnectionSlot {
     fn drop(&mut self) {
-        if let Entry::Occupied(mut count) = self.clients.taken().entry(self.client) {
+        if let Entry::Occupied(mut count) = self.clients.counts().entry(self.client) {
             *count.get_mut() -= 1;
             if *count.get() == 0 {
                 count.remove();
@@ -81,19 +81,19 @@ impl Drop for ConnectionSlot {
 
 /// Connection counts per client. Entries are removed at zero, so the global limit bounds the map's size.
 struct Clients {
-    each_max: usize,
-    taken: Mutex<HashMap<IpAddr, usize>>,
+    per_client_max: usize,
+    counts: Mutex<HashMap<IpAddr, usize>>,
 }
 
 impl Clients {
-    fn taken(&self) -> MutexGuard<'_, HashMap<IpAddr, usize>> {
+    fn counts(&self) -> MutexGuard<'_, HashMap<IpAddr, usize>> {
         // Poisoning is harmless: no critical section can panic midway.
-        self.taken.lock().unwrap_or_else(PoisonError::into_inner)
+        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// Returns the key for the per-client limit: the IPv4 address, or the IPv6 /64 prefix.
-fn client_of(address: IpAddr) -> IpAddr {
+fn client_key(address: IpAddr) -> IpAddr {
     match address {
         IpAddr::V4(_) => address,
         IpAddr::V6(address) => {
@@ -112,27 +112,27 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_ipv4_address_and_an_ipv6_network_of_64_bits_are_one_client_each() {
+    async fn groups_clients_by_ipv4_address_or_ipv6_prefix() {
         for (one, same, other) in [
             ("192.0.2.1", "192.0.2.1", "192.0.2.2"),
             ("2001:db8:0:1::1", "2001:db8:0:1:ffff:ffff:ffff:ffff", "2001:db8:0:2::1"),
         ] {
             let slots = ConnectionSlots::new(10, 1);
             let _one = take(&slots, one).await.unwrap();
-            assert!(take(&slots, same).await.is_none(), "{same} is the client {one}");
-            assert!(take(&slots, other).await.is_some(), "{other} is not the client {one}");
+            assert!(take(&slots, same).await.is_none(), "{same} must share a limit with {one}");
+            assert!(take(&slots, other).await.is_some(), "{other} must not share a limit with {one}");
         }
     }
 
     #[tokio::test]
-    async fn a_client_without_a_connection_is_not_remembered() {
+    async fn removes_client_after_last_connection() {
         let slots = ConnectionSlots::new(10, 2);
         let (one, two) = (take(&slots, "192.0.2.1").await, take(&slots, "192.0.2.1").await);
         assert!(take(&slots, "192.0.2.1").await.is_none());
         drop(one);
-        assert_eq!(slots.clients.taken().len(), 1);
+        assert_eq!(slots.clients.counts().len(), 1);
         drop(two);
-        assert_eq!(slots.clients.taken().len(), 0);
-        assert_eq!(slots.all.available_permits(), 10, "a refused connection keeps no place");
+        assert_eq!(slots.clients.counts().len(), 0);
+        assert_eq!(slots.all.available_permits(), 10, "a rejected connection must release its slot");
     }
 }

@@ -39,9 +39,9 @@ impl HeaderTimer {
     }
 
     /// Records bytes read from the connection.
-    pub(super) fn note(&mut self, bytes: &[u8]) {
+    pub(super) fn record_read(&mut self, bytes: &[u8]) {
         let is_first = self.preface_bytes == Some(0);
-        self.preface_bytes = self.preface_bytes.and_then(|known| follow_preface(known, bytes));
+        self.preface_bytes = self.preface_bytes.and_then(|matched| match_preface(matched, bytes));
         if self.preface_bytes == Some(HTTP2_PREFACE.len()) {
             // HTTP/2 sends frames between requests, and pings already detect dead peers.
             self.unfinished = None;
@@ -55,14 +55,14 @@ impl HeaderTimer {
     }
 
     /// Returns `Ready` once the header timeout has expired. Call this when a read is pending.
-    pub(super) fn poll_late(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+    pub(super) fn poll_timeout(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let requests = self.activity.requests().0;
         let Some(head) = self.unfinished.as_mut().filter(|head| head.requests == requests) else {
             self.unfinished = None;
             return Poll::Pending;
         };
-        let due = head.since + self.max;
-        head.timer.get_or_insert_with(|| Box::pin(sleep_until(due))).as_mut().poll(cx)
+        let deadline = head.since + self.max;
+        head.timer.get_or_insert_with(|| Box::pin(sleep_until(deadline))).as_mut().poll(cx)
     }
 }
 
@@ -73,8 +73,8 @@ impl PartialHeader {
 }
 
 /// Returns the total number of preface bytes matched, or `None` on a mismatch. Ignores bytes after the preface.
-fn follow_preface(known: usize, bytes: &[u8]) -> Option<usize> {
-    let rest = HTTP2_PREFACE.get(known..)?;
-    let (expected, came) = (rest.iter().take(bytes.len()), bytes.iter().take(rest.len()));
-    expected.eq(came).then_some(known + bytes.len().min(rest.len()))
+fn match_preface(matched: usize, bytes: &[u8]) -> Option<usize> {
+    let rest = HTTP2_PREFACE.get(matched..)?;
+    let (expected, actual) = (rest.iter().take(bytes.len()), bytes.iter().take(rest.len()));
+    expected.eq(actual).then_some(matched + bytes.len().min(rest.len()))
 }

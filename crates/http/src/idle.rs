@@ -20,7 +20,7 @@ struct Shared {
 
 struct State {
     /// Total number of requests started.
-    begun: u64,
+    started: u64,
     open: usize,
     /// Time of the last completed request or streamed frame. Initially the time the connection was opened.
     idle_since: Instant,
@@ -28,7 +28,7 @@ struct State {
 
 impl Activity {
     pub(super) fn start() -> Activity {
-        let state = State { begun: 0, open: 0, idle_since: Instant::now() };
+        let state = State { started: 0, open: 0, idle_since: Instant::now() };
         Activity(Arc::new(Shared { state: Mutex::new(state), first: Notify::new() }))
     }
 
@@ -36,8 +36,8 @@ impl Activity {
     pub(super) fn open(&self) -> OpenRequest {
         let mut state = self.state();
         state.open += 1;
-        state.begun += 1;
-        if state.begun == 1 {
+        state.started += 1;
+        if state.started == 1 {
             self.0.first.notify_one();
         }
         drop(state);
@@ -45,8 +45,8 @@ impl Activity {
     }
 
     /// Waits until the connection has received at least one request.
-    pub(super) async fn begun(&self) {
-        if self.state().begun == 0 {
+    pub(super) async fn started(&self) {
+        if self.state().started == 0 {
             self.0.first.notified().await;
         }
     }
@@ -54,11 +54,11 @@ impl Activity {
     /// Returns the total request count and whether any request is in flight.
     pub(super) fn requests(&self) -> (u64, bool) {
         let state = self.state();
-        (state.begun, state.open > 0)
+        (state.started, state.open > 0)
     }
 
     /// Resets the idle timer. Called for each frame of a streaming response.
-    pub(super) fn goes_on(&self) {
+    pub(super) fn touch(&self) {
         self.state().idle_since = Instant::now();
     }
 
@@ -105,7 +105,7 @@ mod tests {
     const IDLE_MAX: Duration = Duration::from_secs(60);
 
     #[tokio::test(start_paused = true)]
-    async fn idleness_is_counted_from_the_end_of_the_last_of_the_open_requests() {
+    async fn idle_time_starts_after_last_request() {
         let activity = Activity::start();
         let start = Instant::now();
         let requests = activity.clone();
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn idleness_before_the_call_does_not_count() {
+    async fn ignores_idle_time_before_call() {
         let activity = Activity::start();
         advance(Duration::from_secs(100)).await;
         let start = Instant::now();

@@ -1,7 +1,7 @@
-//! Connections: listening, TLS that follows its files, limits of number, size and time, draining. What the requests on them
-//! mean is up to the [`Handler`](serve::Handler) that they are handed to.
+//! The HTTP connection layer: listening, TLS reloading, limits, timeouts and graceful shutdown. Requests are passed to
+//! a [`Handler`](serve::Handler).
 //!
-//! Start with `serve.rs`.
+//! The entry point is [`serve::serve`].
 
 mod connection_slots;
 mod header_timer;

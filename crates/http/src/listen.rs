@@ -31,10 +31,8 @@ impl BindError {
     fn advice(&self) -> String {
         match self.source.kind() {
             io::ErrorKind::AddrInUse => "the port is in use by another process".to_owned(),
-            io::ErrorKind::PermissionDenied => {
-                "this port needs a privilege the process doesn't have".to_owned()
-            }
-            io::ErrorKind::AddrNotAvailable => "no interface of this machine has that address".to_owned(),
+            io::ErrorKind::PermissionDenied => "permission denied; the port may be privileged".to_owned(),
+            io::ErrorKind::AddrNotAvailable => "the address is not assigned to a local interface".to_owned(),
             _ => self.source.to_string(),
         }
     }
@@ -74,20 +72,20 @@ async fn bind_every_interface(port: u16) -> Result<TcpListener, BindError> {
 }
 
 /// Time for in-progress TCP handshakes to complete at shutdown. Covers a round trip within a region.
-const LAST_HANDSHAKES: Duration = Duration::from_millis(20);
+const HANDSHAKE_GRACE: Duration = Duration::from_millis(20);
 
 /// Stops listening and returns the connections left in the accept queue.
 ///
 /// Their clients may already have sent a request, and closing the listener would reset them. The queue is read directly
 /// because the runtime's readiness notifications can lag behind it.
 pub(super) async fn close(listener: TcpListener) -> impl Iterator<Item = (TcpStream, SocketAddr)> {
-    if let Err(error) = let_nobody_begin(&listener) {
-        tracing::warn!(%error, "clients that connect at this moment may be reset");
+    if let Err(error) = drop_syn_packets(&listener) {
+        tracing::warn!(%error, "failed to block new connections during shutdown; some may be reset");
     }
-    sleep(LAST_HANDSHAKES).await;
+    sleep(HANDSHAKE_GRACE).await;
     let listener = listener.into_std().ok();
     from_fn(move || {
-        let (stream, peer) = accept_waiting(listener.as_ref()?)?;
+        let (stream, peer) = accept_queued(listener.as_ref()?)?;
         stream.set_nonblocking(true).ok()?;
         Some((TcpStream::from_std(stream).ok()?, peer))
     })
@@ -97,29 +95,29 @@ pub(super) async fn close(listener: TcpListener) -> impl Iterator<Item = (TcpStr
 ///
 /// Without the filter, the kernel keeps completing handshakes, and closing the socket resets any that completed after
 /// the last `accept`. A client cannot safely retry a write after a reset, because it may have been applied.
-fn let_nobody_begin(listener: &TcpListener) -> io::Result<()> {
+fn drop_syn_packets(listener: &TcpListener) -> io::Result<()> {
     // Classic BPF opcodes (linux/filter.h) and TCP header flags (RFC 9293, section 3.1).
     const LOAD_BYTE: u16 = 0x30;
     const JUMP_IF_ANY: u16 = 0x45;
     const RETURN: u16 = 0x06;
-    const FLAGS_AT: u32 = 13;
+    const FLAGS_OFFSET: u32 = 13;
     const SYN: u32 = 0x02;
     SockRef::from(listener).attach_filter(&[
-        SockFilter::new(LOAD_BYTE, 0, 0, FLAGS_AT),
+        SockFilter::new(LOAD_BYTE, 0, 0, FLAGS_OFFSET),
         SockFilter::new(JUMP_IF_ANY, 0, 1, SYN),
         SockFilter::new(RETURN, 0, 0, 0),
         SockFilter::new(RETURN, 0, 0, u32::MAX),
     ])
 }
 
-fn accept_waiting(listener: &std::net::TcpListener) -> Option<(std::net::TcpStream, SocketAddr)> {
+fn accept_queued(listener: &std::net::TcpListener) -> Option<(std::net::TcpStream, SocketAddr)> {
     loop {
         match listener.accept() {
             Ok(accepted) => return Some(accepted),
-            Err(error) if concerns_one_connection(&error) => {}
+            Err(error) if is_connection_error(&error) => {}
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return None,
             Err(error) => {
-                tracing::error!(%error, "those who just connected can't be accepted and are reset");
+                tracing::error!(%error, "failed to accept queued connections during shutdown; they will be reset");
                 return None;
             }
         }
@@ -127,7 +125,7 @@ fn accept_waiting(listener: &std::net::TcpListener) -> Option<(std::net::TcpStre
 }
 
 /// Returns whether an `accept` error is transient, such as a peer disconnecting while queued.
-pub(super) fn concerns_one_connection(error: &io::Error) -> bool {
+pub(super) fn is_connection_error(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset, Interrupted};
     matches!(error.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset | Interrupted)
 }

@@ -39,7 +39,7 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 use super::connection_slots::{ConnectionSlot, ConnectionSlots, FreeSlot};
 use super::header_timer::HeaderTimer;
 use super::idle::Activity;
-use super::listen::{self, concerns_one_connection};
+use super::listen::{self, is_connection_error};
 use super::timeout_stream::TimeoutStream;
 use super::tls::ReloadableTls;
 
@@ -184,16 +184,16 @@ struct Server<A> {
 struct Tasks {
     connections: TaskTracker,
     requests: TaskTracker,
-    cut: CancellationToken,
+    abort: CancellationToken,
 }
 
 impl Tasks {
     /// Wraps a request so that it runs to completion even if its connection closes.
     fn begin_request(&self, response: ResponseFuture) -> RequestTask {
-        RequestTask { response: Some(response), tasks: self.clone(), _counted: self.requests.token() }
+        RequestTask { response: Some(response), tasks: self.clone(), _token: self.requests.token() }
     }
 
-    async fn ended(&self) {
+    async fn finished(&self) {
         self.connections.close();
         self.requests.close();
         self.connections.wait().await;
@@ -206,8 +206,8 @@ where
     F: Future<Output = ()> + Send + 'static,
 {
     fn execute(&self, task: F) {
-        let cut = self.cut.clone();
-        self.connections.spawn(async move { cut.run_until_cancelled_owned(task).await });
+        let abort = self.abort.clone();
+        self.connections.spawn(async move { abort.run_until_cancelled_owned(task).await });
     }
 }
 
@@ -218,7 +218,7 @@ struct RequestTask {
     /// `None` once the response has been returned.
     response: Option<ResponseFuture>,
     tasks: Tasks,
-    _counted: TaskTrackerToken,
+    _token: TaskTrackerToken,
 }
 
 impl Future for RequestTask {
@@ -226,31 +226,31 @@ impl Future for RequestTask {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Response<Body>> {
         let Some(response) = &mut self.response else { return Poll::Pending };
-        let answer = task::ready!(response.as_mut().poll(context));
+        let output = task::ready!(response.as_mut().poll(context));
         self.response = None;
-        Poll::Ready(answer)
+        Poll::Ready(output)
     }
 }
 
 impl Drop for RequestTask {
     fn drop(&mut self) {
         // A future that panicked must not be polled again.
-        let left = self.response.take().filter(|_| !std::thread::panicking());
-        if let Some(response) = left {
-            let cut = self.tasks.cut.clone();
-            self.tasks.requests.spawn(async move { cut.run_until_cancelled_owned(response).await });
+        let unfinished = self.response.take().filter(|_| !std::thread::panicking());
+        if let Some(response) = unfinished {
+            let abort = self.tasks.abort.clone();
+            self.tasks.requests.spawn(async move { abort.run_until_cancelled_owned(response).await });
         }
     }
 }
 
 /// Resets the idle timer on each frame of a streaming response.
-fn kept_up(answer: Response<Body>, activity: Activity) -> Response<Body> {
-    if answer.body().size_hint().exact().is_some() {
-        return answer;
+fn track_body_activity(response: Response<Body>, activity: Activity) -> Response<Body> {
+    if response.body().size_hint().exact().is_some() {
+        return response;
     }
-    answer.map(|body| {
+    response.map(|body| {
         Body::new(body.map_frame(move |frame| {
-            activity.goes_on();
+            activity.touch();
             frame
         }))
     })
@@ -312,9 +312,9 @@ async fn accept(listener: &TcpListener, slots: &ConnectionSlots) -> Accepted {
                     return accepted;
                 }
             }
-            Err(error) if concerns_one_connection(&error) => {}
+            Err(error) if is_connection_error(&error) => {}
             Err(error) => {
-                tracing::error!(%error, "can't accept connections; trying again");
+                tracing::error!(%error, "failed to accept a connection; retrying");
                 sleep(ACCEPT_RETRY).await;
             }
         }
@@ -325,7 +325,7 @@ fn assign_slot(free: FreeSlot, (stream, peer): (TcpStream, SocketAddr)) -> Optio
     let peer = canonical(peer);
     let slot = free.take(peer.ip());
     if slot.is_none() {
-        tracing::debug!(%peer, "connection refused: its address has as many as it may");
+        tracing::debug!(%peer, "connection rejected: per-address limit reached");
     }
     Some((stream, peer, Arc::new(slot?)))
 }
@@ -339,9 +339,9 @@ fn canonical(peer: SocketAddr) -> SocketAddr {
 enum ConnectionError {
     #[error("TLS handshake: {0}")]
     Handshake(#[source] io::Error),
-    #[error("TLS handshake took too long")]
+    #[error("TLS handshake timed out")]
     SlowHandshake,
-    #[error("the peer asked for nothing and didn't let the connection close")]
+    #[error("idle connection did not close gracefully")]
     Idle,
     #[error("{0}")]
     Http(#[source] Box<dyn std::error::Error + Send + Sync>),
@@ -360,19 +360,19 @@ impl<A: Handler> Server<A> {
         let acceptor = TlsAcceptor::from(tls.server_config());
         let handshake = timeout(self.limits.handshake_max, acceptor.accept(stream));
         // At shutdown, a pending handshake gets the same grace period as a new plaintext connection.
-        let out_of_time = async {
+        let shutdown_deadline = async {
             self.closing.cancelled().await;
             sleep(self.limits.first_request_max).await;
         };
-        let shaken = tokio::select! {
+        let result = tokio::select! {
             biased;
-            shaken = handshake => shaken,
-            () = out_of_time => return Ok(()),
+            result = handshake => result,
+            () = shutdown_deadline => return Ok(()),
         };
         let stream =
-            shaken.map_err(|_| ConnectionError::SlowHandshake)?.map_err(ConnectionError::Handshake)?;
-        let shown = stream.get_ref().1.peer_certificates().map(|shown| PeerCertificates(shown.into()));
-        self.requests(stream, (peer, shown), slot).await
+            result.map_err(|_| ConnectionError::SlowHandshake)?.map_err(ConnectionError::Handshake)?;
+        let chain = stream.get_ref().1.peer_certificates().map(|chain| PeerCertificates(chain.into()));
+        self.requests(stream, (peer, chain), slot).await
     }
 
     async fn requests<S>(
@@ -388,21 +388,21 @@ impl<A: Handler> Server<A> {
         let activity = Activity::start();
         let opened = activity.clone();
         // A reset stream no longer counts toward the HTTP/2 stream limit, but its request keeps running.
-        let at_once = Arc::new(Semaphore::new(HTTP2_STREAMS_MAX as usize));
+        let request_limit = Arc::new(Semaphore::new(HTTP2_STREAMS_MAX as usize));
         let service = service_fn(move |request: Request<Incoming>| {
-            let response = match Arc::clone(&at_once).try_acquire_owned() {
-                Ok(turn) => {
+            let response = match Arc::clone(&request_limit).try_acquire_owned() {
+                Ok(permit) => {
                     let mut request = request.map(Body::new);
                     request.extensions_mut().insert(Peer(peer));
                     if let Some(certificates) = &certificates {
                         request.extensions_mut().insert(certificates.clone());
                     }
                     let (handler, activity) = (handler.clone(), opened.clone());
-                    let kept = (Arc::clone(&slot), opened.open(), turn);
+                    let guards = (Arc::clone(&slot), opened.open(), permit);
                     // Box the large future up front to avoid copying it as it moves through hyper.
                     let response = Box::pin(async move {
-                        let _kept = kept;
-                        kept_up(handler.answer(request).await, activity)
+                        let _guards = guards;
+                        track_body_activity(handler.answer(request).await, activity)
                     });
                     Either::Left(tasks.begin_request(response))
                 }
@@ -417,28 +417,28 @@ impl<A: Handler> Server<A> {
             biased;
             () = self.closing.cancelled() => {}
             () = activity.idle_for(self.limits.idle_max) => {}
-            ended = connection.as_mut() => return ended.map_err(ConnectionError::Http),
+            finished = connection.as_mut() => return finished.map_err(ConnectionError::Http),
         }
         // Wait for the first request: before that, `graceful_shutdown` would close the connection outright.
         tokio::select! {
             biased;
-            ended = connection.as_mut() => return ended.map_err(ConnectionError::Http),
-            _ = timeout(self.limits.first_request_max, activity.begun()) => {}
+            finished = connection.as_mut() => return finished.map_err(ConnectionError::Http),
+            _ = timeout(self.limits.first_request_max, activity.started()) => {}
         }
         connection.as_mut().graceful_shutdown();
         tokio::select! {
-            ended = connection.as_mut() => ended.map_err(ConnectionError::Http),
+            finished = connection.as_mut() => finished.map_err(ConnectionError::Http),
             () = activity.idle_for(self.limits.idle_max) => Err(ConnectionError::Idle),
         }
     }
 }
 
 async fn drain(tasks: &Tasks, drain_max: Duration) -> Drained {
-    if timeout(drain_max, tasks.ended()).await.is_ok() {
+    if timeout(drain_max, tasks.finished()).await.is_ok() {
         return Drained::Complete;
     }
     let requests = tasks.requests.len();
-    tasks.cut.cancel();
-    tasks.ended().await;
+    tasks.abort.cancel();
+    tasks.finished().await;
     Drained::Cut { requests }
 }

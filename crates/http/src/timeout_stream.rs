@@ -40,10 +40,10 @@ impl<T> TimeoutStream<T> {
     }
 
     /// Returns the write's result, or a timeout error if it has been pending for `stall_max`.
-    fn limit_stall<R>(&mut self, cx: &mut Context<'_>, wrote: Poll<io::Result<R>>) -> Poll<io::Result<R>> {
-        if wrote.is_ready() {
+    fn limit_stall<R>(&mut self, cx: &mut Context<'_>, result: Poll<io::Result<R>>) -> Poll<io::Result<R>> {
+        if result.is_ready() {
             self.stalled = None;
-            return wrote;
+            return result;
         }
         let stall_max = self.stall_max;
         let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(stall_max)));
@@ -61,11 +61,11 @@ impl<T: AsyncRead + Unpin> AsyncRead for TimeoutStream<T> {
         let before = buf.filled().len();
         let read = Pin::new(&mut self.inner).poll_read(cx, buf);
         if read.is_pending() {
-            ready!(self.head.poll_late(cx));
+            ready!(self.head.poll_timeout(cx));
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
         if let Some(bytes) = buf.filled().get(before..).filter(|bytes| !bytes.is_empty()) {
-            self.head.note(bytes);
+            self.head.record_read(bytes);
         }
         read
     }
@@ -73,8 +73,8 @@ impl<T: AsyncRead + Unpin> AsyncRead for TimeoutStream<T> {
 
 impl<T: AsyncRead + AsyncWrite + Unpin> AsyncWrite for TimeoutStream<T> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        let wrote = Pin::new(&mut self.inner).poll_write(cx, buf);
-        self.limit_stall(cx, wrote)
+        let result = Pin::new(&mut self.inner).poll_write(cx, buf);
+        self.limit_stall(cx, result)
     }
 
     fn poll_write_vectored(
@@ -82,8 +82,8 @@ impl<T: AsyncRead + AsyncWrite + Unpin> AsyncWrite for TimeoutStream<T> {
         cx: &mut Context<'_>,
         bufs: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let wrote = Pin::new(&mut self.inner).poll_write_vectored(cx, bufs);
-        self.limit_stall(cx, wrote)
+        let result = Pin::new(&mut self.inner).poll_write_vectored(cx, bufs);
+        self.limit_stall(cx, result)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -97,8 +97,8 @@ impl<T: AsyncRead + AsyncWrite + Unpin> AsyncWrite for TimeoutStream<T> {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.lingering.is_none() {
-            let shut = Pin::new(&mut self.inner).poll_shutdown(cx);
-            ready!(self.limit_stall(cx, shut))?;
+            let result = Pin::new(&mut self.inner).poll_shutdown(cx);
+            ready!(self.limit_stall(cx, result))?;
         }
         let TimeoutStream { inner, lingering, .. } = &mut *self;
         let lingering = lingering.get_or_insert_with(LingeringClose::new);
@@ -155,106 +155,109 @@ mod tests {
 
     const HTTP_2: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-    fn patient(pipe_bytes: usize) -> (TimeoutStream<DuplexStream>, DuplexStream) {
-        watched(pipe_bytes, Activity::start())
+    fn stream_pair(pipe_bytes: usize) -> (TimeoutStream<DuplexStream>, DuplexStream) {
+        stream_pair_with(pipe_bytes, Activity::start())
     }
 
-    fn watched(pipe_bytes: usize, activity: Activity) -> (TimeoutStream<DuplexStream>, DuplexStream) {
-        let (ours, peers) = duplex(pipe_bytes);
+    fn stream_pair_with(
+        pipe_bytes: usize,
+        activity: Activity,
+    ) -> (TimeoutStream<DuplexStream>, DuplexStream) {
+        let (server, client) = duplex(pipe_bytes);
         let head = HeaderTimer::start(Duration::from_secs(10), activity);
-        (TimeoutStream::new(ours, head, Duration::from_secs(30)), peers)
+        (TimeoutStream::new(server, head, Duration::from_secs(30)), client)
     }
 
-    /// Reads what is there, and then waits for this long.
-    async fn silence(ours: &mut TimeoutStream<DuplexStream>, wait_secs: u64) -> Option<io::ErrorKind> {
+    /// Reads for up to `wait_secs` and returns the error, if one occurs.
+    async fn read_for(server: &mut TimeoutStream<DuplexStream>, wait_secs: u64) -> Option<io::ErrorKind> {
         let mut read = Vec::new();
-        let reading = ours.read_to_end(&mut read);
+        let reading = server.read_to_end(&mut read);
         let read = tokio::time::timeout(Duration::from_secs(wait_secs), reading).await;
         read.ok().map(|read| read.unwrap_err().kind())
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_peer_that_does_not_get_going_is_cut() {
+    async fn times_out_incomplete_first_request() {
         let head = b"GET / HTTP/1.1\r\nHost: vault\r\nX-Slow: ";
         for opening in [&b""[..], b"P", &HTTP_2[..HTTP_2.len() - 1], head] {
-            let (mut ours, mut peers) = patient(1_024);
-            peers.write_all(opening).await.unwrap();
+            let (mut server, mut client) = stream_pair(1_024);
+            client.write_all(opening).await.unwrap();
             let start = Instant::now();
-            assert_eq!(silence(&mut ours, 3_600).await, Some(io::ErrorKind::TimedOut));
+            assert_eq!(read_for(&mut server, 3_600).await, Some(io::ErrorKind::TimedOut));
             assert_eq!(start.elapsed().as_secs(), 10);
         }
     }
 
     /// Regression test: idle time counted toward the header timeout, so load balancers reused closed connections.
     #[tokio::test(start_paused = true)]
-    async fn a_peer_may_be_silent_between_two_requests_but_not_within_a_head() {
+    async fn header_timeout_excludes_idle_time() {
         let activity = Activity::start();
-        let (mut ours, mut peers) = watched(1_024, activity.clone());
+        let (mut server, mut client) = stream_pair_with(1_024, activity.clone());
         for _ in 0..2 {
-            peers.write_all(b"GET / HTTP/1.1\r\n").await.unwrap();
-            assert_eq!(silence(&mut ours, 9).await, None);
-            peers.write_all(b"\r\n").await.unwrap();
-            assert_eq!(silence(&mut ours, 0).await, None);
+            client.write_all(b"GET / HTTP/1.1\r\n").await.unwrap();
+            assert_eq!(read_for(&mut server, 9).await, None);
+            client.write_all(b"\r\n").await.unwrap();
+            assert_eq!(read_for(&mut server, 0).await, None);
             // Complete the request, then leave the connection idle.
             drop(activity.open());
-            assert_eq!(silence(&mut ours, 3_600).await, None);
+            assert_eq!(read_for(&mut server, 3_600).await, None);
         }
         let open = activity.open();
-        peers.write_all(b"a body").await.unwrap();
-        assert_eq!(silence(&mut ours, 3_600).await, None);
+        client.write_all(b"a body").await.unwrap();
+        assert_eq!(read_for(&mut server, 3_600).await, None);
         drop(open);
-        peers.write_all(b"G").await.unwrap();
-        assert_eq!(silence(&mut ours, 3_600).await, Some(io::ErrorKind::TimedOut));
+        client.write_all(b"G").await.unwrap();
+        assert_eq!(read_for(&mut server, 3_600).await, Some(io::ErrorKind::TimedOut));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_http2_peer_may_be_silent_whenever_it_likes() {
-        let (mut ours, mut peers) = patient(1_024);
+    async fn header_timeout_does_not_apply_to_http2() {
+        let (mut server, mut client) = stream_pair(1_024);
         for part in [&HTTP_2[..7], &HTTP_2[7..], b"a frame"] {
-            peers.write_all(part).await.unwrap();
-            assert_eq!(silence(&mut ours, 9).await, None);
+            client.write_all(part).await.unwrap();
+            assert_eq!(read_for(&mut server, 9).await, None);
         }
-        assert_eq!(silence(&mut ours, 3_600).await, None);
+        assert_eq!(read_for(&mut server, 3_600).await, None);
     }
 
     /// Regression test: closing during an 8 MiB upload caused a reset that discarded the response.
     #[tokio::test(start_paused = true)]
-    async fn who_is_still_sending_when_the_stream_closes_is_heard_out_within_bounds() {
+    async fn lingering_close_is_bounded() {
         // Delay between 1 KiB chunks, number of chunks, and expected time until the stream closes.
         for (pause_ms, chunks, closed_after_ms) in
             [(0, 0, 0), (0, 1_000, 0), (400, 5, 2_000), (400, 60, 5_000), (600, 60, 500), (0, 20_000, 0)]
         {
-            let (mut ours, mut peers) = patient(1_024);
+            let (mut server, mut client) = stream_pair(1_024);
             let sending = tokio::spawn(async move {
                 for _ in 0..chunks {
                     sleep(Duration::from_millis(pause_ms)).await;
-                    if peers.write_all(&[b'x'; 1_024]).await.is_err() {
+                    if client.write_all(&[b'x'; 1_024]).await.is_err() {
                         return;
                     }
                 }
             });
             let start = Instant::now();
-            ours.shutdown().await.unwrap();
+            server.shutdown().await.unwrap();
             assert_eq!(start.elapsed().as_millis(), closed_after_ms, "{chunks} each {pause_ms} ms");
-            drop(ours);
+            drop(server);
             sending.await.unwrap();
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_peer_that_takes_nothing_is_cut_and_a_slow_one_is_not() {
-        let (mut ours, mut peers) = patient(16);
+    async fn times_out_stalled_reader_but_not_slow_reader() {
+        let (mut server, mut client) = stream_pair(16);
         let slow = tokio::spawn(async move {
             for _ in 0..4 {
                 sleep(Duration::from_secs(29)).await;
-                peers.read_exact(&mut [0; 16]).await.unwrap();
+                client.read_exact(&mut [0; 16]).await.unwrap();
             }
-            peers
+            client
         });
-        ours.write_all(&[b'x'; 80]).await.unwrap();
-        let _peers = slow.await.unwrap();
+        server.write_all(&[b'x'; 80]).await.unwrap();
+        let _client = slow.await.unwrap();
         let start = Instant::now();
-        let error = ours.write_all(b"y").await.unwrap_err();
+        let error = server.write_all(b"y").await.unwrap_err();
         assert_eq!((error.kind(), start.elapsed().as_secs()), (io::ErrorKind::TimedOut, 30));
     }
 }

@@ -30,7 +30,7 @@ use zeroize::Zeroizing;
 const ALPN_PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
 /// Interval between checks for changed files.
-const LOOK_INTERVAL: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// PEM file paths and TLS options. The files are not validated until loaded.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,17 +70,17 @@ pub enum TlsError {
     NotText { path: PathBuf, source: TextFileError },
     #[error("{} is not PEM: {source}", path.display())]
     NotPem { path: PathBuf, source: rustls::pki_types::pem::Error },
-    #[error("{} holds no certificate", path.display())]
+    #[error("{} contains no certificate", path.display())]
     NoCertificate { path: PathBuf },
-    #[error("{} holds no private key", path.display())]
+    #[error("{} contains no private key", path.display())]
     NoKey { path: PathBuf },
-    #[error("{} and {} don't make a TLS identity: {source}", certificate.display(), key.display())]
+    #[error("{} and {} are not a valid certificate and key pair: {source}", certificate.display(), key.display())]
     BadIdentity { certificate: PathBuf, key: PathBuf, source: rustls::Error },
-    #[error("{} holds a certificate that can't be an authority: {source}", path.display())]
+    #[error("{} contains an invalid CA certificate: {source}", path.display())]
     BadAuthority { path: PathBuf, source: rustls::Error },
     #[error("{} can't be used to verify clients: {source}", path.display())]
     BadAuthorities { path: PathBuf, source: VerifierBuilderError },
-    #[error("the TLS library lacks what the vault needs: {0}")]
+    #[error("unsupported TLS configuration: {0}")]
     Library(#[source] rustls::Error),
 }
 
@@ -89,7 +89,7 @@ pub struct ReloadableTls {
     files: TlsFiles,
     current: ArcSwap<LoadedTls>,
     /// Fingerprint of the files at the last load attempt, whether or not it succeeded.
-    looked_at: Mutex<Fingerprint>,
+    last_fingerprint: Mutex<Fingerprint>,
 }
 
 struct LoadedTls {
@@ -119,7 +119,7 @@ impl ReloadableTls {
     pub fn open(files: TlsFiles) -> Result<ReloadableTls, TlsError> {
         let content = PemFiles::read(&files)?;
         let current = ArcSwap::from_pointee(content.current(&files)?);
-        Ok(ReloadableTls { files, current, looked_at: Mutex::new(content.fingerprint()) })
+        Ok(ReloadableTls { files, current, last_fingerprint: Mutex::new(content.fingerprint()) })
     }
 
     /// Returns the configuration for new handshakes.
@@ -147,10 +147,10 @@ impl ReloadableTls {
     /// On error, the previous configuration stays in use. Invalid files are not retried until one of them changes.
     pub fn reload_if_changed(&self) -> Result<Reload, TlsError> {
         let content = PemFiles::read(&self.files)?;
-        if self.look_at(&content) == content.fingerprint() {
+        if self.swap_fingerprint(&content) == content.fingerprint() {
             Ok(Reload::Unchanged)
         } else {
-            self.take(&content)
+            self.install(&content)
         }
     }
 
@@ -161,17 +161,17 @@ impl ReloadableTls {
     /// On error, the previous configuration stays in use.
     pub fn reload(&self) -> Result<Reload, TlsError> {
         let content = PemFiles::read(&self.files)?;
-        self.look_at(&content);
-        self.take(&content)
+        self.swap_fingerprint(&content);
+        self.install(&content)
     }
 
     /// Stores the fingerprint of `content` and returns the previous one.
-    fn look_at(&self, content: &PemFiles) -> Fingerprint {
-        let mut looked_at = self.looked_at.lock().unwrap_or_else(PoisonError::into_inner);
-        mem::replace(&mut looked_at, content.fingerprint())
+    fn swap_fingerprint(&self, content: &PemFiles) -> Fingerprint {
+        let mut last_fingerprint = self.last_fingerprint.lock().unwrap_or_else(PoisonError::into_inner);
+        mem::replace(&mut last_fingerprint, content.fingerprint())
     }
 
-    fn take(&self, content: &PemFiles) -> Result<Reload, TlsError> {
+    fn install(&self, content: &PemFiles) -> Result<Reload, TlsError> {
         self.current.store(Arc::new(content.current(&self.files)?));
         Ok(Reload::Taken)
     }
@@ -179,24 +179,24 @@ impl ReloadableTls {
     /// Polls the files and reloads them when they change. Never returns.
     pub async fn follow(self: Arc<Self>) {
         loop {
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             let tls = Arc::clone(&self);
             // Reading the files may block on a slow disk.
-            let looked = tokio::task::spawn_blocking(move || tls.reload_if_changed()).await;
-            if let Ok(looked) = looked {
-                report(looked);
+            let result = tokio::task::spawn_blocking(move || tls.reload_if_changed()).await;
+            if let Ok(result) = result {
+                report(result);
             }
         }
     }
 }
 
 /// Logs the result of a reload.
-pub fn report(looked: Result<Reload, TlsError>) {
-    match looked {
+pub fn report(result: Result<Reload, TlsError>) {
+    match result {
         Ok(Reload::Unchanged) => {}
-        Ok(Reload::Taken) => tracing::info!("the certificate of the API was reloaded"),
+        Ok(Reload::Taken) => tracing::info!("reloaded the API certificate"),
         Err(error) => {
-            tracing::error!("the certificate of the API was not reloaded, the last one stays: {error}")
+            tracing::error!("failed to reload the API certificate; keeping the previous one: {error}")
         }
     }
 }
@@ -204,7 +204,7 @@ pub fn report(looked: Result<Reload, TlsError>) {
 /// Omits the private key.
 impl fmt::Debug for ReloadableTls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("LiveTls")
+        f.write_str("ReloadableTls")
     }
 }
 
@@ -266,9 +266,9 @@ fn server_config(
     chain: Vec<CertificateDer<'static>>,
 ) -> Result<Arc<ServerConfig>, TlsError> {
     let provider = Arc::new(aws_lc_rs::default_provider());
-    let authorities = files.client_ca.as_deref().zip(content.client_ca.as_ref());
+    let ca_file = files.client_ca.as_deref().zip(content.client_ca.as_ref());
     let verifier = match files.client_auth {
-        ClientAuth::Required => client_verifier(authorities, &provider)?,
+        ClientAuth::Required => client_verifier(ca_file, &provider)?,
         ClientAuth::Optional => Arc::new(AnyCertificate(provider.signature_verification_algorithms)),
     };
     let key = private_key(&files.key, &content.key)?;
@@ -294,10 +294,10 @@ fn versions(min: TlsVersion) -> Vec<&'static SupportedProtocolVersion> {
 }
 
 fn client_verifier(
-    authorities: Option<(&Path, &Zeroizing<Vec<u8>>)>,
+    ca_file: Option<(&Path, &Zeroizing<Vec<u8>>)>,
     provider: &Arc<CryptoProvider>,
 ) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
-    let Some((path, pem)) = authorities else { return Ok(Arc::new(NoClientAuth)) };
+    let Some((path, pem)) = ca_file else { return Ok(Arc::new(NoClientAuth)) };
     let mut roots = RootCertStore::empty();
     for certificate in certificates(path, pem)? {
         roots.add(certificate).map_err(|source| TlsError::BadAuthority { path: path.to_owned(), source })?;
