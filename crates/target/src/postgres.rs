@@ -76,15 +76,13 @@ pub struct PostgresTarget {
 }
 
 impl PostgresTarget {
-    /// `authorities` is a PEM file, for `sslmode` `verify-ca` and `verify-full`. It is read here and not again.
-    ///
-    /// # Errors
-    /// [`AuthoritiesError`].
+    /// Creates the target. `ca_certs` is the PEM file of CA certificates for `sslmode` `verify-ca` and `verify-full`.
+    /// It is read only once.
     pub fn new(
         entropy: Arc<dyn Entropy>,
-        authorities: Option<&Path>,
+        ca_certs: Option<&Path>,
     ) -> Result<PostgresTarget, AuthoritiesError> {
-        Ok(PostgresTarget { entropy, tls: TlsModes::new(authorities)? })
+        Ok(PostgresTarget { entropy, tls: TlsModes::new(ca_certs)? })
     }
 
     async fn change(
@@ -118,14 +116,14 @@ impl CredentialTarget for PostgresTarget {
     ) -> Result<(), DatabaseError> {
         let account = Account {
             role: &login.username,
-            password: usable(&login.password)?,
+            password: validate_password(&login.password)?,
             exchange: PasswordExchange::Md5,
         };
-        usable(new_password)?;
+        validate_password(new_password)?;
         let deadline = Instant::now() + Duration::from_secs(TARGET_SECONDS_MAX);
-        in_time(async {
-            let answers = primary::survey(target, account, &self.tls).await;
-            let mut session = primary::primary(&target.hosts, answers).await?;
+        with_timeout(async {
+            let results = primary::probe_hosts(target, account, &self.tls).await;
+            let mut session = primary::primary(&target.hosts, results).await?;
             let changed = self.change(&mut session, target.kind, role, new_password, deadline).await;
             session.close().await;
             changed
@@ -143,17 +141,17 @@ impl CredentialTarget for PostgresTarget {
             TargetKind::Postgres => PasswordExchange::Scram,
             TargetKind::PgReplica => PasswordExchange::Md5,
         };
-        let account = Account { role, password: usable(password)?, exchange };
-        in_time(async {
-            let answers = primary::survey(target, account, &self.tls).await;
-            primary::proof(&target.hosts, answers).await
+        let account = Account { role, password: validate_password(password)?, exchange };
+        with_timeout(async {
+            let results = primary::probe_hosts(target, account, &self.tls).await;
+            primary::proof(&target.hosts, results).await
         })
         .await
     }
 }
 
 /// Rejects empty passwords, which PostgreSQL treats as unset, and NUL bytes, which C strings cannot contain.
-fn usable(password: &Plaintext) -> Result<&[u8], PostgresError> {
+fn validate_password(password: &Plaintext) -> Result<&[u8], PostgresError> {
     if password.is_empty() || password.expose().contains(&0) {
         Err(PostgresError::PasswordUnusable)
     } else {
@@ -161,8 +159,8 @@ fn usable(password: &Plaintext) -> Result<&[u8], PostgresError> {
     }
 }
 
-async fn in_time<T>(work: impl Future<Output = Result<T, PostgresError>>) -> Result<T, DatabaseError> {
-    let worked = timeout(Duration::from_secs(TARGET_SECONDS_MAX), work);
-    let worked = worked.instrument(tracing::debug_span!("database")).await;
-    worked.unwrap_or(Err(PostgresError::TimedOut)).map_err(DatabaseError::from)
+async fn with_timeout<T>(work: impl Future<Output = Result<T, PostgresError>>) -> Result<T, DatabaseError> {
+    let result = timeout(Duration::from_secs(TARGET_SECONDS_MAX), work);
+    let result = result.instrument(tracing::debug_span!("database")).await;
+    result.unwrap_or(Err(PostgresError::TimedOut)).map_err(DatabaseError::from)
 }

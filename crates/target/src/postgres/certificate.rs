@@ -20,7 +20,7 @@ use x509_parser::x509::{SubjectPublicKeyInfo, X509Version};
 
 /// Matches the certificate against `host` using libpq's rules. The common name is checked only if there is no subject
 /// alternative name of the host's type (DNS or IP).
-pub(super) fn is_for(certificate: &[u8], host: &ServerName<'_>) -> bool {
+pub(super) fn matches_host(certificate: &[u8], host: &ServerName<'_>) -> bool {
     let Some(certificate) = parse(certificate) else { return false };
     let text = host.to_str();
     let address = text.parse::<IpAddr>().ok();
@@ -28,27 +28,25 @@ pub(super) fn is_for(certificate: &[u8], host: &ServerName<'_>) -> bool {
         IpAddr::V4(address) => address.octets().to_vec(),
         IpAddr::V6(address) => address.octets().to_vec(),
     });
-    let mut has_own_kind = false;
+    let mut has_same_type = false;
     let alternatives = certificate.subject_alternative_name().ok().flatten();
     for name in alternatives.iter().flat_map(|names| &names.value.general_names) {
-        let (is_own_kind, is_it) = match name {
-            GeneralName::DNSName(name) => (address.is_none(), covers(name, &text)),
-            GeneralName::IPAddress(octets_of_name) => {
-                (address.is_some(), octets.as_deref() == Some(*octets_of_name))
-            }
+        let (is_same_type, is_match) = match name {
+            GeneralName::DNSName(name) => (address.is_none(), matches_name(name, &text)),
+            GeneralName::IPAddress(san_octets) => (address.is_some(), octets.as_deref() == Some(*san_octets)),
             _ => (false, false),
         };
-        if is_it {
+        if is_match {
             return true;
         }
-        has_own_kind |= is_own_kind;
+        has_same_type |= is_same_type;
     }
     let common = certificate.subject().iter_common_name().next().and_then(|name| name.as_str().ok());
-    !has_own_kind && common.is_some_and(|common| covers(common, &text))
+    !has_same_type && common.is_some_and(|common| matches_name(common, &text))
 }
 
 /// Matches a host name case-insensitively. A leading `*` matches exactly one label.
-fn covers(name: &str, host: &str) -> bool {
+fn matches_name(name: &str, host: &str) -> bool {
     let (name, host) = (name.to_ascii_lowercase(), host.to_ascii_lowercase());
     match name.strip_prefix('*').filter(|domain| domain.starts_with('.')) {
         Some(domain) => {
@@ -58,36 +56,36 @@ fn covers(name: &str, host: &str) -> bool {
     }
 }
 
-/// Whether one of the authorities is the certificate itself, or has issued it where it is of version 1. The library looks
-/// at all others.
-pub(super) fn is_vouched_for(
+/// Returns whether the certificate is currently valid and is either listed in `ca_certs` or an X.509 v1 certificate
+/// issued by one of them. rustls verifies all other certificates.
+pub(super) fn is_trusted(
     certificate: &[u8],
-    authorities: &[CertificateDer<'_>],
+    ca_certs: &[CertificateDer<'_>],
     now: UnixTime,
     algorithms: &WebPkiSupportedAlgorithms,
 ) -> bool {
     let Some(parsed) = parse(certificate).filter(|parsed| is_valid(parsed, now)) else { return false };
-    authorities.iter().any(|authority| {
-        authority.as_ref() == certificate
+    ca_certs.iter().any(|ca| {
+        ca.as_ref() == certificate
             || parsed.version() == X509Version::V1
-                && parse(authority).is_some_and(|authority| has_issued(&authority, &parsed, now, algorithms))
+                && parse(ca).is_some_and(|ca| has_issued(&ca, &parsed, now, algorithms))
     })
 }
 
 fn has_issued(
-    authority: &X509Certificate<'_>,
+    ca: &X509Certificate<'_>,
     issued: &X509Certificate<'_>,
     now: UnixTime,
     algorithms: &WebPkiSupportedAlgorithms,
 ) -> bool {
-    let is_self_issued = authority.subject().as_raw() == authority.issuer().as_raw();
-    let may_issue = authority.is_ca() || authority.version() == X509Version::V1 && is_self_issued;
+    let is_self_issued = ca.subject().as_raw() == ca.issuer().as_raw();
+    let may_issue = ca.is_ca() || ca.version() == X509Version::V1 && is_self_issued;
     may_issue
-        && is_valid(authority, now)
-        && authority.subject().as_raw() == issued.issuer().as_raw()
+        && is_valid(ca, now)
+        && ca.subject().as_raw() == issued.issuer().as_raw()
         && is_signed(
             algorithms.all,
-            authority.public_key(),
+            ca.public_key(),
             issued.tbs_certificate.as_ref(),
             &issued.signature_value.data,
         )
@@ -119,8 +117,8 @@ pub(super) fn verify_tls12(
     let Some(parsed) = parse(certificate).filter(|parsed| parsed.version() == X509Version::V1) else {
         return verify_tls12_signature(message, certificate, signature, algorithms);
     };
-    let of_scheme = algorithms.mapping.iter().find(|(scheme, _)| *scheme == signature.scheme);
-    let is_signed = of_scheme.is_some_and(|(_, algorithms)| {
+    let mapping = algorithms.mapping.iter().find(|(scheme, _)| *scheme == signature.scheme);
+    let is_signed = mapping.is_some_and(|(_, algorithms)| {
         is_signed(algorithms, parsed.public_key(), message, signature.signature())
     });
     if is_signed {
@@ -155,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_asterisk_stands_for_one_label_at_the_beginning() {
+    fn wildcard_matches_one_leading_label() {
         for (name, host, covered) in [
             ("db.example", "DB.example", true),
             ("*.example", "db.example", true),
@@ -165,7 +163,7 @@ mod tests {
             ("d*.example", "db.example", false),
             ("*", "db", false),
         ] {
-            assert_eq!(covers(name, host), covered, "{name} {host}");
+            assert_eq!(matches_name(name, host), covered, "{name} {host}");
         }
     }
 }

@@ -20,7 +20,7 @@ const ROLE: &str = "SELECT rolcanlogin AND coalesce(rolvaliduntil > pg_catalog.n
      pg_catalog.date_part('epoch', pg_catalog.clock_timestamp()) \
      FROM pg_catalog.pg_roles WHERE rolname = $1";
 /// The function may depend on the default search path of the database or login role.
-const OWN_SEARCH_PATH: &str = "SET LOCAL search_path TO DEFAULT";
+const RESET_SEARCH_PATH: &str = "SET LOCAL search_path TO DEFAULT";
 const ROTATE_CREDENTIAL: &str = "SELECT replica.rotate_credential($1, $2)";
 
 /// The latest time at which a password change may start, in Unix seconds on the server's clock. Prevents a statement
@@ -83,9 +83,9 @@ pub(super) async fn alter_role(
     salt: &[u8; SALT_BYTES],
     until: ChangeDeadline,
 ) -> Result<(), PostgresError> {
-    let (verifier, in_time) = (verifier(password.expose(), salt), until.condition());
+    let (verifier, before_deadline) = (verifier(password.expose(), salt), until.condition());
     let statements =
-        format!("SELECT 1 / ({in_time})::int; ALTER ROLE {} PASSWORD '{verifier}'", quoted(role));
+        format!("SELECT 1 / ({before_deadline})::int; ALTER ROLE {} PASSWORD '{verifier}'", quoted(role));
     session.execute_and_commit(&statements).await
 }
 
@@ -97,8 +97,8 @@ pub(super) async fn rotate_credential(
     until: ChangeDeadline,
 ) -> Result<(), PostgresError> {
     let password = std::str::from_utf8(password.expose()).map_err(|_| PostgresError::PasswordUnusable)?;
-    keep_out_of_log(session).await?;
-    session.execute(OWN_SEARCH_PATH).await?;
+    disable_parameter_logging(session).await?;
+    session.execute(RESET_SEARCH_PATH).await?;
     let parameters: [(&(dyn ToSql + Sync), Type); 2] =
         [(&role.as_str(), Type::TEXT), (&RedactedParameter(password), Type::TEXT)];
     let statement = format!("{ROTATE_CREDENTIAL} WHERE {}", until.condition());
@@ -106,10 +106,10 @@ pub(super) async fn rotate_credential(
 }
 
 /// Tries to disable parameter logging. Permission errors are ignored because the settings are checked again afterwards.
-async fn keep_out_of_log(session: &mut Session) -> Result<(), PostgresError> {
-    tolerate(session.attempt(LOG_NO_PARAMETERS_ON_ERROR).await)?;
+async fn disable_parameter_logging(session: &mut Session) -> Result<(), PostgresError> {
+    ignore_rejection(session.attempt(LOG_NO_PARAMETERS_ON_ERROR).await)?;
     if logs_parameters(session).await? {
-        tolerate(session.attempt(LOG_NO_PARAMETERS).await)?;
+        ignore_rejection(session.attempt(LOG_NO_PARAMETERS).await)?;
         if logs_parameters(session).await? {
             return Err(PostgresError::WouldBeLogged { host: session.host.clone() });
         }
@@ -118,14 +118,14 @@ async fn keep_out_of_log(session: &mut Session) -> Result<(), PostgresError> {
 }
 
 /// Ignores a rejected `SET` statement but propagates connection errors.
-fn tolerate(said: Result<(), PostgresError>) -> Result<(), PostgresError> {
-    match said {
+fn ignore_rejection(result: Result<(), PostgresError>) -> Result<(), PostgresError> {
+    match result {
         Err(
             PostgresError::NotPermitted { .. }
             | PostgresError::NoSuchRole { .. }
             | PostgresError::Other { .. },
         ) => Ok(()),
-        said => said,
+        result => result,
     }
 }
 
@@ -144,7 +144,7 @@ struct RedactedParameter<'a>(&'a str);
 
 impl fmt::Debug for RedactedParameter<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Unshown")
+        f.write_str("<redacted>")
     }
 }
 

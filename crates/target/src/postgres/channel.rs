@@ -38,11 +38,11 @@ enum Stream {
 }
 
 /// Gives access to login progress after the channel has been moved into the client library.
-pub(super) struct LoginSeen(Arc<Mutex<LoginWatch>>);
+pub(super) struct LoginHandle(Arc<Mutex<LoginWatch>>);
 
-impl LoginSeen {
+impl LoginHandle {
     pub(super) fn get(&self) -> LoginProgress {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).seen()
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).progress()
     }
 }
 
@@ -54,7 +54,7 @@ impl Channel {
         tls: &TlsModes,
         exchange: PasswordExchange,
     ) -> Result<Channel, PostgresError> {
-        let config = tls.of(mode)?;
+        let config = tls.config_for(mode)?;
         let unreachable = |_| PostgresError::Unreachable { host: host.clone() };
         let tcp = TcpStream::connect((host.host(), host.port())).await.map_err(unreachable)?;
         tcp.set_nodelay(true).map_err(unreachable)?;
@@ -68,8 +68,8 @@ impl Channel {
         Ok(Channel { stream, watch, binding })
     }
 
-    pub(super) fn login_seen(&self) -> LoginSeen {
-        LoginSeen(Arc::clone(&self.watch))
+    pub(super) fn login_handle(&self) -> LoginHandle {
+        LoginHandle(Arc::clone(&self.watch))
     }
 }
 
@@ -88,9 +88,9 @@ async fn negotiate(
         (TLS_NOT_OFFERED, _) => return Err(no_tls(host, TlsError::NotOffered)),
         _ => return Err(PostgresError::Protocol { host: host.clone() }),
     }
-    let name = server_name(host, mode, &tcp).ok_or_else(|| no_tls(host, TlsError::OtherName))?;
+    let name = server_name(host, mode, &tcp).ok_or_else(|| no_tls(host, TlsError::NameMismatch))?;
     let handshake = TlsConnector::from(Arc::clone(config)).connect(name, tcp).await;
-    handshake.map(|tls| Stream::Tls(Box::new(tls))).map_err(|error| PostgresError::of_io(host, &error))
+    handshake.map(|tls| Stream::Tls(Box::new(tls))).map_err(|error| PostgresError::from_io(host, &error))
 }
 
 fn no_tls(host: &DatabaseHost, reason: TlsError) -> PostgresError {
@@ -157,7 +157,7 @@ impl TlsStream for Channel {
     }
 }
 
-/// For the client library, which would negotiate TLS itself: it is told to start with it, and has it already.
+/// A no-op TLS connector for the client library, because [`Channel`] has already negotiated TLS.
 pub(super) struct OpenChannel;
 
 impl TlsConnect<Channel> for OpenChannel {

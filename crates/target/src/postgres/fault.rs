@@ -13,7 +13,7 @@ use super::{STATEMENT_SECONDS_MAX, TARGET_SECONDS_MAX};
 use crate::DatabaseError;
 
 /// PgBouncer's messages for a wrong password or unknown role. Older versions use the same SQLSTATE for all errors.
-const POOL_REFUSALS: [&str; 3] =
+const POOLER_AUTH_ERRORS: [&str; 3] =
     ["password authentication failed", "SASL authentication failed", "no such user"];
 
 /// An error setting or verifying a password. Messages include at most the server's SQLSTATE, because its error text may
@@ -24,114 +24,118 @@ pub(super) enum PostgresError {
     #[error("{host} can't be reached")]
     Unreachable { host: DatabaseHost },
     /// PgBouncer could not connect to the database. Retryable.
-    #[error("the pool at {host} has no connection to the database for this login")]
+    #[error("the connection pooler at {host} cannot connect to the database as this user")]
     Pool { host: DatabaseHost },
     /// The connection limit was reached. Retryable.
-    #[error("{host} has no room for another connection")]
+    #[error("{host} has too many connections")]
     Busy { host: DatabaseHost },
     /// The overall timeout elapsed. Retryable.
-    #[error("no answer from the database within {TARGET_SECONDS_MAX} s")]
+    #[error("no response from the database within {TARGET_SECONDS_MAX} s")]
     TimedOut,
     /// The server hit a statement or lock timeout. Retryable.
-    #[error("{host} gave the statement up, after at most {STATEMENT_SECONDS_MAX} s")]
+    #[error(
+        "{host} cancelled the statement or timed out on a lock (statement timeout: {STATEMENT_SECONDS_MAX} s)"
+    )]
     StatementTimedOut { host: DatabaseHost },
     /// No reachable host accepts writes, for example during a failover.
-    #[error("none of the hosts that answer is known to be the primary")]
+    #[error("no reachable host could be confirmed as the primary")]
     NoPrimary,
     /// Two servers accept writes, and the vault cannot tell which one clients use.
-    #[error("{first} and {second} both say that they are the primary")]
+    #[error("{first} and {second} both claim to be the primary")]
     SplitBrain { first: DatabaseHost, second: DatabaseHost },
     /// The login username or password is wrong.
-    #[error("{host} refuses the login")]
+    #[error("password authentication failed at {host}")]
     LoginRefused { host: DatabaseHost },
     /// The server rejected the connection before checking the password.
-    #[error("pg_hba.conf at {host} has no place for this login, or one with another sslmode")]
-    NoPlace { host: DatabaseHost },
+    #[error("pg_hba.conf at {host} does not allow this user with this sslmode")]
+    NoHbaEntry { host: DatabaseHost },
     /// The password is correct, but the role lacks the CONNECT privilege.
-    #[error("the login may not connect to the target's database at {host}: grant it CONNECT")]
-    MayNotConnect { host: DatabaseHost },
+    #[error("the user cannot connect to the target database at {host}: grant it CONNECT")]
+    ConnectDenied { host: DatabaseHost },
     /// The account authenticated but lacks a required privilege.
-    #[error("the account is not permitted to do this at {host}")]
+    #[error("the user has insufficient privileges at {host}")]
     NotPermitted { host: DatabaseHost },
-    #[error("there is no such role at {host}")]
+    #[error("the role does not exist at {host}")]
     NoSuchRole { host: DatabaseHost },
     /// The password was left unchanged because a new one could not be verified.
-    #[error("the role may not log in at {host}, or its validity has ended")]
+    #[error("the role lacks LOGIN or has expired at {host}")]
     RoleCannotLogIn { host: DatabaseHost },
-    #[error("there is no such database at {host}")]
+    #[error("the database does not exist at {host}")]
     NoSuchDatabase { host: DatabaseHost },
-    #[error("there is no function replica.rotate_credential(text, text) at {host}")]
+    #[error("function replica.rotate_credential(text, text) does not exist at {host}")]
     NoFunction { host: DatabaseHost },
-    #[error("no TLS with {host} as sslmode asks for it: {reason}")]
+    #[error("TLS connection to {host} failed: {reason}")]
     Tls { host: DatabaseHost, reason: TlsError },
-    #[error("sslmode verify-ca and verify-full need the file of authorities for targets, and none is set")]
-    NoAuthorities,
+    #[error(
+        "sslmode verify-ca and verify-full require a CA file for rotation targets, but none is configured"
+    )]
+    NoCaFile,
     /// The server uses passwordless authentication, so passwords cannot be verified.
-    #[error("{host} asks for no password")]
-    PasswordNotAsked { host: DatabaseHost },
+    #[error("{host} does not require a password, so passwords cannot be verified")]
+    PasswordNotRequested { host: DatabaseHost },
     /// Sending a cleartext password would expose it to an unauthenticated server.
-    #[error("{host} asks for the password itself, and its certificate is not verified")]
+    #[error("{host} requested a cleartext password, but its certificate is not verified")]
     PasswordUnprotected { host: DatabaseHost },
     /// May indicate a man-in-the-middle attack.
-    #[error("{host} did not show by SCRAM that it knows the account's password too")]
-    ServerNotProved { host: DatabaseHost },
+    #[error("{host} failed SCRAM server authentication")]
+    ServerAuthFailed { host: DatabaseHost },
     /// The certificate seen by the vault is not the server's certificate.
-    #[error("somebody between the vault and {host} ends TLS: a proxy, or who shouldn't be there")]
-    InBetween { host: DatabaseHost },
+    #[error("SCRAM channel binding with {host} failed: a proxy or an attacker may be terminating TLS")]
+    ChannelBindingFailed { host: DatabaseHost },
     /// The password was not sent.
-    #[error("{host} would log the parameters of the statement, and with them the password")]
+    #[error("{host} logs statement parameters, which would expose the password")]
     WouldBeLogged { host: DatabaseHost },
     /// The password is empty, contains a NUL byte or is not UTF-8.
-    #[error("the password can't be one of PostgreSQL's")]
+    #[error("a PostgreSQL password must be non-empty UTF-8 without NUL bytes")]
     PasswordUnusable,
     /// Any other server error.
-    #[error("{host} answers with SQLSTATE {sqlstate}")]
+    #[error("{host} returned SQLSTATE {sqlstate}")]
     Other { host: DatabaseHost, sqlstate: String },
     /// The server violated the wire protocol.
-    #[error("{host} does not answer as PostgreSQL does")]
+    #[error("{host} sent an invalid PostgreSQL protocol response")]
     Protocol { host: DatabaseHost },
 }
 
 /// A TLS failure. Messages are fixed strings because certificate contents are untrusted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(super) enum TlsError {
-    #[error("the server offers none")]
+    #[error("the server does not support TLS")]
     NotOffered,
-    #[error("no authority in the file vouches for the server's certificate")]
-    UnknownAuthority,
-    #[error("the server's certificate is for another name")]
-    OtherName,
+    #[error("the server's certificate is not signed by a trusted CA")]
+    UnknownCa,
+    #[error("the server's certificate does not match the host name")]
+    NameMismatch,
     #[error("the server's certificate has expired or isn't valid yet")]
-    NotNow,
-    #[error("the server's certificate can't be used")]
+    OutsideValidity,
+    #[error("the server's certificate is invalid")]
     BadCertificate,
-    #[error("there is no version or cipher that both sides have")]
-    NothingInCommon,
-    #[error("the server ended the handshake")]
+    #[error("no common TLS version or cipher suite")]
+    Incompatible,
+    #[error("the server aborted the handshake")]
     Refused,
-    #[error("the server doesn't keep to the protocol of TLS")]
+    #[error("TLS protocol error")]
     Handshake,
 }
 
 impl TlsError {
-    fn of(error: &rustls::Error) -> TlsError {
+    fn classify(error: &rustls::Error) -> TlsError {
         let rustls::Error::InvalidCertificate(certificate) = error else {
             return match error {
-                rustls::Error::PeerIncompatible(_) => TlsError::NothingInCommon,
+                rustls::Error::PeerIncompatible(_) => TlsError::Incompatible,
                 rustls::Error::AlertReceived(_) => TlsError::Refused,
                 _ => TlsError::Handshake,
             };
         };
         match certificate {
             // `BadSignature` occurs when the issuer has the same name as a trusted CA but a different key.
-            CertificateError::UnknownIssuer | CertificateError::BadSignature => TlsError::UnknownAuthority,
+            CertificateError::UnknownIssuer | CertificateError::BadSignature => TlsError::UnknownCa,
             CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
-                TlsError::OtherName
+                TlsError::NameMismatch
             }
             CertificateError::Expired
             | CertificateError::ExpiredContext { .. }
             | CertificateError::NotValidYet
-            | CertificateError::NotValidYetContext { .. } => TlsError::NotNow,
+            | CertificateError::NotValidYetContext { .. } => TlsError::OutsideValidity,
             _ => TlsError::BadCertificate,
         }
     }
@@ -146,19 +150,21 @@ impl PostgresError {
             PostgresError::TimedOut | PostgresError::StatementTimedOut { .. } => RotationFault::TimedOut,
             PostgresError::NoPrimary => RotationFault::NoPrimary,
             PostgresError::SplitBrain { .. } => RotationFault::SeveralPrimaries,
-            PostgresError::LoginRefused { .. } | PostgresError::NoPlace { .. } => RotationFault::LoginRefused,
+            PostgresError::LoginRefused { .. } | PostgresError::NoHbaEntry { .. } => {
+                RotationFault::LoginRefused
+            }
             PostgresError::NotPermitted { .. } => RotationFault::NotPermitted,
             PostgresError::NoSuchRole { .. } => RotationFault::NoSuchRole,
             PostgresError::NoFunction { .. } => RotationFault::NoSuchFunction,
             PostgresError::Tls { .. }
-            | PostgresError::NoAuthorities
+            | PostgresError::NoCaFile
             | PostgresError::PasswordUnprotected { .. }
-            | PostgresError::ServerNotProved { .. }
-            | PostgresError::InBetween { .. } => RotationFault::Tls,
+            | PostgresError::ServerAuthFailed { .. }
+            | PostgresError::ChannelBindingFailed { .. } => RotationFault::Tls,
             PostgresError::RoleCannotLogIn { .. }
-            | PostgresError::MayNotConnect { .. }
+            | PostgresError::ConnectDenied { .. }
             | PostgresError::NoSuchDatabase { .. }
-            | PostgresError::PasswordNotAsked { .. }
+            | PostgresError::PasswordNotRequested { .. }
             | PostgresError::WouldBeLogged { .. }
             | PostgresError::PasswordUnusable
             | PostgresError::Other { .. }
@@ -175,15 +181,15 @@ impl From<PostgresError> for DatabaseError {
 
 impl PostgresError {
     /// Classifies an error from the client library.
-    pub(super) fn of(host: &DatabaseHost, error: &Error) -> PostgresError {
+    pub(super) fn classify(host: &DatabaseHost, error: &Error) -> PostgresError {
         match error.as_db_error() {
-            Some(error) => PostgresError::of_sqlstate(host, error.code()),
+            Some(error) => PostgresError::from_sqlstate(host, error.code()),
             None if error.is_closed() => PostgresError::Unreachable { host: host.clone() },
             None => {
                 let io = error.source().and_then(|source| source.downcast_ref::<io::Error>());
                 io.map_or_else(
                     || PostgresError::Protocol { host: host.clone() },
-                    |io| PostgresError::of_io(host, io),
+                    |io| PostgresError::from_io(host, io),
                 )
             }
         }
@@ -192,26 +198,28 @@ impl PostgresError {
     /// Reclassifies a startup error received after authentication, when some SQLSTATEs have a different meaning.
     pub(super) fn after_login(self) -> PostgresError {
         match self {
-            PostgresError::NotPermitted { host } => PostgresError::MayNotConnect { host },
-            PostgresError::NoPlace { host } => PostgresError::RoleCannotLogIn { host },
+            PostgresError::NotPermitted { host } => PostgresError::ConnectDenied { host },
+            PostgresError::NoHbaEntry { host } => PostgresError::RoleCannotLogIn { host },
             fault => fault,
         }
     }
 
     /// Returns whether password authentication failed. Unknown and expired roles produce the same error.
     pub(super) fn is_wrong_password(error: &Error) -> bool {
-        let of_pool = |said: &DbError| {
-            *said.code() == SqlState::PROTOCOL_VIOLATION && POOL_REFUSALS.contains(&said.message())
+        let is_pooler_rejection = |db_error: &DbError| {
+            *db_error.code() == SqlState::PROTOCOL_VIOLATION
+                && POOLER_AUTH_ERRORS.contains(&db_error.message())
         };
-        error.code() == Some(&SqlState::INVALID_PASSWORD) || error.as_db_error().is_some_and(of_pool)
+        error.code() == Some(&SqlState::INVALID_PASSWORD)
+            || error.as_db_error().is_some_and(is_pooler_rejection)
     }
 
     /// Classifies an I/O error, which may wrap a TLS or protocol error.
-    pub(super) fn of_io(host: &DatabaseHost, error: &io::Error) -> PostgresError {
+    pub(super) fn from_io(host: &DatabaseHost, error: &io::Error) -> PostgresError {
         let host = host.clone();
         let tls = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
         if let Some(tls) = tls {
-            return PostgresError::Tls { host, reason: TlsError::of(tls) };
+            return PostgresError::Tls { host, reason: TlsError::classify(tls) };
         }
         match error.kind() {
             ErrorKind::InvalidInput | ErrorKind::InvalidData | ErrorKind::Other => {
@@ -222,11 +230,11 @@ impl PostgresError {
     }
 
     /// See appendix A of the PostgreSQL manual, "PostgreSQL Error Codes".
-    fn of_sqlstate(host: &DatabaseHost, state: &SqlState) -> PostgresError {
+    fn from_sqlstate(host: &DatabaseHost, state: &SqlState) -> PostgresError {
         let host = host.clone();
         match *state {
             SqlState::INVALID_PASSWORD => PostgresError::LoginRefused { host },
-            SqlState::INVALID_AUTHORIZATION_SPECIFICATION => PostgresError::NoPlace { host },
+            SqlState::INVALID_AUTHORIZATION_SPECIFICATION => PostgresError::NoHbaEntry { host },
             SqlState::INSUFFICIENT_PRIVILEGE => PostgresError::NotPermitted { host },
             SqlState::UNDEFINED_OBJECT => PostgresError::NoSuchRole { host },
             SqlState::UNDEFINED_FUNCTION | SqlState::INVALID_SCHEMA_NAME => {
@@ -250,7 +258,7 @@ impl PostgresError {
 /// Returns the SQLSTATE if it is well formed, or `unknown` otherwise. The server could send arbitrary text.
 fn sqlstate_text(state: &SqlState) -> String {
     let code = state.code();
-    let is_one =
+    let is_valid =
         code.len() == 5 && code.bytes().all(|byte| byte.is_ascii_digit() || byte.is_ascii_uppercase());
-    if is_one { code.to_owned() } else { "unknown".to_owned() }
+    if is_valid { code.to_owned() } else { "unknown".to_owned() }
 }

@@ -22,9 +22,8 @@ const HEAD_BYTES: usize = TYPE_BYTES + LENGTH_BYTES + 4;
 /// The state of the authentication exchange so far.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct LoginProgress {
-    pub(super) asked: bool,
-    /// The server says that the account is in. Whether it may say so is for the client library to judge, which
-    /// verifies that the server knows the password too.
+    pub(super) password_requested: bool,
+    /// The server sent `AuthenticationOk`. The client library separately verifies the server's SCRAM signature.
     pub(super) authenticated: bool,
     /// The server sent an error before authentication completed. Later messages are ignored.
     pub(super) refused: bool,
@@ -36,11 +35,11 @@ pub(super) struct LoginProgress {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum LoginStop {
     /// The server accepted the login without a password.
-    NotAsked,
+    PasswordNotRequested,
     /// A server without a verified certificate requested a cleartext password.
     Unprotected,
     /// The server requested MD5 authentication when SCRAM was required.
-    HasMd5,
+    Md5Requested,
 }
 
 /// The permitted authentication methods. SCRAM is always permitted, because it protects the password and authenticates
@@ -58,7 +57,7 @@ pub(super) enum PasswordExchange {
 /// An incremental parser for the server's side of one login.
 pub(super) struct LoginWatch {
     allowed: PasswordExchange,
-    seen: LoginProgress,
+    progress: LoginProgress,
     head: [u8; HEAD_BYTES],
     head_bytes: usize,
     /// Bytes left to skip in the current message.
@@ -67,19 +66,19 @@ pub(super) struct LoginWatch {
 
 impl LoginWatch {
     pub(super) fn new(allowed: PasswordExchange) -> LoginWatch {
-        let seen = LoginProgress::default();
-        LoginWatch { allowed, seen, head: [0; HEAD_BYTES], head_bytes: 0, body_left: 0 }
+        let progress = LoginProgress::default();
+        LoginWatch { allowed, progress, head: [0; HEAD_BYTES], head_bytes: 0, body_left: 0 }
     }
 
-    pub(super) fn seen(&self) -> LoginProgress {
-        self.seen
+    pub(super) fn progress(&self) -> LoginProgress {
+        self.progress
     }
 
     /// Processes a chunk of any size from the server. On error, the caller must abort the login without passing the
     /// bytes to the client library.
     pub(super) fn read(&mut self, bytes: &[u8]) -> io::Result<()> {
         for byte in bytes {
-            if self.seen.authenticated || self.seen.refused {
+            if self.progress.authenticated || self.progress.refused {
                 return Ok(());
             }
             self.read_byte(*byte)?;
@@ -92,8 +91,8 @@ impl LoginWatch {
             self.body_left -= 1;
             return Ok(());
         }
-        if let Some(place) = self.head.get_mut(self.head_bytes) {
-            *place = byte;
+        if let Some(slot) = self.head.get_mut(self.head_bytes) {
+            *slot = byte;
             self.head_bytes += 1;
         }
         if self.head_bytes < TYPE_BYTES + LENGTH_BYTES {
@@ -105,32 +104,40 @@ impl LoginWatch {
             return Ok(());
         }
         let has_code = self.head_bytes == HEAD_BYTES;
-        self.seen.refused = kind == ERROR_RESPONSE;
+        self.progress.refused = kind == ERROR_RESPONSE;
         self.body_left = message_bytes.saturating_sub(self.head_bytes);
         self.head_bytes = 0;
-        if kind == AUTHENTICATION && has_code { self.judge(u32::from_be_bytes(code)) } else { Ok(()) }
+        if kind == AUTHENTICATION && has_code {
+            self.handle_auth_code(u32::from_be_bytes(code))
+        } else {
+            Ok(())
+        }
     }
 
-    fn judge(&mut self, code: u32) -> io::Result<()> {
+    fn handle_auth_code(&mut self, code: u32) -> io::Result<()> {
         match code {
-            CODE_OK if !self.seen.asked => return self.stop(LoginStop::NotAsked),
-            CODE_OK => self.seen.authenticated = true,
+            CODE_OK if !self.progress.password_requested => {
+                return self.stop(LoginStop::PasswordNotRequested);
+            }
+            CODE_OK => self.progress.authenticated = true,
             CODE_CLEARTEXT_PASSWORD if self.allowed != PasswordExchange::Any => {
                 return self.stop(LoginStop::Unprotected);
             }
             CODE_MD5_PASSWORD if self.allowed == PasswordExchange::Scram => {
-                return self.stop(LoginStop::HasMd5);
+                return self.stop(LoginStop::Md5Requested);
             }
-            CODE_CLEARTEXT_PASSWORD | CODE_MD5_PASSWORD | CODE_SASL => self.seen.asked = true,
+            CODE_CLEARTEXT_PASSWORD | CODE_MD5_PASSWORD | CODE_SASL => {
+                self.progress.password_requested = true
+            }
             // SASL continuation messages and other methods are handled by the client library.
             _ => {}
         }
         Ok(())
     }
 
-    fn stop(&mut self, why: LoginStop) -> io::Result<()> {
-        self.seen.stopped = Some(why);
-        Err(io::Error::other("the login is not safe to go on with"))
+    fn stop(&mut self, reason: LoginStop) -> io::Result<()> {
+        self.progress.stopped = Some(reason);
+        Err(io::Error::other("insecure authentication method"))
     }
 }
 
@@ -145,65 +152,68 @@ mod tests {
     const SASL: &[u8] = b"R\0\0\0\x17\0\0\0\x0aSCRAM-SHA-256\0\0";
     const SASL_FINAL: &[u8] = b"R\0\0\0\x0a\0\0\0\x0cv=";
     const EMPTY: &[u8] = b"N\0\0\0\x04";
-    /// An error whose text looks like the message that lets an account in.
+    /// An error message whose body looks like `AuthenticationOk`.
     const ERROR: &[u8] = b"E\0\0\0\x0eR\0\0\0\x08\0\0\0\0\0";
 
     /// Returns the login progress and whether the login may continue. Asserts that both are the same for every chunk
     /// size.
-    fn seen(allowed: PasswordExchange, messages: &[&[u8]]) -> (LoginProgress, bool) {
+    fn progress(allowed: PasswordExchange, messages: &[&[u8]]) -> (LoginProgress, bool) {
         let bytes = messages.concat();
-        let mut of_sizes = (1..=bytes.len()).map(|size| {
+        let mut results = (1..=bytes.len()).map(|size| {
             let mut watch = LoginWatch::new(allowed);
-            let went_on = bytes.chunks(size).all(|piece| watch.read(piece).is_ok());
-            (watch.seen(), went_on)
+            let is_allowed = bytes.chunks(size).all(|chunk| watch.read(chunk).is_ok());
+            (watch.progress(), is_allowed)
         });
-        let first = of_sizes.next().unwrap();
-        assert!(of_sizes.all(|other| other == first), "pieces of other sizes are seen otherwise");
+        let first = results.next().unwrap();
+        assert!(results.all(|other| other == first), "the result depends on the chunk size");
         first
     }
 
     #[test]
-    fn a_login_by_scram_is_seen_to_its_end() {
-        let asked = LoginProgress { asked: true, ..LoginProgress::default() };
-        assert_eq!(seen(PasswordExchange::Scram, &[EMPTY, SASL, SASL_FINAL]), (asked, true));
+    fn tracks_scram_login() {
+        let password_requested = LoginProgress { password_requested: true, ..LoginProgress::default() };
+        assert_eq!(progress(PasswordExchange::Scram, &[EMPTY, SASL, SASL_FINAL]), (password_requested, true));
         assert_eq!(
-            seen(PasswordExchange::Scram, &[SASL, SASL_FINAL, OK]),
-            (LoginProgress { authenticated: true, ..asked }, true)
+            progress(PasswordExchange::Scram, &[SASL, SASL_FINAL, OK]),
+            (LoginProgress { authenticated: true, ..password_requested }, true)
         );
         assert_eq!(
-            seen(PasswordExchange::Scram, &[SASL, ERROR]),
-            (LoginProgress { refused: true, ..asked }, true)
+            progress(PasswordExchange::Scram, &[SASL, ERROR]),
+            (LoginProgress { refused: true, ..password_requested }, true)
         );
         assert_eq!(
-            seen(PasswordExchange::Scram, &[SASL, ERROR, OK]),
-            (LoginProgress { refused: true, ..asked }, true),
-            "it is over"
+            progress(PasswordExchange::Scram, &[SASL, ERROR, OK]),
+            (LoginProgress { refused: true, ..password_requested }, true),
+            "messages after an error must be ignored"
         );
         assert_eq!(
-            seen(PasswordExchange::Scram, &[SASL, OK, ERROR]),
-            (LoginProgress { authenticated: true, ..asked }, true)
+            progress(PasswordExchange::Scram, &[SASL, OK, ERROR]),
+            (LoginProgress { authenticated: true, ..password_requested }, true)
         );
     }
 
     #[test]
-    fn a_server_that_asks_for_nothing_gets_no_further() {
-        let stopped = LoginProgress { stopped: Some(LoginStop::NotAsked), ..LoginProgress::default() };
-        assert_eq!(seen(PasswordExchange::Any, &[OK]), (stopped, false));
-        assert_eq!(seen(PasswordExchange::Scram, &[EMPTY, OK]), (stopped, false));
+    fn rejects_passwordless_login() {
+        let stopped =
+            LoginProgress { stopped: Some(LoginStop::PasswordNotRequested), ..LoginProgress::default() };
+        assert_eq!(progress(PasswordExchange::Any, &[OK]), (stopped, false));
+        assert_eq!(progress(PasswordExchange::Scram, &[EMPTY, OK]), (stopped, false));
     }
 
     #[test]
-    fn a_password_is_asked_for_in_the_ways_that_are_allowed() {
-        let stopped = |why| (LoginProgress { stopped: Some(why), ..LoginProgress::default() }, false);
-        let authenticated =
-            (LoginProgress { asked: true, authenticated: true, ..LoginProgress::default() }, true);
+    fn enforces_allowed_auth_methods() {
+        let stopped = |reason| (LoginProgress { stopped: Some(reason), ..LoginProgress::default() }, false);
+        let authenticated = (
+            LoginProgress { password_requested: true, authenticated: true, ..LoginProgress::default() },
+            true,
+        );
         for (allowed, cleartext, md5) in [
-            (PasswordExchange::Scram, stopped(LoginStop::Unprotected), stopped(LoginStop::HasMd5)),
+            (PasswordExchange::Scram, stopped(LoginStop::Unprotected), stopped(LoginStop::Md5Requested)),
             (PasswordExchange::Md5, stopped(LoginStop::Unprotected), authenticated),
             (PasswordExchange::Any, authenticated, authenticated),
         ] {
-            assert_eq!(seen(allowed, &[CLEARTEXT, OK]), cleartext);
-            assert_eq!(seen(allowed, &[MD5, OK]), md5);
+            assert_eq!(progress(allowed, &[CLEARTEXT, OK]), cleartext);
+            assert_eq!(progress(allowed, &[MD5, OK]), md5);
         }
     }
 }

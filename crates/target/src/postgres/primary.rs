@@ -21,29 +21,29 @@ pub(super) struct Server {
     started_at: String,
 }
 
-type HostAnswer = Result<Server, SessionError>;
+type ProbeResult = Result<Server, SessionError>;
 
-const WHAT_IT_IS: &str = "SELECT pg_catalog.pg_is_in_recovery(), \
+const STATUS_QUERY: &str = "SELECT pg_catalog.pg_is_in_recovery(), \
      pg_catalog.date_part('epoch', pg_catalog.pg_postmaster_start_time())";
 
 /// Probes all hosts concurrently. Returns one result per host, in order.
-pub(super) async fn survey(target: &Target, account: Account<'_>, tls: &TlsModes) -> Vec<HostAnswer> {
+pub(super) async fn probe_hosts(target: &Target, account: Account<'_>, tls: &TlsModes) -> Vec<ProbeResult> {
     join_all(target.hosts.iter().map(|host| async move {
         let limit = Duration::from_secs(CONNECT_SECONDS_MAX);
-        let answer = timeout(limit, ask(host, target, account, tls)).await;
-        answer.unwrap_or_else(|_| {
+        let result = timeout(limit, probe(host, target, account, tls)).await;
+        result.unwrap_or_else(|_| {
             Err(SessionError::PostgresError(PostgresError::Unreachable { host: host.clone() }))
         })
     }))
     .await
 }
 
-/// What a host is, in the transaction in which the password is then changed if it is the primary.
-async fn ask(host: &DatabaseHost, target: &Target, account: Account<'_>, tls: &TlsModes) -> HostAnswer {
+/// Queries a host's recovery status. The transaction stays open, so that the primary can use it for the change.
+async fn probe(host: &DatabaseHost, target: &Target, account: Account<'_>, tls: &TlsModes) -> ProbeResult {
     let mut session = Session::open(host, target, account, tls).await?;
-    let fields = session.begin(WHAT_IT_IS).await.map_err(SessionError::after_login)?;
+    let fields = session.begin(STATUS_QUERY).await.map_err(SessionError::after_login)?;
     let [Some(in_recovery), Some(started_at)] = fields.as_slice() else {
-        return Err(SessionError::RightPassword(PostgresError::Protocol { host: host.clone() }));
+        return Err(SessionError::AfterLogin(PostgresError::Protocol { host: host.clone() }));
     };
     Ok(Server { session, in_recovery: in_recovery != "f", started_at: started_at.clone() })
 }
@@ -54,9 +54,9 @@ async fn ask(host: &DatabaseHost, target: &Target, account: Account<'_>, tls: &T
 /// there is none.
 pub(super) async fn primary(
     hosts: &[DatabaseHost],
-    answers: Vec<HostAnswer>,
+    results: Vec<ProbeResult>,
 ) -> Result<Session, PostgresError> {
-    let HostAnswers { primaries, standbys, others } = sort(hosts, answers);
+    let ProbeResults { primaries, standbys, others } = sort(hosts, results);
     let has_standby = !standbys.is_empty();
     let split_brain = split_brain(&primaries);
     let mut primaries = primaries.into_iter();
@@ -68,18 +68,21 @@ pub(super) async fn primary(
             primary.session.close().await;
             Err(fault)
         }
-        (None, _) => Err(worst(others.into_iter().map(|(host, other)| other.into_fault(&host)), has_standby)),
+        (None, _) => Err(most_relevant_error(
+            others.into_iter().map(|(host, other)| other.into_fault(&host)),
+            has_standby,
+        )),
     }
 }
 
 /// Determines from the role's login results whether its password is valid on the primary. Returns an error if the
 /// results are inconclusive.
-pub(super) async fn proof(hosts: &[DatabaseHost], answers: Vec<HostAnswer>) -> Result<Proof, PostgresError> {
-    let HostAnswers { primaries, standbys, others } = sort(hosts, answers);
+pub(super) async fn proof(hosts: &[DatabaseHost], results: Vec<ProbeResult>) -> Result<Proof, PostgresError> {
+    let ProbeResults { primaries, standbys, others } = sort(hosts, results);
     let (is_at_primary, is_at_standby) = (!primaries.is_empty(), !standbys.is_empty());
     let split_brain = split_brain(&primaries);
     close(primaries.into_iter().chain(standbys)).await;
-    let all = |is: fn(&SessionError) -> bool| others.iter().all(|(_, other)| is(other));
+    let all = |predicate: fn(&SessionError) -> bool| others.iter().all(|(_, other)| predicate(other));
     match split_brain {
         Some(fault) => Err(fault),
         None if is_at_primary => Ok(Proof::Accepted),
@@ -87,34 +90,34 @@ pub(super) async fn proof(hosts: &[DatabaseHost], answers: Vec<HostAnswer>) -> R
         None if !is_at_standby && all(|other| matches!(other, SessionError::WrongPassword)) => {
             Ok(Proof::Refused)
         }
-        None if !others.is_empty() && all(|other| matches!(other, SessionError::RightPassword(_))) => {
+        None if !others.is_empty() && all(|other| matches!(other, SessionError::AfterLogin(_))) => {
             Ok(Proof::Accepted)
         }
         None => {
-            let some_answered =
+            let any_responded =
                 is_at_standby || !all(|other| matches!(other, SessionError::PostgresError(_)));
             // A rejection by only some hosts is inconclusive.
             let faults = others.into_iter().filter_map(|(_, other)| match other {
-                SessionError::PostgresError(fault) | SessionError::RightPassword(fault) => Some(fault),
+                SessionError::PostgresError(fault) | SessionError::AfterLogin(fault) => Some(fault),
                 SessionError::WrongPassword => None,
             });
-            Err(worst(faults, some_answered))
+            Err(most_relevant_error(faults, any_responded))
         }
     }
 }
 
 /// Probe results, grouped by server role.
 #[derive(Default)]
-struct HostAnswers {
+struct ProbeResults {
     primaries: Vec<Server>,
     standbys: Vec<Server>,
     others: Vec<(DatabaseHost, SessionError)>,
 }
 
-fn sort(hosts: &[DatabaseHost], answers: Vec<HostAnswer>) -> HostAnswers {
-    let mut sorted = HostAnswers::default();
-    for (host, answer) in hosts.iter().zip(answers) {
-        match answer {
+fn sort(hosts: &[DatabaseHost], results: Vec<ProbeResult>) -> ProbeResults {
+    let mut sorted = ProbeResults::default();
+    for (host, result) in hosts.iter().zip(results) {
+        match result {
             Ok(server) if server.in_recovery => sorted.standbys.push(server),
             Ok(server) => sorted.primaries.push(server),
             Err(other) => sorted.others.push((host.clone(), other)),
@@ -133,18 +136,18 @@ impl SessionError {
     fn into_fault(self, host: &DatabaseHost) -> PostgresError {
         match self {
             SessionError::WrongPassword => PostgresError::LoginRefused { host: host.clone() },
-            SessionError::RightPassword(fault) | SessionError::PostgresError(fault) => fault,
+            SessionError::AfterLogin(fault) | SessionError::PostgresError(fault) => fault,
         }
     }
 }
 
 /// Returns the first non-transient error. Falls back to `NoPrimary` if any host responded, or else to the first error.
-fn worst(faults: impl Iterator<Item = PostgresError>, some_answered: bool) -> PostgresError {
+fn most_relevant_error(faults: impl Iterator<Item = PostgresError>, any_responded: bool) -> PostgresError {
     let faults: Vec<PostgresError> = faults.collect();
-    let lasting = faults
+    let permanent = faults
         .iter()
         .find(|fault| !matches!(fault, PostgresError::Unreachable { .. } | PostgresError::Busy { .. }));
-    match lasting.or(if some_answered { None } else { faults.first() }) {
+    match permanent.or(if any_responded { None } else { faults.first() }) {
         Some(fault) => fault.clone(),
         None => PostgresError::NoPrimary,
     }

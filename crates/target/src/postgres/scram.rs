@@ -21,9 +21,9 @@ pub(super) const SALT_BYTES: usize = 16;
 pub(super) fn verifier(password: &[u8], salt: &[u8; SALT_BYTES]) -> String {
     let mut salted = Zeroizing::new([0; 32]);
     pbkdf2_hmac::<Sha256>(&prepared(password), salt, ITERATIONS, salted.as_mut_slice());
-    let client_key = Zeroizing::new(keyed(&salted, b"Client Key"));
+    let client_key = Zeroizing::new(hmac_sha256(&salted, b"Client Key"));
     let stored_key = Sha256::digest(client_key.as_slice());
-    let server_key = keyed(&salted, b"Server Key");
+    let server_key = hmac_sha256(&salted, b"Server Key");
     let base64 = |bytes: &[u8]| STANDARD.encode(bytes);
     format!("SCRAM-SHA-256${ITERATIONS}:{}${}:{}", base64(salt), base64(&stored_key), base64(&server_key))
 }
@@ -40,8 +40,8 @@ fn prepared(password: &[u8]) -> Zeroizing<Vec<u8>> {
 }
 
 #[expect(clippy::expect_used, reason = "HMAC takes a key of any length")]
-fn keyed(key: &[u8; 32], message: &[u8]) -> [u8; 32] {
-    let mut mac = Hmac::<Sha256>::new_from_slice(key).expect("a key of any length");
+fn hmac_sha256(key: &[u8; 32], message: &[u8]) -> [u8; 32] {
+    let mut mac = Hmac::<Sha256>::new_from_slice(key).expect("HMAC accepts any key length");
     mac.update(message);
     mac.finalize().into_bytes().into()
 }
@@ -63,30 +63,30 @@ mod tests {
     }
 
     #[test]
-    fn the_verifier_is_that_of_the_rfc() {
+    fn verifier_matches_rfc_7677() {
         let salt = STANDARD.decode("W22ZaJ0SNY7soEsUEjb6gQ==").unwrap().try_into().unwrap();
         let verifier = verifier(b"pencil", &salt);
         let keys = verifier.strip_prefix("SCRAM-SHA-256$4096:W22ZaJ0SNY7soEsUEjb6gQ==$").unwrap();
         let (stored, server) = keys.split_once(':').unwrap();
-        let signature = keyed(&bytes(server), AUTH_MESSAGE.as_bytes());
+        let signature = hmac_sha256(&bytes(server), AUTH_MESSAGE.as_bytes());
         assert_eq!(STANDARD.encode(signature), SERVER_SIGNATURE);
-        let mask = keyed(&bytes(stored), AUTH_MESSAGE.as_bytes());
+        let mask = hmac_sha256(&bytes(stored), AUTH_MESSAGE.as_bytes());
         let client_key: Vec<u8> =
             bytes(CLIENT_PROOF).iter().zip(mask).map(|(proof, mask)| proof ^ mask).collect();
         assert_eq!(Sha256::digest(client_key).as_slice(), bytes(stored));
     }
 
     #[test]
-    fn passwords_that_saslprep_makes_one_have_one_verifier() {
-        for (typed, meant) in [("a\u{a0}b", "a b"), ("so\u{ad}ft", "soft"), ("\u{2168}", "IX")] {
-            assert_eq!(prepared(typed.as_bytes()).as_slice(), meant.as_bytes(), "{typed:?}");
+    fn normalizes_password_with_saslprep() {
+        for (input, expected) in [("a\u{a0}b", "a b"), ("so\u{ad}ft", "soft"), ("\u{2168}", "IX")] {
+            assert_eq!(prepared(input.as_bytes()).as_slice(), expected.as_bytes(), "{input:?}");
         }
     }
 
     #[test]
-    fn what_saslprep_does_not_allow_or_leaves_nothing_of_stays_as_it_is() {
-        for typed in ["bell\u{7}", "\u{627}1", "\u{e000}", "\u{ad}", "\u{221}"] {
-            assert_eq!(prepared(typed.as_bytes()).as_slice(), typed.as_bytes(), "{typed:?}");
+    fn keeps_raw_password_if_saslprep_fails() {
+        for input in ["bell\u{7}", "\u{627}1", "\u{e000}", "\u{ad}", "\u{221}"] {
+            assert_eq!(prepared(input.as_bytes()).as_slice(), input.as_bytes(), "{input:?}");
         }
         assert_eq!(prepared(b"\xff\xfe").as_slice(), b"\xff\xfe");
     }

@@ -24,7 +24,7 @@ use super::tls::TlsModes;
 /// Identifies the vault in `pg_stat_activity` and the server log.
 const APPLICATION_NAME: &str = "hyperion-vault";
 /// Timeout for closing a session gracefully.
-const CLOSE_WITHIN: Duration = Duration::from_millis(500);
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Server-side idle timeout, in case the vault disappears mid-transaction. Longer than any transaction it runs.
 const IDLE_SECONDS_MAX: u64 = 30;
 
@@ -42,7 +42,7 @@ pub(super) enum SessionError {
     /// The password is wrong, or the role is unknown or expired. The server does not distinguish these cases.
     WrongPassword,
     /// The password was accepted, but the session failed for another reason.
-    RightPassword(PostgresError),
+    AfterLogin(PostgresError),
     /// A failure that does not reveal whether the password is correct.
     PostgresError(PostgresError),
 }
@@ -53,7 +53,7 @@ impl SessionError {
         match fault {
             // A pooler has its own password list, so the database may not have checked this password.
             PostgresError::Pool { .. } => SessionError::PostgresError(fault),
-            fault => SessionError::RightPassword(fault),
+            fault => SessionError::AfterLogin(fault),
         }
     }
 }
@@ -66,29 +66,26 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// As libpq, `prefer` goes on without TLS where it comes to nothing, and where the server has a place for the account
-    /// only without.
-    ///
-    /// # Errors
-    /// [`SessionError`].
+    /// Connects and authenticates. As in libpq, `prefer` retries without TLS if the handshake fails or `pg_hba.conf`
+    /// rejects the connection.
     pub(super) async fn open(
         host: &DatabaseHost,
         target: &Target,
         account: Account<'_>,
         tls: &TlsModes,
     ) -> Result<Session, SessionError> {
-        let opened = Session::open_by(target.ssl_mode, host, target, account, tls).await;
+        let opened = Session::open_with_mode(target.ssl_mode, host, target, account, tls).await;
         match opened {
-            Err(SessionError::PostgresError(PostgresError::Tls { .. } | PostgresError::NoPlace { .. }))
-                if target.ssl_mode == SslMode::Prefer =>
-            {
-                Session::open_by(SslMode::Disable, host, target, account, tls).await
+            Err(SessionError::PostgresError(
+                PostgresError::Tls { .. } | PostgresError::NoHbaEntry { .. },
+            )) if target.ssl_mode == SslMode::Prefer => {
+                Session::open_with_mode(SslMode::Disable, host, target, account, tls).await
             }
             opened => opened,
         }
     }
 
-    async fn open_by(
+    async fn open_with_mode(
         mode: SslMode,
         host: &DatabaseHost,
         target: &Target,
@@ -97,9 +94,10 @@ impl Session {
     ) -> Result<Session, SessionError> {
         let channel =
             Channel::open(host, mode, tls, account.exchange).await.map_err(SessionError::PostgresError)?;
-        let seen = channel.login_seen();
+        let progress = channel.login_handle();
         let opened = library_config(target, account).connect_raw(channel, OpenChannel).await;
-        let (client, connection) = opened.map_err(|error| no_session(host, &error, seen.get()))?;
+        let (client, connection) =
+            opened.map_err(|error| classify_login_error(host, &error, progress.get()))?;
         Ok(Session { host: host.clone(), client, connection, in_transaction: false })
     }
 
@@ -126,16 +124,18 @@ impl Session {
         statement: &str,
         parameters: &[(&(dyn ToSql + Sync), Type)],
     ) -> Result<Vec<Row>, PostgresError> {
-        let asked = self.client.query_typed(statement, parameters);
-        drive(&mut self.connection, asked).await.map_err(|error| PostgresError::of(&self.host, &error))
+        let request = self.client.query_typed(statement, parameters);
+        drive(&mut self.connection, request)
+            .await
+            .map_err(|error| PostgresError::classify(&self.host, &error))
     }
 
     /// Runs statements without parameters and returns the fields of the first row.
     pub(super) async fn fields(&mut self, statements: &str) -> Result<Vec<Option<String>>, PostgresError> {
-        let asked = self.client.simple_query(statements);
-        let answered = drive(&mut self.connection, asked).await;
-        let answered = answered.map_err(|error| PostgresError::of(&self.host, &error))?;
-        let row = answered.iter().find_map(|message| match message {
+        let request = self.client.simple_query(statements);
+        let result = drive(&mut self.connection, request).await;
+        let result = result.map_err(|error| PostgresError::classify(&self.host, &error))?;
+        let row = result.iter().find_map(|message| match message {
             SimpleQueryMessage::Row(row) => Some(row),
             _ => None,
         });
@@ -145,8 +145,10 @@ impl Session {
 
     /// Runs statements and discards their results.
     pub(super) async fn execute(&mut self, statements: &str) -> Result<(), PostgresError> {
-        let asked = self.client.batch_execute(statements);
-        drive(&mut self.connection, asked).await.map_err(|error| PostgresError::of(&self.host, &error))
+        let request = self.client.batch_execute(statements);
+        drive(&mut self.connection, request)
+            .await
+            .map_err(|error| PostgresError::classify(&self.host, &error))
     }
 
     /// Runs statements in a savepoint, so that a failure does not abort the transaction.
@@ -173,12 +175,14 @@ impl Session {
         parameters: &[(&(dyn ToSql + Sync), Type)],
     ) -> Result<(), PostgresError> {
         let client = &self.client;
-        let asked = async {
-            let asked = join(client.query_typed(statement, parameters), client.batch_execute("COMMIT"));
-            let (answered, committed) = asked.await;
-            answered.and(committed)
+        let request = async {
+            let request = join(client.query_typed(statement, parameters), client.batch_execute("COMMIT"));
+            let (result, committed) = request.await;
+            result.and(committed)
         };
-        drive(&mut self.connection, asked).await.map_err(|error| PostgresError::of(&self.host, &error))?;
+        drive(&mut self.connection, request)
+            .await
+            .map_err(|error| PostgresError::classify(&self.host, &error))?;
         self.in_transaction = false;
         Ok(())
     }
@@ -186,14 +190,14 @@ impl Session {
     /// Closes the session gracefully, so that the server logs no error and a pooler can reuse the connection.
     pub(super) async fn close(self) {
         let Session { client, mut connection, in_transaction, .. } = self;
-        let leave = async {
+        let shutdown = async {
             if in_transaction {
                 drive(&mut connection, client.batch_execute("ROLLBACK")).await?;
             }
             drop(client);
-            ended(&mut connection).await
+            wait_closed(&mut connection).await
         };
-        let _ = timeout(CLOSE_WITHIN, leave).await;
+        let _ = timeout(CLOSE_TIMEOUT, shutdown).await;
     }
 }
 
@@ -203,7 +207,7 @@ fn library_config(target: &Target, account: Account<'_>) -> Config {
         .user(account.role.as_str())
         .password(account.password)
         .dbname(target.database.as_str())
-        // What `OpenChannel` is for.
+        // Makes the library call `OpenChannel` without sending its own `SSLRequest`.
         .ssl_mode(LibrarySslMode::Require)
         .ssl_negotiation(SslNegotiation::Direct)
         // If channel binding is not offered, the client still signals support, so the server can detect a downgrade.
@@ -211,50 +215,50 @@ fn library_config(target: &Target, account: Account<'_>) -> Config {
     config
 }
 
-fn no_session(host: &DatabaseHost, error: &Error, seen: LoginProgress) -> SessionError {
-    let host_of = || host.clone();
-    match seen.stopped {
-        Some(LoginStop::NotAsked) => {
-            return SessionError::PostgresError(PostgresError::PasswordNotAsked { host: host_of() });
+fn classify_login_error(host: &DatabaseHost, error: &Error, progress: LoginProgress) -> SessionError {
+    let owned_host = || host.clone();
+    match progress.stopped {
+        Some(LoginStop::PasswordNotRequested) => {
+            return SessionError::PostgresError(PostgresError::PasswordNotRequested { host: owned_host() });
         }
         Some(LoginStop::Unprotected) => {
-            return SessionError::PostgresError(PostgresError::PasswordUnprotected { host: host_of() });
+            return SessionError::PostgresError(PostgresError::PasswordUnprotected { host: owned_host() });
         }
         // The vault stores SCRAM verifiers, so it cannot have set this password.
-        Some(LoginStop::HasMd5) => return SessionError::WrongPassword,
+        Some(LoginStop::Md5Requested) => return SessionError::WrongPassword,
         None => {}
     }
-    // The library takes an error from the server after it let the account in only once the server has proved itself.
-    // Its own errors prove nothing: a proxy in between can have it read anything.
-    let is_in = seen.authenticated && error.as_db_error().is_some();
-    match PostgresError::of(host, error) {
-        fault if is_in => SessionError::after_login(fault.after_login()),
+    // The library reports a server error after `AuthenticationOk` only if it accepted the authentication exchange.
+    // Client-side errors are inconclusive, because a proxy could have forged the messages.
+    let is_authenticated = progress.authenticated && error.as_db_error().is_some();
+    match PostgresError::classify(host, error) {
+        fault if is_authenticated => SessionError::after_login(fault.after_login()),
         _ if PostgresError::is_wrong_password(error) => SessionError::WrongPassword,
-        PostgresError::Protocol { .. } if seen.asked => {
-            SessionError::PostgresError(PostgresError::ServerNotProved { host: host_of() })
+        PostgresError::Protocol { .. } if progress.password_requested => {
+            SessionError::PostgresError(PostgresError::ServerAuthFailed { host: owned_host() })
         }
-        // It had a place, and then didn't like how the login was bound.
-        PostgresError::NoPlace { .. } if seen.asked => {
-            SessionError::PostgresError(PostgresError::InBetween { host: host_of() })
+        // A password request means that `pg_hba.conf` matched, so this SQLSTATE indicates a channel binding failure.
+        PostgresError::NoHbaEntry { .. } if progress.password_requested => {
+            SessionError::PostgresError(PostgresError::ChannelBindingFailed { host: owned_host() })
         }
         fault => SessionError::PostgresError(fault),
     }
 }
 
-/// Waits for an answer while the connection does its part. What ends the connection is the better reason.
+/// Polls the connection while waiting for `response`. A connection error takes precedence because it is more specific.
 async fn drive<T>(
     connection: &mut Connection<Channel, Channel>,
-    answer: impl Future<Output = Result<T, Error>>,
+    response: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {
-    match select(pin!(ended(connection)), pin!(answer)).await {
+    match select(pin!(wait_closed(connection)), pin!(response)).await {
         Either::Left((Err(error), _)) => Err(error),
-        Either::Left((Ok(()), answer)) => answer.await,
-        Either::Right((answered, _)) => answered,
+        Either::Left((Ok(()), response)) => response.await,
+        Either::Right((result, _)) => result,
     }
 }
 
 /// Polls the connection until it closes. Server notices are discarded because they may contain statement text.
-async fn ended(connection: &mut Connection<Channel, Channel>) -> Result<(), Error> {
+async fn wait_closed(connection: &mut Connection<Channel, Channel>) -> Result<(), Error> {
     poll_fn(|cx| {
         while let Some(message) = ready!(connection.poll_message(cx)) {
             message?;

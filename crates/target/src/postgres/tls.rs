@@ -14,7 +14,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::version::{TLS12, TLS13};
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-use super::certificate::{is_for, is_vouched_for, verify_tls12, verify_tls13};
+use super::certificate::{is_trusted, matches_host, verify_tls12, verify_tls13};
 use super::fault::PostgresError;
 
 /// An error loading the CA file. Includes the path but never the file's contents.
@@ -26,11 +26,11 @@ pub enum AuthoritiesError {
     NotText { path: PathBuf, source: TextFileError },
     #[error("{} is not PEM: {source}", path.display())]
     NotPem { path: PathBuf, source: rustls::pki_types::pem::Error },
-    #[error("{} holds no certificate", path.display())]
+    #[error("{} contains no certificate", path.display())]
     NoCertificate { path: PathBuf },
-    #[error("{} holds a certificate that can't be an authority: {source}", path.display())]
+    #[error("{} contains an invalid CA certificate: {source}", path.display())]
     BadAuthority { path: PathBuf, source: Error },
-    #[error("the TLS library lacks what the vault needs: {0}")]
+    #[error("unsupported TLS configuration: {0}")]
     Library(#[source] Error),
 }
 
@@ -39,41 +39,41 @@ pub(super) struct TlsModes {
     /// Accepts any certificate.
     any: Arc<ClientConfig>,
     /// `None` if no CA file is configured.
-    verified: Option<Verified>,
+    verified: Option<VerifyingConfigs>,
 }
 
-struct Verified {
-    by_authority: Arc<ClientConfig>,
-    by_authority_and_name: Arc<ClientConfig>,
+struct VerifyingConfigs {
+    verify_ca: Arc<ClientConfig>,
+    verify_full: Arc<ClientConfig>,
 }
 
 impl TlsModes {
     /// Builds the configurations, reading the CA file if one is given.
-    pub(super) fn new(authorities: Option<&Path>) -> Result<TlsModes, AuthoritiesError> {
+    pub(super) fn new(ca_certs: Option<&Path>) -> Result<TlsModes, AuthoritiesError> {
         let provider = Arc::new(aws_lc_rs::default_provider());
         let any = config(&provider, CertificateCheck::Nothing)?;
-        let verified = authorities.map(|path| Verified::new(path, &provider)).transpose()?;
+        let verified = ca_certs.map(|path| VerifyingConfigs::new(path, &provider)).transpose()?;
         Ok(TlsModes { any, verified })
     }
 
     /// Returns `None` if `mode` disables TLS.
-    pub(super) fn of(&self, mode: SslMode) -> Result<Option<&Arc<ClientConfig>>, PostgresError> {
-        let verified = || self.verified.as_ref().ok_or(PostgresError::NoAuthorities);
+    pub(super) fn config_for(&self, mode: SslMode) -> Result<Option<&Arc<ClientConfig>>, PostgresError> {
+        let verified = || self.verified.as_ref().ok_or(PostgresError::NoCaFile);
         Ok(match mode {
             SslMode::Disable => None,
             SslMode::Prefer | SslMode::Require => Some(&self.any),
-            SslMode::VerifyCa => Some(&verified()?.by_authority),
-            SslMode::VerifyFull => Some(&verified()?.by_authority_and_name),
+            SslMode::VerifyCa => Some(&verified()?.verify_ca),
+            SslMode::VerifyFull => Some(&verified()?.verify_full),
         })
     }
 }
 
-impl Verified {
-    fn new(path: &Path, provider: &Arc<CryptoProvider>) -> Result<Verified, AuthoritiesError> {
-        let authorities = Arc::new(Authorities::read(path, provider)?);
-        Ok(Verified {
-            by_authority: config(provider, CertificateCheck::Authority(Arc::clone(&authorities)))?,
-            by_authority_and_name: config(provider, CertificateCheck::AuthorityAndName(authorities))?,
+impl VerifyingConfigs {
+    fn new(path: &Path, provider: &Arc<CryptoProvider>) -> Result<VerifyingConfigs, AuthoritiesError> {
+        let ca_certs = Arc::new(CaBundle::read(path, provider)?);
+        Ok(VerifyingConfigs {
+            verify_ca: config(provider, CertificateCheck::Ca(Arc::clone(&ca_certs)))?,
+            verify_full: config(provider, CertificateCheck::CaAndHostName(ca_certs))?,
         })
     }
 }
@@ -84,35 +84,37 @@ pub(super) fn verifies(mode: SslMode) -> bool {
 }
 
 /// The CA certificates used to verify servers.
-struct Authorities {
-    library: Arc<WebPkiServerVerifier>,
+struct CaBundle {
+    webpki: Arc<WebPkiServerVerifier>,
     certificates: Vec<CertificateDer<'static>>,
 }
 
-impl Authorities {
-    fn read(path: &Path, provider: &Arc<CryptoProvider>) -> Result<Authorities, AuthoritiesError> {
-        let of = || path.to_owned();
-        let pem = fs::read(path).map_err(|source| AuthoritiesError::Unreadable { path: of(), source })?;
-        let pem = decode_pem(&pem).map_err(|source| AuthoritiesError::NotText { path: of(), source })?;
+impl CaBundle {
+    fn read(path: &Path, provider: &Arc<CryptoProvider>) -> Result<CaBundle, AuthoritiesError> {
+        let owned_path = || path.to_owned();
+        let pem =
+            fs::read(path).map_err(|source| AuthoritiesError::Unreadable { path: owned_path(), source })?;
+        let pem =
+            decode_pem(&pem).map_err(|source| AuthoritiesError::NotText { path: owned_path(), source })?;
         let (mut roots, mut certificates) = (RootCertStore::empty(), Vec::new());
         for certificate in CertificateDer::pem_slice_iter(&pem) {
             let certificate =
-                certificate.map_err(|source| AuthoritiesError::NotPem { path: of(), source })?;
+                certificate.map_err(|source| AuthoritiesError::NotPem { path: owned_path(), source })?;
             let added = roots.add(certificate.clone());
-            added.map_err(|source| AuthoritiesError::BadAuthority { path: of(), source })?;
+            added.map_err(|source| AuthoritiesError::BadAuthority { path: owned_path(), source })?;
             certificates.push(certificate);
         }
-        let library = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(provider));
-        let library = library.build().map_err(|_| AuthoritiesError::NoCertificate { path: of() })?;
-        Ok(Authorities { library, certificates })
+        let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(provider));
+        let webpki = webpki.build().map_err(|_| AuthoritiesError::NoCertificate { path: owned_path() })?;
+        Ok(CaBundle { webpki, certificates })
     }
 }
 
 fn config(
     provider: &Arc<CryptoProvider>,
-    asks: CertificateCheck,
+    check: CertificateCheck,
 ) -> Result<Arc<ClientConfig>, AuthoritiesError> {
-    let verifier = Verifier { provider: Arc::clone(provider), asks };
+    let verifier = Verifier { provider: Arc::clone(provider), check };
     let config = ClientConfig::builder_with_provider(Arc::clone(provider))
         .with_protocol_versions(&[&TLS13, &TLS12])
         .map_err(AuthoritiesError::Library)?
@@ -125,14 +127,14 @@ fn config(
 /// Certificate checks to perform in addition to verifying the handshake signature.
 enum CertificateCheck {
     Nothing,
-    Authority(Arc<Authorities>),
-    AuthorityAndName(Arc<Authorities>),
+    Ca(Arc<CaBundle>),
+    CaAndHostName(Arc<CaBundle>),
 }
 
 /// A certificate verifier that follows libpq's rules.
 struct Verifier {
     provider: Arc<CryptoProvider>,
-    asks: CertificateCheck,
+    check: CertificateCheck,
 }
 
 impl fmt::Debug for Verifier {
@@ -151,23 +153,23 @@ impl ServerCertVerifier for Verifier {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let (authorities, asks_name) = match &self.asks {
+        let (ca_certs, checks_name) = match &self.check {
             CertificateCheck::Nothing => return Ok(ServerCertVerified::assertion()),
-            CertificateCheck::Authority(authorities) => (authorities, false),
-            CertificateCheck::AuthorityAndName(authorities) => (authorities, true),
+            CertificateCheck::Ca(ca_certs) => (ca_certs, false),
+            CertificateCheck::CaAndHostName(ca_certs) => (ca_certs, true),
         };
         let algorithms = &self.provider.signature_verification_algorithms;
         let verified =
-            authorities.library.verify_server_cert(certificate, intermediates, name, ocsp_response, now);
+            ca_certs.webpki.verify_server_cert(certificate, intermediates, name, ocsp_response, now);
         match verified {
             Ok(verified) => return Ok(verified),
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
             )) => {}
-            Err(_) if is_vouched_for(certificate, &authorities.certificates, now, algorithms) => {}
+            Err(_) if is_trusted(certificate, &ca_certs.certificates, now, algorithms) => {}
             Err(error) => return Err(error),
         }
-        if asks_name && !is_for(certificate, name) {
+        if checks_name && !matches_host(certificate, name) {
             return Err(CertificateError::NotValidForName.into());
         }
         Ok(ServerCertVerified::assertion())
