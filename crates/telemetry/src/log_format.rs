@@ -27,10 +27,10 @@ where
     ) -> fmt::Result {
         let mut line = String::new();
         self.0.format_event(context, Writer::new(&mut line), event)?;
-        if let Some(members) = line.strip_prefix('{') {
+        if let Some(fields) = line.strip_prefix('{') {
             writer.write_char('{')?;
             write_current(|id| write!(writer, r#""request_id":"{id}","#))?;
-            return writer.write_str(members);
+            return writer.write_str(fields);
         }
         writer.write_str(line.trim_end_matches('\n'))?;
         write_current(|id| write!(writer, " request_id={id}"))?;
@@ -75,14 +75,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_line_says_which_request_it_is_about() {
+    async fn log_lines_include_request_id() {
         let text = |log: Log| {
             let layer = tracing_subscriber::fmt::layer().with_ansi(false).map_event_format(WithRequestId);
             layer.with_writer(move || log.clone()).boxed()
         };
-        let lines_of_text = lines(text).await;
-        assert!(lines_of_text[0].ends_with("outside count=1"), "{lines_of_text:?}");
-        assert!(lines_of_text[1].ends_with("inside count=2 request_id=0123"), "{lines_of_text:?}");
+        let text_lines = lines(text).await;
+        assert!(text_lines[0].ends_with("outside count=1"), "{text_lines:?}");
+        assert!(text_lines[1].ends_with("inside count=2 request_id=0123"), "{text_lines:?}");
 
         let json = |log: Log| {
             let layer = tracing_subscriber::fmt::layer().json().map_event_format(WithRequestId);

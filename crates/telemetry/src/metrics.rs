@@ -25,7 +25,7 @@ const FAILED: &str = "failed";
 const COMPLETE: &str = "complete";
 const INCOMPLETE: &str = "incomplete";
 /// Statuses that operators are likely to alert on: lockout, internal error and service unavailable.
-const STATUSES_OF_TROUBLE: [u16; 3] = [429, 500, 503];
+const ALERT_STATUSES: [u16; 3] = [429, 500, 503];
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct RequestLabels {
@@ -109,11 +109,7 @@ impl Metrics {
         };
         let registry = &mut metrics.registry;
         registry.register("requests", "Requests by endpoint and status", metrics.requests.clone());
-        registry.register(
-            "request_seconds",
-            "Time from request to answer, by endpoint",
-            metrics.seconds.clone(),
-        );
+        registry.register("request_seconds", "Request duration by endpoint", metrics.seconds.clone());
         registry.register(
             "unrecorded_requests",
             "Requests refused because their audit record could not be written",
@@ -122,28 +118,36 @@ impl Metrics {
         registry.register("scheduled_rotations", "Scheduled rotations by result", metrics.rotations.clone());
         registry.register(
             "rotation_failures",
-            "Failed attempts to rotate, by type of target and reason",
+            "Failed rotation attempts by target type and reason",
             metrics.rotation_faults.clone(),
         );
-        registry.register("expired_versions", "Versions removed after their grace", metrics.expired.clone());
-        registry.register("rewrap_passes", "Re-wrap passes ended, by result", metrics.rewrap_passes.clone());
+        registry.register(
+            "expired_versions",
+            "Versions removed after their grace period",
+            metrics.expired.clone(),
+        );
+        registry.register(
+            "rewrap_passes",
+            "Finished re-wrap passes by result",
+            metrics.rewrap_passes.clone(),
+        );
         registry.register("scheduled_backups", "Scheduled backups by result", metrics.backups.clone());
         registry.register("lockouts", "Clients locked out after too many failures", metrics.lockouts.clone());
         registry.register_collector(Box::new(ObservedMetrics(readings)));
         metrics.process.register_collector(Box::new(process::Process));
-        metrics.begin_at_zero();
+        metrics.init_counters();
         metrics
     }
 
     /// Initializes labelled counters to zero. Rate-based alerts would miss the first event of a series that starts at
     /// 1.
-    fn begin_at_zero(&self) {
-        let of_results = [
+    fn init_counters(&self) {
+        let families = [
             (&self.backups, [TAKEN, FAILED]),
             (&self.rotations, [DONE, FAILED]),
             (&self.rewrap_passes, [COMPLETE, INCOMPLETE]),
         ];
-        for (family, results) in of_results {
+        for (family, results) in families {
             for result in results {
                 drop(family.get_or_create(&ResultLabel { result }));
             }
@@ -153,7 +157,7 @@ impl Metrics {
     /// Initializes the request counters to zero, given each endpoint's name and success status.
     pub fn expect_requests(&self, endpoints: impl IntoIterator<Item = (&'static str, u16)>) {
         for (endpoint, success) in endpoints {
-            for status in STATUSES_OF_TROUBLE.into_iter().chain([success]) {
+            for status in ALERT_STATUSES.into_iter().chain([success]) {
                 drop(self.requests.get_or_create(&RequestLabels { endpoint, status: status.into() }));
             }
         }

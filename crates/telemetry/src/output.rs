@@ -13,13 +13,13 @@ use std::thread;
 use std::time::Duration;
 
 /// Buffer capacity. The writer thread may hold the same amount again in flight.
-const WAITING_BYTES_MAX: usize = 1 << 20;
+const BUFFER_BYTES_MAX: usize = 1 << 20;
 /// Delay before retrying a write that returned `WouldBlock`.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// Maximum time to wait for buffered lines at exit.
-const LAST_LINES_WITHIN: Duration = Duration::from_secs(1);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Standard error, once a thread writes it.
+/// The background stderr writer, set by [`StderrThread::start`].
 static STANDARD_ERROR: OnceLock<LineWriter> = OnceLock::new();
 
 /// A non-blocking line writer. After it is dropped, its thread keeps draining the buffer unless the process exits.
@@ -35,41 +35,41 @@ struct Shared {
 
 #[derive(Default)]
 struct State {
-    waiting: Vec<u8>,
+    buffer: Vec<u8>,
     is_writing: bool,
-    is_over: bool,
+    is_closed: bool,
 }
 
 impl LineWriter {
     /// Spawns a thread named `thread_name` that writes to `stream`.
     pub fn start(thread_name: &str, stream: OwnedFd) -> io::Result<LineWriter> {
         let shared = Arc::new(Shared::default());
-        let own = Arc::clone(&shared);
+        let worker = Arc::clone(&shared);
         thread::Builder::new()
             .name(thread_name.to_owned())
-            .spawn(move || own.write_all(&File::from(stream)))?;
+            .spawn(move || worker.write_all(&File::from(stream)))?;
         Ok(LineWriter(shared))
     }
 
     /// Queues complete lines, or drops and counts them if the buffer is full.
     pub fn put(&self, lines: &[u8]) {
         let mut state = self.0.state();
-        let is_full = !state.waiting.is_empty() && state.waiting.len() + lines.len() > WAITING_BYTES_MAX;
+        let is_full = !state.buffer.is_empty() && state.buffer.len() + lines.len() > BUFFER_BYTES_MAX;
         if !is_full {
-            state.waiting.extend_from_slice(lines);
+            state.buffer.extend_from_slice(lines);
         }
         drop(state);
         if is_full {
-            self.0.lose(lines);
+            self.0.count_dropped(lines);
         } else {
             self.0.filled.notify_one();
         }
     }
 
     /// Waits for all queued lines to be written. Returns `false` on timeout.
-    pub fn flush(&self, within: Duration) -> bool {
-        let is_busy = |state: &mut State| !state.waiting.is_empty() || state.is_writing;
-        let waited = self.0.written.wait_timeout_while(self.0.state(), within, is_busy);
+    pub fn flush(&self, timeout: Duration) -> bool {
+        let is_busy = |state: &mut State| !state.buffer.is_empty() || state.is_writing;
+        let waited = self.0.written.wait_timeout_while(self.0.state(), timeout, is_busy);
         !waited.unwrap_or_else(PoisonError::into_inner).1.timed_out()
     }
 
@@ -82,7 +82,7 @@ impl LineWriter {
 
 impl Drop for LineWriter {
     fn drop(&mut self) {
-        self.0.state().is_over = true;
+        self.0.state().is_closed = true;
         self.0.filled.notify_one();
     }
 }
@@ -108,8 +108,8 @@ impl Shared {
     /// Writes queued lines until the writer is dropped and the buffer is empty.
     fn write_all(&self, stream: &File) {
         while let Some(lines) = self.next() {
-            if let Err(unwritten) = write_whole(stream, &lines) {
-                self.lose(unwritten);
+            if let Err(unwritten) = write_with_retry(stream, &lines) {
+                self.count_dropped(unwritten);
             }
         }
     }
@@ -117,18 +117,18 @@ impl Shared {
     fn next(&self) -> Option<Vec<u8>> {
         let mut state = self.state();
         state.is_writing = false;
-        while state.waiting.is_empty() {
+        while state.buffer.is_empty() {
             self.written.notify_all();
-            if state.is_over {
+            if state.is_closed {
                 return None;
             }
             state = self.filled.wait(state).unwrap_or_else(PoisonError::into_inner);
         }
         state.is_writing = true;
-        Some(std::mem::take(&mut state.waiting))
+        Some(std::mem::take(&mut state.buffer))
     }
 
-    fn lose(&self, lines: &[u8]) {
+    fn count_dropped(&self, lines: &[u8]) {
         let count = lines.iter().filter(|byte| **byte == b'\n').count();
         self.lines_dropped.fetch_add(count as u64, Ordering::Relaxed);
     }
@@ -136,8 +136,8 @@ impl Shared {
 
 /// Writes all of `lines`, retrying on `WouldBlock` because another process may have made a shared stream non-blocking.
 /// On failure, returns the unwritten bytes.
-#[expect(clippy::disallowed_methods, reason = "a thread of its own, and no work for the runtime")]
-fn write_whole<'a>(mut stream: &File, mut lines: &'a [u8]) -> Result<(), &'a [u8]> {
+#[expect(clippy::disallowed_methods, reason = "runs on a dedicated thread")]
+fn write_with_retry<'a>(mut stream: &File, mut lines: &'a [u8]) -> Result<(), &'a [u8]> {
     while !lines.is_empty() {
         match stream.write(lines) {
             Ok(0) => return Err(lines),
@@ -197,7 +197,7 @@ pub fn say(line: &str) {
 /// Waits briefly for queued log lines to be written before exit.
 pub fn flush_log() {
     if let Some(output) = STANDARD_ERROR.get() {
-        output.flush(LAST_LINES_WITHIN);
+        output.flush(FLUSH_TIMEOUT);
     }
 }
 
@@ -218,7 +218,7 @@ mod tests {
 
     /// Regression test: logging was synchronous, so a full pipe blocked every request.
     #[test]
-    fn who_does_not_read_holds_up_nobody_and_finds_whole_lines_later() {
+    fn stalled_reader_drops_lines_without_blocking() {
         let (mut reader, writer) = io::pipe().unwrap();
         let output = LineWriter::start("test", writer.into()).unwrap();
         let mut lines = 0;
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_put_is_written_once_it_is_flushed() {
+    fn flush_writes_queued_lines() {
         let (mut reader, writer) = io::pipe().unwrap();
         let output = LineWriter::start("test", writer.into()).unwrap();
         output.put(b"one\n");
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_closed_stream_does_not_take_is_counted() {
+    fn counts_lines_lost_to_closed_stream() {
         let (reader, writer) = io::pipe().unwrap();
         let output = LineWriter::start("test", writer.into()).unwrap();
         drop(reader);

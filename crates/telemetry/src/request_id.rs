@@ -9,7 +9,7 @@ use tokio::task::futures::TaskLocalFuture;
 
 const ID_BYTES: usize = 16;
 /// Number of IDs generated per call to the OS random number generator.
-const DRAWN_AT_ONCE: usize = 64;
+const BATCH_SIZE: usize = 64;
 
 tokio::task_local! {
     static CURRENT: String;
@@ -19,25 +19,25 @@ tokio::task_local! {
 #[derive(Clone)]
 pub struct RequestIds {
     entropy: Arc<dyn Entropy>,
-    drawn: Arc<Mutex<Vec<[u8; ID_BYTES]>>>,
+    pool: Arc<Mutex<Vec<[u8; ID_BYTES]>>>,
 }
 
 impl RequestIds {
     #[must_use]
     pub fn new(entropy: Arc<dyn Entropy>) -> RequestIds {
-        RequestIds { entropy, drawn: Arc::default() }
+        RequestIds { entropy, pool: Arc::default() }
     }
 
     /// Returns a new random ID.
     #[must_use]
     pub fn next(&self) -> String {
-        let mut drawn = self.drawn.lock().unwrap_or_else(PoisonError::into_inner);
-        let id = drawn.pop().unwrap_or_else(|| {
-            let mut bytes = [0; ID_BYTES * DRAWN_AT_ONCE];
+        let mut pool = self.pool.lock().unwrap_or_else(PoisonError::into_inner);
+        let id = pool.pop().unwrap_or_else(|| {
+            let mut bytes = [0; ID_BYTES * BATCH_SIZE];
             self.entropy.fill(&mut bytes);
             let (ids, _) = bytes.as_chunks();
-            drawn.extend(ids);
-            drawn.pop().unwrap_or_default()
+            pool.extend(ids);
+            pool.pop().unwrap_or_default()
         });
         hex::encode(id)
     }
@@ -73,9 +73,9 @@ mod tests {
     }
 
     #[test]
-    fn no_two_are_the_same() {
+    fn ids_are_unique() {
         let ids = RequestIds::new(Arc::new(Counter::default()));
-        let made: HashSet<String> = (0..1_000).map(|_| ids.next()).collect();
-        assert!(made.len() == 1_000 && made.iter().all(|id| id.len() == 2 * ID_BYTES));
+        let generated: HashSet<String> = (0..1_000).map(|_| ids.next()).collect();
+        assert!(generated.len() == 1_000 && generated.iter().all(|id| id.len() == 2 * ID_BYTES));
     }
 }

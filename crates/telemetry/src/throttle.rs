@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Each reason is logged at most once per interval.
-const SAID_AGAIN_AFTER: Duration = Duration::from_secs(60);
+const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of distinct reasons per interval. Further reasons are suppressed.
 const REASONS_MAX: usize = 16;
 
@@ -18,12 +18,12 @@ impl LogThrottle {
     /// Returns whether `reason` should be logged now, and records it if so.
     pub fn allows(&self, reason: &str) -> bool {
         let mut throttle = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        throttle.retain(|(_, at)| at.elapsed() < SAID_AGAIN_AFTER);
-        let news = throttle.len() < REASONS_MAX && throttle.iter().all(|(known, _)| known != reason);
-        if news {
+        throttle.retain(|(_, at)| at.elapsed() < REPEAT_INTERVAL);
+        let is_allowed = throttle.len() < REASONS_MAX && throttle.iter().all(|(known, _)| known != reason);
+        if is_allowed {
             throttle.push((reason.to_owned(), Instant::now()));
         }
-        news
+        is_allowed
     }
 }
 
@@ -32,22 +32,22 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_reason_is_said_once_a_minute_however_many_requests_fail_for_it() {
+    async fn logs_each_reason_once_per_interval() {
         let throttle = LogThrottle::default();
         assert!(throttle.allows("denied") && throttle.allows("disabled"));
         for _ in 0..1_000 {
             assert!(!throttle.allows("denied") && !throttle.allows("disabled"));
         }
-        tokio::time::advance(SAID_AGAIN_AFTER).await;
+        tokio::time::advance(REPEAT_INTERVAL).await;
         assert!(throttle.allows("denied") && !throttle.allows("denied"));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn reasons_that_are_all_different_fill_neither_log_nor_memory() {
+    async fn limits_distinct_reasons() {
         let throttle = LogThrottle::default();
         let lines = (0..1_000).filter(|request| throttle.allows(&format!("request {request}"))).count();
         assert_eq!(lines, REASONS_MAX);
-        tokio::time::advance(SAID_AGAIN_AFTER).await;
+        tokio::time::advance(REPEAT_INTERVAL).await;
         assert!(throttle.allows("request 0"));
     }
 }

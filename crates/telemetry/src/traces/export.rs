@@ -24,10 +24,10 @@ use crate::root_cause::root_cause;
 /// OTLP/HTTP trace path, relative to the collector's base URL.
 const TRACES_PATH: &str = "/v1/traces";
 /// Maximum time to wait for the final export at shutdown.
-const LAST_EXPORT_WITHIN: Duration = Duration::from_secs(1);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 const NAME: &str = "hyperion-vault";
 /// Target prefix shared by this project's crates.
-const OWN_TARGETS: &str = "hyperion_vault";
+const TARGET_PREFIX: &str = "hyperion_vault";
 /// The only W3C Trace Context header that is propagated. `tracestate` is ignored because it would copy arbitrary client
 /// data into every span.
 const TRACEPARENT: &str = "traceparent";
@@ -50,7 +50,7 @@ impl Traces {
         let exporter = match exporter().build() {
             Ok(exporter) => exporter,
             Err(_) => {
-                let built = exporter().with_http_client(own_client(endpoint)?).build();
+                let built = exporter().with_http_client(fallback_client(endpoint)?).build();
                 built.map_err(|error| TracesError(error.to_string()))?
             }
         };
@@ -60,37 +60,37 @@ impl Traces {
 
     /// Returns a layer that exports this project's DEBUG-level spans.
     pub fn layer<S: Subscriber + for<'span> LookupSpan<'span>>(&self) -> impl Layer<S> + use<S> {
-        let steps = filter_fn(|event| {
-            event.is_span() && *event.level() == Level::DEBUG && event.target().starts_with(OWN_TARGETS)
+        let span_filter = filter_fn(|event| {
+            event.is_span() && *event.level() == Level::DEBUG && event.target().starts_with(TARGET_PREFIX)
         });
-        let steps = steps.with_max_level_hint(Level::DEBUG);
+        let span_filter = span_filter.with_max_level_hint(Level::DEBUG);
         tracing_opentelemetry::layer()
             .with_tracer(self.0.tracer(NAME))
             .with_location(false)
             .with_threads(false)
             .with_target(false)
             .with_tracked_inactivity(false)
-            .with_filter(steps)
+            .with_filter(span_filter)
     }
 
     /// Flushes pending spans with a short timeout and shuts down the exporter.
     pub fn stop(self) {
-        if let Err(error) = self.0.shutdown_with_timeout(LAST_EXPORT_WITHIN) {
-            tracing::warn!("the last traces are lost: {error}");
+        if let Err(error) = self.0.shutdown_with_timeout(SHUTDOWN_TIMEOUT) {
+            tracing::warn!("failed to export pending traces at shutdown: {error}");
         }
     }
 }
 
 /// Builds a fallback HTTP client. The exporter's default client fails without explanation if the system has no CA
 /// certificates, even though plain HTTP needs none.
-fn own_client(endpoint: &str) -> Result<Client, TracesError> {
+fn fallback_client(endpoint: &str) -> Result<Client, TracesError> {
     let builder = Client::builder();
     let builder = if endpoint.starts_with("http://") { builder.tls_certs_only([]) } else { builder };
     // A blocking client cannot be built inside the async runtime.
-    let made = thread::Builder::new().name("trace-client".to_owned()).spawn(move || builder.build());
-    let made = made.map_err(|error| TracesError(error.to_string()))?.join();
-    let made = made.map_err(|_| TracesError("the HTTP client can't be made".to_owned()))?;
-    made.map_err(|error| TracesError(root_cause(&error).to_string()))
+    let result = thread::Builder::new().name("trace-client".to_owned()).spawn(move || builder.build());
+    let result = result.map_err(|error| TracesError(error.to_string()))?.join();
+    let result = result.map_err(|_| TracesError("failed to build the HTTP client".to_owned()))?;
+    result.map_err(|error| TracesError(root_cause(&error).to_string()))
 }
 
 /// Uses the service name from the environment, falling back to the program name.
@@ -107,13 +107,13 @@ fn resource() -> Resource {
 pub fn join_caller(span: &Span, headers: &HeaderMap) {
     if !span.is_disabled() && headers.contains_key(TRACEPARENT) {
         // Fails harmlessly if the OpenTelemetry layer is not installed.
-        let _ = span.set_parent(TraceContextPropagator::new().extract(&Caller(headers)));
+        let _ = span.set_parent(TraceContextPropagator::new().extract(&HeaderExtractor(headers)));
     }
 }
 
-struct Caller<'a>(&'a HeaderMap);
+struct HeaderExtractor<'a>(&'a HeaderMap);
 
-impl Extractor for Caller<'_> {
+impl Extractor for HeaderExtractor<'_> {
     fn get(&self, key: &str) -> Option<&str> {
         let value = self.0.get(key).filter(|_| key == TRACEPARENT);
         value.and_then(|value| value.to_str().ok())

@@ -1,4 +1,4 @@
-//! A build that exports no traces.
+//! No-op tracing for builds without the `otlp` feature.
 
 use http::HeaderMap;
 use tracing::Span;
@@ -13,7 +13,7 @@ pub enum Traces {}
 impl Traces {
     /// Always returns an error.
     pub fn start(_endpoint: &str) -> Result<Traces, TracesError> {
-        Err(TracesError("this build exports no traces".to_owned()))
+        Err(TracesError("this build does not support trace export".to_owned()))
     }
 
     #[must_use]
