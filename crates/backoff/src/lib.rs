@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_pause_is_twice_the_one_before_up_to_the_longest() {
+    fn delay_doubles_up_to_maximum() {
         let backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(5));
         assert_eq!([0, 1, 2, 3, 4, 5].map(|failures| backoff.pause(failures).as_secs()), [0, 1, 2, 4, 5, 5]);
         assert_eq!(backoff.pause(u32::MAX).as_secs(), 5);
