@@ -8,8 +8,8 @@ use super::chain::{Head, check, parse_seq};
 use super::lines::{ForwardLines, Line};
 use super::segment::Files;
 
-/// Returns whether the log at `active` contains `head` unmodified and starts at or before record `first_seq_max`. A later
-/// start means that records were deleted outside of retention.
+/// Returns whether the log at `active` contains `head` unmodified and starts at or before record `first_seq_max`.
+/// A later start means that records were deleted outside of retention.
 ///
 /// Performs blocking I/O. Safe to call while the log is being written.
 pub fn contains_head(active: &Path, head: &Head, first_seq_max: u64) -> io::Result<bool> {

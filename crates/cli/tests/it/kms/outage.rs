@@ -38,7 +38,7 @@ async fn while_kms_is_stopped_cached_reads_go_on_and_the_rest_is_refused_within_
     expect_unavailable(aws.vault.admin(Method::POST, "/v1/secrets").json(&write).send().await.unwrap()).await;
     assert!(begun.elapsed() < SAYS_SO_WITHIN, "{:?}", begun.elapsed());
     let (status, reason) = aws.readiness().await;
-    assert!(status == 503 && reason.contains("key management"), "{status} {reason}");
+    assert!(status == 503 && reason.contains("KMS is unavailable"), "{status} {reason}");
 
     // Operations that need no data key still work.
     aws.vault.expect(Method::GET, "/v1/secrets", Value::Null, 200).await;
@@ -147,7 +147,7 @@ async fn a_start_without_kms_serves_what_it_can_and_all_of_it_once_kms_is_back()
         aws.expect_unavailable("a").await;
     }
     let (status, reason) = aws.readiness().await;
-    assert!(status == 503 && reason.contains("key management"), "{status} {reason}");
+    assert!(status == 503 && reason.contains("KMS"), "{status} {reason}");
 
     aws.emulator.open_port();
     aws.wait_ready().await;
