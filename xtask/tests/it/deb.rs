@@ -10,6 +10,7 @@ use tempfile::TempDir;
 use crate::fixture::{Packages, run};
 
 const SETTINGS: &str = "etc/hyperion-vault/vault.env";
+const DEFAULTS: &str = "etc/hyperion-vault/defaults.env";
 
 fn dpkg(root: &Path, arguments: &[&str], package: &Path) -> String {
     let mut dpkg = Command::new("dpkg");
@@ -42,7 +43,9 @@ fn earlier_package(folder: &Path, settings: &str) -> PathBuf {
 }
 
 fn active_settings(root: &Path) -> Vec<String> {
-    let text = fs::read_to_string(root.join(SETTINGS)).unwrap();
+    let files = [DEFAULTS, SETTINGS].map(|file| root.join(file));
+    let text: String =
+        files.iter().filter(|file| file.exists()).map(|file| fs::read_to_string(file).unwrap()).collect();
     text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).map(str::to_owned).collect()
 }
 
@@ -55,8 +58,14 @@ fn only_a_first_installation_requires_tokens_for_reads() {
     };
     let fresh = empty_root();
     assert_eq!(install(&fresh), ["VAULT_READ_AUTH=token"]);
-    assert_eq!(fs::metadata(fresh.path().join(SETTINGS)).unwrap().permissions().mode() & 0o777, 0o600);
-    assert_eq!(install(&fresh), ["VAULT_READ_AUTH=token"], "an upgrade keeps it");
+    for file in [DEFAULTS, SETTINGS] {
+        assert_eq!(fs::metadata(fresh.path().join(file)).unwrap().permissions().mode() & 0o777, 0o600);
+    }
+    // A version with a different conffile would prompt, and fail here, if the installation had edited the file.
+    dpkg(fresh.path(), &["--install"], &earlier_package(fresh.path(), "# Another version.\n"));
+    assert_eq!(install(&fresh), ["VAULT_READ_AUTH=token"], "an upgrade keeps the default");
+    fs::remove_file(fresh.path().join(DEFAULTS)).unwrap();
+    assert_eq!(install(&fresh), [""; 0], "an upgrade does not restore a removed default");
 
     // dpkg replaces an unedited file without a prompt.
     let upgraded = empty_root();
@@ -97,7 +106,8 @@ fn the_debian_package_installs_and_goes_without_the_files_of_the_owner() {
     }
     let service = fs::read_to_string(root.join("usr/lib/systemd/system/hyperion-vault.service")).unwrap();
     assert!(service.contains("\nExecStart=/usr/bin/hyperion-vault server\n"), "{service}");
-    assert!(service.contains("\nEnvironmentFile=/etc/hyperion-vault/vault.env\n"), "{service}");
+    let files = format!("\nEnvironmentFile=-/{DEFAULTS}\nEnvironmentFile=/{SETTINGS}\n");
+    assert!(service.contains(&files), "{service}");
 
     // A newer version asks before it takes back what the owner wrote, and here the answer is no.
     let (settings, key) =
@@ -109,6 +119,6 @@ fn the_debian_package_installs_and_goes_without_the_files_of_the_owner() {
 
     fs::create_dir_all(root.join("var/lib/hyperion-vault")).unwrap();
     dpkg(root, &["--purge"], Path::new("hyperion-vault"));
-    assert!(!root.join("usr").exists() && !settings.exists());
+    assert!(!root.join("usr").exists() && !settings.exists() && !root.join(DEFAULTS).exists());
     assert!(key.exists() && root.join("var/lib/hyperion-vault").exists());
 }
