@@ -13,6 +13,9 @@ pub const FEATURE_LEVEL: u32 = 10;
 /// The first level with conditional commands: the settings revision and idempotency keys.
 pub const CONDITIONS_SINCE: u32 = 10;
 
+/// The first level at which undeleting a version restarts its automatic deletion.
+pub(super) const UNDELETE_RESTARTS_SINCE: u32 = 10;
+
 /// The level from which on a proposal with an origin is applied once only; below it, origins say nothing.
 pub const ORIGINS_SINCE: u32 = 2;
 

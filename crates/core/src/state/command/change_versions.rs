@@ -19,7 +19,7 @@ pub struct ChangeVersions {
     /// Versions to soft-delete.
     #[n(2)]
     pub delete: Vec<VersionNumber>,
-    /// Versions to make readable again.
+    /// Versions to make readable again. Their automatic deletion restarts.
     #[n(3)]
     pub undelete: Vec<VersionNumber>,
     /// Versions whose values are erased permanently.
@@ -43,7 +43,7 @@ impl ChangeVersions {
         let (was_readable, author) = (before.is_readable(now), self.author.as_ref());
         let mut chain = VersionEditor::open(rows, before, now)?;
         self.delete.iter().for_each(|number| chain.delete(*number, author));
-        self.undelete.iter().for_each(|number| chain.undelete(*number));
+        self.undelete.iter().try_for_each(|number| chain.undelete(*number))?;
         self.destroy.iter().try_for_each(|number| chain.destroy(*number, author))?;
         if !was_readable && !self.undelete.is_empty() {
             // Otherwise an overdue rotation would immediately replace the undeleted value.

@@ -17,6 +17,9 @@ use crate::state::{Effect, FEATURE_LEVEL, HISTORY_SINCE, Outcome, Refusal, apply
 use crate::target::{Target, TargetText};
 use crate::time::Seconds;
 
+#[path = "auto_delete_tests.rs"]
+mod auto_delete;
+
 #[path = "hidden_tests.rs"]
 mod hidden;
 
@@ -386,27 +389,6 @@ fn a_version_in_grace_that_is_deleted_or_destroyed_is_accepted_no_more() {
     assert_eq!(vault.states("a"), [(1, InGrace), (2, Destroyed), (3, InGrace), (4, Current)]);
     vault.now_ms += 60_000;
     assert_eq!((vault.expire(), vault.accepted("a")), (2, vec![4]));
-    vault.check();
-}
-
-/// Vault's KV v2: `delete_version_after`.
-#[test]
-fn a_version_is_deleted_when_its_life_is_over_and_then_brought_back_for_good() {
-    let mut vault = Vault::new();
-    vault.set("a", |set| set.delete_after = Some(Setting::Set(Seconds::new(10)))).unwrap();
-    vault.write("a", 1).unwrap();
-    vault.now_ms += 9_999;
-    assert_eq!((vault.found("a").is_readable(vault.now()), vault.accepted("a")), (true, vec![1]));
-    vault.now_ms += 1;
-    assert_eq!((vault.found("a").is_readable(vault.now()), vault.accepted("a")), (false, vec![]));
-    assert_eq!((vault.states("a"), vault.read("a", 1)), (vec![(1, Deleted)], None));
-    vault.change("a", [&[], &[1], &[]]).unwrap();
-    vault.now_ms += 1_000_000;
-    assert_eq!(vault.accepted("a"), [1]);
-    vault.set("a", |set| set.delete_after = Some(Setting::Clear)).unwrap();
-    vault.write("a", 2).unwrap();
-    vault.now_ms += 1_000_000;
-    assert_eq!(vault.accepted("a"), [2]);
     vault.check();
 }
 

@@ -7,7 +7,7 @@ use crate::limits::{FALLBACK_VERSIONS_MAX, STORED_VERSIONS_MAX};
 use crate::name::{Author, SecretName};
 use crate::rotation::{RotationProgress, expired, next_rotation};
 use crate::secret::{SealedVersion, Secret, SecretId, Version, VersionNumber};
-use crate::state::feature_level::{HISTORY_SINCE, TARGETS_SINCE};
+use crate::state::feature_level::{HISTORY_SINCE, TARGETS_SINCE, UNDELETE_RESTARTS_SINCE};
 use crate::state::table::purge_due::{self, PurgeDue};
 use crate::state::table::rotation_due::{self, RotationDue};
 use crate::state::table::{auth_settings, expiry_due, histories, meta, secrets, versions};
@@ -282,14 +282,18 @@ impl<'a> VersionEditor<'a> {
         }
     }
 
-    /// Undeletes a version. Automatic deletion is not rescheduled.
-    pub(super) fn undelete(&mut self, number: VersionNumber) {
-        let now = self.now;
+    /// Undeletes a version and restarts its automatic deletion, even if it was not deleted yet. Below feature level
+    /// [`UNDELETE_RESTARTS_SINCE`], only a deleted version changes, and it then stays readable.
+    pub(super) fn undelete(&mut self, number: VersionNumber) -> Result<(), StateFault> {
+        let (now, restarts) = (self.now, self.has_reached(UNDELETE_RESTARTS_SINCE)?);
+        let known = self.known.as_ref().filter(|_| restarts);
+        let lifetime = known.and_then(|known| known.history.settings.life(self.secret.kind, &known.mount));
         let version = self.settled_version(number);
-        if let Some(version) = version.filter(|version| expired(version.deleted_at, now)) {
-            version.deleted_at = None;
+        if let Some(version) = version.filter(|version| restarts || expired(version.deleted_at, now)) {
+            version.deleted_at = lifetime.map(|lifetime| now.plus(lifetime));
             version.deleted_by = None;
         }
+        Ok(())
     }
 
     /// Permanently erases a version's value but keeps its metadata.
