@@ -29,6 +29,13 @@ pub(crate) enum Kind {
     WrappedResponse,
 }
 
+impl Kind {
+    fn can_retrieve(self, row: &OneTimeAnswer, now: Timestamp) -> bool {
+        let kind = if row.path.as_str() == SHARE_PATH { Kind::Share } else { Kind::WrappedResponse };
+        kind == self && row.expires_at > now
+    }
+}
+
 pub struct NewOneTime<'a> {
     pub content: &'a Plaintext,
     pub ttl: Seconds,
@@ -107,7 +114,7 @@ impl OneTimeStore {
         let found = self.replica.consult(|view| {
             let now = self.replica.now(view)?;
             let row = one_time::get(&**view, &fingerprint)?;
-            Ok(row.filter(|row| self.is_retrievable(row, now)).ok_or(Refusal::OneTimeGone)?)
+            Ok(row.filter(|row| self.kind.can_retrieve(row, now)).ok_or(Refusal::OneTimeGone)?)
         });
         let Some(row) = unless_gone(found.await)? else { return Ok(None) };
         Ok(Some(FoundOneTime { content: code.open(&row.sealed).map_err(AppError::internal)?, row }))
@@ -120,7 +127,14 @@ impl OneTimeStore {
         let view = self.replica.view();
         let now = self.replica.now(&view)?;
         let found = tokio::task::spawn_blocking(move || one_time::by_accessor(&*view, accessor)).await;
-        Ok(found.map_err(AppError::internal)??.filter(|row| self.is_retrievable(row, now)))
+        Ok(found.map_err(AppError::internal)??.filter(|row| self.kind.can_retrieve(row, now)))
+    }
+
+    pub(crate) async fn accessors(&self) -> Result<Vec<Accessor>, AppError> {
+        let view = self.replica.view();
+        let (kind, now) = (self.kind, self.replica.now(&view)?);
+        let scan = move || one_time::accessors(&*view, |row| kind.can_retrieve(row, now));
+        Ok(tokio::task::spawn_blocking(scan).await.map_err(AppError::internal)??)
     }
 
     /// Removes a value on all nodes. Returns `false` if another request removed it first.
@@ -149,11 +163,6 @@ impl OneTimeStore {
             made_by: truncated(new.made_by)?,
             wrapped_accessor: new.wrapped_accessor,
         })
-    }
-
-    fn is_retrievable(&self, row: &OneTimeAnswer, now: Timestamp) -> bool {
-        let kind = if row.path.as_str() == SHARE_PATH { Kind::Share } else { Kind::WrappedResponse };
-        kind == self.kind && row.expires_at > now
     }
 }
 

@@ -8,6 +8,7 @@ use hyperion_vault_core::policy::call::{self, TokenSelector};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::service_token::Accessor;
 use hyperion_vault_core::state::table::one_time::OneTimeAnswer;
+use hyperion_vault_core::time::Seconds;
 use hyperion_vault_crypto::Plaintext;
 
 pub use crate::one_time::{IssuedOneTime, NewOneTime, OneTimeInfo};
@@ -32,7 +33,7 @@ impl Wrapping {
         Ok(self.0.put(new, None, None).await?)
     }
 
-    /// Replaces a wrapping token with a new one, and restarts its TTL.
+    /// Replaces a wrapping token with a new one, and restarts its TTL. `max_ttl` can only shorten the TTL.
     ///
     /// # Errors
     /// [`AppError::Invalid`] for an invalid token.
@@ -40,18 +41,32 @@ impl Wrapping {
         &self,
         _: &Permit<call::Rewrap>,
         token: &str,
+        max_ttl: Option<Seconds>,
         audit: &mut AuditContext,
     ) -> Result<IssuedOneTime, AppError> {
-        let FoundOneTime { row, content } = self.find(token).await?.ok_or_else(not_valid)?;
-        let OneTimeInfo { ttl, path, wrapped_accessor, .. } = OneTimeInfo::of(&row);
-        let new = NewOneTime {
-            content: &content,
-            ttl,
-            path: &path,
-            made_by: row.made_by.as_str(),
-            wrapped_accessor,
-        };
-        unless_gone(self.0.put(new, Some(row.fingerprint), Some(audit)).await)?.ok_or_else(not_valid)
+        let found = self.find(token).await?.ok_or_else(not_valid)?;
+        let OneTimeInfo { ttl, path, .. } = OneTimeInfo::of(&found.row);
+        self.replace(found, max_ttl.map_or(ttl, |max| ttl.min(max)), &path, audit).await
+    }
+
+    /// Unwraps a response and wraps it again atomically, so that a failure cannot lose it. This needs no permit, so the
+    /// new token has the creation path of the request: its recipient can tell that it is not the original.
+    ///
+    /// # Errors
+    /// [`AppError::Invalid`] for an invalid token.
+    pub async fn unwrap_and_wrap(
+        &self,
+        token: &str,
+        ttl: Seconds,
+        audit: &mut AuditContext,
+    ) -> Result<IssuedOneTime, AppError> {
+        let found = self.find(token).await?.ok_or_else(not_valid)?;
+        self.replace(found, ttl, "sys/wrapping/unwrap", audit).await
+    }
+
+    /// Returns the accessors of all valid wrapping tokens.
+    pub async fn accessors(&self, _: &Permit<call::ListAccessors>) -> Result<Vec<Accessor>, AppError> {
+        self.0.accessors().await
     }
 
     /// Returns `None` unless `selector` names a valid wrapping token.
@@ -82,6 +97,18 @@ impl Wrapping {
     pub async fn revoke_own(&self, token: &str, audit: &mut AuditContext) -> Result<bool, AppError> {
         let Some(found) = self.find(token).await? else { return Ok(false) };
         self.0.remove(&found.row, audit).await
+    }
+
+    async fn replace(
+        &self,
+        FoundOneTime { row, content }: FoundOneTime,
+        ttl: Seconds,
+        path: &str,
+        audit: &mut AuditContext,
+    ) -> Result<IssuedOneTime, AppError> {
+        let (made_by, wrapped_accessor) = (row.made_by.as_str(), row.wrapped_accessor);
+        let new = NewOneTime { content: &content, ttl, path, made_by, wrapped_accessor };
+        unless_gone(self.0.put(new, Some(row.fingerprint), Some(audit)).await)?.ok_or_else(not_valid)
     }
 
     async fn select(&self, selector: TokenSelector<'_>) -> Result<Option<OneTimeAnswer>, AppError> {

@@ -209,6 +209,8 @@ pub(crate) async fn list_accessors(api: &VaultApi, _: &Asked, call: &mut Call) -
         keys: Vec<String>,
     }
     let permit = call.principal()?.permit(ListAccessors(()))?;
-    let accessors = api.service_tokens.accessors(&permit)?;
+    let mut accessors = api.service_tokens.accessors(&permit)?;
+    accessors.extend(api.wrapping.accessors(&permit).await?);
+    accessors.sort_unstable();
     Ok(Reply::of(&Keys { keys: accessors.iter().map(ToString::to_string).collect() }))
 }

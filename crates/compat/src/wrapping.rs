@@ -110,6 +110,9 @@ pub(crate) async fn unwrap(api: &VaultApi, asked: &Asked, call: &mut Call) -> Re
     if call.token().is_some_and(|client_token| client_token != token.as_bytes()) {
         asked.authorize(call)?;
     }
+    if let Some(ttl) = asked_life(&call.headers)? {
+        return Ok(info(&api.wrapping.unwrap_and_wrap(&token, ttl, &mut call.audit).await?));
+    }
     let content = api.wrapping.unwrap(&token, &mut call.audit).await?;
     let content = Content::Unwrapped(Zeroizing::new(content.expose().to_vec()));
     Ok(Reply { status: 200, content, warnings: Vec::new() })
@@ -131,5 +134,6 @@ pub(crate) async fn look_up(api: &VaultApi, _: &Asked, call: &mut Call) -> Repli
 pub(crate) async fn rewrap(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied {
     let token = wrapping_token(call).await?;
     let permit = call.principal()?.permit(Rewrap(()))?;
-    Ok(info(&api.wrapping.rewrap(&permit, &token, &mut call.audit).await?))
+    let max_ttl = asked_life(&call.headers)?;
+    Ok(info(&api.wrapping.rewrap(&permit, &token, max_ttl, &mut call.audit).await?))
 }

@@ -86,12 +86,36 @@ pub fn get(rows: &dyn Rows, fingerprint: &TokenFingerprint) -> Result<Option<One
 /// # Errors
 /// [`StateFault`].
 pub fn by_accessor(rows: &dyn Rows, accessor: Accessor) -> Result<Option<OneTimeAnswer>, StateFault> {
+    scan(rows, |row| (row.accessor == accessor).then_some(row))
+}
+
+/// Returns the accessors of the values that match `filter`. Blocking: this scans the table.
+///
+/// # Errors
+/// [`StateFault`].
+pub fn accessors(
+    rows: &dyn Rows,
+    filter: impl Fn(&OneTimeAnswer) -> bool,
+) -> Result<Vec<Accessor>, StateFault> {
+    let mut accessors = Vec::new();
+    scan::<()>(rows, |row| {
+        accessors.extend(filter(&row).then_some(row.accessor));
+        None
+    })?;
+    Ok(accessors)
+}
+
+/// Visits the rows until `visit` returns a result.
+fn scan<T>(
+    rows: &dyn Rows,
+    mut visit: impl FnMut(OneTimeAnswer) -> Option<T>,
+) -> Result<Option<T>, StateFault> {
     let mut from = Vec::new();
     loop {
         let page: Vec<OneTimeAnswer> = records(rows, &key(Tag::OneTimeAnswers, &[]), &from, SCAN_PAGE_ROWS)?;
         let Some(last) = page.last() else { return Ok(None) };
         from = after(last.key());
-        if let Some(found) = page.into_iter().find(|row| row.accessor == accessor) {
+        if let Some(found) = page.into_iter().find_map(&mut visit) {
             return Ok(Some(found));
         }
     }
