@@ -1,5 +1,6 @@
 //! Stores the settings of mounts, auth methods and their roles. Rows that fail MAC verification are rejected.
 
+mod admin_logins;
 mod authorized;
 
 use std::sync::Arc;
@@ -63,13 +64,34 @@ impl AuthSettings {
 
     /// Returns the sorted names of all settings of one kind.
     pub(crate) fn names(&self, mount: &AuthName, kind: AuthKind) -> Result<Vec<String>, AppError> {
+        self.scan(mount, kind, |row| Ok(Some(row.name.to_string())))
+    }
+
+    /// Verifies all settings of one kind, and collects the results of `select`.
+    pub(crate) fn filter_map<T>(
+        &self,
+        mount: &AuthName,
+        kind: AuthKind,
+        select: impl Fn(StoredSetting) -> Option<T>,
+    ) -> Result<Vec<T>, AppError> {
+        self.scan(mount, kind, |row| Ok(self.grants.verified(Some(row))?.and_then(&select)))
+    }
+
+    fn scan<T>(
+        &self,
+        mount: &AuthName,
+        kind: AuthKind,
+        select: impl Fn(StoredSetting) -> Result<Option<T>, AppError>,
+    ) -> Result<Vec<T>, AppError> {
         let view = self.replica.view();
-        let (mut names, mut last) = (Vec::new(), None);
+        let (mut selected, mut last) = (Vec::new(), None);
         loop {
             let page = auth_settings::page(&*view, mount, kind, last.as_ref(), PAGE_SETTINGS)?;
-            let Some(end) = page.last() else { return Ok(names) };
+            let Some(end) = page.last() else { return Ok(selected) };
             last = Some(end.name.clone());
-            names.extend(page.iter().map(|setting| setting.name.to_string()));
+            for row in page {
+                selected.extend(select(row)?);
+            }
         }
     }
 

@@ -22,6 +22,7 @@ use crate::short_text::{ShortText, ShortTextError};
 use crate::state::{EncodeError, encode_after};
 use crate::time::{Seconds, Timestamp};
 use crate::token::{TokenFingerprint, TokenRefusal, allows};
+use crate::token_limits::TokenLimits;
 
 /// The feature level from which every node checks a token's source at renewal.
 pub const RENEWAL_CHECKS_SINCE: u32 = 10;
@@ -178,9 +179,47 @@ pub struct TokenGrant {
     /// The group mappings that applied at a JWT or OIDC login. Stored from feature level [`RENEWAL_CHECKS_SINCE`] on.
     #[n(20)]
     pub groups: Option<Vec<AuthName>>,
+    /// The user's other groups, so that a renewal notices when one gets a mapping. `None` if they were not recorded.
+    #[n(21)]
+    pub unmapped_groups: Option<Vec<AuthName>>,
 }
 
 impl TokenGrant {
+    /// Creates a grant with the given limits. It has no rights and no parent, and is not renewable.
+    #[must_use]
+    pub fn new(
+        accessor: Accessor,
+        fingerprint: TokenFingerprint,
+        created_at: Timestamp,
+        limits: &TokenLimits,
+    ) -> TokenGrant {
+        let TokenLimits { expires_at, max_ttl, explicit_max_ttl, period, uses_max, capped_from: _ } = *limits;
+        TokenGrant {
+            accessor,
+            fingerprint,
+            created_at,
+            expires_at,
+            ttl: expires_at.map(|end| end.since(created_at)),
+            max_ttl,
+            explicit_max_ttl,
+            period,
+            uses_max,
+            policies: PolicyNames::default(),
+            roles: Vec::new(),
+            path: TokenText::default(),
+            identity: TokenText::default(),
+            display_name: TokenText::default(),
+            metadata: TokenMetadata::default(),
+            is_login: false,
+            is_renewable: false,
+            parent: None,
+            allowed_ips: None,
+            token_role: None,
+            groups: None,
+            unmapped_groups: None,
+        }
+    }
+
     /// What the token grants, as the bytes that its MAC is over.
     ///
     /// # Errors

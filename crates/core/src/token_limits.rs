@@ -14,6 +14,14 @@ pub struct MountLimits {
     pub max_ttl: Option<Seconds>,
 }
 
+impl MountLimits {
+    /// The maximum TTL of the tokens and expiring secret IDs that the mount issues.
+    #[must_use]
+    pub fn effective_max_ttl(self) -> Seconds {
+        tightest([self.max_ttl]).unwrap_or(SYSTEM_TTL_MAX)
+    }
+}
+
 impl From<&AuthMount> for MountLimits {
     fn from(mount: &AuthMount) -> MountLimits {
         MountLimits { default_ttl: mount.default_ttl, max_ttl: mount.max_ttl }
@@ -84,7 +92,7 @@ impl LimitSources<'_> {
         }
         let explicit_max_ttl = tightest([request.explicit_max_ttl, role.explicit_max_ttl]);
         let period = tightest([request.period, role.period]);
-        let max = tightest([request.max_ttl, role.max_ttl, mount.max_ttl.or(Some(SYSTEM_TTL_MAX))]);
+        let max = tightest([request.max_ttl, role.max_ttl, Some(mount.effective_max_ttl())]);
         let default_ttl = fallback_ttl.map(|fallback| mount.default_ttl.unwrap_or(fallback));
         let wanted = period.or(tightest([request.ttl])).or(role.ttl).or(default_ttl);
         // The maximum bounds each period of a periodic token, and the whole lifetime of any other.

@@ -2,9 +2,7 @@
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AuthSetting, MethodSetting, SettingName};
-use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{ApiCall, Permit, Principal, call};
-use hyperion_vault_core::state::table::roles;
 
 use super::AuthSettings;
 use crate::error::AppError;
@@ -39,6 +37,7 @@ impl AuthSettings {
     ) -> Result<Permit<call::WriteSetting<S>>, AppError> {
         let permit = caller.permit(call::WriteSetting(name))?;
         permit.check_write(self.named(permit.target())?.is_some())?;
+        self.check_manageable(permit.target(), caller)?;
         Ok(permit)
     }
 
@@ -61,6 +60,7 @@ impl AuthSettings {
         permit: &Permit<call::DeleteSetting<S>>,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
+        self.check_manageable(permit.target(), permit.caller())?;
         self.remove(permit.target().mount(), S::KIND, permit.target().name(), audit).await
     }
 
@@ -77,24 +77,10 @@ impl AuthSettings {
     ) -> Result<(), AppError> {
         let make = |old: Option<AuthSetting>| {
             permit.check_write(old.is_some())?;
-            let old_roles = old.as_ref().map(|old| old.roles().to_vec()).unwrap_or_default();
-            let new = change(old.and_then(S::of))?.into_setting();
-            for role in new.roles().iter().filter(|role| !old_roles.contains(role)) {
-                self.check_assignable(role, permit.caller())?;
-            }
+            let new = change(old.clone().and_then(S::of))?.into_setting();
+            self.check_replaceable(permit.target().mount(), old.as_ref(), &new, permit.caller())?;
             Ok(new)
         };
         self.put(permit.target().mount(), S::KIND, permit.target().name(), make, audit).await
-    }
-
-    /// An admin role is equivalent to the `root` policy, so the right to manage users or roles is not enough to assign it.
-    fn check_assignable(&self, role: &RoleName, caller: &Principal) -> Result<(), AppError> {
-        let role = self.grants.verified(roles::get(&*self.replica.view(), role)?)?;
-        if role.is_some_and(|role| role.is_admin) && caller.authorize_admin().is_err() {
-            return Err(AppError::Denied {
-                message: "permission denied: only an admin can assign an admin role",
-            });
-        }
-        Ok(())
     }
 }

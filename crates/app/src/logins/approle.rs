@@ -101,7 +101,12 @@ impl Logins {
     /// # Errors
     /// [`AppError::Internal`] if its row was altered.
     pub fn role_id(&self, permit: &Permit<call::ReadRoleId>) -> Result<Option<AuthName>, AppError> {
-        Ok(self.settings.named(permit.target())?.map(|role| role.role_id))
+        let Some(role) = self.settings.named(permit.target())? else { return Ok(None) };
+        // Without secret IDs, the role ID is the only credential.
+        if !role.needs_secret_id {
+            self.settings.check_manageable(permit.target(), permit.caller())?;
+        }
+        Ok(Some(role.role_id))
     }
 
     /// Changes only the role ID of an existing role.

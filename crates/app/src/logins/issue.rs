@@ -33,8 +33,15 @@ pub(super) struct Admitted<'a> {
     pub display_name: String,
     pub metadata: Vec<(String, String)>,
     pub settings: &'a TokenSettings,
-    /// The group mappings that contributed to `settings`.
-    pub groups: Option<Vec<AuthName>>,
+    pub groups: Option<Memberships>,
+}
+
+/// The groups of a JWT or OIDC user, which the token records for its renewals.
+pub(super) struct Memberships {
+    /// The groups whose mappings contributed to the token's rights.
+    pub mapped: Vec<AuthName>,
+    /// `None` if there are too many to record.
+    pub unmapped: Option<Vec<AuthName>>,
 }
 
 impl Logins {
@@ -116,11 +123,8 @@ fn grant(
     let metadata = admitted.metadata.iter().map(|(key, value)| (key.as_str(), value.as_str()));
     let metadata = TokenMetadata::parse(metadata);
     Ok(TokenGrant {
-        accessor,
-        fingerprint: TokenFingerprint::of(token.as_bytes()),
         policies: policies(settings)?,
         roles: settings.roles.clone(),
-        created_at: now,
         path: clipped(origin.path),
         // Token names cannot contain a slash, so this identity cannot be confused with a named token.
         identity: clipped(&format!("{}/{}", mounted.name(), admitted.subject)),
@@ -128,16 +132,10 @@ fn grant(
         metadata: metadata.map_err(|error| AppError::Invalid(format!("the token's metadata: {error}")))?,
         is_login: true,
         is_renewable: origin.session_max.is_none(),
-        expires_at: limits.expires_at,
-        ttl: limits.expires_at.map(|end| end.since(now)),
-        explicit_max_ttl: limits.explicit_max_ttl,
-        max_ttl: limits.max_ttl,
-        period: limits.period,
-        uses_max: limits.uses_max,
-        groups: admitted.groups.clone(),
-        parent: None,
+        groups: admitted.groups.as_ref().map(|groups| groups.mapped.clone()),
+        unmapped_groups: admitted.groups.as_ref().and_then(|groups| groups.unmapped.clone()),
         allowed_ips: settings.allowed_ips.clone(),
-        token_role: None,
+        ..TokenGrant::new(accessor, TokenFingerprint::of(token.as_bytes()), now, &limits)
     })
 }
 

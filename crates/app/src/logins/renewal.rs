@@ -1,20 +1,23 @@
 //! Checks at renewal that a login token's role, user, groups and certificate still justify it.
 
 use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, Group, JwtRole, TokenSettings};
+use hyperion_vault_core::name::RoleName;
+use hyperion_vault_core::policy_name::PolicyNames;
 use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_core::state::{login_mount, login_role};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::token_limits::MountLimits;
 
 use super::{PresentedCertificates, certificate};
-use crate::auth_settings::{AuthSettings, auth_name};
+use crate::auth_settings::AuthSettings;
 use crate::error::AppError;
 use crate::service_tokens::renewal_refused;
 
 /// Returns the current limits of the mount and of the role or user that issued a login token.
 ///
 /// # Errors
-/// [`AppError::Invalid`] if a new login would not grant all of the token's policies and roles.
+/// [`AppError::Invalid`] if a new login would grant other policies or roles. An added policy counts too, because it
+/// may contain a `deny` rule.
 pub(crate) fn current_login_source(
     settings: &AuthSettings,
     grant: &TokenGrant,
@@ -31,35 +34,56 @@ pub(crate) fn current_login_source(
     }
     let groups = match &source {
         AuthSetting::JwtRole(JwtRole { groups_claim: Some(_), .. }) => {
-            groups_of(settings, &mount_name, grant)?
+            current_groups(settings, &mount_name, grant)?
         }
         _ => Vec::new(),
     };
     let token = source.token_settings().ok_or_else(gone)?;
-    if !still_grants(token, &groups, grant) {
-        return Err(renewal_refused("its policies or roles have been withdrawn; log in again"));
+    if !grants_same_rights(token, &groups, grant) {
+        return Err(renewal_refused("its policies or roles have changed; log in again"));
     }
     Ok(((&mount).into(), token.clone()))
 }
 
-/// A token issued before groups were recorded is checked against all group mappings of its mount.
-fn groups_of(settings: &AuthSettings, mount: &AuthName, grant: &TokenGrant) -> Result<Vec<Group>, AppError> {
-    let names = match &grant.groups {
-        Some(names) => names.clone(),
-        None => settings
-            .names(mount, AuthKind::Group)?
+/// Returns the group mappings that a new login would apply.
+///
+/// If the token did not record all of its groups, this fails closed: the user is assumed to belong to every group that
+/// could have gained a policy since the login.
+fn current_groups(
+    settings: &AuthSettings,
+    mount: &AuthName,
+    grant: &TokenGrant,
+) -> Result<Vec<Group>, AppError> {
+    if let (Some(mapped), Some(unmapped)) = (&grant.groups, &grant.unmapped_groups) {
+        return mapped
             .iter()
-            .map(|name| auth_name(name))
-            .collect::<Result<_, _>>()?,
-    };
-    names.iter().filter_map(|name| settings.find(mount, name).transpose()).collect()
+            .chain(unmapped)
+            .filter_map(|name| settings.find(mount, name).transpose())
+            .collect();
+    }
+    settings.filter_map(mount, AuthKind::Group, |row| {
+        let AuthSetting::Group(group) = row.setting else { return None };
+        let may_apply = match &grant.groups {
+            Some(mapped) => mapped.contains(&row.name) || row.created_at >= grant.created_at,
+            None => holds_all(grant, &group.policies, &group.roles) || row.updated_at >= grant.created_at,
+        };
+        may_apply.then_some(group)
+    })
 }
 
-fn still_grants(source: &TokenSettings, groups: &[Group], grant: &TokenGrant) -> bool {
+/// As in OpenBao, the comparison ignores the `default` policy.
+fn grants_same_rights(source: &TokenSettings, groups: &[Group], grant: &TokenGrant) -> bool {
     let has_policy =
         |name| source.policies.contains(name) || groups.iter().any(|group| group.policies.contains(name));
     let has_role =
         |name| source.roles.contains(name) || groups.iter().any(|group| group.roles.contains(name));
     grant.policies.iter().filter(|name| !name.is_default()).all(has_policy)
         && grant.roles.iter().all(has_role)
+        && holds_all(grant, &source.policies, &source.roles)
+        && groups.iter().all(|group| holds_all(grant, &group.policies, &group.roles))
+}
+
+fn holds_all(grant: &TokenGrant, policies: &PolicyNames, roles: &[RoleName]) -> bool {
+    policies.iter().all(|name| name.is_default() || grant.policies.contains(name))
+        && roles.iter().all(|name| grant.roles.contains(name))
 }

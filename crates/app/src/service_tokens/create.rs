@@ -159,30 +159,20 @@ impl ServiceTokens {
         let mut accessor = [0; 16];
         self.entropy.fill(&mut accessor);
         let grant = TokenGrant {
-            accessor: Accessor::from_bytes(accessor),
-            fingerprint,
             policies,
             roles,
-            created_at: now,
             path: issuer.token_path(&role)?,
             identity: display_name.clone(),
             display_name,
             metadata: TokenMetadata::parse(metadata)
                 .map_err(|error| AppError::Invalid(format!("meta {error}")))?,
-            is_login: false,
             is_renewable: limits.expires_at.is_some()
                 && role.is_renewable
                 && request.is_renewable != Some(false),
-            expires_at: limits.expires_at,
-            ttl: limits.expires_at.map(|end| end.since(now)),
-            explicit_max_ttl: limits.explicit_max_ttl,
-            max_ttl: limits.max_ttl,
-            period: limits.period,
-            uses_max: limits.uses_max,
             parent: (!role.is_orphan).then(|| as_parent(issuer.parent)),
             allowed_ips: issuer.bound_cidrs(role),
             token_role: if let TokenKind::Role(name) = issuer.kind { Some(name.clone()) } else { None },
-            groups: None,
+            ..TokenGrant::new(Accessor::from_bytes(accessor), fingerprint, now, &limits)
         };
         Ok((grant, capped_warning(&limits, now)))
     }
@@ -215,9 +205,13 @@ pub(crate) fn signed_issue(
     mut grant: TokenGrant,
 ) -> Result<IssueServiceToken, AppError> {
     if meta::feature_level(&*replica.view())? < RENEWAL_CHECKS_SINCE {
-        grant.groups = None;
+        (grant.groups, grant.unmapped_groups) = (None, None);
     } else {
         grant.max_ttl = None;
+    }
+    // Recording unmapped groups is optional, so it must not make a login fail.
+    if grant.unmapped_groups.is_some() && grant.is_too_large() {
+        grant.unmapped_groups = None;
     }
     Ok(IssueServiceToken { mac: grants.mac(&grant.granted()?)?, grant })
 }

@@ -25,6 +25,7 @@ mod freshness;
 mod held_back;
 mod history;
 mod host_names;
+mod jwt_issuer;
 mod kill;
 mod kms;
 mod knob;

@@ -1,6 +1,8 @@
 //! Regression tests for ways in which a limited token gained or kept rights through the Vault API.
 
+mod admin_logins;
 mod capabilities;
+mod groups;
 mod openbao_parity;
 mod renewal;
 mod token_limits;

@@ -10,6 +10,7 @@ use hyperion_vault_core::state::table::secret_ids as table;
 use hyperion_vault_core::state::{Command, Refusal};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_core::token::TokenFingerprint;
+use hyperion_vault_core::token_limits::MountLimits;
 use zeroize::Zeroizing;
 
 use super::is_within;
@@ -55,6 +56,7 @@ impl Logins {
     ) -> Result<Option<MadeSecretId>, AppError> {
         let NewSecretId { role: name, custom } = permit.target();
         let Some(role) = self.settings.named(name)? else { return Ok(None) };
+        self.settings.check_manageable(name, permit.caller())?;
         let secret_id = match *custom {
             Some(chosen) if !(CHOSEN_BYTES_MIN..=CHOSEN_BYTES_MAX).contains(&chosen.len()) => {
                 let rule = format_args!("must have {CHOSEN_BYTES_MIN} to {CHOSEN_BYTES_MAX} bytes");
@@ -64,9 +66,9 @@ impl Logins {
             None => Zeroizing::new(String::from_utf8_lossy(self.sealing.generate().expose()).into_owned()),
         };
         let mut grant = self.secret_id_grant(&role, &input, &secret_id)?;
-        if let Some(max_ttl) = self.settings.mount(name.mount())?.and_then(|mount| mount.max_ttl) {
-            grant.expires_at = grant.expires_at.map(|end| end.min(grant.created_at.plus(max_ttl)));
-        }
+        let limits = self.settings.mount(name.mount())?.as_ref().map(MountLimits::from).unwrap_or_default();
+        let latest = grant.created_at.plus(limits.effective_max_ttl());
+        grant.expires_at = grant.expires_at.map(|end| end.min(latest));
         let mac = self.grants.mac(&grant.granted()?)?;
         let (mount, role) = (name.mount().clone(), name.name().clone());
         let add = AddSecretId { mount, role, grant: grant.clone(), mac };

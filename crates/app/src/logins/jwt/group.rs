@@ -1,18 +1,19 @@
 //! Maps an issuer's groups to additional policies and roles.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_core::auth::{AuthName, Group, TokenSettings};
 use hyperion_vault_core::limits::TOKEN_ROLES_MAX;
 use hyperion_vault_core::policy_name::PolicyNames;
 
 use crate::error::AppError;
+use crate::logins::issue::Memberships;
 use crate::logins::settings::SettingInput;
 use crate::logins::token_input::{policies, roles};
 use crate::logins::{Logins, Mounted};
 
-/// Maximum groups looked up per token.
-const GROUPS_MAX: usize = 256;
+/// Maximum total length of the unmapped group names in a token, whose row is verified on every request.
+const UNMAPPED_NAMES_BYTES_MAX: usize = 2_048;
 
 /// An update to a group mapping. `None` leaves a field unchanged.
 #[derive(Debug, Clone, Default)]
@@ -35,22 +36,30 @@ impl SettingInput for GroupInput {
 }
 
 impl Logins {
-    /// Adds the rights of the mapped groups to `settings`, and returns the names of those groups.
+    /// Adds the rights of the mapped groups to `settings`. Every group is looked up, because skipping one could drop a
+    /// `deny` rule. The size limits of the JWT and the userinfo response bound their number.
     pub(super) fn with_groups(
         &self,
         mounted: &Mounted,
         settings: TokenSettings,
         groups: &[String],
-    ) -> Result<(TokenSettings, Vec<AuthName>), AppError> {
-        let named = groups.iter().take(GROUPS_MAX).filter_map(|name| AuthName::parse(name).ok());
-        let mut mapped = BTreeMap::new();
-        for name in named {
+    ) -> Result<(TokenSettings, Memberships), AppError> {
+        // An invalid name cannot have a mapping.
+        let names: BTreeSet<_> = groups.iter().filter_map(|name| AuthName::parse(name).ok()).collect();
+        let (mut mapped, mut unmapped) = (BTreeMap::new(), Vec::new());
+        for name in names {
             if let Some(group) = self.setting::<Group>(mounted, &name)? {
                 mapped.insert(name, group);
+            } else {
+                unmapped.push(name);
             }
         }
-        let names = mapped.keys().cloned().collect();
-        Ok((joined(settings, mapped.into_values())?, names))
+        let unmapped_bytes: usize = unmapped.iter().map(|name| name.as_str().len()).sum();
+        let memberships = Memberships {
+            mapped: mapped.keys().cloned().collect(),
+            unmapped: (unmapped_bytes <= UNMAPPED_NAMES_BYTES_MAX).then_some(unmapped),
+        };
+        Ok((joined(settings, mapped.into_values())?, memberships))
     }
 }
 

@@ -89,15 +89,6 @@ async fn the_password_and_policies_endpoints_change_only_their_field() {
 }
 
 #[tokio::test]
-async fn only_an_admin_assigns_an_admin_role() {
-    let api = Api::start().await;
-    let token = api.limited(&[("auth/approle/*", "create update")]).await;
-    api.post(&token, "auth/approle/role/a", json!({"token_roles": "admin"}), 403).await;
-    api.set("auth/approle/role/a", json!({"token_roles": "admin"})).await;
-    api.post(&token, "auth/approle/role/a", json!({"token_ttl": 60}), 204).await;
-}
-
-#[tokio::test]
 async fn a_policy_write_warns_while_reads_need_no_token() {
     let api = Api(Vault::start(&[]));
     let body = json!({"policy": r#"path "secret/*" { capabilities = ["deny"] }"#});

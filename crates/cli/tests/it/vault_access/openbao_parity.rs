@@ -52,13 +52,27 @@ async fn lookup_shows_the_path_suffix_and_inherited_cidrs() {
 }
 
 #[tokio::test]
-async fn the_tuned_maximum_bounds_the_ttl_of_a_secret_id() {
+async fn the_mount_maximum_bounds_the_ttl_of_a_secret_id() {
+    const HOUR: u64 = 3_600;
     let api = Api::start().await;
-    api.set("auth/approle/role/shop", json!({})).await;
-    api.set("sys/auth/approle/tune", json!({"max_lease_ttl": 3600})).await;
-    for (requested, granted) in [(7200, 3600), (600, 600), (0, 0)] {
-        let made = api.post(ADMIN, "auth/approle/role/shop/secret-id", json!({"ttl": requested}), 200).await;
-        assert_eq!(made["data"]["secret_id_ttl"], granted);
+    // In hours, as measured on OpenBao. Zero means "not set".
+    for (mount, role, requested, granted) in [
+        (0, 0, None, 0),
+        (0, 0, Some(900), 768),
+        (0, 1_000, None, 768),
+        (0, 1_000, Some(900), 768),
+        (5, 0, Some(0), 0),
+        (5, 0, Some(1), 1),
+        (5, 0, Some(10), 5),
+        (5, 1_000, None, 5),
+        (2_000, 1_000, None, 1_000),
+        (2_000, 0, Some(3_000), 2_000),
+    ] {
+        api.set("sys/auth/approle/tune", json!({"max_lease_ttl": mount * HOUR})).await;
+        api.set("auth/approle/role/shop", json!({"secret_id_ttl": role * HOUR})).await;
+        let request = requested.map_or(json!({}), |hours: u64| json!({"ttl": hours * HOUR}));
+        let issued = api.post(ADMIN, "auth/approle/role/shop/secret-id", request, 200).await;
+        assert_eq!(issued["data"]["secret_id_ttl"], json!(granted * HOUR), "{mount} {role} {requested:?}");
     }
 }
 

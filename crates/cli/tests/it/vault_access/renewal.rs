@@ -1,4 +1,4 @@
-//! A renewal doesn't extend what an admin has withdrawn.
+//! A renewal obeys the current settings of the token's user or role.
 
 use serde_json::{Value, json};
 
@@ -6,7 +6,7 @@ use super::{Api, token};
 use crate::vault::ADMIN;
 
 /// Renews in all three ways, and returns the last TTL.
-async fn renew(api: &Api, auth: &Value, status: u16) -> Option<u64> {
+pub(super) async fn renew(api: &Api, auth: &Value, status: u16) -> Option<u64> {
     api.post(ADMIN, "auth/token/renew", json!({"token": token(auth)}), status).await;
     api.post(ADMIN, "auth/token/renew-accessor", json!({"accessor": auth["accessor"]}), status).await;
     let renewed = api.post(token(auth), "auth/token/renew-self", json!({"increment": "700h"}), status).await;
@@ -51,4 +51,23 @@ async fn a_removed_period_no_longer_applies() {
     assert!(renew(&api, &auth, 200).await.unwrap() > 3500);
     api.set("auth/approle/role/shop", json!({"token_period": 0, "token_max_ttl": 600})).await;
     assert!(renew(&api, &auth, 200).await.unwrap() <= 600);
+}
+
+#[tokio::test]
+async fn renewal_fails_after_the_source_gains_a_policy() {
+    let api = Api::start().await;
+    api.set("auth/userpass/users/lead", json!({"password": "p"})).await;
+    api.set("auth/approle/role/shop", json!({"role_id": "shop"})).await;
+    for (source, login, credentials) in [
+        ("auth/userpass/users/lead", "auth/userpass/login/lead", json!({"password": "p"})),
+        ("auth/approle/role/shop", "auth/approle/login", api.secret_id(json!({})).await),
+    ] {
+        for (equivalent, extended) in [("default", "shop"), ("Shop,default", "shop,no-prod")] {
+            let auth = api.auth(login, credentials.clone()).await;
+            api.set(source, json!({"token_policies": equivalent})).await;
+            renew(&api, &auth, 200).await;
+            api.set(source, json!({"token_policies": extended})).await;
+            renew(&api, &auth, 400).await;
+        }
+    }
 }

@@ -202,6 +202,7 @@ fn grant(accessor: Accessor) -> TokenGrant {
         allowed_ips: None,
         token_role: None,
         groups: None,
+        unmapped_groups: None,
         max_ttl: None,
     }
 }

@@ -1,11 +1,9 @@
 //! Records policies, token roles and the configuration of every auth method.
 
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use rcgen::{KeyPair, PKCS_ED25519, SigningKey};
 use reqwest::Method;
 use serde_json::{Value, json};
 
+use crate::jwt_issuer::JwtIssuer;
 use crate::released::exchange::{Door, Exchange};
 use crate::vault::Vault;
 
@@ -19,7 +17,7 @@ const OPS_POLICY: &str = r#"{"path": {"secret/data/shop/*": {"capabilities": ["r
 
 /// The settings that a vault was given, and the key of the JWT issuer that it trusts.
 pub(super) struct Access {
-    issuer: KeyPair,
+    issuer: JwtIssuer,
     /// Paths below `/v1/`, with the body written to each.
     settings: Vec<(&'static str, Value)>,
 }
@@ -29,7 +27,7 @@ impl Access {
         for method in METHODS {
             vault.expect(Method::POST, &format!("/v1/sys/auth/{method}"), json!({"type": method}), 204).await;
         }
-        let issuer = KeyPair::generate_for(&PKCS_ED25519).unwrap();
+        let issuer = JwtIssuer::generate();
         let certificate = rcgen::generate_simple_self_signed(["app.example".to_owned()]).unwrap().cert.pem();
         let settings = settings(&issuer.public_key_pem(), &certificate);
         for (path, body) in &settings {
@@ -40,11 +38,7 @@ impl Access {
 
     /// Returns a JWT that the role `app` accepts until 2100.
     pub(super) fn jwt(&self) -> String {
-        let claims =
-            json!({"sub": "job", "aud": "vault", "ref": "main", "groups": ["ops"], "exp": 4_102_444_800_u64});
-        let parts = [json!({"alg": "EdDSA", "typ": "JWT"}), claims];
-        let message = parts.map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
-        format!("{message}.{}", URL_SAFE_NO_PAD.encode(self.issuer.sign(message.as_bytes()).unwrap()))
+        self.issuer.sign(json!({"sub": "job", "aud": "vault", "ref": "main", "groups": ["ops"]}))
     }
 
     /// Reads back the fields that were written.
