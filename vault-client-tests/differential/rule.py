@@ -1,4 +1,4 @@
-"""The form of an entry in the list of deliberate differences, and the ways to continue a sequence after one."""
+"""The form of a rule that recognizes a deliberate difference, and the ways to continue a sequence after one."""
 
 import re
 from collections.abc import Callable
@@ -59,6 +59,8 @@ Recovery = Callable[[Case], list[Step] | None]
 
 @dataclass(frozen=True)
 class Rule:
+    # The topic in the list in README.md.
+    entry: str
     name: str
     applies: Callable[[Case], bool]
     recovery: Recovery

@@ -68,3 +68,8 @@ def test_accepting_a_refused_request_is_a_difference(status: int) -> None:
 def test_elapsed_time_is_no_difference() -> None:
     early, late = (Response(200, {"data": {"ttl": ttl}}) for ttl in (3600, 3000))
     assert not _unexplained("auth/token/lookup", early, late)
+
+
+def test_every_rule_belongs_to_a_documented_difference() -> None:
+    readme = Path(__file__).with_name("README.md").read_text()
+    assert [rule.name for rule in RULES if f"\n| {rule.entry} |" not in readme] == []

@@ -32,15 +32,13 @@ class World:
     # By the path of their AppRole role.
     role_ids: dict[str, str] = field(default_factory=dict)
     secret_ids: dict[str, list[str]] = field(default_factory=dict)
-    # The names and numbers of KV versions that were undeleted.
-    undeleted: set[tuple[str, str]] = field(default_factory=set)
     version_limit_changed: bool = False
 
     def observe(self, exchange: Exchange) -> None:
         step, response = exchange.step, exchange.openbao
         if response.ok:
             self._add(step, response)
-            self._note_kv_change(step)
+            self.version_limit_changed |= step.field("max_versions") is not None
         if response.status == 403:
             self.refused.add(step.caller)
         if step.path == "auth/token/lookup" and exchange.vault.ok:
@@ -98,11 +96,6 @@ class World:
             self.role_ids[role] = data["role_id"]
         if "secret_id" in data:
             self.secret_ids.setdefault(role, []).append(data["secret_id"])
-
-    def _note_kv_change(self, step: Step) -> None:
-        self.version_limit_changed |= step.field("max_versions") is not None
-        if (name := step.path.removeprefix("secret/undelete/")) != step.path:
-            self.undeleted |= {(name, str(version)) for version in step.field("versions")}
 
     def retire(self, symbol: str) -> None:
         for valid in (self.tokens, self.wrappings):

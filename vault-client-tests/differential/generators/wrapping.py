@@ -30,8 +30,8 @@ def _accessor(draw: Draw) -> Object:
 AREA = Area(
     [
         Generator("POST sys/wrapping/wrap", body=lambda draw: {"n": draw.one(1, 2, 3)}, weight=4, wrapped=0.9),
-        Generator("POST sys/wrapping/unwrap", adjust=_present, weight=5),
-        Generator("POST sys/wrapping/rewrap", adjust=_present, weight=3),
+        Generator("POST sys/wrapping/unwrap", adjust=_present, weight=5, wrapped=0.2),
+        Generator("POST sys/wrapping/rewrap", adjust=_present, weight=3, wrapped=0.2),
         Generator("POST sys/wrapping/lookup", adjust=_present, weight=2),
         Generator("GET sys/wrapping/lookup", adjust=_as_caller),
         Generator("POST auth/token/create", body=token_request, weight=3, wrapped=1),
