@@ -1,7 +1,7 @@
-# Three nodes on one machine, to try a cluster out. Before the first start, beside this file:
+# A three-node evaluation cluster on one machine. Before the first start, run in this directory:
 #   umask 077; mkdir -p secrets; openssl rand -base64 32 > secrets/master.key
 #   openssl rand -hex 32 > secrets/cluster.secret; echo "hvt_$(openssl rand -hex 32)" > secrets/bootstrap.token
-# and let the container's user (65532) read them. Then: docker compose up --build
+# Make the files readable by the container user (65532), then run: docker compose up --build
 x-node: &node
   image: hyperion-vault
   restart: unless-stopped
@@ -20,13 +20,13 @@ x-environment: &environment
   VAULT_CLUSTER_SECRET_FILE: /run/secrets/cluster_secret
   VAULT_BOOTSTRAP_TOKEN_FILE: /run/secrets/bootstrap_token
   VAULT_READ_AUTH: token
-  # Docker's own networks, by which requests from the host come too. The ports below are the host's own.
+  # Docker's bridge networks. Requests from the host also arrive from these addresses.
   VAULT_ALLOWED_IPS: 172.16.0.0/12,192.168.0.0/16
 
 services:
   vault-1:
     <<: *node
-    # The others take the image that this one builds.
+    # The other nodes reuse this image.
     build:
       context: ../..
       dockerfile: deploy/docker/Dockerfile

@@ -1,11 +1,11 @@
-# Secrets of the vault as secrets of Kubernetes, by the webhook provider of the External Secrets Operator. The token in
-# `hyperion-vault-reader` has a role with `read` on the names that this cluster may have.
+# Syncs secrets into Kubernetes with the webhook provider of the External Secrets Operator. The token in
+# `hyperion-vault-reader` needs a role with `read` on the secrets to sync.
 apiVersion: v1
 kind: Secret
 metadata:
   name: hyperion-vault-reader
   namespace: external-secrets
-  # Without it the operator gives a webhook no secret.
+  # The operator only passes Secrets with this label to a webhook.
   labels: {external-secrets.io/type: webhook}
 stringData:
   token: hvt_...
@@ -32,7 +32,7 @@ kind: ExternalSecret
 metadata:
   name: orders-database
 spec:
-  # No longer than the grace period: the old version is valid for as long.
+  # Keep this within the grace period, after which the previous version stops being valid.
   refreshInterval: 1m
   secretStoreRef: {kind: ClusterSecretStore, name: hyperion-vault}
   target: {name: orders-database}

@@ -1,5 +1,5 @@
-# Three nodes of hyperion-vault. docs/deployment.md says what has to be there before: the namespace, the secret
-# `hyperion-vault` and the certificate `hyperion-vault-tls`. Kubernetes 1.31 or later, for `ordinals`.
+# A three-node cluster. Create the namespace and the Secrets `hyperion-vault` and `hyperion-vault-tls` first; see
+# docs/deployment.md. Requires Kubernetes 1.31 or later for `ordinals`.
 apiVersion: v1
 kind: Service
 metadata:
@@ -11,7 +11,7 @@ spec:
   ports:
     - {name: api, port: 8200, targetPort: api}
 ---
-# How the nodes find each other, ready or not: they aren't before they have.
+# Peer discovery. Includes pods that are not ready, because they need their peers to become ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -37,7 +37,7 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: hyperion-vault}
 ---
-# Whoever reaches the Raft port still has to show a certificate of the cluster; this keeps others from trying.
+# Defense in depth: the Raft port also requires a cluster certificate.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -55,7 +55,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: hyperion-vault}
       ports: [{port: raft}]
 ---
-# With AWS, annotate it for its role (IRSA), or use EKS Pod Identity.
+# On AWS, annotate this account with an IAM role (IRSA), or use EKS Pod Identity.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -73,9 +73,9 @@ metadata:
 spec:
   serviceName: hyperion-vault-nodes
   replicas: 3
-  # Pods are numbered as nodes are: from 1.
+  # Pod ordinals serve as node IDs, which start at 1.
   ordinals: {start: 1}
-  # All at once: a cluster is formed by a majority.
+  # No pod becomes ready until a majority is running, so they must start together.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app.kubernetes.io/name: hyperion-vault}
@@ -85,7 +85,7 @@ spec:
     spec:
       serviceAccountName: hyperion-vault
       automountServiceAccountToken: false
-      # A stop hands over, drains and closes within 25 s.
+      # Shutdown transfers leadership and drains connections within 25 s.
       terminationGracePeriodSeconds: 40
       securityContext:
         runAsNonRoot: true
@@ -120,16 +120,16 @@ spec:
             - {name: VAULT_TLS_CERT, value: /tls/tls.crt}
             - {name: VAULT_TLS_KEY, value: /tls/tls.key}
             - {name: VAULT_READ_AUTH, value: token}
-            # The addresses of your pods; and of Prometheus.
+            # The addresses of client pods and Prometheus.
             - {name: VAULT_ALLOWED_IPS, value: 10.0.0.0/8}
             - {name: VAULT_METRICS_ALLOWED_IPS, value: 10.0.0.0/8}
             - {name: VAULT_LOG_FORMAT, value: json}
             - {name: VAULT_AUDIT_STDOUT, value: "true"}
-          # Until the services have heard that it goes, it is still asked.
+          # Keep serving until the pod has been removed from the Service endpoints.
           lifecycle:
             preStop:
               sleep: {seconds: 5}
-          # A node that is up and waits for the others lives; it takes requests once it has caught up.
+          # A node that is waiting for its peers is live, but not ready until it has caught up.
           livenessProbe:
             httpGet: {path: /healthz, port: api, scheme: HTTPS}
             periodSeconds: 10
@@ -137,7 +137,7 @@ spec:
           readinessProbe:
             httpGet: {path: /readyz, port: api, scheme: HTTPS}
             periodSeconds: 2
-            # It may ask key management.
+            # The readiness check may call the KMS.
             timeoutSeconds: 9
           resources:
             requests: {cpu: 250m, memory: 512Mi}

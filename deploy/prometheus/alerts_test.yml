@@ -1,8 +1,8 @@
-# What the alerts are told apart by: promtool test rules alerts_test.yml
+# Tests for the alerting rules. Run: promtool test rules alerts_test.yml
 rule_files: [alerts.yml]
 evaluation_interval: 1m
 tests:
-  - name: a leader that lost the majority leads nobody
+  - name: fires when the leader loses its quorum
     interval: 1m
     input_series:
       - {series: 'up{job="hyperion-vault"}', values: '1x30'}
@@ -16,9 +16,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: hyperion-vault}
             exp_annotations: &without_leader
-              summary: No node leads a majority, so nothing can be changed
-              action: Bring back a majority of the nodes; docs/recovery.md has the loss of the majority.
-  - name: where no node answers there is no leader either
+              summary: No leader has a quorum, so writes fail
+              action: Restore a majority of the nodes. See docs/recovery.md for quorum loss.
+  - name: fires when all nodes are down
     interval: 1m
     input_series:
       - {series: 'up{job="hyperion-vault"}', values: '1x5 0x30'}
@@ -28,7 +28,7 @@ tests:
         alertname: VaultWithoutLeader
         exp_alerts:
           - {exp_labels: {severity: critical, job: hyperion-vault}, exp_annotations: *without_leader}
-  - name: a node that isn't ready says 503 to its probes, and that is no fault
+  - name: ignores 503 responses to probes
     interval: 15s
     input_series:
       - {series: 'hyperion_vault_requests_total{endpoint="Ready", status="503"}', values: '0+7.5x200'}

@@ -1,4 +1,4 @@
-# A part of prometheus.yml. Each node tells of itself; let VAULT_METRICS_ALLOWED_IPS hold Prometheus' address.
+# A fragment of prometheus.yml that scrapes every node. Add the address of Prometheus to VAULT_METRICS_ALLOWED_IPS.
 scrape_configs:
   - job_name: hyperion-vault
     scheme: https

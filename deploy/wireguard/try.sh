@@ -1,7 +1,7 @@
 #!/bin/sh
-# Tries docs/deployment.md's overlay out on this machine: three nodes, each in a network namespace of its own, on a network
-# between them that is not trusted, and WireGuard over it. Takes root, iproute2, wireguard-tools and wireguard-go, and
-# `hyperion-vault` and `curl` on the path. Takes away in the end what it made.
+# Demonstrates the overlay from docs/deployment.md on one machine: three nodes in separate network namespaces,
+# connected by WireGuard over an untrusted network. Requires root, iproute2, wireguard-tools, wireguard-go, curl and
+# `hyperion-vault` on the PATH. Cleans up on exit.
 set -eu
 
 tag=hv$$
@@ -24,7 +24,7 @@ trap 'exit 1' INT TERM
 
 inside() { node=$1; shift; ip netns exec "$tag-$node" "$@"; }
 
-# The network that is not trusted: 192.0.2.0/24, a bridge in a namespace of its own.
+# The untrusted network: 192.0.2.0/24, on a bridge in its own namespace.
 ip netns add "$tag-net"
 ip -n "$tag-net" link add net type bridge
 ip -n "$tag-net" link set net up
@@ -40,8 +40,8 @@ for node in 1 2 3; do
     wg pubkey < "$home/$node.key" > "$home/$node.pub"
 done
 
-# The overlay: 10.77.0.0/24, one key and one address a node. wireguard-go is spoken to by a file that all namespaces see,
-# so that the names differ.
+# The overlay: 10.77.0.0/24, with one key and address per node. Interface names must differ, because all namespaces share
+# the directory of wireguard-go's control sockets.
 for node in 1 2 3; do
     inside "$node" env WG_PROCESS_FOREGROUND=1 wireguard-go "wg$$n$node" >> "$home/wg$node.log" 2>&1 &
     echo $! > "$home/wg$node.pid"
@@ -71,7 +71,7 @@ inside 1 curl -sS -f -o "$home/created.json" http://10.77.0.2:8200/v1/secrets \
     -d '{"name": "over/wireguard", "kind": "manual", "value": "one"}'
 inside 2 curl -sS -f "http://10.77.0.3:8200/v1/secrets/over/wireguard?consistency=linearizable" | grep -o '"value":"[^"]*"'
 
-# On the network that isn't trusted nobody listens, but for WireGuard.
+# Only WireGuard may listen on the untrusted network.
 for port in 8200 8300; do
     if inside 2 curl -sS -m 2 "http://192.0.2.1:$port/" > "$home/open.log" 2>&1; then
         echo "port $port is open past the overlay" >&2

@@ -4,6 +4,6 @@ description: A self-contained, replicated secrets vault
 type: application
 version: 0.1.0
 appVersion: "0.1.0"
-# For `ordinals` of a StatefulSet.
+# Required for StatefulSet `ordinals`.
 kubeVersion: ">=1.31.0-0"
 keywords: [secrets, vault, rotation]

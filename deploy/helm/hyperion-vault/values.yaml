@@ -1,33 +1,33 @@
-# docs/install.md says what has to be there before: the secret with the cluster's keys, and the certificate.
+# Prerequisites: a Secret with the cluster's keys, and a TLS certificate. See docs/install.md.
 
 image:
   repository: hyperion-vault
-  # The chart's own version of the vault, unless it is given.
+  # Defaults to the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# 1, 3 or 5. Nodes that are added later are admitted as docs/members.md says.
+# 1, 3 or 5. To add nodes later, see docs/members.md.
 replicas: 3
 
-# Settings of the vault, by their names in docs/settings.md. They come before what the chart sets itself; `null` leaves one out.
+# Server settings (docs/settings.md). They override the chart's defaults, and `null` removes a setting.
 settings:
   VAULT_KMS_MODE: aws
   VAULT_KMS_KEY_ID: alias/hyperion-vault
   VAULT_READ_AUTH: token
-  # The addresses of your pods; and of Prometheus.
+  # The addresses of client pods and Prometheus.
   VAULT_ALLOWED_IPS: 10.0.0.0/8
   VAULT_METRICS_ALLOWED_IPS: 10.0.0.0/8
   VAULT_LOG_FORMAT: json
   VAULT_AUDIT_STDOUT: "true"
 
-# A secret of Kubernetes. All its members are files in /secrets; `cluster.secret` and `bootstrap.token` have to be among them.
+# A Kubernetes Secret that is mounted at /secrets. It must contain `cluster.secret` and `bootstrap.token`.
 secretName: hyperion-vault
-# The certificate of the API: a secret of type kubernetes.io/tls. A new one is taken without a restart.
+# A kubernetes.io/tls Secret with the API certificate. Renewed certificates are loaded without a restart.
 tlsSecretName: hyperion-vault-tls
 
 serviceAccount:
-  # With AWS, the role (IRSA): eks.amazonaws.com/role-arn.
+  # On AWS, set eks.amazonaws.com/role-arn to use an IAM role (IRSA).
   annotations: {}
 
 service:
@@ -36,7 +36,7 @@ service:
 
 storage:
   size: 10Gi
-  # That of the cluster, unless it is given.
+  # Defaults to the cluster's default storage class.
   className: ""
 
 resources:

@@ -1,4 +1,4 @@
-{{/* What all objects are called. Kubernetes adds a number to it, and takes 63 characters. */}}
+{{/* The base name of all objects. It must leave room for suffixes within Kubernetes' 63-character limit. */}}
 {{- define "hyperion-vault.name" -}}
 {{- if contains .Chart.Name .Release.Name -}}
 {{- .Release.Name | trunc 50 | trimSuffix "-" -}}
@@ -7,7 +7,7 @@
 {{- end -}}
 {{- end -}}
 
-{{/* By what the pods of this release are found. */}}
+{{/* The labels that select this release's pods. */}}
 {{- define "hyperion-vault.selector" -}}
 app.kubernetes.io/name: hyperion-vault
 app.kubernetes.io/instance: {{ .Release.Name }}
@@ -20,7 +20,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
 
-{{/* VAULT_PEERS: the nodes are numbered from 1, as the pods are. */}}
+{{/* VAULT_PEERS. Node IDs equal pod ordinals, which start at 1. */}}
 {{- define "hyperion-vault.peers" -}}
 {{- $name := include "hyperion-vault.name" . -}}
 {{- range $id := untilStep 1 (int .Values.replicas | add1 | int) 1 -}}
@@ -29,7 +29,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
 {{- end -}}
 
-{{/* The settings that follow from the other values. Those that are given come before them. */}}
+{{/* Settings derived from other values. Entries in .Values.settings override them. */}}
 {{- define "hyperion-vault.settings" -}}
 VAULT_PEERS: {{ include "hyperion-vault.peers" . | quote }}
 VAULT_DATA_DIR: /data

@@ -10,9 +10,9 @@ metadata:
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ .Values.replicas }}
-  # Pods are numbered as nodes are: from 1.
+  # Pod ordinals serve as node IDs, which start at 1.
   ordinals: {start: 1}
-  # All at once: a cluster is formed by a majority.
+  # No pod becomes ready until a majority is running, so they must start together.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {{- include "hyperion-vault.selector" . | nindent 6 }}
@@ -22,7 +22,7 @@ spec:
     spec:
       serviceAccountName: {{ $name }}
       automountServiceAccountToken: false
-      # A stop hands over, drains and closes within 25 s.
+      # Shutdown transfers leadership and drains connections within 25 s.
       terminationGracePeriodSeconds: 40
       securityContext:
         runAsNonRoot: true
@@ -62,11 +62,11 @@ spec:
             - {name: {{ $setting }}, value: {{ toJson $value | quote }}}
             {{- end }}
             {{- end }}
-          # Until the services have heard that it goes, it is still asked.
+          # Keep serving until the pod has been removed from the Service endpoints.
           lifecycle:
             preStop:
               sleep: {seconds: 5}
-          # A node that is up and waits for the others lives; it takes requests once it has caught up.
+          # A node that is waiting for its peers is live, but not ready until it has caught up.
           livenessProbe:
             httpGet: {path: /healthz, port: api, scheme: HTTPS}
             periodSeconds: 10
@@ -74,7 +74,7 @@ spec:
           readinessProbe:
             httpGet: {path: /readyz, port: api, scheme: HTTPS}
             periodSeconds: 2
-            # It may ask key management.
+            # The readiness check may call the KMS.
             timeoutSeconds: 9
           resources: {{- toYaml .Values.resources | nindent 12 }}
           securityContext:

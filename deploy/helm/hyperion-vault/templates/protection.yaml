@@ -9,7 +9,7 @@ spec:
   selector:
     matchLabels: {{- include "hyperion-vault.selector" . | nindent 6 }}
 ---
-# Whoever reaches the Raft port still has to show a certificate of the cluster; this keeps others from trying.
+# Defense in depth: the Raft port also requires a cluster certificate.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -15,7 +15,7 @@ spec:
   ports:
     - {name: api, port: 8200, targetPort: api}
 ---
-# How the nodes find each other, ready or not: they aren't before they have.
+# Peer discovery. Includes pods that are not ready, because they need their peers to become ready.
 apiVersion: v1
 kind: Service
 metadata:
