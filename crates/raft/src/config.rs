@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_core::state::FEATURE_LEVEL;
 
 use crate::identity::LineageId;
+use crate::network::CallNetwork;
 use crate::tls::TransportSecurity;
 
 /// How a node is set up. [`NodeConfig::new`] gives what production uses.
@@ -25,6 +27,8 @@ pub struct NodeConfig {
     pub peers: BTreeMap<u64, String>,
     /// How connections between nodes are protected.
     pub security: TransportSecurity,
+    /// Carries the calls between nodes in place of gRPC. `None` in production.
+    pub network: Option<Arc<dyn CallNetwork>>,
     /// The highest level of commands that this build can apply; lower only to stand for an earlier build.
     pub feature_level: u32,
     /// Applied entries are durable in the state file after this much time at the latest.
@@ -84,6 +88,7 @@ impl NodeConfig {
             listen: None,
             peers: BTreeMap::new(),
             security: TransportSecurity::Plain,
+            network: None,
             feature_level: FEATURE_LEVEL,
             checkpoint_interval: Duration::from_secs(5),
             checkpoint_bytes_max: 8 * 1024 * 1024,

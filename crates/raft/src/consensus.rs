@@ -7,9 +7,9 @@ use std::sync::Arc;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::metrics::RaftServerMetrics;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 
 use self::progress::Progress;
+use crate::executor::TaskSet;
 use crate::fault::{Fault, FaultLatch};
 use crate::state::StateMachine;
 use crate::types::{StoredMembership, TypeConfig};
@@ -51,7 +51,7 @@ pub(crate) struct Consensus {
 
 impl Consensus {
     /// Spawns into `tasks` what keeps the leadership in step.
-    pub(crate) fn new(raft: Raft, latch: Arc<FaultLatch>, tasks: &mut JoinSet<()>) -> Consensus {
+    pub(crate) fn new(raft: Raft, latch: Arc<FaultLatch>, tasks: &mut TaskSet) -> Consensus {
         let mut metrics = raft.server_metrics();
         let (sender, leadership) = watch::channel(Leadership::of(&metrics.borrow_watched()));
         tasks.spawn(async move {

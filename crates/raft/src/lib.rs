@@ -26,6 +26,7 @@
 //! storage       all files of a node together
 //! state, snapshot, log_store, disk      each kind of file
 //! message, encoding                     what is sent, what is stored
+//! executor, network                     ports for the simulation
 //! ```
 //!
 //! An error that ends in `Error` says why something wasn't done; a [`Fault`] ends the node; a `Rejection` is what a
@@ -35,6 +36,7 @@ mod config;
 mod consensus;
 mod disk;
 mod encoding;
+mod executor;
 mod fault;
 mod identity;
 mod limits;
@@ -42,6 +44,7 @@ mod log_store;
 mod log_throttle;
 mod membership;
 mod message;
+mod network;
 mod node;
 mod peers;
 mod proposal;
@@ -56,11 +59,13 @@ mod types;
 
 pub use config::{NodeConfig, RANDOM_ID_BYTES, RandomIds};
 pub use consensus::Leadership;
-pub use disk::{DataDir, DataDirError, DatabaseFile, Disk, PresenceCheck, Quarantine};
+pub use disk::{DataDir, DataDirError, DatabaseFile, Disk, FileSystem, OpenFile, PresenceCheck, Quarantine};
+pub use executor::{Executor, with_executor};
 pub use fault::{Fault, OnFault};
 pub use identity::{Boot, LineageId};
 pub use limits::{PROPOSAL_BYTES_MAX, PROPOSE_TIMEOUT};
 pub use message::{MemberChange, MembershipError, Role};
+pub use network::{CallHandler, CallNetwork, Frames};
 pub use node::{AnswerPeers, CatchUpStatus, Node, NodeStatus, NotReadyError, StartError};
 pub use peers::{ClusterStatus, MemberStatus};
 pub use proposal::ProposeError;

@@ -18,7 +18,6 @@ use futures::future::BoxFuture;
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::state::Command;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 pub use catch_up::CatchUpStatus;
@@ -29,6 +28,7 @@ pub use status::NodeStatus;
 use crate::config::NodeConfig;
 use crate::consensus::{Consensus, Leadership};
 use crate::disk::Disk;
+use crate::executor::TaskSet;
 use crate::fault::{Fault, OnFault};
 use crate::limits::PROPOSE_TIMEOUT;
 use crate::log_store::LogWriter;
@@ -60,9 +60,9 @@ pub struct Node {
 
 /// What a shutdown ends.
 struct Running {
-    tasks: JoinSet<()>,
+    tasks: TaskSet,
     /// The one task that calls the end of consensus a fault.
-    guard: JoinSet<()>,
+    guard: TaskSet,
     snapshots: Arc<SnapshotDir>,
     log: LogWriter,
     state: StateWriter,

@@ -6,6 +6,7 @@ use std::fmt;
 use bytes::Bytes;
 use hyperion_vault_core::state::{Origin, Outcome};
 
+use crate::executor::ConsensusRuntime;
 use crate::identity::Boot;
 
 openraft::declare_raft_types!(
@@ -16,6 +17,7 @@ openraft::declare_raft_types!(
         R = Response,
         NodeId = u64,
         Node = MemberNode,
+        AsyncRuntime = ConsensusRuntime,
 );
 
 pub(crate) type CommittedLeaderId = openraft::type_config::alias::CommittedLeaderIdOf<TypeConfig>;

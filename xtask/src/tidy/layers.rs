@@ -14,7 +14,7 @@ struct Layers {
 const CRATES: &[Layers] = &[Layers {
     src: "crates/raft/src/",
     layers: &[
-        &["fault", "identity", "limits", "log_throttle", "stats", "tls"],
+        &["executor", "fault", "identity", "limits", "log_throttle", "network", "stats", "tls"],
         &["config", "types"],
         &["encoding", "quorum"],
         &["disk", "message"],

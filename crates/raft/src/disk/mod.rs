@@ -6,17 +6,21 @@
 mod backend;
 pub(crate) mod data_dir;
 mod error;
+mod file_system;
 pub(crate) mod header;
 mod overlay;
 mod pace;
-pub(crate) mod space;
+mod space;
 
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 pub use data_dir::DataDir;
 pub use error::DataDirError;
+pub(crate) use file_system::os_file_system;
+pub use file_system::{FileSystem, OpenFile};
 pub(crate) use overlay::{OverlayBackend, read_padded};
 pub(crate) use pace::{Breaks, Pace, PacedFile};
 use redb::StorageBackend;
@@ -121,17 +125,15 @@ pub trait Disk: Send + Sync {
     /// The directory for snapshots; made when it isn't there.
     fn snapshots(&self) -> &Path;
 
+    /// The file system that holds [`Disk::snapshots`].
+    fn file_system(&self) -> Arc<dyn FileSystem> {
+        os_file_system()
+    }
+
     /// Bytes that their file system still takes; `u64::MAX` where there is no bound. Asks the
     /// kernel what it has in memory, and so may be called where nothing may block.
     ///
     /// # Errors
     /// What the operating system said.
     fn free_bytes(&self) -> io::Result<u64>;
-}
-
-/// Runs disk work off the async threads. The work never waits for a task, so an executor may also run it inline.
-pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
-    tokio::task::spawn_blocking(work)
-        .await
-        .map_err(|_| io::Error::other("a disk task panicked or was cancelled"))
 }

@@ -4,12 +4,13 @@
 //! hundred waited for 30 ms. And the scheduler may leave the log's thread behind one that works through a flush, for 4 ms,
 //! while another processor is idle.
 
-use std::fs::File;
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use tokio::time::Instant;
+
+use super::OpenFile;
 
 /// What a sync of the log may have to wait for while there is time.
 const UNSYNCED_BYTES_MAX: usize = 128 * 1024;
@@ -71,12 +72,12 @@ impl Breaks<'_> {
 
 /// A file that is written from its beginning to its end.
 pub(crate) struct PacedFile<'a> {
-    file: &'a File,
+    file: &'a dyn OpenFile,
     pace: Pace,
 }
 
 impl PacedFile<'_> {
-    pub(crate) fn new(file: &File) -> PacedFile<'_> {
+    pub(crate) fn new(file: &dyn OpenFile) -> PacedFile<'_> {
         let pace = Pace::default();
         pace.set_awaited(true);
         PacedFile { file, pace }
@@ -85,12 +86,12 @@ impl PacedFile<'_> {
 
 impl Write for PacedFile<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let written = self.file.write(bytes)?;
-        self.pace.written(written, || self.file.sync_data())?;
-        Ok(written)
+        self.file.append(bytes)?;
+        self.pace.written(bytes.len(), || self.file.sync())?;
+        Ok(bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.file.flush()
+        Ok(())
     }
 }

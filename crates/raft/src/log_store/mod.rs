@@ -90,8 +90,9 @@ impl<G: PurgeGate> LogStore<G> {
         let memory = Arc::new(LogMemory::new(&recovered));
         let (commands, waiting) = mpsc::channel(WAITING_COMMANDS_MAX);
         let writer = LogWriter::spawn(
-            writer::WriteLoop::new(file, Arc::clone(&memory), waiting, &recovered, stats, Arc::clone(&latch)),
+            writer::WriteLoop::new(file, Arc::clone(&memory), &recovered, stats, Arc::clone(&latch)),
             commands.clone(),
+            waiting,
         )?;
         let reader = LogReader::new(entries, memory, Arc::clone(&latch));
         Ok((LogStore { reader, commands, gate, latch }, writer))

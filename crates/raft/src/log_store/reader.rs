@@ -11,6 +11,7 @@ use openraft::storage::RaftLogReader;
 
 use super::file::StoredEntries;
 use super::tail::LogMemory;
+use crate::executor::blocking;
 use crate::fault::{Fault, FaultLatch};
 use crate::types::{Entry, TypeConfig, Vote, entry_bytes};
 
@@ -49,7 +50,7 @@ impl LogReader {
         let expected = in_file.end.saturating_sub(in_file.start);
         let file = Arc::clone(&self.file);
         let read = move || file.read(in_file, bytes_max.unwrap_or(usize::MAX));
-        let read = tokio::task::spawn_blocking(read).await;
+        let read = blocking(read).await;
         let mut entries = read.map_err(|error| Fault::Log(error.to_string()))??;
         let whole = entries.len() as u64 == expected;
         if whole {

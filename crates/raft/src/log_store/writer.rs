@@ -1,14 +1,15 @@
 //! The thread that writes the log, a group of commands at a time.
 
 use std::io;
+use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::thread::{self, JoinHandle};
 
 use openraft::storage::IOFlushed;
 use tokio::sync::{mpsc, oneshot};
 
 use super::file::{LogFile, LogWrite, RecoveredLog};
 use super::tail::LogMemory;
+use crate::executor::Worker;
 use crate::fault::{Fault, FaultLatch};
 use crate::identity::LineageId;
 use crate::stats::StorageStats;
@@ -31,13 +32,17 @@ pub(super) enum LogCommand {
 /// The running thread; it ends when it is stopped, when a write fails, or when all senders are gone.
 pub(crate) struct LogWriter {
     commands: mpsc::Sender<LogCommand>,
-    thread: JoinHandle<()>,
+    worker: Worker,
 }
 
 impl LogWriter {
-    pub(super) fn spawn(work: WriteLoop, commands: mpsc::Sender<LogCommand>) -> io::Result<LogWriter> {
-        let thread = thread::Builder::new().name("raft-log".to_owned()).spawn(move || work.run())?;
-        Ok(LogWriter { commands, thread })
+    pub(super) fn spawn(
+        mut work: WriteLoop,
+        commands: mpsc::Sender<LogCommand>,
+        queue: mpsc::Receiver<LogCommand>,
+    ) -> io::Result<LogWriter> {
+        let worker = Worker::spawn("raft-log", queue, move |first, queue| work.step(first, queue))?;
+        Ok(LogWriter { commands, worker })
     }
 
     /// Writes what waits, the committed index too, and closes the file.
@@ -49,8 +54,7 @@ impl LogWriter {
         let (done, waiting) = oneshot::channel();
         self.commands.send(LogCommand::Stop { done }).await.map_err(|_| ended())?;
         let result = waiting.await.map_err(|_| ended())?;
-        let joined = tokio::task::spawn_blocking(move || self.thread.join()).await;
-        if matches!(joined, Ok(Ok(()))) { result } else { Err(ended()) }
+        if self.worker.join().await { result } else { Err(ended()) }
     }
 }
 
@@ -58,7 +62,6 @@ impl LogWriter {
 pub(super) struct WriteLoop {
     file: LogFile,
     memory: Arc<LogMemory>,
-    commands: mpsc::Receiver<LogCommand>,
     stats: Arc<StorageStats>,
     latch: Arc<FaultLatch>,
     /// Index of the last entry on disk.
@@ -78,7 +81,6 @@ impl WriteLoop {
     pub(super) fn new(
         file: LogFile,
         memory: Arc<LogMemory>,
-        commands: mpsc::Receiver<LogCommand>,
         recovered: &RecoveredLog,
         stats: Arc<StorageStats>,
         latch: Arc<FaultLatch>,
@@ -86,7 +88,6 @@ impl WriteLoop {
         WriteLoop {
             file,
             memory,
-            commands,
             stats,
             latch,
             last_on_disk: recovered.last.map(|last| last.index),
@@ -94,33 +95,23 @@ impl WriteLoop {
         }
     }
 
-    fn run(mut self) {
-        let stop = loop {
-            let Some(mut group) = self.next_group() else { break None };
-            if let Err(fault) = self.commit(&group) {
-                return group.fail(&self.latch.raise(fault));
-            }
-            let stop = group.stop.take();
-            self.acknowledge(group);
-            if stop.is_some() {
-                break stop;
-            }
+    /// Writes `first` and the commands queued behind it with one sync.
+    fn step(&mut self, first: Option<LogCommand>, queue: &mut mpsc::Receiver<LogCommand>) -> ControlFlow<()> {
+        let Some(first) = first else {
+            // No sender is left to receive an error.
+            let _ = self.file.close();
+            return ControlFlow::Break(());
         };
-        let closed = self.file.close();
-        if let Some(done) = stop {
-            let _ = done.send(closed);
+        let mut group = Group::collect(first, queue);
+        if let Err(fault) = self.commit(&group) {
+            group.fail(&self.latch.raise(fault));
+            return ControlFlow::Break(());
         }
-    }
-
-    /// Waits for a command, then takes all that wait with it. `None` when no more can come.
-    fn next_group(&mut self) -> Option<Group> {
-        let mut group = Group::default();
-        group.add(self.commands.blocking_recv()?);
-        while !group.is_full() {
-            let Ok(command) = self.commands.try_recv() else { break };
-            group.add(command);
-        }
-        Some(group)
+        let stop = group.stop.take();
+        self.acknowledge(group);
+        let Some(done) = stop else { return ControlFlow::Continue(()) };
+        let _ = done.send(self.file.close());
+        ControlFlow::Break(())
     }
 
     fn commit(&mut self, group: &Group) -> Result<(), Fault> {
@@ -188,6 +179,16 @@ impl WriteLoop {
 }
 
 impl Group {
+    fn collect(first: LogCommand, queue: &mut mpsc::Receiver<LogCommand>) -> Group {
+        let mut group = Group::default();
+        group.add(first);
+        while !group.is_full() {
+            let Ok(command) = queue.try_recv() else { break };
+            group.add(command);
+        }
+        group
+    }
+
     fn add(&mut self, command: LogCommand) {
         match command {
             LogCommand::Stop { done } => self.stop = Some(done),

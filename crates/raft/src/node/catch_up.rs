@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::consensus::Consensus;
+use crate::executor::spawn;
 use crate::peers::PeerTable;
 use crate::state::StateHandle;
 
@@ -41,7 +42,7 @@ impl CatchUp {
     /// closed one would read as a node that has halted.
     pub(super) async fn follow(self, status: watch::Sender<CatchUpStatus>) {
         let raft = self.consensus.raft.clone();
-        let recovery = tokio::spawn(async move { raft.wait_for_recovery(None).await.is_ok() });
+        let recovery = spawn(async move { raft.wait_for_recovery(None).await.is_ok() });
         let mut goal = None;
         loop {
             let now = self.check(recovery.is_finished(), &mut goal);

@@ -11,6 +11,7 @@ use openraft::raft::{
 use openraft::type_config::alias::SnapshotOf;
 
 use crate::consensus::Consensus;
+use crate::executor::blocking;
 use crate::fault::Fault;
 use crate::log_store::LineageStore;
 use crate::membership::MembershipChanger;
@@ -228,7 +229,7 @@ impl PeerService for LocalPeerService {
 async fn open_received(
     received: IncomingSnapshot,
 ) -> Result<SnapshotOf<TypeConfig, SnapshotFile>, Rejection> {
-    let opened = tokio::task::spawn_blocking(move || {
+    let opened = blocking(move || {
         let snapshot = received.finish()?;
         let verified = snapshot.verify()?;
         Ok::<_, Fault>(SnapshotOf::<TypeConfig, SnapshotFile> {

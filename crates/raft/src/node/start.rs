@@ -11,7 +11,6 @@ use std::time::Duration;
 use hyperion_vault_core::ports::Clock;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
 use self::compaction::Compaction;
@@ -22,6 +21,7 @@ use super::{Node, Running, StartError, clock_stall};
 use crate::config::NodeConfig;
 use crate::consensus::{Consensus, Raft, end_of_consensus};
 use crate::disk::Disk;
+use crate::executor::TaskSet;
 use crate::fault::{Fault, FaultLatch, OnFault};
 use crate::log_store::{LineageStore, LogStore, LogWriter};
 use crate::membership::{MembershipChanger, form, reconciler, update_eligibility};
@@ -32,6 +32,8 @@ use crate::state::{FlushPolicy, PendingProposals, StateHandle, StateMachine, Sta
 use crate::stats::StorageStats;
 use crate::storage::{FreeSpace, Scrubber, Storage, marking_suspect, open_or_rebuild};
 use crate::tls::TransportSecurity;
+use crate::transport::connection::Connector;
+use crate::transport::grpc_service::call_handler;
 use crate::transport::network::Network;
 use crate::transport::server::{Listener, serve};
 use crate::types::{MemberNode, StoredMembership};
@@ -52,7 +54,7 @@ pub(super) async fn start(
     let storage = open_or_rebuild(&config, &disk, &stats).await?;
     // A vote alone, granted to a node that would found the cluster, is no part of its history.
     let has_history = storage.recovered.last.is_some();
-    let mut tasks = JoinSet::new();
+    let mut tasks = TaskSet::default();
     let core = Core::start(&config, &*disk, storage, clock, (&stats, &latch), &mut tasks).await?;
     let waits_for = form_or_resume(&core, &config, has_history, &mut tasks)
         .await
@@ -62,9 +64,13 @@ pub(super) async fn start(
         let service = Arc::clone(&services.peer_service) as Arc<_>;
         tasks.spawn(serve(listener, config.security.clone(), service, config.node_id));
     }
+    if let Some(network) = &config.network {
+        tasks
+            .spawn(network.serve(call_handler(Arc::clone(&services.peer_service) as Arc<_>, config.node_id)));
+    }
     spawn_maintenance(&core, &services, &config, &disk, &mut tasks);
     let catch_up = follow_catch_up(&core, waits_for, &mut tasks);
-    let mut guard = JoinSet::new();
+    let mut guard = TaskSet::default();
     guard.spawn(guard_consensus(core.consensus.raft.clone(), latch));
     let (log, state) = (core.log_writer, core.state_writer);
     let running = Running { tasks, guard, snapshots: core.snapshots, log, state, _disk: disk };
@@ -108,7 +114,7 @@ impl Core {
         storage: Storage,
         clock: Arc<dyn Clock>,
         (stats, latch): (&Arc<StorageStats>, &Arc<FaultLatch>),
-        tasks: &mut JoinSet<()>,
+        tasks: &mut TaskSet,
     ) -> Result<Core, StartError> {
         let consensus_config = Arc::new(consensus_config(config)?);
         let policy = FlushPolicy { changes_bytes_max: config.checkpoint_bytes_max };
@@ -127,7 +133,7 @@ impl Core {
         let lineage = log.lineage_store(lineage_id);
         let clock = Arc::new(ClusterClock::new(config.node_id, clock));
         let local = LocalNode::new(config, storage.boot);
-        let peers = PeerTable::new(local, config.security.clone(), lineage.clone(), Arc::clone(&clock));
+        let peers = PeerTable::new(local, Connector::new(config), lineage.clone(), Arc::clone(&clock));
         let pending = PendingProposals::new(config.node_id, storage.boot.nonce);
         let (snapshots, waiting) = (Arc::clone(&storage.snapshots), Arc::clone(&pending));
         let machine =
@@ -175,7 +181,7 @@ fn not_resumed(latch: &FaultLatch, error: &dyn std::error::Error) -> StartError 
 
 /// Tells the peer table the members, now and whenever they change, and lets this node stand for election only while
 /// they know it on this disk.
-fn follow_membership(consensus: &Consensus, peers: &Arc<PeerTable>, tasks: &mut JoinSet<()>) {
+fn follow_membership(consensus: &Consensus, peers: &Arc<PeerTable>, tasks: &mut TaskSet) {
     let mut members = consensus.raft.server_metrics();
     let (consensus, peers) = (consensus.clone(), Arc::clone(peers));
     let take = move |membership: Arc<StoredMembership>| {
@@ -194,7 +200,7 @@ fn follow_membership(consensus: &Consensus, peers: &Arc<PeerTable>, tasks: &mut 
 }
 
 /// Tells the peer table how far the log of this node goes.
-fn follow_log(consensus: &Consensus, peers: &Arc<PeerTable>, tasks: &mut JoinSet<()>) {
+fn follow_log(consensus: &Consensus, peers: &Arc<PeerTable>, tasks: &mut TaskSet) {
     let mut log = consensus.raft.data_metrics();
     let peers = Arc::clone(peers);
     peers.set_last_log_id(log.borrow_watched().last_log);
@@ -214,7 +220,7 @@ async fn form_or_resume(
     core: &Core,
     config: &NodeConfig,
     has_history: bool,
-    tasks: &mut JoinSet<()>,
+    tasks: &mut TaskSet,
 ) -> Result<watch::Receiver<String>, Box<dyn std::error::Error + Send + Sync>> {
     let (raft, local) = (&core.consensus.raft, &core.peers.local);
     let (waits_for, seen) = watch::channel("no leader".to_owned());
@@ -248,7 +254,7 @@ struct Services {
 }
 
 impl Services {
-    fn new(core: &Core, tasks: &mut JoinSet<()>) -> Services {
+    fn new(core: &Core, tasks: &mut TaskSet) -> Services {
         let (consensus, state, peers) = (&core.consensus, &core.state, &core.peers);
         let (clock, free_space) = (&core.clock, &core.free_space);
         let proposer = Arc::new(Proposer {
@@ -285,7 +291,7 @@ fn spawn_maintenance(
     services: &Services,
     config: &NodeConfig,
     disk: &Arc<dyn Disk>,
-    tasks: &mut JoinSet<()>,
+    tasks: &mut TaskSet,
 ) {
     if let TransportSecurity::Tls(tls) = &config.security {
         tasks.spawn(Arc::clone(tls).renew_when_due());
@@ -305,7 +311,7 @@ fn spawn_maintenance(
 fn follow_catch_up(
     core: &Core,
     waits_for: watch::Receiver<String>,
-    tasks: &mut JoinSet<()>,
+    tasks: &mut TaskSet,
 ) -> watch::Receiver<CatchUpStatus> {
     let (status, seen) = watch::channel(CatchUpStatus::Waiting(waits_for.borrow().clone()));
     let (consensus, state, peers) = (core.consensus.clone(), core.state.clone(), Arc::clone(&core.peers));

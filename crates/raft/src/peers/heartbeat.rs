@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
 
 use super::peer::PeerLink;
 use super::table::PeerTable;
+use crate::executor::TaskSet;
 use crate::transport::connection::Connection;
 
 /// Between two heartbeats of one peer.
@@ -25,7 +26,7 @@ struct HeartbeatTask {
 /// Keeps asking every node in the table. Ends when it is dropped.
 pub(crate) async fn run(peers: Arc<PeerTable>) {
     let mut changes = peers.changes();
-    let mut tasks = JoinSet::new();
+    let mut tasks = TaskSet::default();
     let mut running: BTreeMap<u64, HeartbeatTask> = BTreeMap::new();
     loop {
         changes.mark_unchanged();
@@ -43,7 +44,7 @@ pub(crate) async fn run(peers: Arc<PeerTable>) {
                 handle: tasks.spawn(keep_asking(Arc::clone(&peers), id, link)),
             });
         }
-        while tasks.try_join_next().is_some() {}
+        tasks.remove_finished();
         // It can't fail: the table, which this task holds, has the sender.
         let _ = changes.changed().await;
     }

@@ -19,8 +19,7 @@ use crate::identity::{Boot, LineageId};
 use crate::log_store::LineageStore;
 use crate::message::{Call, Caller, HeartbeatResponse, Rejection};
 use crate::quorum::is_voter;
-use crate::tls::TransportSecurity;
-use crate::transport::connection::Connection;
+use crate::transport::connection::Connector;
 use crate::transport::network::{PeerRoutes, Route, RouteError};
 use crate::types::{LogId, MemberNode, StoredMembership, Vote};
 
@@ -33,7 +32,7 @@ pub(crate) struct PeerTable {
     pub(crate) local: LocalNode,
     pub(super) clock: Arc<ClusterClock>,
     lineage: LineageStore,
-    security: TransportSecurity,
+    connector: Connector,
     table: Mutex<Table>,
     /// Counts what is learned.
     changes: watch::Sender<u64>,
@@ -62,12 +61,12 @@ impl Table {
 impl PeerTable {
     pub(crate) fn new(
         local: LocalNode,
-        security: TransportSecurity,
+        connector: Connector,
         lineage: LineageStore,
         clock: Arc<ClusterClock>,
     ) -> Arc<PeerTable> {
         let (table, changes) = (Mutex::default(), watch::Sender::new(0));
-        let peers = PeerTable { local, clock, lineage, security, table, changes };
+        let peers = PeerTable { local, clock, lineage, connector, table, changes };
         peers.update(|_| {});
         Arc::new(peers)
     }
@@ -228,9 +227,10 @@ impl PeerTable {
         let addresses = self.addresses(&table);
         table.peers.retain(|id, peer| addresses.get(id) == Some(&peer.address));
         for (id, address) in addresses {
-            table.peers.entry(id).or_insert_with(|| {
-                Peer::new(address.clone(), Connection::to(id, address, self.security.clone()))
-            });
+            table
+                .peers
+                .entry(id)
+                .or_insert_with(|| Peer::new(address.clone(), self.connector.connection(id, address)));
         }
         let Table { membership, peers, .. } = &mut *table;
         for (id, peer) in peers.iter_mut() {

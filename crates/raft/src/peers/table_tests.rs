@@ -10,6 +10,7 @@ use crate::message::fixture::{
     CLUSTER, OTHER_CLUSTER, address_of, boot, boot_of, caller, fresh, heartbeat, log_id, members,
 };
 use crate::peers::PeerIdentity;
+use crate::tls::TransportSecurity;
 
 /// Node 1, configured with nodes 2 and 3.
 fn table() -> Arc<PeerTable> {
@@ -18,7 +19,7 @@ fn table() -> Arc<PeerTable> {
     let clock = Arc::new(ClusterClock::new(1, SetClock::at(1)));
     PeerTable::new(
         LocalNode::new(&config, boot_of(1)),
-        TransportSecurity::Plain,
+        Connector::Grpc(TransportSecurity::Plain),
         LineageStore::of(Some(CLUSTER)),
         clock,
     )

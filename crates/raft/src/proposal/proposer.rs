@@ -134,6 +134,7 @@ impl Proposer {
                 WriteResult::Failed(error) => return Err(error),
             }
             tokio::select! {
+                biased;
                 applied = submission.pending.applied() => return Ok(applied),
                 () = sleep(RETRY_PAUSE) => {}
             }

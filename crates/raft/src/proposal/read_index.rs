@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use openraft::LinearizerOption;
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{LEADER_CALL_TIMEOUT, ProposeError, RETRY_PAUSE, probe};
 use crate::consensus::Consensus;
+use crate::executor::TaskSet;
 use crate::limits::PROPOSE_TIMEOUT;
 use crate::message::LeaderResponse;
 use crate::peers::PeerTable;
@@ -31,7 +31,7 @@ pub(crate) struct ReadIndex {
 
 impl ReadIndex {
     /// Spawns the task that serves read indexes, and the progress probes.
-    pub(crate) fn start(consensus: Consensus, peers: Arc<PeerTable>, tasks: &mut JoinSet<()>) -> ReadIndex {
+    pub(crate) fn start(consensus: Consensus, peers: Arc<PeerTable>, tasks: &mut TaskSet) -> ReadIndex {
         let (requests, waiting) = mpsc::channel(WAITING_READS_MAX);
         tasks.spawn(serve(consensus.clone(), peers, waiting));
         let read_index = ReadIndex { requests };
@@ -80,6 +80,7 @@ async fn next_index(consensus: &Consensus, peers: &PeerTable) -> IndexResult {
             Err(_) => return Err(ProposeError::NoLeader),
         };
         let index = tokio::select! {
+            biased;
             index = ask(consensus, peers, now.leader) => index,
             _ = leadership.wait_for(|later| *later != now) => None,
         };

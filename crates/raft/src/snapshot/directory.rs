@@ -1,6 +1,5 @@
 //! The directory of a node's snapshots: at most one, and for a moment the one that takes its place.
 
-use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,9 +11,8 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 use super::file::{SnapshotFile, VerifiedSnapshot};
 use super::format::SnapshotWriter;
 use super::incoming::IncomingSnapshot;
-use crate::disk::PacedFile;
-use crate::disk::data_dir::{create_directory, if_found, private_file, sync_directory};
-use crate::disk::space::free_bytes;
+use crate::disk::data_dir::if_found;
+use crate::disk::{FileSystem, OpenFile, PacedFile};
 use crate::fault::Fault;
 use crate::types::{LogId, SnapshotMeta};
 
@@ -29,6 +27,7 @@ pub(crate) type VisitRow<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> Result<(), Fau
 /// Shared by what writes snapshots and what ends that.
 #[derive(Debug)]
 pub(crate) struct SnapshotDir {
+    pub(super) file_system: Arc<dyn FileSystem>,
     path: PathBuf,
     /// Held while a snapshot is written.
     writing: Arc<Mutex<()>>,
@@ -43,18 +42,19 @@ pub(crate) struct SnapshotDir {
 
 impl SnapshotDir {
     /// Makes the directory if it isn't there, and clears what a crash left half-written.
-    pub(crate) fn open(path: &Path) -> io::Result<SnapshotDir> {
-        create_directory(path)?;
-        let directory = SnapshotDir::at(path);
+    pub(crate) fn open(file_system: Arc<dyn FileSystem>, path: &Path) -> io::Result<SnapshotDir> {
+        file_system.create_directory(path)?;
+        let directory = SnapshotDir::at(file_system, path);
         for partial in directory.files(PARTIAL_EXTENSION)? {
-            fs::remove_file(partial)?;
+            directory.file_system.remove(&partial)?;
         }
         Ok(directory)
     }
 
     /// Refers to the directory without creating or cleaning it.
-    pub(crate) fn at(path: &Path) -> SnapshotDir {
+    pub(crate) fn at(file_system: Arc<dyn FileSystem>, path: &Path) -> SnapshotDir {
         SnapshotDir {
+            file_system,
             path: path.to_owned(),
             writing: Arc::default(),
             stopping: AtomicBool::new(false),
@@ -87,6 +87,10 @@ impl SnapshotDir {
         let mut paths = self.files(EXTENSION)?;
         paths.sort_by(|a, b| b.cmp(a));
         Ok(paths)
+    }
+
+    pub(crate) fn open_file(&self, path: &Path) -> io::Result<SnapshotFile> {
+        SnapshotFile::open(Arc::clone(&self.file_system), path)
     }
 
     /// Ends the writing of snapshots, waiting for the one under way to be given up.
@@ -123,10 +127,10 @@ impl SnapshotDir {
 
     /// A file of its own for a snapshot about to be received.
     pub(crate) fn incoming(self: &Arc<Self>) -> io::Result<IncomingSnapshot> {
-        create_directory(&self.path)?;
+        self.file_system.create_directory(&self.path)?;
         let number = self.incoming.fetch_add(1, Ordering::Relaxed);
         let path = self.path.join(format!("incoming-{number}.{PARTIAL_EXTENSION}"));
-        let file = private_file().create_new(true).open(&path)?;
+        let file = self.file_system.create(&path)?;
         Ok(IncomingSnapshot::new(Arc::clone(self), file, path))
     }
 
@@ -134,7 +138,7 @@ impl SnapshotDir {
     /// directory only gets its name; any other is copied.
     pub(crate) fn adopt(&self, received: VerifiedSnapshot) -> Result<VerifiedSnapshot, Fault> {
         if received.file().move_to(&self.file(received.meta())).map_err(failed)? {
-            sync_directory(&self.path).map_err(failed)?;
+            self.file_system.sync_directory(&self.path).map_err(failed)?;
             return Ok(received);
         }
         let mut source = received.file().reader();
@@ -147,7 +151,7 @@ impl SnapshotDir {
     /// The newest snapshot whose header can be read.
     pub(crate) fn newest(&self) -> Result<Option<(SnapshotMeta, SnapshotFile)>, Fault> {
         for path in self.paths().map_err(failed)? {
-            let Some(file) = if_found(SnapshotFile::open(&path)).map_err(failed)? else { continue };
+            let Some(file) = if_found(self.open_file(&path)).map_err(failed)? else { continue };
             match file.meta() {
                 Ok(meta) => return Ok(Some((meta, file))),
                 Err(error) => tracing::warn!(path = %path.display(), %error, "snapshot passed over"),
@@ -159,12 +163,12 @@ impl SnapshotDir {
     /// Length of the newest snapshot; 0 when there is none or it can't be told.
     pub(crate) fn newest_bytes(&self) -> u64 {
         let newest = self.files(EXTENSION).ok().and_then(|files| files.into_iter().max());
-        newest.and_then(|path| fs::metadata(path).ok()).map_or(0, |metadata| metadata.len())
+        newest.and_then(|path| self.open_file(&path).ok()?.bytes().ok()).unwrap_or(0)
     }
 
     /// Whether the file system takes `bytes` more. Where that isn't known, writing will tell.
     pub(crate) fn has_space(&self, bytes: u64) -> bool {
-        free_bytes(&self.path).map_or(true, |free| free >= bytes)
+        self.file_system.free_bytes(&self.path).map_or(true, |free| free >= bytes)
     }
 
     /// Removes every snapshot but that of `meta`.
@@ -173,7 +177,7 @@ impl SnapshotDir {
         let kept = self.file(meta);
         for path in self.files(EXTENSION).map_err(failed)? {
             if path != kept {
-                if_found(fs::remove_file(path)).map_err(failed)?;
+                if_found(self.file_system.remove(&path)).map_err(failed)?;
             }
         }
         Ok(())
@@ -183,17 +187,17 @@ impl SnapshotDir {
     fn create(
         &self,
         meta: &SnapshotMeta,
-        fill: impl FnOnce(&File) -> Result<(), Fault>,
+        fill: impl FnOnce(&dyn OpenFile) -> Result<(), Fault>,
     ) -> Result<SnapshotFile, Fault> {
-        create_directory(&self.path).map_err(failed)?;
+        self.file_system.create_directory(&self.path).map_err(failed)?;
         let path = self.file(meta);
         let partial = path.with_extension(PARTIAL_EXTENSION);
-        let file = private_file().create(true).truncate(true).open(&partial).map_err(failed)?;
-        fill(&file)?;
-        file.sync_all().map_err(failed)?;
-        fs::rename(&partial, &path).map_err(failed)?;
-        sync_directory(&self.path).map_err(failed)?;
-        SnapshotFile::open(&path).map_err(failed)
+        let file = self.file_system.create(&partial).map_err(failed)?;
+        fill(&*file)?;
+        file.sync().map_err(failed)?;
+        self.file_system.rename(&partial, &path).map_err(failed)?;
+        self.file_system.sync_directory(&self.path).map_err(failed)?;
+        self.open_file(&path).map_err(failed)
     }
 
     /// Named so that a later snapshot's name sorts after an earlier one's.
@@ -203,13 +207,8 @@ impl SnapshotDir {
     }
 
     fn files(&self, extension: &str) -> io::Result<Vec<PathBuf>> {
-        let mut files = Vec::new();
-        for entry in if_found(fs::read_dir(&self.path))?.into_iter().flatten() {
-            let path = entry?.path();
-            if path.extension().is_some_and(|found| found == extension) {
-                files.push(path);
-            }
-        }
+        let mut files = if_found(self.file_system.list(&self.path))?.unwrap_or_default();
+        files.retain(|path| path.extension().is_some_and(|found| found == extension));
         Ok(files)
     }
 }

@@ -1,8 +1,6 @@
 //! Handles on snapshot files.
 
-use std::fs::{self, File};
 use std::io::{self, BufReader, Read};
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -11,6 +9,7 @@ use bytes::Bytes;
 use super::format::{FormatError, SnapshotReader};
 use super::incoming::PartialFile;
 use crate::disk::data_dir::if_found;
+use crate::disk::{FileSystem, OpenFile};
 use crate::fault::Fault;
 use crate::types::SnapshotMeta;
 
@@ -19,7 +18,8 @@ const READ_BUFFER_BYTES: usize = 256 * 1024;
 /// A handle on a snapshot's file; it stays readable when a newer snapshot takes the file's place.
 #[derive(Debug, Clone)]
 pub(crate) struct SnapshotFile {
-    file: Arc<File>,
+    file_system: Arc<dyn FileSystem>,
+    file: Arc<dyn OpenFile>,
     path: Arc<Path>,
     /// Where it was received and not yet adopted: the name that it then goes by.
     partial: Option<Arc<PartialFile>>,
@@ -32,8 +32,8 @@ pub(crate) struct VerifiedSnapshot {
 }
 
 impl SnapshotFile {
-    pub(crate) fn open(path: &Path) -> io::Result<SnapshotFile> {
-        Ok(SnapshotFile { file: Arc::new(File::open(path)?), path: path.into(), partial: None })
+    pub(crate) fn open(file_system: Arc<dyn FileSystem>, path: &Path) -> io::Result<SnapshotFile> {
+        Ok(SnapshotFile { file: file_system.open(path)?, file_system, path: path.into(), partial: None })
     }
 
     pub(super) fn received(self, partial: PartialFile) -> SnapshotFile {
@@ -42,7 +42,7 @@ impl SnapshotFile {
 
     /// Length of the file.
     pub(crate) fn bytes(&self) -> io::Result<u64> {
-        Ok(self.file.metadata()?.len())
+        self.file.bytes()
     }
 
     /// At most `bytes_max` from `position` on; fewer at the end of the file only. Blocks.
@@ -58,7 +58,7 @@ impl SnapshotFile {
     pub(super) fn move_to(&self, path: &Path) -> io::Result<bool> {
         match &self.partial {
             Some(partial) if partial.path().parent() == path.parent() => {
-                self.file.sync_all()?;
+                self.file.sync()?;
                 partial.move_to(path)
             }
             _ => Ok(false),
@@ -87,7 +87,7 @@ impl SnapshotFile {
     /// Deletes a damaged snapshot, so that it is rebuilt from the state.
     pub(crate) fn discard(&self, damage: &Fault) -> io::Result<()> {
         tracing::warn!(path = %self.path.display(), %damage, "discarding a damaged snapshot");
-        if_found(fs::remove_file(&self.path)).map(drop)
+        if_found(self.file_system.remove(&self.path)).map(drop)
     }
 
     pub(super) fn reader(&self) -> impl Read + use<> {
@@ -131,7 +131,7 @@ impl From<FormatError> for Fault {
 
 /// Reads a shared file from a position of its own.
 struct PositionedReader {
-    file: Arc<File>,
+    file: Arc<dyn OpenFile>,
     position: u64,
 }
 

@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use super::format::{SnapshotReader, SnapshotWriter};
 use super::*;
+use crate::disk::os_file_system;
 use crate::fault::Fault;
 use crate::types::{CommittedLeaderId, LogId, SnapshotMeta, StoredMembership};
 
@@ -38,7 +39,7 @@ fn snapshot(rows: &[(Vec<u8>, Vec<u8>)]) -> Vec<u8> {
 fn verify(directory: &Path, bytes: &[u8]) -> Result<VerifiedSnapshot, Fault> {
     let path = directory.join("snapshot");
     fs::write(&path, bytes).unwrap();
-    SnapshotFile::open(&path).unwrap().verify()
+    SnapshotFile::open(os_file_system(), &path).unwrap().verify()
 }
 
 #[test]
@@ -128,17 +129,17 @@ fn a_later_format_is_refused_by_number() {
 #[test]
 fn what_a_crash_left_half_written_is_cleared() {
     let directory = tempfile::tempdir().unwrap();
-    SnapshotDir::open(directory.path()).unwrap();
+    SnapshotDir::open(os_file_system(), directory.path()).unwrap();
     let partial = directory.path().join("1-1.partial");
     fs::write(&partial, b"half").unwrap();
-    SnapshotDir::open(directory.path()).unwrap();
+    SnapshotDir::open(os_file_system(), directory.path()).unwrap();
     assert!(!partial.exists());
 }
 
 #[test]
 fn an_unreadable_snapshot_is_passed_over_for_an_older_one() {
     let directory = tempfile::tempdir().unwrap();
-    let snapshots = SnapshotDir::open(directory.path()).unwrap();
+    let snapshots = SnapshotDir::open(os_file_system(), directory.path()).unwrap();
     fs::write(directory.path().join("1.hvsnap"), snapshot(&rows())).unwrap();
     fs::write(directory.path().join("2.hvsnap"), b"nothing").unwrap();
     let (newest, _) = snapshots.newest().unwrap().unwrap();
@@ -162,7 +163,7 @@ async fn received(snapshots: &Arc<SnapshotDir>, bytes: Vec<u8>) -> SnapshotFile 
 #[tokio::test]
 async fn a_received_snapshot_is_adopted_by_its_name() {
     let directory = tempfile::tempdir().unwrap();
-    let snapshots = Arc::new(SnapshotDir::open(directory.path()).unwrap());
+    let snapshots = Arc::new(SnapshotDir::open(os_file_system(), directory.path()).unwrap());
     let file = received(&snapshots, snapshot(&rows())).await;
     let [partial] = names(directory.path()).try_into().unwrap();
     let inode = |name: &str| fs::metadata(directory.path().join(name)).unwrap().ino();
@@ -179,7 +180,7 @@ async fn a_received_snapshot_is_adopted_by_its_name() {
 #[tokio::test]
 async fn a_received_snapshot_that_is_not_adopted_leaves_nothing() {
     let directory = tempfile::tempdir().unwrap();
-    let snapshots = Arc::new(SnapshotDir::open(directory.path()).unwrap());
+    let snapshots = Arc::new(SnapshotDir::open(os_file_system(), directory.path()).unwrap());
     let mut unfinished = snapshots.incoming().unwrap();
     unfinished.write(Bytes::from_static(b"half")).await.unwrap();
     let finished = received(&snapshots, b"no snapshot".to_vec()).await;
@@ -192,7 +193,7 @@ async fn a_received_snapshot_that_is_not_adopted_leaves_nothing() {
 #[tokio::test]
 async fn a_snapshot_adopted_twice_is_one_file() {
     let directory = tempfile::tempdir().unwrap();
-    let snapshots = Arc::new(SnapshotDir::open(directory.path()).unwrap());
+    let snapshots = Arc::new(SnapshotDir::open(os_file_system(), directory.path()).unwrap());
     for _ in 0..2 {
         let file = received(&snapshots, snapshot(&rows())).await;
         snapshots.adopt(file.verify().unwrap()).unwrap();

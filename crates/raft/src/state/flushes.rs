@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError, channel};
-use std::thread;
 
 use tokio::sync::mpsc::WeakSender;
 
@@ -10,6 +9,7 @@ use super::file::{DurableState, StateFile};
 use super::live::Unflushed;
 use super::writer::StateCommand;
 use crate::disk::Pace;
+use crate::executor::Job;
 use crate::fault::Fault;
 use crate::snapshot::VerifiedSnapshot;
 
@@ -23,7 +23,7 @@ pub(super) struct Flushes {
 
 enum Place {
     Here(Box<StateFile>),
-    Flushing(Receiver<Result<Box<StateFile>, Fault>>),
+    Flushing(Job, Receiver<Result<Box<StateFile>, Fault>>),
     /// With a flush that failed, or closed.
     Gone,
 }
@@ -35,7 +35,7 @@ impl Flushes {
     }
 
     pub(super) fn is_running(&self) -> bool {
-        matches!(self.file, Place::Flushing(_))
+        matches!(self.file, Place::Flushing(..))
     }
 
     /// Whether the flush that is under way, and the next one, should hurry.
@@ -57,17 +57,14 @@ impl Flushes {
                 let _ = waker.try_send(StateCommand::Flushed);
             }
         };
-        thread::Builder::new()
-            .name("state-flush".to_owned())
-            .spawn(work)
-            .map_err(|error| Fault::State(error.to_string()))?;
-        self.file = Place::Flushing(receiver);
+        let job = Job::spawn("state-flush", work).map_err(|error| Fault::State(error.to_string()))?;
+        self.file = Place::Flushing(job, receiver);
         Ok(())
     }
 
     /// What the file holds, if a flush has ended since this was asked last.
     pub(super) fn ended(&mut self) -> Result<Option<DurableState>, Fault> {
-        let Place::Flushing(receiver) = &self.file else { return Ok(None) };
+        let Place::Flushing(_, receiver) = &self.file else { return Ok(None) };
         match receiver.try_recv() {
             Ok(result) => self.put_back(result).map(Some),
             Err(TryRecvError::Empty) => Ok(None),
@@ -77,7 +74,8 @@ impl Flushes {
 
     /// As [`Flushes::ended`], once the flush that is under way has.
     pub(super) fn finish(&mut self) -> Result<Option<DurableState>, Fault> {
-        let Place::Flushing(receiver) = &self.file else { return Ok(None) };
+        let Place::Flushing(job, receiver) = &self.file else { return Ok(None) };
+        job.run_unless_started();
         let result = receiver.recv().map_err(|_| gone())?;
         self.put_back(result).map(Some)
     }
@@ -96,7 +94,7 @@ impl Flushes {
     fn take(&mut self) -> Result<Box<StateFile>, Fault> {
         match std::mem::replace(&mut self.file, Place::Gone) {
             Place::Here(file) => Ok(file),
-            Place::Flushing(_) | Place::Gone => Err(gone()),
+            Place::Flushing(..) | Place::Gone => Err(gone()),
         }
     }
 

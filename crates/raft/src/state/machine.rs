@@ -10,7 +10,7 @@ use openraft::type_config::alias::SnapshotOf;
 
 use super::pending::{Applied, PendingProposals};
 use super::writer::StateHandle;
-use crate::disk::blocking;
+use crate::executor::blocking;
 use crate::fault::{Fault, FaultLatch};
 use crate::snapshot::{SnapshotDir, SnapshotFile};
 use crate::stats::StorageStats;
@@ -182,7 +182,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             }
             snapshots.adopt(verified)
         };
-        let verified = tokio::task::spawn_blocking(adopt).await.map_err(io::Error::other)?;
+        let verified = blocking(adopt).await?;
         self.state.install(verified.map_err(Fault::into_io)?).await.map_err(Fault::into_io)?;
         self.snapshots.remove_all_but(meta).map_err(Fault::into_io)
     }
@@ -244,14 +244,14 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         // Once there is a snapshot, the log before it may go: what the snapshot covers must be durable here too.
         let state = self.state.checkpoint().await.map_err(Fault::into_io)?;
         let snapshots = Arc::clone(&self.snapshots);
-        let written = tokio::task::spawn_blocking(move || {
+        let written = blocking(move || {
             let meta = state.snapshot_meta();
             let snapshot = snapshots.write(&meta, |visit| state.for_each_row(visit))?;
             snapshots.remove_all_but(&meta)?;
             drop(lock);
             Ok(StateSnapshot { meta, snapshot })
         });
-        let snapshot = written.await.map_err(io::Error::other)?.map_err(|fault| self.failed(fault))?;
+        let snapshot = written.await?.map_err(|fault| self.failed(fault))?;
         self.stats.snapshots.increment();
         Ok(snapshot)
     }

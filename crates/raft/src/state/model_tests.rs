@@ -21,6 +21,7 @@ use tempfile::TempDir;
 use super::*;
 use crate::config::NodeConfig;
 use crate::disk::DataDir;
+use crate::disk::os_file_system;
 use crate::fault::FaultLatch;
 use crate::snapshot::SnapshotFile;
 use crate::stats::StorageStats;
@@ -290,7 +291,7 @@ async fn a_damaged_snapshot_is_refused_and_changes_nothing() {
         damaged[byte] ^= 0x20;
         let path = to.directory.path().join("received");
         fs::write(&path, damaged).unwrap();
-        let received = SnapshotFile::open(&path).unwrap();
+        let received = SnapshotFile::open(os_file_system(), &path).unwrap();
         assert!(to.machine.install_snapshot(&snapshot.meta, received).await.is_err(), "byte {byte}");
         assert_eq!(to.rows(), before);
         assert!(to.machine.get_current_snapshot().await.unwrap().is_none());

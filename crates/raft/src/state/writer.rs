@@ -8,8 +8,8 @@
 //! and back takes 14 µs, through the blocking pool 22 µs.
 
 use std::io;
+use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex};
-use std::thread::{self, JoinHandle};
 
 use arc_swap::ArcSwap;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -20,6 +20,7 @@ use super::flushes::Flushes;
 use super::health::StateHealth;
 use super::live::LiveState;
 use super::view::StateView;
+use crate::executor::Worker;
 use crate::fault::{Fault, FaultLatch};
 use crate::snapshot::VerifiedSnapshot;
 use crate::stats::StorageStats;
@@ -139,7 +140,7 @@ fn stopped() -> Fault {
 /// The running thread; it ends when it is stopped, at a fault, or when all senders are gone.
 pub(crate) struct StateWriter {
     handle: StateHandle,
-    thread: JoinHandle<()>,
+    worker: Worker,
 }
 
 impl StateWriter {
@@ -161,7 +162,7 @@ impl StateWriter {
         let flushes = Flushes::new(file, commands.downgrade());
         let view = live.view();
         let applier = Arc::new(Mutex::new(Some(Applier::new(live, flushes, (durable, applied), policy))));
-        let work = WriteLoop { applier: Arc::clone(&applier), commands: waiting, latch: Arc::clone(&latch) };
+        let work = WriteLoop { applier: Arc::clone(&applier), latch: Arc::clone(&latch) };
         let handle = StateHandle {
             commands,
             applier,
@@ -171,8 +172,8 @@ impl StateWriter {
             durable: durable_seen,
             applied: applied_seen,
         };
-        let thread = thread::Builder::new().name("state".to_owned()).spawn(move || work.run())?;
-        Ok((handle.clone(), StateWriter { handle, thread }))
+        let worker = Worker::spawn("state", waiting, move |command, _| work.step(command))?;
+        Ok((handle.clone(), StateWriter { handle, worker }))
     }
 
     /// Makes everything applied durable and closes the file.
@@ -181,38 +182,36 @@ impl StateWriter {
     /// The fault that ended the thread, or that stopping met.
     pub(crate) async fn stop(self) -> Result<(), Fault> {
         let result = self.handle.ask(|done| StateCommand::Stop { done }).await?;
-        let joined = tokio::task::spawn_blocking(move || self.thread.join()).await;
-        if matches!(joined, Ok(Ok(()))) { result } else { Err(stopped()) }
+        if self.worker.join().await { result } else { Err(stopped()) }
     }
 }
 
 struct WriteLoop {
     applier: SharedApplier,
-    commands: mpsc::Receiver<StateCommand>,
     latch: Arc<FaultLatch>,
 }
 
 impl WriteLoop {
-    fn run(mut self) {
-        while let Some(command) = self.commands.blocking_recv() {
-            // Whoever panicked while applying has left nobody knows what.
-            let Ok(mut shared) = self.applier.lock() else { return };
-            let Some(applier) = shared.as_mut() else { return };
-            let result = match command {
-                StateCommand::Stop { done } => {
-                    // A waiter that went away needs no answer.
-                    let _ = done.send(shared.take().map_or(Ok(()), Applier::stop));
-                    return;
-                }
-                command => perform(applier, command),
-            };
-            if let Err(fault) = result {
-                // The caller learns it from the dropped sender.
-                *shared = None;
-                let _latched = self.latch.raise(fault);
-                return;
+    fn step(&self, command: Option<StateCommand>) -> ControlFlow<()> {
+        let Some(command) = command else { return ControlFlow::Break(()) };
+        // Whoever panicked while applying has left nobody knows what.
+        let Ok(mut shared) = self.applier.lock() else { return ControlFlow::Break(()) };
+        let Some(applier) = shared.as_mut() else { return ControlFlow::Break(()) };
+        let result = match command {
+            StateCommand::Stop { done } => {
+                // A waiter that went away needs no answer.
+                let _ = done.send(shared.take().map_or(Ok(()), Applier::stop));
+                return ControlFlow::Break(());
             }
+            command => perform(applier, command),
+        };
+        if let Err(fault) = result {
+            // The caller learns it from the dropped sender.
+            *shared = None;
+            let _latched = self.latch.raise(fault);
+            return ControlFlow::Break(());
         }
+        ControlFlow::Continue(())
     }
 }
 

@@ -65,7 +65,7 @@ pub(super) fn diagnose(
         Depth::Full => (true, true),
     };
     let mut state = StateFindings::read(&verifier, is_small || gap.is_some() || disk.is_suspect())?;
-    let directory = SnapshotDir::at(disk.snapshots());
+    let directory = SnapshotDir::at(disk.file_system(), disk.snapshots());
     let newest = directory.newest()?.and_then(|(meta, _)| meta.last_log_id);
     check_pair(identity, &state, newest)?;
 
@@ -189,7 +189,7 @@ impl SnapshotFindings {
     fn read(directory: &SnapshotDir) -> io::Result<SnapshotFindings> {
         let mut findings = SnapshotFindings::default();
         for path in directory.paths()? {
-            let file = SnapshotFile::open(&path)?;
+            let file = directory.open_file(&path)?;
             match file.clone().verify() {
                 Ok(intact) => {
                     findings.intact_through = findings.intact_through.max(intact.meta().last_log_id)

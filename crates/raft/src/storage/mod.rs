@@ -78,7 +78,7 @@ impl Storage {
         disk.set_suspect(is_degraded).map_err(failed)?;
         log.close_gap(state.durable().snapshot_meta().last_log_id)?;
         log.require_presence(disk.presence_check().map_err(failed)?);
-        let snapshots = SnapshotDir::open(disk.snapshots())
+        let snapshots = SnapshotDir::open(disk.file_system(), disk.snapshots())
             .map_err(|source| DataDirError::Io { path: disk.snapshots().to_owned(), source })?;
         let (count, recovered) = (log.count_start()?, log.recover()?);
         snapshots.require(recovered.purged.max(snapshots.newest()?.and_then(|(meta, _)| meta.last_log_id)));

@@ -13,11 +13,12 @@ use tokio::time::{Instant, sleep};
 
 use super::Storage;
 use crate::config::NodeConfig;
-use crate::disk::{DataDirError, Disk, Quarantine, blocking};
+use crate::disk::{DataDirError, Disk, Quarantine};
+use crate::executor::blocking;
 use crate::identity::Boot;
 use crate::message::{Caller, HeartbeatResponse, LeaderResponse, Role};
 use crate::stats::StorageStats;
-use crate::transport::connection::Connection;
+use crate::transport::connection::{Connection, Connector};
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -68,10 +69,10 @@ pub(crate) async fn open_or_rebuild(
 }
 
 async fn wait_for_peers(config: &NodeConfig) -> Result<(), Obstacle> {
+    let connector = Connector::new(config);
     let others = config.peers.iter().filter(|(id, _)| **id != config.node_id);
-    let peers: BTreeMap<u64, Connection> = others
-        .map(|(id, address)| (*id, Connection::to(*id, address.clone(), config.security.clone())))
-        .collect();
+    let peers: BTreeMap<u64, Connection> =
+        others.map(|(id, address)| (*id, connector.connection(*id, address.clone()))).collect();
     let started = Instant::now();
     loop {
         match probe(config, &peers).await {

@@ -9,7 +9,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::config::NodeConfig;
-use crate::disk::{Disk, blocking};
+use crate::disk::Disk;
+use crate::executor::blocking;
 use crate::fault::{Fault, FaultLatch, OnFault};
 use crate::snapshot::SnapshotFile;
 use crate::state::{SnapshotBuilder, StateHealth, StateVerifier};

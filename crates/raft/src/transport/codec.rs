@@ -1,8 +1,13 @@
 //! The gRPC framing of calls: a message is a frame's bytes, as they are.
 
+use std::io;
+
 use bytes::{Buf, BufMut, Bytes};
+use futures::TryStreamExt;
 use tonic::Status;
-use tonic::codec::{DecodeBuf, Decoder, EncodeBuf, Encoder};
+use tonic::codec::{DecodeBuf, Decoder, EncodeBuf, Encoder, Streaming};
+
+use crate::network::Frames;
 
 /// Both directions of the codec.
 #[derive(Debug, Clone, Copy)]
@@ -26,4 +31,8 @@ impl Decoder for FrameCodec {
     fn decode(&mut self, message: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
         Ok(Some(message.copy_to_bytes(message.remaining())))
     }
+}
+
+pub(super) fn into_frames(messages: Streaming<Bytes>) -> Frames {
+    Box::pin(messages.map_err(|status| io::Error::other(status.message().to_owned())))
 }

@@ -1,10 +1,11 @@
 //! Calling a peer.
 
-use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
+use std::{fmt, io};
 
 use bytes::Bytes;
-use futures::{Stream, StreamExt, stream};
+use futures::{Stream, StreamExt, TryStreamExt, stream};
 use http::header::{CONTENT_TYPE, HeaderValue, TE};
 use openraft::raft::{
     SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
@@ -14,19 +15,18 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::codec::{EncodeBody, Streaming};
 
-use super::codec::FrameCodec;
+use super::codec::{FrameCodec, into_frames};
 use super::dial::{self, Dialler};
 use super::limits::frame_bytes_max;
+use crate::config::NodeConfig;
 use crate::message::frame::{self, AnswerError, WireMessage};
 use crate::message::{
     Call, Caller, ForwardedCommand, HeartbeatResponse, LeaderResponse, MemberChange, MemberChangeResponse,
     Question, Rejection, Reply,
 };
+use crate::network::{CallNetwork, Frames};
 use crate::tls::{TransportSecurity, node_name};
 use crate::types::TypeConfig;
-
-/// Answers to one call, as they arrive.
-pub(super) type Answers = Streaming<Bytes>;
 
 /// A call has no answer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -48,6 +48,12 @@ impl From<Status> for CallError {
     }
 }
 
+impl From<io::Error> for CallError {
+    fn from(error: io::Error) -> CallError {
+        CallError::Unreachable(error.to_string())
+    }
+}
+
 impl From<AnswerError> for CallError {
     fn from(error: AnswerError) -> CallError {
         match error {
@@ -59,15 +65,35 @@ impl From<AnswerError> for CallError {
     }
 }
 
-/// A peer at an address. Connects when it is first called, and anew whenever the connection broke.
-pub(crate) struct Connection(Dialler);
+/// Creates connections to peers.
+pub(crate) enum Connector {
+    Grpc(TransportSecurity),
+    Port(Arc<dyn CallNetwork>),
+}
 
-impl Connection {
-    /// `address` is `host:port`. Nothing is sent yet.
-    pub(crate) fn to(peer: u64, address: String, security: TransportSecurity) -> Connection {
-        Connection(Dialler::new(peer, address, security))
+impl Connector {
+    pub(crate) fn new(config: &NodeConfig) -> Connector {
+        config.network.clone().map_or_else(|| Connector::Grpc(config.security.clone()), Connector::Port)
     }
 
+    /// `address` is `host:port`. Sends nothing yet.
+    pub(crate) fn connection(&self, peer: u64, address: String) -> Connection {
+        Connection(match self {
+            Connector::Grpc(security) => Carrier::Grpc(Dialler::new(peer, address, security.clone())),
+            Connector::Port(network) => Carrier::Port { network: Arc::clone(network), address },
+        })
+    }
+}
+
+enum Carrier {
+    Grpc(Dialler),
+    Port { network: Arc<dyn CallNetwork>, address: String },
+}
+
+/// A peer at an address. Connects when it is first called, and anew whenever the connection broke.
+pub(crate) struct Connection(Carrier);
+
+impl Connection {
     pub(crate) async fn heartbeat(
         &self,
         caller: Caller,
@@ -143,7 +169,7 @@ impl Connection {
     pub(super) async fn append(
         &self,
         appends: impl Stream<Item = Bytes> + Send + 'static,
-    ) -> Result<Answers, CallError> {
+    ) -> Result<Frames, CallError> {
         self.open(Call::Append, appends).await
     }
 
@@ -172,27 +198,40 @@ impl Connection {
         &self,
         call: Call,
         frames: impl Stream<Item = Bytes> + Send + 'static,
-    ) -> Result<Answers, CallError> {
-        let unreachable = |error: &dyn fmt::Display| CallError::Unreachable(error.to_string());
-        let link = self.0.link().await.map_err(|error| unreachable(&error))?;
-        let body = Body::new(EncodeBody::new_client(FrameCodec, frames.map(Ok), None, None));
-        let request = http::Request::post(format!("http://{}{}", node_name(self.0.peer()), call.path()))
-            .version(http::Version::HTTP_2)
-            .header(TE, HeaderValue::from_static("trailers"))
-            .header(CONTENT_TYPE, HeaderValue::from_static("application/grpc"))
-            .body(body)
-            .map_err(|error| unreachable(&error))?;
-        let response = dial::send(link, request).await.map_err(|error| unreachable(&error))?;
-        if let Some(status) = Status::from_header_map(response.headers()) {
-            return Err(status.into());
+    ) -> Result<Frames, CallError> {
+        match &self.0 {
+            Carrier::Grpc(dialler) => open_grpc(dialler, call, frames).await,
+            Carrier::Port { network, address } => {
+                Ok(network.call(address, call.path(), frames.map(Ok).boxed()))
+            }
         }
-        let (head, body) = response.into_parts();
-        Ok(Streaming::new_response(FrameCodec, body, head.status, None, Some(frame_bytes_max(call))))
     }
 }
 
-async fn only_answer<A: WireMessage>(mut answers: Answers) -> Result<A, CallError> {
-    match answers.message().await? {
+async fn open_grpc(
+    dialler: &Dialler,
+    call: Call,
+    frames: impl Stream<Item = Bytes> + Send + 'static,
+) -> Result<Frames, CallError> {
+    let unreachable = |error: &dyn fmt::Display| CallError::Unreachable(error.to_string());
+    let link = dialler.link().await.map_err(|error| unreachable(&error))?;
+    let body = Body::new(EncodeBody::new_client(FrameCodec, frames.map(Ok), None, None));
+    let request = http::Request::post(format!("http://{}{}", node_name(dialler.peer()), call.path()))
+        .version(http::Version::HTTP_2)
+        .header(TE, HeaderValue::from_static("trailers"))
+        .header(CONTENT_TYPE, HeaderValue::from_static("application/grpc"))
+        .body(body)
+        .map_err(|error| unreachable(&error))?;
+    let response = dial::send(link, request).await.map_err(|error| unreachable(&error))?;
+    if let Some(status) = Status::from_header_map(response.headers()) {
+        return Err(status.into());
+    }
+    let (head, body) = response.into_parts();
+    Ok(into_frames(Streaming::new_response(FrameCodec, body, head.status, None, Some(frame_bytes_max(call)))))
+}
+
+async fn only_answer<A: WireMessage>(mut answers: Frames) -> Result<A, CallError> {
+    match answers.try_next().await? {
         Some(frame) => Ok(frame::read_answer::<A>(&frame)?),
         None => Err(CallError::Unreachable("no answer".to_owned())),
     }

@@ -1,12 +1,14 @@
 //! From an HTTP/2 request to the node behind the listener, and back.
 
+use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::{Stream, StreamExt, future, stream};
+use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt, future, stream};
 use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Request, Response};
 use hyper::body::Incoming;
@@ -16,13 +18,16 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::codec::{EncodeBody, Streaming};
 
-use super::codec::FrameCodec;
+use super::codec::{FrameCodec, into_frames};
 use super::limits::{CALL_TIME_MAX, FIRST_FRAME_TIME_MAX, SNAPSHOT_STALL_MAX, frame_bytes_max};
 use super::peer_service::{Appends, PeerService};
 use super::refusal_log::RefusalLog;
 use crate::message::frame::{self, WireMessage};
 use crate::message::{Call, Caller, Rejection, SnapshotHeader};
+use crate::network::{CallHandler, Frames};
 use crate::types::TypeConfig;
+
+type ResponseFrames = BoxStream<'static, Result<Bytes, frame::FrameError>>;
 
 /// How the other end of a connection has proved which node it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,17 +98,23 @@ impl GrpcService {
         };
         let frames =
             Streaming::new_request(FrameCodec, request.into_body(), None, Some(frame_bytes_max(call)));
-        match call {
-            Call::Append => self.append(frames, open).await,
-            Call::Snapshot => respond(stream::iter([frame::answer(self.snapshot(frames).await)]), open),
-            call => match timeout(CALL_TIME_MAX, self.one_answer(call, frames)).await {
-                Ok(answer) => respond(stream::iter([answer]), open),
-                Err(_) => Status::deadline_exceeded("no answer in time").into_http(),
-            },
+        match self.dispatch(call, into_frames(frames)).await {
+            Some(response) => respond(response, open),
+            None => Status::deadline_exceeded("no answer in time").into_http(),
         }
     }
 
-    async fn one_answer(&self, call: Call, frames: Streaming<Bytes>) -> Result<Bytes, frame::FrameError> {
+    /// Returns `None` if the call timed out.
+    async fn dispatch(&self, call: Call, frames: Frames) -> Option<ResponseFrames> {
+        let response = match call {
+            Call::Append => return Some(self.append(frames).await),
+            Call::Snapshot => frame::answer(self.snapshot(frames).await),
+            call => timeout(CALL_TIME_MAX, self.one_answer(call, frames)).await.ok()?,
+        };
+        Some(stream::iter([response]).boxed())
+    }
+
+    async fn one_answer(&self, call: Call, frames: Frames) -> Result<Bytes, frame::FrameError> {
         let node = &self.node;
         match call {
             Call::Heartbeat => self.handle(frames, |caller, ()| node.heartbeat(caller)).await,
@@ -126,7 +137,7 @@ impl GrpcService {
 
     async fn handle<Q, A, F>(
         &self,
-        mut frames: Streaming<Bytes>,
+        mut frames: Frames,
         handle: impl FnOnce(Caller, Q) -> F,
     ) -> Result<Bytes, frame::FrameError>
     where
@@ -141,8 +152,8 @@ impl GrpcService {
     }
 
     /// The first frame, if it names its caller and the connection is that node's.
-    async fn first<T: WireMessage>(&self, frames: &mut Streaming<Bytes>) -> Result<(Caller, T), Rejection> {
-        let first = timeout(FIRST_FRAME_TIME_MAX, frames.message()).await;
+    async fn first<T: WireMessage>(&self, frames: &mut Frames) -> Result<(Caller, T), Rejection> {
+        let first = timeout(FIRST_FRAME_TIME_MAX, frames.try_next()).await;
         let first = first.map_err(|_| Rejection::Malformed("its first message took too long"))?;
         let first = first.map_err(|_| Rejection::Malformed("unreadable message"))?;
         let first = first.ok_or(Rejection::Malformed("no message"))?;
@@ -160,38 +171,35 @@ impl GrpcService {
         Ok((caller, body))
     }
 
-    async fn append(&self, mut frames: Streaming<Bytes>, open: Arc<()>) -> Response<Body> {
+    async fn append(&self, mut frames: Frames) -> ResponseFrames {
         let unreadable = Arc::new(OnceLock::new());
         let begun = match self.first::<()>(&mut frames).await {
             Ok((caller, ())) => self.node.append(caller, appends(frames, Arc::clone(&unreadable))).await,
             Err(rejection) => Err(rejection),
         };
         match begun {
-            Err(rejection) => respond(stream::iter([frame::answer::<()>(Err(rejection))]), open),
+            Err(rejection) => stream::iter([frame::answer::<()>(Err(rejection))]).boxed(),
             Ok(appended) => {
                 let at_the_end = stream::once(async move { unreadable.get().copied() });
                 let malformed = at_the_end
                     .filter_map(future::ready)
                     .map(|what| frame::answer::<()>(Err(Rejection::Malformed(what))));
-                respond(appended.map(frame::answer).chain(malformed), open)
+                appended.map(frame::answer).chain(malformed).boxed()
             }
         }
     }
 
-    async fn snapshot(
-        &self,
-        mut frames: Streaming<Bytes>,
-    ) -> Result<SnapshotResponse<TypeConfig>, Rejection> {
+    async fn snapshot(&self, mut frames: Frames) -> Result<SnapshotResponse<TypeConfig>, Rejection> {
         let (caller, header) = self.first::<SnapshotHeader>(&mut frames).await?;
         let mut incoming = self.node.begin_snapshot(&caller).await?;
-        let disk_full = |error: std::io::Error| {
+        let disk_full = |error: io::Error| {
             tracing::error!(%error, from = caller.from, "a snapshot that is being sent can't be written");
             Rejection::DiskFull
         };
         incoming.check_space(header.bytes).map_err(disk_full)?;
         let mut missing = header.bytes;
         while missing > 0 {
-            let piece = timeout(SNAPSHOT_STALL_MAX, frames.message()).await;
+            let piece = timeout(SNAPSHOT_STALL_MAX, frames.try_next()).await;
             let piece = piece.map_err(|_| Rejection::Malformed("a snapshot that doesn't come"))?;
             let piece = piece.ok().flatten().filter(|piece| !piece.is_empty());
             let piece = piece.ok_or(Rejection::Malformed("a snapshot that was cut short"))?;
@@ -204,9 +212,24 @@ impl GrpcService {
     }
 }
 
+/// Serves the calls that arrive through a [`CallNetwork`](crate::CallNetwork).
+pub(crate) fn call_handler(node: Arc<dyn PeerService>, node_id: u64) -> CallHandler {
+    let peer =
+        RemotePeer { address: SocketAddr::from(([0; 4], 0)), authentication: PeerAuthentication::None };
+    let service = GrpcService::new(node, node_id, peer, Arc::default());
+    Arc::new(move |method, request| {
+        let (service, call) = (service.clone(), Call::of_path(method));
+        let response = async move {
+            let response = service.dispatch(call.ok_or(io::ErrorKind::Unsupported)?, request).await;
+            io::Result::Ok(response.ok_or(io::ErrorKind::TimedOut)?.map_err(io::Error::other))
+        };
+        stream::once(response).try_flatten().boxed()
+    })
+}
+
 /// Ends at the first that can't be read, whose reason goes to `unreadable`.
-fn appends(frames: Streaming<Bytes>, unreadable: Arc<OnceLock<&'static str>>) -> Appends {
-    let read = |frame: Result<Bytes, Status>| {
+fn appends(frames: Frames, unreadable: Arc<OnceLock<&'static str>>) -> Appends {
+    let read = |frame: io::Result<Bytes>| {
         let frame = frame.map_err(|_| "unreadable message")?;
         let append = frame::read_message::<AppendEntriesRequest<TypeConfig>>(&frame);
         append.map_err(|error| error.0)
@@ -217,10 +240,7 @@ fn appends(frames: Streaming<Bytes>, unreadable: Arc<OnceLock<&'static str>>) ->
 }
 
 /// The answer of a call; `open` is held until it is written or given up.
-fn respond(
-    frames: impl Stream<Item = Result<Bytes, frame::FrameError>> + Send + 'static,
-    open: Arc<()>,
-) -> Response<Body> {
+fn respond(frames: ResponseFrames, open: Arc<()>) -> Response<Body> {
     let frames = frames.map(move |frame| {
         let _held = &open;
         frame.map_err(|error| Status::internal(error.0))

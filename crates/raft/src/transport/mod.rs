@@ -12,7 +12,7 @@
 mod codec;
 pub(crate) mod connection;
 mod dial;
-mod grpc_service;
+pub(crate) mod grpc_service;
 mod handshake_limiter;
 mod limits;
 pub(crate) mod network;

@@ -211,6 +211,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         let exchange = self.open()?;
         let sent = snapshot_transfer::send(&exchange, vote, snapshot.snapshot, option.soft_ttl());
         let response = tokio::select! {
+            biased;
             closed = cancel => return Err(closed.into()),
             response = sent => response?,
         };

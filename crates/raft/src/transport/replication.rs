@@ -1,5 +1,6 @@
 //! Appends to one follower, several under way at once over one call.
 
+use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,10 +11,11 @@ use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::connection::{Answers, CallError};
+use super::connection::CallError;
 use super::limits::APPENDS_UNDER_WAY_MAX;
 use super::network::Exchange;
 use crate::message::frame;
+use crate::network::Frames;
 use crate::types::TypeConfig;
 
 type Append = AppendEntriesRequest<TypeConfig>;
@@ -24,7 +26,7 @@ pub(super) struct Replication {
     exchange: Exchange,
     /// To the body of the call; closed when there is nothing more to append.
     to_send: Option<mpsc::Sender<Bytes>>,
-    answers: Answers,
+    answers: Frames,
     /// Appends without an answer.
     under_way: usize,
     /// For the next answer, while there is something under way.
@@ -100,11 +102,11 @@ impl Replication {
         Ok(())
     }
 
-    fn receive(&mut self, answer: Option<Result<Bytes, tonic::Status>>) -> Option<Appended> {
+    fn receive(&mut self, answer: Option<io::Result<Bytes>>) -> Option<Appended> {
         let result: Result<StreamAppendResult<TypeConfig>, CallError> = match answer {
             None if self.under_way == 0 && self.to_send.is_none() => return None,
             None => return Some(Err(Unreachable::from_string("the peer ended the stream").into())),
-            Some(Err(status)) => Err(status.into()),
+            Some(Err(error)) => Err(error.into()),
             Some(Ok(frame)) => frame::read_answer(&frame).map_err(CallError::from),
         };
         self.under_way = self.under_way.saturating_sub(1);

@@ -212,6 +212,7 @@ impl ConnectionHandler {
         });
         let mut connection = pin!(self.http.serve_connection(TokioIo::new(stream), answer));
         tokio::select! {
+            biased;
             ended = connection.as_mut() => {
                 // Of a connection on which calls were made, the caller knows best why it ended.
                 return if service.was_called() { Ok(()) } else { ended.map_err(ConnectionError::NoHttp) };

@@ -1,4 +1,4 @@
-//! Sending a snapshot: its header, then its file in pieces, read by a thread of its own.
+//! Sending a snapshot: its header, then its file in pieces, read ahead by a task.
 
 use std::io;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use super::connection::CallError;
 use super::limits::{SNAPSHOT_CHUNK_BYTES, SNAPSHOT_CHUNKS_AHEAD};
 use super::network::Exchange;
 use super::replication::stream_of;
-use crate::disk::blocking;
+use crate::executor::{blocking, spawn};
 use crate::message::{Rejection, SnapshotHeader, frame};
 use crate::snapshot::SnapshotFile;
 use crate::types::{TypeConfig, Vote};
@@ -38,6 +38,7 @@ pub(super) async fn send(
     let progress = Arc::new(Notify::new());
     let body = with_progress(stream::iter([header]).chain(pieces), Arc::clone(&progress));
     let response = tokio::select! {
+        biased;
         response = exchange.connection().snapshot(body) => response,
         () = stalled(&progress, stall_max) => {
             return Err(exchange.timed_out(RPCTypes::InstallSnapshot, stall_max).into());
@@ -64,13 +65,14 @@ async fn discard_if_damaged(file: SnapshotFile) -> io::Result<()> {
 /// The pieces of the file, a few of them read before they are asked for.
 fn read_ahead(file: SnapshotFile) -> (impl Stream<Item = Bytes> + Send, JoinHandle<io::Result<()>>) {
     let (read, pieces) = mpsc::channel(SNAPSHOT_CHUNKS_AHEAD);
-    let reading = tokio::task::spawn_blocking(move || {
+    let reading = spawn(async move {
         let mut position = 0;
         loop {
-            let piece = file.read_at(position, SNAPSHOT_CHUNK_BYTES)?;
+            let file = file.clone();
+            let piece = blocking(move || file.read_at(position, SNAPSHOT_CHUNK_BYTES)).await??;
             position = position.saturating_add(piece.len() as u64);
             // It isn't wanted once the call has ended.
-            if piece.is_empty() || read.blocking_send(piece).is_err() {
+            if piece.is_empty() || read.send(piece).await.is_err() {
                 return Ok(());
             }
         }

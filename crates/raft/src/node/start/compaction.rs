@@ -10,7 +10,7 @@ use openraft::errors::Fatal;
 use tokio::time::sleep;
 
 use crate::consensus::Raft;
-use crate::disk::blocking;
+use crate::executor::blocking;
 use crate::log_store::StoredEntries;
 use crate::snapshot::SnapshotDir;
 use crate::stats::StorageStats;

@@ -23,10 +23,11 @@ use tempfile::TempDir;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use super::connection::{CallError, Connection};
+use super::connection::{CallError, Connection, Connector};
 use super::network::{Network, PeerNetwork, PeerRoutes, Route, RouteError};
 use super::peer_service::{Appended, Appends, PeerService};
 use super::server::{Listener, serve};
+use crate::disk::os_file_system;
 use crate::identity::{Boot, LineageId};
 use crate::message::{
     Caller, ForwardedCommand, HeartbeatResponse, LeaderResponse, MemberChange, MemberChangeResponse,
@@ -110,7 +111,7 @@ impl FakeNode {
             appended: Mutex::default(),
             append_ends_with: Mutex::default(),
             installed: Mutex::default(),
-            snapshots: Arc::new(SnapshotDir::open(directory.path()).unwrap()),
+            snapshots: Arc::new(SnapshotDir::open(os_file_system(), directory.path()).unwrap()),
             directory,
         })
     }
@@ -275,7 +276,7 @@ impl Callee {
     }
 
     fn connection(&self, security: TransportSecurity) -> Connection {
-        Connection::to(CALLEE_ID, self.address.to_string(), security)
+        Connector::Grpc(security).connection(CALLEE_ID, self.address.to_string())
     }
 
     /// Closes the port and all connections.

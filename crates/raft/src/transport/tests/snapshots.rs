@@ -8,6 +8,7 @@ use openraft::network::RaftNetworkV2;
 use openraft::type_config::alias::SnapshotOf;
 
 use super::*;
+use crate::disk::os_file_system;
 use crate::message::{SnapshotHeader, frame};
 use crate::snapshot::SnapshotFile;
 use crate::types::{SnapshotMeta, StoredMembership};
@@ -20,7 +21,10 @@ fn some_bytes(length: usize) -> Vec<u8> {
 fn snapshot(path: &Path, bytes: &[u8]) -> SnapshotOf<TypeConfig, SnapshotFile> {
     fs::write(path, bytes).unwrap();
     let meta = SnapshotMeta { last_log_id: Some(log_id(9)), last_membership: StoredMembership::default() };
-    SnapshotOf::<TypeConfig, SnapshotFile> { meta, snapshot: SnapshotFile::open(path).unwrap() }
+    SnapshotOf::<TypeConfig, SnapshotFile> {
+        meta,
+        snapshot: SnapshotFile::open(os_file_system(), path).unwrap(),
+    }
 }
 
 fn files_left(callee: &Callee) -> usize {

@@ -85,7 +85,7 @@ async fn a_frame_that_says_nothing_is_rejected_and_nothing_is_done() {
     let to = callee.connection(TransportSecurity::Plain);
     let garbage = futures::stream::iter([Bytes::from_static(&[0xff; 100])]);
     let mut answers = to.append(garbage).await.unwrap();
-    let answer = answers.message().await.unwrap().unwrap();
+    let answer = answers.next().await.unwrap().unwrap();
     let rejected = frame::read_answer::<()>(&answer);
     assert!(matches!(rejected, Err(AnswerError::Rejected(Rejection::Malformed(_)))), "{rejected:?}");
 

@@ -1,0 +1,24 @@
+//! The port that replaces gRPC, TLS and TCP between nodes. A call is one stream of encoded frames in each direction.
+
+use std::fmt::Debug;
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+
+/// The frames of a request or a response, in order. An error means that the call broke.
+pub type Frames = BoxStream<'static, io::Result<Bytes>>;
+
+/// Takes the method and the request of an incoming call, and returns the response.
+pub type CallHandler = Arc<dyn Fn(&str, Frames) -> Frames + Send + Sync>;
+
+/// One node's access to its peers. Callers are not authenticated.
+pub trait CallNetwork: Debug + Send + Sync {
+    /// Calls the node at `address`. Dropping the response cancels the call.
+    fn call(&self, address: &str, method: &'static str, request: Frames) -> Frames;
+
+    /// Passes incoming calls to `handler` until the returned future is dropped.
+    fn serve(&self, handler: CallHandler) -> BoxFuture<'static, ()>;
+}
