@@ -1,4 +1,4 @@
-//! Prints the description of the API, `docs/openapi.json`; `cargo xtask fix` writes it there.
+//! Prints the OpenAPI document. `cargo xtask fix` writes it to `docs/openapi.json`.
 
 use std::io::Write;
 

@@ -1,4 +1,4 @@
-//! The audit log of the node that is asked, and what all nodes anchored of theirs.
+//! Handlers for this node's audit log and the anchored audit heads of all nodes.
 
 use axum::http::StatusCode;
 use hyperion_vault_api::audit::{AuditHead, AuditHeads, AuditPage, AuditTrailHeads, NodeAuditHeads};
@@ -11,12 +11,12 @@ use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_pipeline::query::{parse_limit, parse_number};
 use hyperion_vault_pipeline::{Call, answer};
 
-use crate::Answered;
+use crate::HandlerResult;
 
 const PARAMETERS: [&str; 9] =
     ["from", "to", "actor", "name", "action", "outcome", "before", "after", "limit"];
 
-pub(crate) async fn read(audit_log: &AuditLog, call: &mut Call) -> Answered {
+pub(crate) async fn read(audit_log: &AuditLog, call: &mut Call) -> HandlerResult {
     call.admin_with_query()?;
     let query = parse_query(call)?;
     let after = query.after;
@@ -35,8 +35,8 @@ fn parse_query(call: &Call) -> Result<Query, AppError> {
         to: parse_time("to", to.as_deref())?,
         actor,
         name,
-        actions: parse_word("action", action.as_deref())?.into_iter().collect(),
-        outcomes: parse_word("outcome", outcome.as_deref())?.into_iter().collect(),
+        actions: parse_enum("action", action.as_deref())?.into_iter().collect(),
+        outcomes: parse_enum("outcome", outcome.as_deref())?.into_iter().collect(),
         before: parse_seq("before", before.as_deref())?,
         after: parse_seq("after", after.as_deref())?,
         limit: parse_limit(limit.as_deref(), PAGE_RECORDS_DEFAULT, PAGE_RECORDS_MAX)?,
@@ -49,9 +49,9 @@ fn parse_time(field: &str, text: Option<&str>) -> Result<Option<Timestamp>, AppE
     parsed.map_err(|error| AppError::Invalid(format!("{field} {error}")))
 }
 
-fn parse_word<T: std::str::FromStr>(field: &str, text: Option<&str>) -> Result<Option<T>, AppError> {
+fn parse_enum<T: std::str::FromStr>(field: &str, text: Option<&str>) -> Result<Option<T>, AppError> {
     let parsed = text.map(str::parse).transpose();
-    parsed.map_err(|_| AppError::Invalid(format!("{field} is not one that the audit log has")))
+    parsed.map_err(|_| AppError::Invalid(format!("unknown audit {field}")))
 }
 
 fn parse_seq(field: &str, text: Option<&str>) -> Result<Option<u64>, AppError> {
@@ -60,26 +60,26 @@ fn parse_seq(field: &str, text: Option<&str>) -> Result<Option<u64>, AppError> {
     text.map(parse).transpose()
 }
 
-pub(crate) async fn read_heads(audit_heads: &AnchoredHeads, call: &mut Call) -> Answered {
-    let nodes = audit_heads.all(call.admin()?)?.iter().map(|heads| heads_of_node(heads)).collect();
+pub(crate) async fn read_heads(audit_heads: &AnchoredHeads, call: &mut Call) -> HandlerResult {
+    let nodes = audit_heads.all(call.admin()?)?.iter().map(|heads| node_heads(heads)).collect();
     Ok(answer::json(StatusCode::OK, &AuditHeads { nodes }))
 }
 
-/// The heads of one node, which are the oldest first.
-fn heads_of_node(heads: &[AnchoredHead]) -> NodeAuditHeads {
+/// `heads` must belong to one node and be sorted oldest first.
+fn node_heads(heads: &[AnchoredHead]) -> NodeAuditHeads {
     let trails = heads.chunk_by(|one, other| one.trail == other.trail).rev();
     NodeAuditHeads {
         node_id: heads.first().map_or(0, |head| head.node_id),
-        trails: trails.map(heads_of_trail).collect(),
+        trails: trails.map(trail_heads).collect(),
     }
 }
 
-fn heads_of_trail(heads: &[AnchoredHead]) -> AuditTrailHeads {
-    let shown = heads.iter().rev().map(|head| AuditHead {
+fn trail_heads(heads: &[AnchoredHead]) -> AuditTrailHeads {
+    let entries = heads.iter().rev().map(|head| AuditHead {
         seq: head.seq,
         hash: hex::encode(head.hash),
         anchored_at: rfc3339(head.at),
     });
     let (trail, kept_from) = heads.last().map_or((0, 0), |head| (head.trail, head.begins_by()));
-    AuditTrailHeads { trail, kept_from, heads: shown.collect() }
+    AuditTrailHeads { trail, kept_from, heads: entries.collect() }
 }

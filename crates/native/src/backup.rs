@@ -18,13 +18,13 @@ use hyperion_vault_core::policy::Principal;
 use hyperion_vault_pipeline::query::parse_flag;
 use hyperion_vault_pipeline::{Call, RequestError, answer};
 
-use crate::Answered;
+use crate::HandlerResult;
 
-/// Of a restore in the vault that the backup is of.
-const MAY_HAVE_LATER_PASSWORDS: &str = "databases may have later passwords than the backup: tell the vault those with \
-                                        ?apply=false, or have a login_secret rotate them";
+/// The warning for restoring a backup into the cluster that created it.
+const STALE_PASSWORDS_WARNING: &str = "databases may have newer passwords than the backup: store them with \
+    ?apply=false, or rotate them using a login_secret";
 
-pub(crate) async fn take(backups: &Backups, call: &mut Call) -> Answered {
+pub(crate) async fn take(backups: &Backups, call: &mut Call) -> HandlerResult {
     let stream = backups.stream(call.admin()?)?;
     let chunks =
         stream::unfold(stream.chunks, |mut chunks| async move { Some((chunks.recv().await?, chunks)) });
@@ -37,28 +37,28 @@ pub(crate) async fn take(backups: &Backups, call: &mut Call) -> Answered {
     Ok(response)
 }
 
-pub(crate) async fn restore(backups: &Backups, call: &mut Call) -> Answered {
-    admin(call)?;
+pub(crate) async fn restore(backups: &Backups, call: &mut Call) -> HandlerResult {
+    require_admin(call)?;
     let (request, is_dry_run) = parse_restore(call)?;
     let file = backups.receive(call.body_of(BACKUP_MEDIA_TYPE)?.into_data_stream()).await?;
-    // An upload takes as long as its sender likes, and the token may have been revoked meanwhile.
-    let caller = admin(call)?;
+    // The token may have been revoked during the upload.
+    let caller = require_admin(call)?;
     if is_dry_run {
         call.audit.detail("dry run");
         let preview = backups.plan(&caller, file, &request).await?;
-        return Ok(answer::json(StatusCode::OK, &previewed(preview)));
+        return Ok(answer::json(StatusCode::OK, &restore_effects(preview)));
     }
-    let needs = backups.restore(&caller, file, &request, &mut call.audit).await?;
-    Ok(restored(needs))
+    let required_keys = backups.restore(&caller, file, &request, &mut call.audit).await?;
+    Ok(restore_response(required_keys))
 }
 
-fn admin(call: &mut Call) -> Result<Principal, RequestError> {
+fn require_admin(call: &mut Call) -> Result<Principal, RequestError> {
     let caller = call.principal()?;
     caller.authorize_admin()?;
     Ok(caller)
 }
 
-/// What to restore, and whether to tell only what that would change.
+/// Returns the restore request and whether it is a dry run.
 fn parse_restore(call: &Call) -> Result<(RestoreRequest, bool), AppError> {
     let [dry_run, prefix, revive_tokens, unreadable, other_cluster] =
         call.query(["dry_run", "prefix", "revive_tokens", "unreadable", "other_cluster"])?;
@@ -71,21 +71,21 @@ fn parse_restore(call: &Call) -> Result<(RestoreRequest, bool), AppError> {
     Ok((RestoreRequest::parse(prefix, revive_tokens, overrides)?, is_dry_run))
 }
 
-/// Names the master keys that the restored secrets need.
-fn restored(needs: Vec<backup::KmsKeyNeed>) -> Response {
+/// Builds the response, with a header that lists the KMS keys required by the restored secrets.
+fn restore_response(required_keys: Vec<backup::KmsKeyNeed>) -> Response {
     let mut response = answer::no_content();
-    let key_ids: Vec<_> = needs.into_iter().map(|need| need.key_id).collect();
+    let key_ids: Vec<_> = required_keys.into_iter().map(|required_key| required_key.key_id).collect();
     if let Ok(key_ids) = HeaderValue::from_str(&key_ids.join(",")) {
         response.headers_mut().insert(HeaderName::from_static(KMS_KEY_IDS_HEADER), key_ids);
     }
     response
 }
 
-fn previewed(preview: Preview) -> RestoreEffects {
+fn restore_effects(preview: Preview) -> RestoreEffects {
     let Preview { mut changes, rotations, is_own } = preview;
     let mut warnings = Vec::new();
     if rotations.with_target > 0 {
-        warnings.push(if is_own { MAY_HAVE_LATER_PASSWORDS } else { TAKES_DATABASES }.to_owned());
+        warnings.push(if is_own { STALE_PASSWORDS_WARNING } else { TAKES_DATABASES }.to_owned());
     }
     let rotations = RestoredRotations {
         secrets: rotations.secrets,
@@ -97,12 +97,12 @@ fn previewed(preview: Preview) -> RestoreEffects {
     let [policies, settings] =
         [&mut changes.policies, &mut changes.settings].map(std::mem::take).map(difference);
     let mut effects =
-        RestoreEffects::from(RestorePreview { plan: shown(changes), rotations: Some(rotations) });
+        RestoreEffects::from(RestorePreview { plan: restore_plan(changes), rotations: Some(rotations) });
     (effects.policies, effects.settings) = (Some(policies), Some(settings));
     effects
 }
 
-fn shown(plan: Plan) -> RestorePlan {
+fn restore_plan(plan: Plan) -> RestorePlan {
     let header = plan.header;
     RestorePlan {
         backup: BackupInfo {
@@ -114,15 +114,15 @@ fn shown(plan: Plan) -> RestorePlan {
             roles: header.counts.roles,
             tokens: header.counts.tokens,
         },
-        kms_keys: plan.kms_keys.into_iter().map(need).collect(),
+        kms_keys: plan.kms_keys.into_iter().map(required_key).collect(),
         secrets: difference(plan.secrets),
         roles: difference(plan.roles),
         tokens: difference(plan.tokens),
     }
 }
 
-fn need(need: backup::KmsKeyNeed) -> KmsKeyNeed {
-    let backup::KmsKeyNeed { key_id, versions, usable } = need;
+fn required_key(required_key: backup::KmsKeyNeed) -> KmsKeyNeed {
+    let backup::KmsKeyNeed { key_id, versions, usable } = required_key;
     KmsKeyNeed { key_id, versions, usable }
 }
 

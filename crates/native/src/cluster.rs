@@ -1,4 +1,4 @@
-//! The members of the cluster.
+//! Handlers for cluster status and membership.
 
 use axum::http::{HeaderValue, StatusCode};
 use hyperion_vault_api::cluster::{
@@ -11,9 +11,9 @@ use hyperion_vault_app::tokenless_reads;
 use hyperion_vault_pipeline::query::{parse_flag, parse_number};
 use hyperion_vault_pipeline::{Call, answer};
 
-use crate::Answered;
+use crate::HandlerResult;
 
-pub(crate) async fn read(cluster: &Cluster, call: &mut Call) -> Answered {
+pub(crate) async fn read(cluster: &Cluster, call: &mut Call) -> HandlerResult {
     let overview = cluster.overview(call.admin()?)?;
     let ignores_policies = overview.has_policies && call.reads_without_token();
     let mut response = answer::json(StatusCode::OK, &info(overview));
@@ -23,7 +23,7 @@ pub(crate) async fn read(cluster: &Cluster, call: &mut Call) -> Answered {
     Ok(response)
 }
 
-pub(crate) async fn add_node(cluster: &Cluster, call: &mut Call) -> Answered {
+pub(crate) async fn add_node(cluster: &Cluster, call: &mut Call) -> HandlerResult {
     let (permit, request) = call.admin_with::<AddNodeRequest>().await?;
     let new = NewNode::parse(request.id, &request.address)?;
     call.audit.about(&request.id.to_string());
@@ -31,14 +31,14 @@ pub(crate) async fn add_node(cluster: &Cluster, call: &mut Call) -> Answered {
     Ok(answer::json(StatusCode::CREATED, &MemberAnswer { id: request.id, voter: false }))
 }
 
-pub(crate) async fn promote_node(cluster: &Cluster, call: &mut Call) -> Answered {
+pub(crate) async fn promote_node(cluster: &Cluster, call: &mut Call) -> HandlerResult {
     let permit = call.admin()?;
     let node = parse_parameter(call)?;
     cluster.promote(permit, node, &mut call.audit).await?;
     Ok(answer::json(StatusCode::OK, &MemberAnswer { id: node.get(), voter: true }))
 }
 
-pub(crate) async fn remove_node(cluster: &Cluster, call: &mut Call) -> Answered {
+pub(crate) async fn remove_node(cluster: &Cluster, call: &mut Call) -> HandlerResult {
     let permit = call.admin_with_query()?;
     let [force] = call.query(["force"])?;
     let force = parse_flag("force", force.as_deref())?;
@@ -47,7 +47,7 @@ pub(crate) async fn remove_node(cluster: &Cluster, call: &mut Call) -> Answered 
     Ok(answer::no_content())
 }
 
-pub(crate) async fn step_down(cluster: &Cluster, call: &mut Call) -> Answered {
+pub(crate) async fn step_down(cluster: &Cluster, call: &mut Call) -> HandlerResult {
     let permit = call.admin()?;
     let leader = cluster.step_down(permit, &mut call.audit).await?;
     Ok(answer::json(StatusCode::OK, &StepDownAnswer { leader }))
@@ -57,7 +57,7 @@ fn parse_parameter(call: &mut Call) -> Result<NodeId, AppError> {
     let text = call.parameter.clone();
     call.audit.about(&text);
     let id = parse_number(&text);
-    NodeId::new(id.ok_or_else(|| AppError::Invalid("the path must name a node by its number".to_owned()))?)
+    NodeId::new(id.ok_or_else(|| AppError::Invalid("the node ID in the path must be a number".to_owned()))?)
 }
 
 fn info(overview: ClusterOverview) -> ClusterInfo {

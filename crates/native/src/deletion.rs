@@ -1,4 +1,4 @@
-//! Deleting secrets, for good or so that they can be had back.
+//! Handlers for permanent deletion, soft deletion and undeletion.
 
 use std::sync::Arc;
 
@@ -16,9 +16,9 @@ use hyperion_vault_pipeline::query::{parse_flag, parse_limit, parse_number};
 use hyperion_vault_pipeline::{Call, answer};
 
 use crate::secrets::{request, response};
-use crate::{Answered, if_match};
+use crate::{HandlerResult, if_match};
 
-pub(crate) async fn delete(secrets: &Secrets, call: &mut Call) -> Answered {
+pub(crate) async fn delete(secrets: &Secrets, call: &mut Call) -> HandlerResult {
     let principal = call.principal()?;
     let [recoverable, version] = call.query(["recoverable", "version"])?;
     if let Some(version) = &version {
@@ -42,13 +42,12 @@ pub(crate) async fn delete(secrets: &Secrets, call: &mut Call) -> Answered {
     Ok(answer::no_content())
 }
 
-/// One past version, for good: a password that was pasted by mistake, say.
 async fn remove_version(
     secrets: &Secrets,
     principal: &Principal,
     version: &str,
     call: &mut Call,
-) -> Answered {
+) -> HandlerResult {
     call.audit.asks(AuditAction::SecretDestroyVersions, StatusCode::NO_CONTENT.as_u16());
     let name = request::parse_parameter(call)?;
     let permit = principal.authorize(Operation::DestroyVersions, &name)?;
@@ -58,7 +57,7 @@ async fn remove_version(
     Ok(answer::no_content())
 }
 
-pub(crate) async fn undelete(secrets: &Secrets, call: &mut Call) -> Answered {
+pub(crate) async fn undelete(secrets: &Secrets, call: &mut Call) -> HandlerResult {
     call.principal()?;
     let [version] = call.query(["version"])?;
     let body: UndeleteRequest = call.json().await?;
@@ -81,13 +80,13 @@ fn parse_version(text: &str) -> Result<VersionNumber, AppError> {
     number.ok_or_else(|| AppError::Invalid("version must be a number".to_owned()))
 }
 
-pub(crate) async fn list(secrets: &Arc<Secrets>, call: &mut Call) -> Answered {
+pub(crate) async fn list(secrets: &Arc<Secrets>, call: &mut Call) -> HandlerResult {
     let principal = call.principal()?;
     let query = parse_query(call)?;
     let secrets = Arc::clone(secrets);
     let page = tokio::task::spawn_blocking(move || secrets.list_deleted(&principal, &query));
     let page = page.await.map_err(AppError::internal)??;
-    let items: Vec<_> = page.secrets.iter().filter_map(deleted).collect();
+    let items: Vec<_> = page.secrets.iter().filter_map(deleted_entry).collect();
     let mut response = answer::json(StatusCode::OK, &items);
     if let Some(next) = &page.next_after {
         let value = HeaderValue::from_str(&next.to_string()).map_err(AppError::internal)?;
@@ -99,7 +98,8 @@ pub(crate) async fn list(secrets: &Arc<Secrets>, call: &mut Call) -> Answered {
 fn parse_query(call: &Call) -> Result<DeletedQuery, AppError> {
     let [prefix, limit, after] = call.query(["prefix", "limit", "after"])?;
     let after = after.as_deref().filter(|after| !after.is_empty()).map(|after| {
-        let malformed = || AppError::Invalid("after must be what X-Next-After said".to_owned());
+        let malformed =
+            || AppError::Invalid("after must be the X-Next-After value of a previous response".to_owned());
         DeletedCursor::parse(after).ok_or_else(malformed)
     });
     Ok(DeletedQuery {
@@ -112,12 +112,12 @@ fn parse_query(call: &Call) -> Result<DeletedQuery, AppError> {
 fn parse_id(text: &str) -> Result<SecretId, AppError> {
     let mut id = [0; 16];
     let decoded = hex::decode_to_slice(text, &mut id);
-    decoded.map_err(|_| AppError::Invalid("id must be one that GET /v1/deleted says".to_owned()))?;
+    decoded.map_err(|_| AppError::Invalid("id must be a secret ID from GET /v1/deleted".to_owned()))?;
     Ok(SecretId::from_bytes(id))
 }
 
-/// What is said of a deleted secret; nothing of one that isn't deleted.
-fn deleted(secret: &Secret) -> Option<DeletedSecret> {
+/// Returns `None` if the secret is not deleted.
+fn deleted_entry(secret: &Secret) -> Option<DeletedSecret> {
     let hidden = secret.hidden.as_ref()?;
     Some(DeletedSecret {
         name: secret.name.to_string(),

@@ -1,4 +1,4 @@
-//! The description of the API: for programs, and for people as a page whose files are in the binary.
+//! Serves the OpenAPI document and the embedded Swagger UI.
 
 use std::sync::{Arc, LazyLock};
 
@@ -10,11 +10,11 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_pipeline::{Call, answer};
 use utoipa_swagger_ui::{Config, SwaggerFile, serve};
 
-use crate::{Answered, openapi};
+use crate::{HandlerResult, openapi};
 
 const DESCRIPTION_PATH: &str = "/v1/openapi.json";
 const PAGE: &str = "index.html";
-/// The page's own files and nothing else; its styles are in its elements too.
+/// Restricts the page to its own assets. Swagger UI needs inline styles.
 const POLICY: HeaderValue = HeaderValue::from_static(
     "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; frame-ancestors 'none'",
 );
@@ -23,20 +23,20 @@ static DESCRIPTION: LazyLock<serde_json::Value> =
     LazyLock::new(|| serde_json::to_value(openapi::document(env!("CARGO_PKG_VERSION"))).unwrap_or_default());
 static VIEWER: LazyLock<Arc<Config<'static>>> = LazyLock::new(|| Arc::new(Config::from(DESCRIPTION_PATH)));
 
-pub(crate) async fn describe(call: &mut Call) -> Answered {
+pub(crate) async fn describe(call: &mut Call) -> HandlerResult {
     call.no_query()?;
     Ok(answer::json(StatusCode::OK, &*DESCRIPTION))
 }
 
-pub(crate) async fn view(call: &mut Call) -> Answered {
+pub(crate) async fn view(call: &mut Call) -> HandlerResult {
     call.no_query()?;
     let page = file(PAGE)?;
-    // It names its files as if it stood in a directory.
+    // The page uses relative URLs, but is served without a trailing slash.
     let page = String::from_utf8_lossy(&page.bytes).replacen("<head>", "<head><base href=\"/docs/\">", 1);
     Ok(with_policy(Body::from(page), HeaderValue::from_static("text/html; charset=utf-8")))
 }
 
-pub(crate) async fn view_file(call: &mut Call) -> Answered {
+pub(crate) async fn view_file(call: &mut Call) -> HandlerResult {
     call.no_query()?;
     let found = file(&call.parameter)?;
     let media_type = HeaderValue::from_str(&found.content_type).map_err(AppError::internal)?;

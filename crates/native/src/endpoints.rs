@@ -1,16 +1,14 @@
-//! Every endpoint there is, one row each. The router, the audit log, the metrics, the description of the API and the tests take
-//! them from here.
+//! The endpoint table, which drives routing, auditing, metrics, the OpenAPI document and the tests.
 
 use futures::future::BoxFuture;
 use hyperion_vault_audit::Action;
 use hyperion_vault_pipeline::{Admission, Call, Freshness};
 
 use crate::{
-    Answered, NativeApi, audit, backup, cluster, deletion, description, kms, lockouts, move_copy, probes,
-    roles, secrets, shares, tokens,
+    HandlerResult, NativeApi, audit, backup, cluster, deletion, description, kms, lockouts, move_copy,
+    probes, roles, secrets, shares, tokens,
 };
 
-/// How an endpoint is called, and what is special about it.
 pub type Route = hyperion_vault_pipeline::Route<Endpoint>;
 
 macro_rules! endpoints {
@@ -18,7 +16,7 @@ macro_rules! endpoints {
         $name:ident $method:ident $path:literal $success:literal $freshness:ident $admission:ident $action:ident
         $module:ident::$function:ident($($use_case:ident),*),
     )+) => {
-        /// One method on one path.
+        /// Identifies a route of the native API.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
         pub enum Endpoint {
             $($name,)+
@@ -36,12 +34,12 @@ macro_rules! endpoints {
             action: Action::$action,
         },)+];
 
-        /// Gives an endpoint's function the use cases that it needs.
-        pub(crate) fn answer<'a>(
+        /// Calls the endpoint's handler with the use cases that it needs.
+        pub(crate) fn dispatch<'a>(
             native: &'a NativeApi,
             endpoint: Endpoint,
             call: &'a mut Call,
-        ) -> BoxFuture<'a, Answered> {
+        ) -> BoxFuture<'a, HandlerResult> {
             match endpoint {
                 $(Endpoint::$name => Box::pin($module::$function($(&native.$use_case,)* call)),)+
             }
@@ -49,10 +47,10 @@ macro_rules! endpoints {
     };
 }
 
-// `{name}` stands for one percent-encoded parameter; only the name of a secret may hold `/`. The metrics call an endpoint by
-// its name, so that it stays. `Freshness` and `Admission` say what the words of their columns mean.
+// `{name}` is a percent-encoded parameter; only secret names may contain `/`. Endpoint names are metric labels and must
+// not change. See `Freshness` and `Admission` for the values in those columns.
 endpoints! {
-    // endpoint       request                                         status state    admission audited as        answered by
+    // endpoint       request                                         status state    admission audit action      handler
     CreateSecret      POST   "/v1/secrets"                            201 Applied     Token   SecretCreate        secrets::create(secrets),
     ListSecrets       GET    "/v1/secrets"                            200 Asked       Token   SecretList          secrets::list(secrets),
     ReadSecret        GET    "/v1/secrets/{name}"                     200 Asked       Address SecretRead          secrets::read(secrets),

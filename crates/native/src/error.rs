@@ -1,4 +1,4 @@
-//! Errors in the form of this API, and in the words of its headers.
+//! Error responses of the native API.
 
 use axum::http::HeaderValue;
 use axum::http::header::WWW_AUTHENTICATE;
@@ -25,12 +25,12 @@ fn message(error: &RequestError) -> String {
             format!("the secret is at version {current}, not at the one in If-Match")
         }
         AppError::Replaced => {
-            "the secret in If-Match was deleted; this is another one of its name".to_owned()
+            "the secret in If-Match was deleted, and a new secret now has its name".to_owned()
         }
         AppError::NoVersionExpected => {
             "weak tags (W/) in If-Match don't match: send the ETag without W/".to_owned()
         }
-        AppError::NotForced(reason) => format!("{reason}; ?force=true makes the change all the same"),
+        AppError::NotForced(reason) => format!("{reason}; use ?force=true to proceed anyway"),
         other => other.to_string(),
     }
 }
@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_error_is_an_object_with_its_message_whoever_found_it() {
+    async fn formats_errors_as_json() {
         for (error, status, message) in [
             (RequestError::NoSuchPath, 404, "no such path"),
             (RequestError::MediaType { expected: "text/x" }, 415, "send the body as content-type text/x"),

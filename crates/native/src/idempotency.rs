@@ -10,7 +10,7 @@ use hyperion_vault_pipeline::{Call, answer};
 
 use crate::endpoints::{self, Endpoint};
 use crate::secrets::{request, response};
-use crate::{Answered, NativeApi};
+use crate::{HandlerResult, NativeApi};
 
 /// The endpoints that honour the header.
 pub(crate) const ENDPOINTS: [Endpoint; 8] = [
@@ -24,14 +24,14 @@ pub(crate) const ENDPOINTS: [Endpoint; 8] = [
     Endpoint::CopySecret,
 ];
 
-pub(crate) async fn write_once(native: &NativeApi, endpoint: Endpoint, call: &mut Call) -> Answered {
+pub(crate) async fn write_once(native: &NativeApi, endpoint: Endpoint, call: &mut Call) -> HandlerResult {
     let Some(key) = call.idempotency_key().await? else {
-        return endpoints::answer(native, endpoint, call).await;
+        return endpoints::dispatch(native, endpoint, call).await;
     };
     set_idempotency_key(key);
     let receipt = match native.secrets.receipt(&key)? {
         Some(receipt) => receipt,
-        None => match endpoints::answer(native, endpoint, call).await {
+        None => match endpoints::dispatch(native, endpoint, call).await {
             // A concurrent attempt with the same key may have caused the refusal.
             Err(error) if error.status().is_client_error() => native.secrets.receipt(&key)?.ok_or(error)?,
             result => return result,
@@ -41,7 +41,7 @@ pub(crate) async fn write_once(native: &NativeApi, endpoint: Endpoint, call: &mu
 }
 
 /// Authorizes again before it reveals anything, because the token may have lost permissions.
-async fn replay(secrets: &Secrets, endpoint: Endpoint, receipt: Receipt, call: &mut Call) -> Answered {
+async fn replay(secrets: &Secrets, endpoint: Endpoint, receipt: Receipt, call: &mut Call) -> HandlerResult {
     let (principal, name) = (call.principal()?, receipt.secret.name.clone());
     call.audit.about(name.as_str());
     call.audit.version(receipt.secret.current.get());

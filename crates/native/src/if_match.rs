@@ -5,17 +5,17 @@ use axum::http::{HeaderMap, HeaderValue};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::{ExpectedVersion, VersionTag};
 
-/// What a request expects to change; `None` when it doesn't say.
+/// Returns `None` if the header is absent.
 pub(crate) fn parse(headers: &HeaderMap) -> Result<Option<ExpectedVersion>, AppError> {
     if !headers.contains_key(IF_MATCH) {
         return Ok(None);
     }
     let expected = parse_values(headers.get_all(IF_MATCH).iter().map(HeaderValue::as_bytes));
-    let malformed = "If-Match must be * or a list of what ETag said, each in double quotes";
+    let malformed = "If-Match must be * or a list of ETag values, each in double quotes";
     expected.map(Some).ok_or_else(|| AppError::Invalid(malformed.to_owned()))
 }
 
-/// `None`: they can't be read. A tag that no answer of this vault ever had is one that doesn't match, and so is a weak one.
+/// Returns `None` for invalid syntax. Weak and unrecognized tags are valid but never match.
 fn parse_values<'a>(values: impl Iterator<Item = &'a [u8]>) -> Option<ExpectedVersion> {
     let (mut tags, mut members, mut weak, mut is_any) = (Vec::new(), 0, 0, false);
     for value in values {
@@ -29,14 +29,14 @@ fn parse_values<'a>(values: impl Iterator<Item = &'a [u8]>) -> Option<ExpectedVe
             members += 1;
             weak += usize::from(rest.starts_with(b"W/"));
             rest = match rest.strip_prefix(b"*") {
-                Some(behind) => {
+                Some(remainder) => {
                     is_any = true;
-                    behind
+                    remainder
                 }
                 None => {
-                    let (tag, behind) = entity_tag(rest)?;
+                    let (tag, remainder) = entity_tag(rest)?;
                     tags.extend(tag);
-                    behind
+                    remainder
                 }
             };
             rest = rest.trim_ascii_start();
@@ -53,17 +53,17 @@ fn parse_values<'a>(values: impl Iterator<Item = &'a [u8]>) -> Option<ExpectedVe
     }
 }
 
-/// The entity tag at the start, if it can match, and what is behind it.
+/// Parses the leading entity tag and returns the remaining input. The tag is `None` if it can never match.
 fn entity_tag(text: &[u8]) -> Option<(Option<VersionTag>, &[u8])> {
-    let strong = text.strip_prefix(b"W/");
-    let quoted = strong.unwrap_or(text).strip_prefix(b"\"")?;
+    let weak_tag = text.strip_prefix(b"W/");
+    let quoted = weak_tag.unwrap_or(text).strip_prefix(b"\"")?;
     let end = quoted.iter().position(|byte| *byte == b'"')?;
-    let (tag, behind) = quoted.split_at_checked(end)?;
+    let (tag, remainder) = quoted.split_at_checked(end)?;
     if !tag.iter().all(|byte| *byte > b' ' && *byte != 0x7f) {
         return None;
     }
-    let tag = std::str::from_utf8(tag).ok().filter(|_| strong.is_none()).and_then(VersionTag::parse);
-    Some((tag, behind.strip_prefix(b"\"")?))
+    let tag = std::str::from_utf8(tag).ok().filter(|_| weak_tag.is_none()).and_then(VersionTag::parse);
+    Some((tag, remainder.strip_prefix(b"\"")?))
 }
 
 #[cfg(test)]
@@ -72,7 +72,7 @@ mod tests {
 
     use super::*;
 
-    fn parsed(values: &[&str]) -> Option<ExpectedVersion> {
+    fn parse_headers(values: &[&str]) -> Option<ExpectedVersion> {
         parse_values(values.iter().map(|value| value.as_bytes()))
     }
 
@@ -83,17 +83,17 @@ mod tests {
     }
 
     #[test]
-    fn lists_stars_and_tags_of_others_are_read_as_the_standard_says() {
-        assert_eq!(parsed(&[" * "]), Some(ExpectedVersion::Any));
-        assert_eq!(parsed(&["\"1\""]), one_of(&[1]));
-        assert_eq!(parsed(&[" \"1\" ,\"2\",, \"3\"", "\"4\""]), one_of(&[1, 2, 3, 4]));
-        assert_eq!(parsed(&["W/\"1\", \"a,b\", \"\", \"2\""]), one_of(&[2]));
-        assert_eq!(parsed(&["W/\"1\", W/\"2\""]), Some(ExpectedVersion::Nothing));
+    fn parses_lists_wildcards_and_weak_tags() {
+        assert_eq!(parse_headers(&[" * "]), Some(ExpectedVersion::Any));
+        assert_eq!(parse_headers(&["\"1\""]), one_of(&[1]));
+        assert_eq!(parse_headers(&[" \"1\" ,\"2\",, \"3\"", "\"4\""]), one_of(&[1, 2, 3, 4]));
+        assert_eq!(parse_headers(&["W/\"1\", \"a,b\", \"\", \"2\""]), one_of(&[2]));
+        assert_eq!(parse_headers(&["W/\"1\", W/\"2\""]), Some(ExpectedVersion::Nothing));
         for malformed in
             ["", ",", "1", "'1'", "\"1", "1\"", "\"1 \"", "\"1\"\"2\"", "*, \"1\"", "**", "w/\"1\"", "W/1"]
         {
-            assert_eq!(parsed(&[malformed]), None, "{malformed}");
+            assert_eq!(parse_headers(&[malformed]), None, "{malformed}");
         }
-        assert_eq!(parsed(&["*", "*"]), None);
+        assert_eq!(parse_headers(&["*", "*"]), None);
     }
 }

@@ -1,4 +1,4 @@
-//! Re-wrapping under the newest master key.
+//! Handlers for rewrapping data keys with the latest master key.
 
 use axum::http::StatusCode;
 use hyperion_vault_api::kms::{EndedRewrapPass, RewrapAnswer, RewrapPass, RewrapStatus};
@@ -8,17 +8,17 @@ use hyperion_vault_core::state::table::rewrap::{EndedPass, Pass};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_pipeline::{Call, answer};
 
-use crate::Answered;
+use crate::HandlerResult;
 
-pub(crate) async fn rewrap(rewrap_passes: &RewrapPasses, call: &mut Call) -> Answered {
+pub(crate) async fn rewrap(rewrap_passes: &RewrapPasses, call: &mut Call) -> HandlerResult {
     let permit = call.admin()?;
-    let ended = rewrap_passes.force(permit, &mut call.audit).await?;
-    let Pass { scanned, rewrapped, failed, .. } = ended.pass;
-    let target_rotation_at = time(ended.target.rotation_at);
+    let ended_pass = rewrap_passes.force(permit, &mut call.audit).await?;
+    let Pass { scanned, rewrapped, failed, .. } = ended_pass.pass;
+    let target_rotation_at = time(ended_pass.target.rotation_at);
     Ok(answer::json(StatusCode::OK, &RewrapAnswer { scanned, rewrapped, failed, target_rotation_at }))
 }
 
-pub(crate) async fn rewrap_status(rewrap_passes: &RewrapPasses, call: &mut Call) -> Answered {
+pub(crate) async fn rewrap_status(rewrap_passes: &RewrapPasses, call: &mut Call) -> HandlerResult {
     let permit = call.admin()?;
     Ok(answer::json(StatusCode::OK, &status(rewrap_passes.progress(permit).await?)))
 }
@@ -34,27 +34,27 @@ fn status(progress: RewrapProgress) -> RewrapStatus {
         latest_rotation_at: time(latest_rotation_at),
         total_versions: pending.total_versions,
         pending_versions: pending.count(),
-        pass: pass.map(running),
-        last_pass: last.map(ended),
+        pass: pass.map(running_pass),
+        last_pass: last.map(ended_pass),
         target_key_id: agreed.map(|agreed| agreed.target.kms_key_id),
     }
 }
 
-fn running(pass: Pass) -> RewrapPass {
+fn running_pass(pass: Pass) -> RewrapPass {
     let Pass { number, scanned, rewrapped, failed } = pass;
     RewrapPass { number, scanned, rewrapped, failed }
 }
 
-fn ended(ended: &EndedPass) -> EndedRewrapPass {
-    let Pass { number, scanned, rewrapped, failed } = ended.pass;
+fn ended_pass(ended_pass: &EndedPass) -> EndedRewrapPass {
+    let Pass { number, scanned, rewrapped, failed } = ended_pass.pass;
     EndedRewrapPass {
         number,
         scanned,
         rewrapped,
         failed,
-        target_rotation_at: time(ended.target.rotation_at),
-        ended_at: rfc3339(ended.ended_at),
-        complete: ended.complete,
+        target_rotation_at: time(ended_pass.target.rotation_at),
+        ended_at: rfc3339(ended_pass.ended_at),
+        complete: ended_pass.complete,
     }
 }
 

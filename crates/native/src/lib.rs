@@ -1,7 +1,7 @@
-//! The vault's own API.
+//! The native HTTP API.
 //!
-//! An endpoint is one row in `endpoints.rs` and one function, which parses the request, calls one use case and writes its
-//! answer. What every request goes through before and after is in `hyperion-vault-pipeline`.
+//! Each endpoint has a row in `endpoints.rs` and a handler that parses the request, calls one use case and builds the
+//! response. Processing shared by all requests is in `hyperion-vault-pipeline`.
 
 mod audit;
 mod backup;
@@ -44,10 +44,9 @@ use hyperion_vault_audit::AuditLog;
 use hyperion_vault_pipeline::{Call, Frontend, Matched, RequestError};
 use hyperion_vault_telemetry::metrics::Metrics;
 
-/// What an endpoint's function comes to.
-type Answered = Result<Response, RequestError>;
+type HandlerResult = Result<Response, RequestError>;
 
-/// The use cases that the endpoints are answered by. Each row of `endpoints.rs` names those that its function is given.
+/// The use cases available to handlers. `endpoints.rs` lists the ones that each handler receives.
 pub struct NativeApi {
     pub secrets: Arc<Secrets>,
     pub shares: Shares,
@@ -71,11 +70,11 @@ impl Frontend for NativeApi {
         router::resolve(method, target.path())
     }
 
-    fn answer<'a>(&'a self, endpoint: Endpoint, call: &'a mut Call) -> BoxFuture<'a, Answered> {
+    fn answer<'a>(&'a self, endpoint: Endpoint, call: &'a mut Call) -> BoxFuture<'a, HandlerResult> {
         if idempotency::ENDPOINTS.contains(&endpoint) && call.has_idempotency_key() {
             return Box::pin(idempotency::write_once(self, endpoint, call));
         }
-        endpoints::answer(self, endpoint, call)
+        endpoints::dispatch(self, endpoint, call)
     }
 
     fn error(&self, error: &RequestError) -> Response {

@@ -1,4 +1,4 @@
-//! The lockouts of the node that is asked.
+//! Handlers for this node's lockouts.
 
 use std::net::IpAddr;
 
@@ -9,9 +9,9 @@ use hyperion_vault_app::authentication::LockoutGuard;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_pipeline::{Call, answer};
 
-use crate::Answered;
+use crate::HandlerResult;
 
-pub(crate) async fn list(lockouts: &LockoutGuard, call: &mut Call) -> Answered {
+pub(crate) async fn list(lockouts: &LockoutGuard, call: &mut Call) -> HandlerResult {
     let listed = lockouts.list(call.admin()?);
     let infos: Vec<_> = listed
         .iter()
@@ -23,21 +23,21 @@ pub(crate) async fn list(lockouts: &LockoutGuard, call: &mut Call) -> Answered {
     Ok(answer::json(StatusCode::OK, &infos))
 }
 
-pub(crate) async fn lift(lockouts: &LockoutGuard, call: &mut Call) -> Answered {
+pub(crate) async fn lift(lockouts: &LockoutGuard, call: &mut Call) -> HandlerResult {
     let permit = call.admin()?;
     let address = call.parameter.clone();
     call.audit.about(&address);
     let address = parse_client(&address).ok_or_else(|| {
-        AppError::Invalid("the path must end in an address as the list shows it".to_owned())
+        AppError::Invalid("the path must end in an IP address or a network from the lockout list".to_owned())
     })?;
     if lockouts.lift(permit, address, &mut call.audit).await? {
         Ok(answer::no_content())
     } else {
-        Err(AppError::NotFound("no lockout of this address").into())
+        Err(AppError::NotFound("this address is not locked out").into())
     }
 }
 
-/// An address, or one as the list shows it (`10.0.0.1/32`, `2001:db8::/64`).
+/// Parses an IP address, ignoring a prefix length such as `/32`.
 fn parse_client(text: &str) -> Option<IpAddr> {
     text.split_once('/').map_or(text, |(address, _)| address).parse().ok()
 }

@@ -7,32 +7,32 @@ use hyperion_vault_core::name::SecretName;
 use hyperion_vault_pipeline::Call;
 
 use crate::secrets::{request, response};
-use crate::{Answered, if_match};
+use crate::{HandlerResult, if_match};
 
-pub(crate) async fn relocate(secrets: &Secrets, call: &mut Call) -> Answered {
-    copy_as(Source::Goes, secrets, call).await
+pub(crate) async fn relocate(secrets: &Secrets, call: &mut Call) -> HandlerResult {
+    move_or_copy(Source::Remove, secrets, call).await
 }
 
-pub(crate) async fn copy(secrets: &Secrets, call: &mut Call) -> Answered {
-    copy_as(Source::Stays, secrets, call).await
+pub(crate) async fn copy(secrets: &Secrets, call: &mut Call) -> HandlerResult {
+    move_or_copy(Source::Keep, secrets, call).await
 }
 
-/// What becomes of the secret that is copied.
+/// Whether the source secret is kept.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Source {
-    Stays,
-    Goes,
+    Keep,
+    Remove,
 }
 
-async fn copy_as(source: Source, secrets: &Secrets, call: &mut Call) -> Answered {
+async fn move_or_copy(source: Source, secrets: &Secrets, call: &mut Call) -> HandlerResult {
     let (principal, body) = call.principal_with::<RelocateRequest>().await?;
-    // Who may create at the target can read there what comes to it: so this is a read, and takes an address for one.
+    // The caller may be able to read the value at the destination, so the read allowlist applies.
     call.reader()?;
     let from = request::parse_parameter(call)?;
     let expected = if_match::parse(&call.headers)?;
     let to = SecretName::parse(&body.to).map_err(|error| AppError::Invalid(format!("to {error}")))?;
     call.audit.about_all(&[from.clone(), to.clone()]);
-    let permits = MoveCopyPermits::authorize(&principal, &from, &to, source == Source::Goes)?;
+    let permits = MoveCopyPermits::authorize(&principal, &from, &to, source == Source::Remove)?;
     let secret = secrets.relocate(&permits, expected.as_ref(), &mut call.audit).await?;
     Ok(response::metadata(&secrets.describe(secret)?))
 }

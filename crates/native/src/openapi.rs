@@ -1,6 +1,6 @@
-//! The description of the API (OpenAPI 3.1), made from its routes and its wire types.
+//! Generates the OpenAPI 3.1 document from the routes and wire types.
 
-mod refusals;
+mod errors;
 
 use hyperion_vault_api::audit::{AuditHeads, AuditPage};
 use hyperion_vault_api::backup::{BACKUP_MEDIA_TYPE, RestoreEffects, RestorePlan, RestorePreview};
@@ -35,8 +35,7 @@ const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
 const HTML: &str = "text/html";
 const METRICS: &str = "application/openmetrics-text";
-/// What is changed only if it is as the caller saw it.
-const TAKES_IF_MATCH: [Endpoint; 7] = [
+const IF_MATCH_ENDPOINTS: [Endpoint; 7] = [
     Endpoint::UpdateSecret,
     Endpoint::PatchSecret,
     Endpoint::DeleteSecret,
@@ -45,29 +44,29 @@ const TAKES_IF_MATCH: [Endpoint; 7] = [
     Endpoint::RotateSecret,
     Endpoint::RollBackSecret,
 ];
-/// The one way to authenticate.
+/// The name of the security scheme.
 const BEARER: &str = "bearer";
 
-/// The description of all routes, of a build of this version.
+/// Builds the document for the given server version.
 #[must_use]
 pub fn document(version: &str) -> OpenApi {
     let mut schemas = Vec::new();
     let mut paths = PathsBuilder::new();
     for route in &ROUTES {
-        let described = Described::of(route.endpoint, &mut schemas);
-        paths = paths.path(path(route), PathItem::new(method(route), described.operation(route)));
+        let doc = EndpointDoc::for_endpoint(route.endpoint, &mut schemas);
+        paths = paths.path(path(route), PathItem::new(method(route), doc.operation(route)));
     }
     register::<ErrorBody>(&mut schemas);
     let info = InfoBuilder::new()
         .title("hyperion-vault")
         .version(version)
-        .description(Some("A self-contained, replicated secrets vault. docs/api.md says the rest in words."))
+        .description(Some("A self-contained, replicated secrets vault. See docs/api.md for details."))
         .license(Some(
             utoipa::openapi::LicenseBuilder::new().name("Apache-2.0").identifier(Some("Apache-2.0")).build(),
         ));
     let bearer = SecurityScheme::Http(HttpBuilder::new().scheme(HttpAuthScheme::Bearer).build());
     let components = ComponentsBuilder::new().schemas_from_iter(schemas).security_scheme(BEARER, bearer);
-    let components = refusals::describe(components);
+    let components = errors::describe(components);
     OpenApiBuilder::new().info(info.build()).paths(paths.build()).components(Some(components.build())).build()
 }
 
@@ -82,7 +81,7 @@ fn register<T: ToSchema>(schemas: &mut Schemas) -> RefOr<Schema> {
     Ref::from_schema_name(name).into()
 }
 
-/// The lockout's parameter is an address, and says so.
+/// Returns the route's path with an endpoint-specific parameter name.
 fn path(route: &Route) -> String {
     route.path.replace("{name}", &format!("{{{}}}", parameter_name(route.endpoint)))
 }
@@ -105,56 +104,55 @@ fn method(route: &Route) -> HttpMethod {
     }
 }
 
-/// What an endpoint does, takes and answers.
-struct Described {
+/// The documentation of one endpoint.
+struct EndpointDoc {
     summary: &'static str,
     access: Access,
-    takes: Option<(&'static str, RefOr<Schema>)>,
-    /// Absent: nothing.
-    answers: Option<(&'static str, RefOr<Schema>)>,
+    request: Option<(&'static str, RefOr<Schema>)>,
+    /// `None` if the response has no body.
+    response: Option<(&'static str, RefOr<Schema>)>,
     query: Vec<Parameter>,
 }
 
-/// What lets a caller in.
+/// The authentication that an endpoint requires.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Access {
-    Everybody,
-    /// By address and, where the vault asks for one, by token.
+    Public,
+    /// An allowed address, plus a token if the server requires one.
     Readers,
-    /// By token.
     Token,
 }
 
-impl Described {
-    fn new(summary: &'static str, access: Access) -> Described {
-        Described { summary, access, takes: None, answers: None, query: Vec::new() }
+impl EndpointDoc {
+    fn new(summary: &'static str, access: Access) -> EndpointDoc {
+        EndpointDoc { summary, access, request: None, response: None, query: Vec::new() }
     }
 
-    fn takes<T: ToSchema>(self, schemas: &mut Schemas) -> Described {
-        Described { takes: Some((JSON, register::<T>(schemas))), ..self }
+    fn request<T: ToSchema>(self, schemas: &mut Schemas) -> EndpointDoc {
+        EndpointDoc { request: Some((JSON, register::<T>(schemas))), ..self }
     }
 
-    fn answers<T: ToSchema>(self, schemas: &mut Schemas) -> Described {
-        Described { answers: Some((JSON, register::<T>(schemas))), ..self }
+    fn response<T: ToSchema>(self, schemas: &mut Schemas) -> EndpointDoc {
+        EndpointDoc { response: Some((JSON, register::<T>(schemas))), ..self }
     }
 
-    fn answers_list<T: ToSchema>(self, schemas: &mut Schemas) -> Described {
+    fn list_response<T: ToSchema>(self, schemas: &mut Schemas) -> EndpointDoc {
         let items = register::<T>(schemas);
         let list = ArrayBuilder::new().items(items).build();
-        Described { answers: Some((JSON, Schema::Array(list).into())), ..self }
+        EndpointDoc { response: Some((JSON, Schema::Array(list).into())), ..self }
     }
 
-    fn answers_text(self, media_type: &'static str) -> Described {
-        Described { answers: Some((media_type, text_schema())), ..self }
+    fn text_response(self, media_type: &'static str) -> EndpointDoc {
+        EndpointDoc { response: Some((media_type, text_schema())), ..self }
     }
 
-    fn query(mut self, name: &str, schema: RefOr<Schema>, what: &str) -> Described {
+    fn query(mut self, name: &str, schema: RefOr<Schema>, description: &str) -> EndpointDoc {
         self.query.push(
             ParameterBuilder::new()
                 .name(name)
                 .parameter_in(ParameterIn::Query)
                 .required(Required::False)
-                .description(Some(what))
+                .description(Some(description))
                 .schema(Some(schema))
                 .build(),
         );
@@ -162,129 +160,133 @@ impl Described {
     }
 
     #[rustfmt::skip]
-    fn of(endpoint: Endpoint, schemas: &mut Schemas) -> Described {
-        use Access::{Everybody, Readers, Token};
-        let said = Described::new;
-        let described = match endpoint {
-            Endpoint::CreateSecret => said("Create a secret", Token).takes::<CreateSecretBody>(schemas).answers::<SecretValue>(schemas),
-            Endpoint::ListSecrets => said("List secrets, without their material", Token).answers_list::<MetadataAnswer>(schemas),
-            Endpoint::ReadSecret => said("Read a secret", Readers).answers::<SecretValue>(schemas),
-            Endpoint::UpdateSecret => said("Change a secret", Token).takes::<UpdateSecretBody>(schemas).answers::<MetadataAnswer>(schemas),
-            Endpoint::PatchSecret => Described { takes: Some((MERGE_PATCH_MEDIA_TYPE, Schema::Object(ObjectBuilder::new().schema_type(Type::Object).build()).into())), ..said("Change some members of a map (RFC 7396)", Token) }.answers::<MetadataAnswer>(schemas),
-            Endpoint::RollBackSecret => said("Make the value of an earlier version the next one", Token).takes::<RollbackRequest>(schemas).answers::<MetadataAnswer>(schemas),
-            Endpoint::DeleteSecret => said("Delete a secret with all its versions", Token),
-            Endpoint::RotateSecret => said("Rotate an automatic secret now", Token).answers::<SecretValue>(schemas),
-            Endpoint::VerifySecret => said("Ask whether a value is valid", Readers).takes::<VerifyRequest>(schemas).answers::<VerifyAnswer>(schemas),
-            Endpoint::BatchReadSecrets => said("Read several secrets", Readers).takes::<BatchReadRequest>(schemas).answers_list::<SecretValue>(schemas),
-            Endpoint::ListVersions => said("List the live versions of a secret, or all that are known", Token).answers_list::<VersionInfo>(schemas).knows::<VersionEntry>(schemas),
-            Endpoint::UndeleteSecret => said("Give a deleted secret its name back", Token).takes::<UndeleteRequest>(schemas).answers::<MetadataAnswer>(schemas),
-            Endpoint::ListDeleted => said("List the deleted secrets that can be had back", Token).answers_list::<DeletedSecret>(schemas),
-            Endpoint::MoveSecret => said("Give a secret another name, with its history", Token).takes::<RelocateRequest>(schemas).answers::<MetadataAnswer>(schemas),
-            Endpoint::CopySecret => said("Copy a secret with its history", Token).takes::<RelocateRequest>(schemas).answers::<MetadataAnswer>(schemas),
-            Endpoint::CreateShare => said("Share a value, which is shown once", Token).takes::<ShareRequest>(schemas).answers::<ShareAnswer>(schemas),
-            Endpoint::OpenShare => said("Open a share, which is gone with the answer", Everybody).takes::<OpenShareRequest>(schemas).answers::<OpenedShare>(schemas),
-            Endpoint::CreateRole => said("Create a role", Token).takes::<CreateRoleRequest>(schemas).answers::<RoleInfo>(schemas),
-            Endpoint::ListRoles => said("List the roles", Token).answers_list::<RoleInfo>(schemas),
-            Endpoint::ReadRole => said("Read a role", Token).answers::<RoleInfo>(schemas),
-            Endpoint::DeleteRole => said("Delete a role", Token),
-            Endpoint::SetPermissions => said("Replace what a role allows", Token).takes::<SetPermissionsRequest>(schemas).answers::<RoleInfo>(schemas),
-            Endpoint::IssueToken => said("Issue a token", Token).takes::<IssueTokenRequest>(schemas).answers::<IssuedToken>(schemas),
-            Endpoint::ListTokens => said("List the tokens", Token).answers_list::<TokenInfo>(schemas).knows::<GivenTokenInfo>(schemas),
-            Endpoint::RevokeToken => said("Revoke a token", Token),
-            Endpoint::TakeBackup => Described { answers: Some((BACKUP_MEDIA_TYPE, text_schema())), ..said("Stream a backup", Token) },
-            Endpoint::Restore => Described { takes: Some((BACKUP_MEDIA_TYPE, text_schema())), ..said("Restore a backup, or with dry_run=true (200) say what it would change", Token) }.knows::<RestorePlan>(schemas).knows::<RestorePreview>(schemas).knows::<RestoreEffects>(schemas),
-            Endpoint::ReadAudit => said("Page back through this node's audit log", Token).answers::<AuditPage>(schemas),
-            Endpoint::ReadAuditHeads => said("What was anchored of the nodes' audit trails", Token).answers::<AuditHeads>(schemas),
-            Endpoint::ListLockouts => said("List the addresses that this node locks out", Token).answers_list::<LockoutInfo>(schemas),
-            Endpoint::LiftLockout => said("Let an address in again", Token),
-            Endpoint::ReadCluster => said("The members, and who leads", Token).answers::<ClusterInfo>(schemas),
-            Endpoint::AddNode => said("Add a node, which follows without a vote", Token).takes::<AddNodeRequest>(schemas).answers::<MemberAnswer>(schemas),
-            Endpoint::PromoteNode => said("Give a node that has caught up a vote", Token).answers::<MemberAnswer>(schemas),
-            Endpoint::RemoveNode => said("Remove a node", Token),
-            Endpoint::StepDown => said("Have another node lead", Token).answers::<StepDownAnswer>(schemas),
-            Endpoint::Rewrap => said("Wrap all data keys anew, and wait for it", Token).answers::<RewrapAnswer>(schemas),
-            Endpoint::ReadRewrapStatus => said("How far re-wrapping is", Token).answers::<RewrapStatus>(schemas),
-            Endpoint::Describe => Described { answers: Some((JSON, Schema::Object(ObjectBuilder::new().build()).into())), ..said("This description", Everybody) },
-            Endpoint::View => said("This description, for people", Everybody).answers_text(HTML),
-            Endpoint::ViewFile => said("A file of the page for people", Everybody).answers_text("*/*"),
-            Endpoint::Metrics => said("Metrics, as OpenMetrics", Readers).answers_text(METRICS),
-            Endpoint::Health => said("Whether the process serves", Everybody).answers_text(TEXT),
-            Endpoint::Ready => said("Whether this node can answer for the cluster", Everybody).answers_text(TEXT),
+    fn for_endpoint(endpoint: Endpoint, schemas: &mut Schemas) -> EndpointDoc {
+        use Access::{Public, Readers, Token};
+        let new = EndpointDoc::new;
+        let doc = match endpoint {
+            Endpoint::CreateSecret => new("Create a secret", Token).request::<CreateSecretBody>(schemas).response::<SecretValue>(schemas),
+            Endpoint::ListSecrets => new("List secrets without their values", Token).list_response::<MetadataAnswer>(schemas),
+            Endpoint::ReadSecret => new("Read a secret", Readers).response::<SecretValue>(schemas),
+            Endpoint::UpdateSecret => new("Update a secret", Token).request::<UpdateSecretBody>(schemas).response::<MetadataAnswer>(schemas),
+            Endpoint::PatchSecret => EndpointDoc { request: Some((MERGE_PATCH_MEDIA_TYPE, Schema::Object(ObjectBuilder::new().schema_type(Type::Object).build()).into())), ..new("Update keys of a map with a JSON merge patch (RFC 7396)", Token) }.response::<MetadataAnswer>(schemas),
+            Endpoint::RollBackSecret => new("Roll back by copying an earlier value to a new version", Token).request::<RollbackRequest>(schemas).response::<MetadataAnswer>(schemas),
+            Endpoint::DeleteSecret => new("Delete a secret or one of its versions", Token),
+            Endpoint::RotateSecret => new("Rotate an automatic secret now", Token).response::<SecretValue>(schemas),
+            Endpoint::VerifySecret => new("Verify a value against a secret", Readers).request::<VerifyRequest>(schemas).response::<VerifyAnswer>(schemas),
+            Endpoint::BatchReadSecrets => new("Read several secrets", Readers).request::<BatchReadRequest>(schemas).list_response::<SecretValue>(schemas),
+            Endpoint::ListVersions => new("List the versions of a secret", Token).list_response::<VersionInfo>(schemas).with_schema::<VersionEntry>(schemas),
+            Endpoint::UndeleteSecret => new("Undelete a secret or one of its versions", Token).request::<UndeleteRequest>(schemas).response::<MetadataAnswer>(schemas),
+            Endpoint::ListDeleted => new("List recoverable deleted secrets", Token).list_response::<DeletedSecret>(schemas),
+            Endpoint::MoveSecret => new("Move a secret with its history", Token).request::<RelocateRequest>(schemas).response::<MetadataAnswer>(schemas),
+            Endpoint::CopySecret => new("Copy a secret with its history", Token).request::<RelocateRequest>(schemas).response::<MetadataAnswer>(schemas),
+            Endpoint::CreateShare => new("Create a one-time share", Token).request::<ShareRequest>(schemas).response::<ShareAnswer>(schemas),
+            Endpoint::OpenShare => new("Read and delete a one-time share", Public).request::<OpenShareRequest>(schemas).response::<OpenedShare>(schemas),
+            Endpoint::CreateRole => new("Create a role", Token).request::<CreateRoleRequest>(schemas).response::<RoleInfo>(schemas),
+            Endpoint::ListRoles => new("List roles", Token).list_response::<RoleInfo>(schemas),
+            Endpoint::ReadRole => new("Read a role", Token).response::<RoleInfo>(schemas),
+            Endpoint::DeleteRole => new("Delete a role", Token),
+            Endpoint::SetPermissions => new("Replace a role's permissions", Token).request::<SetPermissionsRequest>(schemas).response::<RoleInfo>(schemas),
+            Endpoint::IssueToken => new("Issue a token", Token).request::<IssueTokenRequest>(schemas).response::<IssuedToken>(schemas),
+            Endpoint::ListTokens => new("List tokens", Token).list_response::<TokenInfo>(schemas).with_schema::<GivenTokenInfo>(schemas),
+            Endpoint::RevokeToken => new("Revoke a token", Token),
+            Endpoint::TakeBackup => EndpointDoc { response: Some((BACKUP_MEDIA_TYPE, text_schema())), ..new("Stream a backup", Token) },
+            Endpoint::Restore => EndpointDoc { request: Some((BACKUP_MEDIA_TYPE, text_schema())), ..new("Restore a backup, or preview the changes with dry_run=true", Token) }.with_schema::<RestorePlan>(schemas).with_schema::<RestorePreview>(schemas).with_schema::<RestoreEffects>(schemas),
+            Endpoint::ReadAudit => new("Query this node's audit log", Token).response::<AuditPage>(schemas),
+            Endpoint::ReadAuditHeads => new("List the anchored audit log heads of all nodes", Token).response::<AuditHeads>(schemas),
+            Endpoint::ListLockouts => new("List the addresses locked out on this node", Token).list_response::<LockoutInfo>(schemas),
+            Endpoint::LiftLockout => new("Remove the lockout of an address", Token),
+            Endpoint::ReadCluster => new("Get the cluster's members and leader", Token).response::<ClusterInfo>(schemas),
+            Endpoint::AddNode => new("Add a node as a non-voting learner", Token).request::<AddNodeRequest>(schemas).response::<MemberAnswer>(schemas),
+            Endpoint::PromoteNode => new("Promote a learner to voter", Token).response::<MemberAnswer>(schemas),
+            Endpoint::RemoveNode => new("Remove a node", Token),
+            Endpoint::StepDown => new("Transfer leadership to another node", Token).response::<StepDownAnswer>(schemas),
+            Endpoint::Rewrap => new("Rewrap all data keys and wait for completion", Token).response::<RewrapAnswer>(schemas),
+            Endpoint::ReadRewrapStatus => new("Get rewrap progress", Token).response::<RewrapStatus>(schemas),
+            Endpoint::Describe => EndpointDoc { response: Some((JSON, Schema::Object(ObjectBuilder::new().build()).into())), ..new("Get the OpenAPI document", Public) },
+            Endpoint::View => new("Browse the API in Swagger UI", Public).text_response(HTML),
+            Endpoint::ViewFile => new("Get a Swagger UI asset", Public).text_response("*/*"),
+            Endpoint::Metrics => new("Get metrics in OpenMetrics format", Readers).text_response(METRICS),
+            Endpoint::Health => new("Check liveness", Public).text_response(TEXT),
+            Endpoint::Ready => new("Check readiness", Public).text_response(TEXT),
         };
-        described.queried(endpoint)
+        doc.with_query_parameters(endpoint)
     }
 
-    /// What the endpoint takes in the query, but for what many take.
-    fn queried(self, endpoint: Endpoint) -> Described {
+    /// Adds the endpoint-specific query parameters.
+    fn with_query_parameters(self, endpoint: Endpoint) -> EndpointDoc {
         match endpoint {
             Endpoint::ListSecrets => self
-                .query("prefix", text_schema(), "Only names that begin so")
-                .query("contains", text_schema(), "Only names that have this in them, in capitals or not")
-                .query("after", text_schema(), "Only names that come after this one")
+                .query("prefix", text_schema(), "Filter by name prefix")
+                .query("contains", text_schema(), "Filter by a case-insensitive substring of the name")
+                .query("after", text_schema(), "Return names that sort after this one")
                 .query(
                     "limit",
                     number_schema(1, 10_000),
-                    "At most so many; X-Next-After names where to go on",
+                    "Maximum number of results. X-Next-After contains the cursor for the next page",
                 ),
             Endpoint::ReadSecret => self
                 .query(
                     "version",
                     number_schema(1, i64::MAX),
-                    "Another version; a past one takes a token whose role may read the secret",
+                    "Version to read. Past versions require a token with read access",
                 )
-                .query("field", text_schema(), "One member of a map, as value"),
-            Endpoint::UpdateSecret => {
-                self.query("apply", flag_schema(), "false: the target has the password already")
-            }
+                .query("field", text_schema(), "Return only the value of this map key"),
+            Endpoint::UpdateSecret => self.query(
+                "apply",
+                flag_schema(),
+                "Set to false if the rotation target already has the password",
+            ),
             Endpoint::DeleteSecret => self
-                .query("recoverable", flag_schema(), "Keep it for a while, so that it can be had back")
-                .query("version", number_schema(1, i64::MAX), "Only this past version, for good"),
+                .query("recoverable", flag_schema(), "Soft-delete, so that the deletion can be undone")
+                .query("version", number_schema(1, i64::MAX), "Delete only this version"),
             Endpoint::ListVersions => {
-                self.query("past", flag_schema(), "All that are known: each is a VersionEntry too")
+                self.query("past", flag_schema(), "Include past versions and the fields of VersionEntry")
             }
             Endpoint::UndeleteSecret => {
-                self.query("version", number_schema(1, i64::MAX), "Only this version")
+                self.query("version", number_schema(1, i64::MAX), "Undelete only this version")
             }
             Endpoint::ListTokens => self
                 .query(
                     "given",
                     flag_schema(),
-                    "Those that logins and other tokens gave: each is a GivenTokenInfo",
+                    "List tokens created by logins or other tokens, as GivenTokenInfo",
                 )
-                .query("limit", number_schema(1, 1_000), "Of those at most so many")
-                .query("after", text_schema(), "Of those go on behind this X-Next-After"),
+                .query("limit", number_schema(1, 1_000), "Maximum number of results. Requires given=true")
+                .query("after", text_schema(), "Cursor from X-Next-After. Requires given=true"),
             Endpoint::ListDeleted => self
-                .query("prefix", text_schema(), "Only names that begin so")
-                .query("limit", number_schema(1, 10_000), "At most so many")
-                .query("after", text_schema(), "Go on behind this X-Next-After"),
+                .query("prefix", text_schema(), "Filter by name prefix")
+                .query("limit", number_schema(1, 10_000), "Maximum number of results")
+                .query("after", text_schema(), "Cursor from X-Next-After"),
             Endpoint::Restore => self
-                .query("dry_run", flag_schema(), "Change nothing, and answer RestoreEffects")
-                .query("prefix", text_schema(), "Only secrets whose names begin so")
-                .query("revive_tokens", flag_schema(), "Tokens that were revoked since count again")
-                .query("unreadable", flag_schema(), "Take values too that key management can't open")
+                .query("dry_run", flag_schema(), "Return RestoreEffects without making changes")
+                .query("prefix", text_schema(), "Restore only secrets with this name prefix")
+                .query("revive_tokens", flag_schema(), "Reinstate tokens that were revoked after the backup")
+                .query("unreadable", flag_schema(), "Restore even if the KMS cannot decrypt some values")
                 .query(
                     "other_cluster",
                     flag_schema(),
-                    "Put another cluster's secrets in the place of those that are here",
+                    "Allow a backup from another cluster to replace existing secrets",
                 ),
             Endpoint::ReadAudit => self
-                .query("from", text_schema(), "Not before this time (RFC 3339)")
-                .query("to", text_schema(), "Before this time")
-                .query("actor", text_schema(), "Only of this token, or system:<worker>")
-                .query("name", text_schema(), "Only about this")
-                .query("action", text_schema(), "Only of this action")
-                .query("outcome", text_schema(), "Only of this outcome")
-                .query("before", number_schema(0, i64::MAX), "Only records numbered below this")
-                .query("after", number_schema(0, i64::MAX), "Only records numbered above this")
-                .query("limit", number_schema(1, 1_000), "At most so many"),
-            Endpoint::RemoveNode => {
-                self.query("force", flag_schema(), "Also where what is left couldn't go on for now")
-            }
+                .query("from", text_schema(), "Start time, inclusive (RFC 3339)")
+                .query("to", text_schema(), "End time, exclusive (RFC 3339)")
+                .query("actor", text_schema(), "Filter by token name or system:<worker>")
+                .query("name", text_schema(), "Filter by resource name")
+                .query("action", text_schema(), "Filter by action")
+                .query("outcome", text_schema(), "Filter by outcome")
+                .query("before", number_schema(0, i64::MAX), "Return records with a lower sequence number")
+                .query("after", number_schema(0, i64::MAX), "Return records with a higher sequence number")
+                .query("limit", number_schema(1, 1_000), "Maximum number of results"),
+            Endpoint::RemoveNode => self.query(
+                "force",
+                flag_schema(),
+                "Remove the node even if the remaining nodes lack a quorum",
+            ),
             _ => self,
         }
     }
 
-    fn knows<T: ToSchema>(self, schemas: &mut Schemas) -> Described {
+    fn with_schema<T: ToSchema>(self, schemas: &mut Schemas) -> EndpointDoc {
         register::<T>(schemas);
         self
     }
@@ -300,7 +302,7 @@ impl Described {
         if route.freshness.takes_consistency() {
             operation = operation.parameter(consistency());
         }
-        if TAKES_IF_MATCH.contains(&route.endpoint) {
+        if IF_MATCH_ENDPOINTS.contains(&route.endpoint) {
             operation = operation.parameter(if_match());
         }
         if crate::idempotency::ENDPOINTS.contains(&route.endpoint) {
@@ -309,14 +311,14 @@ impl Described {
         for parameter in self.query {
             operation = operation.parameter(parameter);
         }
-        if let Some((media_type, schema)) = self.takes {
+        if let Some((media_type, schema)) = self.request {
             let content = ContentBuilder::new().schema(Some(schema)).build();
             let body = RequestBodyBuilder::new().required(Some(Required::True)).content(media_type, content);
             operation = operation.request_body(Some(body.build()));
         }
         let none: [&str; 0] = [];
         match self.access {
-            Access::Everybody => operation,
+            Access::Public => operation,
             Access::Readers => operation
                 .security(SecurityRequirement::default())
                 .security(SecurityRequirement::new(BEARER, none)),
@@ -325,8 +327,8 @@ impl Described {
     }
 
     fn responses(&self, route: &Route) -> ResponsesBuilder {
-        let mut success = ResponseBuilder::new().description("Done");
-        if let Some((media_type, schema)) = &self.answers {
+        let mut success = ResponseBuilder::new().description("Success");
+        if let Some((media_type, schema)) = &self.response {
             success =
                 success.content(*media_type, ContentBuilder::new().schema(Some(schema.clone())).build());
         }
@@ -336,10 +338,10 @@ impl Described {
                 ContentBuilder::new().schema(Some(Ref::from_schema_name(RestoreEffects::name()))).build();
             responses = responses.response(
                 "200",
-                ResponseBuilder::new().description("What it would change").content(JSON, plan).build(),
+                ResponseBuilder::new().description("Result of a dry run").content(JSON, plan).build(),
             );
         }
-        refusals::add(responses, route, self.access, self.takes.is_some())
+        errors::add(responses, route, self.access, self.request.is_some())
     }
 }
 
@@ -357,13 +359,13 @@ fn path_parameter(endpoint: Endpoint) -> Parameter {
 }
 
 fn consistency() -> Parameter {
-    let words = ObjectBuilder::new().schema_type(Type::String).enum_values(Some(["local", "linearizable"]));
+    let levels = ObjectBuilder::new().schema_type(Type::String).enum_values(Some(["local", "linearizable"]));
     ParameterBuilder::new()
         .name("consistency")
         .parameter_in(ParameterIn::Query)
         .required(Required::False)
-        .description(Some("How current the state must be that is answered from"))
-        .schema(Some(Schema::Object(words.build())))
+        .description(Some("Read consistency level"))
+        .schema(Some(Schema::Object(levels.build())))
         .build()
 }
 
@@ -372,7 +374,7 @@ fn if_match() -> Parameter {
         .name("If-Match")
         .parameter_in(ParameterIn::Header)
         .required(Required::False)
-        .description(Some("Only if the secret is still at the version of this ETag"))
+        .description(Some("Apply the request only if the secret still has this ETag"))
         .schema(Some(text_schema()))
         .build()
 }
@@ -395,7 +397,7 @@ fn flag_schema() -> RefOr<Schema> {
     Schema::Object(ObjectBuilder::new().schema_type(Type::Boolean).build()).into()
 }
 
-#[expect(clippy::cast_precision_loss, reason = "bounds, of which the largest means none")]
+#[expect(clippy::cast_precision_loss, reason = "all bounds except the i64::MAX sentinel are small")]
 fn number_schema(min: i64, max: i64) -> RefOr<Schema> {
     let number = ObjectBuilder::new().schema_type(Type::Integer).minimum(Some(min as f64));
     let number = if max == i64::MAX { number } else { number.maximum(Some(max as f64)) };

@@ -1,4 +1,4 @@
-//! Probes of the process, and metrics.
+//! Health probes and metrics.
 
 use axum::http::header::RETRY_AFTER;
 use axum::http::{HeaderValue, StatusCode};
@@ -7,23 +7,23 @@ use hyperion_vault_app::readiness::Readiness;
 use hyperion_vault_pipeline::{Call, answer};
 use hyperion_vault_telemetry::metrics::Metrics;
 
-use crate::Answered;
+use crate::HandlerResult;
 
-/// The process lives.
-pub(crate) async fn health(_: &mut Call) -> Answered {
+/// The liveness probe.
+pub(crate) async fn health(_: &mut Call) -> HandlerResult {
     Ok(answer::text(StatusCode::OK, "ok"))
 }
 
-/// Requests can be served: leader known, state caught up, key management usable, audit writable.
-pub(crate) async fn ready(readiness: &Readiness, _: &mut Call) -> Answered {
+/// The readiness probe. Requires a leader, current state, a working KMS and a writable audit log.
+pub(crate) async fn ready(readiness: &Readiness, _: &mut Call) -> HandlerResult {
     let Err(reason) = readiness.check().await else { return Ok(answer::text(StatusCode::OK, "ready")) };
     let mut response = answer::text(StatusCode::SERVICE_UNAVAILABLE, reason);
     response.headers_mut().insert(RETRY_AFTER, HeaderValue::from(error::RETRY_AFTER.get()));
     Ok(response)
 }
 
-/// For the addresses that scrape, or an admin.
-pub(crate) async fn metrics(metrics: &Metrics, call: &mut Call) -> Answered {
+/// Requires an admin token or an address on the metrics allowlist.
+pub(crate) async fn metrics(metrics: &Metrics, call: &mut Call) -> HandlerResult {
     if call.has_token() {
         call.admin()?;
     } else {

@@ -1,4 +1,4 @@
-//! Roles.
+//! Handlers for roles.
 
 use axum::http::StatusCode;
 use hyperion_vault_api::json::Object;
@@ -10,9 +10,9 @@ use hyperion_vault_core::policy::{Action, PathPattern, Rule};
 use hyperion_vault_core::secret::Description;
 use hyperion_vault_pipeline::{Call, answer};
 
-use crate::Answered;
+use crate::HandlerResult;
 
-pub(crate) async fn create(roles: &Roles, call: &mut Call) -> Answered {
+pub(crate) async fn create(roles: &Roles, call: &mut Call) -> HandlerResult {
     let (permit, request) = call.admin_with::<CreateRoleRequest>().await?;
     let name = parse_name(&request.name, call)?;
     let description = request.description.as_deref().map(Description::parse).transpose();
@@ -26,19 +26,19 @@ pub(crate) async fn create(roles: &Roles, call: &mut Call) -> Answered {
     Ok(answer::json(StatusCode::CREATED, &RoleInfo::from(&role)))
 }
 
-pub(crate) async fn list(roles: &Roles, call: &mut Call) -> Answered {
+pub(crate) async fn list(roles: &Roles, call: &mut Call) -> HandlerResult {
     let listed = roles.list(call.admin()?)?;
     Ok(answer::json(StatusCode::OK, &listed.iter().map(RoleInfo::from).collect::<Vec<_>>()))
 }
 
-pub(crate) async fn read(roles: &Roles, call: &mut Call) -> Answered {
+pub(crate) async fn read(roles: &Roles, call: &mut Call) -> HandlerResult {
     let permit = call.admin()?;
     let name = parse_parameter(call)?;
     let role = roles.read(permit, &name, &mut call.audit)?;
     Ok(answer::json(StatusCode::OK, &RoleInfo::from(&role)))
 }
 
-pub(crate) async fn set_permissions(roles: &Roles, call: &mut Call) -> Answered {
+pub(crate) async fn set_permissions(roles: &Roles, call: &mut Call) -> HandlerResult {
     call.admin()?;
     let name = parse_parameter(call)?;
     let request: SetPermissionsRequest = call.json().await?;
@@ -48,7 +48,7 @@ pub(crate) async fn set_permissions(roles: &Roles, call: &mut Call) -> Answered 
     Ok(answer::json(StatusCode::OK, &RoleInfo::from(&role)))
 }
 
-pub(crate) async fn delete(roles: &Roles, call: &mut Call) -> Answered {
+pub(crate) async fn delete(roles: &Roles, call: &mut Call) -> HandlerResult {
     let permit = call.admin()?;
     let name = parse_parameter(call)?;
     roles.delete(permit, name, &mut call.audit).await?;

@@ -1,15 +1,14 @@
-//! Which endpoint a method and a path name.
+//! Routes requests to native endpoints.
 
 use hyperion_vault_pipeline::{Matched, RequestError, router};
 
 use crate::endpoints::{Endpoint, ROUTES};
 
-/// Finds the endpoint. `path` is as it stands on the request line: the name of a secret may hold `/` raw or
-/// as `%2F`, and only an unescaped last segment is a verb (`/rotate`, `/verify`,
-/// `/undelete`, `/move`, `/copy`).
+/// Matches the raw `path` to an endpoint. A secret name may contain `/` or `%2F`. A final segment such as `/rotate`
+/// selects an operation only if its slash is unescaped.
 ///
 /// # Errors
-/// Those of [`router::resolve`].
+/// See [`router::resolve`].
 pub(crate) fn resolve(method: &str, path: &str) -> Result<Matched<Endpoint>, RequestError> {
     router::resolve(&ROUTES, method, path, takes_slash)
 }
@@ -51,7 +50,7 @@ mod tests {
         }
     }
 
-    fn is_no_path(method: &str, path: &str) -> bool {
+    fn is_not_found(method: &str, path: &str) -> bool {
         matches!(resolve(method, path), Err(RequestError::NoSuchPath))
     }
 
@@ -63,14 +62,14 @@ mod tests {
     }
 
     #[test]
-    fn no_two_endpoints_share_a_name_or_a_request() {
+    fn routes_are_unique() {
         let names: HashSet<_> = ROUTES.iter().map(|route| route.name).collect();
         let requests: HashSet<_> = ROUTES.iter().map(|route| (route.method, route.path)).collect();
         assert_eq!((names.len(), requests.len()), (ROUTES.len(), ROUTES.len()));
     }
 
     #[test]
-    fn every_route_is_found_by_its_own_path() {
+    fn resolves_every_route() {
         for route in &ROUTES {
             let path = route.path.replace(PARAMETER, "x");
             assert_eq!(endpoint(route.method, &path).0, route.endpoint, "{path}");
@@ -78,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_holds_slashes_raw_or_escaped() {
+    fn accepts_raw_and_escaped_slashes() {
         for path in ["/v1/secrets/a/b/c", "/v1/secrets/a%2Fb%2fc", "/v1/secrets/a/b%2Fc"] {
             assert_eq!(endpoint("GET", path), (Endpoint::ReadSecret, "a/b/c".to_owned()));
         }
@@ -86,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_last_unescaped_segment_of_a_post_is_a_verb() {
+    fn last_unescaped_segment_selects_operation() {
         let name = |text: &str| text.to_owned();
         assert_eq!(endpoint("POST", "/v1/secrets/a/rotate"), (Endpoint::RotateSecret, name("a")));
         assert_eq!(endpoint("GET", "/v1/secrets/a/rotate"), (Endpoint::ReadSecret, name("a/rotate")));
@@ -101,7 +100,7 @@ mod tests {
         assert!(!other_methods("POST", "/v1/secrets/a%2Frotate").is_empty());
     }
 
-    /// What a path is put together from by somebody who looks for a gap.
+    /// Fragments for generating adversarial paths.
     const PIECES: [&str; 16] = [
         "/v1/secrets",
         "/v1/versions",
@@ -129,27 +128,27 @@ mod tests {
         }
 
         #[test]
-        fn what_is_found_is_what_the_path_says(pieces in vec(select(&PIECES[..]), 0..8)) {
+        fn matched_route_reconstructs_path(pieces in vec(select(&PIECES[..]), 0..8)) {
             let path = pieces.concat();
-            let said = percent_decode_str(&path).decode_utf8_lossy();
+            let decoded = percent_decode_str(&path).decode_utf8_lossy();
             for method in ["GET", "PUT", "POST", "DELETE"] {
                 let Ok(Matched { route, parameter }) = resolve(method, &path) else { continue };
-                prop_assert_eq!(route.path.replace(PARAMETER, &parameter), said.as_ref());
+                prop_assert_eq!(route.path.replace(PARAMETER, &parameter), decoded.as_ref());
                 prop_assert_eq!(route.method, method);
             }
         }
     }
 
     #[test]
-    fn roles_and_tokens_have_no_slash() {
-        assert!(is_no_path("GET", "/v1/roles/a/b"));
+    fn rejects_slash_in_role_name() {
+        assert!(is_not_found("GET", "/v1/roles/a/b"));
         assert_eq!(endpoint("PUT", "/v1/roles/a/permissions").0, Endpoint::SetPermissions);
     }
 
     #[test]
-    fn an_unknown_path_is_no_path_and_an_unknown_method_names_the_known() {
+    fn rejects_unknown_paths_and_methods() {
         for path in ["/", "/v1", "/v1/secrets/", "/v2/secrets", "/v1/secrets/%ff", "/V1/secrets"] {
-            assert!(is_no_path("GET", path), "{path}");
+            assert!(is_not_found("GET", path), "{path}");
         }
         assert_eq!(other_methods("PATCH", "/v1/secrets"), ["POST", "GET"]);
         assert_eq!(other_methods("POST", "/v1/secrets/a"), ["GET", "PUT", "PATCH", "DELETE"]);

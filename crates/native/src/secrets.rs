@@ -1,4 +1,4 @@
-//! Secrets.
+//! Handlers for reading and writing secrets.
 
 pub(crate) mod request;
 pub(crate) mod response;
@@ -17,9 +17,9 @@ use hyperion_vault_crypto::Plaintext;
 use hyperion_vault_pipeline::query::parse_flag;
 use hyperion_vault_pipeline::{Call, RequestError, answer};
 
-use crate::{Answered, if_match};
+use crate::{HandlerResult, if_match};
 
-pub(crate) async fn create(secrets: &Secrets, call: &mut Call) -> Answered {
+pub(crate) async fn create(secrets: &Secrets, call: &mut Call) -> HandlerResult {
     let (principal, body) = call.principal_with::<CreateSecretBody>().await?;
     let name = request::parse_name(&body.name, call)?;
     principal.authorize(Action::Create, &name)?;
@@ -28,7 +28,7 @@ pub(crate) async fn create(secrets: &Secrets, call: &mut Call) -> Answered {
     response::value(StatusCode::CREATED, secrets.create(permit, new, &mut call.audit).await?)
 }
 
-pub(crate) async fn list(secrets: &Arc<Secrets>, call: &mut Call) -> Answered {
+pub(crate) async fn list(secrets: &Arc<Secrets>, call: &mut Call) -> HandlerResult {
     let principal = call.principal()?;
     let query = request::parse_list(call)?;
     let secrets = Arc::clone(secrets);
@@ -36,7 +36,7 @@ pub(crate) async fn list(secrets: &Arc<Secrets>, call: &mut Call) -> Answered {
     response::page(&page.await.map_err(AppError::internal)??)
 }
 
-pub(crate) async fn read(secrets: &Secrets, call: &mut Call) -> Answered {
+pub(crate) async fn read(secrets: &Secrets, call: &mut Call) -> HandlerResult {
     let reader = call.reader()?;
     let name = request::parse_parameter(call)?;
     let permit = reader.permit(&name)?;
@@ -55,7 +55,7 @@ pub(crate) async fn read(secrets: &Secrets, call: &mut Call) -> Answered {
     response::value(StatusCode::OK, opened)
 }
 
-pub(crate) async fn update(secrets: &Secrets, call: &mut Call) -> Answered {
+pub(crate) async fn update(secrets: &Secrets, call: &mut Call) -> HandlerResult {
     let principal = call.principal()?;
     let is_applied = request::parse_is_applied(call)?;
     let name = request::parse_parameter(call)?;
@@ -68,44 +68,44 @@ pub(crate) async fn update(secrets: &Secrets, call: &mut Call) -> Answered {
     let principal = call.principal()?;
     let change = request::parse_change(body, &name, &principal, expected, is_applied)?;
     let permit = principal.authorize_all(&change.operations(), &name)?;
-    answer_changed(secrets, permit, change, call).await
+    apply_change(secrets, permit, change, call).await
 }
 
-pub(crate) async fn patch(secrets: &Secrets, call: &mut Call) -> Answered {
+pub(crate) async fn patch(secrets: &Secrets, call: &mut Call) -> HandlerResult {
     permit(Operation::Patch, call)?;
     let expected = if_match::parse(&call.headers)?;
     let body = call.text(MERGE_PATCH_MEDIA_TYPE).await?;
     let permit = permit(Operation::Patch, call)?;
     let change = SecretChange::patch(request::parse_map("the body", &body)?, expected)?;
-    answer_changed(secrets, permit, change, call).await
+    apply_change(secrets, permit, change, call).await
 }
 
-pub(crate) async fn roll_back(secrets: &Secrets, call: &mut Call) -> Answered {
+pub(crate) async fn roll_back(secrets: &Secrets, call: &mut Call) -> HandlerResult {
     permit(Action::Update, call)?;
     let expected = if_match::parse(&call.headers)?;
     let body: RollbackRequest = call.json().await?;
     let permit = permit(Action::Update, call)?;
     let change = SecretChange::roll_back(VersionNumber::new(body.version), expected);
-    answer_changed(secrets, permit, change, call).await
+    apply_change(secrets, permit, change, call).await
 }
 
-async fn answer_changed(
+async fn apply_change(
     secrets: &Secrets,
     permit: SecretPermit,
     change: SecretChange,
     call: &mut Call,
-) -> Answered {
+) -> HandlerResult {
     let secret = secrets.update(permit, change, &mut call.audit).await?;
     Ok(response::metadata(&secrets.describe(secret)?))
 }
 
-pub(crate) async fn rotate(secrets: &Secrets, call: &mut Call) -> Answered {
+pub(crate) async fn rotate(secrets: &Secrets, call: &mut Call) -> HandlerResult {
     let permit = permit(Action::Rotate, call)?;
     let expected = if_match::parse(&call.headers)?;
     response::value(StatusCode::OK, secrets.rotate(permit, expected.as_ref(), &mut call.audit).await?)
 }
 
-pub(crate) async fn verify(secrets: &Secrets, call: &mut Call) -> Answered {
+pub(crate) async fn verify(secrets: &Secrets, call: &mut Call) -> HandlerResult {
     call.reader()?.permit(&request::parse_parameter(call)?)?;
     call.no_query()?;
     let body: VerifyRequest = call.json().await?;
@@ -113,10 +113,10 @@ pub(crate) async fn verify(secrets: &Secrets, call: &mut Call) -> Answered {
     let value = Plaintext::from(body.value.expose().as_bytes());
     let outcome = secrets.verify(permit, &value).await?;
     call.judge_guess(outcome != VerifyOutcome::Invalid)?;
-    Ok(answer::json(StatusCode::OK, &verified(outcome, call)))
+    Ok(answer::json(StatusCode::OK, &verify_response(outcome, call)))
 }
 
-fn verified(outcome: VerifyOutcome, call: &mut Call) -> VerifyAnswer {
+fn verify_response(outcome: VerifyOutcome, call: &mut Call) -> VerifyAnswer {
     match outcome {
         VerifyOutcome::Valid(version) => {
             call.audit.version(version.get());
@@ -129,7 +129,7 @@ fn verified(outcome: VerifyOutcome, call: &mut Call) -> VerifyAnswer {
     }
 }
 
-pub(crate) async fn batch_read(secrets: &Secrets, call: &mut Call) -> Answered {
+pub(crate) async fn batch_read(secrets: &Secrets, call: &mut Call) -> HandlerResult {
     let (reader, body) = call.reader_with::<BatchReadRequest>().await?;
     let names = request::parse_names(&body.names)?;
     call.audit.about_all(&names);
@@ -141,7 +141,7 @@ pub(crate) async fn batch_read(secrets: &Secrets, call: &mut Call) -> Answered {
     Ok(answer)
 }
 
-pub(crate) async fn versions(secrets: &Secrets, call: &mut Call) -> Answered {
+pub(crate) async fn versions(secrets: &Secrets, call: &mut Call) -> HandlerResult {
     let principal = call.principal()?;
     let [past] = call.query(["past"])?;
     let has_past = parse_flag("past", past.as_deref())?;
@@ -151,7 +151,7 @@ pub(crate) async fn versions(secrets: &Secrets, call: &mut Call) -> Answered {
     Ok(if has_past { response::all_versions(&versions) } else { response::live_versions(&versions) })
 }
 
-/// That the token's role grants `operation` on the secret in the path.
+/// Authorizes `operation` on the secret named in the path.
 fn permit(operation: impl Into<Operation>, call: &mut Call) -> Result<SecretPermit, RequestError> {
     let principal = call.principal()?;
     call.no_query()?;

@@ -1,5 +1,5 @@
-//! Values that are handed over once. The code that opens one comes in a body and nowhere else: paths and queries are logged on
-//! their way, and a preview of a link must not use it up.
+//! Handlers for one-time shares. The code is accepted only in the request body, because URLs are logged and a link
+//! preview must not consume the share.
 
 use axum::http::StatusCode;
 use hyperion_vault_api::history::{OpenShareRequest, OpenedShare, ShareAnswer, ShareRequest};
@@ -12,9 +12,9 @@ use hyperion_vault_crypto::Plaintext;
 use hyperion_vault_pipeline::{Call, answer};
 use zeroize::Zeroizing;
 
-use crate::Answered;
+use crate::HandlerResult;
 
-pub(crate) async fn create(shares: &Shares, call: &mut Call) -> Answered {
+pub(crate) async fn create(shares: &Shares, call: &mut Call) -> HandlerResult {
     let (principal, body) = call.principal_with::<ShareRequest>().await?;
     let value = Plaintext::from(body.value.expose().as_bytes());
     let new = NewShare::parse(value, body.expires_in_secs.map(Seconds::new))?;
@@ -23,13 +23,13 @@ pub(crate) async fn create(shares: &Shares, call: &mut Call) -> Answered {
     Ok(answer::secret_json(StatusCode::CREATED, answer.into_json()))
 }
 
-pub(crate) async fn open(shares: &Shares, call: &mut Call) -> Answered {
+pub(crate) async fn open(shares: &Shares, call: &mut Call) -> HandlerResult {
     call.no_query()?;
     let body: OpenShareRequest = call.json().await?;
     let found = shares.find(&parse_code(body.code.expose())?).await?;
     call.judge_guess(found.is_some())?;
     let value = shares.open(found.ok_or_else(not_valid)?, &mut call.audit).await?;
-    // It came as text.
+    // Shares are always created from text.
     let value = std::str::from_utf8(value.expose()).map_err(AppError::internal)?;
     let opened = OpenedShare { value: SecretText::new(Zeroizing::new(value.to_owned())) };
     Ok(answer::secret_json(StatusCode::OK, opened.to_json()))

@@ -1,4 +1,4 @@
-//! Tokens.
+//! Handlers for tokens.
 
 use axum::http::{HeaderValue, StatusCode};
 use hyperion_vault_api::text::SecretText;
@@ -12,13 +12,13 @@ use hyperion_vault_core::time::Seconds;
 use hyperion_vault_pipeline::query::{parse_flag, parse_limit};
 use hyperion_vault_pipeline::{Call, answer};
 
-use crate::Answered;
+use crate::HandlerResult;
 use crate::secrets::response::NEXT_AFTER;
 
-/// Tokens of logins on one page at most: of each, all that it descends from is looked up.
-const GIVEN_TOKENS_PAGE_MAX: usize = 1_000;
+/// Maximum service tokens per page. Listing a token looks up all its ancestors.
+const SERVICE_TOKENS_PAGE_MAX: usize = 1_000;
 
-pub(crate) async fn issue(tokens: &Tokens, call: &mut Call) -> Answered {
+pub(crate) async fn issue(tokens: &Tokens, call: &mut Call) -> HandlerResult {
     let (permit, request) = call.admin_with::<IssueTokenRequest>().await?;
     let name = parse_name(&request.name, call)?;
     let role = RoleName::parse(&request.role).map_err(|error| AppError::Invalid(format!("role {error}")))?;
@@ -29,21 +29,21 @@ pub(crate) async fn issue(tokens: &Tokens, call: &mut Call) -> Answered {
     Ok(answer::secret_json(StatusCode::CREATED, issued.to_json()))
 }
 
-pub(crate) async fn list(tokens: &Tokens, given: &ServiceTokens, call: &mut Call) -> Answered {
+pub(crate) async fn list(tokens: &Tokens, service_tokens: &ServiceTokens, call: &mut Call) -> HandlerResult {
     let permit = call.admin_with_query()?;
-    let [is_given, limit, after] = call.query(["given", "limit", "after"])?;
-    if parse_flag("given", is_given.as_deref())? {
-        let limit = parse_limit(limit.as_deref(), GIVEN_TOKENS_PAGE_MAX, GIVEN_TOKENS_PAGE_MAX)?;
-        return given_page(&given.list(permit, parse_after(after.as_deref())?, limit)?);
+    let [service_only, limit, after] = call.query(["given", "limit", "after"])?;
+    if parse_flag("given", service_only.as_deref())? {
+        let limit = parse_limit(limit.as_deref(), SERVICE_TOKENS_PAGE_MAX, SERVICE_TOKENS_PAGE_MAX)?;
+        return service_token_page(&service_tokens.list(permit, parse_after(after.as_deref())?, limit)?);
     }
     if limit.is_some() || after.is_some() {
-        return Err(AppError::Invalid("limit and after go with given=true".to_owned()).into());
+        return Err(AppError::Invalid("limit and after require given=true".to_owned()).into());
     }
     let listed = tokens.list(permit)?;
     Ok(answer::json(StatusCode::OK, &listed.iter().map(TokenInfo::from).collect::<Vec<_>>()))
 }
 
-fn given_page(page: &ListedTokens) -> Answered {
+fn service_token_page(page: &ListedTokens) -> HandlerResult {
     let items: Vec<_> = page.tokens.iter().map(GivenTokenInfo::from).collect();
     let mut response = answer::json(StatusCode::OK, &items);
     if let Some(next) = &page.after {
@@ -54,18 +54,23 @@ fn given_page(page: &ListedTokens) -> Answered {
 }
 
 fn parse_after(text: Option<&str>) -> Result<Option<Accessor>, AppError> {
-    let malformed = || AppError::Invalid("after must be what X-Next-After said".to_owned());
+    let malformed =
+        || AppError::Invalid("after must be the X-Next-After value of a previous response".to_owned());
     text.filter(|text| !text.is_empty()).map(|text| Accessor::parse(text).ok_or_else(malformed)).transpose()
 }
 
-/// The token of this name or, where there is none, the given token of this accessor.
-pub(crate) async fn revoke(tokens: &Tokens, given: &ServiceTokens, call: &mut Call) -> Answered {
+/// Revokes a token by name. If there is none, treats the name as a service token's accessor.
+pub(crate) async fn revoke(
+    tokens: &Tokens,
+    service_tokens: &ServiceTokens,
+    call: &mut Call,
+) -> HandlerResult {
     let permit = call.admin()?;
     let name = parse_name(&call.parameter.clone(), call)?;
     let accessor = Accessor::parse(name.as_str());
     match (tokens.revoke(permit, name, &mut call.audit).await, accessor) {
         (Err(AppError::NotFound(_)), Some(accessor)) => {
-            given.revoke_listed(call.admin()?, accessor, &mut call.audit).await?;
+            service_tokens.revoke_listed(call.admin()?, accessor, &mut call.audit).await?;
         }
         (revoked, _) => revoked?,
     }

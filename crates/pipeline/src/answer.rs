@@ -1,4 +1,4 @@
-//! Answers.
+//! Constructors for HTTP responses.
 
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
@@ -10,41 +10,41 @@ use zeroize::Zeroizing;
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
-/// By which a scraper tells OpenMetrics from the older text format (OpenMetrics 1.0, "Protocol Negotiation").
+/// Distinguishes OpenMetrics from the older text format (OpenMetrics 1.0, "Protocol Negotiation").
 const METRICS: HeaderValue =
     HeaderValue::from_static("application/openmetrics-text; version=1.0.0; charset=utf-8");
 
-/// What a value that can't be written down leaves to say.
+/// The response body if serialization fails.
 const INTERNAL: &str = r#"{"error":"internal error"}"#;
 
 #[must_use]
 pub fn json<T: Serialize + ?Sized>(status: StatusCode, value: &T) -> Response {
     match serde_json::to_vec(value) {
-        Ok(bytes) => with_type(status, JSON, Body::from(bytes)),
+        Ok(bytes) => build_response(status, JSON, Body::from(bytes)),
         Err(_) => internal(),
     }
 }
 
-/// An answer that carries secrets: its bytes are wiped once they are sent.
+/// Builds a JSON response that contains secrets. The body is zeroized after it is sent.
 #[must_use]
 pub fn secret_json(status: StatusCode, bytes: Zeroizing<Vec<u8>>) -> Response {
-    with_type(status, JSON, Body::from(Bytes::from_owner(Wiped(bytes))))
+    build_response(status, JSON, Body::from(Bytes::from_owner(Wiped(bytes))))
 }
 
-/// The same for what is no JSON.
+/// Like [`secret_json`], for any content type.
 #[must_use]
 pub fn secret_bytes(status: StatusCode, content_type: HeaderValue, bytes: Zeroizing<Vec<u8>>) -> Response {
-    with_type(status, content_type, Body::from(Bytes::from_owner(Wiped(bytes))))
+    build_response(status, content_type, Body::from(Bytes::from_owner(Wiped(bytes))))
 }
 
 #[must_use]
 pub fn text(status: StatusCode, text: impl Into<Body>) -> Response {
-    with_type(status, TEXT, text.into())
+    build_response(status, TEXT, text.into())
 }
 
 #[must_use]
 pub fn metrics(text: String) -> Response {
-    with_type(StatusCode::OK, METRICS, Body::from(text))
+    build_response(StatusCode::OK, METRICS, Body::from(text))
 }
 
 #[must_use]
@@ -55,10 +55,10 @@ pub fn no_content() -> Response {
 }
 
 fn internal() -> Response {
-    with_type(StatusCode::INTERNAL_SERVER_ERROR, JSON, Body::from(INTERNAL))
+    build_response(StatusCode::INTERNAL_SERVER_ERROR, JSON, Body::from(INTERNAL))
 }
 
-fn with_type(status: StatusCode, content_type: HeaderValue, body: Body) -> Response {
+fn build_response(status: StatusCode, content_type: HeaderValue, body: Body) -> Response {
     let mut response = Response::new(body);
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, content_type);

@@ -1,4 +1,4 @@
-//! Reading a request's body within bounds of size and time.
+//! Reads request bodies with size and time limits.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -10,24 +10,23 @@ use hyperion_vault_api::wiped::{Wiped, wipe};
 use tokio::time::timeout;
 use zeroize::Zeroizing;
 
-/// Largest request body, in bytes: the longest value, with as much again for its escapes.
+/// Maximum request body size: twice the largest secret value, to allow for escaping.
 pub const REQUEST_BODY_BYTES_MAX: usize = 2 << 20;
 
-/// Memory set aside for a body before any of it has come, in bytes, whatever size it claims to have.
+/// Maximum memory preallocated for a body, regardless of its declared length.
 const RESERVED_BYTES_MAX: usize = 64 * 1024;
 
-/// How much of a body is read, and for how long.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BodyLimits {
     pub bytes_max: usize,
-    /// Without a single byte.
+    /// Maximum time between two chunks.
     pub idle_max: Duration,
-    /// From the first look to the last byte.
+    /// Maximum time to read the entire body.
     pub total_max: Duration,
 }
 
 impl BodyLimits {
-    /// For an unwanted body that directly follows its headers.
+    /// Limits for discarding an unread body that arrived together with its headers.
     pub(crate) const DRAIN: BodyLimits = BodyLimits {
         bytes_max: RESERVED_BYTES_MAX,
         idle_max: Duration::from_millis(100),
@@ -45,50 +44,49 @@ impl Default for BodyLimits {
     }
 }
 
-/// Why there is no body. Nothing of what was read is left.
+/// A failure to read a request body. Any partial data is zeroized.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BodyError {
     #[error("the body is larger than {bytes_max} bytes")]
     TooLarge { bytes_max: usize },
-    #[error("the body came too slowly")]
+    #[error("timed out reading the request body")]
     TooSlow,
-    #[error("the body broke off")]
+    #[error("the request body is incomplete or its framing is invalid")]
     Broken,
 }
 
-/// The whole body, zeroized on drop. What passed through on the way is zeroized too as far as it was ours
-/// alone; the connection's own buffer isn't.
+/// Reads the entire body into a buffer that is zeroized on drop. Chunks are also zeroized unless they are shared
+/// with the connection's buffer.
 ///
 /// # Errors
-/// [`BodyError::TooLarge`] before anything is read when the request says so itself, and as soon as a byte is
-/// too many when it doesn't.
+/// [`BodyError::TooLarge`] as soon as the declared or received length exceeds the limit.
 pub async fn read_body<B>(body: B, limits: BodyLimits) -> Result<Zeroizing<Vec<u8>>, BodyError>
 where
     B: HttpBody<Data = Bytes>,
 {
-    let announced = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
-    if announced > limits.bytes_max {
+    let declared_len = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
+    if declared_len > limits.bytes_max {
         return Err(BodyError::TooLarge { bytes_max: limits.bytes_max });
     }
-    let whole = Wiped::with_capacity(announced.min(RESERVED_BYTES_MAX));
-    timeout(limits.total_max, collect(body, whole, limits)).await.unwrap_or(Err(BodyError::TooSlow))
+    let buffer = Wiped::with_capacity(declared_len.min(RESERVED_BYTES_MAX));
+    timeout(limits.total_max, collect(body, buffer, limits)).await.unwrap_or(Err(BodyError::TooSlow))
 }
 
-async fn collect<B>(body: B, mut whole: Wiped, limits: BodyLimits) -> Result<Zeroizing<Vec<u8>>, BodyError>
+async fn collect<B>(body: B, mut buffer: Wiped, limits: BodyLimits) -> Result<Zeroizing<Vec<u8>>, BodyError>
 where
     B: HttpBody<Data = Bytes>,
 {
     let mut body = pin!(body);
     loop {
         let next = timeout(limits.idle_max, body.frame()).await.map_err(|_| BodyError::TooSlow)?;
-        let Some(frame) = next else { return Ok(whole.into_bytes()) };
-        // Trailers say nothing that the vault listens to.
+        let Some(frame) = next else { return Ok(buffer.into_bytes()) };
+        // Trailers are ignored.
         let Ok(chunk) = frame.map_err(|_| BodyError::Broken)?.into_data() else { continue };
-        if whole.len() + chunk.len() > limits.bytes_max {
+        if buffer.len() + chunk.len() > limits.bytes_max {
             wipe(chunk);
             return Err(BodyError::TooLarge { bytes_max: limits.bytes_max });
         }
-        whole.take(chunk);
+        buffer.take(chunk);
     }
 }
 
@@ -110,7 +108,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_body_at_the_limit_is_read_whole() {
+    async fn reads_body_at_size_limit() {
         for body in [Body::from("0123456789"), chunked(&["01234", "", "56789"])] {
             assert_eq!(read_body(body, LIMITS).await.unwrap().as_slice(), b"0123456789");
         }
@@ -118,21 +116,21 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_byte_more_is_too_large_announced_or_not() {
+    async fn rejects_oversized_body() {
         for body in [Body::from("0123456789x"), chunked(&["01234", "56789", "x"])] {
             assert_eq!(read_body(body, LIMITS).await.unwrap_err(), BodyError::TooLarge { bytes_max: 10 });
         }
     }
 
     #[tokio::test]
-    async fn a_body_that_breaks_off_is_an_error() {
+    async fn rejects_interrupted_body() {
         let chunks = [Ok(Bytes::from("0123")), Err("reset")];
         let body = Body::from_stream(stream::iter(chunks));
         assert_eq!(read_body(body, LIMITS).await.unwrap_err(), BodyError::Broken);
     }
 
-    /// A body of one-byte chunks, this long apart, without an end.
-    fn drip(pause: Duration) -> Body {
+    /// Returns an endless body that yields one byte after each `pause`.
+    fn slow_body(pause: Duration) -> Body {
         Body::from_stream(stream::unfold((), move |()| async move {
             tokio::time::sleep(pause).await;
             Some((Ok::<_, Infallible>(Bytes::from_static(b"x")), ()))
@@ -140,12 +138,12 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn silence_and_dripping_are_cut_each_in_its_time() {
-        for (pause_secs, cut_after_secs) in [(11, 10), (4, 30)] {
+    async fn enforces_idle_and_total_timeouts() {
+        for (pause_secs, timeout_secs) in [(11, 10), (4, 30)] {
             let start = tokio::time::Instant::now();
-            let read = read_body(drip(Duration::from_secs(pause_secs)), LIMITS).await;
+            let read = read_body(slow_body(Duration::from_secs(pause_secs)), LIMITS).await;
             assert_eq!(read.unwrap_err(), BodyError::TooSlow);
-            assert_eq!(start.elapsed().as_secs(), cut_after_secs);
+            assert_eq!(start.elapsed().as_secs(), timeout_secs);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! One request on its way through: what handlers take their arguments from.
+//! The request context that is passed to handlers.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -22,40 +22,39 @@ use crate::body::{BodyError, BodyLimits, read_body};
 use crate::caller::Guard;
 use crate::error::RequestError;
 use crate::freshness::Consistency;
-use crate::query::{decode, name_of, single, stands_twice};
+use crate::query::{decode, duplicate_parameter, parameter_name, single};
 use crate::token::ShownToken;
 
-/// The parameter of every read of the state.
+/// The query parameter that selects read consistency.
 const CONSISTENCY: &str = "consistency";
 const JSON_MEDIA_TYPE: &str = "application/json";
 
-/// One request. `caller.rs` has the functions that make out its caller.
+/// A request in progress. Its authentication methods are in `caller.rs`.
 pub struct Call {
-    /// The client's address, as far as proxies are believed.
+    /// The client's address, resolved through trusted proxies.
     pub client: IpAddr,
-    /// What the audit log will say of it.
     pub audit: AuditContext,
-    /// The path's parameter, decoded and not checked.
+    /// The path parameter, percent-decoded but not validated.
     pub parameter: String,
     pub headers: HeaderMap,
-    /// The certificates that the client showed, if it is connected itself.
+    /// The TLS client certificates, unless the request came through a proxy.
     pub certificates: Option<PeerCertificates>,
     pub(crate) method: Method,
     pub(crate) guard: Arc<Guard>,
     pub(crate) token: Option<ShownToken>,
-    /// Its token and what that may do, where the request was counted as a use of it.
+    /// The token and its permissions, if this request counted against its use limit.
     pub(crate) used_token: Option<UsedToken>,
-    /// The host in the request's target, as HTTP/2 has it.
+    /// The authority of the request target, which replaces `Host` in HTTP/2.
     pub(crate) authority: Option<Authority>,
-    /// Whether `?consistency=` is one of its parameters.
+    /// Whether the route accepts `?consistency=`.
     pub(crate) takes_consistency: bool,
-    /// Path and query, as they stand on the request line.
+    /// The raw path and query.
     target: Option<PathAndQuery>,
     query: Option<String>,
     body: Option<Body>,
     /// Whether the body may be read again, by a restarted handler or after it was hashed.
-    pub(crate) keeps_body: bool,
-    kept_body: Option<Result<Zeroizing<Vec<u8>>, BodyError>>,
+    pub(crate) buffers_body: bool,
+    buffered_body: Option<Result<Zeroizing<Vec<u8>>, BodyError>>,
 }
 
 impl Call {
@@ -70,7 +69,7 @@ impl Call {
             client,
             audit,
             parameter: String::new(),
-            certificates: own_certificates(&head.extensions, client),
+            certificates: client_certificates(&head.extensions, client),
             headers: head.headers,
             method: head.method,
             guard,
@@ -81,25 +80,25 @@ impl Call {
             target: head.uri.path_and_query().cloned(),
             query: head.uri.query().map(str::to_owned),
             body: Some(body),
-            keeps_body: false,
-            kept_body: None,
+            buffers_body: false,
+            buffered_body: None,
         }
     }
 
-    /// The body as JSON, read strictly. Can be read once.
+    /// Consumes the body and parses it as strict JSON.
     ///
     /// # Errors
-    /// [`RequestError`] says what is wrong with it, and never what was in it.
+    /// [`RequestError`], which never quotes the body.
     pub async fn json<T: DeserializeOwned>(&mut self) -> Result<T, RequestError> {
         self.check_media_type(JSON_MEDIA_TYPE)?;
         let body = self.bytes().await?;
-        if is_plain(&body) {
+        if is_plain_utf8(&body) {
             return Ok(json::parse(&body)?);
         }
         Ok(json::parse(decode_text(&body)?.as_bytes())?)
     }
 
-    /// The body as the text that was sent, of this media type. Can be read once.
+    /// Checks the media type, then consumes the body and decodes it as text.
     ///
     /// # Errors
     /// [`RequestError`].
@@ -109,7 +108,7 @@ impl Call {
         Ok(decode_text(&body)?)
     }
 
-    /// The body, which must be of this media type. Can be taken once.
+    /// Checks the media type and takes the body as a stream.
     ///
     /// # Errors
     /// [`RequestError::MediaType`].
@@ -119,22 +118,23 @@ impl Call {
     }
 
     fn check_media_type(&self, media_type: &'static str) -> Result<(), RequestError> {
-        if !single(&self.headers, &CONTENT_TYPE).is_some_and(|given| is_of_type(given, media_type)) {
+        if !single(&self.headers, &CONTENT_TYPE).is_some_and(|actual| matches_media_type(actual, media_type))
+        {
             return Err(RequestError::MediaType { expected: media_type });
         }
         Ok(())
     }
 
-    /// The body, whatever media type it says it is of. Can be read once.
+    /// Consumes the body without checking its media type.
     ///
     /// # Errors
     /// [`RequestError::Body`].
     pub async fn bytes(&mut self) -> Result<Zeroizing<Vec<u8>>, RequestError> {
-        if let Some(kept) = &self.kept_body {
-            return Ok(kept.clone()?);
+        if let Some(buffered) = &self.buffered_body {
+            return Ok(buffered.clone()?);
         }
         let body = read_body(self.body.take().unwrap_or_default(), BodyLimits::default()).await;
-        self.kept_body = self.keeps_body.then(|| body.clone());
+        self.buffered_body = self.buffers_body.then(|| body.clone());
         Ok(body?)
     }
 
@@ -145,31 +145,29 @@ impl Call {
         !self.headers.contains_key(EXPECT) && read_body(body, BodyLimits::DRAIN).await.is_ok()
     }
 
-    /// Path and query as they were sent: what leads a browser here again.
+    /// Returns the raw path and query, suitable for redirecting back to this request.
     #[must_use]
     pub fn target(&self) -> &str {
         self.target.as_ref().map_or("/", PathAndQuery::as_str)
     }
 
-    /// The token that the request shows.
     #[must_use]
     pub fn token(&self) -> Option<&[u8]> {
         self.token.as_deref()
     }
 
-    /// Its token, where this request was counted as a use of it: by now it may have ended.
+    /// Returns the token if this request counted against its use limit. That may have been its last use.
     #[must_use]
     pub fn used_token(&self) -> Option<&ServiceToken> {
         self.used_token.as_ref().map(|used| &used.row)
     }
 
-    /// The query string as it was sent.
     #[must_use]
     pub fn raw_query(&self) -> &str {
         self.query.as_deref().unwrap_or_default()
     }
 
-    /// The parameters of the query string, each of which must be one of `known` and stand there once.
+    /// Returns the values of the `known` query parameters. Rejects unknown and duplicate parameters.
     ///
     /// # Errors
     /// [`AppError::Invalid`].
@@ -181,7 +179,7 @@ impl Call {
             let slot = known.iter().position(|known| *known == name).and_then(|index| values.get_mut(index));
             match slot {
                 Some(slot @ None) => *slot = Some(decode(value)?),
-                Some(_) => return Err(stands_twice()),
+                Some(_) => return Err(duplicate_parameter()),
                 None => return Err(self.unknown_parameter(&known)),
             }
         }
@@ -196,16 +194,16 @@ impl Call {
         self.query([]).map(|_: [Option<String>; 0]| ())
     }
 
-    /// Takes `?consistency=` out of the parameters, where it is one.
+    /// Parses and removes `?consistency=`, if the route accepts it.
     pub(crate) fn take_consistency(&mut self) -> Result<Option<Consistency>, AppError> {
         let query = self.query.clone().unwrap_or_default();
-        let (own, rest): (Vec<_>, Vec<_>) =
-            query.split('&').partition(|pair| self.takes_consistency && name_of(pair) == CONSISTENCY);
-        let [word] = own.as_slice() else {
-            return if own.is_empty() { Ok(None) } else { Err(stands_twice()) };
+        let (matching, rest): (Vec<_>, Vec<_>) =
+            query.split('&').partition(|pair| self.takes_consistency && parameter_name(pair) == CONSISTENCY);
+        let [level] = matching.as_slice() else {
+            return if matching.is_empty() { Ok(None) } else { Err(duplicate_parameter()) };
         };
-        let word = decode(word.split_once('=').map_or("", |(_, value)| value))?;
-        let consistency = Consistency::parse(&word)
+        let level = decode(level.split_once('=').map_or("", |(_, value)| value))?;
+        let consistency = Consistency::parse(&level)
             .ok_or_else(|| AppError::Invalid("consistency must be local or linearizable".to_owned()))?;
         self.query = Some(rest.join("&"));
         Ok(Some(consistency))
@@ -216,13 +214,13 @@ impl Call {
         let known: Vec<_> = known.iter().copied().chain(consistency).collect();
         AppError::Invalid(match known.as_slice() {
             [] => "this path takes no query parameters".to_owned(),
-            known => format!("unknown query parameter; known are {}", known.join(", ")),
+            known => format!("unknown query parameter; expected one of: {}", known.join(", ")),
         })
     }
 }
 
-/// What the client itself showed. A proxy's certificate says nothing of those whom it speaks for.
-fn own_certificates(connection: &Extensions, client: IpAddr) -> Option<PeerCertificates> {
+/// Returns the peer's certificates only for direct connections: a proxy's certificate does not identify the client.
+fn client_certificates(connection: &Extensions, client: IpAddr) -> Option<PeerCertificates> {
     let is_direct = connection.get().is_some_and(|Peer(peer)| peer.ip() == client);
     connection.get().filter(|_| is_direct).cloned()
 }
@@ -231,12 +229,12 @@ fn decode_text(body: &[u8]) -> Result<Zeroizing<String>, AppError> {
     text_file::decode(body).map_err(|error| AppError::Invalid(format!("invalid request body: it {error}")))
 }
 
-/// Whether JSON begins as a program writes it. What an editor saved may have a byte-order mark before it, or be UTF-16.
-fn is_plain(body: &[u8]) -> bool {
+/// Returns `false` if the body starts with a byte-order mark or looks like UTF-16, as files saved by editors may.
+fn is_plain_utf8(body: &[u8]) -> bool {
     !matches!(body, [0 | 0xef | 0xfe | 0xff, ..] | [_, 0, ..])
 }
 
-fn is_of_type(content_type: &[u8], media_type: &str) -> bool {
+fn matches_media_type(content_type: &[u8], media_type: &str) -> bool {
     let end = content_type.iter().position(|byte| *byte == b';').unwrap_or(content_type.len());
     content_type.get(..end).is_some_and(|kind| kind.trim_ascii().eq_ignore_ascii_case(media_type.as_bytes()))
 }

@@ -1,4 +1,4 @@
-//! Why a request isn't answered with what it asked for, and what that is in HTTP. A frontend gives it its form.
+//! Request errors and their HTTP statuses and headers. Each frontend formats the body.
 
 use axum::http::header::{ALLOW, RETRY_AFTER};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
@@ -11,12 +11,11 @@ use hyperion_vault_core::policy::Denied;
 use crate::body::BodyError;
 use crate::frontend::Frontend;
 
-/// Seconds after which key management that says no may say yes: its operator has to mend that first.
-const MENDED_AFTER_SECS: u64 = 60;
-/// Of a 503: the change may still be made.
+/// `Retry-After` for a misconfigured KMS, which an operator has to fix.
+const MISCONFIGURED_RETRY_AFTER_SECS: u64 = 60;
+/// Marks a 503 response to a write that may still be applied.
 const X_VAULT_UNCONFIRMED: HeaderName = HeaderName::from_static("x-vault-unconfirmed");
 
-/// Why a request isn't answered with what it asked for.
 #[derive(Debug, thiserror::Error)]
 pub enum RequestError {
     #[error(transparent)]
@@ -29,7 +28,7 @@ pub enum RequestError {
     MediaType { expected: &'static str },
     #[error("no such path")]
     NoSuchPath,
-    /// The path is there for these methods.
+    /// The path supports only the listed methods.
     #[error("method not allowed on this path")]
     Method(Vec<&'static str>),
 }
@@ -50,7 +49,7 @@ impl RequestError {
     #[must_use]
     pub fn status(&self) -> StatusCode {
         match self {
-            RequestError::App(error) => status_of(error),
+            RequestError::App(error) => http_status(error),
             RequestError::Body(BodyError::TooLarge { .. }) => StatusCode::PAYLOAD_TOO_LARGE,
             RequestError::Body(BodyError::TooSlow) => StatusCode::REQUEST_TIMEOUT,
             RequestError::Body(BodyError::Broken) | RequestError::InvalidBody(_) => StatusCode::BAD_REQUEST,
@@ -60,8 +59,7 @@ impl RequestError {
         }
     }
 
-    /// The answer that tells it, with what programs need to know. What only the log may say goes there. A frontend that
-    /// answers an error of itself has it completed here.
+    /// Logs the error and adds its headers to `response`. A handler that renders an error itself must call this.
     #[must_use]
     pub fn complete(&self, mut response: Response) -> Response {
         self.log();
@@ -69,7 +67,6 @@ impl RequestError {
         response
     }
 
-    /// Seconds after which it may be asked again.
     fn retry_after_secs(&self) -> Option<u64> {
         let RequestError::App(error) = self else { return None };
         match error {
@@ -77,12 +74,11 @@ impl RequestError {
                 Some(retry_after.get())
             }
             AppError::Unconfirmed { .. } => Some(app_error::RETRY_AFTER.get()),
-            AppError::Misconfigured { .. } => Some(MENDED_AFTER_SECS),
+            AppError::Misconfigured { .. } => Some(MISCONFIGURED_RETRY_AFTER_SECS),
             _ => None,
         }
     }
 
-    /// What a client's program needs to know, whatever the body says.
     fn add_headers(&self, headers: &mut HeaderMap) {
         if let Some(secs) = self.retry_after_secs() {
             headers.insert(RETRY_AFTER, HeaderValue::from(secs));
@@ -103,7 +99,7 @@ impl RequestError {
         let (status_code, message) = (status.as_u16(), error.to_string());
         let (message, detail) = (message.as_str(), error.detail().unwrap_or_default());
         match error {
-            // What is wrong with key management is logged as such and now and then, not with each request.
+            // KMS misconfiguration has its own rate-limited log message.
             AppError::Misconfigured { .. } => {
                 tracing::debug!(status = status_code, message, detail, "request failed");
             }
@@ -115,12 +111,12 @@ impl RequestError {
     }
 }
 
-/// The answer to a request that is refused, in the form of its frontend.
-pub(crate) fn refuse(frontend: &impl Frontend, error: &RequestError) -> Response {
+/// Builds an error response in the frontend's format.
+pub(crate) fn error_response(frontend: &impl Frontend, error: &RequestError) -> Response {
     error.complete(frontend.error(error))
 }
 
-fn status_of(error: &AppError) -> StatusCode {
+fn http_status(error: &AppError) -> StatusCode {
     match error {
         AppError::Invalid(_) => StatusCode::BAD_REQUEST,
         AppError::Unauthenticated { .. } => StatusCode::UNAUTHORIZED,
@@ -150,7 +146,7 @@ mod tests {
     use crate::call::Call;
     use crate::route::Matched;
 
-    /// Has no endpoints, and says errors as they are.
+    /// A frontend without routes that renders errors as plain text.
     struct Plain;
 
     impl Frontend for Plain {
@@ -170,13 +166,13 @@ mod tests {
     }
 
     async fn answer(error: KmsError) -> (StatusCode, Option<HeaderValue>, String) {
-        let (head, body) = refuse(&Plain, &AppError::from(error).into()).into_parts();
+        let (head, body) = error_response(&Plain, &AppError::from(error).into()).into_parts();
         let body = axum::body::to_bytes(body, 1_024).await.unwrap();
         (head.status, head.headers.get(RETRY_AFTER).cloned(), String::from_utf8(body.to_vec()).unwrap())
     }
 
     #[tokio::test]
-    async fn what_is_wrong_with_key_management_is_told_by_what_a_caller_can_do_about_it() {
+    async fn maps_kms_errors_to_responses() {
         let detail = || "AccessDeniedException for arn:aws:kms:eu-central-1:111122223333:key/k".to_owned();
         let unavailable = "key management unavailable".to_owned();
         for outage in

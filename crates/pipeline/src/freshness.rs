@@ -16,28 +16,27 @@ use crate::query::{parse_number, single};
 use crate::route::{Freshness, Route};
 use crate::strategy::Strategy;
 
-/// On each answer, how far the log was applied that it was made from; on a request, how far it must be.
+/// In a response, the node's applied log index. In a request, the minimum index required.
 pub(crate) const X_VAULT_INDEX: HeaderName = HeaderName::from_static("x-vault-index");
 
-/// How long a request waits for what it asks for by [`X_VAULT_INDEX`]. A node that follows a leader is behind by
-/// milliseconds; one that is behind by more had better not be waited for.
+/// How long to wait for the index in [`X_VAULT_INDEX`]. A healthy follower lags by only milliseconds.
 const INDEX_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// How current a read is.
+/// The consistency level of a read.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Consistency {
-    /// What this node has applied.
+    /// Reads this node's state, which may be stale.
     #[default]
     Local,
-    /// Everything that was acknowledged anywhere before the read began.
+    /// Observes every write that was acknowledged before the read began.
     Linearizable,
 }
 
 impl Consistency {
-    /// The word for it, as settings and requests have it.
+    /// Parses the name used in settings and query strings.
     #[must_use]
-    pub fn parse(word: &str) -> Option<Consistency> {
-        match word {
+    pub fn parse(level: &str) -> Option<Consistency> {
+        match level {
             "local" => Some(Consistency::Local),
             "linearizable" => Some(Consistency::Linearizable),
             _ => None,
@@ -46,12 +45,12 @@ impl Consistency {
 }
 
 impl Pipeline {
-    /// Waits until this node has a state as current as the endpoint and the request ask for.
+    /// Waits until the local state is as current as the route and the request require.
     ///
     /// # Errors
-    /// [`AppError::Unavailable`] and [`AppError::Behind`] when it hasn't in time; [`AppError::Invalid`] when what is asked for
-    /// can't be read.
-    pub(crate) async fn make_fresh<E: Sync>(
+    /// [`AppError::Unavailable`] or [`AppError::Behind`] on timeout, and [`AppError::Invalid`] for a malformed index or
+    /// consistency level.
+    pub(crate) async fn ensure_freshness<E: Sync>(
         &self,
         route: &Route<E>,
         takes_foreign_index: bool,
@@ -65,9 +64,9 @@ impl Pipeline {
         let default =
             if freshness == Freshness::Latest { Consistency::Linearizable } else { self.read_consistency };
         let requested = call.take_consistency()?;
-        let index = match asked_index(&call.headers) {
+        let index = match requested_index(&call.headers) {
             Err(_) if takes_foreign_index => None,
-            asked => asked?,
+            parsed => parsed?,
         };
         self.replica.check_prepared().map_err(|reason| AppError::unavailable(reason.clone(), reason))?;
         if let Some(index) = index {
@@ -87,7 +86,7 @@ impl Pipeline {
                 self.establish_basis(strategy, call).await?
             };
         request::set_basis(basis);
-        call.keeps_body = basis != Basis::Current;
+        call.buffers_body = basis != Basis::Current;
         Ok(())
     }
 
@@ -101,11 +100,11 @@ impl Pipeline {
                 Ok(Basis::Optimistic { settings_revision: meta::settings_revision(&*self.replica.view())? })
             }
             Strategy::Optimistic | Strategy::Barrier => self.replica.barrier().await.map(|()| Basis::Current),
-            _ => self.basis_of_read(strategy, token_needs_current).await,
+            _ => self.read_basis(strategy, token_needs_current).await,
         }
     }
 
-    async fn basis_of_read(&self, strategy: Strategy, token_needs_current: bool) -> Result<Basis, AppError> {
+    async fn read_basis(&self, strategy: Strategy, token_needs_current: bool) -> Result<Basis, AppError> {
         let bound = self.read_staleness_max.filter(|_| strategy != Strategy::Diagnostic);
         let is_too_stale = || bound.is_some_and(|bound| self.replica.staleness() > bound);
         if strategy != Strategy::CatchUp && !token_needs_current && !is_too_stale() {
@@ -166,13 +165,14 @@ impl ResultKind {
     }
 }
 
-fn asked_index(headers: &HeaderMap) -> Result<Option<u64>, AppError> {
+fn requested_index(headers: &HeaderMap) -> Result<Option<u64>, AppError> {
     if !headers.contains_key(X_VAULT_INDEX) {
         return Ok(None);
     }
     let index = single(headers, &X_VAULT_INDEX)
         .and_then(|value| std::str::from_utf8(value).ok())
         .and_then(|value| parse_number(value.trim()));
-    let malformed = || AppError::Invalid("X-Vault-Index must be one number, as an answer had it".to_owned());
+    let malformed =
+        || AppError::Invalid("X-Vault-Index must be a single number from an earlier response".to_owned());
     index.map(Some).ok_or_else(malformed)
 }

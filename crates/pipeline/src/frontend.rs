@@ -1,4 +1,4 @@
-//! What sets the vault's frontends apart from each other.
+//! The interface between the pipeline and each API.
 
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
@@ -9,18 +9,17 @@ use crate::error::RequestError;
 use crate::route::Matched;
 use crate::token::{ShownToken, bearer};
 
-/// One of the vault's APIs: its routes, the way that its requests show a token, and the form of its errors.
+/// An API with its own routes, token transport and error format.
 pub trait Frontend: Send + Sync + 'static {
-    /// Names its endpoints.
     type Endpoint: Copy + Send + Sync + 'static;
 
-    /// The route that a method and the request's target name.
+    /// Matches the method and request target to a route.
     ///
     /// # Errors
     /// [`RequestError::NoSuchPath`] and [`RequestError::Method`].
     fn route(&self, method: &str, target: &Uri) -> Result<Matched<Self::Endpoint>, RequestError>;
 
-    /// The token that a request shows.
+    /// Extracts the token from the request headers.
     fn token(&self, headers: &HeaderMap) -> Option<ShownToken> {
         bearer(headers)
     }
@@ -30,19 +29,18 @@ pub trait Frontend: Send + Sync + 'static {
         true
     }
 
-    /// Whether a request may show an `X-Vault-Index` that no node of this vault gave: a client that changed over keeps that of
-    /// its old server.
+    /// Whether to ignore a malformed `X-Vault-Index`. A migrated client may still send one from its previous server.
     fn takes_foreign_index(&self) -> bool {
         false
     }
 
-    /// Has the function of an endpoint answer.
+    /// Runs the endpoint's handler.
     fn answer<'a>(
         &'a self,
         endpoint: Self::Endpoint,
         call: &'a mut Call,
     ) -> BoxFuture<'a, Result<Response, RequestError>>;
 
-    /// An error in this frontend's words and form. The pipeline adds the headers that say when to ask again.
+    /// Formats an error response. The pipeline adds headers such as `Retry-After`.
     fn error(&self, error: &RequestError) -> Response;
 }

@@ -1,8 +1,7 @@
-//! Whether a request is meant for this vault, by the name of the host in it.
+//! Validates the request's host name to prevent DNS rebinding.
 //!
-//! Where the client's address alone decides, that of a browser would do for any page in it: the page has its own name point at
-//! the vault (DNS rebinding), and reads every secret as if they were its own. Such requests carry the page's name. An address
-//! in its place can't be pointed elsewhere, so every one is as good as the vault's own.
+//! A malicious page can point its own domain at the vault and read secrets through a browser on an allowed address.
+//! Such requests carry the page's host name. IP literals cannot be rebound, so they are always accepted.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -13,19 +12,18 @@ use axum::http::header::HOST;
 use axum::http::uri::Authority;
 use hyperion_vault_http::tls::ReloadableTls;
 
-/// Names of the API besides `localhost` and those of its certificate.
+/// Host names accepted in addition to `localhost` and those in the TLS certificate.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AllowedHosts {
-    /// In lower case; `*.` in front stands for one label.
+    /// Lowercase names. A leading `*.` matches one label.
     pub names: Vec<String>,
-    /// Whether a read by address alone is refused under another name.
+    /// Whether tokenless reads with any other host name are rejected.
     pub are_enforced: bool,
 }
 
-/// The names that this vault answers to.
+/// All host names that this server accepts.
 pub struct HostNames {
     allowed: AllowedHosts,
-    /// Whose certificate has names too.
     tls: Option<Arc<ReloadableTls>>,
     was_warned: AtomicBool,
 }
@@ -36,63 +34,63 @@ impl HostNames {
         HostNames { allowed, tls, was_warned: AtomicBool::new(false) }
     }
 
-    /// Whether a request may be answered for its client's address alone, by the host in its target and in its headers.
-    pub(crate) fn are_named_by(&self, target: Option<&Authority>, headers: &HeaderMap) -> bool {
-        let of_target = target.map(Authority::host);
-        let of_headers = headers.get_all(HOST).iter().map(|value| host_of(value.as_bytes()));
-        let mut named = of_target.map(unbracketed).into_iter().chain(of_headers);
-        let Some(foreign) = named.find(|name| !self.is_own(name)) else { return true };
+    /// Whether the request target and every `Host` header permit tokenless access.
+    pub(crate) fn allows_request(&self, target: Option<&Authority>, headers: &HeaderMap) -> bool {
+        let from_target = target.map(Authority::host);
+        let from_headers = headers.get_all(HOST).iter().map(|value| parse_host(value.as_bytes()));
+        let mut hosts = from_target.map(strip_brackets).into_iter().chain(from_headers);
+        let Some(foreign) = hosts.find(|name| !self.is_allowed(name)) else { return true };
         if !self.allowed.are_enforced {
-            self.warn_of(foreign);
+            self.warn_unenforced(foreign);
         }
         !self.allowed.are_enforced
     }
 
-    fn is_own(&self, name: &str) -> bool {
+    fn is_allowed(&self, name: &str) -> bool {
         let name = name.strip_suffix('.').unwrap_or(name);
-        let is_of_certificate =
-            || self.tls.as_ref().is_some_and(|tls| tls.is_for(|known| covers(known, name)));
+        let is_in_certificate =
+            || self.tls.as_ref().is_some_and(|tls| tls.is_for(|pattern| matches_pattern(pattern, name)));
         name.is_empty()
             || name.parse::<IpAddr>().is_ok()
             || name.eq_ignore_ascii_case("localhost")
-            || self.allowed.names.iter().any(|known| covers(known, name))
-            || is_of_certificate()
+            || self.allowed.names.iter().any(|pattern| matches_pattern(pattern, name))
+            || is_in_certificate()
     }
 
-    /// Once: clients that are used to a name go on, and their operator learns what to do.
-    fn warn_of(&self, name: &str) {
-        // With TLS a browser holds the name against the certificate.
+    /// Warns once that host names are not enforced.
+    fn warn_unenforced(&self, name: &str) {
+        // With TLS, the browser verifies the name against the certificate.
         if self.tls.is_none() && !self.was_warned.swap(true, Ordering::Relaxed) {
             tracing::warn!(
                 host = ?name.chars().take(64).collect::<String>(),
-                "reads by address are answered under any host name, so a web page could have a browser on an allowed \
-                 machine read secrets; list the names of this vault in VAULT_ALLOWED_HOSTS"
+                "tokenless reads are served for any host name, so a web page could read secrets through a browser on an \
+                 allowed address (DNS rebinding); list this server's names in VAULT_ALLOWED_HOSTS"
             );
         }
     }
 }
 
-/// The name in `host:port`; what can't be read is nobody's.
-fn host_of(value: &[u8]) -> &str {
+/// Strips the port from a `Host` value. Invalid UTF-8 yields a name that matches nothing.
+fn parse_host(value: &[u8]) -> &str {
     let Ok(text) = std::str::from_utf8(value) else { return "\u{fffd}" };
     let text = text.trim();
     let is_port = |port: &str| port.bytes().all(|byte| byte.is_ascii_digit());
     match text.rsplit_once(':') {
-        Some((host, port)) if is_port(port) => unbracketed(host),
-        _ => unbracketed(text),
+        Some((host, port)) if is_port(port) => strip_brackets(host),
+        _ => strip_brackets(text),
     }
 }
 
-/// An IPv6 address stands in brackets (RFC 3986, section 3.2.2).
-fn unbracketed(host: &str) -> &str {
+/// Removes the brackets around an IPv6 literal (RFC 3986, section 3.2.2).
+fn strip_brackets(host: &str) -> &str {
     host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host)
 }
 
-/// Whether a name, maybe with `*` for its first label, is this one.
-fn covers(known: &str, name: &str) -> bool {
-    match known.strip_prefix("*.") {
+/// Matches `name` against a pattern whose first label may be `*`.
+fn matches_pattern(pattern: &str, name: &str) -> bool {
+    match pattern.strip_prefix("*.") {
         Some(parent) => name.split_once('.').is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(parent)),
-        None => known.eq_ignore_ascii_case(name),
+        None => pattern.eq_ignore_ascii_case(name),
     }
 }
 
@@ -100,21 +98,22 @@ fn covers(known: &str, name: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn own(names: &[&str], name: &str) -> bool {
+    fn accepts(names: &[&str], name: &str) -> bool {
         let names = names.iter().map(|name| (*name).to_owned()).collect();
-        HostNames::new(AllowedHosts { names, are_enforced: true }, None).is_own(host_of(name.as_bytes()))
+        HostNames::new(AllowedHosts { names, are_enforced: true }, None)
+            .is_allowed(parse_host(name.as_bytes()))
     }
 
     #[test]
-    fn addresses_localhost_and_the_names_given_are_the_vaults_own() {
+    fn accepts_only_ips_localhost_and_configured_names() {
         for name in
             ["127.0.0.1", "127.0.0.1:8200", "192.0.2.7:80", "[::1]:8200", "[2001:db8::1]", "localhost", ""]
         {
-            assert!(own(&[], name), "{name}");
+            assert!(accepts(&[], name), "{name}");
         }
         let names = ["vault.example.com", "*.svc"];
         for name in ["vault.example.com", "VAULT.example.com.:8200", "a.svc:8200", "LocalHost:1"] {
-            assert!(own(&names, name), "{name}");
+            assert!(accepts(&names, name), "{name}");
         }
         for name in [
             "attacker.example",
@@ -127,7 +126,7 @@ mod tests {
             "127.0.0.1:8200:attacker",
             "\u{fffd}",
         ] {
-            assert!(!own(&names, name), "{name}");
+            assert!(!accepts(&names, name), "{name}");
         }
     }
 }

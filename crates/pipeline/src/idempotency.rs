@@ -32,7 +32,7 @@ impl Call {
     /// [`RequestError`] for an invalid token, key or body.
     pub async fn idempotency_key(&mut self) -> Result<Option<IdempotencyKey>, RequestError> {
         self.principal()?;
-        self.keeps_body = true;
+        self.buffers_body = true;
         let body = self.bytes().await?;
         let caller = self.principal()?;
         let key = single(&self.headers, &IDEMPOTENCY_KEY)

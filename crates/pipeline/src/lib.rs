@@ -1,8 +1,8 @@
-//! What every request goes through, whichever frontend it is for: an id, its client's address, the lockout, a state to answer
-//! from, the endpoint, the audit record, the metrics.
+//! Request processing shared by all frontends: request IDs, client addresses, lockouts, consistency, auditing and
+//! metrics.
 //!
-//! A frontend is one of the vault's APIs. What it has of its own are routes, a way to show a token and a form of errors, which
-//! it tells by [`Frontend`]; all else is here. Start with `pipeline.rs`, the steps in their order.
+//! Each API implements [`Frontend`] to supply its routes, token extraction and error format. Start reading at
+//! `pipeline.rs`.
 
 pub mod answer;
 pub mod body;

@@ -1,4 +1,4 @@
-//! The steps of every request, in their order.
+//! Runs the processing steps of a request in order.
 
 use std::net::IpAddr;
 use std::panic::AssertUnwindSafe;
@@ -25,7 +25,7 @@ use tracing::Instrument;
 
 use crate::call::Call;
 use crate::caller::Guard;
-use crate::error::{RequestError, refuse};
+use crate::error::{RequestError, error_response};
 use crate::freshness::{Consistency, ResultKind, X_VAULT_INDEX};
 use crate::frontend::Frontend;
 use crate::route::{Admission, Matched, Route};
@@ -34,13 +34,12 @@ use crate::{idempotency, trace};
 const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 const X_FORWARDED_FOR: &str = "x-forwarded-for";
 
-/// What requests are led through.
 pub struct Pipeline {
     pub guard: Arc<Guard>,
-    /// Whose `X-Forwarded-For` is believed.
+    /// The proxies whose `X-Forwarded-For` header is trusted.
     pub proxies: ProxyTrust,
     pub replica: Arc<Replica>,
-    /// Of a read that doesn't say.
+    /// The default for reads without `?consistency=`.
     pub read_consistency: Consistency,
     /// Reads fail once this node's state may be older than this.
     pub read_staleness_max: Option<Duration>,
@@ -50,58 +49,61 @@ pub struct Pipeline {
 }
 
 impl Pipeline {
-    /// Answers one request for a frontend. It runs to its end even if the client hangs up, so that nothing is left halfway or
-    /// without its record.
+    /// Handles one request. The future must run to completion even if the client disconnects, so that no operation is
+    /// left unfinished or unaudited.
     pub async fn answer<F: Frontend>(&self, frontend: &F, request: Request) -> Response {
-        let begun = Instant::now();
-        let named = frontend.route(request.method().as_str(), request.uri());
-        let route = named.as_ref().ok().map(|matched| matched.route);
+        let started = Instant::now();
+        let routing = frontend.route(request.method().as_str(), request.uri());
+        let route = routing.as_ref().ok().map(|matched| matched.route);
         let request_id = self.request_ids.next();
         let span = trace::span(&request, route, &request_id);
-        let answering = self.answer_named(frontend, named, request.into_parts(), &request_id);
-        let mut response = in_request(request_id.clone(), answering).instrument(span.clone()).await;
-        trace::answered(&span, response.status());
+        let handling = self.handle_routed(frontend, routing, request.into_parts(), &request_id);
+        let mut response = in_request(request_id.clone(), handling).instrument(span.clone()).await;
+        trace::record_status(&span, response.status());
         self.add_headers(&mut response, &request_id);
-        self.metrics.request(route.map(|route| route.name), response.status().as_u16(), begun.elapsed());
+        self.metrics.request(route.map(|route| route.name), response.status().as_u16(), started.elapsed());
         response
     }
 
-    /// The answer to a request beyond those that its connection may have under way.
+    /// Builds the response for a request that exceeds its connection's concurrency limit.
     pub fn overloaded(&self, frontend: &impl Frontend) -> Response {
-        let what = "this connection has too many requests under way, those included that were given up";
-        refuse(frontend, &AppError::unavailable(what, "requests of one connection").into())
+        let message = "too many requests in progress on this connection, including cancelled ones";
+        error_response(
+            frontend,
+            &AppError::unavailable(message, "per-connection request limit reached").into(),
+        )
     }
 
-    async fn answer_named<F: Frontend>(
+    async fn handle_routed<F: Frontend>(
         &self,
         frontend: &F,
-        named: Result<Matched<F::Endpoint>, RequestError>,
+        routing: Result<Matched<F::Endpoint>, RequestError>,
         request: (Parts, Body),
         request_id: &str,
     ) -> Response {
         let Some(Peer(peer)) = request.0.extensions.get::<Peer>().copied() else {
-            return refuse(frontend, &AppError::internal("a request without a peer").into());
+            return error_response(frontend, &AppError::internal("request has no peer address").into());
         };
         let client = client_address(peer.ip(), &request.0.headers, &self.proxies);
-        let known = client.as_ref().copied().unwrap_or(peer.ip());
-        let audit = AuditContext::of_request(Arc::clone(&self.audit_log), request_id.to_owned(), known);
+        let address = client.as_ref().copied().unwrap_or(peer.ip());
+        let audit = AuditContext::of_request(Arc::clone(&self.audit_log), request_id.to_owned(), address);
         let token = frontend.token(&request.0.headers);
         let is_http1 = request.0.version < Version::HTTP_2;
-        let mut call = Call::new(Arc::clone(&self.guard), known, audit, token, request);
-        let route = named.map(|matched| call.name(matched));
+        let mut call = Call::new(Arc::clone(&self.guard), address, audit, token, request);
+        let route = routing.map(|matched| call.set_route(matched));
         if let Ok(probe) = &route
             && probe.is_probe()
         {
-            let answered = frontend.answer(probe.endpoint, &mut call).await;
-            return answered.unwrap_or_else(|error| refuse(frontend, &error));
+            let result = frontend.answer(probe.endpoint, &mut call).await;
+            return result.unwrap_or_else(|error| error_response(frontend, &error));
         }
-        let answered = match client {
+        let result = match client {
             Ok(_) => request::scope(self.admit(frontend, route, &mut call)).await,
             Err(error) => Err(error.into()),
         };
         // An unread body ends an HTTP/1 connection, and the client must not send its next request there.
         let closes = is_http1 && !call.drain_body().await;
-        let mut response = self.record(frontend, call, answered).await;
+        let mut response = self.record(frontend, call, result).await;
         if closes {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
@@ -116,25 +118,25 @@ impl Pipeline {
     ) -> Result<Response, RequestError> {
         let route = match route {
             Ok(route) => route,
-            Err(unrouted) => {
+            Err(error) => {
                 self.check_lockout(None, call)?;
-                return Err(unrouted);
+                return Err(error);
             }
         };
         let started_at = self.replica.applied_index();
-        self.make_fresh(route, frontend.takes_foreign_index(), call).await?;
+        self.ensure_freshness(route, frontend.takes_foreign_index(), call).await?;
         self.check_lockout(Some(route.admission), call)?;
-        let mut answered = self.run_handler(frontend, route.endpoint, call).await;
-        let kind = ResultKind::of(&answered, call);
+        let mut result = self.run_handler(frontend, route.endpoint, call).await;
+        let kind = ResultKind::of(&result, call);
         if self.must_restart(kind, started_at).await? {
             request::set_basis(Basis::Current);
             call.audit.restart();
-            answered = self.run_handler(frontend, route.endpoint, call).await;
+            result = self.run_handler(frontend, route.endpoint, call).await;
         }
-        if matches!(&answered, Err(RequestError::App(error)) if error.may_be_guess()) {
+        if matches!(&result, Err(RequestError::App(error)) if error.may_be_guess()) {
             self.guard.lockouts.record_failure(call.client);
         }
-        answered
+        result
     }
 
     async fn run_handler<F: Frontend>(
@@ -146,11 +148,11 @@ impl Pipeline {
         if call.used_token.is_none() && frontend.spends_token_use(endpoint) {
             call.used_token = self.guard.access.count_use(call.token.as_deref(), call.client).await?;
         }
-        let answered = AssertUnwindSafe(frontend.answer(endpoint, call)).catch_unwind().await;
-        answered.unwrap_or_else(|_| Err(AppError::internal("a handler panicked").into()))
+        let result = AssertUnwindSafe(frontend.answer(endpoint, call)).catch_unwind().await;
+        result.unwrap_or_else(|_| Err(AppError::internal("a handler panicked").into()))
     }
 
-    /// Of a client that is locked out, only what can't be a guess is listened to: many may share its address.
+    /// Many clients may share an address, so a lockout rejects only requests that could be guesses.
     fn check_lockout(&self, admission: Option<Admission>, call: &Call) -> Result<(), AppError> {
         let Guard { access, lockouts, .. } = &*self.guard;
         let Err(locked_out) = lockouts.check(call.client) else { return Ok(()) };
@@ -163,23 +165,23 @@ impl Pipeline {
         if is_served { Ok(()) } else { Err(locked_out) }
     }
 
-    /// Records how it ended. Without the record nothing leaves.
+    /// Writes the audit record, and withholds the response if that fails.
     async fn record(
         &self,
         frontend: &impl Frontend,
         mut call: Call,
-        answered: Result<Response, RequestError>,
+        result: Result<Response, RequestError>,
     ) -> Response {
-        // A frontend may have another status for an error than what it was.
-        let outcome = outcome_of(answered.as_ref().map_or_else(RequestError::status, Response::status));
-        let response = answered.unwrap_or_else(|error| refuse(frontend, &error));
+        // Use the error's own status, because a frontend may map it to a different one.
+        let outcome = audit_outcome(result.as_ref().map_or_else(RequestError::status, Response::status));
+        let response = result.unwrap_or_else(|error| error_response(frontend, &error));
         let completion = Completion { status: Some(response.status().as_u16()), outcome };
         match call.audit.finish(completion).await {
             Ok(()) => response,
             Err(error) => {
                 self.metrics.unrecorded();
-                let message = "the audit log can't be written; nothing is revealed";
-                refuse(frontend, &AppError::unavailable(message, error).into())
+                let message = "the audit log can't be written, so the response is withheld";
+                error_response(frontend, &AppError::unavailable(message, error).into())
             }
         }
     }
@@ -188,7 +190,7 @@ impl Pipeline {
         let headers = response.headers_mut();
         headers.entry(CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
         headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-        // Read now that the answer is made, so that it is never lower than what the answer shows.
+        // Read after the handler has finished, so that the index covers everything in the response.
         headers.insert(X_VAULT_INDEX, HeaderValue::from(self.replica.applied_index()));
         if self.replica.supports_conditions() == Ok(true) {
             idempotency::advertise(headers);
@@ -200,10 +202,10 @@ impl Pipeline {
 }
 
 impl Call {
-    /// Tells the audit log what is asked for, whether or not it will be let in.
-    fn name<E: 'static>(&mut self, Matched { route, parameter }: Matched<E>) -> &'static Route<E> {
+    /// Stores the matched route and sets the audit action, so that rejected requests are audited too.
+    fn set_route<E: 'static>(&mut self, Matched { route, parameter }: Matched<E>) -> &'static Route<E> {
         self.audit.asks(route.action, route.success);
-        // The caller hasn't shown who it is yet: what no name could be isn't written down, or strangers could fill the log.
+        // The caller is not authenticated yet. Record only printable ASCII, to limit how much it can add to the log.
         if !parameter.is_empty() && parameter.bytes().all(|byte| byte.is_ascii_graphic()) {
             self.audit.about(&parameter);
         }
@@ -216,12 +218,12 @@ impl Call {
 fn client_address(peer: IpAddr, headers: &HeaderMap, proxies: &ProxyTrust) -> Result<IpAddr, AppError> {
     let forwarded: Vec<&[u8]> = headers.get_all(X_FORWARDED_FOR).iter().map(HeaderValue::as_bytes).collect();
     resolve(peer, &forwarded, proxies)
-        .map_err(|_| AppError::Denied { message: "X-Forwarded-For can't be read" })
+        .map_err(|_| AppError::Denied { message: "invalid X-Forwarded-For header" })
 }
 
-fn outcome_of(status: StatusCode) -> Outcome {
+fn audit_outcome(status: StatusCode) -> Outcome {
     match status {
-        // A form is answered by the way to the page that shows what came of it.
+        // Successful form submissions respond with a redirect.
         status if status.is_success() || status.is_redirection() => Outcome::Ok,
         StatusCode::UNAUTHORIZED => Outcome::Unauthenticated,
         StatusCode::FORBIDDEN => Outcome::Denied,

@@ -1,10 +1,10 @@
-//! Reading headers and parameters of the query string.
+//! Parsers for headers and query parameters.
 
 use axum::http::{HeaderMap, HeaderName};
 use hyperion_vault_app::error::AppError;
 use percent_encoding::percent_decode_str;
 
-/// The header's value, if it is there once.
+/// Returns the header's value if it occurs exactly once.
 #[must_use]
 pub fn single<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a [u8]> {
     let mut values = headers.get_all(name).iter();
@@ -12,13 +12,13 @@ pub fn single<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a [u8]>
     values.next().is_none().then_some(first.as_bytes())
 }
 
-/// A number of digits alone: no sign, no space.
+/// Parses a decimal number without a sign or whitespace.
 #[must_use]
 pub fn parse_number(text: &str) -> Option<u64> {
     text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok())?
 }
 
-/// A parameter that is `true` or `false`; the latter when it is left out.
+/// Parses a boolean parameter, which defaults to `false`.
 ///
 /// # Errors
 /// [`AppError::Invalid`].
@@ -30,7 +30,7 @@ pub fn parse_flag(name: &str, text: Option<&str>) -> Result<bool, AppError> {
     }
 }
 
-/// A `?limit=` from 1 to `max`.
+/// Parses `?limit=`, which must be between 1 and `max`.
 ///
 /// # Errors
 /// [`AppError::Invalid`].
@@ -42,12 +42,12 @@ pub fn parse_limit(text: Option<&str>, default: usize, max: usize) -> Result<usi
         .ok_or_else(|| AppError::Invalid(format!("limit must be from 1 to {max}")))
 }
 
-pub(crate) fn name_of(pair: &str) -> &str {
+pub(crate) fn parameter_name(pair: &str) -> &str {
     pair.split_once('=').map_or(pair, |(name, _)| name)
 }
 
-pub(crate) fn stands_twice() -> AppError {
-    AppError::Invalid("a query parameter stands twice".to_owned())
+pub(crate) fn duplicate_parameter() -> AppError {
+    AppError::Invalid("duplicate query parameter".to_owned())
 }
 
 pub(crate) fn decode(value: &str) -> Result<String, AppError> {

@@ -1,42 +1,42 @@
-//! An endpoint, as far as the pipeline has to know it.
+//! Route metadata used by the pipeline.
 
 use hyperion_vault_audit::Action;
 
-/// One method on one path, and what is special about it.
+/// An HTTP method and path, with their access and consistency requirements.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Route<E> {
     pub endpoint: E,
-    /// What the metrics and the traces call it. Dashboards and alarms name it too, so that it stays as it is.
+    /// The label in metrics and traces. It must stay stable, because dashboards and alerts refer to it.
     pub name: &'static str,
     pub method: &'static str,
-    /// The pattern of its path: names of secrets stand in paths, and don't belong in traces.
+    /// The path template. Traces use it because actual paths contain secret names.
     pub path: &'static str,
-    /// Status of success.
+    /// The HTTP status on success.
     pub success: u16,
     pub freshness: Freshness,
     pub admission: Admission,
-    /// What the audit log calls it.
+    /// The action recorded in the audit log.
     pub action: Action,
 }
 
 impl<E> Route<E> {
-    /// Whether this is a probe of the process, which is no operation: exempt from lockout and audit.
+    /// Whether this is a health probe, which is exempt from lockouts and auditing.
     #[must_use]
     pub fn is_probe(&self) -> bool {
         self.admission == Admission::Probe
     }
 }
 
-/// How current the state must be that an endpoint answers from.
+/// The read consistency that an endpoint requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Freshness {
-    /// It isn't looked at, but for the caller's token where one is shown.
+    /// The state is used only to authenticate a token, if there is one.
     Unneeded,
-    /// As far as this node has applied the log.
+    /// The endpoint uses the applied state and does not accept `?consistency=`.
     Applied,
-    /// As `?consistency=` asks for it, else as the vault is set.
+    /// Selected by `?consistency=`. Defaults to the server's setting.
     Asked,
-    /// As `?consistency=` asks for it, else with all that was acknowledged before the request.
+    /// Selected by `?consistency=`. Defaults to linearizable.
     Latest,
 }
 
@@ -48,25 +48,24 @@ impl Freshness {
     }
 }
 
-/// What lets a caller in, which decides what a lockout of its address means.
+/// How a route authenticates callers, which determines how a lockout affects it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Admission {
-    /// Nothing: a probe of the process.
+    /// An unauthenticated health probe.
     Probe,
-    /// A token. One that nobody can have guessed is listened to from a locked address too.
+    /// Requires a token. Unguessable tokens are accepted even from a locked-out address.
     Token,
-    /// The client's address may do. Where it does, there is nothing to guess, and a lockout changes nothing.
+    /// The client's address may be sufficient, in which case lockouts do not apply.
     Address,
-    /// What a login shows that nobody guesses: signed by somebody else, or made at random. A lockout of its address changes
-    /// nothing.
+    /// A login with signed or random credentials, which cannot be guessed. Lockouts do not apply.
     Credentials,
-    /// It tells whether a guess is right: from a locked address it is never answered.
+    /// The response reveals whether a guess is correct, so locked-out addresses are always rejected.
     Guess,
 }
 
-/// The route that a request names.
+/// The result of routing a request.
 pub struct Matched<E: 'static> {
     pub route: &'static Route<E>,
-    /// What stands for the parameter in the path, decoded and not checked; empty where the path has none.
+    /// The path parameter, percent-decoded but not validated. Empty if the route has none.
     pub parameter: String,
 }

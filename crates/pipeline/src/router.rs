@@ -1,18 +1,18 @@
-//! Which route of a table a method and a path name.
+//! Matches requests against a route table.
 
 use percent_encoding::percent_decode_str;
 
 use crate::error::RequestError;
 use crate::route::{Matched, Route};
 
-/// What stands in a route's path for its one parameter.
+/// The placeholder for a route's single path parameter.
 pub const PARAMETER: &str = "{name}";
 
-/// Finds the route. `path` is as it stands on the request line. `takes_slash` says whose parameter may hold `/` unescaped. Of
-/// several that fit, the first is meant.
+/// Returns the first route that matches `method` and the raw `path`. `takes_slash` selects the endpoints whose
+/// parameter may contain an unescaped `/`.
 ///
 /// # Errors
-/// [`RequestError::NoSuchPath`], or [`RequestError::Method`] when the path is there and the method isn't.
+/// [`RequestError::NoSuchPath`], or [`RequestError::Method`] if the path does not support the method.
 pub fn resolve<E: Copy>(
     routes: &'static [Route<E>],
     method: &str,
@@ -21,7 +21,7 @@ pub fn resolve<E: Copy>(
 ) -> Result<Matched<E>, RequestError> {
     let mut other_methods = Vec::new();
     for route in routes {
-        let Some(parameter) = parameter_in(route.path, path) else { continue };
+        let Some(parameter) = match_path(route.path, path) else { continue };
         if parameter.contains('/') && !takes_slash(route.endpoint) {
             continue;
         }
@@ -35,8 +35,8 @@ pub fn resolve<E: Copy>(
     Err(if other_methods.is_empty() { RequestError::NoSuchPath } else { RequestError::Method(other_methods) })
 }
 
-/// The part of `path` that stands for the parameter of `pattern`; empty where it has none.
-fn parameter_in<'a>(pattern: &str, path: &'a str) -> Option<&'a str> {
+/// If `path` matches `pattern`, returns the parameter, or an empty string if the pattern has none.
+fn match_path<'a>(pattern: &str, path: &'a str) -> Option<&'a str> {
     let Some((before, after)) = pattern.split_once(PARAMETER) else { return (pattern == path).then_some("") };
     path.strip_prefix(before)?.strip_suffix(after).filter(|parameter| !parameter.is_empty())
 }

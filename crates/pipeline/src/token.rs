@@ -1,4 +1,4 @@
-//! The token that a request shows.
+//! Extracts tokens from requests.
 
 use std::ops::Deref;
 
@@ -8,7 +8,7 @@ use zeroize::Zeroizing;
 
 use crate::query::single;
 
-/// A token as it was sent. Wiped when dropped.
+/// An unverified token from a request. Zeroized on drop.
 pub struct ShownToken(Zeroizing<Vec<u8>>);
 
 impl ShownToken {
@@ -26,7 +26,7 @@ impl Deref for ShownToken {
     }
 }
 
-/// The bearer token, if there is one and only one. The scheme may be in any case (RFC 9110 §11.1).
+/// Returns the bearer token if there is exactly one. The scheme is case-insensitive (RFC 9110 §11.1).
 #[must_use]
 pub fn bearer(headers: &HeaderMap) -> Option<ShownToken> {
     let value = single(headers, &AUTHORIZATION)?;

@@ -1,4 +1,4 @@
-//! A request as a step of somebody's trace.
+//! Tracing spans for requests.
 
 use axum::extract::Request;
 use axum::http::StatusCode;
@@ -8,9 +8,8 @@ use tracing::field::Empty;
 
 use crate::route::Route;
 
-/// The span of a request, named after its endpoint; members as OpenTelemetry's conventions call them. Of the path it has
-/// the pattern alone, since names of secrets stand in paths. It costs nothing where no traces are exported, and probes have
-/// none.
+/// Creates a request span with OpenTelemetry's conventional attributes. It records only the path template, because
+/// paths contain secret names. Health probes are not traced.
 pub(crate) fn span<E>(request: &Request, route: Option<&Route<E>>, request_id: &str) -> Span {
     if route.is_some_and(Route::is_probe) {
         return Span::none();
@@ -29,8 +28,7 @@ pub(crate) fn span<E>(request: &Request, route: Option<&Route<E>>, request_id: &
     span
 }
 
-/// Notes how the request of this span was answered.
-pub(crate) fn answered(span: &Span, status: StatusCode) {
+pub(crate) fn record_status(span: &Span, status: StatusCode) {
     span.record("http.response.status_code", status.as_u16());
     if status.is_server_error() {
         span.record("otel.status_code", "ERROR");

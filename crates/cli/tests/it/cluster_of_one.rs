@@ -72,7 +72,7 @@ async fn a_change_that_can_not_be_made_says_why() {
         );
     }
     for (path, why) in [
-        ("/first", "the path must name a node by its number"),
+        ("/first", "the node ID in the path must be a number"),
         ("/0", "the id of a node is at least 1"),
         ("/1?force=yes", "force must be true or false"),
     ] {

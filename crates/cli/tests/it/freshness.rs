@@ -57,7 +57,7 @@ async fn every_read_takes_a_consistency_of_its_own() {
         let unknown = vault.expect(method.clone(), &format!("{path}?colour=red"), body.clone(), 400).await;
         let error = unknown["error"].as_str().unwrap();
         assert!(
-            error.starts_with("unknown query parameter; known are ") && error.ends_with("consistency"),
+            error.starts_with("unknown query parameter; expected one of: ") && error.ends_with("consistency"),
             "{error}"
         );
     }
@@ -80,11 +80,11 @@ async fn what_reads_nothing_of_the_state_or_changes_it_takes_no_consistency() {
         let refused = vault.expect(method, &asked, json!({}), 400).await;
         let error = refused["error"].as_str().unwrap();
         let is_told = error == "this path takes no query parameters"
-            || error == "unknown query parameter; known are recoverable, version";
+            || error == "unknown query parameter; expected one of: recoverable, version";
         assert!(is_told, "{asked}: {error}");
     }
     let refused = vault.expect(Method::PUT, "/v1/secrets/a?consistency=local", json!({}), 400).await;
-    assert_eq!(refused["error"], "unknown query parameter; known are apply");
+    assert_eq!(refused["error"], "unknown query parameter; expected one of: apply");
 }
 
 #[tokio::test]
@@ -143,7 +143,10 @@ async fn an_index_that_is_no_number_is_refused() {
     let (vault, _) = vault_and_reads().await;
     for index in ["", "-1", "+1", "1.5", "soon", "18446744073709551616", "1, 2"] {
         let refused = expect(vault.request(Method::GET, "/v1/secrets/a").header(INDEX, index), 400).await;
-        assert_eq!(refused["error"], "X-Vault-Index must be one number, as an answer had it", "{index}");
+        assert_eq!(
+            refused["error"], "X-Vault-Index must be a single number from an earlier response",
+            "{index}"
+        );
     }
     let mut connection = Connection::open(vault.address()).await;
     let twice = connection.exchange("GET", "/v1/secrets/a", &[(INDEX, "1"), (INDEX, "1")], "").await;

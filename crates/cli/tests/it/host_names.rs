@@ -55,7 +55,7 @@ async fn elsewhere_any_name_goes_on_until_the_names_are_listed() {
     let everywhere = ("VAULT_API_LISTEN", "0.0.0.0:0");
     let mut vault = vault(&[everywhere]).await;
     all(&vault, FOREIGN, 200).await;
-    assert_eq!(vault.log().matches("list the names of this vault in VAULT_ALLOWED_HOSTS").count(), 1);
+    assert_eq!(vault.log().matches("list this server's names in VAULT_ALLOWED_HOSTS").count(), 1);
     vault.terminate();
     vault.set("VAULT_ALLOWED_HOSTS", "vault.example.com, *.svc");
     vault.resume();

@@ -1,4 +1,4 @@
-//! What requests about secrets say, checked.
+//! Parses and validates secret requests.
 
 use std::collections::BTreeMap;
 
@@ -30,9 +30,9 @@ pub(super) fn parse_new(
     name: &SecretName,
     principal: &Principal,
 ) -> Result<NewSecret, AppError> {
-    let GivenHistory { versions_max, custom_metadata } =
-        GivenHistory::parse(body.versions_max, body.custom_metadata.as_ref())?;
-    let given = GivenMaterial {
+    let HistoryFields { versions_max, custom_metadata } =
+        HistoryFields::parse(body.versions_max, body.custom_metadata.as_ref())?;
+    let input = ValueFields {
         value: body.value,
         value_base64: body.value_base64,
         data: body.data,
@@ -41,7 +41,7 @@ pub(super) fn parse_new(
     };
     let new = NewSecret::parse(
         body.kind.into(),
-        given.parse()?,
+        input.parse()?,
         body.description.as_deref(),
         body.rotation_interval_secs.map(Seconds::new),
         body.grace_period_secs.map(Seconds::new),
@@ -51,7 +51,7 @@ pub(super) fn parse_new(
         .rotated_by(target, body.generator.as_ref().map(parse_generator).transpose()?)
 }
 
-/// `is_applied`: the target has the material already.
+/// `is_applied` means that the rotation target already has the new password.
 pub(crate) fn parse_change(
     body: UpdateSecretBody,
     name: &SecretName,
@@ -61,10 +61,10 @@ pub(crate) fn parse_change(
 ) -> Result<SecretChange, AppError> {
     let target = parse_setting(body.target, |target| parse_target(target, name, principal))?;
     let generator = parse_setting(body.generator, parse_generator)?;
-    let GivenHistory { versions_max, custom_metadata } =
-        GivenHistory::parse(body.versions_max.flatten(), body.custom_metadata.as_ref())?;
+    let HistoryFields { versions_max, custom_metadata } =
+        HistoryFields::parse(body.versions_max.flatten(), body.custom_metadata.as_ref())?;
     let versions_max = body.versions_max.map(|_| versions_max.map_or(Setting::Clear, Setting::Set));
-    let given = GivenMaterial {
+    let input = ValueFields {
         value: body.value,
         value_base64: body.value_base64,
         data: body.data,
@@ -72,7 +72,7 @@ pub(crate) fn parse_change(
         password: body.password,
     };
     let change = SecretChange::parse(
-        given.parse()?,
+        input.parse()?,
         body.description.as_deref(),
         body.rotation_interval_secs.map(Seconds::new),
         body.grace_period_secs.map(Seconds::new),
@@ -81,12 +81,12 @@ pub(crate) fn parse_change(
     change.keeping(versions_max, custom_metadata).rotated_by(target, generator, is_applied).not_empty()
 }
 
-/// A target that the principal may name. The vault will log in there with what these secrets hold, so it takes leave to read
-/// them.
+/// Requires read access to the secret and its login secret, because the server sends their values to the target.
 fn parse_target(target: &TargetInfo, name: &SecretName, principal: &Principal) -> Result<Target, AppError> {
     let target = target.parse().map_err(|error| AppError::Invalid(error.to_string()))?;
     for used in target.login_secret.iter().chain([name]) {
-        let message = "permission denied: to set a target takes `read` on the secret and on its login_secret";
+        let message =
+            "permission denied: setting a target requires `read` on the secret and on its login_secret";
         principal.authorize(Action::Read, used).map_err(|_| AppError::Denied { message })?;
     }
     Ok(target)
@@ -96,20 +96,20 @@ fn parse_generator(generator: &GeneratorInfo) -> Result<Generator, AppError> {
     generator.parse().map_err(|error| AppError::Invalid(error.to_string()))
 }
 
-/// What a request makes of something that `null` takes away.
+/// Parses an optional field for which `null` clears the setting.
 fn parse_setting<W, T>(
-    given: Option<Option<W>>,
+    input: Option<Option<W>>,
     parse: impl FnOnce(&W) -> Result<T, AppError>,
 ) -> Result<Option<Setting<T>>, AppError> {
-    match given {
+    match input {
         None => Ok(None),
         Some(None) => Ok(Some(Setting::Clear)),
         Some(Some(wire)) => Ok(Some(Setting::Set(parse(&wire)?))),
     }
 }
 
-/// Material as a body gives it: in one of four ways.
-struct GivenMaterial {
+/// The four mutually exclusive ways to supply a secret value.
+struct ValueFields {
     value: Option<SecretText>,
     value_base64: Option<SecretText>,
     data: Option<JsonText>,
@@ -117,66 +117,68 @@ struct GivenMaterial {
     password: Option<SecretText>,
 }
 
-impl GivenMaterial {
+impl ValueFields {
     fn parse(self) -> Result<Option<NewMaterial>, AppError> {
-        let ways = [
+        let present = [
             self.value.is_some(),
             self.value_base64.is_some(),
             self.data.is_some(),
             self.username.is_some() || self.password.is_some(),
         ];
-        if ways.into_iter().filter(|is_given| *is_given).count() > 1 {
-            let message = "give either value, value_base64, data, or username and password";
+        if present.into_iter().filter(|is_present| *is_present).count() > 1 {
+            let message = "specify only one of value, value_base64, data, or username and password";
             return Err(AppError::Invalid(message.to_owned()));
         }
         if let Some(data) = self.data {
             return parse_map("data", data.expose()).map(|map| Some(NewMaterial::Map(map)));
         }
         let bytes = self.value_base64.as_ref().map(decode).transpose()?;
-        NewMaterial::parse(plain(self.value).or(bytes), plain(self.username), plain(self.password))
+        NewMaterial::parse(
+            to_plaintext(self.value).or(bytes),
+            to_plaintext(self.username),
+            to_plaintext(self.password),
+        )
     }
 }
 
-pub(super) fn parse_map(what: &str, json: &str) -> Result<SecretMap, AppError> {
-    SecretMap::parse(json).map_err(|error| AppError::Invalid(format!("{what} {error}")))
+pub(super) fn parse_map(field: &str, json: &str) -> Result<SecretMap, AppError> {
+    SecretMap::parse(json).map_err(|error| AppError::Invalid(format!("{field} {error}")))
 }
 
 fn decode(base64: &SecretText) -> Result<Plaintext, AppError> {
-    // Room for all of it, and wiped where it breaks off.
+    // Preallocate so that no reallocation leaves a copy. Partial output is zeroized on error.
     let mut bytes = Zeroizing::new(Vec::with_capacity(base64.expose().len()));
     let decoded = STANDARD.decode_vec(base64.expose(), &mut bytes);
-    decoded
-        .map_err(|_| AppError::Invalid("value_base64 must be standard base64 with its padding".to_owned()))?;
+    decoded.map_err(|_| AppError::Invalid("value_base64 must be standard base64 with padding".to_owned()))?;
     Ok(Plaintext::from(std::mem::take(&mut *bytes)))
 }
 
-/// What a body says of the secret's history.
-struct GivenHistory {
+struct HistoryFields {
     versions_max: Option<VersionsMax>,
     custom_metadata: Option<CustomMetadata>,
 }
 
-impl GivenHistory {
+impl HistoryFields {
     fn parse(
         versions_max: Option<u64>,
         custom_metadata: Option<&BTreeMap<String, String>>,
-    ) -> Result<GivenHistory, AppError> {
+    ) -> Result<HistoryFields, AppError> {
         let invalid = |error: HistoryError| AppError::Invalid(error.to_string());
-        let custom_metadata = custom_metadata.map(|texts| {
-            CustomMetadata::parse(texts.iter().map(|(key, text)| (key.as_str(), text.as_str())))
+        let custom_metadata = custom_metadata.map(|entries| {
+            CustomMetadata::parse(entries.iter().map(|(key, text)| (key.as_str(), text.as_str())))
         });
-        Ok(GivenHistory {
+        Ok(HistoryFields {
             versions_max: versions_max.map(VersionsMax::parse).transpose().map_err(invalid)?,
             custom_metadata: custom_metadata.transpose().map_err(invalid)?,
         })
     }
 }
 
-fn plain(text: Option<SecretText>) -> Option<Plaintext> {
+fn to_plaintext(text: Option<SecretText>) -> Option<Plaintext> {
     text.map(|text| Plaintext::from(text.expose().as_bytes()))
 }
 
-/// `?apply=false`: the target has the material already.
+/// Returns `true` for `?apply=false`, which means that the rotation target already has the password.
 pub(crate) fn parse_is_applied(call: &Call) -> Result<bool, AppError> {
     let [apply] = call.query(["apply"])?;
     match apply.as_deref() {
@@ -193,7 +195,7 @@ pub(super) fn parse_list(call: &Call) -> Result<ListQuery, AppError> {
     Ok(ListQuery { prefix, contains, after, limit })
 }
 
-/// Which version is read, and which member of it.
+/// Returns the requested version and map key.
 pub(super) fn parse_read(call: &Call) -> Result<(Option<VersionNumber>, Option<String>), AppError> {
     let [version, field] = call.query(["version", "field"])?;
     let Some(text) = version else { return Ok((None, field)) };
@@ -202,7 +204,7 @@ pub(super) fn parse_read(call: &Call) -> Result<(Option<VersionNumber>, Option<S
     Ok((Some(number), field))
 }
 
-/// The name in the path.
+/// Parses the secret name in the path.
 pub(crate) fn parse_parameter(call: &mut Call) -> Result<SecretName, AppError> {
     let name = call.parameter.clone();
     parse_name(&name, call)
@@ -215,7 +217,7 @@ pub(crate) fn parse_name(name: &str, call: &mut Call) -> Result<SecretName, AppE
 
 pub(super) fn parse_names(names: &[String]) -> Result<Vec<SecretName>, AppError> {
     if names.len() > BATCH_NAMES_MAX {
-        return Err(AppError::Invalid(format!("a batch has at most {BATCH_NAMES_MAX} names")));
+        return Err(AppError::Invalid(format!("a batch can contain at most {BATCH_NAMES_MAX} names")));
     }
     let parsed = names.iter().enumerate().map(|(index, name)| {
         SecretName::parse(name).map_err(|error| AppError::Invalid(format!("names[{index}] {error}")))

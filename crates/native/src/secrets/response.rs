@@ -1,4 +1,4 @@
-//! Secrets as answers show them.
+//! Builds responses from secrets and their metadata.
 
 use axum::http::header::{ETAG, HeaderName};
 use axum::http::{HeaderValue, StatusCode};
@@ -21,20 +21,19 @@ use hyperion_vault_pipeline::answer;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use zeroize::Zeroizing;
 
-use crate::Answered;
+use crate::HandlerResult;
 
-/// Where the next page of a list begins (`?after=`).
+/// The pagination cursor, which clients pass back as `?after=`.
 pub(crate) const NEXT_AFTER: HeaderName = HeaderName::from_static("x-next-after");
-/// What is percent-encoded there, beside all that isn't ASCII: the name then fits in the header, and in a query as it stands.
-/// Names of letters, digits and `-_./` are themselves.
-const ENCODED: AsciiSet =
+/// ASCII characters that are percent-encoded in the cursor, so that it is valid in both a header and a query string.
+const CURSOR_ESCAPES: AsciiSet =
     CONTROLS.add(b' ').add(b'"').add(b'#').add(b'%').add(b'&').add(b'+').add(b'<').add(b'>');
 
-pub(super) fn page(page: &Page) -> Answered {
-    let items: Vec<_> = page.secrets.iter().map(described).collect();
+pub(super) fn page(page: &Page) -> HandlerResult {
+    let items: Vec<_> = page.secrets.iter().map(metadata_body).collect();
     let mut response = answer::json(StatusCode::OK, &items);
     if let Some(next) = &page.next_after {
-        let next = utf8_percent_encode(next, &ENCODED).to_string();
+        let next = utf8_percent_encode(next, &CURSOR_ESCAPES).to_string();
         let value = HeaderValue::from_str(&next).map_err(AppError::internal)?;
         response.headers_mut().insert(NEXT_AFTER, value);
     }
@@ -42,22 +41,22 @@ pub(super) fn page(page: &Page) -> Answered {
 }
 
 pub(crate) fn metadata(secret: &DescribedSecret) -> Response {
-    let response = answer::json(StatusCode::OK, &described(secret));
-    tagged(response, VersionTag::of(&secret.secret.id, secret.secret.current))
+    let response = answer::json(StatusCode::OK, &metadata_body(secret));
+    with_etag(response, VersionTag::of(&secret.secret.id, secret.secret.current))
 }
 
-fn described(
+fn metadata_body(
     DescribedSecret { secret, settings, is_readable }: &DescribedSecret,
 ) -> history::DescribedSecret {
-    let texts = settings.custom_metadata.iter().map(|(key, text)| (key.to_owned(), text.to_owned()));
+    let entries = settings.custom_metadata.iter().map(|(key, text)| (key.to_owned(), text.to_owned()));
     let mut answer = history::DescribedSecret::new(SecretMetadata::from(secret));
     answer.versions_max = settings.versions_max.map(|number| number.get().into());
-    answer.custom_metadata = texts.collect();
+    answer.custom_metadata = entries.collect();
     answer.readable = (!is_readable).then_some(false);
     answer
 }
 
-/// The versions that are accepted, as clients know them that know no others.
+/// Lists the current version and those in their grace period, in the format that older clients expect.
 pub(super) fn live_versions(versions: &[ListedVersion]) -> Response {
     let live = versions.iter().filter(|version| version.state.is_accepted()).map(|version| VersionInfo {
         version: version.metadata.number.get(),
@@ -88,14 +87,14 @@ fn version(ListedVersion { metadata, state }: &ListedVersion) -> Option<VersionA
     Some(VersionAnswer { entry, current: state == history::VersionState::Current })
 }
 
-pub(crate) fn value(status: StatusCode, opened: OpenedSecret) -> Answered {
+pub(crate) fn value(status: StatusCode, opened: OpenedSecret) -> HandlerResult {
     let version = VersionTag::of(&opened.secret.id, opened.version);
-    let bytes = wire(opened)?.to_json().map_err(AppError::internal)?;
-    Ok(tagged(answer::secret_json(status, bytes), version))
+    let bytes = value_body(opened)?.to_json().map_err(AppError::internal)?;
+    Ok(with_etag(answer::secret_json(status, bytes), version))
 }
 
-pub(super) fn values(opened: Vec<Option<OpenedSecret>>) -> Answered {
-    let values = opened.into_iter().flatten().map(wire).collect::<Result<Vec<_>, _>>()?;
+pub(super) fn values(opened: Vec<Option<OpenedSecret>>) -> HandlerResult {
+    let values = opened.into_iter().flatten().map(value_body).collect::<Result<Vec<_>, _>>()?;
     if values.iter().map(SecretAnswer::json_bytes_max).sum::<usize>() > BATCH_ANSWER_BYTES_MAX {
         return Err(batch_too_large().into());
     }
@@ -103,15 +102,14 @@ pub(super) fn values(opened: Vec<Option<OpenedSecret>>) -> Answered {
     Ok(answer::secret_json(StatusCode::OK, bytes))
 }
 
-/// With what `If-Match` takes back.
-fn tagged(mut response: Response, version: VersionTag) -> Response {
+fn with_etag(mut response: Response, version: VersionTag) -> Response {
     if let Ok(value) = HeaderValue::from_str(&format!("\"{version}\"")) {
         response.headers_mut().insert(ETAG, value);
     }
     response
 }
 
-fn wire(opened: OpenedSecret) -> Result<SecretAnswer, AppError> {
+fn value_body(opened: OpenedSecret) -> Result<SecretAnswer, AppError> {
     let (material, form) = match opened.material {
         Material::Opaque(value) => match std::str::from_utf8(value.expose()) {
             Ok(_) => (MaterialText::Opaque { value: text(&value)? }, ValueForm::Text),
@@ -138,9 +136,9 @@ fn base64(bytes: &Plaintext) -> SecretText {
     SecretText::new(Zeroizing::new(STANDARD.encode(bytes.expose())))
 }
 
-/// All but a plain value came as text.
+/// Only opaque values can be binary, so invalid UTF-8 is an internal error.
 fn text(plaintext: &Plaintext) -> Result<SecretText, AppError> {
     let text = std::str::from_utf8(plaintext.expose());
-    let text = text.map_err(|_| AppError::internal("opened material is not UTF-8"))?;
+    let text = text.map_err(|_| AppError::internal("decrypted value is not UTF-8"))?;
     Ok(SecretText::new(Zeroizing::new(text.to_owned())))
 }

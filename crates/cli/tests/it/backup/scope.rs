@@ -158,7 +158,7 @@ async fn schedules_begin_anew_and_a_dry_run_says_what_that_means() {
         planned = preview(&vault, "").await;
     }
     assert_eq!((&planned["secrets"], &planned["with_target"]), (&json!(1), &json!(1)));
-    assert!(planned["warnings"][0].as_str().unwrap().contains("later passwords"), "{planned}");
+    assert!(planned["warnings"][0].as_str().unwrap().contains("newer passwords"), "{planned}");
     assert_eq!(restore(&vault, "", file.clone()).await.status(), 204);
     let listed = vault.expect(Method::GET, "/v1/secrets", Value::Null, 200).await;
     assert!(listed[0]["next_rotation_at"].as_str() >= planned["first_at"].as_str(), "{listed}");

@@ -1,0 +1,79 @@
+//! The error responses in the OpenAPI document, shared between endpoints.
+
+use hyperion_vault_api::error::ErrorBody;
+use utoipa::ToSchema;
+use utoipa::openapi::content::ContentBuilder;
+use utoipa::openapi::response::{Response, ResponseBuilder};
+use utoipa::openapi::{ComponentsBuilder, Ref, ResponsesBuilder};
+
+use super::{Access, JSON, TEXT, text_schema};
+use crate::endpoints::{Endpoint, Route};
+
+struct ErrorResponse {
+    status: u16,
+    name: &'static str,
+    description: &'static str,
+}
+
+#[rustfmt::skip]
+const ERROR_RESPONSES: [ErrorResponse; 12] = [
+    ErrorResponse { status: 400, name: "Invalid", description: "The request is invalid; see the error message" },
+    ErrorResponse { status: 401, name: "Unauthenticated", description: "The token is missing or invalid" },
+    ErrorResponse { status: 403, name: "Denied", description: "The client's address or token lacks permission" },
+    ErrorResponse { status: 404, name: "NotFound", description: "The resource does not exist" },
+    ErrorResponse { status: 408, name: "TooSlow", description: "Reading the request body timed out" },
+    ErrorResponse { status: 409, name: "Conflict", description: "The request conflicts with the current state" },
+    ErrorResponse { status: 412, name: "Precondition", description: "If-Match does not match, or this node has not reached X-Vault-Index" },
+    ErrorResponse { status: 413, name: "TooLarge", description: "The body is too large" },
+    ErrorResponse { status: 415, name: "MediaType", description: "The content type is not supported" },
+    ErrorResponse { status: 429, name: "LockedOut", description: "Too many failed requests from this address; see Retry-After" },
+    ErrorResponse { status: 500, name: "Internal", description: "Internal error; see the server log" },
+    ErrorResponse { status: 503, name: "Unavailable", description: "Temporarily unavailable. If X-Vault-Unconfirmed is set, the outcome of the write is unknown" },
+];
+
+/// Adds the descriptions that [`add`] refers to.
+pub(super) fn describe(components: ComponentsBuilder) -> ComponentsBuilder {
+    ERROR_RESPONSES.iter().fold(components, |components, error| {
+        let body = ContentBuilder::new().schema(Some(Ref::from_schema_name(ErrorBody::name()))).build();
+        let response = ResponseBuilder::new().description(error.description).content(JSON, body);
+        components.response(error.name, response.build())
+    })
+}
+
+/// Adds the error responses that `route` can return.
+pub(super) fn add(
+    responses: ResponsesBuilder,
+    route: &Route,
+    access: Access,
+    takes_body: bool,
+) -> ResponsesBuilder {
+    match route.endpoint {
+        Endpoint::Health => responses,
+        Endpoint::Ready => responses.response("503", not_ready()),
+        _ => ERROR_RESPONSES.iter().filter(|error| can_return(error.status, route, access, takes_body)).fold(
+            responses,
+            |responses, error| {
+                responses.response(error.status.to_string(), Ref::from_response_name(error.name))
+            },
+        ),
+    }
+}
+
+fn can_return(status: u16, route: &Route, access: Access, takes_body: bool) -> bool {
+    let is_read_only = matches!(route.endpoint, Endpoint::VerifySecret | Endpoint::BatchReadSecrets);
+    match status {
+        401 => access != Access::Public,
+        404 => route.path.contains("{name}") || route.endpoint == Endpoint::OpenShare,
+        408 | 413 | 415 => takes_body,
+        409 => route.method != "GET" && !is_read_only,
+        _ => true,
+    }
+}
+
+fn not_ready() -> Response {
+    let reason = ContentBuilder::new().schema(Some(text_schema())).build();
+    ResponseBuilder::new()
+        .description("The node is not ready; the body gives the reason")
+        .content(TEXT, reason)
+        .build()
+}
