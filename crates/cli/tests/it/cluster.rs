@@ -1,9 +1,9 @@
-//! Clusters of real processes on networks that can be cut: whatever dies, pauses, loses its disk or hears nobody,
-//! every acknowledged write is there in the end, on all nodes the same, and nobody waits for ever.
+//! Fault tests on clusters of real processes. After crashes, pauses, disk loss and partitions, all nodes must agree, no
+//! acknowledged write may be lost, and no request may hang.
 //!
-//! `VAULT_TEST_LONG=1` makes the slow ones as long as they are meant to be.
+//! Set `VAULT_TEST_LONG=1` to run the slow tests at full length.
 
-#![allow(clippy::print_stdout, reason = "a test says what it measured")]
+#![allow(clippy::print_stdout, reason = "tests print their measurements")]
 
 mod agreement;
 mod audit_trails;
@@ -12,8 +12,8 @@ mod client;
 mod clocks;
 mod consistency;
 mod disk_loss;
+mod exactly_once;
 mod formation;
-mod hand_over_once;
 mod idempotency;
 mod lagging;
 mod leader_loss;
@@ -31,9 +31,9 @@ mod rolling_restart;
 mod rotation;
 mod slot;
 mod status;
-mod strangers;
 mod terminal;
 mod typed_client;
+mod untrusted_peers;
 mod vault_api;
 mod volume;
 mod writers;
@@ -55,26 +55,26 @@ use writers::create_one;
 
 use crate::vault::{ADMIN, Vault};
 
-/// A node that doesn't answer a question about its state within this counts as silent.
+/// Timeout for status and readiness requests.
 const STATUS_MAX: Duration = Duration::from_secs(2);
-/// No request may go without an answer for longer.
+/// Timeout for all other requests.
 const REQUEST_MAX: Duration = Duration::from_secs(20);
-/// A vault answers within five seconds, whatever became of the others; the rest is the machine's.
-const ANSWER_MAX: Duration = Duration::from_millis(6_500);
+/// The server's 5 s request deadline, plus slack for a busy machine.
+const RESPONSE_TIME_MAX: Duration = Duration::from_millis(6_500);
 
 const API_PORT: u16 = 8_200;
 const RAFT_PORT: u16 = 8_300;
 
-/// Nodes by their ids, running or not. They end before the network does.
+/// A test cluster. The field order ensures that the nodes stop before the network is removed.
 struct Cluster {
     nodes: BTreeMap<u64, Vault>,
     network: Network,
-    /// Keeps connections; bound to the network of the clients.
+    /// A keep-alive client that is bound to the client network.
     http: reqwest::Client,
 }
 
 impl Cluster {
-    /// A new cluster of nodes 1 to `members`, all ready.
+    /// Starts nodes 1 to `members` and waits until all are ready.
     async fn start(members: u64) -> Cluster {
         let mut cluster = Cluster::prepare(members);
         cluster.start_all().await;
@@ -82,10 +82,10 @@ impl Cluster {
         cluster
     }
 
-    /// The same, when its network can be cut; else none, and a word about it.
-    async fn severable(members: u64) -> Option<Cluster> {
+    /// Like [`Cluster::start`], but reports a skip and returns `None` if the network cannot be partitioned.
+    async fn start_partitionable(members: u64) -> Option<Cluster> {
         let cluster = Cluster::prepare(members);
-        if !cluster.network.can_cut() {
+        if !cluster.network.can_partition() {
             hyperion_vault_fixtures::prerequisite::skip("root, iproute2 and nftables");
             return None;
         }
@@ -93,16 +93,15 @@ impl Cluster {
         Some(Cluster::start(members).await)
     }
 
-    /// A new cluster, all ready, that the test shares a network with: it can't be cut, but the test can reach the ports
-    /// that are for other nodes.
-    async fn start_within_reach(members: u64) -> Cluster {
+    /// Starts a cluster on loopback. It cannot be partitioned, but the test can connect to its Raft ports.
+    async fn start_on_loopback(members: u64) -> Cluster {
         let mut cluster = Cluster::prepare_on(Network::on_loopback(), members);
         cluster.start_all().await;
         cluster.expect_one_cluster().await;
         cluster
     }
 
-    /// Nodes that know of each other; none is started.
+    /// Configures the nodes without starting them.
     fn prepare(members: u64) -> Cluster {
         Cluster::prepare_on(Network::new(), members)
     }
@@ -117,7 +116,7 @@ impl Cluster {
         cluster
     }
 
-    /// One more node, not started, which is told of these peers, itself among them.
+    /// Configures another node. `peers` must include its own ID.
     fn prepare_node(&mut self, id: u64, peers: &[u64]) {
         self.network.add_node(id);
         let peers: Vec<_> = peers.iter().map(|peer| format!("{peer}={}", self.raft_address(*peer))).collect();
@@ -133,7 +132,7 @@ impl Cluster {
         self.nodes.insert(id, node.launched_by(self.network.launcher(id)));
     }
 
-    /// Starts those that don't run, and waits until all are ready.
+    /// Starts all stopped nodes and waits until every node is ready.
     async fn start_all(&mut self) {
         let ids: Vec<_> = self.nodes.keys().copied().collect();
         for id in &ids {
@@ -146,17 +145,17 @@ impl Cluster {
         }
     }
 
-    /// All nodes are voters of one cluster.
+    /// Waits until all nodes are voters, and asserts that they have the same cluster ID.
     async fn expect_one_cluster(&self) {
         let all: BTreeSet<_> = self.nodes.keys().copied().collect();
-        let of_leader = self.wait_status("all nodes vote", |status| status.voters() == all).await;
-        assert!(of_leader.cluster_id().is_some(), "{of_leader:?}");
+        let leader_status = self.wait_status("all nodes are voters", |status| status.voters() == all).await;
+        assert!(leader_status.cluster_id().is_some(), "{leader_status:?}");
         for id in &all {
-            let status = until(&format!("node {id} knows that all vote"), async || {
+            let status = until(&format!("node {id} sees all nodes as voters"), async || {
                 self.status(*id).await.filter(|status| status.voters() == all)
             })
             .await;
-            assert_eq!(status.cluster_id(), of_leader.cluster_id(), "node {id}");
+            assert_eq!(status.cluster_id(), leader_status.cluster_id(), "node {id}");
         }
     }
 
@@ -164,7 +163,7 @@ impl Cluster {
         self.nodes.get_mut(&id).unwrap()
     }
 
-    /// Changes a setting of a node; it counts from its next start.
+    /// Changes a setting, effective from the node's next start.
     fn set(&mut self, id: u64, name: &str, value: &str) {
         self.node(id).set(name, value);
     }
@@ -173,7 +172,7 @@ impl Cluster {
         self.node(id).unset(name);
     }
 
-    /// Starts a node, and doesn't wait until it serves.
+    /// Starts a node without waiting for readiness.
     fn spawn(&mut self, id: u64) {
         self.node(id).spawn();
     }
@@ -184,12 +183,12 @@ impl Cluster {
         self.wait_ready(id).await;
     }
 
-    /// `kill -9`.
+    /// Sends SIGKILL.
     fn kill(&mut self, id: u64) {
         self.node(id).kill();
     }
 
-    /// SIGTERM, and how the process ended.
+    /// Sends SIGTERM and waits for the exit status.
     async fn terminate(&mut self, id: u64) -> ExitStatus {
         let mut node = self.nodes.remove(&id).unwrap();
         let stopping = tokio::task::spawn_blocking(move || (node.terminate(), node));
@@ -198,7 +197,7 @@ impl Cluster {
         status
     }
 
-    /// SIGSTOP: the node stands still, its connections stay.
+    /// Sends SIGSTOP. The node's connections stay open.
     fn pause(&self, id: u64) {
         self.nodes[&id].signal("STOP");
     }
@@ -207,13 +206,12 @@ impl Cluster {
         self.nodes[&id].signal("CONT");
     }
 
-    /// Takes everything from the disk of a node that doesn't run.
+    /// Deletes the data directory of a stopped node.
     fn wipe(&mut self, id: u64) {
         assert!(!self.nodes[&id].is_running());
         fs::remove_dir_all(self.nodes[&id].data_dir()).unwrap();
     }
 
-    /// Copies a node's disk as it is now.
     fn copy_disk(&self, id: u64) -> PathBuf {
         let node = &self.nodes[&id];
         let copy = node.home().join("copy");
@@ -221,37 +219,37 @@ impl Cluster {
         copy
     }
 
-    /// Puts the copy in the place of the disk of a node that doesn't run.
+    /// Replaces the data directory of a stopped node with `copy`.
     fn restore_disk(&mut self, id: u64, copy: &Path) {
         self.wipe(id);
         copy_directory(copy, &self.nodes[&id].data_dir());
     }
 
-    fn others(&self, than: &[u64]) -> Vec<u64> {
-        self.nodes.keys().copied().filter(|id| !than.contains(id)).collect()
+    fn others(&self, excluded: &[u64]) -> Vec<u64> {
+        self.nodes.keys().copied().filter(|id| !excluded.contains(id)).collect()
     }
 
-    /// Nothing that a node sends reaches any other.
-    fn cut_out(&self, id: u64) {
+    /// Drops all packets from the node to its peers.
+    fn drop_outbound(&self, id: u64) {
         for other in self.others(&[id]) {
             self.network.silence(id, other);
         }
     }
 
-    /// Nothing that others send reaches this node.
-    fn cut_in(&self, id: u64) {
+    /// Drops all packets to the node from its peers.
+    fn drop_inbound(&self, id: u64) {
         for other in self.others(&[id]) {
             self.network.silence(other, id);
         }
     }
 
-    /// Both: the node is alone, but for clients.
+    /// Isolates the node from its peers. Clients can still reach it.
     fn cut(&self, id: u64) {
-        self.cut_out(id);
-        self.cut_in(id);
+        self.drop_outbound(id);
+        self.drop_inbound(id);
     }
 
-    /// The node notices that it is alone.
+    /// Takes the node's peer link down, so that its sends fail instead of timing out.
     fn unplug(&self, id: u64) {
         self.network.unplug(id);
     }
@@ -260,7 +258,6 @@ impl Cluster {
         self.network.heal();
     }
 
-    /// Where other nodes reach this one.
     fn raft_address(&self, id: u64) -> String {
         format!("{}:{RAFT_PORT}", self.network.node_host(id))
     }
@@ -269,24 +266,24 @@ impl Cluster {
         format!("http://{}:{API_PORT}", self.network.api_host(id))
     }
 
-    /// A request to a node, without a token.
+    /// Builds an unauthenticated request.
     fn request(&self, id: u64, method: Method, path: &str) -> RequestBuilder {
         self.http.request(method, self.url(id) + path)
     }
 
-    /// A request to a node with the admin token.
+    /// Builds a request with the admin token.
     fn admin(&self, id: u64, method: Method, path: &str) -> RequestBuilder {
         self.request(id, method, path).bearer_auth(ADMIN)
     }
 
-    /// A client that knows all nodes there are now.
+    /// Returns a client that fails over between all nodes.
     fn client(&self) -> Client {
         let ids: Vec<_> = self.nodes.keys().copied().collect();
-        self.client_of(&ids)
+        self.client_for(&ids)
     }
 
-    /// A client that knows these nodes and tries the first one first.
-    fn client_of(&self, ids: &[u64]) -> Client {
+    /// Returns a client that tries the given nodes in order.
+    fn client_for(&self, ids: &[u64]) -> Client {
         Client::new(http_client(&self.network, false), ids.iter().map(|id| self.url(*id)).collect())
     }
 
@@ -295,15 +292,15 @@ impl Cluster {
     }
 
     async fn is_ready(&self, id: u64) -> bool {
-        let answer = self.request(id, Method::GET, "/readyz").timeout(STATUS_MAX).send().await;
-        answer.is_ok_and(|answer| answer.status() == 200)
+        let response = self.request(id, Method::GET, "/readyz").timeout(STATUS_MAX).send().await;
+        response.is_ok_and(|response| response.status() == 200)
     }
 
-    /// Waits until a node that may not be let in yet can be reached.
+    /// Waits for the liveness probe, which succeeds even before the node joins the cluster.
     async fn wait_alive(&self, id: u64) {
-        until("the node answers", async || {
-            let answer = self.request(id, Method::GET, "/healthz").send().await.ok()?;
-            answer.status().is_success().then_some(())
+        until("the node is alive", async || {
+            let response = self.request(id, Method::GET, "/healthz").send().await.ok()?;
+            response.status().is_success().then_some(())
         })
         .await;
     }
@@ -312,21 +309,21 @@ impl Cluster {
         until(&format!("node {id} is ready"), async || self.is_ready(id).await.then_some(())).await;
     }
 
-    /// What a node says of the cluster; none when it says nothing.
+    /// Returns the node's view of the cluster, or `None` if the request fails.
     async fn status(&self, id: u64) -> Option<Status> {
-        Status::ask(self.admin(id, Method::GET, "/v1/admin/cluster").timeout(STATUS_MAX)).await
+        Status::fetch(self.admin(id, Method::GET, "/v1/admin/cluster").timeout(STATUS_MAX)).await
     }
 
-    /// The leader that the running nodes have.
+    /// Waits for a leader among the running nodes.
     async fn leader(&self) -> u64 {
         self.leader_among(&self.running()).await
     }
 
-    /// The leader that these nodes have and that is one of them. Asks nobody else.
+    /// Waits until one of `ids` is the leader. Queries only those nodes.
     async fn leader_among(&self, ids: &[u64]) -> u64 {
         until(&format!("one of {ids:?} leads"), async || {
-            let said = join_all(ids.iter().map(|id| self.status(*id))).await;
-            let latest = said.into_iter().flatten().filter(|status| status.leader().is_some());
+            let statuses = join_all(ids.iter().map(|id| self.status(*id))).await;
+            let latest = statuses.into_iter().flatten().filter(|status| status.leader().is_some());
             let leader = latest.max_by_key(Status::term)?.leader()?;
             let status = if ids.contains(&leader) { self.status(leader).await? } else { return None };
             (status.leader() == Some(leader)).then_some(leader)
@@ -334,44 +331,47 @@ impl Cluster {
         .await
     }
 
-    /// Waits until the leader says this of the cluster.
-    async fn wait_status(&self, what: &str, so: impl Fn(&Status) -> bool) -> Status {
-        until(what, async || {
+    /// Waits until the leader's cluster status satisfies `predicate`.
+    async fn wait_status(&self, description: &str, predicate: impl Fn(&Status) -> bool) -> Status {
+        until(description, async || {
             let ids = self.running();
-            let said = join_all(ids.iter().map(|id| self.status(*id))).await;
-            let own = ids.iter().zip(said).filter_map(|(id, said)| said.filter(|s| s.leader() == Some(*id)));
-            own.filter(Status::quorum).max_by_key(Status::term).filter(&so)
+            let statuses = join_all(ids.iter().map(|id| self.status(*id))).await;
+            let leaders = ids
+                .iter()
+                .zip(statuses)
+                .filter_map(|(id, statuses)| statuses.filter(|s| s.leader() == Some(*id)));
+            leaders.filter(Status::quorum).max_by_key(Status::term).filter(&predicate)
         })
         .await
     }
 
-    /// Waits until a node votes and has caught up.
+    /// Waits until the node is a voter and has caught up.
     async fn wait_voter(&self, id: u64) {
         self.wait_status(&format!("node {id} votes"), |status| status.is_caught_up_voter(id)).await;
     }
 
-    /// Hands leadership over to a node of three. The third one stands still meanwhile.
+    /// Transfers leadership to `id` in a three-node cluster, by pausing the third node during a step-down.
     async fn make_leader(&self, id: u64) {
         until(&format!("node {id} leads"), async || {
             let leader = self.leader().await;
             if leader == id {
                 return Some(());
             }
-            let aside = self.others(&[leader, id]);
-            aside.iter().for_each(|id| self.pause(*id));
-            // What only these two have makes it the one that is furthest.
+            let paused = self.others(&[leader, id]);
+            paused.iter().for_each(|id| self.pause(*id));
+            // The paused node misses this write, so `id` becomes the most advanced successor.
             let mark = format!("led-by-{id}/{}", fastrand::u64(..));
-            create_one(&self.client_of(&[leader]), &mark).await;
-            // Asked once: whoever leads by the time of a second request would hand it on.
+            create_one(&self.client_for(&[leader]), &mark).await;
+            // Do not retry: a second request would make the new leader step down too.
             let _ = self.admin(leader, Method::POST, "/v1/admin/cluster/step-down").send().await;
             let _ = timeout(STATUS_MAX, self.leader_among(&[id])).await;
-            aside.iter().for_each(|id| self.resume(*id));
+            paused.iter().for_each(|id| self.resume(*id));
             None
         })
         .await;
         until(&format!("all see that {id} leads"), async || {
-            let said = join_all(self.running().into_iter().map(|id| self.status(id))).await;
-            said.iter().flatten().all(|status| status.leader() == Some(id)).then_some(())
+            let statuses = join_all(self.running().into_iter().map(|id| self.status(id))).await;
+            statuses.iter().flatten().all(|status| status.leader() == Some(id)).then_some(())
         })
         .await;
     }
@@ -387,7 +387,6 @@ impl Drop for Cluster {
     }
 }
 
-/// Enough of a log to see what came before a failure.
 fn last_lines(log: &str) -> String {
     const LINES: usize = 40;
     let lines: Vec<_> = log.lines().collect();

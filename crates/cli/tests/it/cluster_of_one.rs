@@ -9,12 +9,12 @@ use crate::vault::Vault;
 
 const NODES: &str = "/v1/admin/cluster/nodes";
 
-async fn refused(vault: &Vault, method: Method, path: &str, body: Value, status: u16) -> String {
+async fn error_message(vault: &Vault, method: Method, path: &str, body: Value, status: u16) -> String {
     vault.expect(method, path, body, status).await["error"].as_str().unwrap().to_owned()
 }
 
 #[tokio::test]
-async fn a_node_on_its_own_is_a_cluster_of_one_that_it_leads() {
+async fn single_node_is_leader() {
     let vault = Vault::start(&[]);
     let cluster = vault.expect(Method::GET, "/v1/admin/cluster", Value::Null, 200).await;
     let id = cluster["cluster_id"].as_str().unwrap();
@@ -26,7 +26,7 @@ async fn a_node_on_its_own_is_a_cluster_of_one_that_it_leads() {
     assert_eq!(node.as_object().unwrap().len(), 12, "{node}");
     assert_eq!(node["term"], cluster["term"]);
     // The server's startup writes may still be in flight.
-    until("all is applied", async || {
+    until("all entries are applied", async || {
         let cluster = vault.expect(Method::GET, "/v1/admin/cluster", Value::Null, 200).await;
         let node = &cluster["nodes"][0];
         (node["log_index"] == node["applied_index"]).then_some(())
@@ -36,58 +36,65 @@ async fn a_node_on_its_own_is_a_cluster_of_one_that_it_leads() {
 
 /// Otherwise the first writes would not record version history.
 #[tokio::test]
-async fn a_new_vault_lets_requests_in_once_it_can_do_all_that_it_knows() {
+async fn starts_at_latest_feature_level() {
     let vault = Vault::start(&[]);
     let cluster = vault.expect(Method::GET, "/v1/admin/cluster", Value::Null, 200).await;
     assert_eq!(cluster["feature_level"], FEATURE_LEVEL);
 }
 
 #[tokio::test]
-async fn a_change_that_can_not_be_made_says_why() {
+async fn rejects_invalid_membership_changes() {
     let vault = Vault::start(&[]);
     let known = json!({"id": 1, "address": "127.0.0.1:8300"});
     assert_eq!(
-        refused(&vault, Method::POST, NODES, known, 409).await,
+        error_message(&vault, Method::POST, NODES, known, 409).await,
         "a node of this id is a member already"
     );
-    for (address, why) in [
+    for (address, message) in [
         ("vault-2", "address has no port; write host:port"),
         (":8300", "address has no host; write host:port"),
         ("vault-2:0", "address has port 0, at which nobody can be reached"),
     ] {
         assert_eq!(
-            refused(&vault, Method::POST, NODES, json!({"id": 2, "address": address}), 400).await,
-            why
+            error_message(&vault, Method::POST, NODES, json!({"id": 2, "address": address}), 400).await,
+            message
         );
     }
-    let nobody = json!({"id": 0, "address": "vault-2:8300"});
-    assert_eq!(refused(&vault, Method::POST, NODES, nobody, 400).await, "the id of a node is at least 1");
+    let zero_id = json!({"id": 0, "address": "vault-2:8300"});
+    assert_eq!(
+        error_message(&vault, Method::POST, NODES, zero_id, 400).await,
+        "the id of a node is at least 1"
+    );
 
     for (method, path) in
         [(Method::POST, "/9/promote"), (Method::DELETE, "/9"), (Method::DELETE, "/9?force=true")]
     {
         assert_eq!(
-            refused(&vault, method, &format!("{NODES}{path}"), Value::Null, 404).await,
+            error_message(&vault, method, &format!("{NODES}{path}"), Value::Null, 404).await,
             "no such node"
         );
     }
-    for (path, why) in [
+    for (path, message) in [
         ("/first", "the node ID in the path must be a number"),
         ("/0", "the id of a node is at least 1"),
         ("/1?force=yes", "force must be true or false"),
     ] {
-        assert_eq!(refused(&vault, Method::DELETE, &format!("{NODES}{path}"), Value::Null, 400).await, why);
+        assert_eq!(
+            error_message(&vault, Method::DELETE, &format!("{NODES}{path}"), Value::Null, 400).await,
+            message
+        );
     }
     for path in ["/1", "/1?force=true"] {
-        let why = refused(&vault, Method::DELETE, &format!("{NODES}{path}"), Value::Null, 409).await;
-        assert_eq!(why, "it would cost the quorum: too few voters would be left");
+        let message =
+            error_message(&vault, Method::DELETE, &format!("{NODES}{path}"), Value::Null, 409).await;
+        assert_eq!(message, "it would cost the quorum: too few voters would be left");
     }
-    let why = refused(&vault, Method::POST, "/v1/admin/cluster/step-down", Value::Null, 409).await;
-    assert_eq!(why, "no other voter is there to lead");
+    let message = error_message(&vault, Method::POST, "/v1/admin/cluster/step-down", Value::Null, 409).await;
+    assert_eq!(message, "no other voter is there to lead");
 }
 
 #[tokio::test]
-async fn a_member_that_votes_may_be_promoted_again() {
+async fn promoting_voter_is_idempotent() {
     let vault = Vault::start(&[]);
     let promoted = vault.expect(Method::POST, &format!("{NODES}/1/promote"), Value::Null, 200).await;
     assert_eq!(promoted, json!({"id": 1, "voter": true}));

@@ -1,4 +1,4 @@
-//! Whether all nodes have the same state, and everything in it that was acknowledged.
+//! Checks that all nodes have the same state and that it includes every acknowledged write.
 
 use std::collections::BTreeMap;
 
@@ -6,22 +6,22 @@ use futures::future::join_all;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::writers::{Written, create_one};
+use super::writers::{WriteResults, create_one};
 use super::{Cluster, until};
 use crate::vault::expect;
 
 const PAGE_ITEMS: usize = 10_000;
-/// A debug build takes its time to open large values, and a request waits no longer than 9 s for what it opens.
+/// Small enough for a debug build to decrypt a batch of large values within the 9 s deadline.
 const BATCH_NAMES: usize = 32;
-/// Superseded versions are read one by one: one of so many secrets.
+/// Old versions need one request each, so only a sample is checked.
 const OLD_VERSIONS_STEP: usize = 10;
 
-/// One node's secrets, as only it has them: metadata and current value, by name.
+/// The metadata and current value of each secret on one node.
 type Secrets = BTreeMap<String, (Value, Value)>;
 
 impl Cluster {
-    /// Every running node shows the same secrets, byte for byte, and all that was acknowledged is among them.
-    pub(super) async fn expect_equal_state(&self, written: &Written) {
+    /// Asserts that all running nodes have identical secrets, including every acknowledged write.
+    pub(super) async fn expect_equal_state(&self, written: &WriteResults) {
         let ids = self.running();
         let index = self.settled_index().await;
         let states = join_all(ids.iter().map(|id| self.secrets(*id, &index))).await;
@@ -32,9 +32,9 @@ impl Cluster {
         join_all(ids.iter().map(|id| self.expect_old_versions(*id, written))).await;
     }
 
-    /// Makes one more change, and tells its `X-Vault-Index`: a node that has it has all before it.
+    /// Makes a final write and returns an `X-Vault-Index` that covers all earlier writes.
     async fn settled_index(&self) -> String {
-        let client = self.client_of(&self.running());
+        let client = self.client_for(&self.running());
         let mark = create_one(&client, &format!("settled/{}", fastrand::u64(..))).await;
         mark.expect_no_failure();
         let reply = client.clone().send(Method::GET, "/v1/secrets?limit=1", &[], &Value::Null).await.unwrap();
@@ -53,26 +53,26 @@ impl Cluster {
                 let found = expect(batch.json(&json!({"names": names})), 200).await;
                 values.extend(found.as_array().unwrap().iter().cloned());
             }
-            assert_eq!(values.len(), names.len(), "node {id} has values for all that it lists");
+            assert_eq!(values.len(), names.len(), "node {id} lists secrets that it cannot read");
             let Some(last) = names.last().cloned() else { return secrets };
             after = last;
             secrets.extend(names.into_iter().zip(page.into_iter().zip(values)));
         }
     }
 
-    /// Once the node has applied the log up to `index`.
+    /// Lists secrets after the node has applied `index`.
     async fn list(&self, id: u64, path: &str, index: &str) -> Vec<Value> {
         let page = until(&format!("node {id} has applied {index}"), async || {
             let request = self.admin(id, Method::GET, path).header("x-vault-index", index);
-            let answer = request.send().await.unwrap();
-            (answer.status() == 200).then_some(answer)
+            let response = request.send().await.unwrap();
+            (response.status() == 200).then_some(response)
         })
         .await;
         let page: Value = serde_json::from_str(&page.text().await.unwrap()).unwrap();
         page.as_array().unwrap().clone()
     }
 
-    async fn expect_old_versions(&self, id: u64, written: &Written) {
+    async fn expect_old_versions(&self, id: u64, written: &WriteResults) {
         let superseded = written.acknowledged.iter().filter(|(_, known)| known.versions > 1);
         for (name, known) in superseded.step_by(OLD_VERSIONS_STEP) {
             let path = format!("/v1/secrets/{name}?version=1&consistency=local");
@@ -82,17 +82,16 @@ impl Cluster {
     }
 }
 
-/// Whatever is there is what a writer sent, and nothing that was acknowledged is missing. An attempt without an
-/// answer may have been done: then there is one version more.
-fn expect_acknowledged(secrets: &Secrets, written: &Written) {
+/// Asserts that every acknowledged value is present. An unacknowledged update may have added one more version.
+fn expect_acknowledged(secrets: &Secrets, written: &WriteResults) {
     for (name, known) in &written.acknowledged {
         let Some((metadata, current)) = secrets.get(name) else {
-            panic!("{name} was acknowledged, and is gone")
+            panic!("acknowledged secret {name} is missing")
         };
         let found = current["version"].as_u64().unwrap();
         assert!(found >= known.versions && found <= 2, "{name}: {known:?}, but {found} found");
         assert_eq!(metadata["version"], found, "{name}");
-        assert!(current["value"] == known.value(name, found), "{name}: another value than was sent");
+        assert!(current["value"] == known.value(name, found), "{name}: wrong value");
     }
 }
 

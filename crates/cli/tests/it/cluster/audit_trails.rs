@@ -1,4 +1,4 @@
-//! The page shows what was recorded on any node, and names the nodes that couldn't be asked.
+//! The web UI merges the audit logs of all nodes and reports unreachable nodes.
 
 use reqwest::Method;
 use serde_json::json;
@@ -7,25 +7,25 @@ use super::Cluster;
 use crate::vault::{ADMIN, expect};
 
 impl Cluster {
-    /// Signs in at the page of a node: the session's cookie.
+    /// Signs in to the web UI and returns the session cookie.
     async fn session(&self, id: u64) -> String {
         let request = self.request(id, Method::POST, "/ui/sign-in").header("sec-fetch-site", "same-origin");
         let request = request.header("content-type", "application/x-www-form-urlencoded");
-        let answer = request.body(format!("with=token&token={ADMIN}")).send().await.unwrap();
-        assert_eq!(answer.status(), 303);
-        let cookie = answer.headers()["set-cookie"].to_str().unwrap();
+        let response = request.body(format!("with=token&token={ADMIN}")).send().await.unwrap();
+        assert_eq!(response.status(), 303);
+        let cookie = response.headers()["set-cookie"].to_str().unwrap();
         cookie.split(';').next().unwrap().to_owned()
     }
 
     async fn page(&self, id: u64, path: &str, cookie: &str) -> String {
-        let answer = self.request(id, Method::GET, path).header("cookie", cookie).send().await.unwrap();
-        assert_eq!(answer.status(), 200, "{path}");
-        answer.text().await.unwrap()
+        let response = self.request(id, Method::GET, path).header("cookie", cookie).send().await.unwrap();
+        assert_eq!(response.status(), 200, "{path}");
+        response.text().await.unwrap()
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_trail_on_the_page_is_that_of_all_nodes() {
+async fn web_ui_merges_audit_logs() {
     let mut cluster = Cluster::start(3).await;
     for id in 1..=3 {
         let secret = json!({"name": format!("made-at-{id}"), "kind": "manual", "value": "v"});
@@ -36,16 +36,16 @@ async fn the_trail_on_the_page_is_that_of_all_nodes() {
     backup.bytes().await.unwrap();
 
     let cookie = cluster.session(1).await;
-    let shown = cluster.page(1, "/ui/audit?action=change", &cookie).await;
+    let html = cluster.page(1, "/ui/audit?action=change", &cookie).await;
     for id in 1..=3 {
-        assert!(shown.contains(&format!("/ui/secrets/made-at-{id}\"")), "node {id}: {shown}");
+        assert!(html.contains(&format!("/ui/secrets/made-at-{id}\"")), "node {id}: {html}");
     }
-    assert!(!shown.contains("answer.</b>"), "{shown}");
+    assert!(!html.contains("answer.</b>"), "{html}");
     let health = cluster.page(1, "/ui/health", &cookie).await;
     assert!(!health.contains("<dt>Last</dt><dd>never</dd>"), "node 2 made a backup: {health}");
 
     cluster.kill(3);
-    let shown = cluster.page(1, "/ui/audit?action=change", &cookie).await;
-    assert!(shown.contains("Node 3 doesn’t answer"), "{shown}");
-    assert!(shown.contains("made-at-2") && !shown.contains("made-at-3"), "{shown}");
+    let html = cluster.page(1, "/ui/audit?action=change", &cookie).await;
+    assert!(html.contains("Node 3 doesn’t answer"), "{html}");
+    assert!(html.contains("made-at-2") && !html.contains("made-at-3"), "{html}");
 }

@@ -1,4 +1,4 @@
-//! A client as a deployment has them: it knows every node, and asks the next one when a node can't answer.
+//! A test client that fails over between nodes.
 
 use std::time::Duration;
 
@@ -7,62 +7,61 @@ use reqwest::{Method, Response};
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::ANSWER_MAX;
+use super::RESPONSE_TIME_MAX;
 use crate::vault::ADMIN;
 
-/// A request that nobody answered for so long has failed.
+/// Total time limit for all attempts of a request.
 const TRY_FOR: Duration = Duration::from_secs(30);
-/// Between two tries when all nodes were asked; a node that says when to come back means its own load.
+/// The pause after every node has been tried. `Retry-After` is ignored to keep the tests fast.
 const ROUND_PAUSE: Duration = Duration::from_millis(20);
 
-/// What one node made of one request.
+/// The result of sending a request to one node.
 #[derive(Debug)]
 pub(super) enum Attempt {
-    Answered {
+    Completed {
         status: u16,
         headers: HeaderMap,
         body: Value,
     },
-    /// No connection: the request was not done.
+    /// The connection failed, so the request was not applied.
     Refused,
-    /// 503, which must say when to come back: it may be done yet.
+    /// A 503 response with `Retry-After`. The request may still be applied.
     Unavailable,
-    /// The connection broke, or there was no answer in time: it may have been done.
+    /// The connection broke or timed out. The request may have been applied.
     Broken(String),
 }
 
-/// What came of a request in the end.
+/// The final response after any retries.
 #[derive(Debug)]
 pub(super) struct Reply {
     pub(super) status: u16,
     pub(super) headers: HeaderMap,
     pub(super) body: Value,
-    /// An earlier attempt may have been done as well.
-    pub(super) maybe_before: bool,
+    /// An earlier attempt may have been applied.
+    pub(super) may_be_duplicate: bool,
 }
 
 #[derive(Clone)]
 pub(super) struct Client {
     http: reqwest::Client,
     urls: Vec<String>,
-    /// The node that is asked next.
+    /// Index of the URL to try next.
     next: usize,
-    pub(super) seen: Seen,
+    pub(super) stats: ClientStats,
 }
 
-/// How the requests of a client went.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Seen {
+pub(super) struct ClientStats {
     pub(super) refused: usize,
     pub(super) unavailable: usize,
-    /// What a client that retries on 503 and a refused connection alone has to call a failure.
+    /// Failures that a client would report if it retried only on 503 and refused connections.
     pub(super) broken: Vec<String>,
-    /// From the first try to the answer, the longest.
+    /// The highest request latency, including retries.
     pub(super) longest: Duration,
 }
 
-impl Seen {
-    pub(super) fn merge(mut self, other: Seen) -> Seen {
+impl ClientStats {
+    pub(super) fn merge(mut self, other: ClientStats) -> ClientStats {
         self.refused += other.refused;
         self.unavailable += other.unavailable;
         self.broken.extend(other.broken);
@@ -73,15 +72,15 @@ impl Seen {
 
 impl Client {
     pub(super) fn new(http: reqwest::Client, urls: Vec<String>) -> Client {
-        Client { http, urls, next: 0, seen: Seen::default() }
+        Client { http, urls, next: 0, stats: ClientStats::default() }
     }
 
-    /// The same client, which begins with another node.
+    /// Returns a copy that tries the node at index `node` first.
     pub(super) fn beginning_with(&self, node: usize) -> Client {
         Client { next: node % self.urls.len(), ..self.clone() }
     }
 
-    /// Asks node after node until one answers. None when there was no answer for very long.
+    /// Tries each node in turn until one responds. Returns `None` on timeout.
     pub(super) async fn send(
         &mut self,
         method: Method,
@@ -89,21 +88,21 @@ impl Client {
         headers: &[(&'static str, &str)],
         body: &Value,
     ) -> Option<Reply> {
-        let (begun, mut maybe_before) = (Instant::now(), false);
-        while begun.elapsed() < TRY_FOR {
+        let (started, mut may_be_duplicate) = (Instant::now(), false);
+        while started.elapsed() < TRY_FOR {
             match self.attempt(method.clone(), path, headers, body).await {
-                Attempt::Answered { status, headers, body } => {
-                    self.seen.longest = self.seen.longest.max(begun.elapsed());
-                    return Some(Reply { status, headers, body, maybe_before });
+                Attempt::Completed { status, headers, body } => {
+                    self.stats.longest = self.stats.longest.max(started.elapsed());
+                    return Some(Reply { status, headers, body, may_be_duplicate });
                 }
-                Attempt::Refused => self.seen.refused += 1,
+                Attempt::Refused => self.stats.refused += 1,
                 Attempt::Unavailable => {
-                    self.seen.unavailable += 1;
-                    maybe_before = true;
+                    self.stats.unavailable += 1;
+                    may_be_duplicate = true;
                 }
                 Attempt::Broken(how) => {
-                    self.seen.broken.push(format!("{method} {path}: {how}"));
-                    maybe_before = true;
+                    self.stats.broken.push(format!("{method} {path}: {how}"));
+                    may_be_duplicate = true;
                 }
             }
             self.next = (self.next + 1) % self.urls.len();
@@ -114,7 +113,7 @@ impl Client {
         None
     }
 
-    /// Asks one node, once.
+    /// Sends the request once, without retrying.
     pub(super) async fn attempt(
         &self,
         method: Method,
@@ -129,24 +128,24 @@ impl Client {
         if !body.is_null() {
             request = request.json(body);
         }
-        match request.timeout(ANSWER_MAX).send().await {
-            Ok(answer) => read(answer).await,
+        match request.timeout(RESPONSE_TIME_MAX).send().await {
+            Ok(response) => read(response).await,
             Err(error) if error.is_connect() => Attempt::Refused,
             Err(error) => Attempt::Broken(format!("{error:?}")),
         }
     }
 }
 
-async fn read(answer: Response) -> Attempt {
-    let (status, headers) = (answer.status().as_u16(), answer.headers().clone());
+async fn read(response: Response) -> Attempt {
+    let (status, headers) = (response.status().as_u16(), response.headers().clone());
     if status == 503 {
         assert!(headers.contains_key(RETRY_AFTER), "a 503 without Retry-After");
         return Attempt::Unavailable;
     }
-    match answer.text().await {
+    match response.text().await {
         Ok(text) => {
             let body = serde_json::from_str(&text).unwrap_or(Value::Null);
-            Attempt::Answered { status, headers, body }
+            Attempt::Completed { status, headers, body }
         }
         Err(error) => Attempt::Broken(format!("{error:?}")),
     }

@@ -1,4 +1,4 @@
-//! What a client may expect to read and to overwrite, whichever node it talks to.
+//! Consistency of reads and writes across nodes.
 
 use futures::future::join_all;
 use reqwest::Method;
@@ -6,22 +6,22 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::writers::create_many;
-use super::{ANSWER_MAX, Cluster};
+use super::{Cluster, RESPONSE_TIME_MAX};
 use crate::vault::expect;
 
 const PATH: &str = "/v1/secrets/shared/0";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_write_is_read_at_once_where_it_was_made_and_everywhere_on_request() {
+async fn reads_observe_acknowledged_writes() {
     const ROUNDS: u64 = 30;
     let cluster = Cluster::start(3).await;
     create_many(&cluster.client(), "shared", 1, 1, 0).await;
     for version in 2..2 + ROUNDS {
         let writer = version % 3 + 1;
         let write = cluster.admin(writer, Method::PUT, PATH).json(&json!({"value": version.to_string()}));
-        let answer = write.send().await.unwrap();
-        assert_eq!(answer.status(), 200);
-        let index = answer.headers()["x-vault-index"].to_str().unwrap().to_owned();
+        let response = write.send().await.unwrap();
+        assert_eq!(response.status(), 200);
+        let index = response.headers()["x-vault-index"].to_str().unwrap().to_owned();
 
         let own = expect(cluster.request(writer, Method::GET, &format!("{PATH}?consistency=local")), 200);
         assert_eq!(
@@ -33,22 +33,22 @@ async fn a_write_is_read_at_once_where_it_was_made_and_everywhere_on_request() {
             let linearizable = cluster.request(id, Method::GET, &format!("{PATH}?consistency=linearizable"));
             assert_eq!(expect(linearizable, 200).await["version"], version, "node {id}");
             let local = cluster.request(id, Method::GET, &format!("{PATH}?consistency=local"));
-            let told = local.header("x-vault-index", &index);
-            assert_eq!(expect(told, 200).await["version"], version, "node {id}");
+            let with_index = local.header("x-vault-index", &index);
+            assert_eq!(expect(with_index, 200).await["version"], version, "node {id}");
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_read_waits_for_an_index_that_is_not_there_yet_but_not_for_ever() {
+async fn wait_for_index_times_out() {
     let cluster = Cluster::start(3).await;
     create_many(&cluster.client(), "shared", 1, 1, 0).await;
     let waits = cluster.running().into_iter().map(|id| {
         let read = cluster.request(id, Method::GET, PATH).header("x-vault-index", "1000000000");
         async {
-            let asked = Instant::now();
+            let started = Instant::now();
             expect(read, 412).await;
-            assert!(asked.elapsed() < ANSWER_MAX, "answered after {:?}", asked.elapsed());
+            assert!(started.elapsed() < RESPONSE_TIME_MAX, "responded after {:?}", started.elapsed());
         }
     });
     join_all(waits).await;
@@ -58,9 +58,9 @@ async fn a_read_waits_for_an_index_that_is_not_there_yet_but_not_for_ever() {
     }
 }
 
-/// Each change takes the next version, wherever it was sealed: races are the cluster's to settle, not the clients'.
+/// The cluster must resolve version conflicts itself, without returning errors to clients.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clients_of_all_nodes_change_one_secret_at_once_and_all_succeed() {
+async fn concurrent_updates_all_succeed() {
     const CLIENTS: u64 = 9;
     const CHANGES: u64 = 5;
     let cluster = Cluster::start(3).await;

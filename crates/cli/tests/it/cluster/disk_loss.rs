@@ -1,5 +1,5 @@
-//! A node comes back without its disk or with an older one. It is told from the one that the others knew, catches up
-//! as a learner, and until then decides nothing: no write is lost that only the lost disk and a dead node had.
+//! A node restarts with an empty or outdated disk. It must catch up as a learner before it votes again, or writes that
+//! it had acknowledged could be lost.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,16 +9,16 @@ use tokio::time::sleep;
 use super::Cluster;
 use super::writers::{Writers, create_many};
 
-/// Longer than any election takes that could be won.
+/// Long enough for an election to finish if a quorum exists.
 const ELECTION: Duration = Duration::from_secs(4);
-/// Several of the leader's rounds.
-const RECORDED: Duration = Duration::from_secs(1);
-const REST: Duration = Duration::from_millis(10);
+/// Long enough for the leader to commit a membership update.
+const MEMBERSHIP_DELAY: Duration = Duration::from_secs(1);
+const WRITE_PAUSE: Duration = Duration::from_millis(10);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_and_a_leader_that_lost_their_disks_are_taken_in_again() {
+async fn wiped_nodes_rejoin() {
     let mut cluster = Cluster::start(3).await;
-    let writers = Writers::start_paced(&cluster.client(), "load", 3, REST);
+    let writers = Writers::start_paced(&cluster.client(), "load", 3, WRITE_PAUSE);
     let leader = cluster.leader().await;
     for id in [cluster.others(&[leader])[0], leader] {
         cluster.kill(id);
@@ -26,8 +26,8 @@ async fn a_follower_and_a_leader_that_lost_their_disks_are_taken_in_again() {
         cluster.leader_among(&cluster.others(&[id])).await;
         cluster.start_node(id).await;
         cluster.wait_voter(id).await;
-        // Until the change that lets it vote is committed, the other two are all the quorum there is.
-        sleep(RECORDED).await;
+        // Until its promotion is committed, both other nodes are needed for a quorum.
+        sleep(MEMBERSHIP_DELAY).await;
     }
     let written = writers.stop().await;
     written.expect_no_failure();
@@ -35,12 +35,11 @@ async fn a_follower_and_a_leader_that_lost_their_disks_are_taken_in_again() {
     cluster.expect_equal_state(&written).await;
 }
 
-/// The copy is of a moment when the node ran: the count of its starts tells nothing, but the others know what it once
-/// acknowledged.
+/// The copy has the current boot count, so peers can detect the rollback only from the entries that it acknowledged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_with_an_older_disk_copied_while_it_ran_is_taken_in_again() {
+async fn follower_rejoins_from_outdated_disk() {
     let mut cluster = Cluster::start(3).await;
-    let writers = Writers::start_paced(&cluster.client(), "load", 3, REST);
+    let writers = Writers::start_paced(&cluster.client(), "load", 3, WRITE_PAUSE);
     let id = cluster.others(&[cluster.leader().await])[0];
     cluster.pause(id);
     let copy = cluster.copy_disk(id);
@@ -58,45 +57,44 @@ async fn a_follower_with_an_older_disk_copied_while_it_ran_is_taken_in_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_wiped_node_and_one_that_missed_a_write_do_not_make_a_quorum_that_forgets_it() {
-    the_write_of_two_survives_one_of_their_disks(Loss::Wiped).await;
+async fn wiped_node_cannot_form_stale_quorum() {
+    expect_write_survives_disk_loss(Loss::Wiped).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_rolled_back_node_and_one_that_missed_a_write_do_not_make_a_quorum_that_forgets_it() {
-    the_write_of_two_survives_one_of_their_disks(Loss::RolledBack).await;
+async fn rolled_back_node_cannot_form_stale_quorum() {
+    expect_write_survives_disk_loss(Loss::RolledBack).await;
 }
 
 #[derive(Clone, Copy)]
 enum Loss {
     Wiped,
-    /// To a copy that was made while the node was stopped.
+    /// Restored from a copy that was made while the node was stopped.
     RolledBack,
 }
 
-/// One node is down while a write is acknowledged by the other two; then the leader dies, and the disk of the third
-/// is lost. The one that was down and the one that lost everything are two of three: if they elected a leader, the
-/// write would be gone.
-async fn the_write_of_two_survives_one_of_their_disks(loss: Loss) {
+/// Two nodes acknowledge a write while the third is down. Then the leader crashes and the other node loses its disk.
+/// The two nodes without the write are a majority, but must not elect a leader.
+async fn expect_write_survives_disk_loss(loss: Loss) {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
-    let [absent, loser] = cluster.others(&[leader])[..] else { unreachable!() };
-    let copy = copy_while_stopped(&mut cluster, loser).await;
+    let [absent, damaged] = cluster.others(&[leader])[..] else { unreachable!() };
+    let copy = copy_while_stopped(&mut cluster, damaged).await;
     let mut written = create_many(&cluster.client(), "by-three", 10, 2, 0).await;
     cluster.make_leader(leader).await;
 
     cluster.kill(absent);
-    written = written.merge(create_many(&cluster.client_of(&[leader, loser]), "by-two", 10, 2, 0).await);
+    written = written.merge(create_many(&cluster.client_for(&[leader, damaged]), "by-two", 10, 2, 0).await);
     cluster.kill(leader);
-    cluster.kill(loser);
+    cluster.kill(damaged);
     match loss {
-        Loss::Wiped => cluster.wipe(loser),
-        Loss::RolledBack => cluster.restore_disk(loser, &copy),
+        Loss::Wiped => cluster.wipe(damaged),
+        Loss::RolledBack => cluster.restore_disk(damaged, &copy),
     }
     cluster.spawn(absent);
-    cluster.spawn(loser);
+    cluster.spawn(damaged);
     sleep(ELECTION).await;
-    for id in [absent, loser] {
+    for id in [absent, damaged] {
         let status = cluster.status(id).await;
         assert!(status.is_none_or(|status| !status.quorum()), "a quorum without the write");
         assert!(!cluster.is_ready(id).await);
@@ -111,7 +109,7 @@ async fn copy_while_stopped(cluster: &mut Cluster, id: u64) -> PathBuf {
     let copy = cluster.copy_disk(id);
     cluster.start_node(id).await;
     cluster.wait_voter(id).await;
-    // The leader sees to it that all members know of a new start.
-    sleep(RECORDED).await;
+    // Wait for the leader to record the new boot count in the membership.
+    sleep(MEMBERSHIP_DELAY).await;
     copy
 }

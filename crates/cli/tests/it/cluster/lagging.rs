@@ -22,7 +22,7 @@ pub(super) struct Pair {
 
 impl Pair {
     pub(super) async fn start() -> Option<Pair> {
-        let cluster = Cluster::severable(3).await?;
+        let cluster = Cluster::start_partitionable(3).await?;
         cluster
             .wait_status("the level is raised", |status| status.feature_level() == Some(FEATURE_LEVEL.into()))
             .await;

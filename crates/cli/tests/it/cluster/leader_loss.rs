@@ -1,20 +1,20 @@
-//! A node dies under load: the others go on, and it comes back.
+//! The cluster stays available when a node crashes under load.
 
 use std::time::Duration;
 
 use futures::future::select_all;
 use tokio::time::{Instant, sleep};
 
-use super::writers::{Writers, Written, create_one};
-use super::{ANSWER_MAX, Cluster};
+use super::writers::{WriteResults, Writers, create_one};
+use super::{Cluster, RESPONSE_TIME_MAX};
 use crate::knob;
 
 const WRITERS: usize = 4;
-/// Load before and after what happens.
+/// How long the writers run before and after the fault.
 const LOAD: Duration = Duration::from_millis(300);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn when_the_leader_dies_another_leads_and_nothing_acknowledged_is_lost() {
+async fn leader_crash_loses_no_writes() {
     let mut cluster = Cluster::start(3).await;
     let writers = Writers::start(&cluster.client(), "load", WRITERS);
     sleep(LOAD).await;
@@ -26,40 +26,40 @@ async fn when_the_leader_dies_another_leads_and_nothing_acknowledged_is_lost() {
     cluster.wait_voter(dead).await;
     let written = writers.stop().await;
     written.expect_no_failure();
-    assert_eq!(cluster.leader().await, leader, "who comes back takes nothing away");
+    assert_eq!(cluster.leader().await, leader, "the restarted node must not take leadership");
     cluster.expect_equal_state(&written).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn when_a_follower_dies_only_its_own_clients_notice() {
+async fn follower_crash_affects_only_its_clients() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let [dead, alive] = cluster.others(&[leader])[..] else { unreachable!() };
-    let writers = Writers::start(&cluster.client_of(&[leader, alive]), "elsewhere", WRITERS);
-    let own_writers = Writers::start(&cluster.client_of(&[dead, alive]), "own", 1);
+    let writers = Writers::start(&cluster.client_for(&[leader, alive]), "elsewhere", WRITERS);
+    let own_writers = Writers::start(&cluster.client_for(&[dead, alive]), "own", 1);
     sleep(LOAD).await;
     cluster.kill(dead);
     sleep(LOAD).await;
     cluster.start_node(dead).await;
     cluster.wait_voter(dead).await;
     let (written, own) = (writers.stop().await, own_writers.stop().await);
-    assert_eq!((written.seen.refused, written.seen.unavailable), (0, 0));
-    assert_eq!(written.seen.broken, Vec::<String>::new());
+    assert_eq!((written.stats.refused, written.stats.unavailable), (0, 0));
+    assert_eq!(written.stats.broken, Vec::<String>::new());
     assert_eq!(cluster.leader().await, leader);
     let all = written.merge(own);
     all.expect_no_failure();
     cluster.expect_equal_state(&all).await;
 }
 
-/// The aim on a machine of its own is a median of at most one second and at worst two. The bounds here leave room
-/// for what else the machine is at. `VAULT_TEST_LONG=1`: 20 kills.
+/// On a dedicated machine, the target is a median of 1 s and a maximum of 2 s. These bounds allow for background load.
+/// `VAULT_TEST_LONG=1` kills the leader 20 times.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn after_the_death_of_a_leader_the_next_write_is_soon_acknowledged() {
+async fn writes_resume_quickly_after_leader_crash() {
     const MEDIAN_MAX: Duration = Duration::from_millis(1_500);
     const WORST_MAX: Duration = Duration::from_secs(4);
     let kills = if knob::long() { 20 } else { 3 };
     let mut cluster = Cluster::start(3).await;
-    let (mut times, mut written) = (Vec::new(), Written::default());
+    let (mut times, mut written) = (Vec::new(), WriteResults::default());
     for kill in 0..kills {
         let dead = cluster.leader().await;
         let alive = cluster.others(&[dead]);
@@ -67,7 +67,7 @@ async fn after_the_death_of_a_leader_the_next_write_is_soon_acknowledged() {
         let died = Instant::now();
         let names: Vec<_> = alive.iter().map(|id| (*id, format!("kill/{kill}/{id}"))).collect();
         let writing = names.iter().map(|(id, name)| {
-            let client = cluster.client_of(&[*id]);
+            let client = cluster.client_for(&[*id]);
             Box::pin(async move { create_one(&client, name).await })
         });
         let (first, _, _) = select_all(writing).await;
@@ -78,11 +78,9 @@ async fn after_the_death_of_a_leader_the_next_write_is_soon_acknowledged() {
     }
     times.sort_unstable();
     let (median, worst) = (times[kills / 2], times[kills - 1]);
-    println!(
-        "the next write after the death of a leader: median {median:.0?}, worst {worst:.0?}; {times:.0?}"
-    );
+    println!("failover time: median {median:.0?}, worst {worst:.0?}; {times:.0?}");
     cluster.expect_equal_state(&written).await;
-    // Beside other tests only the processor would be measured: what is held then is that no client waits in vain.
-    let bounds = if knob::long() { (MEDIAN_MAX, WORST_MAX) } else { (ANSWER_MAX, ANSWER_MAX) };
+    // Timing is unreliable while other tests run, so the short mode checks only the request deadline.
+    let bounds = if knob::long() { (MEDIAN_MAX, WORST_MAX) } else { (RESPONSE_TIME_MAX, RESPONSE_TIME_MAX) };
     assert!(median <= bounds.0 && worst <= bounds.1, "median {median:?}, worst {worst:?}");
 }

@@ -1,4 +1,4 @@
-//! A cluster speaks what all of its members understand.
+//! The cluster uses the highest feature level that all members support.
 
 use hyperion_vault_core::state::FEATURE_LEVEL;
 use reqwest::Method;
@@ -10,7 +10,7 @@ use super::writers::create_many;
 const PRETEND: &str = "HYPERION_VAULT_PRETEND_FEATURE_LEVEL";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_of_the_previous_level_holds_the_level_down_until_it_is_replaced() {
+async fn oldest_member_limits_feature_level() {
     let newest = u64::from(FEATURE_LEVEL);
     let mut cluster = Cluster::prepare(3);
     cluster.set(3, PRETEND, "1");
@@ -19,11 +19,14 @@ async fn a_member_of_the_previous_level_holds_the_level_down_until_it_is_replace
     let mut written = create_many(&cluster.client(), "at-1", 20, 3, 0).await;
     for id in cluster.running() {
         let status = cluster.status(id).await.unwrap();
-        let of_nodes: Vec<_> = (1..=3).map(|id| status.node(id)["feature_level"].as_u64()).collect();
-        assert_eq!((status.feature_level(), of_nodes), (Some(1), vec![Some(newest), Some(newest), Some(1)]));
+        let node_levels: Vec<_> = (1..=3).map(|id| status.node(id)["feature_level"].as_u64()).collect();
+        assert_eq!(
+            (status.feature_level(), node_levels),
+            (Some(1), vec![Some(newest), Some(newest), Some(1)])
+        );
     }
 
-    // What goes on without them goes on; what can't says why.
+    // Requests that need a higher level are rejected with an explanation.
     let map = json!({"name": "map", "kind": "manual", "data": {"a": 1}});
     let refused = cluster.client().send(Method::POST, "/v1/secrets", &[], &map).await.unwrap();
     assert_eq!(refused.status, 409, "{}", refused.body);

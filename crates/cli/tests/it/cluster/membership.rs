@@ -1,4 +1,4 @@
-//! Members come and go while the cluster works.
+//! Membership changes in a running cluster.
 
 use std::time::Duration;
 
@@ -13,10 +13,10 @@ use crate::vault::expect;
 
 const LARGE_BYTES: usize = 65_000;
 const MIB: usize = 1_024 * 1_024;
-const REST: Duration = Duration::from_millis(20);
+const WRITE_PAUSE: Duration = Duration::from_millis(20);
 
 impl Cluster {
-    /// Takes a node in as a learner.
+    /// Adds a node as a learner.
     async fn admit(&self, id: u64) {
         self.wait_alive(id).await;
         let body = json!({"id": id, "address": self.raft_address(id)});
@@ -30,30 +30,30 @@ impl Cluster {
         expect(promotion, 200).await;
     }
 
-    /// The answer's status.
+    /// Returns the HTTP status.
     async fn remove(&self, id: u64, query: &str) -> u16 {
         let path = format!("/v1/admin/cluster/nodes/{id}{query}");
-        let answer = self.admin(self.leader().await, Method::DELETE, &path).send().await.unwrap();
-        answer.status().as_u16()
+        let response = self.admin(self.leader().await, Method::DELETE, &path).send().await.unwrap();
+        response.status().as_u16()
     }
 }
 
-/// `VAULT_TEST_LONG=1`: 100 MiB of state, and more entries than the log keeps, so that the newcomer takes a snapshot. That is
-/// held for a follower by `volume`, on every run.
+/// `VAULT_TEST_LONG=1` uses 100 MiB of state and enough entries that the new node needs a snapshot. The `volume` tests
+/// cover snapshot transfer on every run.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_node_takes_all_the_state_while_writes_go_on_and_replaces_another() {
+async fn replaces_node_under_load() {
     let (state_bytes, small) = if knob::long() { (100 * MIB, 4_500) } else { (4 * MIB, 100) };
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client();
     let mut written = create_many(&client, "large", state_bytes / LARGE_BYTES, 8, LARGE_BYTES).await;
     written = written.merge(create_many(&client, "small", small, 32, 0).await);
-    let writers = Writers::start_paced(&client, "load", 2, REST);
+    let writers = Writers::start_paced(&client, "load", 2, WRITE_PAUSE);
 
     cluster.prepare_node(4, &[1, 2, 3, 4]);
     cluster.spawn(4);
     cluster.admit(4).await;
-    let learning = cluster.wait_status("node 4 has all", |status| status.is_caught_up(4)).await;
-    assert_eq!(learning.node(4)["voter"], false, "nobody votes before an operator says so");
+    let learning = cluster.wait_status("node 4 has caught up", |status| status.is_caught_up(4)).await;
+    assert_eq!(learning.node(4)["voter"], false, "a learner must be promoted explicitly");
     cluster.promote(4).await;
     cluster.wait_voter(4).await;
     cluster.wait_ready(4).await;
@@ -70,21 +70,23 @@ async fn a_new_node_takes_all_the_state_while_writes_go_on_and_replaces_another(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_removal_that_would_lose_the_quorum_is_refused_and_a_dead_member_can_be_replaced() {
+async fn removal_preserves_quorum() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let [dead, alive] = cluster.others(&[leader])[..] else { unreachable!() };
     cluster.kill(dead);
-    cluster.wait_status("a member is missed", |status| status.node(dead)["role"] == "unreachable").await;
-    assert_eq!(cluster.remove(alive, "").await, 409, "the leader and a dead node are no quorum");
+    cluster
+        .wait_status("the member is unreachable", |status| status.node(dead)["role"] == "unreachable")
+        .await;
+    assert_eq!(cluster.remove(alive, "").await, 409, "the removal would lose the quorum");
     assert_eq!(cluster.remove(9, "").await, 404);
     assert_eq!(cluster.remove(dead, "").await, 204);
-    let mut written = create_many(&cluster.client_of(&[leader, alive]), "with-two", 5, 1, 0).await;
+    let mut written = create_many(&cluster.client_for(&[leader, alive]), "with-two", 5, 1, 0).await;
 
     cluster.wipe(dead);
     cluster.spawn(dead);
     cluster.admit(dead).await;
-    cluster.wait_status("it has all", |status| status.is_caught_up(dead)).await;
+    cluster.wait_status("the node has caught up", |status| status.is_caught_up(dead)).await;
     cluster.promote(dead).await;
     cluster.expect_one_cluster().await;
     written = written.merge(create_many(&cluster.client(), "with-three", 5, 1, 0).await);
@@ -92,16 +94,16 @@ async fn a_removal_that_would_lose_the_quorum_is_refused_and_a_dead_member_can_b
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_node_tells_the_same_of_the_cluster() {
+async fn nodes_report_same_status() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
-    for asked in cluster.running() {
-        let all_heard = async || {
-            let status = cluster.status(asked).await?;
-            let is_heard = |id: &u64| status.node(*id)["role"] != "unreachable";
-            cluster.running().iter().all(is_heard).then_some(status)
+    for queried_node in cluster.running() {
+        let all_reachable = async || {
+            let status = cluster.status(queried_node).await?;
+            let is_reachable = |id: &u64| status.node(*id)["role"] != "unreachable";
+            cluster.running().iter().all(is_reachable).then_some(status)
         };
-        let status = until("all are heard", all_heard).await;
+        let status = until("all nodes are reachable", all_reachable).await;
         assert_eq!((status.leader(), status.quorum()), (Some(leader), true), "{status:?}");
         for id in cluster.running() {
             let node = status.node(id);
@@ -118,6 +120,6 @@ async fn every_node_tells_the_same_of_the_cluster() {
             assert!(node["clock_skew_ms"].as_i64().unwrap().abs() < 1_000, "{node}");
         }
     }
-    let nobody = cluster.request(leader, Method::GET, "/v1/admin/cluster");
-    assert_ne!(expect(nobody, 401).await, Value::Null);
+    let anonymous = cluster.request(leader, Method::GET, "/v1/admin/cluster");
+    assert_ne!(expect(anonymous, 401).await, Value::Null);
 }

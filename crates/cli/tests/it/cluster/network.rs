@@ -1,10 +1,10 @@
-//! The network of a cluster, which a test can cut.
+//! A test network that can be partitioned.
 //!
-//! Each node lives in a network namespace of its own with two interfaces. `nodes` leads to a bridge in one more
-//! namespace: the network between the nodes, and the only one that is ever cut. `api` leads to a bridge beside the
-//! test: the way of the clients. Addresses are of 198.18.0.0/15, which RFC 2544 sets apart for tests.
+//! Each node has its own network namespace with two interfaces. `nodes` connects it to its peers through a bridge in a
+//! hub namespace, and is the only one affected by faults. `api` connects it to the test's clients. Addresses come from
+//! 198.18.0.0/15, which RFC 2544 reserves for testing.
 //!
-//! Without the right to all this the nodes have loopback addresses of their own, and can't be cut.
+//! Without the required privileges, nodes use loopback addresses and cannot be partitioned.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -13,11 +13,11 @@ use std::process::{Command, Stdio};
 
 use super::slot::Slot;
 
-/// Every namespace and interface of the tests begins so, followed by the slot.
+/// Namespace and interface names start with this prefix and the slot number.
 const PREFIX: &str = "hvt";
-/// The last part of the bridge's address beside the test.
+/// The last octet of the client bridge's address.
 const CLIENTS_HOST: u8 = 254;
-/// Drops what comes from an address in `silenced`. Without an answer and without an error: the worse kind of cut.
+/// Silently drops packets from `silenced` addresses, and resets connections to `blocked` ports.
 const CUT_RULES: &str = "table inet cuts {
     set silenced { type ipv4_addr; }
     set blocked { type inet_service; }
@@ -30,34 +30,34 @@ const CUT_RULES: &str = "table inet cuts {
 
 pub(super) struct Network {
     slot: Slot,
-    /// Of the nodes that have namespaces; none of them on loopback.
+    /// The nodes that have their own namespace. Empty on loopback.
     separate: BTreeSet<u64>,
-    can_cut: bool,
+    can_partition: bool,
 }
 
 impl Network {
     pub(super) fn new() -> Network {
         let slot = Slot::take(clear);
-        let can_cut = has_nftables() && may_add_namespaces(slot.number);
-        let network = Network { slot, separate: BTreeSet::new(), can_cut };
-        if can_cut {
+        let can_partition = has_nftables() && may_add_namespaces(slot.number);
+        let network = Network { slot, separate: BTreeSet::new(), can_partition };
+        if can_partition {
             network.add_bridges();
         }
         network
     }
 
-    /// Loopback, even where more is allowed.
+    /// Uses loopback even if namespaces are available.
     pub(super) fn on_loopback() -> Network {
-        Network { slot: Slot::take(clear), separate: BTreeSet::new(), can_cut: false }
+        Network { slot: Slot::take(clear), separate: BTreeSet::new(), can_partition: false }
     }
 
-    pub(super) fn can_cut(&self) -> bool {
-        self.can_cut
+    pub(super) fn can_partition(&self) -> bool {
+        self.can_partition
     }
 
-    /// Gives a node its place.
+    /// Creates the node's namespace and interfaces.
     pub(super) fn add_node(&mut self, id: u64) {
-        if !self.can_cut || !self.separate.insert(id) {
+        if !self.can_partition || !self.separate.insert(id) {
             return;
         }
         let (own, hub, outside) = (self.namespace(id), self.hub(), self.bridge());
@@ -84,38 +84,38 @@ impl Network {
         ip(&format!("link set {outside} up"));
     }
 
-    /// Where other nodes reach this one.
+    /// The node's IP address on the peer network.
     pub(super) fn node_host(&self, id: u64) -> String {
-        let network = if self.can_cut { "198.18" } else { "127.18" };
+        let network = if self.can_partition { "198.18" } else { "127.18" };
         format!("{network}.{}.{id}", self.slot.number)
     }
 
-    /// Where clients reach it.
+    /// The node's IP address on the client network.
     pub(super) fn api_host(&self, id: u64) -> String {
-        if self.can_cut { format!("198.19.{}.{id}", self.slot.number) } else { self.node_host(id) }
+        if self.can_partition { format!("198.19.{}.{id}", self.slot.number) } else { self.node_host(id) }
     }
 
-    /// Networks of the clients.
+    /// The CIDR ranges that clients connect from.
     pub(super) fn clients() -> &'static str {
         "198.19.0.0/16,127.0.0.0/8"
     }
 
-    /// The interface of the clients: bound to it, nothing that they send can go anywhere else.
+    /// Clients bind to this interface, so that their traffic cannot leave the test network.
     pub(super) fn clients_interface(&self) -> Option<String> {
-        self.can_cut.then(|| self.bridge())
+        self.can_partition.then(|| self.bridge())
     }
 
-    /// What a node's process is started by. It replaces itself with the process: signals reach that.
+    /// The command prefix that runs a node in its namespace. It uses `exec`, so signals reach the node directly.
     pub(super) fn launcher(&self, id: u64) -> Vec<String> {
-        if !self.can_cut {
+        if !self.can_partition {
             return Vec::new();
         }
         vec!["nsenter".to_owned(), format!("--net=/run/netns/{}", self.namespace(id))]
     }
 
-    /// From here on nothing that `from` sends reaches `to`.
+    /// Drops all packets from `from` to `to`.
     pub(super) fn silence(&self, from: u64, to: u64) {
-        assert!(self.can_cut, "loopback can't be cut");
+        assert!(self.can_partition, "loopback cannot be partitioned");
         let address = self.node_host(from);
         nft(&self.namespace(to), &format!("add element inet cuts silenced {{ {address} }}"));
     }
@@ -129,12 +129,12 @@ impl Network {
         nft(&self.namespace(id), "flush set inet cuts blocked");
     }
 
-    /// Pulls a node's cable to the others, which it notices.
+    /// Takes the node's peer link down.
     pub(super) fn unplug(&self, id: u64) {
         ip(&format!("-n {} link set node{id} down", self.hub()));
     }
 
-    /// Everybody hears everybody.
+    /// Removes all packet drops and brings all links up.
     pub(super) fn heal(&self) {
         for id in &self.separate {
             nft(&self.namespace(*id), "flush set inet cuts silenced");
@@ -150,7 +150,7 @@ impl Network {
         hub(self.slot.number)
     }
 
-    /// The one beside the test; also what all names of this cluster begin with.
+    /// The name of the client bridge, which is also the prefix of this cluster's other names.
     fn bridge(&self) -> String {
         format!("{PREFIX}{}", self.slot.number)
     }
@@ -166,7 +166,7 @@ fn hub(slot: u8) -> String {
     format!("{PREFIX}{slot}-hub")
 }
 
-/// Makes the namespace between the nodes, where that is allowed.
+/// Tries to create the hub namespace, and returns whether that succeeded.
 fn may_add_namespaces(slot: u8) -> bool {
     Command::new("ip").args(["netns", "add", &hub(slot)]).output().is_ok_and(|output| output.status.success())
 }
@@ -175,7 +175,7 @@ fn has_nftables() -> bool {
     Command::new("nft").arg("--version").output().is_ok_and(|output| output.status.success())
 }
 
-/// Ends the processes and takes away the namespaces and interfaces of a slot, whoever left them.
+/// Kills the processes in a slot's namespaces and removes its namespaces and interfaces.
 fn clear(slot: u8) {
     let (own, members) = (format!("{PREFIX}{slot}"), format!("{PREFIX}{slot}-"));
     for interface in entries("/sys/class/net") {
@@ -194,18 +194,18 @@ fn clear(slot: u8) {
     }
 }
 
-/// Names in a directory; none when there is no such directory.
+/// Lists a directory, or returns an empty list if it cannot be read.
 fn entries(directory: &str) -> Vec<String> {
     let Ok(entries) = fs::read_dir(directory) else { return Vec::new() };
     entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
 }
 
-/// `ip` with these words; what it prints.
-fn ip(words: &str) -> String {
-    let output = Command::new("ip").args(words.split(' ')).output().unwrap();
-    let complaint = String::from_utf8_lossy(&output.stderr);
+/// Runs `ip` and returns its standard output.
+fn ip(args: &str) -> String {
+    let output = Command::new("ip").args(args.split(' ')).output().unwrap();
+    let stderr = String::from_utf8_lossy(&output.stderr);
     // While a test unwinds, a second panic would hide the first.
-    assert!(output.status.success() || std::thread::panicking(), "ip {words}: {complaint}");
+    assert!(output.status.success() || std::thread::panicking(), "ip {args}: {stderr}");
     String::from_utf8(output.stdout).unwrap()
 }
 
@@ -223,20 +223,20 @@ fn nft(namespace: &str, rules: &str) {
 mod tests {
     use super::*;
 
-    /// Whether what node `from` sends reaches node `to`. The ear listens until the mouth has spoken, however long a
-    /// busy machine takes to start it: an ear that waited for a second called that a cut.
-    fn hears(network: &Network, from: u64, to: u64) -> bool {
-        const HEAR: &str = "import select, socket, sys
-ear = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-ear.bind((sys.argv[1], 9))
+    /// Whether packets from `from` reach `to`. The receiver waits for the sender to exit, because a fixed timeout is
+    /// unreliable on a busy machine.
+    fn can_reach(network: &Network, from: u64, to: u64) -> bool {
+        const RECEIVE: &str = "import select, socket, sys
+receiver = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+receiver.bind((sys.argv[1], 9))
 print(flush=True)
-select.select([ear, sys.stdin], [], [])
-ear.settimeout(0.5)
-ear.recv(1)";
-        const SPEAK: &str = "import socket, sys, time
-mouth = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+select.select([receiver, sys.stdin], [], [])
+receiver.settimeout(0.5)
+receiver.recv(1)";
+        const SEND: &str = "import socket, sys, time
+sender = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 for _ in range(5):
-    mouth.sendto(b'.', (sys.argv[1], 9))
+    sender.sendto(b'.', (sys.argv[1], 9))
     time.sleep(0.05)";
         let python = |id, script: &str| {
             let launcher = network.launcher(id);
@@ -245,36 +245,36 @@ for _ in range(5):
             command.stderr(Stdio::null());
             command
         };
-        let mut ear = python(to, HEAR).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        // It says when it listens.
-        std::io::Read::read_exact(&mut ear.stdout.take().unwrap(), &mut [0]).unwrap();
-        let _ = python(from, SPEAK).status().unwrap();
-        // Waiting closes its standard input, which tells it that all was said.
-        ear.wait().unwrap().success()
+        let mut receiver = python(to, RECEIVE).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        // The receiver prints a newline once it is listening.
+        std::io::Read::read_exact(&mut receiver.stdout.take().unwrap(), &mut [0]).unwrap();
+        let _ = python(from, SEND).status().unwrap();
+        // `wait` closes the receiver's standard input, which signals that the sender has finished.
+        receiver.wait().unwrap().success()
     }
 
     #[test]
-    fn a_cut_is_one_way_or_both_and_heals() {
+    fn partitions_and_heals() {
         let mut network = Network::new();
-        if !network.can_cut() {
+        if !network.can_partition() {
             hyperion_vault_fixtures::prerequisite::skip("root, iproute2 and nftables");
             return;
         }
         network.add_node(1);
         network.add_node(2);
-        let heard = |network: &Network| (hears(network, 1, 2), hears(network, 2, 1));
+        let connectivity = |network: &Network| (can_reach(network, 1, 2), can_reach(network, 2, 1));
         // A bridge notices a new link within a second.
-        let is_whole = |network: &Network| (0..10).any(|_| heard(network) == (true, true));
-        assert!(is_whole(&network));
+        let is_connected = |network: &Network| (0..10).any(|_| connectivity(network) == (true, true));
+        assert!(is_connected(&network));
         network.silence(1, 2);
-        assert_eq!(heard(&network), (false, true));
+        assert_eq!(connectivity(&network), (false, true));
         network.silence(2, 1);
-        assert_eq!(heard(&network), (false, false));
+        assert_eq!(connectivity(&network), (false, false));
         network.heal();
         network.unplug(2);
-        assert_eq!(heard(&network), (false, false));
+        assert_eq!(connectivity(&network), (false, false));
         network.heal();
-        assert!(is_whole(&network), "a cable that is plugged in again works");
+        assert!(is_connected(&network), "the link did not recover");
         let slot = network.slot.number;
         drop(network);
         assert!(entries("/run/netns").iter().all(|name| !name.starts_with(&format!("{PREFIX}{slot}-"))));

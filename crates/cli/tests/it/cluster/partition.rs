@@ -1,4 +1,4 @@
-//! The network between the nodes is cut, and no client loses an acknowledged write or reads an overtaken value.
+//! Network partitions must not cause lost writes or stale linearizable reads.
 
 use std::time::Duration;
 
@@ -7,30 +7,30 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::client::Attempt;
-use super::writers::{Writers, Written, create_many, create_one};
-use super::{ANSWER_MAX, Cluster};
+use super::writers::{WriteResults, Writers, create_many, create_one};
+use super::{Cluster, RESPONSE_TIME_MAX};
 use crate::vault::expect;
 
 const WRITERS: usize = 3;
-/// How long a cut lasts: several election time-outs, which are at most half a second.
+/// The duration of a partition: several election timeouts.
 const CUT: Duration = Duration::from_millis(1_500);
-/// With a rest between two writes, so that there is not more to compare than there is to learn.
-const REST: Duration = Duration::from_millis(10);
+/// The pause between writes, which keeps the final state comparison fast.
+const WRITE_PAUSE: Duration = Duration::from_millis(10);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_cut_off_from_the_others_acknowledges_nothing_to_the_clients_it_still_has() {
-    let Some(cluster) = Cluster::severable(3).await else { return };
+async fn isolated_leader_acknowledges_nothing() {
+    let Some(cluster) = Cluster::start_partitionable(3).await else { return };
     create_many(&cluster.client(), "before", 3, 3, 0).await;
     let cut_off = cluster.leader().await;
     let rest = cluster.others(&[cut_off]);
-    let writers = Writers::start_paced(&cluster.client(), "load", WRITERS, REST);
+    let writers = Writers::start_paced(&cluster.client(), "load", WRITERS, WRITE_PAUSE);
     cluster.cut(cut_off);
     let new = cluster.leader_among(&rest).await;
     let path = "/v1/secrets/before/0";
     expect(cluster.admin(new, Method::PUT, path).json(&json!({"value": "overtaking"})), 200).await;
 
-    let asked = Instant::now();
-    let alone = cluster.client_of(&[cut_off]);
+    let started = Instant::now();
+    let alone = cluster.client_for(&[cut_off]);
     let body = json!({"value": "of the cut off"});
     let write = alone.attempt(Method::PUT, path, &[], &body);
     let linearizable = format!("{path}?consistency=linearizable");
@@ -38,9 +38,9 @@ async fn a_leader_cut_off_from_the_others_acknowledges_nothing_to_the_clients_it
     let (write, read) = tokio::join!(write, read);
     assert!(matches!(write, Attempt::Unavailable), "{write:?}");
     assert!(matches!(read, Attempt::Unavailable), "{read:?}");
-    assert!(asked.elapsed() < ANSWER_MAX, "answered after {:?}", asked.elapsed());
+    assert!(started.elapsed() < RESPONSE_TIME_MAX, "responded after {:?}", started.elapsed());
     let local = cluster.request(cut_off, Method::GET, &format!("{path}?consistency=local"));
-    assert_eq!(expect(local, 200).await["version"], 1, "a local read may be behind, and goes on");
+    assert_eq!(expect(local, 200).await["version"], 1, "stale local reads remain available");
     assert!(!cluster.status(cut_off).await.unwrap().quorum());
 
     cluster.heal();
@@ -56,17 +56,17 @@ async fn a_leader_cut_off_from_the_others_acknowledges_nothing_to_the_clients_it
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whichever_way_a_leader_is_cut_off_the_others_go_on() {
-    let Some(cluster) = Cluster::severable(3).await else { return };
-    let writers = Writers::start_paced(&cluster.client(), "load", WRITERS, REST);
-    let mut written = Written::default();
-    for cut in [Cluster::cut_out, Cluster::cut_in, Cluster::unplug] {
+async fn majority_survives_leader_partition() {
+    let Some(cluster) = Cluster::start_partitionable(3).await else { return };
+    let writers = Writers::start_paced(&cluster.client(), "load", WRITERS, WRITE_PAUSE);
+    let mut written = WriteResults::default();
+    for cut in [Cluster::drop_outbound, Cluster::drop_inbound, Cluster::unplug] {
         let cut_off = cluster.leader().await;
         cut(&cluster, cut_off);
         let rest = cluster.others(&[cut_off]);
         let new = cluster.leader_among(&rest).await;
         let name = format!("without/{}", written.count());
-        written = written.merge(create_one(&cluster.client_of(&[new]), &name).await);
+        written = written.merge(create_one(&cluster.client_for(&[new]), &name).await);
         sleep(CUT).await;
         cluster.heal();
         cluster.wait_ready(cut_off).await;
@@ -78,13 +78,13 @@ async fn whichever_way_a_leader_is_cut_off_the_others_go_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_cut_off_either_way_unseats_nobody_and_catches_up() {
-    let Some(cluster) = Cluster::severable(3).await else { return };
+async fn partitioned_follower_causes_no_election() {
+    let Some(cluster) = Cluster::start_partitionable(3).await else { return };
     let leader = cluster.leader().await;
     let term = cluster.status(leader).await.unwrap().term();
     let [cut_off, other] = cluster.others(&[leader])[..] else { unreachable!() };
-    let writers = Writers::start_paced(&cluster.client_of(&[leader, other]), "load", WRITERS, REST);
-    for cut in [Cluster::cut_out, Cluster::cut_in, Cluster::cut, Cluster::unplug] {
+    let writers = Writers::start_paced(&cluster.client_for(&[leader, other]), "load", WRITERS, WRITE_PAUSE);
+    for cut in [Cluster::drop_outbound, Cluster::drop_inbound, Cluster::cut, Cluster::unplug] {
         cut(&cluster, cut_off);
         sleep(CUT).await;
         cluster.heal();
@@ -93,27 +93,26 @@ async fn a_follower_cut_off_either_way_unseats_nobody_and_catches_up() {
     }
     let written = writers.stop().await;
     written.expect_no_failure();
-    assert_eq!(written.seen.unavailable, 0, "clients of the others notice nothing");
+    assert_eq!(written.stats.unavailable, 0, "clients of other nodes must be unaffected");
     let status = cluster.status(leader).await.unwrap();
     assert_eq!((status.leader(), status.term()), (Some(leader), term), "no election was won or forced");
     cluster.expect_equal_state(&written).await;
 }
 
-/// The third one hears both: whether it tells the deaf one of the leader or votes, there are never two leaders that
-/// acknowledge, and the cluster stays of use.
+/// The third node can reach both sides. The cluster must stay available and must never have two committing leaders.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_follower_that_does_not_hear_the_leader_does_no_harm() {
-    let Some(cluster) = Cluster::severable(3).await else { return };
+async fn tolerates_one_way_link_failure() {
+    let Some(cluster) = Cluster::start_partitionable(3).await else { return };
     let leader = cluster.leader().await;
-    let [deaf, other] = cluster.others(&[leader])[..] else { unreachable!() };
-    let writers = Writers::start_paced(&cluster.client_of(&[leader, other]), "load", WRITERS, REST);
-    cluster.network.silence(leader, deaf);
+    let [partitioned, other] = cluster.others(&[leader])[..] else { unreachable!() };
+    let writers = Writers::start_paced(&cluster.client_for(&[leader, other]), "load", WRITERS, WRITE_PAUSE);
+    cluster.network.silence(leader, partitioned);
     sleep(2 * CUT).await;
     cluster.heal();
-    cluster.wait_ready(deaf).await;
-    cluster.wait_voter(deaf).await;
+    cluster.wait_ready(partitioned).await;
+    cluster.wait_voter(partitioned).await;
     let written = writers.stop().await;
     written.expect_no_failure();
-    assert!(written.seen.longest < ANSWER_MAX, "a write took {:?}", written.seen.longest);
+    assert!(written.stats.longest < RESPONSE_TIME_MAX, "a write took {:?}", written.stats.longest);
     cluster.expect_equal_state(&written).await;
 }

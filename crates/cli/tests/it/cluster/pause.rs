@@ -1,4 +1,4 @@
-//! A node stands still, longer than the others wait for it, and goes on as if nothing had been.
+//! A node is paused for longer than the election timeout and then resumed.
 
 use std::time::Duration;
 
@@ -11,25 +11,25 @@ use tokio_util::sync::CancellationToken;
 
 use super::Cluster;
 use super::client::{Attempt, Client};
-use super::writers::{Writers, Written, create_many};
+use super::writers::{WriteResults, Writers, create_many};
 use crate::vault::expect;
 
-/// Longer than two of the longest election time-outs.
+/// More than twice the maximum election timeout.
 const PAUSE: Duration = Duration::from_secs(3);
 const LOAD: Duration = Duration::from_millis(500);
-const CLIENTS_OF_EACH: usize = 4;
+const CLIENTS_PER_NODE: usize = 4;
 
-/// What clients saw that ask one node each and never try again.
+/// Results from clients that each use one node and never retry.
 #[derive(Debug, Default)]
-struct Answers {
+struct Outcomes {
     done: usize,
     unavailable: usize,
-    /// No answer within the deadline of a vault, or a broken connection.
+    /// Timeouts and connection failures.
     broken: Vec<String>,
 }
 
-impl Answers {
-    fn merge(mut self, other: Answers) -> Answers {
+impl Outcomes {
+    fn merge(mut self, other: Outcomes) -> Outcomes {
         self.done += other.done;
         self.unavailable += other.unavailable;
         self.broken.extend(other.broken);
@@ -37,18 +37,17 @@ impl Answers {
     }
 }
 
-/// A request that the leader has in hand when it stops waits for it to go on; one that a follower forwarded to it
-/// does not.
+/// Requests sent directly to the paused leader wait for it to resume. Forwarded requests move to the new leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_request_in_flight_when_the_leader_stands_still_gets_an_answer_in_time() {
+async fn requests_complete_during_leader_pause() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let stop = CancellationToken::new();
-    let mut asking = JoinSet::new();
+    let mut clients = JoinSet::new();
     for id in cluster.running() {
-        for number in 0..CLIENTS_OF_EACH {
-            let (client, prefix) = (cluster.client_of(&[id]), format!("in-flight/{id}/{number}"));
-            asking.spawn(create_until(client, prefix, stop.clone()));
+        for number in 0..CLIENTS_PER_NODE {
+            let (client, prefix) = (cluster.client_for(&[id]), format!("in-flight/{id}/{number}"));
+            clients.spawn(create_until(client, prefix, stop.clone()));
         }
     }
     sleep(LOAD).await;
@@ -58,38 +57,37 @@ async fn every_request_in_flight_when_the_leader_stands_still_gets_an_answer_in_
     cluster.resume(leader);
     sleep(LOAD).await;
     stop.cancel();
-    let answers = asking.join_all().await.into_iter().fold(Answers::default(), Answers::merge);
-    println!("{answers:?}");
-    assert_eq!(answers.broken, Vec::<String>::new(), "{} others were answered", answers.done);
-    assert!(answers.done > 0);
+    let outcomes = clients.join_all().await.into_iter().fold(Outcomes::default(), Outcomes::merge);
+    println!("{outcomes:?}");
+    assert_eq!(outcomes.broken, Vec::<String>::new(), "{} others were answered", outcomes.done);
+    assert!(outcomes.done > 0);
     cluster.wait_ready(leader).await;
-    cluster.expect_equal_state(&Written::default()).await;
+    cluster.expect_equal_state(&WriteResults::default()).await;
 }
 
-async fn create_until(client: Client, prefix: String, stop: CancellationToken) -> Answers {
-    let mut answers = Answers::default();
+async fn create_until(client: Client, prefix: String, stop: CancellationToken) -> Outcomes {
+    let mut outcomes = Outcomes::default();
     for number in 0.. {
         let body = json!({"name": format!("{prefix}/{number}"), "kind": "manual", "value": "x"});
         match client.attempt(Method::POST, "/v1/secrets", &[], &body).await {
-            Attempt::Answered { status, .. } => {
+            Attempt::Completed { status, .. } => {
                 assert_eq!(status, 201, "{body}");
-                answers.done += 1;
+                outcomes.done += 1;
             }
-            Attempt::Unavailable => answers.unavailable += 1,
-            Attempt::Refused => answers.broken.push("refused".to_owned()),
-            Attempt::Broken(how) => answers.broken.push(how),
+            Attempt::Unavailable => outcomes.unavailable += 1,
+            Attempt::Refused => outcomes.broken.push("refused".to_owned()),
+            Attempt::Broken(how) => outcomes.broken.push(how),
         }
         if stop.is_cancelled() {
             break;
         }
     }
-    answers
+    outcomes
 }
 
-/// What waits in its sockets while it stands still is the first thing that it looks at, and it still believes that it
-/// leads: only a question to the others tells it otherwise.
+/// The resumed node handles queued requests while it still considers itself the leader, so it must check with a quorum.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_stood_still_serves_no_linearizable_read_of_what_was_overtaken() {
+async fn resumed_leader_serves_no_stale_linearizable_read() {
     const READS: usize = 16;
     let cluster = Cluster::start(3).await;
     create_many(&cluster.client(), "read", 1, 1, 0).await;
@@ -100,7 +98,7 @@ async fn a_leader_that_stood_still_serves_no_linearizable_read_of_what_was_overt
         let new = cluster.leader_among(&rest).await;
         let write = cluster.admin(new, Method::PUT, "/v1/secrets/read/0").json(&json!({"value": "new"}));
         assert_eq!(expect(write, 200).await["version"], version);
-        let client = cluster.client_of(&[old]);
+        let client = cluster.client_for(&[old]);
         let reading = (0..READS).map(|_| {
             let client = client.clone();
             tokio::spawn(async move {
@@ -111,9 +109,9 @@ async fn a_leader_that_stood_still_serves_no_linearizable_read_of_what_was_overt
         let reading: Vec<_> = reading.collect();
         sleep(LOAD).await;
         cluster.resume(old);
-        for answer in join_all(reading).await {
-            match answer.unwrap() {
-                Attempt::Answered { status, body, .. } => {
+        for response in join_all(reading).await {
+            match response.unwrap() {
+                Attempt::Completed { status, body, .. } => {
                     assert_eq!((status, &body["version"]), (200, &json!(version)), "{body}");
                 }
                 Attempt::Unavailable => {}
@@ -125,18 +123,18 @@ async fn a_leader_that_stood_still_serves_no_linearizable_read_of_what_was_overt
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_that_stands_still_is_not_missed_and_catches_up() {
+async fn paused_follower_catches_up() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
-    let [still, other] = cluster.others(&[leader])[..] else { unreachable!() };
-    let writers = Writers::start(&cluster.client_of(&[leader, other]), "load", 2);
-    cluster.pause(still);
+    let [paused, other] = cluster.others(&[leader])[..] else { unreachable!() };
+    let writers = Writers::start(&cluster.client_for(&[leader, other]), "load", 2);
+    cluster.pause(paused);
     sleep(PAUSE).await;
-    cluster.resume(still);
-    cluster.wait_voter(still).await;
+    cluster.resume(paused);
+    cluster.wait_voter(paused).await;
     let written = writers.stop().await;
     written.expect_no_failure();
-    assert_eq!(written.seen.unavailable, 0);
+    assert_eq!(written.stats.unavailable, 0);
     assert_eq!(cluster.leader().await, leader);
     cluster.expect_equal_state(&written).await;
 }

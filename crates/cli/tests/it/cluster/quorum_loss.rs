@@ -1,15 +1,15 @@
-//! Without a quorum nothing is acknowledged and nothing hangs; with it back, all goes on.
+//! Without a quorum, writes fail promptly. The cluster recovers when the quorum returns.
 
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::writers::{create_many, create_one};
-use super::{ANSWER_MAX, Cluster, until};
+use super::{Cluster, RESPONSE_TIME_MAX, until};
 use crate::vault::expect;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_last_of_three_refuses_in_time_reads_on_and_recovers_with_the_others() {
+async fn leader_without_quorum_serves_only_local_reads() {
     let mut cluster = Cluster::start(3).await;
     let mut written = create_many(&cluster.client(), "before", 10, 2, 0).await;
     let last = cluster.leader().await;
@@ -26,7 +26,7 @@ async fn the_last_of_three_refuses_in_time_reads_on_and_recovers_with_the_others
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_without_a_quorum_does_the_same() {
+async fn follower_without_quorum_serves_only_local_reads() {
     let mut cluster = Cluster::start(3).await;
     let written = create_many(&cluster.client(), "before", 10, 2, 0).await;
     let leader = cluster.leader().await;
@@ -40,7 +40,7 @@ async fn a_follower_without_a_quorum_does_the_same() {
     cluster.expect_equal_state(&written).await;
 }
 
-/// What a node says that has nobody left: reads of its own state go on, and everything else is refused in time.
+/// Asserts that local reads succeed, while writes and linearizable reads fail within the deadline.
 async fn expect_no_quorum(cluster: &Cluster, id: u64) {
     let body = json!({"name": "without-quorum", "kind": "manual", "value": "x"});
     let write = cluster.admin(id, Method::POST, "/v1/secrets").json(&body);
@@ -52,50 +52,49 @@ async fn expect_no_quorum(cluster: &Cluster, id: u64) {
     assert_eq!(expect(local, 200).await["version"], 1);
     expect(cluster.admin(id, Method::GET, "/v1/secrets"), 200).await;
     expect(cluster.request(id, Method::GET, "/healthz"), 200).await;
-    until("the node says that it isn't ready", async || (!cluster.is_ready(id).await).then_some(())).await;
+    until("the node is not ready", async || (!cluster.is_ready(id).await).then_some(())).await;
     let status = cluster.status(id).await.unwrap();
     assert!(!status.quorum(), "{status:?}");
 }
 
 async fn expect_refused_in_time(request: reqwest::RequestBuilder) {
-    let asked = Instant::now();
-    let answer = request.send().await.unwrap();
-    let (status, headers) = (answer.status(), answer.headers().clone());
-    assert_eq!(status, 503, "{}", answer.text().await.unwrap());
+    let started = Instant::now();
+    let response = request.send().await.unwrap();
+    let (status, headers) = (response.status(), response.headers().clone());
+    assert_eq!(status, 503, "{}", response.text().await.unwrap());
     assert!(headers.contains_key("retry-after"));
-    assert!(asked.elapsed() < ANSWER_MAX, "answered after {:?}", asked.elapsed());
+    assert!(started.elapsed() < RESPONSE_TIME_MAX, "responded after {:?}", started.elapsed());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn five_nodes_bear_the_loss_of_two_and_of_no_third() {
+async fn five_nodes_tolerate_two_failures() {
     let mut cluster = Cluster::start(5).await;
     let mut written = create_many(&cluster.client(), "before", 10, 5, 0).await;
     let leader = cluster.leader().await;
     let followers = cluster.others(&[leader]);
-    // The leader is one of the two.
     cluster.kill(leader);
     cluster.kill(followers[0]);
     cluster.leader_among(&followers[1..]).await;
-    written = written.merge(create_many(&cluster.client_of(&followers[1..]), "with-3", 10, 3, 0).await);
+    written = written.merge(create_many(&cluster.client_for(&followers[1..]), "with-3", 10, 3, 0).await);
 
     cluster.kill(followers[1]);
     expect_no_quorum(&cluster, followers[2]).await;
     cluster.start_node(followers[1]).await;
-    written = written.merge(create_one(&cluster.client_of(&followers[1..]), "with-3-again").await);
+    written = written.merge(create_one(&cluster.client_for(&followers[1..]), "with-3-again").await);
     cluster.start_all().await;
     cluster.expect_one_cluster().await;
     cluster.expect_equal_state(&written).await;
 }
 
-/// A member that is late to the formation is no stranger later.
+/// A configured member that missed cluster formation joins automatically.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_fifth_of_five_may_come_when_the_cluster_is_formed() {
+async fn late_member_joins_after_formation() {
     let mut cluster = Cluster::prepare(5);
     (1..=4).for_each(|id| cluster.spawn(id));
     for id in 1..=4 {
         cluster.wait_ready(id).await;
     }
-    let written = create_many(&cluster.client_of(&[1, 2, 3, 4]), "before", 10, 4, 0).await;
+    let written = create_many(&cluster.client_for(&[1, 2, 3, 4]), "before", 10, 4, 0).await;
     cluster.start_node(5).await;
     cluster.wait_voter(5).await;
     let read: Value = expect(cluster.request(5, Method::GET, "/v1/secrets/before/0"), 200).await;

@@ -9,18 +9,18 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::lagging::Pair;
-use super::{ANSWER_MAX, Cluster, until};
+use super::{Cluster, RESPONSE_TIME_MAX, until};
 use crate::vault::{ADMIN, Vault, expect};
 
 async fn expect_unready_in_time(cluster: &Cluster, id: u64) {
     let started = Instant::now();
     until("the node is not ready", async || (!cluster.is_ready(id).await).then_some(())).await;
-    assert!(started.elapsed() < ANSWER_MAX, "ready for {:?}", started.elapsed());
+    assert!(started.elapsed() < RESPONSE_TIME_MAX, "ready for {:?}", started.elapsed());
     expect(cluster.request(id, Method::GET, "/v1/sys/health"), 503).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_with_a_blocked_raft_port_is_not_ready_even_without_writes() {
+async fn follower_with_blocked_raft_port_is_not_ready() {
     let Some(pair) = Pair::start().await else { return };
     pair.at_leader("POST secret/data/app", json!({"data": {}})).await;
     pair.stop_replication().await;
@@ -31,7 +31,7 @@ async fn a_node_with_a_blocked_raft_port_is_not_ready_even_without_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_removed_node_is_not_ready_and_stops_reading_at_the_staleness_bound() {
+async fn removed_node_is_not_ready_and_enforces_staleness_bound() {
     let mut cluster = Cluster::prepare(3);
     (1..=3).for_each(|id| cluster.set(id, "VAULT_READ_STALENESS_MAX_SECS", "1"));
     cluster.start_all().await;
@@ -78,12 +78,12 @@ impl Drop for HungDisk {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_or_a_single_node_with_a_hung_disk_is_not_ready() {
+async fn node_with_hung_disk_is_not_ready() {
     if !has("strace") {
         return;
     }
     let check = async |members| {
-        let Some(cluster) = Cluster::severable(members).await else { return };
+        let Some(cluster) = Cluster::start_partitionable(members).await else { return };
         let leader = cluster.leader().await;
         let node = cluster.others(&[leader]).pop().unwrap_or(leader);
         let disk = HungDisk::attach(&cluster.nodes[&node]);

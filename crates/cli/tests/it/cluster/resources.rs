@@ -7,12 +7,12 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-use super::{ANSWER_MAX, Cluster};
+use super::{Cluster, RESPONSE_TIME_MAX};
 use crate::vault::{Vault, expect};
 
 /// A write that queued behind another waited twice, and each failed heartbeat was logged. Takes the 5 s of the deadline.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_quorum_queued_writes_keep_their_deadline_and_the_log_stays_short() {
+async fn quorum_loss_bounds_latency_and_logging() {
     let mut cluster = Cluster::prepare(3);
     (1..=3).for_each(|id| cluster.unset(id, "VAULT_LOG"));
     cluster.start_all().await;
@@ -26,7 +26,7 @@ async fn without_a_quorum_queued_writes_keep_their_deadline_and_the_log_stays_sh
     cluster.others(&[leader]).into_iter().for_each(|id| cluster.kill(id));
     let started = Instant::now();
     join_all((0..4).map(|_| expect(write(&cluster), 503))).await;
-    assert!(started.elapsed() < ANSWER_MAX, "responded after {:?}", started.elapsed());
+    assert!(started.elapsed() < RESPONSE_TIME_MAX, "responded after {:?}", started.elapsed());
     let log = cluster.nodes[&leader].log();
     assert!(log.contains("Unreachable") && log.len() - logged < 8_000, "{}", &log[logged..]);
 }
@@ -52,7 +52,7 @@ async fn idle_clients_leave_descriptors_for_storage() {
 
 /// The connection was closed without notice, so the client's next request failed.
 #[tokio::test]
-async fn a_refusal_before_the_body_arrives_announces_that_the_connection_closes() {
+async fn early_rejection_sends_connection_close() {
     let vault = Vault::start(&[]);
     let mut stream = TcpStream::connect(vault.address()).await.unwrap();
     stream

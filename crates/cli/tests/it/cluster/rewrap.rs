@@ -1,4 +1,4 @@
-//! A rotation of the master key found by the leader, which dies in the middle of the pass.
+//! The leader crashes while it rewraps data keys after a master key rotation.
 
 use reqwest::Method;
 use serde_json::Value;
@@ -9,11 +9,11 @@ use super::{Cluster, until};
 use crate::emulator::Emulator;
 use crate::kms::settings_of;
 
-/// At 10 a second: long enough for a leader to die in the middle.
+/// At 10 keys per second, this leaves time to kill the leader during the pass.
 const SECRETS: usize = 30;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_leader_goes_on_with_the_pass_of_a_dead_one() {
+async fn new_leader_resumes_rewrap() {
     let emulator = Emulator::start();
     let key = emulator.create_key();
     let mut cluster = Cluster::prepare_on(Network::on_loopback(), 3);
@@ -40,7 +40,7 @@ async fn a_new_leader_goes_on_with_the_pass_of_a_dead_one() {
     .await;
 
     let rotated = emulator.rotate(&key);
-    until("the pass is in its middle", async || {
+    until("the pass is in progress", async || {
         let done = rewrap_status(&cluster, 1).await?["pass"]["rewrapped"].as_u64()?;
         (done >= 5).then_some(())
     })
@@ -48,7 +48,7 @@ async fn a_new_leader_goes_on_with_the_pass_of_a_dead_one() {
     let leader = cluster.leader().await;
     cluster.kill(leader);
     let other = cluster.running()[0];
-    let before = rewrap_status_of(&cluster, other).await;
+    let before = wait_rewrap_status(&cluster, other).await;
     assert!(before["pending_versions"].as_u64().unwrap() > 0, "{before}");
 
     let status = until("a new leader has ended the pass", async || {
@@ -65,7 +65,7 @@ async fn a_new_leader_goes_on_with_the_pass_of_a_dead_one() {
 
     emulator.forget_old_material(&key);
     for id in cluster.running() {
-        // An empty cache.
+        // Restart to clear the data key cache.
         assert_eq!(cluster.terminate(id).await.code(), Some(0));
     }
     cluster.start_all().await;
@@ -73,10 +73,10 @@ async fn a_new_leader_goes_on_with_the_pass_of_a_dead_one() {
 }
 
 async fn rewrap_status(cluster: &Cluster, id: u64) -> Option<Value> {
-    let answer = cluster.admin(id, Method::GET, "/v1/admin/kms/rewrap/status").send().await.ok()?;
-    answer.json().await.ok()
+    let response = cluster.admin(id, Method::GET, "/v1/admin/kms/rewrap/status").send().await.ok()?;
+    response.json().await.ok()
 }
 
-async fn rewrap_status_of(cluster: &Cluster, id: u64) -> Value {
-    until("it says how far it is", async || rewrap_status(cluster, id).await).await
+async fn wait_rewrap_status(cluster: &Cluster, id: u64) -> Value {
+    until("the rewrap status is available", async || rewrap_status(cluster, id).await).await
 }

@@ -1,4 +1,4 @@
-//! What an operator does on purpose loses no request.
+//! Planned restarts and leadership transfers must not fail requests.
 
 use std::time::Duration;
 
@@ -6,21 +6,21 @@ use reqwest::Method;
 use tokio::time::sleep;
 
 use super::Cluster;
-use super::writers::{Writers, Written};
+use super::writers::{WriteResults, Writers};
 use crate::vault::expect;
 
 const WRITERS: usize = 4;
 const LOAD: Duration = Duration::from_millis(500);
 
-/// A client that retries on 503 and on a refused connection, and on nothing else.
-fn expect_nothing_lost(written: &Written) {
+/// Asserts that a client that retries only on 503 and refused connections would see no failure.
+fn expect_nothing_lost(written: &WriteResults) {
     written.expect_no_failure();
-    assert_eq!(written.seen.broken, Vec::<String>::new());
+    assert_eq!(written.stats.broken, Vec::<String>::new());
     assert!(written.count() > WRITERS, "too little load: {}", written.count());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_rolling_restart_under_load_fails_no_request() {
+async fn rolling_restart_fails_no_requests() {
     let mut cluster = Cluster::start(3).await;
     let writers = Writers::start(&cluster.client(), "load", WRITERS);
     sleep(LOAD).await;
@@ -35,7 +35,7 @@ async fn a_rolling_restart_under_load_fails_no_request() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn handing_leadership_over_under_load_fails_no_request() {
+async fn leadership_transfer_fails_no_requests() {
     const HAND_OVERS: usize = 5;
     let cluster = Cluster::start(3).await;
     let writers = Writers::start(&cluster.client(), "load", WRITERS);
@@ -47,6 +47,6 @@ async fn handing_leadership_over_under_load_fails_no_request() {
     }
     let written = writers.stop().await;
     expect_nothing_lost(&written);
-    assert_eq!(written.seen.unavailable, 0, "what is in flight is finished or forwarded");
+    assert_eq!(written.stats.unavailable, 0, "in-flight requests must complete or be forwarded");
     cluster.expect_equal_state(&written).await;
 }

@@ -1,5 +1,5 @@
-//! Rotations with a target in a cluster: whoever leads makes them, whoever takes over ends them, and what the cluster
-//! calls the current password is the one that the database has.
+//! Database password rotation in a cluster. A new leader must finish an interrupted rotation, and the current version
+//! must then match the database.
 
 mod grace;
 mod hand_over;
@@ -14,22 +14,22 @@ use crate::postgres_server::Server;
 use crate::rotation::{FIRST, SECRET, secret, server};
 use crate::vault::expect;
 
-/// So that nothing is due during a test that doesn't say so.
+/// A rotation interval that never elapses during a test.
 const NEVER_DUE_SECS: u64 = 86_400;
 
-/// A cluster and a database that all of its nodes reach, with the secret of the role `app`.
-struct Rotating {
+/// A cluster, a database, and a secret that rotates the password of the role `app`.
+struct RotationFixture {
     cluster: Cluster,
     server: Server,
 }
 
-impl Rotating {
-    async fn start() -> Rotating {
-        Rotating::start_with(|_| {}).await
+impl RotationFixture {
+    async fn start() -> RotationFixture {
+        RotationFixture::start_with(|_| {}).await
     }
 
-    /// The same, with settings of its own.
-    async fn start_with(settings: impl FnOnce(&mut Cluster)) -> Rotating {
+    /// Applies `settings` before starting the nodes.
+    async fn start_with(settings: impl FnOnce(&mut Cluster)) -> RotationFixture {
         let server = server();
         let mut cluster = Cluster::prepare_on(Network::on_loopback(), 3);
         settings(&mut cluster);
@@ -37,7 +37,7 @@ impl Rotating {
         cluster.expect_one_cluster().await;
         let created = cluster.admin(1, Method::POST, "/v1/secrets").json(&secret(&server, NEVER_DUE_SECS));
         expect(created, 201).await;
-        Rotating { cluster, server }
+        RotationFixture { cluster, server }
     }
 
     /// Changes the secret's metadata.
@@ -45,7 +45,7 @@ impl Rotating {
         expect(self.cluster.admin(id, Method::PUT, SECRET).json(&change), 200).await;
     }
 
-    /// The current password, as the cluster has it now.
+    /// Reads the current password with linearizable consistency.
     async fn password(&self, id: u64) -> String {
         let read = self.cluster.request(id, Method::GET, &format!("{SECRET}?consistency=linearizable"));
         expect(read, 200).await["password"].as_str().unwrap().to_owned()
@@ -55,11 +55,11 @@ impl Rotating {
         self.server.lets_in("app", password)
     }
 
-    /// Waits until all running nodes have this version and nothing is under way any more. No number before it is
-    /// missing, and its password logs in.
+    /// Waits until every running node has finished rotating to `version`. Asserts that no version is missing and that
+    /// the database accepts the password.
     async fn expect_done(&self, version: u64) {
         for id in self.cluster.running() {
-            until(&format!("node {id} has version {version} and is at rest"), async || {
+            until(&format!("node {id} has finished rotating to version {version}"), async || {
                 let listed = self.cluster.admin(id, Method::GET, "/v1/secrets?prefix=db/app").send().await;
                 let listed: Value = listed.ok()?.json().await.ok()?;
                 let (now, state) = (&listed[0]["version"], &listed[0]["rotation"]["state"]);
@@ -77,20 +77,20 @@ impl Rotating {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_rotation_asked_of_a_follower_answers_with_a_password_that_logs_in() {
-    let rotating = Rotating::start().await;
-    let cluster = &rotating.cluster;
+async fn rotation_at_follower_returns_working_password() {
+    let fixture = RotationFixture::start().await;
+    let cluster = &fixture.cluster;
     let leader = cluster.leader().await;
     let mut old = FIRST.to_owned();
     for (follower, version) in cluster.others(&[leader]).into_iter().zip(2..) {
-        let asked = cluster.admin(follower, Method::POST, &format!("{SECRET}/rotate"));
-        let rotated = expect(asked, 200).await;
+        let request = cluster.admin(follower, Method::POST, &format!("{SECRET}/rotate"));
+        let rotated = expect(request, 200).await;
         let new = rotated["password"].as_str().unwrap();
         assert_eq!((&rotated["username"], &rotated["version"]), (&json!("app"), &json!(version)));
-        assert!(rotating.lets_in(new) && !rotating.lets_in(&old));
+        assert!(fixture.lets_in(new) && !fixture.lets_in(&old));
         let read = expect(cluster.request(follower, Method::GET, SECRET), 200).await;
-        assert_eq!(read["password"], new, "who was answered reads what the answer said");
-        rotating.expect_done(version).await;
+        assert_eq!(read["password"], new, "the follower must return the rotated password");
+        fixture.expect_done(version).await;
         old = new.to_owned();
     }
 }

@@ -1,22 +1,22 @@
-//! What a node says of its cluster.
+//! Accessors for a node's cluster status.
 
 use std::collections::BTreeSet;
 
 use reqwest::RequestBuilder;
 use serde_json::Value;
 
-/// The answer of `GET /v1/admin/cluster`.
+/// The response to `GET /v1/admin/cluster`.
 #[derive(Debug)]
 pub(super) struct Status(Value);
 
 impl Status {
-    /// None when there is no answer, or none that says anything.
-    pub(super) async fn ask(request: RequestBuilder) -> Option<Status> {
-        let answer = request.send().await.ok()?;
-        if answer.status() != 200 {
+    /// Returns `None` unless the node responds with 200.
+    pub(super) async fn fetch(request: RequestBuilder) -> Option<Status> {
+        let response = request.send().await.ok()?;
+        if response.status() != 200 {
             return None;
         }
-        Some(Status(serde_json::from_str(&answer.text().await.ok()?).unwrap()))
+        Some(Status(serde_json::from_str(&response.text().await.ok()?).unwrap()))
     }
 
     pub(super) fn cluster_id(&self) -> Option<&str> {
@@ -43,7 +43,7 @@ impl Status {
         self.0["nodes"].as_array().map_or(&[], Vec::as_slice)
     }
 
-    /// What it says of one member; null when it knows of no such member.
+    /// Returns the member's entry, or null if it is not a member.
     pub(super) fn node(&self, id: u64) -> &Value {
         self.nodes().iter().find(|node| node["id"] == id).unwrap_or(&Value::Null)
     }
@@ -61,7 +61,7 @@ impl Status {
         self.node(id)["voter"] == true && self.is_caught_up(id)
     }
 
-    /// It answers, and lacks no more than what is on its way under load.
+    /// Whether the node is reachable and lags by no more than a few in-flight entries.
     pub(super) fn is_caught_up(&self, id: u64) -> bool {
         const LAG_MAX: u64 = 10;
         let node = self.node(id);

@@ -1,4 +1,4 @@
-//! The command line against three nodes, whose leader dies.
+//! CLI behaviour when the leader of a three-node cluster crashes.
 
 use std::fs;
 use std::io::Write;
@@ -13,64 +13,64 @@ use tokio::time::{sleep, timeout};
 use super::{Cluster, until};
 use crate::vault::{ADMIN, expect};
 
-fn run(cluster: &Cluster, words: &[&str]) -> (Option<i32>, String) {
+fn run(cluster: &Cluster, args: &[&str]) -> (Option<i32>, String) {
     let addresses: Vec<_> = (1..=3).map(|id| cluster.url(id)).collect();
     let mut command = Command::new(env!("CARGO_BIN_EXE_hyperion-vault"));
-    command.args(words).env_clear().env("VAULT_ADDR", addresses.join(",")).env("VAULT_TOKEN", ADMIN);
+    command.args(args).env_clear().env("VAULT_ADDR", addresses.join(",")).env("VAULT_TOKEN", ADMIN);
     let output = command.output().unwrap();
-    let said =
+    let text =
         String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
-    (output.status.code(), said)
+    (output.status.code(), text)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_death_of_the_leader_fails_no_command_and_status_shows_it() {
-    let mut cluster = Cluster::start_within_reach(3).await;
+async fn commands_survive_leader_crash() {
+    let mut cluster = Cluster::start_on_loopback(3).await;
     let put = |name: &str| {
         ["secret", "put", name, "--kind", "automatic", "--rotate-every", "1d"].map(str::to_owned)
     };
     let run_put = |cluster: &Cluster, name: &str| {
-        let words = put(name);
-        run(cluster, &words.iter().map(String::as_str).collect::<Vec<_>>())
+        let args = put(name);
+        run(cluster, &args.iter().map(String::as_str).collect::<Vec<_>>())
     };
     for round in 0..3 {
         assert_eq!(run_put(&cluster, &format!("before/{round}")).0, Some(0));
         let leader = cluster.leader().await;
         cluster.kill(leader);
         for name in ["during", "after"] {
-            let (code, said) = run_put(&cluster, &format!("{name}/{round}"));
-            assert_eq!(code, Some(0), "{said}");
+            let (code, text) = run_put(&cluster, &format!("{name}/{round}"));
+            assert_eq!(code, Some(0), "{text}");
         }
-        let (code, said) = run(&cluster, &["status"]);
-        assert_eq!(code, Some(1), "{said}");
-        assert_eq!(said.matches(" ready").count(), 2, "{said}");
-        // A member counts as reachable for a second after its last word.
-        until("the dead one shows", async || {
-            let (code, said) = run(&cluster, &["cluster", "status"]);
-            let is_shown = said.contains("unreachable") && said.contains("a majority is there");
+        let (code, text) = run(&cluster, &["status"]);
+        assert_eq!(code, Some(1), "{text}");
+        assert_eq!(text.matches(" ready").count(), 2, "{text}");
+        // A member is considered reachable for one second after its last heartbeat.
+        until("the killed node is reported as unreachable", async || {
+            let (code, text) = run(&cluster, &["cluster", "status"]);
+            let is_shown = text.contains("unreachable") && text.contains("a majority is there");
             (code == Some(0) && is_shown).then_some(())
         })
         .await;
         cluster.start_node(leader).await;
         cluster.wait_voter(leader).await;
     }
-    let (code, said) = run(&cluster, &["secret", "list"]);
-    assert_eq!((code, said.lines().count()), (Some(0), 1 + 9), "{said}");
-    let (code, said) = run(&cluster, &["cluster", "step-down"]);
-    assert_eq!(code, Some(0), "{said}");
+    let (code, text) = run(&cluster, &["secret", "list"]);
+    assert_eq!((code, text.lines().count()), (Some(0), 1 + 9), "{text}");
+    let (code, text) = run(&cluster, &["cluster", "step-down"]);
+    assert_eq!(code, Some(0), "{text}");
 }
 
-/// Commands that are under way when the leader dies: each says whether it was done, and what was done is there.
+/// Each command must report success or an unknown outcome, and every successful write must survive.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_writes_while_the_leader_dies_is_told_what_came_of_it() {
-    let mut cluster = Cluster::start_within_reach(3).await;
+async fn writes_report_outcome_during_leader_crash() {
+    let mut cluster = Cluster::start_on_loopback(3).await;
     let addresses: Vec<_> = (1..=3).map(|id| cluster.url(id)).collect();
     let died = Arc::new(AtomicBool::new(false));
     let leader_is_dead = Arc::clone(&died);
     let writing = tokio::task::spawn_blocking(move || {
-        let (mut told, mut done_since) = (Vec::new(), 0);
+        let (mut results, mut done_since) = (Vec::new(), 0);
         while done_since < 3 {
-            let name = format!("loop/{}", told.len());
+            let name = format!("loop/{}", results.len());
             let was_dead = leader_is_dead.load(Ordering::Relaxed);
             let mut put = Command::new(env!("CARGO_BIN_EXE_hyperion-vault"));
             put.args(["secret", "put", &name, "--value-file", "-"]).env_clear();
@@ -80,21 +80,21 @@ async fn whoever_writes_while_the_leader_dies_is_told_what_came_of_it() {
             put.stdin.take().unwrap().write_all(name.as_bytes()).unwrap();
             let output = put.wait_with_output().unwrap();
             done_since += usize::from(was_dead && output.status.success());
-            told.push((name, output.status.code(), String::from_utf8(output.stderr).unwrap()));
+            results.push((name, output.status.code(), String::from_utf8(output.stderr).unwrap()));
         }
-        told
+        results
     });
     let leader = cluster.leader().await;
     sleep(Duration::from_secs(1)).await;
     cluster.kill(leader);
     died.store(true, Ordering::Relaxed);
-    let told = timeout(Duration::from_secs(60), writing).await.expect("it should go on").unwrap();
+    let results = timeout(Duration::from_secs(60), writing).await.expect("writes did not resume").unwrap();
     let survivor = (1..=3).find(|id| *id != leader).unwrap();
-    for (name, code, said) in &told {
-        // A change whose leader died with it may have been made or not.
+    for (name, code, text) in &results {
+        // A write that was in flight during the crash may or may not have been applied.
         assert!(
-            *code == Some(0) || (*code == Some(5) && said.contains("nobody knows")),
-            "{name} {code:?}: {said}"
+            *code == Some(0) || (*code == Some(5) && text.contains("nobody knows")),
+            "{name} {code:?}: {text}"
         );
         if *code == Some(0) {
             let read = cluster.request(
@@ -107,18 +107,18 @@ async fn whoever_writes_while_the_leader_dies_is_told_what_came_of_it() {
     }
 }
 
-/// The program gets its new secret from whoever is left.
+/// `run` fetches the rotated secret from a surviving node.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_program_is_started_anew_though_the_leader_died_before_the_rotation() {
-    let mut cluster = Cluster::start_within_reach(3).await;
+async fn run_restarts_child_after_failover() {
+    let mut cluster = Cluster::start_on_loopback(3).await;
     let leader = cluster.leader().await;
     let survivor = cluster.others(&[leader])[0];
     let value = async |cluster: &Cluster| {
         let read = cluster.request(survivor, Method::GET, "/v1/secrets/key?consistency=linearizable");
         expect(read, 200).await["value"].as_str().unwrap().to_owned()
     };
-    let words = ["secret", "put", "key", "--kind", "automatic", "--rotate-every", "1d"];
-    assert_eq!(run(&cluster, &words).0, Some(0));
+    let args = ["secret", "put", "key", "--kind", "automatic", "--rotate-every", "1d"];
+    assert_eq!(run(&cluster, &args).0, Some(0));
 
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("out");
@@ -141,8 +141,8 @@ async fn a_program_is_started_anew_though_the_leader_died_before_the_rotation() 
     program.env_clear().env("PATH", "/usr/bin:/bin").env("VAULT_ADDR", addresses).env("VAULT_TOKEN", ADMIN);
     let mut program = program.stdout(fs::File::create(&out).unwrap()).spawn().unwrap();
     let has = async |value: String| {
-        let said = format!("has {value}.");
-        until(&said, async || fs::read_to_string(&out).unwrap().contains(&said).then_some(())).await;
+        let text = format!("has {value}.");
+        until(&text, async || fs::read_to_string(&out).unwrap().contains(&text).then_some(())).await;
     };
     has(value(&cluster).await).await;
 

@@ -1,4 +1,4 @@
-//! The typed client, as a program has it, on nodes that come and go.
+//! Failover and retries in the Rust client.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ fn client(cluster: &Cluster, ids: &[u64], try_for_secs: u64) -> Client {
     .unwrap()
 }
 
-fn value_of(secret: &SecretValue) -> &str {
+fn opaque_value(secret: &SecretValue) -> &str {
     match &secret.material {
         MaterialText::Opaque { value } => value.expose(),
         MaterialText::UserPass { .. } => panic!("not opaque"),
@@ -52,11 +52,10 @@ async fn create(client: &Client, name: &str) -> Result<SecretValue, ClientError>
     client.create_secret(&request).await
 }
 
-/// The next node is asked at once, and it answers with what was acknowledged by the one that died: the client sends along
-/// how far that was.
+/// The client sends its last `X-Vault-Index`, so the next node returns the writes that the failed node acknowledged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn it_goes_on_with_another_node_and_sees_what_it_wrote() {
-    let mut cluster = Cluster::start_within_reach(3).await;
+async fn reads_own_writes_after_failover() {
+    let mut cluster = Cluster::start_on_loopback(3).await;
     for round in 0..3 {
         let first = cluster.leader().await;
         let others = cluster.others(&[first]);
@@ -66,7 +65,7 @@ async fn it_goes_on_with_another_node_and_sees_what_it_wrote() {
         }
         cluster.kill(first);
         let last = client.read_secret(&format!("r{round}/9"), None).await.unwrap();
-        assert_eq!(value_of(&last), format!("r{round}/9"));
+        assert_eq!(opaque_value(&last), format!("r{round}/9"));
         create(&client, &format!("r{round}/after")).await.unwrap();
         cluster.start_node(first).await;
         cluster.wait_voter(first).await;
@@ -74,19 +73,23 @@ async fn it_goes_on_with_another_node_and_sees_what_it_wrote() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_majority_it_comes_back_as_it_is_told_and_says_in_the_end_what_the_vault_said() {
-    let mut cluster = Cluster::start_within_reach(3).await;
+async fn reports_error_without_quorum() {
+    let mut cluster = Cluster::start_on_loopback(3).await;
     create(&client(&cluster, &[1], 20), "before").await.unwrap();
     cluster.kill(2);
     cluster.kill(3);
     let patient = client(&cluster, &[2, 3, 1], 8);
-    let begun = Instant::now();
+    let started = Instant::now();
     let refused = create(&patient, "during").await.map(drop).unwrap_err();
-    // Whether one of them may yet make the change depends on whether it led just now.
+    // The outcome is unknown only if the write may have reached a leader.
     let is_unconfirmed = matches!(refused, ClientError::Unconfirmed { .. });
     assert!(is_unconfirmed || refused.status() == Some(503), "{refused}");
-    assert!(begun.elapsed() < Duration::from_secs(20));
-    assert_eq!(value_of(&patient.read_secret("before", None).await.unwrap()), "before", "reads go on");
+    assert!(started.elapsed() < Duration::from_secs(20));
+    assert_eq!(
+        opaque_value(&patient.read_secret("before", None).await.unwrap()),
+        "before",
+        "reads remain available"
+    );
     let nobody = client(&cluster, &[2, 3], 1).read_secret("before", None).await.map(drop).unwrap_err();
     assert!(matches!(&nobody, ClientError::Unreachable(tried) if tried.len() == 2), "{nobody}");
 }
@@ -94,8 +97,8 @@ async fn without_a_majority_it_comes_back_as_it_is_told_and_says_in_the_end_what
 /// A write that reaches a leader without a quorum may still be applied. Its retries must not fail because the secret exists.
 /// Takes the 5 s of the first attempt.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_unconfirmed_write_is_retried_until_the_quorum_returns_and_applies_once() {
-    let mut cluster = Cluster::start_within_reach(3).await;
+async fn retries_unconfirmed_write_idempotently() {
+    let mut cluster = Cluster::start_on_loopback(3).await;
     cluster
         .wait_status("the level is raised", |status| status.feature_level() == Some(FEATURE_LEVEL.into()))
         .await;

@@ -1,5 +1,5 @@
-//! Vault's API on three nodes holds what the vault's own does: each node reads what it acknowledged, and no acknowledged write is
-//! lost with the leader.
+//! The Vault-compatible API has the native API's guarantees: read-your-writes on each node, and no loss of acknowledged
+//! writes on failover.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ fn path(number: u64) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_vaults_clients_wrote_at_any_node_outlives_the_leader() {
+async fn kv_writes_survive_leader_crash() {
     let mut cluster = Cluster::start(3).await;
     for number in 0..SECRETS {
         let node = 1 + number % 3;
@@ -25,8 +25,8 @@ async fn what_vaults_clients_wrote_at_any_node_outlives_the_leader() {
         let read = expect(cluster.admin(node, Method::GET, &path(number)), 200).await;
         assert_eq!(read["data"]["data"]["number"], number, "node {node} reads its own write");
     }
-    let asked = json!({"policies": ["default"], "ttl": "1h"});
-    let made = expect(cluster.admin(1, Method::POST, "/v1/auth/token/create").json(&asked), 200).await;
+    let request = json!({"policies": ["default"], "ttl": "1h"});
+    let made = expect(cluster.admin(1, Method::POST, "/v1/auth/token/create").json(&request), 200).await;
     let token = made["auth"]["client_token"].as_str().unwrap();
 
     let dead = cluster.leader().await;
@@ -47,7 +47,7 @@ async fn what_vaults_clients_wrote_at_any_node_outlives_the_leader() {
         expect(own.header("X-Vault-Token", token), 200).await;
     }
 
-    // Of two that follow the same version one is first, whichever node it asks.
+    // Only one check-and-set write for a version succeeds, even across nodes.
     let next = json!({"data": {}, "options": {"cas": 1}});
     expect(cluster.admin(others[0], Method::POST, &path(0)).json(&next), 200).await;
     let second = expect(cluster.admin(others[1], Method::POST, &path(0)).json(&next), 400).await;

@@ -1,35 +1,34 @@
-//! Much at once: large values, and more than the log keeps.
+//! Replication of large values and of more entries than the log retains.
 
 use reqwest::Method;
 
-use super::writers::{Written, create_many};
+use super::writers::{WriteResults, create_many};
 use super::{Cluster, until};
 use crate::vault::expect;
 
-/// Just under the largest value.
 const LARGE_BYTES: usize = 65_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn values_of_65_000_bytes_by_32_clients_at_once() {
+async fn replicates_concurrent_large_writes() {
     const CLIENTS: usize = 32;
     let cluster = Cluster::start(3).await;
     let written = create_many(&cluster.client(), "large", CLIENTS, CLIENTS, LARGE_BYTES).await;
-    println!("{:?}", written.seen);
+    println!("{:?}", written.stats);
     assert_eq!(written.count(), CLIENTS);
-    assert_eq!((written.seen.unavailable, written.seen.broken.len()), (0, 0));
+    assert_eq!((written.stats.unavailable, written.stats.broken.len()), (0, 0));
     cluster.expect_equal_state(&written).await;
 }
 
-/// The log that it lacks is gone by then: it takes a snapshot, and is as good a leader as any.
+/// The missed entries have been purged, so the follower must install a snapshot.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_that_missed_5_000_entries_and_a_compaction_can_lead() {
-    /// The log keeps fewer, and a snapshot is taken on the way.
+async fn follower_can_lead_after_snapshot_install() {
+    /// Enough entries to trigger a snapshot and a purge.
     const MISSED: usize = 5_500;
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let absent = cluster.others(&[leader])[0];
     cluster.kill(absent);
-    let clients = cluster.client_of(&cluster.running());
+    let clients = cluster.client_for(&cluster.running());
     let written = create_many(&clients, "missed", MISSED, 32, 0).await;
     for id in cluster.running() {
         until(&format!("node {id} has compacted its log"), async || {
@@ -45,6 +44,6 @@ async fn a_follower_that_missed_5_000_entries_and_a_compaction_can_lead() {
     cluster.make_leader(absent).await;
     let read = cluster.request(absent, Method::GET, "/v1/secrets/missed/0?consistency=linearizable");
     assert_eq!(expect(read, 200).await["version"], 1);
-    let more = create_many(&cluster.client_of(&[absent]), "led", 10, 2, 0).await;
-    cluster.expect_equal_state(&Written::merge(written, more)).await;
+    let more = create_many(&cluster.client_for(&[absent]), "led", 10, 2, 0).await;
+    cluster.expect_equal_state(&WriteResults::merge(written, more)).await;
 }

@@ -1,4 +1,4 @@
-//! Clients that write in the background and remember exactly what was acknowledged.
+//! Background writers that record which writes were acknowledged.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,43 +8,43 @@ use serde_json::json;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::client::{Client, Reply, Seen};
+use super::client::{Client, ClientStats, Reply};
 
-/// So long that no version expires during a test.
+/// Long enough that no version expires during a test.
 const GRACE_SECS: u64 = 86_400;
 
-/// What was acknowledged of one secret.
+/// The acknowledged state of one secret.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Acknowledged {
-    /// 1 or 2.
+    /// The number of versions, which is 1 or 2.
     pub(super) versions: u64,
-    /// The length of its values, but for short ones, which are as long as what they say.
+    /// The minimum length of each value.
     value_bytes: usize,
 }
 
 impl Acknowledged {
-    /// The value that writers give to a version of the secret of this name.
+    /// Returns the deterministic value for a name and version.
     pub(super) fn value(self, name: &str, version: u64) -> String {
-        let says = format!("{name}, version {version}");
-        says.repeat(self.value_bytes.div_ceil(says.len()).max(1))
+        let pattern = format!("{name}, version {version}");
+        pattern.repeat(self.value_bytes.div_ceil(pattern.len()).max(1))
     }
 }
 
-/// What was written.
+/// The results of one or more writers.
 #[derive(Debug, Default)]
-pub(super) struct Written {
-    /// By name.
+pub(super) struct WriteResults {
+    /// Keyed by secret name.
     pub(super) acknowledged: BTreeMap<String, Acknowledged>,
-    /// Sent and never answered, or answered with what no client expects.
+    /// Writes that timed out or received an unexpected response.
     pub(super) failed: Vec<String>,
-    pub(super) seen: Seen,
+    pub(super) stats: ClientStats,
 }
 
-impl Written {
-    pub(super) fn merge(mut self, other: Written) -> Written {
+impl WriteResults {
+    pub(super) fn merge(mut self, other: WriteResults) -> WriteResults {
         self.acknowledged.extend(other.acknowledged);
         self.failed.extend(other.failed);
-        Written { seen: self.seen.merge(other.seen), ..self }
+        WriteResults { stats: self.stats.merge(other.stats), ..self }
     }
 
     pub(super) fn count(&self) -> usize {
@@ -57,50 +57,50 @@ impl Written {
     }
 }
 
-/// They write until they are stopped.
+/// Tasks that write until they are stopped.
 pub(super) struct Writers {
     stop: CancellationToken,
-    writing: JoinSet<Written>,
+    writing: JoinSet<WriteResults>,
 }
 
 impl Writers {
-    /// So many at once, each to secrets below `prefix` that no other writes, each beginning with another node.
+    /// Starts `count` writers. Each uses its own names under `prefix`, and they are spread across the nodes.
     pub(super) fn start(client: &Client, prefix: &str, count: usize) -> Writers {
         Writers::start_paced(client, prefix, count, Duration::ZERO)
     }
 
-    /// The same, with a rest between two writes.
-    pub(super) fn start_paced(client: &Client, prefix: &str, count: usize, rest: Duration) -> Writers {
+    /// Like [`Writers::start`], with a pause between writes.
+    pub(super) fn start_paced(client: &Client, prefix: &str, count: usize, pause: Duration) -> Writers {
         let (stop, mut writing) = (CancellationToken::new(), JoinSet::new());
         for number in 0..count {
             let writer = Writer::new(client.beginning_with(number), 0);
-            writing.spawn(writer.write_until(stop.clone(), format!("{prefix}/{number}"), rest));
+            writing.spawn(writer.write_until(stop.clone(), format!("{prefix}/{number}"), pause));
         }
         Writers { stop, writing }
     }
 
-    /// Lets them finish what they are at.
-    pub(super) async fn stop(self) -> Written {
+    /// Waits for in-flight writes and returns the results.
+    pub(super) async fn stop(self) -> WriteResults {
         self.stop.cancel();
-        let all = self.writing.join_all().await.into_iter().fold(Written::default(), Written::merge);
-        println!("{} secrets written: {:?}", all.count(), all.seen);
+        let all =
+            self.writing.join_all().await.into_iter().fold(WriteResults::default(), WriteResults::merge);
+        println!("{} secrets written: {:?}", all.count(), all.stats);
         all
     }
 }
 
-/// Creates one secret.
-pub(super) async fn create_one(client: &Client, name: &str) -> Written {
+pub(super) async fn create_one(client: &Client, name: &str) -> WriteResults {
     create_many(client, name, 1, 1, 0).await
 }
 
-/// Creates so many secrets of so many bytes, by so many clients at once, and fails with the first failure.
+/// Creates secrets from concurrent clients. Panics on the first failure.
 pub(super) async fn create_many(
     client: &Client,
     prefix: &str,
     secrets: usize,
     clients: usize,
     value_bytes: usize,
-) -> Written {
+) -> WriteResults {
     let mut writing = JoinSet::new();
     for first in 0..clients {
         let mut writer = Writer::new(client.beginning_with(first), value_bytes);
@@ -113,31 +113,31 @@ pub(super) async fn create_many(
             writer.finish()
         });
     }
-    writing.join_all().await.into_iter().fold(Written::default(), Written::merge)
+    writing.join_all().await.into_iter().fold(WriteResults::default(), WriteResults::merge)
 }
 
 struct Writer {
     client: Client,
     value_bytes: usize,
-    written: Written,
+    written: WriteResults,
 }
 
 impl Writer {
     fn new(client: Client, value_bytes: usize) -> Writer {
-        Writer { client, value_bytes, written: Written::default() }
+        Writer { client, value_bytes, written: WriteResults::default() }
     }
 
-    fn of(&self, versions: u64) -> Acknowledged {
+    fn expected(&self, versions: u64) -> Acknowledged {
         Acknowledged { versions, value_bytes: self.value_bytes }
     }
 
-    async fn write_until(mut self, stop: CancellationToken, prefix: String, rest: Duration) -> Written {
+    async fn write_until(mut self, stop: CancellationToken, prefix: String, pause: Duration) -> WriteResults {
         for number in 0.. {
             let name = format!("{prefix}/{number}");
             if self.create(&name).await && number % 2 == 0 {
                 self.update(&name).await;
             }
-            tokio::time::sleep(rest).await;
+            tokio::time::sleep(pause).await;
             if stop.is_cancelled() {
                 break;
             }
@@ -145,27 +145,27 @@ impl Writer {
         self.finish()
     }
 
-    fn finish(self) -> Written {
-        Written { seen: self.client.seen, ..self.written }
+    fn finish(self) -> WriteResults {
+        WriteResults { stats: self.client.stats, ..self.written }
     }
 
-    /// Only this writer writes the name: that it exists means that an earlier attempt was done.
+    /// No other writer uses this name, so a 409 means that an earlier attempt succeeded.
     async fn create(&mut self, name: &str) -> bool {
-        let value = self.of(1).value(name, 1);
+        let value = self.expected(1).value(name, 1);
         let body = json!({"name": name, "kind": "manual", "value": value, "grace_period_secs": GRACE_SECS});
         let reply = self.client.send(Method::POST, "/v1/secrets", &[], &body).await;
-        self.note(name, 1, (201, 409), reply)
+        self.record(name, 1, (201, 409), reply)
     }
 
-    /// Only if version 1 is the current one: that it isn't means that an earlier attempt was done.
+    /// The update is conditional on version 1, so a 412 means that an earlier attempt succeeded.
     async fn update(&mut self, name: &str) -> bool {
-        let (path, body) = (format!("/v1/secrets/{name}"), json!({"value": self.of(2).value(name, 2)}));
+        let (path, body) = (format!("/v1/secrets/{name}"), json!({"value": self.expected(2).value(name, 2)}));
         let reply = self.client.send(Method::PUT, &path, &[("if-match", "\"1\"")], &body).await;
-        self.note(name, 2, (200, 412), reply)
+        self.record(name, 2, (200, 412), reply)
     }
 
-    /// `done` and, after an attempt of which nothing is known, `done_before` acknowledge.
-    fn note(
+    /// Records the result. The status `done_before` counts as success only after an attempt with an unknown outcome.
+    fn record(
         &mut self,
         name: &str,
         version: u64,
@@ -174,10 +174,10 @@ impl Writer {
     ) -> bool {
         let acknowledged = reply.as_ref().is_some_and(|reply| {
             let now = reply.status == done && reply.body["version"] == version;
-            now || (reply.maybe_before && reply.status == done_before)
+            now || (reply.may_be_duplicate && reply.status == done_before)
         });
         if acknowledged {
-            self.written.acknowledged.insert(name.to_owned(), self.of(version));
+            self.written.acknowledged.insert(name.to_owned(), self.expected(version));
         } else {
             self.written.failed.push(format!("{name}, version {version}: {reply:?}"));
         }

@@ -1,66 +1,66 @@
-//! The leader is killed at each step of a rotation: another one takes it up where it was.
+//! The leader is killed at each step of a rotation, and the next leader resumes it.
 
 use std::time::Duration;
 
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::{NEVER_DUE_SECS, Rotating};
+use super::{NEVER_DUE_SECS, RotationFixture};
 use crate::cluster::until;
 use crate::knob;
 use crate::rotation::PAUSE;
 
-/// The node that stops in the middle and is killed there.
+/// The node that pauses at the failpoint and is killed.
 const KILLED: u64 = 1;
 const ROUNDS_LONG: u64 = 20;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_killed_after_the_new_password_was_stored_loses_none() {
+async fn survives_crash_after_prepare() {
     killed_at("prepared").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_killed_after_the_attempt_was_announced_loses_no_password() {
+async fn survives_crash_after_attempt_starts() {
     killed_at("begun").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_killed_after_the_database_was_told_loses_no_password() {
+async fn survives_crash_after_database_update() {
     killed_at("applied").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_killed_after_the_new_password_logged_in_loses_none() {
+async fn survives_crash_after_verification() {
     killed_at("proved").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_killed_after_the_new_password_became_current_loses_none() {
+async fn survives_crash_after_promotion() {
     killed_at("promoted").await;
 }
 
-/// `VAULT_TEST_LONG=1`: 20 times.
+/// Repeats 20 times if `VAULT_TEST_LONG=1`.
 async fn killed_at(step: &str) {
-    let mut rotating = Rotating::start_with(|cluster| cluster.set(KILLED, PAUSE, step)).await;
+    let mut fixture = RotationFixture::start_with(|cluster| cluster.set(KILLED, PAUSE, step)).await;
     let rounds = if knob::long() { ROUNDS_LONG } else { 1 };
     let mut longest = Duration::ZERO;
     for version in 2..=rounds + 1 {
-        rotating.cluster.make_leader(KILLED).await;
-        rotating.stop_at(step).await;
-        rotating.cluster.kill(KILLED);
+        fixture.cluster.make_leader(KILLED).await;
+        fixture.stop_at(step).await;
+        fixture.cluster.kill(KILLED);
         let killed = Instant::now();
-        rotating.expect_done(version).await;
+        fixture.expect_done(version).await;
         longest = longest.max(killed.elapsed());
         if version <= rounds {
-            rotating.cluster.start_node(KILLED).await;
-            rotating.cluster.wait_voter(KILLED).await;
+            fixture.cluster.start_node(KILLED).await;
+            fixture.cluster.wait_voter(KILLED).await;
         }
     }
-    println!("killed at {step}: a current password that logs in after {longest:.1?} at most");
+    println!("killed at {step}: recovered within {longest:.1?}");
 }
 
-impl Rotating {
-    /// Has a rotation come due, waits until the leader has come as far as it goes, and looks at what there is then.
+impl RotationFixture {
+    /// Triggers a rotation, waits for it to pause at `step`, and checks whether the current password works.
     async fn stop_at(&self, step: &str) {
         let stopped = format!("rotation paused: {step}");
         self.change(KILLED, json!({"rotation_interval_secs": 1})).await;

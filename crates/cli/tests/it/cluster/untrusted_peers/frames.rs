@@ -1,5 +1,4 @@
-//! What nodes say to each other, as somebody else would write it: by the format that the transport of the nodes
-//! documents, held against its golden bytes.
+//! An independent implementation of the peer protocol, checked against the golden vectors.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use hyperion_vault_raft::{Boot, LineageId, MemberChange};
@@ -7,13 +6,13 @@ use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Decoder, Encode};
 
 const FRAME_FORMAT: u8 = 1;
-/// Of another term and another index than the cluster will come to.
+/// A term and index that the cluster never reaches.
 const FAR: u64 = 1 << 40;
 
 pub(super) type Vote = (u64, u64, bool);
 pub(super) type LogId = (u64, u64, u64);
 
-/// Who calls whom.
+/// Identifies the sender and recipient of an RPC.
 #[derive(Debug, Clone, Encode)]
 pub(super) struct Caller {
     #[n(0)]
@@ -28,9 +27,9 @@ pub(super) struct Caller {
     pub(super) to_boot: Option<Boot>,
 }
 
-/// What a node tells whoever holds a certificate, as far as it is of use to a stranger.
+/// The heartbeat fields that are needed to forge RPCs.
 #[derive(Debug, Decode)]
-pub(super) struct Beat {
+pub(super) struct Heartbeat {
     #[n(0)]
     pub(super) node_id: u64,
     #[n(1)]
@@ -44,9 +43,9 @@ pub(super) struct Beat {
 }
 
 #[derive(Debug, PartialEq, Decode)]
-pub(super) enum Answer<T> {
+pub(super) enum RpcResult<T> {
     #[n(0)]
-    Answered(#[n(0)] T),
+    Completed(#[n(0)] T),
     #[n(1)]
     Rejected(#[n(0)] Rejection),
 }
@@ -67,7 +66,7 @@ pub(super) enum Rejection {
     Malformed(#[n(0)] String),
 }
 
-/// An answer that nobody needs to understand.
+/// Decodes and discards any value.
 #[derive(Debug, PartialEq)]
 pub(super) struct Anything;
 
@@ -77,7 +76,7 @@ impl<'b, C> Decode<'b, C> for Anything {
     }
 }
 
-/// A call and all that is sent with it.
+/// An RPC name and its encoded body.
 #[derive(Debug, Clone)]
 pub(super) struct Call {
     pub(super) name: &'static str,
@@ -90,24 +89,24 @@ impl Call {
     }
 }
 
-/// The first frame of an answer.
-pub(super) fn read<T: for<'b> Decode<'b, ()>>(body: &[u8]) -> Answer<T> {
+/// Decodes the first frame of a response.
+pub(super) fn read<T: for<'b> Decode<'b, ()>>(body: &[u8]) -> RpcResult<T> {
     let [0, _, _, _, _, FRAME_FORMAT, cbor @ ..] = body else { panic!("no answer: {body:02x?}") };
     minicbor::decode(cbor).unwrap()
 }
 
-pub(super) fn beat(caller: &Caller) -> Call {
+pub(super) fn heartbeat(caller: &Caller) -> Call {
     Call::new("Beat", &Caller { to_boot: None, ..caller.clone() }, [0_u8; 0])
 }
 
-/// Asks for a command to be written into the log, as the change number `sequence` of a session of the caller.
+/// Builds a proposal with the given deduplication session and sequence number.
 pub(super) fn propose(caller: &Caller, command: &[u8], session: u64, sequence: u64) -> Call {
     Call::new("Propose", caller, (ByteVec::from(command.to_vec()), (caller.from, session, sequence)))
 }
 
-/// Everything by which a node that were let in would change something: as leader or candidate of a far term, as
-/// who hands leadership over, as who writes, and as who changes the members.
-pub(super) fn hostile_calls(caller: &Caller, callee: &Beat, command: &[u8]) -> Vec<Call> {
+/// Builds the RPCs that require membership: votes, replication, leadership transfer, proposals, read indexes and
+/// membership changes.
+pub(super) fn hostile_calls(caller: &Caller, callee: &Heartbeat, command: &[u8]) -> Vec<Call> {
     let (nothing, no_entries) = ([0_u8; 0], [0_u8; 0]);
     let leader: Vote = (FAR, caller.from, true);
     let candidate: Vote = (FAR, caller.from, false);
@@ -127,12 +126,12 @@ pub(super) fn hostile_calls(caller: &Caller, callee: &Beat, command: &[u8]) -> V
     ]
 }
 
-/// One byte of format, and the value.
+/// Encodes `value` after the format byte.
 pub(super) fn frame<T: Encode<()>>(value: T) -> Vec<u8> {
     [vec![FRAME_FORMAT], minicbor::to_vec(value).unwrap()].concat()
 }
 
-/// Messages as gRPC frames them: not compressed, with their lengths.
+/// Adds uncompressed, length-prefixed gRPC framing.
 pub(super) fn grpc(messages: &[&[u8]]) -> Bytes {
     let mut body = BytesMut::new();
     for message in messages {
@@ -143,9 +142,9 @@ pub(super) fn grpc(messages: &[&[u8]]) -> Bytes {
     body.freeze()
 }
 
-/// Otherwise what is refused might be refused for being misspelt.
+/// Ensures that the other tests' RPCs are not rejected merely for a wrong encoding.
 #[test]
-fn a_stranger_speaks_as_the_nodes_do() {
+fn encoding_matches_golden_vectors() {
     macro_rules! golden {
         ($name:literal) => {
             include_str!(concat!("../../../../../raft/tests/vectors/wire_", $name, "_1.hex")).trim()
@@ -159,19 +158,24 @@ fn a_stranger_speaks_as_the_nodes_do() {
         to: 2,
         to_boot: Some(boot(0xd2, 1, 300)),
     };
-    let said = |call: &Call| hex::encode(&call.body[5..]);
+    let encode = |call: &Call| hex::encode(&call.body[5..]);
     let vote_request = ((4_u64, 2_u64, false), Some((3_u64, 1_u64, 42_u64)), true);
-    assert_eq!(said(&Call::new("ReadIndex", &caller, [0_u8; 0])), golden!("call"));
-    assert_eq!(said(&Call::new("Vote", &caller, vote_request)), golden!("vote_request"));
-    assert_eq!(said(&propose(&caller, b"command", 9, 5)), golden!("forwarded"));
+    assert_eq!(encode(&Call::new("ReadIndex", &caller, [0_u8; 0])), golden!("call"));
+    assert_eq!(encode(&Call::new("Vote", &caller, vote_request)), golden!("vote_request"));
+    assert_eq!(encode(&propose(&caller, b"command", 9, 5)), golden!("forwarded"));
     let removal = MemberChange::Remove { node_id: 4, force: true };
-    assert_eq!(said(&Call::new("ChangeMembers", &caller, removal)), golden!("member_remove"));
+    assert_eq!(encode(&Call::new("ChangeMembers", &caller, removal)), golden!("member_remove"));
     let snapshot = ((3_u64, 1_u64, true), 100_000_000_u64);
-    assert_eq!(said(&Call::new("Snapshot", &caller, snapshot)), golden!("snapshot"));
+    assert_eq!(encode(&Call::new("Snapshot", &caller, snapshot)), golden!("snapshot"));
 
-    let heard = |golden: &str| grpc(&[&hex::decode(golden).unwrap()]);
-    let Answer::Answered(beat) = read::<Beat>(&heard(golden!("beat"))) else { panic!("rejected") };
-    assert_eq!((beat.node_id, beat.vote, beat.last_log_id), (2, (3, 1, true), Some((3, 1, 42))));
-    let rejected = read::<Anything>(&heard(golden!("rejected_not_a_member")));
-    assert_eq!(rejected, Answer::Rejected(Rejection::NotAMember(7)));
+    let decode_hex = |golden: &str| grpc(&[&hex::decode(golden).unwrap()]);
+    let RpcResult::Completed(heartbeat) = read::<Heartbeat>(&decode_hex(golden!("beat"))) else {
+        panic!("rejected")
+    };
+    assert_eq!(
+        (heartbeat.node_id, heartbeat.vote, heartbeat.last_log_id),
+        (2, (3, 1, true), Some((3, 1, 42)))
+    );
+    let rejected = read::<Anything>(&decode_hex(golden!("rejected_not_a_member")));
+    assert_eq!(rejected, RpcResult::Rejected(Rejection::NotAMember(7)));
 }

@@ -1,4 +1,4 @@
-//! Dials the port that is for other nodes, as anybody might.
+//! A raw client for the Raft port.
 
 use std::convert::Infallible;
 use std::fmt;
@@ -29,12 +29,12 @@ use tokio_rustls::client::TlsStream;
 
 use super::frames::Call;
 
-/// Not the members' address, which is 127.0.0.1.
-const STRANGER: Ipv4Addr = Ipv4Addr::new(127, 66, 0, 1);
-/// No stranger waits longer for an answer, or for the end of the connection.
-pub(super) const PATIENCE: Duration = Duration::from_secs(8);
+/// A source address that differs from the members' 127.0.0.1.
+const SOURCE_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 66, 0, 1);
+/// How long to wait for a response or for the connection to close.
+pub(super) const IO_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// Whoever dials: with a certificate or without, and content with whoever answers.
+/// A TLS client with an optional certificate. It does not verify the server.
 #[derive(Clone)]
 pub(super) struct Dialler(Arc<ClientConfig>);
 
@@ -43,13 +43,13 @@ impl Dialler {
         let provider = Arc::new(aws_lc_rs::default_provider());
         let builder =
             ClientConfig::builder_with_provider(provider).with_protocol_versions(&[&TLS13]).unwrap();
-        let trusting = builder.dangerous().with_custom_certificate_verifier(Arc::new(TrustsAnybody));
+        let trusting = builder.dangerous().with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate));
         let mut config = trusting.with_no_client_auth();
         config.alpn_protocols = vec![b"h2".to_vec()];
         Dialler(Arc::new(config))
     }
 
-    /// With the certificate that node `id` of the cluster of this secret has at this time.
+    /// Uses the certificate derived from `secret` for node `id` at the clock's time.
     pub(super) fn with_certificate(secret: &ClusterSecret, id: u64, clock: Arc<dyn Clock>) -> Dialler {
         let own = NodeTls::derived(secret, id, clock).unwrap().client_config();
         let mut config = (*Dialler::without_certificate().0).clone();
@@ -57,51 +57,50 @@ impl Dialler {
         Dialler(Arc::new(config))
     }
 
-    /// A TLS connection, as far as the client can tell: what is thought of its certificate it hears later.
+    /// Completes the client side of the handshake. In TLS 1.3, a rejected client certificate is reported only later.
     pub(super) async fn connect(&self, to: SocketAddr) -> io::Result<TlsStream<TcpStream>> {
-        self.connect_over(reach(to).await?).await
+        self.connect_over(connect_tcp(to).await?).await
     }
 
-    /// The same over a stream that is already there.
+    /// Performs the handshake over an existing stream.
     pub(super) async fn connect_over<S>(&self, stream: S) -> io::Result<TlsStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let name = ServerName::try_from("anybody.invalid").unwrap();
         let connecting = TlsConnector::from(Arc::clone(&self.0)).connect(name, stream);
-        timeout(PATIENCE, connecting).await.expect("a handshake ends in time")
+        timeout(IO_TIMEOUT, connecting).await.expect("TLS handshake timed out")
     }
 
-    /// Makes one call, on a connection of its own.
-    pub(super) async fn call(&self, to: SocketAddr, call: &Call) -> Result<Bytes, NoAnswer> {
-        call_over(self.connect(to).await.map_err(no_answer)?, call).await
+    /// Sends one RPC on a new connection.
+    pub(super) async fn call(&self, to: SocketAddr, call: &Call) -> Result<Bytes, RpcError> {
+        call_over(self.connect(to).await.map_err(rpc_error)?, call).await
     }
 }
 
-/// A TCP connection from the stranger's address.
-pub(super) async fn reach(to: SocketAddr) -> io::Result<TcpStream> {
+/// Opens a TCP connection from [`SOURCE_ADDRESS`].
+pub(super) async fn connect_tcp(to: SocketAddr) -> io::Result<TcpStream> {
     let socket = TcpSocket::new_v4()?;
-    socket.bind((STRANGER, 0).into())?;
-    timeout(PATIENCE, socket.connect(to)).await.expect("the kernel answers")
+    socket.bind((SOURCE_ADDRESS, 0).into())?;
+    timeout(IO_TIMEOUT, socket.connect(to)).await.expect("TCP connect timed out")
 }
 
-/// Why there is no answer.
-pub(super) type NoAnswer = String;
+pub(super) type RpcError = String;
 
-fn no_answer(why: impl fmt::Debug) -> NoAnswer {
+fn rpc_error(why: impl fmt::Debug) -> RpcError {
     format!("{why:?}")
 }
 
-/// Makes one call on a new connection.
-pub(super) async fn call_over<S>(stream: S, call: &Call) -> Result<Bytes, NoAnswer>
+/// Sends one RPC over an unused stream.
+pub(super) async fn call_over<S>(stream: S, call: &Call) -> Result<Bytes, RpcError>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     exchange(stream, call.name, Full::new(call.body.clone())).await
 }
 
-/// Begins a call of which nothing ever comes.
-pub(super) async fn call_that_never_begins<S>(stream: S, name: &str) -> Result<Bytes, NoAnswer>
+/// Sends the headers of an RPC but never its body.
+pub(super) async fn call_without_body<S>(stream: S, name: &str) -> Result<Bytes, RpcError>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -109,40 +108,40 @@ where
     exchange(stream, name, StreamBody::new(Box::pin(nothing_yet))).await
 }
 
-/// Waiting in vain for an answer is a failure of the node.
-async fn exchange<S, B>(stream: S, name: &str, body: B) -> Result<Bytes, NoAnswer>
+/// Panics if the node neither responds nor closes the connection in time.
+async fn exchange<S, B>(stream: S, name: &str, body: B) -> Result<Bytes, RpcError>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     B: Body<Data = Bytes, Error = Infallible> + Unpin + Send + 'static,
 {
     let exchange = async {
         let io = TokioIo::new(stream);
-        let (mut link, connection) = http2::handshake(TokioExecutor::new(), io).await.map_err(no_answer)?;
+        let (mut link, connection) = http2::handshake(TokioExecutor::new(), io).await.map_err(rpc_error)?;
         let request = Request::post(format!("http://node.invalid/hyperion.vault.Node/{name}"))
             .version(Version::HTTP_2)
             .header(TE, "trailers")
             .header(CONTENT_TYPE, "application/grpc")
             .body(body)
             .unwrap();
-        let answer = async {
-            let answer = link.send_request(request).await.map_err(no_answer)?;
-            Ok(answer.into_body().collect().await.map_err(no_answer)?.to_bytes())
+        let response = async {
+            let response = link.send_request(request).await.map_err(rpc_error)?;
+            Ok(response.into_body().collect().await.map_err(rpc_error)?.to_bytes())
         };
-        // A request that is sent just as the connection ends is never told of it.
+        // A request that races with the connection closing never completes, so watch the connection too.
         tokio::select! {
             biased;
-            answer = answer => answer,
-            ended = connection => Err(no_answer(ended)),
+            response = response => response,
+            ended = connection => Err(rpc_error(ended)),
         }
     };
-    timeout(PATIENCE, exchange).await.unwrap_or_else(|_| panic!("{name} waits in vain"))
+    timeout(IO_TIMEOUT, exchange).await.unwrap_or_else(|_| panic!("{name} timed out"))
 }
 
-/// So that it is the node that refuses, and not the stranger.
+/// Accepts any server certificate, so that every rejection comes from the node.
 #[derive(Debug)]
-struct TrustsAnybody;
+struct AcceptAnyCertificate;
 
-impl ServerCertVerifier for TrustsAnybody {
+impl ServerCertVerifier for AcceptAnyCertificate {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,

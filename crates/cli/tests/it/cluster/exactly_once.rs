@@ -1,4 +1,4 @@
-//! What is asked of several nodes at once, or while their leader changes, is done once.
+//! Operations take effect once despite concurrent requests and leader changes.
 
 use futures::future::join_all;
 use reqwest::Method;
@@ -8,42 +8,42 @@ use super::Cluster;
 use crate::vault::expect;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_share_is_opened_once_whichever_node_is_asked() {
+async fn share_opens_once_across_nodes() {
     let cluster = Cluster::start(3).await;
     for round in 0..6 {
         let request = cluster.admin(round % 3 + 1, Method::POST, "/v1/shares").json(&json!({"value": "v"}));
         let body = json!({"code": expect(request, 201).await["code"]});
         let open = |id: u64| cluster.request(id, Method::POST, "/v1/shares/open").json(&body).send();
-        let answers = join_all([1, 2, 3].map(open)).await;
+        let responses = join_all([1, 2, 3].map(open)).await;
         let mut statuses: Vec<_> =
-            answers.into_iter().map(|answer| answer.unwrap().status().as_u16()).collect();
+            responses.into_iter().map(|response| response.unwrap().status().as_u16()).collect();
         statuses.sort_unstable();
         assert_eq!(statuses, [200, 404, 404], "round {round}");
     }
 }
 
-/// The leader dies while the versions are on their way.
+/// The leader is killed while the versions are being copied.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_secret_moves_while_the_leader_changes() {
+async fn move_survives_leader_change() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
-    let asked = cluster.others(&[leader])[0];
+    let queried_node = cluster.others(&[leader])[0];
     let value = |version: u64| version.to_string().repeat(30_000);
     let body = json!({"name": "a", "kind": "manual", "value": value(1), "grace_period_secs": 86_400});
-    expect(cluster.admin(asked, Method::POST, "/v1/secrets").json(&body), 201).await;
+    expect(cluster.admin(queried_node, Method::POST, "/v1/secrets").json(&body), 201).await;
     for version in 2..=20 {
         let change =
-            cluster.admin(asked, Method::PUT, "/v1/secrets/a").json(&json!({"value": value(version)}));
+            cluster.admin(queried_node, Method::PUT, "/v1/secrets/a").json(&json!({"value": value(version)}));
         expect(change, 200).await;
     }
-    let relocate = cluster.admin(asked, Method::POST, "/v1/secrets/a/move").json(&json!({"to": "b"}));
+    let relocate = cluster.admin(queried_node, Method::POST, "/v1/secrets/a/move").json(&json!({"to": "b"}));
     let moving = tokio::spawn(relocate.send());
     cluster.kill(leader);
     let status = moving.await.unwrap().unwrap().status().as_u16();
     if status == 503 {
-        // It took longer than a request may. It was done, or it can be asked for again.
+        // The request timed out. The move has either completed or can be retried.
         cluster.leader_among(&cluster.others(&[leader])).await;
-        let again = cluster.admin(asked, Method::POST, "/v1/secrets/a/move").json(&json!({"to": "b"}));
+        let again = cluster.admin(queried_node, Method::POST, "/v1/secrets/a/move").json(&json!({"to": "b"}));
         let again = again.send().await.unwrap().status().as_u16();
         assert!([200, 404, 409].contains(&again), "{again}");
     } else {
@@ -51,9 +51,12 @@ async fn a_secret_moves_while_the_leader_changes() {
     }
     for version in [1, 11, 20] {
         let path = format!("/v1/secrets/b?version={version}&consistency=linearizable");
-        assert_eq!(expect(cluster.request(asked, Method::GET, &path), 200).await["value"], value(version));
+        assert_eq!(
+            expect(cluster.request(queried_node, Method::GET, &path), 200).await["value"],
+            value(version)
+        );
     }
-    expect(cluster.request(asked, Method::GET, "/v1/secrets/a"), 404).await;
-    let listed = expect(cluster.admin(asked, Method::GET, "/v1/deleted"), 200).await;
-    assert_eq!(listed, Value::Array(Vec::new()), "a move is no deletion");
+    expect(cluster.request(queried_node, Method::GET, "/v1/secrets/a"), 404).await;
+    let listed = expect(cluster.admin(queried_node, Method::GET, "/v1/deleted"), 200).await;
+    assert_eq!(listed, Value::Array(Vec::new()), "a move must not leave a deleted secret");
 }
