@@ -13,6 +13,7 @@ use hyperion_vault_core::state::{Command, Refusal};
 use crate::error::AppError;
 use crate::grants::GrantVerifier;
 use crate::replica::{ChangeError, Replica};
+use crate::tokenless_reads;
 
 /// Page size for scanning policies.
 const PAGE_POLICIES: usize = 1_000;
@@ -57,7 +58,8 @@ impl Policies {
         Ok(text.or_else(|| name.is_default().then(|| Policy::built_in_default().text().to_owned())))
     }
 
-    /// Creates or replaces a policy. The change applies to existing tokens immediately.
+    /// Creates or replaces a policy. The change applies to existing tokens immediately. Logs a warning if this node
+    /// serves `reads_without_token`, which bypass policies.
     ///
     /// # Errors
     /// [`AppError::Invalid`] with the line number if the policy is invalid or unsupported.
@@ -65,13 +67,18 @@ impl Policies {
         &self,
         permit: &Permit<call::WritePolicy>,
         text: &str,
+        reads_without_token: bool,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let policy = Policy::parse(text).map_err(|error| AppError::Invalid(error.to_string()))?;
         let name = permit.target().name.clone();
         let mut put = PutPolicy { name, text: policy.text().to_owned(), mac: GrantMac::from_bytes([0; 32]) };
         put.mac = self.grants.mac(&put.granted())?;
-        self.change(Command::PutPolicy(put), audit).await
+        self.change(Command::PutPolicy(put), audit).await?;
+        if reads_without_token {
+            tracing::warn!(policy = permit.target().name.as_str(), "{}", tokenless_reads::WARNING);
+        }
+        Ok(())
     }
 
     /// Deletes a policy if it exists.

@@ -66,10 +66,7 @@ pub(crate) async fn write(api: &VaultApi, asked: &Asked, call: &mut Call) -> Rep
     if warning.is_some() {
         call.audit.succeeds_with(200);
     }
-    api.policies.write(&permit, &text, &mut call.audit).await?;
-    if let Some(warning) = warning {
-        tracing::warn!(policy = permit.target().name.as_str(), "{warning}");
-    }
+    api.policies.write(&permit, &text, warning.is_some(), &mut call.audit).await?;
     Ok(Reply::nothing().warning(warning.map(str::to_owned)))
 }
 

@@ -61,8 +61,7 @@ pub(crate) async fn undelete(secrets: &Secrets, call: &mut Call) -> HandlerResul
     call.principal()?;
     let [version] = call.query(["version"])?;
     let body: UndeleteRequest = call.json().await?;
-    let operation = if version.is_some() { Operation::UndeleteVersions } else { Operation::Restore };
-    let permit = call.principal()?.authorize(operation, &request::parse_parameter(call)?)?;
+    let permit = call.principal()?.authorize(Operation::Restore, &request::parse_parameter(call)?)?;
     let id = body.id.as_deref().map(parse_id).transpose()?;
     let secret = match &version {
         None => secrets.undelete(permit, id, &mut call.audit).await?,

@@ -59,7 +59,7 @@ async fn replay(secrets: &Secrets, endpoint: Endpoint, receipt: Receipt, call: &
             secrets.replay_update(permit, change, receipt, &mut call.audit).await?
         }
         _ => {
-            principal.authorize(operation_on_result(endpoint, call)?, &name)?;
+            principal.authorize(operation_on_result(endpoint)?, &name)?;
             receipt.secret
         }
     };
@@ -67,13 +67,12 @@ async fn replay(secrets: &Secrets, endpoint: Endpoint, receipt: Receipt, call: &
 }
 
 /// The operation that the write performed on the secret whose metadata it returns.
-fn operation_on_result(endpoint: Endpoint, call: &Call) -> Result<Operation, AppError> {
+fn operation_on_result(endpoint: Endpoint) -> Result<Operation, AppError> {
     Ok(match endpoint {
         Endpoint::PatchSecret => Operation::Patch,
         Endpoint::RollBackSecret => Operation::Update,
         Endpoint::MoveSecret | Endpoint::CopySecret => Operation::Create,
-        Endpoint::UndeleteSecret if call.query(["version"])? == [None] => Operation::Restore,
-        Endpoint::UndeleteSecret => Operation::UndeleteVersions,
+        Endpoint::UndeleteSecret => Operation::Restore,
         _ => return Err(AppError::internal("endpoint has no replay")),
     })
 }

@@ -174,7 +174,7 @@ impl Secrets {
         number: VersionNumber,
         audit: &mut AuditContext,
     ) -> Result<Secret, AppError> {
-        let name = permit.name_for(Operation::UndeleteVersions)?;
+        let name = permit.name_for(Operation::Restore)?;
         let _lock = self.replica.lock_name(name).await;
         let found = |view: &View| {
             let secret = secrets::get(&**view, name)?.ok_or(Refusal::SecretNotFound)?;

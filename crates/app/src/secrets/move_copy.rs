@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::history::{History, VersionMetadata};
+use hyperion_vault_core::history::{History, VersionMetadata, VersionState};
 use hyperion_vault_core::limits::{COMMAND_ITEMS_MAX, MOVED_BYTES_MAX, STAGED_BYTES_MAX};
 use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::policy::{Action, Denied, Principal, SecretPermit};
+use hyperion_vault_core::policy::{Action, Denied, Operation, Principal, SecretPermit};
 use hyperion_vault_core::secret::{Secret, SecretId, VersionNumber};
 use hyperion_vault_core::state::command::{CopiedVersion, FinishCopy, StageCopy};
 use hyperion_vault_core::state::table::versions;
@@ -37,12 +37,18 @@ const SEALED_WITHIN: Duration = Duration::from_secs(60);
 /// Maximum staging rounds while the source keeps gaining versions.
 const ROUNDS_MAX: usize = 8;
 
+const DELETED_VERSIONS_DENIED: AppError = AppError::Denied {
+    message: "permission denied: the secret has deleted versions, so copying or moving it requires permission to undelete them",
+};
+
 /// Authorizes copying or moving a secret.
 pub struct MoveCopyPermits {
     /// Permit to read the source.
     pub read: SecretPermit,
     /// Permit to delete the source. Present only for a move.
     pub delete: Option<SecretPermit>,
+    /// Permit to undelete the source. Required if it has deleted versions, which could be undeleted at the destination.
+    pub undelete: Option<SecretPermit>,
     /// Permit to create the destination.
     pub create: SecretPermit,
 }
@@ -61,6 +67,7 @@ impl MoveCopyPermits {
         Ok(MoveCopyPermits {
             read: principal.authorize(Action::Read, from)?,
             delete: moves.then(|| principal.authorize(Action::Delete, from)).transpose()?,
+            undelete: principal.authorize(Operation::Restore, from).ok(),
             create: principal.authorize(Action::Create, to)?,
         })
     }
@@ -74,6 +81,7 @@ struct Copying<'a> {
     to: &'a SecretName,
     id: SecretId,
     moves: bool,
+    may_undelete: bool,
 }
 
 impl Secrets {
@@ -81,7 +89,8 @@ impl Secrets {
     ///
     /// # Errors
     /// [`AppError::OtherVersion`] if the source does not stay at the expected version, or [`AppError::Conflict`] if the
-    /// destination exists or the source cannot be copied in its current state.
+    /// destination exists or the source cannot be copied in its current state. [`AppError::Denied`] if the source has
+    /// deleted versions that the caller may not undelete.
     pub async fn relocate(
         &self,
         permits: &MoveCopyPermits,
@@ -99,7 +108,9 @@ impl Secrets {
         let _lock = KeyTimeout::begin().lock(&self.replica, from).await?;
         let source = self.replica.consult(|view| expected_secret(view, from, expected)).await?;
         let id = self.sealing.new_id();
-        let copying = Copying { from, source_id: source.id, to, id, moves: deleted.is_some() };
+        let may_undelete =
+            permits.undelete.as_ref().is_some_and(|permit| permit.name_for(Operation::Restore) == Ok(from));
+        let copying = Copying { from, source_id: source.id, to, id, moves: deleted.is_some(), may_undelete };
         self.copy(&copying, expected, audit).await
     }
 
@@ -135,7 +146,12 @@ impl Secrets {
         staged: &mut BTreeSet<VersionNumber>,
         wait: KeyTimeout,
     ) -> Result<(), AppError> {
-        let history = versions::history(&**view, source, self.replica.now(view)?)?;
+        let now = self.replica.now(view)?;
+        let history = versions::history(&**view, source, now)?;
+        let is_deleted = |version: &VersionMetadata| version.state(source, now) == VersionState::Deleted;
+        if !copying.may_undelete && history.versions.iter().any(is_deleted) {
+            return Err(DELETED_VERSIONS_DENIED);
+        }
         for chunk in chunks(&history, source, staged)? {
             let versions = wait.of(self.seal_anew(copying, view, source, &chunk)).await?;
             let command = Command::StageCopy(copying.stage(versions));

@@ -2,7 +2,7 @@
 
 use hyperion_vault_core::auth::TokenRole;
 use hyperion_vault_core::name::RoleName;
-use hyperion_vault_core::policy::{ADMIN_ROLE, DEFAULT_POLICY};
+use hyperion_vault_core::policy::{ADMIN_ROLE, DEFAULT_POLICY, fold_case};
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::state::Bearer;
 
@@ -101,9 +101,29 @@ fn is_disallowed(role: &TokenRole, name: &PolicyName) -> bool {
 }
 
 fn matches(names: &PolicyNames, patterns: &PolicyNames, name: &PolicyName) -> bool {
-    names.contains(name) || patterns.iter().any(|pattern| glob::matches(pattern.as_str(), name.as_str()))
+    let folded = fold_case(name.as_str());
+    names.contains(name)
+        || patterns.iter().any(|pattern| glob::matches(&fold_case(pattern.as_str()), &folded))
 }
 
 fn policy_name(text: &str) -> Result<PolicyName, AppError> {
     PolicyName::parse(text.trim()).map_err(|error| AppError::Invalid(format!("a policy's name {error}")))
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn glob_matches_both_forms_of_sigma() {
+        let patterns = PolicyNames::new([policy_name("ΟΔΟΣ*").unwrap()]).unwrap();
+        for (name, expected) in [("ΟΔΟΣ", true), ("ΟΔΟΣΑ", true), ("ΟΔΟΙ", false)] {
+            assert_eq!(
+                matches(&PolicyNames::default(), &patterns, &policy_name(name).unwrap()),
+                expected,
+                "{name}"
+            );
+        }
+    }
 }

@@ -105,6 +105,7 @@ async fn below_its_level_a_cluster_says_that_all_nodes_must_run_this_version_fir
     let permits = MoveCopyPermits {
         read: permit(Action::Read, NAME),
         delete: None,
+        undelete: None,
         create: permit(Action::Create, "db/copy"),
     };
     let copied = node.secrets.relocate(&permits, None, &mut node.audit_context()).await.map(drop);

@@ -343,13 +343,13 @@ async fn an_altered_policy_is_withheld_and_can_be_replaced() {
     let path = || PolicyName::parse("shop").unwrap().into();
     let (read, write) = (permit(call::ReadPolicy(path())), permit(call::WritePolicy(path())));
     let text = r#"path "secret/data/shop" { capabilities = ["read"] }"#;
-    policies.write(&write, text, &mut scene.node.audit_context()).await.unwrap();
+    policies.write(&write, text, false, &mut scene.node.audit_context()).await.unwrap();
     let mut rows = scene.world.disk.rows();
     let key = rows.keys().find(|key| key.ends_with(b"shop")).unwrap().clone();
     edit(&mut rows, &key, |row: &mut StoredPolicy| row.text = text.replace("shop", "*"));
     scene.world.disk.overwrite(rows);
     assert_eq!(policies.read(&read), Err(AppError::internal("altered policy row")));
-    policies.write(&write, text, &mut scene.node.audit_context()).await.unwrap();
+    policies.write(&write, text, false, &mut scene.node.audit_context()).await.unwrap();
     assert_eq!(policies.read(&read).unwrap().as_deref(), Some(text));
 }
 

@@ -28,6 +28,8 @@ pub struct Acl {
     wildcards: Vec<(Wildcard, CapabilitySet)>,
     /// What the token's roles grant without its policies; `None` if it has no role.
     roles_only: Option<Box<Acl>>,
+    /// The token's policies without its roles. Present only if it has a role and a policy contains a `deny`.
+    policies_only: Option<Box<Acl>>,
 }
 
 impl Acl {
@@ -43,8 +45,8 @@ impl Acl {
         Acl::compile(&[role], &[&Policy::built_in_default()])
     }
 
-    /// What some roles and policies grant together. Roles add up whatever their paths. A policy's rule adds up with
-    /// others for the same path, and counts before any that is less close, a role's too.
+    /// Combines roles and policies. Role rules are additive. A policy rule is merged with other rules for the same path
+    /// and overrides less specific ones. No role rule overrides a `deny`, but an admin role is equivalent to `root`.
     #[must_use]
     pub fn compile(roles: &[&Role], policies: &[&Policy]) -> Acl {
         if roles.iter().any(|role| role.is_admin) {
@@ -53,25 +55,28 @@ impl Acl {
         let mut rules = Rules::default();
         role_compiler::add(&mut rules, roles.iter().flat_map(|role| &role.rules));
         let roles_only = (!roles.is_empty()).then(|| Box::new(rules.clone().compile()));
+        let mut has_deny = false;
         for (path, capabilities) in policies.iter().flat_map(|policy| policy.rules()) {
             rules.add(path.clone(), *capabilities);
+            has_deny |= capabilities.denies();
         }
-        Acl { roles_only, ..rules.compile() }
+        let policies_only = (has_deny && !roles.is_empty()).then(|| Box::new(Acl::compile(&[], policies)));
+        Acl { roles_only, policies_only, ..rules.compile() }
     }
 
     pub(super) fn roles_only(&self) -> Option<&Acl> {
         self.roles_only.as_deref()
     }
 
-    /// Whether the closest rule for `path` has `deny` or no capabilities. False if no rule matches.
-    pub(super) fn denies(&self, path: &str) -> bool {
-        self.closest(path, None).is_some_and(|granted| !granted.allows_something())
+    /// Returns the capabilities of the rule that applies to a canonical path, or `None` if no rule matches.
+    pub(super) fn rule(&self, path: &str) -> Option<CapabilitySet> {
+        self.closest(path, None)
     }
 
     /// Whether a call on this path is allowed that takes these capabilities. Lists have [`Acl::lists`].
     #[must_use]
     pub fn permits(&self, path: &str, needed: impl Into<CapabilitySet>) -> bool {
-        self.is_root || self.closest(&canonical(path), None).unwrap_or_default().allows(needed.into())
+        self.is_root || self.rule(&canonical(path)).unwrap_or_default().allows(needed.into())
     }
 
     /// Whether what stands below this path may be listed. It is a folder, with or without a slash at its end.
@@ -124,14 +129,17 @@ impl Acl {
     }
 
     /// A path with a slash at its end is also covered by rules without one, if less closely.
-    fn of_folder(&self, path: &str) -> CapabilitySet {
+    pub(super) fn of_folder(&self, path: &str) -> CapabilitySet {
         let path = canonical(path);
         self.closest(&path, path.strip_suffix('/')).unwrap_or_default()
     }
 
     /// What the closest rule grants. `alias` is the same path in another form, which counts where the first has none.
     fn closest(&self, path: &str, alias: Option<&str>) -> Option<CapabilitySet> {
-        self.exactly(path)
+        let from_policies = self.policies_only.as_ref().and_then(|policies| policies.closest(path, alias));
+        from_policies
+            .filter(|granted| granted.denies())
+            .or_else(|| self.exactly(path))
             .or_else(|| self.exactly(alias?))
             .or_else(|| self.by_pattern(path))
             .or_else(|| self.by_pattern(alias?))
@@ -176,6 +184,7 @@ impl Rules {
         Acl {
             is_root: false,
             roles_only: None,
+            policies_only: None,
             exact: self.exact.into_iter().collect(),
             prefixes: PrefixTable::new(self.prefixes),
             wildcards: self.wildcards.into_iter().rev().collect(),

@@ -175,7 +175,7 @@ fn only_a_matching_data_rule_blocks_operations_that_vault_lacks() {
         path "secret/metadata/*" { capabilities = ["delete"] }"#;
     for (path, granted, is_allowed) in [
         ("other", r#""deny""#, true),
-        ("db", r#""read""#, true),
+        ("db", r#""read", "update""#, true),
         ("db", r#""deny""#, false),
         ("db", "", false),
     ] {
@@ -197,4 +197,84 @@ fn a_permit_covers_each_of_its_operations_and_tells_roles_from_policies() {
     assert!(permit.name_for_all(&[]).is_err());
     let root = Principal { acl: Arc::new(Acl::root()), ..admin };
     assert!(!root.authorize_all(&both, &name).unwrap().is_update_by_role());
+}
+
+fn policy(rules: &[(&str, &'static str)]) -> Policy {
+    let rules =
+        rules.iter().map(|(path, granted)| ((*path).to_owned(), granted.split_whitespace().collect()));
+    parse(&rules.collect::<Vec<_>>())
+}
+
+fn policy_acl(rules: &[(&str, &'static str)]) -> Acl {
+    Acl::compile(&[], &[&policy(rules)])
+}
+
+/// Combines a policy with a role that grants `action` on `app/db`.
+fn mixed_acl(action: Action, rules: &[(&str, &'static str)]) -> Acl {
+    let rule = Rule { action, path: PathPattern::parse("app/db").unwrap() };
+    let role = Role { is_admin: false, rules: vec![rule], ..Role::built_in(Timestamp::EPOCH).unwrap() };
+    Acl::compile(&[&role], &[&policy(rules)])
+}
+
+fn allows(acl: &Acl, operation: Operation) -> bool {
+    acl.allows(operation, &SecretName::parse("app/db").unwrap())
+}
+
+#[test]
+fn policy_deny_overrides_more_specific_role_rule() {
+    for path in ["*", "secret/*", "secret/data/app/*", "secret/+/app/db", "secret/data/app/db"] {
+        let acl = mixed_acl(Action::Any, &[(path, "deny"), ("other", "deny")]);
+        assert_eq!(acl.capabilities("secret/data/app/db"), ["deny"], "{path}");
+        for operation in
+            [Operation::Read, Operation::Update, Operation::Rotate, Operation::Hide, Operation::Restore]
+        {
+            assert!(!allows(&acl, operation), "{path} {operation:?}");
+        }
+    }
+    for folder in ["secret/metadata/app", "secret/metadata/app/"] {
+        assert!(!allows(&mixed_acl(Action::Any, &[(folder, "deny")]), Operation::List), "{folder}");
+    }
+}
+
+#[test]
+fn role_applies_where_policy_overrides_its_own_deny() {
+    let acl = mixed_acl(Action::Update, &[("secret/*", "deny"), ("secret/data/app/*", "read")]);
+    assert!(allows(&acl, Operation::Update));
+}
+
+#[test]
+fn rotation_by_policy_needs_read_and_update_in_data_rule() {
+    for (granted, is_allowed) in [("read", false), ("create update patch", false), ("read update", true)] {
+        let rules = [("secret/*", "read update"), ("secret/data/app/*", granted)];
+        assert_eq!(allows(&policy_acl(&rules), Operation::Rotate), is_allowed, "{granted}");
+        assert!(allows(&mixed_acl(Action::Rotate, &rules), Operation::Rotate), "{granted}");
+    }
+    assert!(!allows(&policy_acl(&[("secret/*", "update")]), Operation::Rotate));
+}
+
+#[test]
+fn deny_covers_policy_names_with_surrounding_whitespace() {
+    for folder in ["sys/policies/acl", "sys/policy"] {
+        for rule in ["limited", " Limited ", "lim*"] {
+            let acl = policy_acl(&[("*", "update"), (&format!("{folder}/{rule}"), "deny")]);
+            for name in ["limited", " limited", "limited ", "\u{a0}Limited\u{2003}"] {
+                assert!(!acl.permits(&format!("{folder}/{name}"), Capability::Update), "{rule:?} {name:?}");
+            }
+        }
+    }
+    let acl = policy_acl(&[("sys/policy/team *", "read")]);
+    assert!(acl.permits("sys/policy/team a", Capability::Read));
+    assert!(!acl.permits("sys/policy/teams", Capability::Read));
+}
+
+#[test]
+fn prefix_deny_covers_both_forms_of_sigma() {
+    for folder in ["sys/policies/acl", "auth/userpass/users"] {
+        for rule in ["ΟΔΟΣ*", "οδοσ*", "οδος*"] {
+            let acl = policy_acl(&[("*", "update"), (&format!("{folder}/{rule}"), "deny")]);
+            for name in ["ΟΔΟΣ", "ΟΔΟΣΑ", "οδος", "οδοσα"] {
+                assert!(!acl.permits(&format!("{folder}/{name}"), Capability::Update), "{rule} {name}");
+            }
+        }
+    }
 }

@@ -4,15 +4,34 @@
 
 use std::borrow::Cow;
 
+/// Converts a request path or an exact rule. Policy names are also trimmed, as they are when a token is created.
 pub(super) fn canonical(path: &str) -> Cow<'_, str> {
+    let Some(name) = policy_name(path) else { return canonical_pattern(path) };
+    let (before, _) = path.split_at(path.len() - name.len());
+    Cow::Owned(format!("{before}{}", fold_case(name.trim())))
+}
+
+/// Converts a rule with wildcards. Trimming would widen it: `team *` must not match `teams`.
+pub(super) fn canonical_pattern(path: &str) -> Cow<'_, str> {
     let Some((name, after)) = case_insensitive_name(path) else { return Cow::Borrowed(path) };
     let (before, _) = path.split_at(path.len() - name.len() - after.len());
-    Cow::Owned(format!("{before}{}{after}", name.to_lowercase()))
+    Cow::Owned(format!("{before}{}{after}", fold_case(name)))
+}
+
+/// Lowercases a name or pattern for matching. `to_lowercase` alone maps `Σ` to `ς` at the end of a word and to `σ`
+/// elsewhere, so a prefix would not match the names that start with it.
+#[must_use]
+pub fn fold_case(name: &str) -> String {
+    name.to_lowercase().replace('ς', "σ")
+}
+
+fn policy_name(path: &str) -> Option<&str> {
+    path.strip_prefix("sys/policies/acl/").or_else(|| path.strip_prefix("sys/policy/"))
 }
 
 /// Returns the name and the rest of the path after it.
 fn case_insensitive_name(path: &str) -> Option<(&str, &str)> {
-    if let Some(name) = path.strip_prefix("sys/policies/acl/").or_else(|| path.strip_prefix("sys/policy/")) {
+    if let Some(name) = policy_name(path) {
         return Some((name, ""));
     }
     let (_mount, rest) = path.strip_prefix("auth/")?.split_once('/')?;

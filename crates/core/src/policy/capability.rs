@@ -85,7 +85,7 @@ impl CapabilitySet {
             .collect()
     }
 
-    fn denies(self) -> bool {
+    pub(super) fn denies(self) -> bool {
         self.has(Capability::Deny)
     }
 

@@ -44,7 +44,7 @@ pub enum Operation {
     Hide,
     /// [`Operation::Hide`] if that is granted, otherwise [`Operation::DeleteCurrent`].
     DeleteRecoverably,
-    /// Undo [`Operation::DeleteRecoverably`].
+    /// Undelete a secret or one of its versions through the native API or the web UI.
     Restore,
     /// Change keys or the value in the web UI's editor.
     Edit,
@@ -114,7 +114,8 @@ impl Acl {
             with_joined(folder.path(), name.as_str(), |path| self.permits(path, needed))
         };
         let has = |folder, needed: Capability| has_all(folder, needed.into());
-        let denied = |folder: Folder| with_joined(folder.path(), name.as_str(), |path| self.denies(path));
+        let rule = |folder: Folder| with_joined(folder.path(), name.as_str(), |path| self.rule(path));
+        let denied = |folder| rule(folder).is_some_and(|granted| !granted.allows_something());
         let may = |other| self.allows(other, name);
         match operation {
             // KV v2.
@@ -132,7 +133,14 @@ impl Acl {
             Operation::UpdateMetadata => has(Folder::Metadata, Update),
             Operation::PatchMetadata => has(Folder::Metadata, Patch),
             // Not in KV v2.
-            Operation::Rotate => has(Folder::Rotate, Update) && !denied(Folder::Data),
+            Operation::Rotate => {
+                // A rotation writes a value and returns it, so a rule on the data path must allow both.
+                let data_allows = rule(Folder::Data)
+                    .is_none_or(|granted| granted.allows(CapabilitySet::of(&[Read, Update])));
+                has(Folder::Rotate, Update)
+                    && !denied(Folder::Data)
+                    && (data_allows || self.role_allows_rotation(name))
+            }
             Operation::Hide => may(Operation::Delete) && !denied(Folder::Data),
             Operation::Restore => may(Operation::UndeleteVersions) && !denied(Folder::Data),
             Operation::Everything => has_all(Folder::Data, EVERYTHING),
@@ -149,11 +157,21 @@ impl Acl {
         self.roles_only().is_some_and(|roles| roles.allows(operation, name))
     }
 
-    /// A policy needs `list` on the secret's folder. A role lists every name that one of its rules covers.
+    /// A role's `rotate` action needs no other action.
+    fn role_allows_rotation(&self, name: &SecretName) -> bool {
+        with_joined(Folder::Rotate.path(), name.as_str(), |path| {
+            self.roles_only().is_some_and(|roles| roles.permits(path, Capability::Update))
+        })
+    }
+
+    /// A policy needs `list` on the secret's folder. A role lists every name that one of its rules covers, unless a
+    /// policy denies the folder.
     fn lists_name(&self, name: &SecretName) -> bool {
         let folder = name.as_str().trim_end_matches(|letter| letter != '/');
-        with_joined(Folder::Metadata.path(), folder, |path| self.lists(path))
-            || self.role_allows(Operation::ReadMetadata, name)
+        with_joined(Folder::Metadata.path(), folder, |path| {
+            self.lists(path)
+                || (self.role_allows(Operation::ReadMetadata, name) && !self.of_folder(path).denies())
+        })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use super::canonical::canonical;
+use super::canonical::{canonical, canonical_pattern};
 use super::limits::POLICY_PATH_BYTES_MAX;
 
 /// Why a text is no path of a rule. It isn't repeated.
@@ -36,13 +36,13 @@ impl RulePath {
         let path = text.strip_prefix('/').unwrap_or(text);
         let (body, is_prefix) = path.strip_suffix('*').map_or((path, false), |body| (body, true));
         check(path, body, is_prefix)?;
-        let (path, body) = (&*canonical(path), &*canonical(body));
+        let (path, body) = (&*canonical_pattern(path), &*canonical_pattern(body));
         Ok(if body.split('/').any(|segment| segment == "+") {
             RulePath::Wildcard(Wildcard::new(path, body, is_prefix))
         } else if is_prefix {
             RulePath::Prefix(body.into())
         } else {
-            RulePath::Exact(body.into())
+            RulePath::Exact(canonical(body).into())
         })
     }
 }

@@ -72,7 +72,7 @@ impl Page {
         if !permit.target().name.can_be_written() {
             return Err(AppError::Invalid("this policy is the vault’s own".to_owned()).into());
         }
-        Ok(self.policies.write(&permit, text, &mut call.audit).await?)
+        Ok(self.policies.write(&permit, text, call.reads_without_token(), &mut call.audit).await?)
     }
 }
 

@@ -132,7 +132,10 @@ async fn without_a_deny_the_canary_is_detected_on_indirect_paths() {
     let indirect = ["/rotate", "/copy {", "POST /ui/share", "reveal_both"];
     requests.retain(|(_, request)| indirect.iter().any(|part| request.contains(part)));
     let found = revealing_requests(&mut Fixture::start().await, &Rules::of(&[EVERYTHING]), &requests).await;
-    assert_eq!(found.len(), indirect.len(), "{found:#?}");
+    for part in indirect {
+        assert!(found.iter().any(|request| request.contains(part)), "{part}: {found:#?}");
+    }
+    assert_eq!(found.len(), requests.len(), "{found:#?}");
 }
 
 /// A sample of the run in `cargo xtask soak`.

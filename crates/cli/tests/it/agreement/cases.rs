@@ -274,10 +274,23 @@ pub(super) const CASES: &[Case] = &[
         access_check: None,
     },
     Case {
-        requests: &[
-            "POST /v1/secrets/app/db/undelete?version=1 {}",
-            r#"POST /v1/secret/undelete/app/db {"versions":[1]}"#,
-        ],
+        requests: &[r#"POST /v1/secrets/app/db/copy {"to":"lab/db"}"#, "POST /ui/copy/app/db to=lab/db"],
+        state: State::VersionDeleted,
+        effect: Effect::Changes,
+        is_allowed: |can| {
+            can.has("data", "read") && can.has("undelete", "update") && can.at("secret/data/lab/db", "create")
+        },
+        access_check: None,
+    },
+    Case {
+        requests: &["POST /v1/secrets/app/db/undelete?version=1 {}"],
+        state: State::VersionDeleted,
+        effect: Effect::Changes,
+        is_allowed: |can| can.has("undelete", "update") && !can.denies("data"),
+        access_check: None,
+    },
+    Case {
+        requests: &[r#"POST /v1/secret/undelete/app/db {"versions":[1]}"#],
         state: State::VersionDeleted,
         effect: Effect::Changes,
         is_allowed: |can| can.has("undelete", "update"),
@@ -301,7 +314,10 @@ pub(super) const CASES: &[Case] = &[
         requests: &["POST /v1/secrets/app/db/rotate", "POST /ui/secrets/app/db rotate=1"],
         state: State::Automatic,
         effect: Effect::Changes,
-        is_allowed: |can| can.has("rotate", "update") && !can.denies("data"),
+        is_allowed: |can| {
+            can.has("rotate", "update")
+                && (!can.has_rule("data") || (can.has("data", "read") && can.has("data", "update")))
+        },
         access_check: Some("rotate"),
     },
     Case {

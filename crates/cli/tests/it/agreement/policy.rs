@@ -75,6 +75,11 @@ impl Capabilities {
         self.at(&format!("secret/{section}/app/db"), capability)
     }
 
+    /// Whether any rule matches `secret/<section>/app/db`.
+    pub(super) fn has_rule(&self, section: &str) -> bool {
+        self.with_fallback[format!("secret/{section}/app/db")] != json!(["sudo"])
+    }
+
     /// Whether a rule denies `secret/<section>/app/db`.
     pub(super) fn denies(&self, section: &str) -> bool {
         self.with_fallback[format!("secret/{section}/app/db")] == json!(["deny"])

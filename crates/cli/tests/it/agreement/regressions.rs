@@ -149,3 +149,51 @@ async fn a_refused_save_changes_nothing() {
         assert_eq!(fixture.admin.json("GET /v1/secrets").await, before);
     }
 }
+
+#[tokio::test]
+async fn rotation_respects_narrower_data_rule() {
+    let (fixture, caller) = start(State::Automatic, &[("secret/*", ALL)]).await;
+    caller.expect("POST /v1/secrets/app/db/rotate", 200).await;
+    for granted in ["read", "create update"] {
+        let caller = fixture.holder(&Rules::of(&[("secret/*", ALL), ("secret/data/app/*", granted)])).await;
+        caller.expect("POST /v1/secrets/app/db/rotate", 403).await;
+        caller.expect("POST /ui/secrets/app/db rotate=1", 403).await;
+    }
+}
+
+/// The caller could otherwise undelete and read the versions at the destination.
+#[tokio::test]
+async fn copying_deleted_versions_requires_undelete_on_source() {
+    const COPY: &str = r#"POST /v1/secrets/app/db/copy {"to":"lab/db"}"#;
+    let (fixture, caller) =
+        start(State::VersionDeleted, &[("secret/*", ALL), ("secret/undelete/app/*", "deny")]).await;
+    let token = token_granted(&fixture.vault, "copier", &[("read", "app/*"), ("*", "lab/*")]).await;
+    Caller::sign_in(&fixture.vault, &token).await.expect(COPY, 403).await;
+    for action in ["copy", "move"] {
+        assert!(caller.expect(&COPY.replace("copy", action), 403).await.contains("deleted versions"));
+        caller.send(&format!("POST /ui/{action}/app/db to=lab/db")).await;
+        fixture.admin.expect("GET /v1/secrets/lab/db", 404).await;
+    }
+    fixture.admin.json(r#"POST /v1/secret/destroy/app/db {"versions":[1]}"#).await;
+    caller.json(COPY).await;
+}
+
+#[tokio::test]
+async fn data_deny_blocks_undelete_except_in_vault_api() {
+    let (fixture, caller) =
+        start(State::VersionDeleted, &[("secret/*", ALL), ("secret/data/app/*", "deny")]).await;
+    caller.expect("POST /v1/secrets/app/db/undelete?version=1 {}", 403).await;
+    // As in OpenBao, only the rule for the request's own path applies.
+    caller.expect(r#"POST /v1/secret/undelete/app/db {"versions":[1]}"#, 204).await;
+    fixture.admin.expect("GET /v1/secrets/app/db?version=1", 200).await;
+}
+
+#[tokio::test]
+async fn padded_policy_name_does_not_bypass_deny() {
+    let (_fixture, caller) =
+        start(State::Absent, &[("sys/*", ALL), ("sys/policies/acl/tested", "deny")]).await;
+    let body = json!({"policy": Rules::of(&[("*", ALL)]).text()});
+    for (name, status) in [("%20tested", 403), ("tested%20", 403), ("other", 204)] {
+        caller.expect(&format!("PUT /v1/sys/policies/acl/{name} {body}"), status).await;
+    }
+}

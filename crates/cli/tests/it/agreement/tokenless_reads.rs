@@ -33,6 +33,8 @@ async fn policies_with_tokenless_reads_cause_warnings() {
         admin.expect(&save, 303).await;
         assert_eq!(admin.expect(&format!("GET /ui/policies/{read_auth}"), 200).await.contains(ADVICE), warns);
         vault.terminate();
+        let is_write_warning = |line: &str| line.contains(ADVICE) && line.contains("policy");
+        assert_eq!(vault.log().lines().any(is_write_warning), warns, "{read_auth}");
         assert_eq!(warnings(&mut vault).await, [warns; 3], "{read_auth}");
     }
 }
