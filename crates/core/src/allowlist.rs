@@ -1,33 +1,32 @@
-//! Which client addresses something is allowed from: reads of the vault, one token, a trusted proxy.
+//! IP allowlists for reads, tokens and trusted proxies.
 //!
-//! An allowlist is a comma-separated list of addresses and networks in CIDR notation, IPv4 and IPv6. Blank
-//! entries (a trailing comma) are passed over. An empty list permits nobody.
+//! An allowlist is a comma-separated list of IPv4 and IPv6 addresses and CIDR networks. Blank entries are ignored. An
+//! empty list denies all clients.
 //!
-//! An IPv4 client that arrives on an IPv6 socket shows as `::ffff:a.b.c.d` (RFC 4291 §2.5.5.2). Such an
-//! address is judged as `a.b.c.d`, in the list as in the question: `::ffff:10.0.0.0/104` means `10.0.0.0/8`.
-//! The reverse follows: an IPv6 network, `::/0` included, permits no IPv4 client.
+//! An IPv4 client on an IPv6 socket appears as `::ffff:a.b.c.d` (RFC 4291 §2.5.5.2). Such addresses are converted to
+//! IPv4 in both entries and lookups, so `::ffff:10.0.0.0/104` means `10.0.0.0/8`. Other IPv6 networks, including
+//! `::/0`, never match an IPv4 client.
 
 use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-/// Addresses and networks in one allowlist.
+/// Maximum number of entries per allowlist.
 pub const ALLOWLIST_ENTRIES_MAX: usize = 1_024;
 
 /// Bits before the embedded IPv4 address in `::ffff:a.b.c.d`.
 const MAPPED_PREFIX_BITS: u8 = 96;
 
-/// Why a text is not an allowlist.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AllowlistError {
-    /// Names the first entry that can't be read.
+    /// Contains the first invalid entry.
     #[error("{entry:?} is neither an IP address nor a network in CIDR notation")]
     Malformed { entry: String },
     #[error("must have at most {max} entries")]
     TooMany { max: usize },
 }
 
-/// A set of addresses and networks. The default permits nobody.
+/// A set of addresses and networks. The default is empty and denies all clients.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Allowlist {
     networks: Vec<IpNet>,
@@ -35,8 +34,7 @@ pub struct Allowlist {
 
 impl Allowlist {
     /// # Errors
-    /// [`AllowlistError`] names the first malformed entry, or says that there are more than
-    /// [`ALLOWLIST_ENTRIES_MAX`].
+    /// [`AllowlistError`] if an entry is malformed or there are more than [`ALLOWLIST_ENTRIES_MAX`].
     pub fn parse(text: &str) -> Result<Allowlist, AllowlistError> {
         let mut networks = Vec::new();
         for entry in text.split(',').map(str::trim).filter(|entry| !entry.is_empty()) {
@@ -62,7 +60,6 @@ impl Allowlist {
         other.networks.iter().all(|inner| self.networks.iter().any(|outer| outer.contains(inner)))
     }
 
-    /// Whether it permits nobody.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.networks.is_empty()
@@ -72,18 +69,17 @@ impl Allowlist {
 fn parse_network(entry: &str) -> Option<IpNet> {
     match entry.split_once('/') {
         None => Some(IpNet::from(entry.parse::<IpAddr>().ok()?.to_canonical())),
-        Some((address, prefix)) => network_of(address.parse().ok()?, parse_prefix_bits(prefix)?),
+        Some((address, prefix)) => canonical_network(address.parse().ok()?, parse_prefix_bits(prefix)?),
     }
 }
 
-/// Digits only: `u8::from_str` would also take `+8`.
+/// Checks the digits explicitly because `u8::from_str` accepts `+8`.
 fn parse_prefix_bits(text: &str) -> Option<u8> {
     if text.bytes().all(|byte| byte.is_ascii_digit()) { text.parse().ok() } else { None }
 }
 
-/// A mapped network that holds nothing but mapped addresses becomes the IPv4 network it stands for. Any wider
-/// one stays IPv6, and so never matches an IPv4 client.
-fn network_of(address: IpAddr, prefix_bits: u8) -> Option<IpNet> {
+/// Converts a network within the IPv4-mapped range to IPv4. A wider network stays IPv6.
+fn canonical_network(address: IpAddr, prefix_bits: u8) -> Option<IpNet> {
     match (address, address.to_canonical()) {
         (IpAddr::V6(_), mapped @ IpAddr::V4(_)) if prefix_bits >= MAPPED_PREFIX_BITS => {
             IpNet::new(mapped, prefix_bits - MAPPED_PREFIX_BITS).ok()
@@ -110,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_covers_only_its_subnets() {
+    fn covers_only_subnets() {
         let outer = Allowlist::parse("10.0.0.0/16, 192.0.2.1").unwrap();
         let covers = |inner| outer.covers(&Allowlist::parse(inner).unwrap());
         assert!(covers("10.0.0.0/16") && covers("10.0.1.0/24, 192.0.2.1/32"));
@@ -118,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_list_permits_nobody() {
+    fn empty_list_denies_all() {
         for list in ["", "  ", ",", " , ,"] {
             assert!(Allowlist::parse(list).unwrap().is_empty(), "{list:?}");
             assert!(!permits(list, "127.0.0.1"), "{list:?}");
@@ -128,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_permits_itself_alone() {
+    fn address_matches_only_itself() {
         assert!(permits("10.0.0.7", "10.0.0.7"));
         assert!(!permits("10.0.0.7", "10.0.0.8"));
         assert!(permits("2001:db8::7", "2001:db8:0::7"));
@@ -136,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_permits_from_its_first_to_its_last_address() {
+    fn network_matches_full_range() {
         assert!(permits("10.1.0.0/16", "10.1.0.0"));
         assert!(permits("10.1.0.0/16", "10.1.255.255"));
         assert!(!permits("10.1.0.0/16", "10.2.0.0"));
@@ -146,12 +142,12 @@ mod tests {
     }
 
     #[test]
-    fn bits_beyond_the_prefix_do_not_matter() {
+    fn ignores_host_bits() {
         assert!(permits("10.1.2.3/16", "10.1.99.99"));
     }
 
     #[test]
-    fn every_entry_counts_and_space_does_not() {
+    fn parses_multiple_entries_with_whitespace() {
         let list = " 192.0.2.1 ,\t2001:db8::/64,10.0.0.0/8, ";
         for client in ["192.0.2.1", "2001:db8::beef", "10.200.0.1"] {
             assert!(permits(list, client), "{client}");
@@ -160,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mapped_address_is_judged_as_ipv4_on_either_side() {
+    fn treats_mapped_addresses_as_ipv4() {
         assert!(permits("10.0.0.0/8", "::ffff:10.1.2.3"));
         assert!(permits("::ffff:10.1.2.3", "10.1.2.3"));
         assert!(permits("::ffff:10.0.0.0/104", "10.1.2.3"));
@@ -169,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ipv6_network_permits_no_ipv4_client() {
+    fn ipv6_network_excludes_ipv4_clients() {
         for client in ["10.1.2.3", "::ffff:10.1.2.3"] {
             assert!(!permits("::/0", client));
             assert!(!permits("::ffff:0:0/95", client));
@@ -179,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_malformed_entry_is_named() {
+    fn reports_malformed_entry() {
         for entry in [
             "localhost",
             "10.0.0",
@@ -203,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn the_number_of_entries_is_bounded() {
+    fn limits_entry_count() {
         let full = vec!["10.0.0.1"; ALLOWLIST_ENTRIES_MAX].join(",");
         assert!(Allowlist::parse(&full).is_ok());
         let over = format!("{full},10.0.0.1");
@@ -212,7 +208,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn an_ipv4_network_permits_exactly_what_shares_its_prefix(
+        fn ipv4_network_matches_by_prefix(
             network: u32, client: u32, bits in 0u8..=32,
         ) {
             let mask = u32::MAX.checked_shl(32 - u32::from(bits)).unwrap_or(0);
@@ -222,7 +218,7 @@ mod tests {
         }
 
         #[test]
-        fn an_ipv6_network_permits_exactly_what_shares_its_prefix(
+        fn ipv6_network_matches_by_prefix(
             network: u128, client: u128, bits in 0u8..=128,
         ) {
             let mask = u128::MAX.checked_shl(128 - u32::from(bits)).unwrap_or(0);
@@ -233,7 +229,7 @@ mod tests {
         }
 
         #[test]
-        fn no_text_panics(text in ".{0,64}") {
+        fn parse_never_panics(text in ".{0,64}") {
             let _ = Allowlist::parse(&text);
         }
     }

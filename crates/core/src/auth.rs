@@ -1,5 +1,4 @@
-//! What mounts are set to: where login methods stand, who may log in by them, and what tokens that gives. A setting is one
-//! record of one kind, under the mount of its method and a name; each method has its file.
+//! Stored configuration of mounts and auth methods. Each setting is keyed by mount, kind and name.
 
 mod approle;
 mod certificate;
@@ -31,26 +30,25 @@ use crate::limits::AUTH_NAME_BYTES_MAX;
 use crate::name::RoleName;
 use crate::short_text::ShortText;
 
-/// The name of a mount (`approle`, `team/jwt`), or of a role, user or group below one. A setting of which a mount has one is
-/// called nothing.
+/// The name of a mount (`approle`, `team/jwt`), role, user or group. Mount-wide settings have an empty name.
 pub type AuthName = ShortText<AUTH_NAME_BYTES_MAX>;
 
-/// A setting of any method. A number once used is never used for something else.
+/// A setting of any auth method. Variant numbers are stored and must never be reused.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum AuthSetting {
-    /// That a method is there at all. Called nothing.
+    /// Enables an auth method. Stored under the empty name.
     #[n(0)]
     Mount(#[n(0)] AuthMount),
     #[n(1)]
     TokenRole(#[n(0)] TokenRole),
     #[n(2)]
     AppRole(#[n(0)] AppRole),
-    /// Called nothing.
+    /// Stored under the empty name.
     #[n(3)]
     JwtConfig(#[n(0)] JwtConfig),
     #[n(4)]
     JwtRole(#[n(0)] JwtRole),
-    /// Called nothing.
+    /// Stored under the empty name.
     #[n(5)]
     KubernetesConfig(#[n(0)] KubernetesConfig),
     #[n(6)]
@@ -61,12 +59,12 @@ pub enum AuthSetting {
     CertificateRole(#[n(0)] CertificateRole),
     #[n(9)]
     Group(#[n(0)] Group),
-    /// The one mount that is no login method. Called nothing.
+    /// Configures `secret/`, which is not an auth method. Stored under the empty name.
     #[n(10)]
     SecretsMount(#[n(0)] SecretsMount),
 }
 
-/// The kinds of settings. Settings of several kinds may have one name.
+/// The kind of an [`AuthSetting`]. Each kind has its own namespace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 #[repr(u8)]
@@ -141,8 +139,7 @@ impl AuthSetting {
     }
 }
 
-/// Bytes that say nothing to a reader of the disk: the hash of a password, or what was sealed under a key that is made from
-/// the cluster's integrity key.
+/// A password hash, or a credential encrypted with a key derived from the cluster's integrity key.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(transparent)]
 pub struct GuardedBytes(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>);

@@ -28,9 +28,7 @@ pub enum ProxyTrust {
 ///
 /// Reject the request, but don't count it towards a lockout of the peer: other clients share that proxy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "X-Forwarded-For doesn't say within {FORWARDED_HOPS_MAX} IP addresses from the right who the client is"
-)]
+#[error("X-Forwarded-For contains an invalid address or more than {FORWARDED_HOPS_MAX} proxy hops")]
 pub struct UnreadableForwardedFor;
 
 /// Returns the client address of a request, converting IPv4-mapped addresses to IPv4.
@@ -66,9 +64,9 @@ pub fn resolve(
 /// Iterates over the entries from right to left.
 fn hops(forwarded_for: &[&[u8]]) -> impl Iterator<Item = Result<IpAddr, UnreadableForwardedFor>> {
     let entries = forwarded_for.iter().rev().flat_map(|value| value.rsplit(|byte| *byte == b','));
-    entries
-        .enumerate()
-        .map(|(at, entry)| parse_hop(entry).filter(|_| at < FORWARDED_HOPS_MAX).ok_or(UnreadableForwardedFor))
+    entries.enumerate().map(|(index, entry)| {
+        parse_hop(entry).filter(|_| index < FORWARDED_HOPS_MAX).ok_or(UnreadableForwardedFor)
+    })
 }
 
 fn parse_hop(entry: &[u8]) -> Option<IpAddr> {
@@ -88,7 +86,7 @@ mod tests {
     use super::*;
 
     const PROXY: &str = "10.0.0.1";
-    const STRANGER: &str = "203.0.113.66";
+    const UNTRUSTED_PEER: &str = "203.0.113.66";
 
     fn proxies() -> ProxyTrust {
         ProxyTrust::Proxies(Allowlist::parse("10.0.0.0/8, 2001:db8:ffff::/48").unwrap())
@@ -105,38 +103,38 @@ mod tests {
     }
 
     #[test]
-    fn without_trust_the_header_is_not_even_read() {
+    fn ignores_header_without_trusted_proxies() {
         assert_client(PROXY, &["198.51.100.1"], &ProxyTrust::Nobody, PROXY);
         assert_client(PROXY, &["nonsense"], &ProxyTrust::Nobody, PROXY);
     }
 
     #[test]
-    fn a_stranger_can_not_speak_for_others() {
-        assert_client(STRANGER, &["10.0.0.9"], &proxies(), STRANGER);
-        assert_client(STRANGER, &["nonsense"], &proxies(), STRANGER);
+    fn ignores_header_from_untrusted_peer() {
+        assert_client(UNTRUSTED_PEER, &["10.0.0.9"], &proxies(), UNTRUSTED_PEER);
+        assert_client(UNTRUSTED_PEER, &["nonsense"], &proxies(), UNTRUSTED_PEER);
     }
 
     #[test]
-    fn an_empty_list_of_proxies_trusts_nobody() {
+    fn empty_proxy_list_trusts_no_peer() {
         let nobody = ProxyTrust::Proxies(Allowlist::default());
         assert_client(PROXY, &["198.51.100.1"], &nobody, PROXY);
     }
 
     #[test]
-    fn the_client_is_the_first_hop_from_the_right_that_is_no_proxy() {
+    fn uses_rightmost_untrusted_hop() {
         assert_client(PROXY, &["198.51.100.1"], &proxies(), "198.51.100.1");
         assert_client(PROXY, &["198.51.100.1, 10.0.0.3, 10.0.0.2"], &proxies(), "198.51.100.1");
         assert_client(PROXY, &["192.0.2.1, 198.51.100.1, 10.0.0.2"], &proxies(), "198.51.100.1");
     }
 
     #[test]
-    fn what_a_client_puts_on_the_left_decides_nothing() {
+    fn ignores_client_supplied_entries() {
         assert_client(PROXY, &["127.0.0.1, 10.0.0.7, 198.51.100.1"], &proxies(), "198.51.100.1");
     }
 
     /// Regression test: clients behind their own anonymizing proxy were always denied.
     #[test]
-    fn what_decides_nothing_need_not_be_readable() {
+    fn ignores_invalid_entries_left_of_client() {
         for left in ["unknown", "nonsense", "", "_hidden, \"198.51.100.9\""] {
             for trust in [proxies(), ProxyTrust::Peer] {
                 let header = format!("{left}, 198.51.100.1");
@@ -148,34 +146,34 @@ mod tests {
         assert_eq!(
             client(PROXY, &["unknown, 10.0.0.2"], &proxies()),
             None,
-            "the proxies say that they don't know"
+            "the trusted proxy reported an unknown client"
         );
     }
 
     #[test]
-    fn when_every_hop_is_a_proxy_the_first_known_is_the_client() {
+    fn uses_leftmost_hop_if_all_are_trusted() {
         assert_client(PROXY, &["10.0.0.4, 10.0.0.3"], &proxies(), "10.0.0.4");
     }
 
     #[test]
-    fn with_no_list_the_entry_of_the_direct_peer_counts() {
-        assert_client(STRANGER, &["127.0.0.1, 198.51.100.1"], &ProxyTrust::Peer, "198.51.100.1");
-        assert_client(STRANGER, &["198.51.100.1", "10.0.0.2"], &ProxyTrust::Peer, "10.0.0.2");
+    fn peer_mode_uses_rightmost_entry() {
+        assert_client(UNTRUSTED_PEER, &["127.0.0.1, 198.51.100.1"], &ProxyTrust::Peer, "198.51.100.1");
+        assert_client(UNTRUSTED_PEER, &["198.51.100.1", "10.0.0.2"], &ProxyTrust::Peer, "10.0.0.2");
     }
 
     #[test]
-    fn several_headers_are_one_list_in_order() {
+    fn concatenates_multiple_headers() {
         assert_client(PROXY, &["192.0.2.1, 198.51.100.1", "10.0.0.3, 10.0.0.2"], &proxies(), "198.51.100.1");
     }
 
     #[test]
-    fn a_proxy_without_the_header_speaks_for_itself() {
+    fn uses_peer_address_without_header() {
         assert_client(PROXY, &[], &proxies(), PROXY);
-        assert_client(STRANGER, &[], &ProxyTrust::Peer, STRANGER);
+        assert_client(UNTRUSTED_PEER, &[], &ProxyTrust::Peer, UNTRUSTED_PEER);
     }
 
     #[test]
-    fn ports_and_brackets_are_understood() {
+    fn parses_ports_and_brackets() {
         for (entry, expected) in [
             ("198.51.100.1:4711", "198.51.100.1"),
             ("2001:db8::1", "2001:db8::1"),
@@ -188,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn mapped_addresses_are_ipv4_throughout() {
+    fn treats_mapped_addresses_as_ipv4() {
         assert_client("::ffff:10.0.0.1", &[], &ProxyTrust::Nobody, "10.0.0.1");
         assert_client(
             "::ffff:10.0.0.1",
@@ -199,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unreadable_header_denies() {
+    fn rejects_invalid_header() {
         for header in [
             "",
             " ",
@@ -224,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn the_number_of_hops_is_bounded() {
+    fn limits_hop_count() {
         let full = vec!["10.0.0.2"; FORWARDED_HOPS_MAX].join(",");
         assert_client(PROXY, &[&full], &proxies(), "10.0.0.2");
         assert_eq!(client(PROXY, &[&full, "10.0.0.2"], &proxies()), None);
@@ -234,15 +232,15 @@ mod tests {
     proptest! {
         /// The entry appended by a trusted proxy takes precedence over anything the client sends.
         #[test]
-        fn no_prefix_forges_a_client(forged in proptest::collection::vec("[0-9a-f:., \\[\\]]{0,24}", 0..4)) {
+        fn client_cannot_forge_address(forged in proptest::collection::vec("[0-9a-f:., \\[\\]]{0,24}", 0..4)) {
             let mut headers: Vec<&[u8]> = forged.iter().map(|header| header.as_bytes()).collect();
             headers.push(b"198.51.100.1");
-            let seen = resolve(PROXY.parse().unwrap(), &headers, &proxies());
-            prop_assert!(seen.is_err() || seen == Ok("198.51.100.1".parse().unwrap()));
+            let resolved = resolve(PROXY.parse().unwrap(), &headers, &proxies());
+            prop_assert!(resolved.is_err() || resolved == Ok("198.51.100.1".parse().unwrap()));
         }
 
         #[test]
-        fn no_bytes_panic(value in proptest::collection::vec(any::<u8>(), 0..64)) {
+        fn resolve_never_panics(value in proptest::collection::vec(any::<u8>(), 0..64)) {
             let _ = resolve(PROXY.parse().unwrap(), &[&value], &ProxyTrust::Peer);
         }
     }

@@ -20,16 +20,16 @@ pub struct Generator {
 pub enum GeneratorError {
     #[error("generator.length must be from {GENERATED_CHARS_MIN} to {GENERATED_CHARS_MAX}")]
     Length,
-    #[error("generator.alphabet must be at least two printable ASCII characters, without the space")]
+    #[error("generator.alphabet must consist of at least two printable ASCII characters, excluding spaces")]
     Alphabet,
-    #[error("generator.alphabet must not name a character twice")]
+    #[error("generator.alphabet must not contain duplicate characters")]
     Repeated,
     #[error(
-        "generator.require must be at most {GENERATED_SETS_MAX} sets of characters of the alphabet, each named once in its set"
+        "generator.require must list at most {GENERATED_SETS_MAX} non-empty subsets of the alphabet, each without duplicate characters"
     )]
     Required,
     #[error(
-        "the generator makes values that can be guessed: length times log2 of the alphabet's size must be at least {GENERATED_ENTROPY_BITS_MIN}"
+        "generated values must have at least {GENERATED_ENTROPY_BITS_MIN} bits of entropy: increase generator.length or use a larger alphabet"
     )]
     Guessable,
 }
@@ -43,10 +43,10 @@ impl Generator {
         if alphabet.len() < 2 || !alphabet.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(GeneratorError::Alphabet);
         }
-        if repeats(alphabet) {
+        if has_duplicates(alphabet) {
             return Err(GeneratorError::Repeated);
         }
-        Generator { length, alphabet: alphabet.to_owned(), required: Vec::new() }.unless_guessable()
+        Generator { length, alphabet: alphabet.to_owned(), required: Vec::new() }.check_entropy()
     }
 
     /// Requires at least one character from each set in every value, as many password policies do.
@@ -55,16 +55,18 @@ impl Generator {
         sets: impl IntoIterator<Item = &'s str>,
     ) -> Result<Generator, GeneratorError> {
         self.required = sets.into_iter().take(GENERATED_SETS_MAX + 1).map(str::to_owned).collect();
-        let is_part = |set: &String| {
-            !set.is_empty() && !repeats(set) && set.chars().all(|character| self.alphabet.contains(character))
+        let is_valid_subset = |set: &String| {
+            !set.is_empty()
+                && !has_duplicates(set)
+                && set.chars().all(|character| self.alphabet.contains(character))
         };
-        if self.required.len() > GENERATED_SETS_MAX || !self.required.iter().all(is_part) {
+        if self.required.len() > GENERATED_SETS_MAX || !self.required.iter().all(is_valid_subset) {
             return Err(GeneratorError::Required);
         }
-        self.unless_guessable()
+        self.check_entropy()
     }
 
-    fn unless_guessable(self) -> Result<Generator, GeneratorError> {
+    fn check_entropy(self) -> Result<Generator, GeneratorError> {
         if has_entropy(&self) { Ok(self) } else { Err(GeneratorError::Guessable) }
     }
 
@@ -94,7 +96,7 @@ impl Generator {
 }
 
 /// Whether an ASCII string contains duplicate characters.
-fn repeats(text: &str) -> bool {
+fn has_duplicates(text: &str) -> bool {
     let mut seen = [false; 128];
     text.bytes()
         .any(|byte| seen.get_mut(usize::from(byte)).is_none_or(|before| std::mem::replace(before, true)))
@@ -103,14 +105,15 @@ fn repeats(text: &str) -> bool {
 /// Whether values have at least [`GENERATED_ENTROPY_BITS_MIN`] bits of entropy, even if the positions of the required
 /// characters are known.
 fn has_entropy(generator: &Generator) -> bool {
-    let enough = 1_u128 << GENERATED_ENTROPY_BITS_MIN;
+    let threshold = 1_u128 << GENERATED_ENTROPY_BITS_MIN;
     let free =
         usize::try_from(generator.length).unwrap_or(usize::MAX).saturating_sub(generator.required.len());
-    let drawn_from = generator.required.iter().map(String::len);
-    let mut drawn_from = drawn_from.chain(std::iter::repeat_n(generator.alphabet.len(), free));
-    let more =
-        |values: u128, characters: usize| Some(values * characters as u128).filter(|values| *values < enough);
-    drawn_from.try_fold(1_u128, more).is_none()
+    let set_sizes = generator.required.iter().map(String::len);
+    let mut set_sizes = set_sizes.chain(std::iter::repeat_n(generator.alphabet.len(), free));
+    let multiply = |values: u128, characters: usize| {
+        Some(values * characters as u128).filter(|values| *values < threshold)
+    };
+    set_sizes.try_fold(1_u128, multiply).is_none()
 }
 
 impl<C> Encode<C> for Generator {
@@ -137,7 +140,7 @@ impl<'b, C> Decode<'b, C> for Generator {
             Some(3) => true,
             _ => {
                 return Err(minicbor::decode::Error::message(
-                    "a generator is a length, an alphabet and rules",
+                    "expected a generator array of 2 or 3 elements",
                 ));
             }
         };
@@ -158,7 +161,7 @@ mod tests {
     const HEX: &str = "0123456789abcdef";
 
     #[test]
-    fn a_value_that_could_be_guessed_is_refused() {
+    fn rejects_low_entropy() {
         assert_eq!(Generator::new(16, "01234567"), Err(GeneratorError::Guessable));
         assert_eq!(Generator::new(15, HEX), Err(GeneratorError::Guessable));
         assert_eq!(Generator::new(16, HEX).unwrap().alphabet(), HEX);
@@ -168,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn length_and_alphabet_have_limits() {
+    fn validates_length_and_alphabet() {
         for length in [0, GENERATED_CHARS_MIN - 1, GENERATED_CHARS_MAX + 1, u32::MAX] {
             assert_eq!(Generator::new(length, HEX), Err(GeneratorError::Length));
         }
@@ -179,10 +182,10 @@ mod tests {
     }
 
     #[test]
-    fn what_is_required_is_a_part_of_the_alphabet_and_makes_nothing_guessable() {
+    fn validates_required_sets() {
         let generator = || Generator::new(16, "abcdefghijklmnop0123456789!").unwrap();
-        let ruled = generator().requiring(["0123456789", "!"]).unwrap();
-        assert_eq!(ruled.required().collect::<Vec<_>>(), ["0123456789", "!"]);
+        let constrained = generator().requiring(["0123456789", "!"]).unwrap();
+        assert_eq!(constrained.required().collect::<Vec<_>>(), ["0123456789", "!"]);
         for sets in [&["?"][..], &[""], &["00"], &["!"; GENERATED_SETS_MAX + 1]] {
             assert_eq!(
                 generator().requiring(sets.iter().copied()),
@@ -192,13 +195,13 @@ mod tests {
         }
         // Eight of the sixteen characters would be predictable.
         assert_eq!(generator().requiring(["!"; GENERATED_SETS_MAX]), Err(GeneratorError::Guessable));
-        let bytes = minicbor::to_vec(&ruled).unwrap();
-        assert_eq!(minicbor::decode::<Generator>(&bytes).unwrap(), ruled);
+        let bytes = minicbor::to_vec(&constrained).unwrap();
+        assert_eq!(minicbor::decode::<Generator>(&bytes).unwrap(), constrained);
         assert_eq!(hex::encode(&bytes[..3]), "831078", "three parts");
     }
 
     #[test]
-    fn what_is_read_back_was_checked_again() {
+    fn decoding_validates_generator() {
         let generator = Generator::new(20, HEX).unwrap();
         let bytes = minicbor::to_vec(&generator).unwrap();
         assert_eq!(minicbor::decode::<Generator>(&bytes).unwrap(), generator);

@@ -20,17 +20,17 @@ pub enum HistoryError {
     #[error("versions_max must be at most {PAST_VERSIONS_MAX}")]
     TooManyVersions,
     #[error("delete_after_secs must be greater than 0")]
-    LifeZero,
+    LifetimeZero,
     #[error("delete_after_secs must be at most {max}", max = PERIOD_MAX.get())]
-    LifeTooLong,
+    LifetimeTooLong,
     #[error("custom_metadata must have at most {CUSTOM_METADATA_KEYS_MAX} keys")]
     TooManyKeys,
     #[error(
-        "a key of custom_metadata must have from 1 to {CUSTOM_METADATA_KEY_BYTES_MAX} bytes and no control characters"
+        "custom_metadata keys must be 1 to {CUSTOM_METADATA_KEY_BYTES_MAX} bytes long and contain no control characters"
     )]
     Key,
     #[error(
-        "a value of custom_metadata must have at most {CUSTOM_METADATA_VALUE_BYTES_MAX} bytes and no control characters"
+        "custom_metadata values must be at most {CUSTOM_METADATA_VALUE_BYTES_MAX} bytes long and contain no control characters"
     )]
     Value,
 }
@@ -41,8 +41,8 @@ pub struct VersionsMax(u8);
 
 impl VersionsMax {
     pub fn parse(number: u64) -> Result<VersionsMax, HistoryError> {
-        let fits = u8::try_from(number).ok().filter(|number| *number <= PAST_VERSIONS_MAX);
-        fits.map(VersionsMax).ok_or(HistoryError::TooManyVersions)
+        let valid = u8::try_from(number).ok().filter(|number| *number <= PAST_VERSIONS_MAX);
+        valid.map(VersionsMax).ok_or(HistoryError::TooManyVersions)
     }
 
     /// Returns the default limit for secrets of `kind`.
@@ -79,9 +79,9 @@ impl<'b, C> Decode<'b, C> for VersionsMax {
 /// Checks that a version lifetime is nonzero and at most [`PERIOD_MAX`].
 pub fn check_life(life: Seconds) -> Result<Seconds, HistoryError> {
     match life {
-        Seconds::ZERO => Err(HistoryError::LifeZero),
-        long if long > PERIOD_MAX => Err(HistoryError::LifeTooLong),
-        fits => Ok(fits),
+        Seconds::ZERO => Err(HistoryError::LifetimeZero),
+        long if long > PERIOD_MAX => Err(HistoryError::LifetimeTooLong),
+        valid => Ok(valid),
     }
 }
 
@@ -92,14 +92,14 @@ pub struct CustomMetadata(BTreeMap<String, String>);
 impl CustomMetadata {
     /// Validates the entries against the size limits. For duplicate keys, the last value wins.
     pub fn parse<'t>(
-        texts: impl IntoIterator<Item = (&'t str, &'t str)>,
+        entries: impl IntoIterator<Item = (&'t str, &'t str)>,
     ) -> Result<CustomMetadata, HistoryError> {
         let mut metadata = BTreeMap::new();
-        for (key, value) in texts {
-            if key.is_empty() || !is_short(key, CUSTOM_METADATA_KEY_BYTES_MAX) {
+        for (key, value) in entries {
+            if key.is_empty() || !is_valid_text(key, CUSTOM_METADATA_KEY_BYTES_MAX) {
                 return Err(HistoryError::Key);
             }
-            if !is_short(value, CUSTOM_METADATA_VALUE_BYTES_MAX) {
+            if !is_valid_text(value, CUSTOM_METADATA_VALUE_BYTES_MAX) {
                 return Err(HistoryError::Value);
             }
             metadata.insert(key.to_owned(), value.to_owned());
@@ -127,7 +127,7 @@ impl CustomMetadata {
     }
 }
 
-fn is_short(text: &str, bytes_max: usize) -> bool {
+fn is_valid_text(text: &str, bytes_max: usize) -> bool {
     text.len() <= bytes_max && !text.chars().any(char::is_control)
 }
 
@@ -147,9 +147,9 @@ impl<C> Encode<C> for CustomMetadata {
 
 impl<'b, C> Decode<'b, C> for CustomMetadata {
     fn decode(d: &mut minicbor::Decoder<'b>, _: &mut C) -> Result<CustomMetadata, minicbor::decode::Error> {
-        let texts = d.map_iter::<&str, &str>()?.take(CUSTOM_METADATA_KEYS_MAX + 1);
-        let texts = texts.collect::<Result<Vec<_>, _>>()?;
-        CustomMetadata::parse(texts).map_err(minicbor::decode::Error::custom)
+        let entries = d.map_iter::<&str, &str>()?.take(CUSTOM_METADATA_KEYS_MAX + 1);
+        let entries = entries.collect::<Result<Vec<_>, _>>()?;
+        CustomMetadata::parse(entries).map_err(minicbor::decode::Error::custom)
     }
 }
 
@@ -174,8 +174,8 @@ impl HistorySettings {
     /// Returns the lifetime of a new version: the shorter of the secret's and the mount's `delete_after`.
     #[must_use]
     pub fn life(&self, kind: SecretKind, mount: &SecretsMount) -> Option<Seconds> {
-        let of_mount = mount.delete_after.filter(|_| kind == SecretKind::Manual);
-        self.delete_after.into_iter().chain(of_mount).min()
+        let mount_setting = mount.delete_after.filter(|_| kind == SecretKind::Manual);
+        self.delete_after.into_iter().chain(mount_setting).min()
     }
 }
 
@@ -251,7 +251,7 @@ impl VersionState {
 }
 
 impl VersionMetadata {
-    /// Of a version that is made at `now` and deleted by itself after its `life`, if it has one.
+    /// Creates metadata for a version written at `now`. If `life` is set, the version is deleted after that time.
     pub(crate) fn made(
         number: VersionNumber,
         sealed: &SealedVersion,
@@ -300,12 +300,12 @@ impl VersionMetadata {
 
     /// Whether the version is superseded and out of grace, even if deleted. Such versions count towards `versions_max`.
     pub(crate) fn is_past(&self, secret: &Secret, now: Timestamp) -> bool {
-        let is_over = match self.expires_at {
+        let is_out_of_grace = match self.expires_at {
             Some(at) => at <= now,
             // Only fallbacks, which the target may still use, stay valid indefinitely.
             None => !secret.fallbacks().contains(&self.number),
         };
-        self.number < secret.current && (self.is_destroyed || self.has_expired || is_over)
+        self.number < secret.current && (self.is_destroyed || self.has_expired || is_out_of_grace)
     }
 
     /// Returns the end of the grace period, unless the expiry has already been processed.
@@ -327,8 +327,8 @@ impl History {
     /// Returns the effective number of past versions to retain.
     #[must_use]
     pub fn versions_max(&self, kind: SecretKind, mount: &SecretsMount) -> VersionsMax {
-        let of_mount = mount.versions_max.filter(|_| kind == SecretKind::Manual);
-        self.settings.versions_max.max(of_mount).unwrap_or(VersionsMax::default_of(kind))
+        let mount_setting = mount.versions_max.filter(|_| kind == SecretKind::Manual);
+        self.settings.versions_max.max(mount_setting).unwrap_or(VersionsMax::default_of(kind))
     }
 
     /// Total ciphertext size of all stored versions.
@@ -365,7 +365,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn up_to_a_hundred_past_versions_are_kept() {
+    fn limits_past_versions() {
         assert_eq!(VersionsMax::parse(100).unwrap().get(), 100);
         for over in [101, 256, u64::MAX] {
             assert_eq!(VersionsMax::parse(over), Err(HistoryError::TooManyVersions));
@@ -375,14 +375,14 @@ mod tests {
     }
 
     #[test]
-    fn a_life_is_more_than_nothing_and_at_most_ten_years() {
+    fn validates_version_lifetime() {
         assert_eq!(check_life(PERIOD_MAX), Ok(PERIOD_MAX));
-        assert_eq!(check_life(Seconds::ZERO), Err(HistoryError::LifeZero));
-        assert_eq!(check_life(Seconds::new(PERIOD_MAX.get() + 1)), Err(HistoryError::LifeTooLong));
+        assert_eq!(check_life(Seconds::ZERO), Err(HistoryError::LifetimeZero));
+        assert_eq!(check_life(Seconds::new(PERIOD_MAX.get() + 1)), Err(HistoryError::LifetimeTooLong));
     }
 
     #[test]
-    fn custom_metadata_are_few_short_printable_texts() {
+    fn validates_custom_metadata_entries() {
         let (key, value) = ("k".repeat(128), "ä".repeat(256));
         let metadata = CustomMetadata::parse([(key.as_str(), value.as_str()), ("b", "")]).unwrap();
         assert_eq!(metadata.iter().collect::<Vec<_>>(), [("b", ""), (&key, &value)]);
@@ -400,12 +400,12 @@ mod tests {
     }
 
     #[test]
-    fn custom_metadata_has_64_keys_at_most_however_they_come_together() {
+    fn limits_custom_metadata_key_count() {
         let keys: Vec<_> = (0..=64).map(|number| number.to_string()).collect();
-        let texts = |range: std::ops::Range<usize>| keys[range].iter().map(|key| (key.as_str(), "v"));
-        let full = CustomMetadata::parse(texts(0..64)).unwrap();
-        assert_eq!(CustomMetadata::parse(texts(0..65)), Err(HistoryError::TooManyKeys));
-        let one_more = CustomMetadata::parse(texts(64..65)).unwrap();
+        let entries = |range: std::ops::Range<usize>| keys[range].iter().map(|key| (key.as_str(), "v"));
+        let full = CustomMetadata::parse(entries(0..64)).unwrap();
+        assert_eq!(CustomMetadata::parse(entries(0..65)), Err(HistoryError::TooManyKeys));
+        let one_more = CustomMetadata::parse(entries(64..65)).unwrap();
         assert_eq!(full.merged(&one_more, &[]), Err(HistoryError::TooManyKeys));
         let merged = full.merged(&one_more, &["0".to_owned(), "absent".to_owned()]).unwrap();
         assert_eq!((merged.iter().len(), merged.iter().any(|(key, _)| key == "0")), (64, false));

@@ -1,9 +1,7 @@
-//! The law of the vault: what a name, a version, a role, a token and a replicated command are, and how
-//! each command changes the state.
+//! Domain types, access rules and the replicated state machine.
 //!
-//! Nothing here reads a clock, a file, a socket, the environment or a random source; time and random
-//! bytes are arguments. That is what lets every node of a cluster, and a simulation, come to the same
-//! answer.
+//! This crate performs no I/O and takes time and random bytes as arguments, so every node computes the same state from
+//! the same commands.
 
 pub mod allowlist;
 pub mod auth;

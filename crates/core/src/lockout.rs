@@ -28,7 +28,7 @@ const IPV4_CLIENT_BITS: u8 = 32;
 const IPV6_CLIENT_BITS: u8 = 64;
 
 /// Maximum number of expired entries pruned from each table per recorded failure.
-const ENDED_DROPPED_MAX: usize = 4;
+const PRUNE_BATCH_MAX: usize = 4;
 
 /// Lockout thresholds and table size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,7 +69,7 @@ pub struct Lockouts {
     failures_by_last: BTreeSet<(Timestamp, IpNet)>,
     locked: HashMap<IpNet, Timestamp>,
     /// Index of `locked`, ordered by expiry.
-    locked_by_end: BTreeSet<(Timestamp, IpNet)>,
+    locked_by_expiry: BTreeSet<(Timestamp, IpNet)>,
 }
 
 impl Lockouts {
@@ -84,7 +84,7 @@ impl Lockouts {
             failures: HashMap::new(),
             failures_by_last: BTreeSet::new(),
             locked: HashMap::new(),
-            locked_by_end: BTreeSet::new(),
+            locked_by_expiry: BTreeSet::new(),
         }
     }
 
@@ -102,40 +102,40 @@ impl Lockouts {
         if self.config.failures_max == 0 || self.check(client, now).is_err() {
             return None;
         }
-        self.forget_ended(now);
+        self.prune_expired(now);
         let client = client_network(client);
         if self.count_failure(client, now) < self.config.failures_max as usize {
             return None;
         }
-        self.forget_failures(client);
+        self.remove_failures(client);
         Some(self.lock(client, now))
     }
 
     /// Returns the active lockouts, ordered by expiry.
     #[must_use]
     pub fn list(&self, now: Timestamp) -> Vec<Lockout> {
-        let holding = self.locked_by_end.iter().filter(|(until, _)| now < *until);
-        holding.map(|(until, client)| Lockout { client: *client, until: *until }).collect()
+        let active = self.locked_by_expiry.iter().filter(|(until, _)| now < *until);
+        active.map(|(until, client)| Lockout { client: *client, until: *until }).collect()
     }
 
     /// Clears the lockout and failures of `client` (its whole /64 for IPv6). Returns whether it was locked out.
     pub fn lift(&mut self, client: IpAddr, now: Timestamp) -> bool {
         let was_locked = self.check(client, now).is_err();
         let client = client_network(client);
-        self.forget_failures(client);
+        self.remove_failures(client);
         self.unlock(client);
         was_locked
     }
 
     /// Adds a failure and returns the number of failures within the window.
     fn count_failure(&mut self, client: IpNet, now: Timestamp) -> usize {
-        let mut times = self.forget_failures(client);
+        let mut times = self.remove_failures(client);
         while times.front().is_some_and(|time| time.plus(self.config.window) <= now) {
             times.pop_front();
         }
         times.push_back(now);
         let count = times.len();
-        self.make_room_for_failures();
+        self.evict_oldest_failures();
         self.failures.insert(client, times);
         self.failures_by_last.insert((now, client));
         count
@@ -144,23 +144,23 @@ impl Lockouts {
     fn lock(&mut self, client: IpNet, now: Timestamp) -> Lockout {
         self.unlock(client);
         while self.locked.len() >= self.config.entries_max
-            && let Some((_, soonest)) = self.locked_by_end.pop_first()
+            && let Some((_, soonest)) = self.locked_by_expiry.pop_first()
         {
             self.locked.remove(&soonest);
         }
         let until = now.plus(self.config.lockout);
         self.locked.insert(client, until);
-        self.locked_by_end.insert((until, client));
+        self.locked_by_expiry.insert((until, client));
         Lockout { client, until }
     }
 
     fn unlock(&mut self, client: IpNet) {
         if let Some(until) = self.locked.remove(&client) {
-            self.locked_by_end.remove(&(until, client));
+            self.locked_by_expiry.remove(&(until, client));
         }
     }
 
-    fn forget_failures(&mut self, client: IpNet) -> VecDeque<Timestamp> {
+    fn remove_failures(&mut self, client: IpNet) -> VecDeque<Timestamp> {
         let times = self.failures.remove(&client).unwrap_or_default();
         if let Some(last) = times.back() {
             self.failures_by_last.remove(&(*last, client));
@@ -168,19 +168,19 @@ impl Lockouts {
         times
     }
 
-    fn make_room_for_failures(&mut self) {
+    fn evict_oldest_failures(&mut self) {
         while self.failures.len() >= self.config.entries_max
-            && let Some((_, longest_ago)) = self.failures_by_last.pop_first()
+            && let Some((_, oldest)) = self.failures_by_last.pop_first()
         {
-            self.failures.remove(&longest_ago);
+            self.failures.remove(&oldest);
         }
     }
 
-    /// Drops what is over: memory only, since `check` and `count_failure` judge by the time. Each failure
-    /// adds one entry and drops up to [`ENDED_DROPPED_MAX`], so that none pays for a whole table at once.
-    fn forget_ended(&mut self, now: Timestamp) {
-        for _ in 0..ENDED_DROPPED_MAX {
-            if let Some((until, client)) = self.locked_by_end.first().copied()
+    /// Frees up to [`PRUNE_BATCH_MAX`] expired entries per table, which bounds the work per failure. Correctness does
+    /// not depend on this, because `check` and `count_failure` compare timestamps.
+    fn prune_expired(&mut self, now: Timestamp) {
+        for _ in 0..PRUNE_BATCH_MAX {
+            if let Some((until, client)) = self.locked_by_expiry.first().copied()
                 && until <= now
             {
                 self.unlock(client);
@@ -188,7 +188,7 @@ impl Lockouts {
             if let Some((last, client)) = self.failures_by_last.first().copied()
                 && last.plus(self.config.window) <= now
             {
-                self.forget_failures(client);
+                self.remove_failures(client);
             }
         }
     }

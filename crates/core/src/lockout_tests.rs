@@ -37,7 +37,7 @@ fn locked(lockouts: &Lockouts, client: &str, now: Timestamp) -> bool {
 }
 
 #[test]
-fn the_last_failure_allowed_locks_out_and_says_so_once() {
+fn reports_lockout_once_at_threshold() {
     let mut lockouts = Lockouts::new(CONFIG);
     let client = address("192.0.2.1");
     for second in 0..4 {
@@ -52,7 +52,7 @@ fn the_last_failure_allowed_locks_out_and_says_so_once() {
 }
 
 #[test]
-fn a_lockout_ends_on_the_second_and_is_not_prolonged_by_trying() {
+fn failures_do_not_extend_lockout() {
     let mut lockouts = Lockouts::new(CONFIG);
     let client = address("192.0.2.1");
     lock_out(&mut lockouts, client, at(0));
@@ -64,7 +64,7 @@ fn a_lockout_ends_on_the_second_and_is_not_prolonged_by_trying() {
 }
 
 #[test]
-fn after_a_lockout_the_count_begins_anew() {
+fn failure_count_resets_after_lockout() {
     let mut lockouts = Lockouts::new(CONFIG);
     let client = address("192.0.2.1");
     lock_out(&mut lockouts, client, at(0));
@@ -86,7 +86,7 @@ fn failures_count_within_a_sliding_window() {
 }
 
 #[test]
-fn zero_turns_it_off() {
+fn zero_threshold_disables_lockout() {
     let mut lockouts = Lockouts::new(LockoutConfig { failures_max: 0, ..CONFIG });
     for _ in 0..50 {
         assert_eq!(lockouts.record_failure(nth(1), at(0)), None);
@@ -95,7 +95,7 @@ fn zero_turns_it_off() {
 }
 
 #[test]
-fn more_failures_than_are_remembered_can_not_be_asked_for() {
+fn clamps_failure_threshold() {
     let mut lockouts = Lockouts::new(LockoutConfig { failures_max: u32::MAX, ..CONFIG });
     for _ in 1..LOCKOUT_FAILURES_LIMIT {
         assert_eq!(lockouts.record_failure(nth(1), at(0)), None);
@@ -104,7 +104,7 @@ fn more_failures_than_are_remembered_can_not_be_asked_for() {
 }
 
 #[test]
-fn ipv6_is_counted_by_64_and_mapped_ipv4_as_ipv4() {
+fn groups_ipv6_by_prefix_and_unmaps_ipv4() {
     let mut lockouts = Lockouts::new(CONFIG);
     for host in 1..=5 {
         lockouts.record_failure(address(&format!("2001:db8:0:1::{host}")), at(0));
@@ -119,7 +119,7 @@ fn ipv6_is_counted_by_64_and_mapped_ipv4_as_ipv4() {
 }
 
 #[test]
-fn lifting_frees_at_once_and_with_a_clean_slate() {
+fn lift_clears_lockout_and_failures() {
     let mut lockouts = Lockouts::new(CONFIG);
     let client = address("2001:db8::1");
     lock_out(&mut lockouts, client, at(0));
@@ -134,7 +134,7 @@ fn lifting_frees_at_once_and_with_a_clean_slate() {
 }
 
 #[test]
-fn flooding_with_failures_frees_nobody() {
+fn failure_flood_does_not_evict_lockouts() {
     let mut lockouts = Lockouts::new(CONFIG);
     lock_out(&mut lockouts, nth(0), at(0));
     for other in 1..=10_000 {
@@ -145,7 +145,7 @@ fn flooding_with_failures_frees_nobody() {
 }
 
 #[test]
-fn a_full_table_of_lockouts_lets_go_the_one_that_ends_first() {
+fn full_table_evicts_earliest_expiry() {
     let mut lockouts = Lockouts::new(CONFIG);
     for client in 0..100 {
         lock_out(&mut lockouts, nth(client), at(u64::from(client)));
@@ -157,7 +157,7 @@ fn a_full_table_of_lockouts_lets_go_the_one_that_ends_first() {
 }
 
 #[test]
-fn a_full_table_locks_out_no_bystander() {
+fn full_table_does_not_block_other_clients() {
     let mut lockouts = Lockouts::new(CONFIG);
     for client in 0..1_000 {
         lock_out(&mut lockouts, nth(client), at(0));
@@ -167,7 +167,7 @@ fn a_full_table_locks_out_no_bystander() {
 }
 
 #[test]
-fn of_the_failing_the_one_silent_for_longest_is_forgotten() {
+fn evicts_least_recently_failed_client() {
     let mut lockouts = Lockouts::new(CONFIG);
     for client in 0..100 {
         lockouts.record_failure(nth(client), at(0));
@@ -180,7 +180,7 @@ fn of_the_failing_the_one_silent_for_longest_is_forgotten() {
 }
 
 #[test]
-fn a_clock_that_steps_back_frees_nobody_early() {
+fn lockout_survives_backward_clock_step() {
     let mut lockouts = Lockouts::new(CONFIG);
     lock_out(&mut lockouts, nth(1), at(5_000));
     assert!(lockouts.check(nth(1), at(1_000)).is_err());
@@ -236,7 +236,7 @@ impl Model {
 
 proptest! {
     #[test]
-    fn it_agrees_with_a_plain_model(steps in steps()) {
+    fn matches_reference_model(steps in steps()) {
         let (mut lockouts, mut model, mut now) = (Lockouts::new(CONFIG), Model::default(), 0);
         for step in steps {
             match step {
@@ -246,8 +246,8 @@ proptest! {
                     model.forget(client);
                 }
                 Step::Fail(client) => {
-                    let newly = lockouts.record_failure(nth(client), at(now)).is_some();
-                    prop_assert_eq!(newly, model.fail(client, now));
+                    let triggered_lockout = lockouts.record_failure(nth(client), at(now)).is_some();
+                    prop_assert_eq!(triggered_lockout, model.fail(client, now));
                 }
             }
             for client in 0..4 {
@@ -266,7 +266,7 @@ proptest! {
             lockouts.record_failure(nth(client), at(now));
             prop_assert!(lockouts.failures.len() <= 8 && lockouts.locked.len() <= 8);
             prop_assert_eq!(lockouts.failures.len(), lockouts.failures_by_last.len());
-            prop_assert_eq!(lockouts.locked.len(), lockouts.locked_by_end.len());
+            prop_assert_eq!(lockouts.locked.len(), lockouts.locked_by_expiry.len());
             prop_assert!(lockouts.failures.values().all(|times| times.len() < 5));
         }
     }

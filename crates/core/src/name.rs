@@ -83,7 +83,7 @@ name_type!(
 );
 
 /// Separates the name from the ID in a hidden name. Never valid in a visible name.
-const HIDDEN_MARK: char = '\u{1}';
+const HIDDEN_SEPARATOR: char = '\u{1}';
 /// Length of the hex-encoded ID in a hidden name.
 const HIDDEN_ID_DIGITS: usize = 32;
 
@@ -106,7 +106,7 @@ impl SecretName {
     /// Returns the name without any hidden ID. Sealed versions are bound to this string.
     #[must_use]
     pub fn as_str(&self) -> &str {
-        self.0.split_once(HIDDEN_MARK).map_or(&self.0, |(name, _)| name)
+        self.0.split_once(HIDDEN_SEPARATOR).map_or(&self.0, |(name, _)| name)
     }
 
     /// Returns the hidden name for the secret with this name and `id`.
@@ -123,7 +123,7 @@ impl SecretName {
 
     #[must_use]
     pub fn is_hidden(&self) -> bool {
-        self.0.contains(HIDDEN_MARK)
+        self.0.contains(HIDDEN_SEPARATOR)
     }
 
     /// Returns the form used in row keys, including any hidden ID.
@@ -133,7 +133,7 @@ impl SecretName {
 
     /// Returns the prefix shared by all hidden forms of this name.
     pub(crate) fn hidden_prefix(&self) -> String {
-        format!("{}{HIDDEN_MARK}", self.as_str())
+        format!("{}{HIDDEN_SEPARATOR}", self.as_str())
     }
 
     /// Whether builds below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE) can decode this name.
@@ -162,7 +162,7 @@ impl<'b, C> minicbor::Decode<'b, C> for SecretName {
     /// Also accepts hidden names, but only in canonical form.
     fn decode(d: &mut minicbor::Decoder<'b>, _: &mut C) -> Result<SecretName, minicbor::decode::Error> {
         let text = d.str()?;
-        let name = match text.split_once(HIDDEN_MARK) {
+        let name = match text.split_once(HIDDEN_SEPARATOR) {
             Some((name, id)) if is_hidden_id(id) => name,
             _ => text,
         };
@@ -183,9 +183,7 @@ fn check_secret_name(text: &str) -> Result<(), NameError> {
         return Err(NameError::TooManyBytes { max: SECRET_NAME_BYTES_MAX });
     }
     if !text.chars().all(is_secret_name_char) {
-        return Err(NameError::Character {
-            allowed: "characters that are neither '*' nor control characters",
-        });
+        return Err(NameError::Character { allowed: "characters other than '*' and control characters" });
     }
     for segment in text.split('/') {
         match segment {
@@ -206,7 +204,7 @@ fn check_author(text: &str) -> Result<(), NameError> {
     match text.len() {
         0 => Err(NameError::Empty),
         1..=AUTHOR_BYTES_MAX if text.chars().any(char::is_control) => {
-            Err(NameError::Character { allowed: "characters that are no control characters" })
+            Err(NameError::Character { allowed: "non-control characters" })
         }
         1..=AUTHOR_BYTES_MAX => Ok(()),
         _ => Err(NameError::TooManyBytes { max: AUTHOR_BYTES_MAX }),
@@ -262,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_name_is_1_to_512_bytes_without_control_characters_and_stars() {
+    fn validates_secret_name_length_and_characters() {
         for good in ["a", "Prod/db-1/pass_word.v2", "a b", "ä", "a%2F", "a\\b", "a:b?#+@,=", "秘/密", "🔑"]
         {
             assert_eq!(name(good).as_str(), good);
@@ -279,7 +277,7 @@ mod tests {
 
     /// Nodes running an older build halt on a name they can't decode.
     #[test]
-    fn names_that_earlier_builds_read_are_told_from_others() {
+    fn detects_legacy_compatible_names() {
         for first in ["a", "Prod/db-1/pass_word.v2", &"x".repeat(255)] {
             assert!(name(first).is_of_first_kind(), "{first}");
         }
@@ -290,18 +288,21 @@ mod tests {
     }
 
     #[test]
-    fn a_hidden_secret_is_called_as_before_and_named_by_no_request() {
-        let (seen, hidden) = (name("db/pw"), name("db/pw").hidden(&ID));
+    fn hidden_name_displays_original_and_cannot_be_parsed() {
+        let (visible, hidden) = (name("db/pw"), name("db/pw").hidden(&ID));
         assert_eq!((hidden.as_str(), hidden.to_string().as_str()), ("db/pw", "db/pw"));
         assert_eq!(hidden.as_stored(), format!("db/pw\u{1}{}", "ab".repeat(16)));
-        assert_eq!((hidden.visible(), hidden.hidden(&ID)), (seen.clone(), hidden.clone()));
-        assert!(hidden.is_hidden() && !seen.is_hidden() && hidden != seen);
+        assert_eq!((hidden.visible(), hidden.hidden(&ID)), (visible.clone(), hidden.clone()));
+        assert!(hidden.is_hidden() && !visible.is_hidden() && hidden != visible);
         assert!(SecretName::parse(hidden.as_stored()).is_err());
-        assert!(seen < hidden && hidden < name("db/pw -"), "it stands beside its name");
+        assert!(
+            visible < hidden && hidden < name("db/pw -"),
+            "a hidden name sorts directly after its visible name"
+        );
     }
 
     #[test]
-    fn of_the_disk_a_hidden_name_is_taken_in_its_one_form() {
+    fn decodes_only_canonical_hidden_names() {
         for name in [name("a"), name("a").hidden(&ID), name("ä b").hidden(&[0; 16])] {
             assert_eq!(minicbor::decode::<SecretName>(&encoded(&name)).unwrap(), name);
         }
@@ -315,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn an_author_is_1_to_256_bytes_without_control_characters() {
+    fn validates_author() {
         for good in ["bot", "jwt: repo:acme/shop:ref:refs/heads/main", &"a".repeat(256)] {
             assert!(Author::parse(good).is_ok(), "{good}");
         }
@@ -325,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_name_has_no_empty_and_no_dot_segment() {
+    fn rejects_empty_and_dot_segments() {
         for bad in ["/a", "a/", "a//b", "/"] {
             assert_eq!(SecretName::parse(bad), Err(NameError::EmptySegment), "{bad}");
         }
@@ -337,14 +338,14 @@ mod tests {
     }
 
     #[test]
-    fn a_role_name_has_no_slash() {
+    fn validates_role_and_token_names() {
         assert!(RoleName::parse("deploy-bot_1.x").is_ok());
         assert!(RoleName::parse("a/b").is_err());
         assert!(TokenName::parse(&"t".repeat(129)).is_err());
     }
 
     #[test]
-    fn a_bad_name_does_not_decode_from_disk() {
+    fn decoding_rejects_invalid_name() {
         let mut bytes = Vec::new();
         minicbor::Encoder::new(&mut bytes).str("a//b").unwrap();
         assert!(minicbor::decode::<SecretName>(&bytes).is_err());

@@ -1,11 +1,10 @@
-//! Who may do what: roles, policies, and the permits that an authorised step is made of.
+//! Authorization: roles, policies and permits.
 //!
-//! There is one law, and it is that of Vault's policies ([`Acl`]): API paths, capabilities, the closest rule. A role is
-//! compiled to it, and what the vault's own API does with a secret is a call of Vault's API there ([`Operation`]).
+//! [`Acl`] implements Vault's policy model, in which the most specific rule for an API path applies. Roles compile to
+//! the same rules, and [`Operation`] maps each operation on a secret to Vault paths and capabilities.
 //!
-//! A use case takes the [`SecretPermit`] or [`AdminPermit`] that this file returned. Neither can be made
-//! elsewhere, so a path that asked nobody doesn't compile. A permit shows its secret only
-//! to the action that it was given for.
+//! Use cases take a [`SecretPermit`], [`AdminPermit`] or [`Permit`]. Only this module can construct them, so a missing
+//! authorization check is a compile error.
 
 mod acl;
 pub mod call;
@@ -44,10 +43,10 @@ use crate::token::TokenFingerprint;
 use joined_path::with_joined;
 use operation::Folder;
 
-/// The name of the role that every vault has and nobody can change.
+/// The name of the built-in, immutable administrator role.
 pub const ADMIN_ROLE: &str = "admin";
 
-/// What a rule lets a token do with the secrets on its path.
+/// The action that a role rule allows on matching secrets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Action {
@@ -61,13 +60,13 @@ pub enum Action {
     Rotate,
     #[n(4)]
     Read,
-    /// All of them.
+    /// All actions.
     #[n(5)]
     Any,
 }
 
 impl Action {
-    /// Every action and its text on the wire.
+    /// Every action with its API name.
     pub const ALL: [(Action, &'static str); 6] = [
         (Action::Create, "create"),
         (Action::Update, "update"),
@@ -88,15 +87,14 @@ impl Action {
     }
 }
 
-/// Which secrets a rule is about: one exact name, every name with a prefix (`db/*`), or every one (`*`). Nothing but the star
-/// at the end has a meaning of its own: a `+` is a letter.
+/// Matches an exact secret name, a prefix (`db/*`) or all secrets (`*`). Unlike in policies, `+` is a literal character.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(transparent)]
 pub struct PathPattern(#[n(0)] String);
 
 impl PathPattern {
     /// # Errors
-    /// [`NameError`] when an exact path is no secret name, or a prefix has a character that no name has.
+    /// [`NameError`] if an exact path is not a valid secret name, or a prefix is too long or has an invalid character.
     pub fn parse(text: &str) -> Result<PathPattern, NameError> {
         match text.strip_suffix('*') {
             None => SecretName::parse(text).map(|_| ())?,
@@ -104,7 +102,9 @@ impl PathPattern {
                 return Err(NameError::TooManyBytes { max: PATH_PATTERN_BYTES_MAX });
             }
             Some(prefix) if !prefix.chars().all(is_secret_name_char) => {
-                return Err(NameError::Character { allowed: "the characters of names and one closing *" });
+                return Err(NameError::Character {
+                    allowed: "characters valid in secret names and one trailing *",
+                });
             }
             Some(_) => {}
         }
@@ -116,14 +116,14 @@ impl PathPattern {
         &self.0
     }
 
-    /// Whether builds below level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE) could have been given it.
+    /// Whether the pattern is valid below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
     pub(crate) fn is_of_first_kind(&self) -> bool {
         let names = self.0.strip_suffix('*').unwrap_or(&self.0);
         names.len() <= FIRST_SECRET_NAME_BYTES_MAX && is_of_first_alphabet(names)
     }
 }
 
-/// One grant of a role.
+/// Allows one action on the secrets that match a pattern.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Rule {
     #[n(0)]
@@ -132,27 +132,27 @@ pub struct Rule {
     pub path: PathPattern,
 }
 
-/// A role, as stored.
+/// The stored record of a native API role.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Role {
     #[n(0)]
     pub name: RoleName,
     #[n(1)]
     pub description: Option<Description>,
-    /// Everything, the rules aside.
+    /// Grants full access, regardless of `rules`.
     #[n(2)]
     pub is_admin: bool,
     #[n(3)]
     pub rules: Vec<Rule>,
     #[n(4)]
     pub created_at: Timestamp,
-    /// Over [`Role::granted`]; absent for the built-in role, and where none was given: such a row grants nothing.
+    /// MAC over [`Role::granted`]. A role without a MAC grants nothing, except for the built-in role.
     #[n(5)]
     pub mac: Option<GrantMac>,
 }
 
 impl Role {
-    /// The role that every cluster has from its start. What it grants is the law; its row carries no MAC.
+    /// Returns the `admin` role. Its permissions are fixed in code, so its row needs no MAC.
     #[must_use]
     pub fn built_in(created_at: Timestamp) -> Option<Role> {
         let name = RoleName::parse(ADMIN_ROLE).ok()?;
@@ -160,28 +160,27 @@ impl Role {
         Some(Role { name, description, is_admin: true, rules: vec![], created_at, mac: None })
     }
 
-    /// What the row grants, as the bytes that its MAC is over.
+    /// Returns the MAC input for the role.
     #[must_use]
     pub fn granted(&self) -> Vec<u8> {
-        grant::of_role(&self.name, self.description.as_ref(), self.is_admin, &self.rules)
+        grant::role_mac_input(&self.name, self.description.as_ref(), self.is_admin, &self.rules)
     }
 
-    /// Made by the vault itself, and nobody's to change.
     #[must_use]
     pub fn is_built_in(&self) -> bool {
         self.name.as_str() == ADMIN_ROLE
     }
 }
 
-/// Who a request's token showed it to be.
+/// An authenticated caller.
 #[derive(Debug, Clone)]
 pub struct Principal {
     pub token: TokenName,
-    /// Of the token itself: its name may come to be another's.
+    /// Identifies the token even if its name is later reused.
     pub fingerprint: TokenFingerprint,
-    /// The token's role; absent where it has policies instead.
+    /// The role of a named token. `None` for a service token.
     pub role: Option<RoleName>,
-    /// What the token may do: compiled once for its role or its policies, and shared by all requests.
+    /// The compiled permissions, shared between requests.
     pub acl: Arc<Acl>,
 }
 
@@ -219,17 +218,17 @@ impl SecretPermit {
     }
 }
 
-/// The leave to manage roles, tokens, audit and the node.
+/// Authorizes administration of roles, tokens, the audit log and the cluster.
 #[derive(Debug, Clone)]
 pub struct AdminPermit(());
 
-/// No rule of the role or the policies covers what was asked, or one denies it.
+/// No rule allows the request, or a rule denies it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("permission denied")]
 pub struct Denied;
 
 impl Principal {
-    /// The holder of a token with this role, which is compiled here. A caller that is asked often keeps the [`Acl`].
+    /// Compiles the role on every call. Frequent callers should cache the [`Acl`] instead.
     #[must_use]
     pub fn of_role(token: TokenName, fingerprint: TokenFingerprint, role: &Role) -> Principal {
         Principal { token, fingerprint, role: Some(role.name.clone()), acl: Arc::new(Acl::of_role(role)) }
@@ -262,8 +261,8 @@ impl Principal {
         })
     }
 
-    /// Authorizes the form of [`Operation::DeleteRecoverably`] that is granted. Hiding ends in the loss of all versions, so
-    /// a token that may only run `kv delete` gets exactly that.
+    /// Authorizes [`Operation::Hide`] if granted, and otherwise [`Operation::DeleteCurrent`]. A hidden secret is eventually
+    /// purged, so permission for `kv delete` is not enough to hide it.
     ///
     /// # Errors
     /// [`Denied`] if neither form is granted.
@@ -272,7 +271,7 @@ impl Principal {
     }
 
     /// # Errors
-    /// [`Denied`] when the token doesn't administer the vault: see [`ADMIN_PATH`].
+    /// [`Denied`] unless the token has `update` and `sudo` on [`ADMIN_PATH`].
     pub fn authorize_admin(&self) -> Result<AdminPermit, Denied> {
         let needed = CapabilitySet::of(&[Capability::Update, Capability::Sudo]);
         if self.acl.permits(ADMIN_PATH, needed) { Ok(AdminPermit(())) } else { Err(Denied) }
@@ -286,13 +285,13 @@ impl Principal {
             || (name.as_str() == prefix && self.may(Operation::ReadMetadata, name))
     }
 
-    /// Whether the names below a folder of secrets may be listed: `db/`, or nothing for the topmost.
+    /// Whether the token may list a folder such as `db/`. The root folder is the empty string.
     #[must_use]
     pub fn lists(&self, folder: &str) -> bool {
         with_joined(Folder::Metadata.path(), folder, |path| self.acl.lists(path))
     }
 
-    /// Whether secrets of some names may be created.
+    /// Whether any rule allows creating a secret.
     #[must_use]
     pub fn creates_somewhere(&self) -> bool {
         self.acl.grants_below(Folder::Data.path(), Capability::Create)
@@ -305,14 +304,13 @@ impl Principal {
     }
 }
 
-/// The read of a secret by its address alone, where the vault asks for no token. The caller has checked the
-/// allowlist; this is the one permit that no role stands behind.
+/// Authorizes a tokenless read. The caller must have checked the client address against the allowlist.
 #[must_use]
 pub fn permit_read_by_address(name: &SecretName) -> SecretPermit {
     SecretPermit { name: name.clone(), operations: Operation::Read.bit(), role_updates: false }
 }
 
-/// The rotation that a secret's own schedule asks for, without a person behind it.
+/// Authorizes a scheduled rotation, which has no principal.
 #[must_use]
 pub fn permit_scheduled_rotation(name: &SecretName) -> SecretPermit {
     SecretPermit { name: name.clone(), operations: Operation::Rotate.bit(), role_updates: false }
@@ -353,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_covers_its_exact_name_its_prefix_or_everything() {
+    fn rule_matches_name_prefix_or_all() {
         let exact = principal(false, &[(Action::Update, "db/a")]);
         assert!(exact.authorize(Action::Update, &name("db/a")).is_ok());
         assert!(exact.authorize(Action::Update, &name("db/ab")).is_err());
@@ -365,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn an_action_grants_itself_and_star_grants_all() {
+    fn only_star_grants_other_actions() {
         let update = principal(false, &[(Action::Update, "*")]);
         for (action, _) in Action::ALL {
             assert_eq!(update.authorize(action, &name("n")).is_ok(), action == Action::Update);
@@ -377,20 +375,20 @@ mod tests {
     }
 
     #[test]
-    fn rules_never_make_an_admin() {
+    fn rules_never_grant_admin_access() {
         assert!(principal(false, &[(Action::Any, "*")]).authorize_admin().is_err());
         assert!(principal(true, &[]).authorize_admin().is_ok());
         assert!(principal(true, &[]).authorize(Action::Delete, &name("n")).is_ok());
     }
 
     #[test]
-    fn a_role_without_rules_sees_nothing() {
+    fn role_without_rules_lists_nothing() {
         assert!(!principal(false, &[]).sees(&name("n"), ""));
         assert!(principal(false, &[(Action::Rotate, "n")]).sees(&name("n"), ""));
     }
 
     #[test]
-    fn whoever_may_create_some_secret_is_known_without_a_name() {
+    fn detects_create_permission_on_any_path() {
         assert!(principal(false, &[(Action::Create, "db/*")]).creates_somewhere());
         assert!(principal(false, &[(Action::Any, "db/a")]).creates_somewhere());
         assert!(principal(true, &[]).creates_somewhere());
@@ -398,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pattern_is_a_name_or_a_prefix_and_one_star() {
+    fn validates_path_patterns() {
         for good in ["*", "a", "a/b", "a/*", "a*", "a/b-*", "a b*", "ä/*", "a+b", &"x".repeat(512)] {
             assert!(PathPattern::parse(good).is_ok(), "{good}");
         }
@@ -408,14 +406,14 @@ mod tests {
     }
 
     #[test]
-    fn a_plus_is_a_letter() {
+    fn plus_is_literal_in_role_rules() {
         let plus = principal(false, &[(Action::Read, "a/+/c")]);
         assert!(plus.authorize(Action::Read, &name("a/+/c")).is_ok());
         assert!(plus.authorize(Action::Read, &name("a/b/c")).is_err());
     }
 
     #[test]
-    fn what_is_granted_on_a_name_is_granted_on_the_hidden_secrets_of_that_name() {
+    fn rules_apply_to_hidden_names() {
         let reader = principal(false, &[(Action::Read, "db/pw")]);
         let hidden = name("db/pw").hidden(&[7; 16]);
         assert!(reader.authorize(Action::Read, &hidden).is_ok());

@@ -1,4 +1,4 @@
-//! The names of policies, as tokens and settings carry them.
+//! Validated policy names.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ use crate::limits::{POLICY_NAME_BYTES_MAX, TOKEN_POLICIES_MAX};
 use crate::policy::{DEFAULT_POLICY, ROOT_POLICY};
 use crate::short_text::{ShortText, ShortTextError};
 
-/// What a wrapping token may do.
+/// The reserved policy of wrapping tokens.
 pub const RESPONSE_WRAPPING: &str = "response-wrapping";
 
 /// The name of a policy: 1 to 128 bytes of UTF-8 in lower case, without control characters.
@@ -17,14 +17,11 @@ pub const RESPONSE_WRAPPING: &str = "response-wrapping";
 pub struct PolicyName(#[n(0)] ShortText<POLICY_NAME_BYTES_MAX>);
 
 impl PolicyName {
-    /// Those that there always are.
+    /// Policies that always exist.
     pub const BUILT_IN: [&str; 2] = [DEFAULT_POLICY, ROOT_POLICY];
 
-    /// Makes lower case of the text. That is done here alone: what is stored stays as it is, whatever a later build takes
-    /// for lower case.
-    ///
-    /// # Errors
-    /// [`ShortTextError`] says which rule the text breaks.
+    /// Validates and lowercases a name. Decoding does not lowercase, so stored names are unaffected by changes to
+    /// Unicode case mappings.
     pub fn parse(text: &str) -> Result<PolicyName, ShortTextError> {
         if text.is_empty() {
             return Err(ShortTextError::Empty);
@@ -37,31 +34,26 @@ impl PolicyName {
         self.0.as_str()
     }
 
-    /// Whether it grants everything.
     #[must_use]
     pub fn is_root(&self) -> bool {
         self.as_str() == ROOT_POLICY
     }
 
-    /// Whether it is what every token has.
     #[must_use]
     pub fn is_default(&self) -> bool {
         self.as_str() == DEFAULT_POLICY
     }
 
-    /// Whether there always is a policy of this name.
     #[must_use]
     pub fn is_built_in(&self) -> bool {
         PolicyName::BUILT_IN.contains(&self.as_str())
     }
 
-    /// Whether anybody may say what it grants.
     #[must_use]
     pub fn can_be_written(&self) -> bool {
         !matches!(self.as_str(), ROOT_POLICY | RESPONSE_WRAPPING)
     }
 
-    /// Whether there may be no policy of this name.
     #[must_use]
     pub fn can_be_deleted(&self) -> bool {
         self.can_be_written() && self.as_str() != DEFAULT_POLICY
@@ -74,19 +66,18 @@ impl fmt::Display for PolicyName {
     }
 }
 
-/// More than [`TOKEN_POLICIES_MAX`] policies.
+/// The list exceeds [`TOKEN_POLICIES_MAX`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("must name at most {TOKEN_POLICIES_MAX} policies")]
+#[error("must have at most {TOKEN_POLICIES_MAX} policies")]
 pub struct TooManyPolicyNames;
 
-/// At most [`TOKEN_POLICIES_MAX`] names, in order, each once.
+/// A sorted set of at most [`TOKEN_POLICIES_MAX`] policy names.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(transparent)]
 pub struct PolicyNames(#[n(0)] Vec<PolicyName>);
 
 impl PolicyNames {
-    /// # Errors
-    /// [`TooManyPolicyNames`].
+    /// Sorts and deduplicates the names before checking the limit.
     pub fn new(names: impl IntoIterator<Item = PolicyName>) -> Result<PolicyNames, TooManyPolicyNames> {
         let mut names: Vec<_> = names.into_iter().collect();
         names.sort_unstable();
@@ -94,7 +85,7 @@ impl PolicyNames {
         if names.len() > TOKEN_POLICIES_MAX { Err(TooManyPolicyNames) } else { Ok(PolicyNames(names)) }
     }
 
-    /// The one that grants everything.
+    /// Returns a set containing only `root`.
     #[must_use]
     pub fn root() -> PolicyNames {
         PolicyNames(PolicyName::parse(ROOT_POLICY).into_iter().collect())
@@ -114,7 +105,7 @@ impl PolicyNames {
         self.0.binary_search(name).is_ok()
     }
 
-    /// Whether one of them grants everything.
+    /// Whether the set contains `root`.
     #[must_use]
     pub fn are_root(&self) -> bool {
         self.0.iter().any(PolicyName::is_root)
@@ -131,21 +122,21 @@ mod tests {
     }
 
     #[test]
-    fn a_policy_has_one_name_however_it_is_written() {
+    fn validates_and_lowercases_name() {
         assert_eq!(name("Team A/Äpfel").as_str(), "team a/äpfel");
         assert_eq!(PolicyName::parse(""), Err(ShortTextError::Empty));
         assert!(PolicyName::parse(&"x".repeat(129)).is_err());
     }
 
     #[test]
-    fn what_is_built_in_keeps_its_name() {
+    fn protects_built_in_policies() {
         assert!(!name("ROOT").can_be_written() && !name("response-wrapping").can_be_written());
         assert!(name("default").can_be_written() && !name("default").can_be_deleted());
         assert!(name("app").can_be_deleted());
     }
 
     #[test]
-    fn names_stand_in_order_and_once() {
+    fn sorts_and_deduplicates_names() {
         let names = PolicyNames::new(["b", "a", "B"].map(name)).unwrap();
         assert_eq!(names.as_slice(), ["a", "b"].map(name));
         assert!(names.contains(&name("b")) && !names.contains(&name("c")) && !names.are_root());

@@ -134,48 +134,52 @@ pub enum RotationFault {
 impl RotationFault {
     /// Every fault with its metric label and user-facing message.
     pub const ALL: [(RotationFault, &'static str, &'static str); 18] = [
-        (RotationFault::Internal, "internal", "an internal error, which the leader's log tells of"),
+        (RotationFault::Internal, "internal", "internal error; see the leader's log"),
         (RotationFault::KeyManagement, "key_management", "key management is unavailable"),
         (
             RotationFault::LoginSecret,
             "login_secret",
-            "the login_secret doesn't exist or is no userpass secret",
+            "the login_secret does not exist or is not a userpass secret",
         ),
-        (RotationFault::Username, "username", "the secret's username can't be that of a database role"),
+        (RotationFault::Username, "username", "the secret's username is not a valid database role name"),
         (RotationFault::Unreachable, "unreachable", "no host of the target can be reached"),
-        (RotationFault::NoPrimary, "no_primary", "all hosts of the target that answer are in recovery"),
+        (
+            RotationFault::NoPrimary,
+            "no_primary",
+            "no primary found: all reachable target hosts are in recovery",
+        ),
         (
             RotationFault::SeveralPrimaries,
             "several_primaries",
-            "more than one host of the target is a primary; take the wrong one out of it",
+            "more than one target host is a primary; remove the incorrect host from the target",
         ),
-        (RotationFault::Tls, "tls", "TLS with the database can't be set up as the target's sslmode asks for"),
+        (RotationFault::Tls, "tls", "cannot establish a TLS connection that satisfies the target's sslmode"),
         (
             RotationFault::LoginRefused,
             "login_refused",
-            "the database refuses the login; tell the vault the right password, with ?apply=false or in the login_secret",
+            "the database rejected the login; store the correct password with ?apply=false or update the login_secret",
         ),
-        (RotationFault::NotPermitted, "not_permitted", "the login may not change the role's password"),
+        (
+            RotationFault::NotPermitted,
+            "not_permitted",
+            "the database user lacks permission to change the role's password",
+        ),
         (RotationFault::NoSuchRole, "no_such_role", "the database has no such role"),
         (
             RotationFault::NoSuchFunction,
             "no_such_function",
             "the database has no function replica.rotate_credential(text, text)",
         ),
-        (RotationFault::TimedOut, "timed_out", "the database took too long"),
+        (RotationFault::TimedOut, "timed_out", "the database request timed out"),
         (
             RotationFault::NotProven,
             "not_proven",
-            "the database took the new password and doesn't let the role log in with it",
+            "the database accepted the new password, but logging in with it failed",
         ),
-        (
-            RotationFault::Refused,
-            "refused",
-            "the database refused the change, which the leader's log tells of",
-        ),
+        (RotationFault::Refused, "refused", "the database rejected the change; see the leader's log"),
         (RotationFault::TooManyVersions, "too_many_versions", "too many versions are in their grace period"),
-        (RotationFault::Cluster, "cluster", "the cluster can't take a change now"),
-        (RotationFault::Changed, "changed", "the secret was changed at the same time"),
+        (RotationFault::Cluster, "cluster", "the cluster cannot accept writes at the moment"),
+        (RotationFault::Changed, "changed", "the secret was modified concurrently"),
     ];
 
     /// Returns the metric label value.
@@ -210,21 +214,21 @@ impl RotationFault {
 }
 
 /// Rotation jitter is limited to the interval divided by this value.
-const SPREAD_OF_INTERVAL: u64 = 20;
+const JITTER_DIVISOR: u64 = 20;
 /// Upper bound on rotation jitter.
-const SPREAD_MS_MAX: u64 = 60_000;
+const JITTER_MS_MAX: u64 = 60_000;
 
 /// Returns the jitter for a scheduled rotation, so that secrets due at the same time don't overload a database. The
 /// delay is less than both 5% of the interval and one minute, and is the same on every node.
 #[must_use]
 pub fn spread_ms(name: &SecretName, due_at: Timestamp, interval: Seconds) -> u64 {
-    let max = (interval.get().saturating_mul(1_000) / SPREAD_OF_INTERVAL).min(SPREAD_MS_MAX);
-    let place = xxh3_64(name.as_str().as_bytes()) ^ xxh3_64(&due_at.as_unix_ms().to_be_bytes());
-    if max == 0 { 0 } else { place % max }
+    let max = (interval.get().saturating_mul(1_000) / JITTER_DIVISOR).min(JITTER_MS_MAX);
+    let hash = xxh3_64(name.as_str().as_bytes()) ^ xxh3_64(&due_at.as_unix_ms().to_be_bytes());
+    if max == 0 { 0 } else { hash % max }
 }
 
 /// Initial retry delay, which doubles with each failure.
-const RETRY_MS_FIRST: u64 = 1_000;
+const RETRY_MS_INITIAL: u64 = 1_000;
 /// Maximum retry delay before jitter.
 const RETRY_MS_MAX: u64 = 300_000;
 
@@ -232,8 +236,8 @@ const RETRY_MS_MAX: u64 = 300_000;
 /// with ±25% jitter from `random` to avoid synchronized retries.
 #[must_use]
 pub fn retry_after_ms(failures: u32, random: u64) -> u64 {
-    let pause = RETRY_MS_FIRST.saturating_mul(1 << failures.min(16)).min(RETRY_MS_MAX);
-    pause - pause / 4 + random % (pause / 2 + 1)
+    let delay = RETRY_MS_INITIAL.saturating_mul(1 << failures.min(16)).min(RETRY_MS_MAX);
+    delay - delay / 4 + random % (delay / 2 + 1)
 }
 
 /// Checks that a rotation interval is nonzero and at most [`PERIOD_MAX`].
@@ -241,7 +245,7 @@ pub fn check_interval(interval: Seconds) -> Result<Seconds, RotationError> {
     match interval {
         Seconds::ZERO => Err(RotationError::IntervalZero),
         long if long > PERIOD_MAX => Err(RotationError::IntervalTooLong),
-        fits => Ok(fits),
+        valid => Ok(valid),
     }
 }
 
@@ -268,7 +272,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ten_years_is_the_longest_interval_and_grace() {
+    fn limits_interval_and_grace_period() {
         let over = Seconds::new(PERIOD_MAX.get() + 1);
         assert_eq!(check_interval(PERIOD_MAX), Ok(PERIOD_MAX));
         assert_eq!(check_interval(over), Err(RotationError::IntervalTooLong));
@@ -278,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_due_at_once_is_spread_over_a_twentieth_of_the_interval_and_a_minute_at_most() {
+    fn jitter_is_bounded_and_evenly_spread() {
         for (interval_secs, max_ms) in [(1, 50), (60, 3_000), (3_600, 60_000), (31_557_600, 60_000)] {
             let delays: Vec<u64> = (0..1_000)
                 .map(|number| SecretName::parse(&format!("s/{number}")).unwrap())
@@ -291,28 +295,28 @@ mod tests {
     }
 
     #[test]
-    fn what_failed_is_tried_again_after_a_pause_that_doubles_up_to_five_minutes_more_or_less() {
-        for (failures, pause) in
+    fn retry_delay_doubles_up_to_limit() {
+        for (failures, delay) in
             [(0, 1_000), (1, 2_000), (5, 32_000), (8, 256_000), (9, 300_000), (99, 300_000)]
         {
-            assert_eq!(retry_after_ms(failures, 0), pause * 3 / 4);
-            assert_eq!(retry_after_ms(failures, pause / 2), pause * 5 / 4);
-            assert!(retry_after_ms(failures, u64::MAX) <= pause * 5 / 4);
+            assert_eq!(retry_after_ms(failures, 0), delay * 3 / 4);
+            assert_eq!(retry_after_ms(failures, delay / 2), delay * 5 / 4);
+            assert!(retry_after_ms(failures, u64::MAX) <= delay * 5 / 4);
         }
     }
 
     #[test]
-    fn every_fault_has_words_of_its_own() {
-        for (fault, word, message) in RotationFault::ALL {
-            assert_eq!((fault.as_str(), fault.message()), (word, message));
-            assert!(!word.is_empty() && !message.is_empty());
+    fn faults_have_unique_labels_and_nonempty_messages() {
+        for (fault, label, message) in RotationFault::ALL {
+            assert_eq!((fault.as_str(), fault.message()), (label, message));
+            assert!(!label.is_empty() && !message.is_empty());
         }
-        let words: std::collections::BTreeSet<_> = RotationFault::ALL.map(|(_, word, _)| word).into();
-        assert_eq!(words.len(), RotationFault::ALL.len());
+        let labels: std::collections::BTreeSet<_> = RotationFault::ALL.map(|(_, label, _)| label).into();
+        assert_eq!(labels.len(), RotationFault::ALL.len());
     }
 
     #[test]
-    fn a_version_expires_at_the_millisecond_it_says() {
+    fn expiry_boundary_is_inclusive() {
         let at = Timestamp::from_unix_ms(1_000);
         assert!(!expired(Some(at), Timestamp::from_unix_ms(999)));
         assert!(expired(Some(at), at));

@@ -30,7 +30,7 @@ impl SecretId {
 
 /// Maximum ciphertext size below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE): a maximum-length
 /// username and password, their framing and the authentication tag.
-const FIRST_CIPHERTEXT_BYTES_MAX: usize = 2 * MATERIAL_BYTES_MAX + 6 + 16;
+const LEGACY_CIPHERTEXT_BYTES_MAX: usize = 2 * MATERIAL_BYTES_MAX + 6 + 16;
 
 /// A version number. Starts at 1 and increases each time the value changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
@@ -144,7 +144,7 @@ impl SealedVersion {
 
     /// Whether the ciphertext fits the size limit below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
     pub(crate) fn is_of_first_kind(&self) -> bool {
-        self.ciphertext.len() <= FIRST_CIPHERTEXT_BYTES_MAX
+        self.ciphertext.len() <= LEGACY_CIPHERTEXT_BYTES_MAX
     }
 }
 
@@ -164,7 +164,7 @@ pub struct Hidden {
     pub is_copy: bool,
 }
 
-/// A secret, as stored: all but its material.
+/// The stored record of a secret. Its values are stored separately, as [`Version`]s.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Secret {
     #[n(0)]

@@ -1,5 +1,5 @@
-//! Service tokens: what logins and `auth/token/create` give. Beside the tokens that people make and name ([`Token`]), these
-//! come by the million, end by themselves, and have policies of which several hold at once.
+//! Service tokens, issued by logins and `auth/token/create`. Unlike a named [`Token`], a service token can hold several
+//! policies and usually expires.
 //!
 //! [`Token`]: crate::token::Token
 
@@ -27,7 +27,7 @@ use crate::token_limits::TokenLimits;
 /// The feature level from which every node checks a token's source at renewal.
 pub const RENEWAL_CHECKS_SINCE: u32 = 10;
 
-/// Names a token, a secret id or a one-time answer without being one: 16 random bytes. It may stand in logs.
+/// A random identifier for a token, secret ID or one-time response. It is not a credential and may be logged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(transparent)]
 pub struct Accessor(#[cbor(n(0), with = "minicbor::bytes")] [u8; 16]);
@@ -43,7 +43,7 @@ impl Accessor {
         &self.0
     }
 
-    /// Reads what [`Display`](fmt::Display) writes: 32 hexadecimal digits.
+    /// Parses the [`Display`](fmt::Display) form of 32 hexadecimal digits.
     #[must_use]
     pub fn parse(text: &str) -> Option<Accessor> {
         let is_hex = text.len() == 32 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
@@ -58,17 +58,16 @@ impl fmt::Display for Accessor {
     }
 }
 
-/// A text that goes with a token: where it was made, what it is called.
+/// A short token attribute, such as its creation path or display name.
 pub type TokenText = ShortText<TOKEN_TEXT_BYTES_MAX>;
 
-/// Short texts by key that go with a token, such as the claims that a login was let in for.
+/// Key-value pairs attached to a token, such as claims from its login.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(transparent)]
 pub struct TokenMetadata(
     #[n(0)] BTreeMap<ShortText<TOKEN_METADATA_KEY_BYTES_MAX>, ShortText<TOKEN_METADATA_VALUE_BYTES_MAX>>,
 );
 
-/// Why texts can't go with a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum TokenMetadataError {
     #[error("must have at most {TOKEN_METADATA_KEYS_MAX} keys")]
@@ -80,15 +79,12 @@ pub enum TokenMetadataError {
 }
 
 impl TokenMetadata {
-    /// Of a key that stands there twice the last value counts.
-    ///
-    /// # Errors
-    /// [`TokenMetadataError`] says which limit is passed.
+    /// Validates the entries against the size limits. For duplicate keys, the last value wins.
     pub fn parse<'t>(
-        texts: impl IntoIterator<Item = (&'t str, &'t str)>,
+        entries: impl IntoIterator<Item = (&'t str, &'t str)>,
     ) -> Result<TokenMetadata, TokenMetadataError> {
         let mut metadata = BTreeMap::new();
-        for (key, value) in texts {
+        for (key, value) in entries {
             let key = ShortText::parse(key).map_err(TokenMetadataError::Key)?;
             metadata.insert(key, ShortText::parse(value).map_err(TokenMetadataError::Value)?);
             if metadata.len() > TOKEN_METADATA_KEYS_MAX {
@@ -100,26 +96,26 @@ impl TokenMetadata {
 
     #[must_use]
     pub fn get(&self, key: &str) -> Option<&str> {
-        self.iter().find_map(|(own, value)| (own == key).then_some(value))
+        self.iter().find_map(|(entry_key, value)| (entry_key == key).then_some(value))
     }
 
-    /// Keys and values, by key.
+    /// Iterates over the entries in key order.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &str)> {
         self.0.iter().map(|(key, value)| (key.as_str(), value.as_str()))
     }
 }
 
-/// The token that another was made with, and dies with.
+/// The token that created a child token. The child is valid only while its parent is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum TokenParent {
-    /// One that has a name, by its fingerprint: the name may come to be another's.
+    /// A named token, identified by fingerprint because names can be reused.
     #[n(0)]
     Named(#[n(0)] TokenFingerprint),
     #[n(1)]
     Service(#[n(0)] Accessor),
 }
 
-/// All that its proposer says of a service token. The MAC in its row is over the whole of it.
+/// The fields of a service token that its MAC covers.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct TokenGrant {
     #[n(0)]
@@ -128,48 +124,48 @@ pub struct TokenGrant {
     pub fingerprint: TokenFingerprint,
     #[n(2)]
     pub policies: PolicyNames,
-    /// Roles of the vault's own API that it has besides; at most `TOKEN_ROLES_MAX`.
+    /// Native API roles, at most `TOKEN_ROLES_MAX`.
     #[n(3)]
     pub roles: Vec<RoleName>,
     #[n(4)]
     pub created_at: Timestamp,
-    /// The call that made it, such as `auth/approle/login`.
+    /// The API path that issued the token, such as `auth/approle/login`.
     #[n(5)]
     pub path: TokenText,
-    /// Who has it, for the audit log: `repo:org/app:ref:main`.
+    /// The identity shown in the audit log, such as `repo:org/app:ref:main`.
     #[n(6)]
     pub identity: TokenText,
     #[n(7)]
     pub display_name: TokenText,
     #[n(8)]
     pub metadata: TokenMetadata,
-    /// Its bearer can log in again: such a token is in no backup.
+    /// Whether a login issued the token. Backups omit such tokens, since the client can log in again.
     #[n(9)]
     pub is_login: bool,
     #[n(10)]
     pub is_renewable: bool,
-    /// Absent: it doesn't expire.
+    /// `None` if the token never expires.
     #[n(11)]
     pub expires_at: Option<Timestamp>,
-    /// The life that it was made with.
+    /// The TTL at creation.
     #[n(12)]
     pub ttl: Option<Seconds>,
-    /// Counted from when it was made; no renewal goes past it.
+    /// Limits the lifetime since creation, including renewals.
     #[n(13)]
     pub explicit_max_ttl: Option<Seconds>,
-    /// The life that each renewal gives it.
+    /// The TTL of a periodic token after each renewal.
     #[n(14)]
     pub period: Option<Seconds>,
-    /// Absent: as many as there are.
+    /// `None` allows unlimited uses.
     #[n(15)]
     pub uses_max: Option<u64>,
-    /// Absent: an orphan.
+    /// `None` for an orphan token.
     #[n(16)]
     pub parent: Option<TokenParent>,
-    /// As [`Token::allowed_ips`](crate::token::Token::allowed_ips).
+    /// See [`Token::allowed_ips`](crate::token::Token::allowed_ips).
     #[n(17)]
     pub allowed_ips: Option<Vec<String>>,
-    /// The role of `auth/token/roles` that it was made by.
+    /// The token role used to create the token.
     #[n(18)]
     pub token_role: Option<AuthName>,
     /// Maximum TTL of the role and mount at issuance. Stored only below feature level [`RENEWAL_CHECKS_SINCE`], for nodes that
@@ -220,74 +216,68 @@ impl TokenGrant {
         }
     }
 
-    /// What the token grants, as the bytes that its MAC is over.
-    ///
-    /// # Errors
-    /// [`EncodeError`].
+    /// Returns the MAC input for the token.
     pub fn granted(&self) -> Result<Vec<u8>, EncodeError> {
         encode_after(grant::SERVICE_TOKEN_LABEL, self)
     }
 
-    /// The same with another end: what a renewal makes of it, and what that needs a MAC over.
+    /// Returns a copy with a new expiry time. The copy needs a new MAC.
     #[must_use]
     pub fn renewed(&self, expires_at: Timestamp) -> TokenGrant {
         TokenGrant { expires_at: Some(expires_at), ..self.clone() }
     }
 
-    /// The latest end that a renewal may give it; absent: any.
+    /// Returns the latest expiry time that the stored limits allow, if there are any.
     #[must_use]
     pub fn expires_at_max(&self) -> Option<Timestamp> {
         let shortest = [self.explicit_max_ttl, self.max_ttl].into_iter().flatten().min();
         shortest.map(|ttl| self.created_at.plus(ttl))
     }
 
-    /// Whether it is worth to be in a backup: neither had again by logging in, nor made for so many uses.
+    /// Whether the token is eligible for backups, which omit login tokens and use-limited tokens.
     pub(crate) fn is_lasting(&self) -> bool {
         !self.is_login && self.uses_max.is_none()
     }
 
-    /// Whether it takes more than [`SERVICE_TOKEN_BYTES_MAX`].
+    /// Whether the encoded grant exceeds [`SERVICE_TOKEN_BYTES_MAX`].
     #[must_use]
     pub fn is_too_large(&self) -> bool {
         !self.granted().is_ok_and(|bytes| bytes.len() <= SERVICE_TOKEN_BYTES_MAX)
     }
 }
 
-/// A service token, as stored.
+/// The stored record of a service token.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ServiceToken {
     #[n(0)]
     pub grant: TokenGrant,
-    /// Over [`TokenGrant::granted`].
+    /// MAC over [`TokenGrant::granted`].
     #[n(1)]
     pub mac: GrantMac,
-    /// Uses that were counted, of a token that has so many at most.
+    /// Number of uses so far. Counted only if the token has a use limit.
     #[n(2)]
     pub uses: u64,
     #[n(3)]
     pub renewed_at: Option<Timestamp>,
-    /// The latest end that it ever had, if a renewal gave it an earlier one since: an old backup may say so.
+    /// The latest previous expiry time, if a renewal shortened the lifetime. An older backup may still contain it.
     #[n(4)]
     pub expired_latest_at: Option<Timestamp>,
 }
 
 impl ServiceToken {
-    /// Absent: as many as there are.
+    /// Returns `None` if there is no use limit.
     #[must_use]
     pub fn uses_left(&self) -> Option<u64> {
         self.grant.uses_max.map(|max| max.saturating_sub(self.uses))
     }
 
-    /// Neither expired nor used up.
+    /// Whether the token is unexpired and has uses left.
     #[must_use]
     pub fn live(&self, now: Timestamp) -> bool {
         !expired(self.grant.expires_at, now) && self.uses_left() != Some(0)
     }
 
-    /// As [`Token::admits`](crate::token::Token::admits). What it descends from is not asked here.
-    ///
-    /// # Errors
-    /// [`TokenRefusal`] says why not.
+    /// Checks that the token is valid for a request from `client` at `now`. Does not check its ancestors.
     pub fn admits(&self, client: IpAddr, now: Timestamp) -> Result<(), TokenRefusal> {
         if !self.live(now) {
             return Err(TokenRefusal::Expired);
@@ -298,7 +288,7 @@ impl ServiceToken {
         }
     }
 
-    /// From when on no backup can hold it living; absent: never.
+    /// Returns the time from which the token is expired in every backup, or `None` if it never expires.
     pub(crate) fn is_past_at(&self) -> Option<Timestamp> {
         self.expired_latest_at.or(self.grant.expires_at)
     }
@@ -310,7 +300,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_accessor_is_read_as_it_is_written() {
+    fn accessor_round_trips() {
         let accessor = Accessor::from_bytes([0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 255]);
         assert_eq!(accessor.to_string(), "000102030405060708090a0b0c0d0eff");
         assert_eq!(Accessor::parse(&accessor.to_string()), Some(accessor));
@@ -320,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn metadata_is_short() {
+    fn validates_metadata_limits() {
         let metadata = TokenMetadata::parse([("b", "1"), ("a", "2"), ("b", "3")]).unwrap();
         assert_eq!(metadata.iter().collect::<Vec<_>>(), [("a", "2"), ("b", "3")]);
         let long = "x".repeat(TOKEN_METADATA_VALUE_BYTES_MAX + 1);

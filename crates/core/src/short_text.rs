@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_short_text_has_its_bytes_at_most_and_no_control_characters() {
+    fn rejects_long_text_and_control_characters() {
         assert!(ShortText::<4>::parse("").is_ok());
         assert!(ShortText::<4>::parse("é é").is_err(), "five bytes");
         assert_eq!(ShortText::<4>::parse("abcde"), Err(ShortTextError::TooLong { max: 4 }));

@@ -1,7 +1,6 @@
-//! The replicated state machine: rows, the commands that change them, and what comes of each.
+//! The replicated state machine: rows, commands and their outcomes.
 //!
-//! [`apply()`] is total and deterministic: the same commands in the same order make the same rows on every
-//! node, whatever the clock, the machine or the moment.
+//! [`apply()`] is total and deterministic: the same sequence of commands produces the same rows on every node.
 
 mod access_content;
 mod apply;

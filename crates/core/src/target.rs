@@ -149,7 +149,7 @@ pub enum TargetError {
     TooManyHosts,
     #[error("target.hosts, entry {position}: {source}")]
     Host { position: usize, source: HostError },
-    #[error("target.hosts, entry {position}: stands there twice")]
+    #[error("target.hosts, entry {position}: duplicate host")]
     DuplicateHost { position: usize },
     #[error("target.{field} {source}")]
     Identifier { field: &'static str, source: IdentifierError },
@@ -157,12 +157,12 @@ pub enum TargetError {
     LoginSecret(NameError),
     #[error("target.sslmode must be one of disable, prefer, require, verify-ca, verify-full")]
     SslMode,
-    #[error("target.strategy must be alternating, or left out")]
+    #[error("target.strategy must be alternating or omitted")]
     Strategy,
     #[error("target.roles must be two different roles, and is for the alternating strategy only")]
     Roles,
-    #[error("target.role can't stand beside the alternating strategy: it has target.roles")]
-    RoleBesideRoles,
+    #[error("target.role cannot be combined with the alternating strategy; use target.roles")]
+    RoleWithAlternatingStrategy,
 }
 
 impl Target {
@@ -215,7 +215,7 @@ fn parse_roles(text: &TargetText<'_>) -> Result<TargetRoles, TargetError> {
         (Some(STRATEGY_ALTERNATING), None, Some([first, second])) if first != second => {
             Ok(TargetRoles::Alternating(identifier("roles", first)?, identifier("roles", second)?))
         }
-        (Some(STRATEGY_ALTERNATING), Some(_), _) => Err(TargetError::RoleBesideRoles),
+        (Some(STRATEGY_ALTERNATING), Some(_), _) => Err(TargetError::RoleWithAlternatingStrategy),
         (Some(STRATEGY_ALTERNATING) | None, _, _) => Err(TargetError::Roles),
         (Some(_), _, _) => Err(TargetError::Strategy),
     }

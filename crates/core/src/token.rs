@@ -94,7 +94,7 @@ impl Token {
     #[must_use]
     pub fn granted(&self) -> Vec<u8> {
         let allowed_ips = self.allowed_ips.as_deref();
-        grant::of_token(&self.name, &self.fingerprint, &self.role, self.expires_at, allowed_ips)
+        grant::token_mac_input(&self.name, &self.fingerprint, &self.role, self.expires_at, allowed_ips)
     }
 
     /// Returns when the token expired or was revoked, whichever came first, or `None` if it is still valid.

@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ttl_comes_from_request_then_role_then_mount() {
+    fn ttl_prefers_request_then_role_then_mount() {
         let (plain, role) = (TokenSettings::default(), TokenSettings { ttl: secs(30), ..Default::default() });
         let mut sources = sources(&plain);
         sources.request.ttl = secs(0);
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tuned_maximum_replaces_the_system_maximum() {
+    fn mount_max_ttl_overrides_system_max() {
         let role = TokenSettings { ttl: secs(60 * DAY), ..Default::default() };
         let mut sources = sources(&role);
         assert_eq!(ttl_at(0, sources), Ok(secs(32 * DAY)));
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_period_is_capped_by_the_maximum_and_ended_only_by_the_explicit_one() {
+    fn max_ttl_caps_period_and_explicit_max_caps_lifetime() {
         let role = TokenSettings { period: secs(90), ttl: secs(5), ..Default::default() };
         let mut sources = sources(&role);
         assert_eq!(ttl_at(100 * DAY, sources), Ok(secs(90)));
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_can_only_tighten_the_role() {
+    fn request_can_only_tighten_role_limits() {
         let (period, explicit_max_ttl) = (secs(10), secs(10));
         let role = TokenSettings { period, explicit_max_ttl, uses_max: Some(10), ..Default::default() };
         for (requested, expected) in [(0, 10), (5, 5), (20, 10)] {
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_root_token_is_permanent_only_if_nothing_limits_it() {
+    fn root_token_expires_if_limited() {
         let role = TokenSettings::default();
         let mut root = LimitSources { fallback_ttl: None, ..sources(&role) };
         root.mount = MountLimits { default_ttl: secs(5), max_ttl: secs(10) };

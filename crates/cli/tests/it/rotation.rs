@@ -144,7 +144,7 @@ async fn a_password_that_was_changed_by_hand_is_told_to_the_vault() {
     vault.expect(Method::POST, "/v1/secrets", secret(&server, 86_400), 201).await;
     server.sql("ALTER ROLE app PASSWORD 'by hand'");
     let refused = vault.expect(Method::POST, &format!("{SECRET}/rotate"), Value::Null, 503).await;
-    assert!(refused["error"].as_str().unwrap().contains("refuses the login"), "{refused}");
+    assert!(refused["error"].as_str().unwrap().contains("rejected the login"), "{refused}");
     let body = json!({"password": "by hand"});
     vault.expect(Method::PUT, SECRET, body.clone(), 409).await;
     vault.expect(Method::PUT, &format!("{SECRET}?apply=maybe"), body.clone(), 400).await;
@@ -224,7 +224,7 @@ async fn a_target_that_does_not_fit_is_refused_with_the_reason() {
             json!({"type": "postgres", "hosts": ["h"], "strategy": "alternating", "roles": ["a", "b"]}),
             "username must be one of target.roles",
         ),
-        ("generator", json!({"length": 8, "alphabet": "0123456789"}), "can be guessed"),
+        ("generator", json!({"length": 8, "alphabet": "0123456789"}), "bits of entropy"),
     ] {
         let mut body = whole.clone();
         body[member] = value;

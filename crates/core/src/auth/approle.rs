@@ -1,4 +1,4 @@
-//! AppRole: a machine logs in with the id of its role and a secret id.
+//! Settings for the AppRole auth method, in which a client logs in with a role ID and a secret ID.
 
 use minicbor::{Decode, Encode};
 
@@ -10,8 +10,7 @@ use crate::state::{EncodeError, encode_after};
 use crate::time::{Seconds, Timestamp};
 use crate::token::TokenFingerprint;
 
-/// The random identity of one role, which nobody is told. A later role of the same name has another one, which is what keeps
-/// the secret ids of the old from counting for the new.
+/// A role's random internal ID. Recreating a role assigns a new ID, which invalidates the old secret IDs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(transparent)]
 pub struct AppRoleId(#[cbor(n(0), with = "minicbor::bytes")] [u8; 16]);
@@ -32,7 +31,7 @@ impl AppRoleId {
 pub struct AppRole {
     #[n(0)]
     pub id: AppRoleId,
-    /// What a machine says which role it has; no two roles of a mount have the same.
+    /// The ID that clients send at login. Unique within the mount.
     #[n(1)]
     pub role_id: AuthName,
     #[n(2)]
@@ -43,12 +42,12 @@ pub struct AppRole {
     pub secret_id_ttl: Option<Seconds>,
     #[n(5)]
     pub secret_id_uses_max: Option<u64>,
-    /// As [`Token::allowed_ips`](crate::token::Token::allowed_ips).
+    /// See [`Token::allowed_ips`](crate::token::Token::allowed_ips).
     #[n(6)]
     pub secret_id_allowed_ips: Option<Vec<String>>,
 }
 
-/// All that its proposer says of a secret id. The MAC in its row is over the whole of it.
+/// The fields of a secret ID that its MAC covers.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SecretIdGrant {
     #[n(0)]
@@ -59,39 +58,36 @@ pub struct SecretIdGrant {
     pub fingerprint: TokenFingerprint,
     #[n(3)]
     pub created_at: Timestamp,
-    /// Goes with its tokens.
+    /// Copied to the tokens issued for this secret ID.
     #[n(4)]
     pub metadata: TokenMetadata,
-    /// Absent: it doesn't expire.
+    /// `None` if the secret ID never expires.
     #[n(5)]
     pub expires_at: Option<Timestamp>,
-    /// Absent: as many as there are.
+    /// `None` allows unlimited uses.
     #[n(6)]
     pub uses_max: Option<u64>,
-    /// From where it is taken, as [`Token::allowed_ips`](crate::token::Token::allowed_ips).
+    /// Addresses allowed to log in. See [`Token::allowed_ips`](crate::token::Token::allowed_ips).
     #[n(7)]
     pub allowed_ips: Option<Vec<String>>,
-    /// From where its tokens are.
+    /// Addresses allowed to use the issued tokens.
     #[n(8)]
     pub token_allowed_ips: Option<Vec<String>>,
 }
 
 impl SecretIdGrant {
-    /// What it grants, as the bytes that its MAC is over.
-    ///
-    /// # Errors
-    /// [`EncodeError`].
+    /// Returns the MAC input for the secret ID.
     pub fn granted(&self) -> Result<Vec<u8>, EncodeError> {
         encode_after(grant::SECRET_ID_LABEL, self)
     }
 }
 
-/// A secret id, as stored.
+/// The stored record of a secret ID.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct AppRoleSecretId {
     #[n(0)]
     pub grant: SecretIdGrant,
-    /// Over [`SecretIdGrant::granted`].
+    /// MAC over [`SecretIdGrant::granted`].
     #[n(1)]
     pub mac: GrantMac,
     #[n(2)]
@@ -99,18 +95,18 @@ pub struct AppRoleSecretId {
 }
 
 impl AppRoleSecretId {
-    /// Absent: as many as there are.
+    /// Returns `None` if there is no use limit.
     #[must_use]
     pub fn uses_left(&self) -> Option<u64> {
         self.grant.uses_max.map(|max| max.saturating_sub(self.uses))
     }
 
-    /// Whether backups hold it. One with so many uses is for one start of a machine, or some: it is made anew.
+    /// Backups omit use-limited secret IDs, which are short-lived and can be issued again.
     pub(crate) fn is_in_backups(&self) -> bool {
         self.grant.uses_max.is_none()
     }
 
-    /// Neither expired nor used up.
+    /// Whether the secret ID is unexpired and has uses left.
     #[must_use]
     pub fn live(&self, now: Timestamp) -> bool {
         !expired(self.grant.expires_at, now) && self.uses_left() != Some(0)

@@ -14,7 +14,7 @@ pub struct KubernetesConfig {
     pub no_local_ca: bool,
     #[n(2)]
     pub ca_pem: Option<String>,
-    /// What the vault asks with; absent: the token that logs in.
+    /// JWT for TokenReview requests, if one is configured.
     #[n(3)]
     pub reviewer_jwt: Option<GuardedBytes>,
 }

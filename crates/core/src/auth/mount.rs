@@ -27,7 +27,7 @@ pub enum AuthMethod {
 ///
 /// `oidc` is an alias of `jwt`, but the requested type must be reported back or Terraform recreates the mount. The
 /// remaining random bytes are enough to keep accessors unique.
-const OIDC_MARK: [u8; 4] = *b"oidc";
+const OIDC_SUFFIX: [u8; 4] = *b"oidc";
 
 /// An enabled auth method.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -51,14 +51,14 @@ impl AuthMount {
     pub fn as_oidc(self) -> AuthMount {
         let mut accessor = *self.accessor.as_bytes();
         if let Some(end) = accessor.last_chunk_mut() {
-            *end = OIDC_MARK;
+            *end = OIDC_SUFFIX;
         }
         AuthMount { accessor: Accessor::from_bytes(accessor), ..self }
     }
 
     #[must_use]
     pub fn is_oidc(&self) -> bool {
-        self.method == AuthMethod::Jwt && self.accessor.as_bytes().ends_with(&OIDC_MARK)
+        self.method == AuthMethod::Jwt && self.accessor.as_bytes().ends_with(&OIDC_SUFFIX)
     }
 }
 
@@ -68,7 +68,7 @@ mod tests {
 
     /// Regression test: `bao auth list` reported OIDC mounts as `jwt`.
     #[test]
-    fn a_method_that_was_enabled_as_oidc_is_known_as_that() {
+    fn preserves_oidc_mount_type() {
         let mount = |method| AuthMount {
             method,
             accessor: Accessor::from_bytes([7; 16]),

@@ -1,4 +1,4 @@
-//! Roles of `auth/token/roles`: what tokens can be made by those who may use one, whatever their own can do.
+//! Token roles (`auth/token/roles`), which let a caller create tokens with policies that it does not hold itself.
 
 use minicbor::{Decode, Encode};
 
@@ -10,14 +10,14 @@ use crate::service_token::TokenText;
 pub struct TokenRole {
     #[n(0)]
     pub allowed_policies: PolicyNames,
-    /// With `*` for any letters.
+    /// Patterns in which `*` matches any sequence of characters.
     #[n(1)]
     pub allowed_policies_glob: PolicyNames,
     #[n(2)]
     pub disallowed_policies: PolicyNames,
     #[n(3)]
     pub disallowed_policies_glob: PolicyNames,
-    /// Its tokens have no parent.
+    /// Whether tokens are created without a parent.
     #[n(4)]
     pub is_orphan: bool,
     #[n(5)]
@@ -29,7 +29,7 @@ pub struct TokenRole {
 }
 
 impl TokenRole {
-    /// A role that restricts nothing: the starting point of a new role, and the stand-in where a token is created without one.
+    /// Returns a role without restrictions. Used as the default for new roles and for tokens created without a role.
     #[must_use]
     pub fn unrestricted() -> TokenRole {
         TokenRole { is_renewable: true, ..TokenRole::default() }

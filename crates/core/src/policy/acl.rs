@@ -1,11 +1,10 @@
-//! The one engine that decides what a token may do: which rule is the closest to a path, and what it grants.
+//! Evaluates a token's rules against API paths.
 //!
-//! The rules are those of Vault's policies. Where several match a path, one counts: an exact one before all others,
-//! else the one whose first wildcard comes last, and so on in the documented order. What several policies say of the
-//! same path adds up, and `deny` beats all of it. What the documentation leaves open is as OpenBao answers: see
-//! `tests/vectors/openbao_decisions.txt`.
+//! As in Vault, only the most specific matching rule applies: an exact match, then the pattern whose first wildcard
+//! comes latest, and so on. Rules for the same path are merged, and `deny` overrides their other capabilities.
+//! Undocumented cases follow OpenBao; see `tests/vectors/openbao_decisions.txt`.
 //!
-//! Compiling takes time, asking doesn't: a caller compiles once for a role or a list of policies, and shares that.
+//! Compilation is much slower than evaluation, so callers cache the compiled ACL.
 
 use std::collections::BTreeMap;
 
@@ -17,14 +16,14 @@ use super::role_compiler;
 use super::rule_path::{RulePath, Wildcard};
 use super::{Policy, Role};
 
-/// Everything that one token may do.
+/// The compiled permissions of a token.
 #[derive(Debug, Clone)]
 pub struct Acl {
     is_root: bool,
-    /// In byte order.
+    /// Sorted by path for binary search.
     exact: Vec<(Box<str>, CapabilitySet)>,
     prefixes: PrefixTable<CapabilitySet>,
-    /// The first that matches is the one that counts.
+    /// Sorted by descending priority, so the first match applies.
     wildcards: Vec<(Wildcard, CapabilitySet)>,
     /// What the token's roles grant without its policies; `None` if it has no role.
     roles_only: Option<Box<Acl>>,
@@ -33,13 +32,13 @@ pub struct Acl {
 }
 
 impl Acl {
-    /// Everything, as Vault's policy `root` grants it.
+    /// Returns an ACL that allows everything, like Vault's `root` policy.
     #[must_use]
     pub fn root() -> Acl {
-        Acl { is_root: true, ..Rules::default().compile() }
+        Acl { is_root: true, ..AclBuilder::default().compile() }
     }
 
-    /// What a role grants, and what every token may do with itself.
+    /// Compiles a role together with the built-in `default` policy.
     #[must_use]
     pub fn of_role(role: &Role) -> Acl {
         Acl::compile(&[role], &[&Policy::built_in_default()])
@@ -52,7 +51,7 @@ impl Acl {
         if roles.iter().any(|role| role.is_admin) {
             return Acl { roles_only: Some(Box::new(Acl::root())), ..Acl::root() };
         }
-        let mut rules = Rules::default();
+        let mut rules = AclBuilder::default();
         role_compiler::add(&mut rules, roles.iter().flat_map(|role| &role.rules));
         let roles_only = (!roles.is_empty()).then(|| Box::new(rules.clone().compile()));
         let mut has_deny = false;
@@ -70,16 +69,16 @@ impl Acl {
 
     /// Returns the capabilities of the rule that applies to a canonical path, or `None` if no rule matches.
     pub(super) fn rule(&self, path: &str) -> Option<CapabilitySet> {
-        self.closest(path, None)
+        self.best_match(path, None)
     }
 
-    /// Whether a call on this path is allowed that takes these capabilities. Lists have [`Acl::lists`].
+    /// Whether all `needed` capabilities are granted on `path`. Use [`Acl::lists`] for list requests.
     #[must_use]
     pub fn permits(&self, path: &str, needed: impl Into<CapabilitySet>) -> bool {
         self.is_root || self.rule(&canonical(path)).unwrap_or_default().allows(needed.into())
     }
 
-    /// Whether what stands below this path may be listed. It is a folder, with or without a slash at its end.
+    /// Whether the folder at `path` may be listed. The trailing slash is optional.
     #[must_use]
     pub fn lists(&self, path: &str) -> bool {
         self.permits_folder(path, Capability::List.into())
@@ -87,70 +86,68 @@ impl Acl {
 
     /// Like [`Acl::permits`], but matches the path as a folder.
     pub(super) fn permits_folder(&self, path: &str, needed: CapabilitySet) -> bool {
-        let ask = |folder: &str| self.of_folder(folder).allows(needed);
-        self.is_root || if path.ends_with('/') { ask(path) } else { with_joined(path, "/", ask) }
+        let check = |folder: &str| self.folder_capabilities(folder).allows(needed);
+        self.is_root || if path.ends_with('/') { check(path) } else { with_joined(path, "/", check) }
     }
 
-    /// What the token may do with a path, as Vault names it: sorted, `["root"]` or `["deny"]`.
+    /// Returns the sorted capability names for `path`, or `["root"]` or `["deny"]`, as `sys/capabilities` does.
     #[must_use]
     pub fn capabilities(&self, path: &str) -> Vec<&'static str> {
         if self.is_root {
             return vec!["root"];
         }
         let path = path.strip_prefix('/').unwrap_or(path);
-        self.of_folder(path).names()
+        self.folder_capabilities(path).names()
     }
 
-    /// Whether anything below a mount (`secret/`) may be done. A rule there that is wholly covered by closer ones
-    /// counts all the same.
+    /// Whether any rule grants access under a mount such as `secret/`, even if more specific rules shadow it.
     #[must_use]
     pub fn reaches_below(&self, mount: &str) -> bool {
-        self.any_below(mount, CapabilitySet::allows_something)
+        self.any_below(mount, CapabilitySet::allows_any)
     }
 
-    /// Whether a call that takes this capability is allowed somewhere below a folder (`secret/data/`), as far as the rules say
-    /// one by one.
+    /// Whether any rule grants `needed` under a folder such as `secret/data/`, even if more specific rules shadow it.
     #[must_use]
     pub fn grants_below(&self, folder: &str, needed: Capability) -> bool {
         self.any_below(folder, |granted| granted.allows(needed.into()))
     }
 
-    fn any_below(&self, mount: &str, is_enough: impl Fn(CapabilitySet) -> bool) -> bool {
-        let around = self.prefixes.longest(mount).map(|(_, capabilities)| capabilities);
+    fn any_below(&self, mount: &str, predicate: impl Fn(CapabilitySet) -> bool) -> bool {
+        let enclosing = self.prefixes.longest(mount).map(|(_, capabilities)| capabilities);
         let exact = self.exact.iter().filter(|(path, _)| path.starts_with(mount));
         let prefixes = self.prefixes.iter().filter(|(prefix, _)| prefix.starts_with(mount));
         let wildcards = self.wildcards.iter().filter(|(path, _)| path.reaches_below(mount));
-        let mut granted = around
+        let mut granted = enclosing
             .into_iter()
             .chain(exact.map(|(_, capabilities)| capabilities))
             .chain(prefixes.map(|(_, capabilities)| capabilities))
             .chain(wildcards.map(|(_, capabilities)| capabilities));
-        self.is_root || granted.any(|capabilities| is_enough(*capabilities))
+        self.is_root || granted.any(|capabilities| predicate(*capabilities))
     }
 
-    /// A path with a slash at its end is also covered by rules without one, if less closely.
-    pub(super) fn of_folder(&self, path: &str) -> CapabilitySet {
+    /// A path with a trailing slash also matches rules without one, at lower priority.
+    pub(super) fn folder_capabilities(&self, path: &str) -> CapabilitySet {
         let path = canonical(path);
-        self.closest(&path, path.strip_suffix('/')).unwrap_or_default()
+        self.best_match(&path, path.strip_suffix('/')).unwrap_or_default()
     }
 
-    /// What the closest rule grants. `alias` is the same path in another form, which counts where the first has none.
-    fn closest(&self, path: &str, alias: Option<&str>) -> Option<CapabilitySet> {
-        let from_policies = self.policies_only.as_ref().and_then(|policies| policies.closest(path, alias));
+    /// Finds the most specific rule. `alias` is a fallback spelling of `path`; an exact match on either precedes patterns.
+    fn best_match(&self, path: &str, alias: Option<&str>) -> Option<CapabilitySet> {
+        let from_policies = self.policies_only.as_ref().and_then(|policies| policies.best_match(path, alias));
         from_policies
             .filter(|granted| granted.denies())
-            .or_else(|| self.exactly(path))
-            .or_else(|| self.exactly(alias?))
-            .or_else(|| self.by_pattern(path))
-            .or_else(|| self.by_pattern(alias?))
+            .or_else(|| self.exact_match(path))
+            .or_else(|| self.exact_match(alias?))
+            .or_else(|| self.pattern_match(path))
+            .or_else(|| self.pattern_match(alias?))
     }
 
-    fn exactly(&self, path: &str) -> Option<CapabilitySet> {
-        let at = self.exact.binary_search_by(|(exact, _)| (**exact).cmp(path)).ok()?;
-        self.exact.get(at).map(|(_, capabilities)| *capabilities)
+    fn exact_match(&self, path: &str) -> Option<CapabilitySet> {
+        let index = self.exact.binary_search_by(|(exact, _)| (**exact).cmp(path)).ok()?;
+        self.exact.get(index).map(|(_, capabilities)| *capabilities)
     }
 
-    fn by_pattern(&self, path: &str) -> Option<CapabilitySet> {
+    fn pattern_match(&self, path: &str) -> Option<CapabilitySet> {
         let prefix = self.prefixes.longest(path);
         let wildcard = self.wildcards.iter().find(|(wildcard, _)| wildcard.matches(path));
         match (prefix, wildcard) {
@@ -162,15 +159,15 @@ impl Acl {
     }
 }
 
-/// Rules on their way into an [`Acl`]: what is said of the same path adds up.
+/// Builds an [`Acl`], merging rules that have the same path.
 #[derive(Clone, Default)]
-pub(super) struct Rules {
+pub(super) struct AclBuilder {
     exact: BTreeMap<Box<str>, CapabilitySet>,
     prefixes: BTreeMap<Box<str>, CapabilitySet>,
     wildcards: BTreeMap<Wildcard, CapabilitySet>,
 }
 
-impl Rules {
+impl AclBuilder {
     pub(super) fn add(&mut self, path: RulePath, capabilities: CapabilitySet) {
         let granted = match path {
             RulePath::Exact(path) => self.exact.entry(path).or_default(),

@@ -1,4 +1,4 @@
-//! The engine against a slow model that was written from the documentation alone.
+//! ACL tests, including a comparison with a reference model based on Vault's documentation.
 
 #![allow(clippy::unwrap_used)]
 
@@ -26,7 +26,7 @@ fn matches(rule: &str, path: &str) -> bool {
         && if is_glob { rest.starts_with(last) } else { is_same(last, &rest) }
 }
 
-/// The five criteria of the documentation, in their order: the greatest counts.
+/// The five documented precedence criteria. The greatest value wins.
 fn priority(rule: &str) -> (usize, bool, Reverse<usize>, usize, &str) {
     let mut first_wildcard = usize::MAX;
     let mut at = 0;
@@ -42,11 +42,11 @@ fn priority(rule: &str) -> (usize, bool, Reverse<usize>, usize, &str) {
 
 fn model(policies: &[Vec<ModelRule>], path: &str) -> Vec<&'static str> {
     let rules = || policies.iter().flatten();
-    let closest =
+    let best_match =
         rules().map(|(rule, _)| rule).filter(|rule| matches(rule, path)).max_by_key(|rule| priority(rule));
-    let Some(closest) = closest else { return vec!["deny"] };
+    let Some(best_match) = best_match else { return vec!["deny"] };
     let mut granted: Vec<_> = rules()
-        .filter(|(rule, _)| rule == closest)
+        .filter(|(rule, _)| rule == best_match)
         .flat_map(|(_, capabilities)| capabilities.clone())
         .collect();
     granted.sort_unstable();
@@ -54,20 +54,20 @@ fn model(policies: &[Vec<ModelRule>], path: &str) -> Vec<&'static str> {
     if granted.is_empty() || granted.contains(&"deny") { vec!["deny"] } else { granted }
 }
 
-/// Segments, joined, and an end.
+/// Generates a path of one to four segments followed by a suffix.
 fn any_path(segments: &'static [&str], ends: &'static [&str]) -> impl Strategy<Value = String> {
     (vec(select(segments), 1..5), select(ends)).prop_map(|(segments, end)| segments.join("/") + end)
 }
 
-fn any_path_of_a_rule() -> impl Strategy<Value = String> {
+fn any_rule_path() -> impl Strategy<Value = String> {
     let path = any_path(&["a", "b", "ab", "a+", "+", "+"], &["", "", "/", "*", "/*", "/*"]);
     path.prop_map(|path| path.replace("+*", "+/*"))
 }
 
 fn any_rule() -> impl Strategy<Value = ModelRule> {
-    // `deny` is the third by name: rarer than the others, so that it doesn't hide them.
+    // `deny` (index 2) has a lower weight because it masks the other capabilities.
     let names = [0, 0, 1, 1, 2, 3, 3, 4, 4, 5, 5, 6, 6, 7, 7].map(|at: usize| Capability::ALL[at].1);
-    (any_path_of_a_rule(), vec(select(names.to_vec()), 0..4))
+    (any_rule_path(), vec(select(names.to_vec()), 0..4))
 }
 
 fn parse(rules: &[ModelRule]) -> Policy {
@@ -82,7 +82,7 @@ fn acl(policies: &[&str]) -> Acl {
 
 proptest! {
     #[test]
-    fn the_documented_rules_and_the_engine_decide_alike(
+    fn matches_reference_model(
         policies in vec(vec(any_rule(), 0..6), 1..4),
         paths in vec(any_path(&["a", "b", "ab", "abc", "a+"], &[""]), 1..16),
     ) {
@@ -100,7 +100,7 @@ proptest! {
 }
 
 #[test]
-fn a_policy_decides_in_our_own_api_too() {
+fn policies_apply_to_native_api() {
     let acl = Arc::new(acl(&[
         r#"path "secret/data/app/*" { capabilities = ["create", "read", "update", "delete"] }
            path "secret/data/app/root" { capabilities = ["deny"] }
@@ -109,35 +109,35 @@ fn a_policy_decides_in_our_own_api_too() {
            path "secret/rotate/app/db" { capabilities = ["update"] }"#,
     ]));
     let (token, fingerprint) = (TokenName::parse("t").unwrap(), TokenFingerprint::of(b"t"));
-    let holder = Principal { token, fingerprint, role: None, acl };
+    let principal = Principal { token, fingerprint, role: None, acl };
     let may =
-        |action: Action, name: &str| holder.authorize(action, &SecretName::parse(name).unwrap()).is_ok();
+        |action: Action, name: &str| principal.authorize(action, &SecretName::parse(name).unwrap()).is_ok();
     assert!(may(Action::Create, "app/db") && may(Action::Update, "app/db") && may(Action::Read, "app/db"));
     assert!(!may(Action::Read, "app/root"));
-    assert!(!may(Action::Delete, "app/db"), "`delete` on the data is the one that can be undone");
+    assert!(!may(Action::Delete, "app/db"), "`delete` on the data path allows only soft deletion");
     assert!(may(Action::Rotate, "app/db") && !may(Action::Rotate, "app/web"));
-    let sees = |name: &str| holder.sees(&SecretName::parse(name).unwrap(), "");
+    let sees = |name: &str| principal.sees(&SecretName::parse(name).unwrap(), "");
     assert!(!sees("shared/tls"), "its folder can't be listed");
-    assert!(holder.sees(&SecretName::parse("shared/tls").unwrap(), "shared/tls"));
-    assert!(
-        sees("app/db") && !sees("app/root"),
-        "what is listed shows itself to those who may read its value"
-    );
-    assert!(holder.lists("app") && !holder.lists("shared"));
-    assert!(holder.authorize_admin().is_err());
+    assert!(principal.sees(&SecretName::parse("shared/tls").unwrap(), "shared/tls"));
+    assert!(sees("app/db") && !sees("app/root"), "a listing includes only readable secrets");
+    assert!(principal.lists("app") && !principal.lists("shared"));
+    assert!(principal.authorize_admin().is_err());
 }
 
 #[test]
-fn a_permit_is_for_its_operation_alone() {
+fn permit_covers_only_its_operation() {
     let role = Role::built_in(Timestamp::EPOCH).unwrap();
-    let holder = Principal::of_role(TokenName::parse("t").unwrap(), TokenFingerprint::of(b"t"), &role);
-    let permit = holder.authorize(Operation::DeleteCurrent, &SecretName::parse("n").unwrap()).unwrap();
+    let principal = Principal::of_role(TokenName::parse("t").unwrap(), TokenFingerprint::of(b"t"), &role);
+    let permit = principal.authorize(Operation::DeleteCurrent, &SecretName::parse("n").unwrap()).unwrap();
     assert!(permit.name_for(Operation::DeleteCurrent).is_ok());
-    assert!(permit.name_for(Action::Delete).is_err(), "what can be undone doesn't allow what can't");
+    assert!(
+        permit.name_for(Action::Delete).is_err(),
+        "a soft-delete permit must not allow permanent deletion"
+    );
 }
 
 #[test]
-fn administration_takes_sudo_on_its_path() {
+fn admin_access_requires_update_and_sudo() {
     let admin = |policy: &str| {
         let (token, fingerprint) = (TokenName::parse("t").unwrap(), TokenFingerprint::of(b"t"));
         Principal { token, fingerprint, role: None, acl: Arc::new(acl(&[policy])) }.authorize_admin().is_ok()
@@ -148,9 +148,9 @@ fn administration_takes_sudo_on_its_path() {
     assert!(!admin(r#"path "*" { capabilities = ["sudo"] }"#));
 }
 
-/// OpenBao lets a token that is only denied everything in a mount learn of the mount. This vault doesn't.
+/// OpenBao reveals a mount to a token that has only `deny` rules for it. This is a deliberate difference.
 #[test]
-fn a_token_that_is_denied_a_whole_mount_learns_nothing_of_it() {
+fn denied_mount_is_hidden() {
     for denied in [
         r#"path "secret/*" { capabilities = ["deny"] }"#,
         r#"path "secret/*" { capabilities = ["deny"] } path "*" { capabilities = ["read"] }"#,
@@ -161,14 +161,14 @@ fn a_token_that_is_denied_a_whole_mount_learns_nothing_of_it() {
 }
 
 #[test]
-fn a_call_that_needs_nothing_is_denied() {
+fn empty_requirement_is_denied() {
     let acl = acl(&[r#"path "*" { capabilities = ["read"] }"#]);
     assert!(!acl.permits("a", CapabilitySet::default()));
     assert!(!acl.permits("a", Capability::Deny));
 }
 
 #[test]
-fn only_a_matching_data_rule_blocks_operations_that_vault_lacks() {
+fn data_deny_blocks_native_only_operations() {
     let name = SecretName::parse("db").unwrap();
     let grants = r#"path "secret/rotate/*" { capabilities = ["update"] }
         path "secret/undelete/*" { capabilities = ["update"] }
@@ -187,7 +187,7 @@ fn only_a_matching_data_rule_blocks_operations_that_vault_lacks() {
 }
 
 #[test]
-fn a_permit_covers_each_of_its_operations_and_tells_roles_from_policies() {
+fn permit_tracks_operations_and_role_grants() {
     let (role, name) = (Role::built_in(Timestamp::EPOCH).unwrap(), SecretName::parse("db").unwrap());
     let admin = Principal::of_role(TokenName::parse("t").unwrap(), TokenFingerprint::of(b"t"), &role);
     let both = [Operation::Update, Operation::UpdateMetadata];

@@ -1,18 +1,17 @@
-//! What may be done with a path of the API, in the words of Vault's policies.
+//! The capabilities of Vault's policy language.
 
 use std::fmt;
 
-/// One of them, in the order of their names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Capability {
     Create,
     Delete,
-    /// Nothing, whatever else is granted for the same path.
+    /// Overrides all other capabilities on the same path.
     Deny,
     List,
     Patch,
     Read,
-    /// Needed beside the others where a path is only for administrators.
+    /// Required on privileged paths, in addition to the operation's own capability.
     Sudo,
     Update,
 }
@@ -40,7 +39,7 @@ impl Capability {
     }
 }
 
-/// Some capabilities: what a rule grants, or what a call takes.
+/// The capabilities that a rule grants or a request requires.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
 pub struct CapabilitySet(u8);
 
@@ -60,7 +59,7 @@ impl CapabilitySet {
         CapabilitySet(self.0 | other.0)
     }
 
-    /// Whether everything that is needed is granted here. To need nothing isn't enough.
+    /// Whether all `needed` capabilities are granted. An empty requirement is denied.
     #[must_use]
     pub fn allows(self, needed: CapabilitySet) -> bool {
         needed.0 != 0 && !self.denies() && self.0 & needed.0 == needed.0
@@ -68,14 +67,14 @@ impl CapabilitySet {
 
     /// Whether anything is granted.
     #[must_use]
-    pub fn allows_something(self) -> bool {
+    pub fn allows_any(self) -> bool {
         self.0 != 0 && !self.denies()
     }
 
-    /// The names, sorted; `deny` alone where nothing is granted.
+    /// Returns the sorted names, or `["deny"]` if nothing is granted.
     #[must_use]
     pub fn names(self) -> Vec<&'static str> {
-        if !self.allows_something() {
+        if !self.allows_any() {
             return vec!["deny"];
         }
         Capability::ALL

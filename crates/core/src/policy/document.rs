@@ -1,4 +1,4 @@
-//! A policy: text as people write it, and the rules that it says.
+//! Policy documents and their parsed rules.
 
 use std::borrow::Cow;
 
@@ -10,13 +10,12 @@ use super::limits::POLICY_BYTES_MAX;
 use super::parser;
 use super::rule_path::{RulePath, RulePathError};
 
-/// The name of the policy that every token has unless it is made without.
+/// The policy attached to every token unless it is explicitly excluded.
 pub const DEFAULT_POLICY: &str = "default";
 /// The name of the policy that grants everything. It has no text.
 pub const ROOT_POLICY: &str = "root";
 
-/// What a token may do with itself.
-const DEFAULT_TEXT: &str = r#"# What every token may do with itself.
+const DEFAULT_TEXT: &str = r#"# Allow a token to inspect, renew and revoke itself.
 path "auth/token/lookup-self" {
   capabilities = ["read"]
 }
@@ -30,7 +29,7 @@ path "sys/capabilities-self" {
   capabilities = ["update"]
 }
 
-# Values that are handed over in a wrapping token.
+# Allow response wrapping.
 path "sys/wrapping/wrap" {
   capabilities = ["update"]
 }
@@ -42,41 +41,40 @@ path "sys/wrapping/unwrap" {
 }
 "#;
 
-/// Why a text is no policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PolicyError {
     #[error("the policy is empty")]
     Empty,
-    #[error("a policy has at most {max} bytes")]
+    #[error("a policy must be at most {max} bytes")]
     TooLong { max: usize },
     #[error("line {line}: {fault}")]
     At { line: usize, fault: PolicyFault },
 }
 
-/// What is wrong on a line. Nothing of the line is repeated but words that Vault knows.
+/// An error on one line of a policy. Messages quote only known keywords, never other input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PolicyFault {
     #[error("expected {0}")]
     Expected(&'static str),
-    #[error("a character that has no meaning here")]
+    #[error("unexpected character")]
     Character,
-    #[error("a quoted text ends on the line that it began on")]
-    UnclosedText,
-    #[error("a comment that begins with `/*` ends with `*/`")]
-    UnclosedComment,
-    #[error("unknown escape in a quoted text")]
+    #[error("unterminated string")]
+    UnterminatedString,
+    #[error("unterminated comment: missing `*/`")]
+    UnterminatedComment,
+    #[error("invalid escape sequence in string")]
     Escape,
-    #[error("unknown key: a policy consists of `path \"…\" {{ capabilities = […] }}`")]
+    #[error("unknown key: expected `path \"…\" {{ capabilities = […] }}`")]
     UnknownEntry,
-    #[error("unknown key: a path has `capabilities`, and a `comment` if you like")]
+    #[error("unknown key: expected `capabilities` or `comment`")]
     UnknownKey,
-    #[error("unknown capability: there are create, delete, deny, list, patch, read, sudo and update")]
+    #[error("unknown capability: expected create, delete, deny, list, patch, read, sudo or update")]
     UnknownCapability,
-    #[error("unknown policy: there were read, write, sudo and deny; write `capabilities` instead")]
-    UnknownOldPolicy,
-    #[error("`{0}` can't be enforced here, and a policy mustn't promise it")]
+    #[error("unknown policy value: expected read, write, sudo or deny; prefer `capabilities`")]
+    UnknownLegacyPolicy,
+    #[error("`{0}` is not supported and cannot be enforced")]
     Unenforceable(&'static str),
-    #[error("a policy has at most {max} paths")]
+    #[error("a policy must have at most {max} paths")]
     TooManyPaths { max: usize },
     #[error(transparent)]
     Path(#[from] RulePathError),
@@ -89,18 +87,18 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// Reads HCL, or the same as JSON, each plain or in base64.
+    /// Parses HCL or JSON, optionally base64-encoded.
     ///
     /// # Errors
-    /// [`PolicyError`] names the line and what can't be enforced there. A text that doesn't parse must never count as one
-    /// that grants nothing: what it denies would be lost.
-    pub fn parse(sent: &str) -> Result<Policy, PolicyError> {
+    /// [`PolicyError`] if the policy is invalid or unsupported. Callers must not treat it as an empty policy, which would
+    /// drop its `deny` rules.
+    pub fn parse(input: &str) -> Result<Policy, PolicyError> {
         let too_long = PolicyError::TooLong { max: POLICY_BYTES_MAX };
-        // Base64 is longer by a third, and by its line ends.
-        if sent.len() > 2 * POLICY_BYTES_MAX {
+        // Allow for the overhead of base64 and its line breaks.
+        if input.len() > 2 * POLICY_BYTES_MAX {
             return Err(too_long);
         }
-        let text = decode(sent);
+        let text = decode(input);
         if text.trim().is_empty() {
             return Err(PolicyError::Empty);
         }
@@ -111,14 +109,14 @@ impl Policy {
         Ok(Policy { text: text.into(), rules })
     }
 
-    /// The policy `default` as long as no other was written.
+    /// Returns the `default` policy that applies until it is overwritten.
     #[must_use]
     pub fn built_in_default() -> Policy {
         let rules = parser::parse(DEFAULT_TEXT).unwrap_or_default();
         Policy { text: DEFAULT_TEXT.into(), rules }
     }
 
-    /// As it was sent, or what the base64 held.
+    /// Returns the submitted text, after any base64 decoding.
     #[must_use]
     pub fn text(&self) -> &str {
         &self.text
@@ -129,14 +127,14 @@ impl Policy {
     }
 }
 
-/// No policy is made of the letters of base64 alone.
-fn decode(sent: &str) -> Cow<'_, str> {
+/// Decodes the input if it is base64-encoded UTF-8, and otherwise returns it unchanged.
+fn decode(input: &str) -> Cow<'_, str> {
     let is_base64 =
         |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'/' | b'=' | b'\r' | b'\n');
-    if !sent.bytes().all(is_base64) {
-        return sent.into();
+    if !input.bytes().all(is_base64) {
+        return input.into();
     }
-    let letters: Vec<u8> = sent.bytes().filter(|byte| !byte.is_ascii_whitespace()).collect();
-    let decoded = STANDARD.decode(letters).ok().and_then(|bytes| String::from_utf8(bytes).ok());
-    decoded.map_or(sent.into(), Cow::Owned)
+    let encoded: Vec<u8> = input.bytes().filter(|byte| !byte.is_ascii_whitespace()).collect();
+    let decoded = STANDARD.decode(encoded).ok().and_then(|bytes| String::from_utf8(bytes).ok());
+    decoded.map_or(input.into(), Cow::Owned)
 }

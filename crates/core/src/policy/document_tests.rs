@@ -1,4 +1,4 @@
-//! What a policy may say, and what is said of those that can't be enforced.
+//! Tests for policy syntax and parse errors.
 
 #![allow(clippy::unwrap_used)]
 
@@ -10,7 +10,7 @@ use super::*;
 
 const PLAIN: &str = r#"path "secret/a" { capabilities = ["read"] }"#;
 
-/// What policies are made of, to be put together at random.
+/// Fragments from which random inputs are built.
 const WORDS: &[&str] = &[
     "path",
     "\"path\"",
@@ -35,17 +35,17 @@ const WORDS: &[&str] = &[
     "ä",
 ];
 
-/// What the policy grants on `secret/a`, or why it is none.
-fn on_a(text: &str) -> String {
+/// Returns the capabilities on `secret/a`, or the parse error.
+fn evaluate(text: &str) -> String {
     match Policy::parse(text) {
         Ok(policy) => Acl::compile(&[], &[&policy]).capabilities("secret/a").join(","),
         Err(error) => error.to_string(),
     }
 }
 
-/// Each text was given to OpenBao 2.7.2 too, which takes them all and grants the same.
+/// OpenBao 2.7.2 accepts each of these policies and grants the same capabilities.
 #[test]
-fn every_form_that_openbao_takes_is_read() {
+fn accepts_openbao_syntax() {
     for (text, granted) in [
         (PLAIN, "read"),
         ("# nothing yet", "deny"),
@@ -84,55 +84,55 @@ fn every_form_that_openbao_takes_is_read() {
             "list,read",
         ),
     ] {
-        assert_eq!(on_a(text), granted, "{text}");
+        assert_eq!(evaluate(text), granted, "{text}");
     }
 }
 
 #[test]
-fn base64_is_read_and_comes_back_as_what_it_held() {
+fn decodes_base64_policies() {
     let encoded = STANDARD.encode(PLAIN);
     let (first, second) = encoded.split_at(20);
-    for sent in [encoded.clone(), format!("{first}\r\n{second}\n")] {
-        assert_eq!(Policy::parse(&sent).unwrap().text(), PLAIN);
+    for input in [encoded.clone(), format!("{first}\r\n{second}\n")] {
+        assert_eq!(Policy::parse(&input).unwrap().text(), PLAIN);
     }
     assert_eq!(Policy::parse(&format!("{PLAIN}\n")).unwrap().text(), format!("{PLAIN}\n"));
 }
 
 #[test]
-fn what_cannot_be_enforced_is_refused_with_its_line_and_the_reason() {
+fn reports_unsupported_features_with_line() {
     let path = |inside: &str| format!("path \"secret/a\" {{\n  capabilities = [\"read\"]\n  {inside}\n}}");
     for (text, reason) in [
         (String::new(), "the policy is empty"),
         (" \n\t\n".to_owned(), "the policy is empty"),
-        (path("allowed_parameters = { \"a\" = [] }"), "line 3: `allowed_parameters` can't be enforced here"),
-        (path("min_wrapping_ttl = \"1s\""), "line 3: `min_wrapping_ttl` can't be enforced here"),
-        (path("expiration = \"2030-01-01T00:00:00Z\""), "line 3: `expiration` can't be enforced here"),
-        (path("control_group { }"), "line 3: `control_group` can't be enforced here"),
-        (path("colour = 1"), "line 3: unknown key: a path has `capabilities`"),
-        ("\nrule \"x\" { }".to_owned(), "line 2: unknown key: a policy consists of `path"),
-        ("path \"a\" { capabilities = [\"scan\"] }".to_owned(), "line 1: `scan` can't be enforced here"),
+        (path("allowed_parameters = { \"a\" = [] }"), "line 3: `allowed_parameters` is not supported"),
+        (path("min_wrapping_ttl = \"1s\""), "line 3: `min_wrapping_ttl` is not supported"),
+        (path("expiration = \"2030-01-01T00:00:00Z\""), "line 3: `expiration` is not supported"),
+        (path("control_group { }"), "line 3: `control_group` is not supported"),
+        (path("colour = 1"), "line 3: unknown key: expected `capabilities`"),
+        ("\nrule \"x\" { }".to_owned(), "line 2: unknown key: expected `path"),
+        ("path \"a\" { capabilities = [\"scan\"] }".to_owned(), "line 1: `scan` is not supported"),
         (
             "path \"a\" { capabilities = [\"READ\"] }".to_owned(),
-            "line 1: unknown capability: there are create",
+            "line 1: unknown capability: expected create",
         ),
         ("path \"a\" { policy = \"all\" }".to_owned(), "line 1: unknown policy"),
-        ("path \"a*b\" { }".to_owned(), "line 1: `*` stands for the rest of a path and only at its end"),
-        ("path \"a**\" { }".to_owned(), "line 1: `*` stands for the rest of a path and only at its end"),
+        ("path \"a*b\" { }".to_owned(), "line 1: `*` is only allowed at the end of a path"),
+        ("path \"a**\" { }".to_owned(), "line 1: `*` is only allowed at the end of a path"),
         ("path \"a/+*\" { }".to_owned(), "line 1: `+*` is ambiguous"),
         ("path \"\" { }".to_owned(), "line 1: a path must not be empty"),
         ("path \"/\" { }".to_owned(), "line 1: a path must not be empty"),
         ("path \"a//b\" { }".to_owned(), "line 1: a path with an empty segment"),
         ("path \"a/../b\" { }".to_owned(), "line 1: a path with an empty segment"),
-        ("path \"a\\nb\" { }".to_owned(), "line 1: a path has no control characters"),
+        ("path \"a\\nb\" { }".to_owned(), "line 1: a path must not contain control characters"),
         ("path \"a/{{identity.entity.id}}\" { }".to_owned(), "line 1: templates (`{{…}}`, `${…}`)"),
     ] {
-        let said = on_a(&text);
-        assert!(said.starts_with(reason), "{text}\n{said}");
+        let message = evaluate(&text);
+        assert!(message.starts_with(reason), "{text}\n{message}");
     }
 }
 
 #[test]
-fn what_is_no_policy_is_refused_where_it_ends_to_be_one() {
+fn reports_syntax_errors_with_line() {
     for (text, reason) in [
         ("path secret { }", "line 1: expected a path in quotes"),
         ("path \"a\" \"b\" { }", "line 1: expected `{`"),
@@ -142,23 +142,23 @@ fn what_is_no_policy_is_refused_where_it_ends_to_be_one() {
         ("path \"a\" { capabilities = \"read\" }", "line 1: expected `[`"),
         ("path \"a\" { capabilities = [read] }", "line 1: expected a capability in quotes"),
         ("path \"a\" { capabilities = [\"read\"\n\"list\"] }", "line 2: expected `,` or `]`"),
-        ("path \"a\" { capabilities = [\"read\"]; }", "line 1: a character that has no meaning here"),
-        ("path \"a\n\" { }", "line 1: a quoted text ends on the line"),
-        ("path \"\\x\" { }", "line 1: unknown escape"),
-        ("path \"\\ud800\" { }", "line 1: unknown escape"),
-        ("\n/* path", "line 2: a comment that begins"),
+        ("path \"a\" { capabilities = [\"read\"]; }", "line 1: unexpected character"),
+        ("path \"a\n\" { }", "line 1: unterminated string"),
+        ("path \"\\x\" { }", "line 1: invalid escape"),
+        ("path \"\\ud800\" { }", "line 1: invalid escape"),
+        ("\n/* path", "line 2: unterminated comment"),
         ("{\"path\":{\"a\":{\"capabilities\":[\"read\"]}}", "line 1: expected `,` or the end"),
         ("{\"path\":{\"a\":{}} \"name\":\"x\"}", "line 1: expected `,` or the end"),
         ("{} {}", "line 1: expected the end of the text"),
         ("{\"path\" = {}}", "line 1: expected `:`"),
     ] {
-        let said = on_a(text);
-        assert!(said.starts_with(reason), "{text}\n{said}");
+        let message = evaluate(text);
+        assert!(message.starts_with(reason), "{text}\n{message}");
     }
 }
 
 #[test]
-fn size_paths_and_depth_have_limits() {
+fn limits_size_paths_and_depth() {
     let paths = |count: usize| (0..count).map(|at| format!("path \"a/{at}\" {{}}\n")).collect::<String>();
     assert!(Policy::parse(&paths(POLICY_PATHS_MAX)).is_ok());
     let fault = PolicyFault::TooManyPaths { max: POLICY_PATHS_MAX };
@@ -178,7 +178,7 @@ fn size_paths_and_depth_have_limits() {
 }
 
 #[test]
-fn the_default_policy_is_one_and_grants_nothing_but_oneself() {
+fn default_policy_grants_only_self_service() {
     let default = Policy::built_in_default();
     assert_eq!(Policy::parse(default.text()).unwrap(), default);
     let acl = Acl::compile(&[], &[&default]);
@@ -194,12 +194,12 @@ fn the_default_policy_is_one_and_grants_nothing_but_oneself() {
 
 proptest! {
     #[test]
-    fn no_text_panics(text in any::<String>()) {
+    fn arbitrary_input_never_panics(text in any::<String>()) {
         let _ = Policy::parse(&text);
     }
 
     #[test]
-    fn nothing_like_a_policy_panics(
+    fn random_token_sequences_never_panic(
         words in proptest::collection::vec(proptest::sample::select(WORDS), 0..40),
     ) {
         if let Ok(policy) = Policy::parse(&words.concat()) {

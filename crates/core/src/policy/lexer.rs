@@ -1,4 +1,4 @@
-//! The words of a policy's text, HCL or JSON, and the lines that they stand on.
+//! Tokenizer for HCL and JSON policies.
 
 use std::str::Chars;
 
@@ -7,10 +7,10 @@ use super::document::{PolicyError, PolicyFault};
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Token {
     /// One of `{ } [ ] = : ,`.
-    Sign(char),
-    /// A key, number or truth value without quotes.
+    Punctuation(char),
+    /// An unquoted key, number or boolean.
     Word(String),
-    /// What stood in quotes.
+    /// The contents of a quoted string.
     Text(String),
     End,
 }
@@ -26,32 +26,33 @@ impl<'a> Lexer<'a> {
         Lexer { rest: text.strip_prefix('\u{feff}').unwrap_or(text), line: 1 }
     }
 
-    /// The next one, and its line.
+    /// Returns the next token with its line number.
     pub(super) fn next_token(&mut self) -> Result<(usize, Token), PolicyError> {
-        self.skip_blanks()?;
+        self.skip_trivia()?;
         let line = self.line;
         let mut chars = self.rest.chars();
         let token = match chars.next() {
             None => Token::End,
             Some('"') => Token::Text(self.text(chars)?),
-            Some(sign @ ('{' | '}' | '[' | ']' | '=' | ':' | ',')) => {
+            Some(symbol @ ('{' | '}' | '[' | ']' | '=' | ':' | ',')) => {
                 self.rest = chars.as_str();
-                Token::Sign(sign)
+                Token::Punctuation(symbol)
             }
             Some(_) => Token::Word(self.word()?),
         };
         Ok((line, token))
     }
 
-    /// Blanks, line ends and comments.
-    fn skip_blanks(&mut self) -> Result<(), PolicyError> {
+    /// Skips whitespace and comments.
+    fn skip_trivia(&mut self) -> Result<(), PolicyError> {
         loop {
             let blanks = self.rest.find(|char: char| !matches!(char, ' ' | '\t' | '\r' | '\n'));
             self.take(blanks.unwrap_or(self.rest.len()));
             if self.rest.starts_with('#') || self.rest.starts_with("//") {
                 self.take(self.rest.find('\n').unwrap_or(self.rest.len()));
             } else if let Some(comment) = self.rest.strip_prefix("/*") {
-                let length = comment.find("*/").ok_or_else(|| self.fault(PolicyFault::UnclosedComment))?;
+                let length =
+                    comment.find("*/").ok_or_else(|| self.fault(PolicyFault::UnterminatedComment))?;
                 self.take(length + "/**/".len());
             } else {
                 return Ok(());
@@ -67,12 +68,12 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    /// What stands in quotes, of which the first is behind.
+    /// Reads a quoted string. `chars` starts after the opening quote.
     fn text(&mut self, mut chars: Chars<'a>) -> Result<String, PolicyError> {
         let mut text = String::new();
         loop {
             match chars.next() {
-                None | Some('\n') => return Err(self.fault(PolicyFault::UnclosedText)),
+                None | Some('\n') => return Err(self.fault(PolicyFault::UnterminatedString)),
                 Some('"') => {
                     self.rest = chars.as_str();
                     return Ok(text);
@@ -85,7 +86,7 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    /// Goes on by so many bytes, and counts the lines in them.
+    /// Consumes `length` bytes and updates the line number.
     fn take(&mut self, length: usize) -> &'a str {
         let (taken, rest) = self.rest.split_at_checked(length).unwrap_or((self.rest, ""));
         self.line += taken.matches('\n').count();
@@ -98,7 +99,7 @@ impl<'a> Lexer<'a> {
     }
 }
 
-/// The character that an escape stands for, as in JSON (RFC 8259, section 7).
+/// Decodes a JSON escape sequence (RFC 8259, section 7).
 fn unescape(chars: &mut Chars<'_>) -> Option<char> {
     match chars.next()? {
         char @ ('"' | '\\' | '/') => Some(char),

@@ -1,8 +1,8 @@
-//! Every maximum of a policy's text, with its unit in the name.
+//! Size limits for policy documents.
 
-/// Longest text of a policy, in bytes.
+/// Maximum size of a policy after base64 decoding.
 pub const POLICY_BYTES_MAX: usize = 64 * 1_024;
-/// Paths of one policy.
+/// Maximum number of paths per policy.
 pub const POLICY_PATHS_MAX: usize = 512;
-/// Longest path of a policy, in bytes: room for the longest name below the longest mount.
+/// Maximum length of a rule path. Fits the longest name under the longest mount.
 pub const POLICY_PATH_BYTES_MAX: usize = 1_024;

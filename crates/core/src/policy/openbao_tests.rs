@@ -1,4 +1,4 @@
-//! The engine says what a real OpenBao said.
+//! Compares ACL decisions with responses recorded from OpenBao.
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 
@@ -6,7 +6,7 @@ use super::*;
 
 const DECISIONS: &str = include_str!("../../tests/vectors/openbao_decisions.txt");
 
-/// `PATH=CAPABILITIES …`, with `;` between the policies.
+/// Parses policies of the form `PATH=CAPABILITIES …`, separated by `;`.
 fn acl(token: &str) -> Acl {
     let policies: Vec<_> = token.split(" ; ").map(policy).collect();
     Acl::compile(&[], &policies.iter().collect::<Vec<_>>())
@@ -40,30 +40,30 @@ fn operation(text: &str) -> Operation {
     }
 }
 
-fn answer(holder: &Principal, question: &[&str]) -> String {
+fn decide(principal: &Principal, query: &[&str]) -> String {
     let yes_or_no = |is_granted| if is_granted { "yes".to_owned() } else { "no".to_owned() };
-    match question {
-        ["capabilities", path] => holder.acl.capabilities(path).join(","),
+    match query {
+        ["capabilities", path] => principal.acl.capabilities(path).join(","),
         ["secret", what, name] => {
-            yes_or_no(holder.authorize(operation(what), &SecretName::parse(name).unwrap()).is_ok())
+            yes_or_no(principal.authorize(operation(what), &SecretName::parse(name).unwrap()).is_ok())
         }
-        ["list", path] => yes_or_no(holder.acl.lists(path)),
+        ["list", path] => yes_or_no(principal.acl.lists(path)),
         ["call", needed, path] => {
             let needed: Vec<_> = needed.split(',').map(|name| Capability::parse(name).unwrap()).collect();
-            yes_or_no(holder.acl.permits(path, CapabilitySet::of(&needed)))
+            yes_or_no(principal.acl.permits(path, CapabilitySet::of(&needed)))
         }
-        ["below", mount] => yes_or_no(holder.acl.reaches_below(mount)),
-        _ => panic!("{question:?}"),
+        ["below", mount] => yes_or_no(principal.acl.reaches_below(mount)),
+        _ => panic!("{query:?}"),
     }
 }
 
 #[test]
-fn openbao_and_the_engine_decide_alike() {
-    let (mut holder, mut token, mut decisions) = (None, "", 0);
+fn matches_recorded_openbao_decisions() {
+    let (mut principal, mut token, mut decisions) = (None, "", 0);
     for line in DECISIONS.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         if let Some(rules) = line.strip_prefix("token ") {
             token = rules;
-            holder = Some(Principal {
+            principal = Some(Principal {
                 token: TokenName::parse("t").unwrap(),
                 fingerprint: TokenFingerprint::of(b"t"),
                 role: None,
@@ -71,9 +71,9 @@ fn openbao_and_the_engine_decide_alike() {
             });
             continue;
         }
-        let (question, expected) = line.rsplit_once(' ').unwrap();
-        let question: Vec<_> = question.split(' ').collect();
-        assert_eq!(answer(holder.as_ref().unwrap(), &question), expected, "{token}\n{line}");
+        let (query, expected) = line.rsplit_once(' ').unwrap();
+        let query: Vec<_> = query.split(' ').collect();
+        assert_eq!(decide(principal.as_ref().unwrap(), &query), expected, "{token}\n{line}");
         decisions += 1;
     }
     assert_eq!(decisions, 800);

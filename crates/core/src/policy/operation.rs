@@ -1,39 +1,38 @@
-//! The table from secret operations to the capabilities they require. Every frontend authorizes through it.
+//! Maps operations on secrets to the capabilities they require. Every frontend uses this mapping.
 
 use super::capability::{Capability, CapabilitySet};
 use super::joined_path::with_joined;
 use super::{Acl, Action};
 use crate::name::SecretName;
 
-/// The mount that the secrets are at.
+/// The path of the KV mount.
 pub const SECRETS_MOUNT: &str = "secret/";
-/// A token that may `update` this path with `sudo` administers the vault through its own API. Admin roles and the
-/// policy `root` grant that, and another policy can.
+/// `update` and `sudo` on this path grant administrator access to the native API.
 pub const ADMIN_PATH: &str = "sys/hyperion-vault";
 
-/// One operation on one secret. What a role's [`Action`] stands for is one of them.
+/// An operation on one secret. Each role [`Action`] maps to one of these.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Operation {
     Create,
-    /// A new value, which an earlier version may be.
+    /// Write a new value or roll back to an earlier one.
     Update,
-    /// A part of the value.
+    /// Update part of the value.
     Patch,
     Read,
     Rotate,
-    /// For good, with all versions.
+    /// Permanently delete the secret and all its versions.
     Delete,
-    /// Only the current version, and so that it can be had back.
+    /// Soft-delete the current version.
     DeleteCurrent,
-    /// Versions by number, and so that they can be had back.
+    /// Soft-delete specific versions.
     DeleteVersions,
     UndeleteVersions,
-    /// Versions by number, for good.
+    /// Permanently erase specific versions.
     DestroyVersions,
     ReadMetadata,
-    /// Settings and `custom_metadata` of a secret that isn't there yet.
+    /// Write the settings and `custom_metadata` of a new secret.
     CreateMetadata,
-    /// Settings and `custom_metadata`. How many versions are kept is among them.
+    /// Change `custom_metadata` or settings such as the version limit.
     UpdateMetadata,
     PatchMetadata,
     /// Show the secret and its settings in a listing of the native API or the web UI.
@@ -48,7 +47,7 @@ pub enum Operation {
     Restore,
     /// Change keys or the value in the web UI's editor.
     Edit,
-    /// All that there is: what the action `*` grants and no sum of others does.
+    /// The role action `*`, which no combination of other actions implies.
     Everything,
 }
 
@@ -65,7 +64,7 @@ impl From<Action> for Operation {
     }
 }
 
-/// Where in the mount a call is made. The secret's name stands behind it.
+/// The part of a KV API path that precedes the secret name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Folder {
     Data,
@@ -73,7 +72,7 @@ pub(super) enum Folder {
     Delete,
     Undelete,
     Destroy,
-    /// Not one of Vault's: a rotation that is asked for.
+    /// On-demand rotation, an extension to Vault's API.
     Rotate,
 }
 
@@ -93,7 +92,7 @@ impl Folder {
     }
 }
 
-/// All that can be done with a secret. `list` is for folders.
+/// All capabilities that apply to a secret. `list` applies only to folders.
 pub(super) const EVERYTHING: CapabilitySet = CapabilitySet::of(&[
     Capability::Create,
     Capability::Delete,
@@ -115,7 +114,7 @@ impl Acl {
         };
         let has = |folder, needed: Capability| has_all(folder, needed.into());
         let rule = |folder: Folder| with_joined(folder.path(), name.as_str(), |path| self.rule(path));
-        let denied = |folder| rule(folder).is_some_and(|granted| !granted.allows_something());
+        let denied = |folder| rule(folder).is_some_and(|granted| !granted.allows_any());
         let may = |other| self.allows(other, name);
         match operation {
             // KV v2.
@@ -148,7 +147,9 @@ impl Acl {
             Operation::DeleteRecoverably => may(Operation::Hide) || may(Operation::DeleteCurrent),
             Operation::Edit => may(Operation::Update) || may(Operation::Patch),
             Operation::Describe => may(Operation::ReadMetadata) || may(Operation::Read),
-            Operation::List => may(Operation::Describe) && !denied(Folder::Metadata) && self.lists_name(name),
+            Operation::List => {
+                may(Operation::Describe) && !denied(Folder::Metadata) && self.can_list_name(name)
+            }
         }
     }
 
@@ -166,11 +167,12 @@ impl Acl {
 
     /// A policy needs `list` on the secret's folder. A role lists every name that one of its rules covers, unless a
     /// policy denies the folder.
-    fn lists_name(&self, name: &SecretName) -> bool {
-        let folder = name.as_str().trim_end_matches(|letter| letter != '/');
+    fn can_list_name(&self, name: &SecretName) -> bool {
+        let folder = name.as_str().trim_end_matches(|character| character != '/');
         with_joined(Folder::Metadata.path(), folder, |path| {
             self.lists(path)
-                || (self.role_allows(Operation::ReadMetadata, name) && !self.of_folder(path).denies())
+                || (self.role_allows(Operation::ReadMetadata, name)
+                    && !self.folder_capabilities(path).denies())
         })
     }
 }

@@ -1,10 +1,8 @@
-//! The language of policies, which is a small part of HCL, or of JSON.
+//! Parser for the subset of HCL and JSON used in policies.
 //!
-//! It has a parser of its own because it isn't the HCL that libraries for Rust read. Vault's policies are HCL 1, and
-//! `hcl-edit` 0.10, the one that is kept up, reads HCL 2: it refuses two paths on one line, two keys on one line, a
-//! comma behind a value and keys in quotes, all of which Vault takes, and JSON altogether. And this part of the
-//! language has a fixed depth, so that a parser for it alone needs no recursion: no text, however deep, uses up the
-//! stack. What the language has beyond it is refused where it begins.
+//! Vault policies use HCL 1, while `hcl-edit` 0.10 parses HCL 2. It rejects syntax that Vault accepts: several paths or
+//! keys on one line, a comma after a value, quoted keys and JSON. The subset has a fixed nesting depth, so this parser
+//! is not recursive and no input can overflow the stack.
 
 use std::mem;
 
@@ -14,7 +12,7 @@ use super::lexer::{Lexer, Token};
 use super::limits::POLICY_PATHS_MAX;
 use super::rule_path::RulePath;
 
-/// Keys of a path that Vault or OpenBao have, and this vault doesn't.
+/// Rule keys of Vault or OpenBao that are not supported.
 const UNENFORCEABLE_KEYS: [&str; 11] = [
     "allowed_parameters",
     "control_group",
@@ -28,11 +26,11 @@ const UNENFORCEABLE_KEYS: [&str; 11] = [
     "required_parameters",
     "subscribe_event_types",
 ];
-/// Capabilities that Vault or OpenBao have, and this vault doesn't.
+/// Capabilities of Vault or OpenBao that are not supported.
 const UNENFORCEABLE_CAPABILITIES: [&str; 3] = ["recover", "scan", "subscribe"];
 
-/// What a path granted by `policy = "…"`, before there were capabilities.
-const OLD_POLICIES: [(&str, CapabilitySet); 4] = {
+/// The capabilities granted by the legacy `policy = "…"` syntax.
+const LEGACY_POLICIES: [(&str, CapabilitySet); 4] = {
     use Capability::{Create, Delete, Deny, List, Read, Sudo, Update};
     [
         ("deny", CapabilitySet::of(&[Deny])),
@@ -44,11 +42,11 @@ const OLD_POLICIES: [(&str, CapabilitySet); 4] = {
 
 type Rules = Vec<(RulePath, CapabilitySet)>;
 
-/// The rules that a text says, in its order.
+/// Returns the rules in source order.
 pub(super) fn parse(text: &str) -> Result<Rules, PolicyError> {
     let mut lexer = Lexer::new(text);
     let (line, token) = lexer.next_token()?;
-    let is_json = token == Token::Sign('{');
+    let is_json = token == Token::Punctuation('{');
     let mut parser = Parser { lexer, line, token, is_json, rules: Vec::new() };
     if is_json {
         parser.json()?
@@ -60,7 +58,7 @@ pub(super) fn parse(text: &str) -> Result<Rules, PolicyError> {
 
 struct Parser<'a> {
     lexer: Lexer<'a>,
-    /// The next one, and its line.
+    /// The lookahead token.
     token: Token,
     line: usize,
     is_json: bool,
@@ -74,7 +72,7 @@ impl Parser<'_> {
             match key.as_str() {
                 "path" => self.rule()?,
                 "name" => self.value()?,
-                _ => return Err(at(line, PolicyFault::UnknownEntry)),
+                _ => return Err(error_at(line, PolicyFault::UnknownEntry)),
             }
             self.end_member('}')?;
         }
@@ -88,14 +86,14 @@ impl Parser<'_> {
             match key.as_str() {
                 "path" => self.json_paths()?,
                 "name" => self.value()?,
-                _ => return Err(at(line, PolicyFault::UnknownEntry)),
+                _ => return Err(error_at(line, PolicyFault::UnknownEntry)),
             }
             self.end_member('}')?;
         }
         if self.token == Token::End { Ok(()) } else { Err(self.expected("the end of the text")) }
     }
 
-    /// One object of paths, or a list of them.
+    /// Parses an object of rules, or an array of such objects.
     fn json_paths(&mut self) -> Result<(), PolicyError> {
         self.expect(':')?;
         if !self.accept('[')? {
@@ -117,13 +115,13 @@ impl Parser<'_> {
         Ok(())
     }
 
-    /// A path and what it grants.
+    /// Parses a path and its block.
     fn rule(&mut self) -> Result<(), PolicyError> {
         let (line, path) = self.quoted("a path in quotes")?;
         if self.rules.len() == POLICY_PATHS_MAX {
-            return Err(at(line, PolicyFault::TooManyPaths { max: POLICY_PATHS_MAX }));
+            return Err(error_at(line, PolicyFault::TooManyPaths { max: POLICY_PATHS_MAX }));
         }
-        let path = RulePath::parse(&path).map_err(|error| at(line, error.into()))?;
+        let path = RulePath::parse(&path).map_err(|error| error_at(line, error.into()))?;
         if self.is_json {
             self.expect(':')?;
         }
@@ -137,14 +135,17 @@ impl Parser<'_> {
         Ok(())
     }
 
-    /// One key of a path, and what it grants.
+    /// Parses one attribute of a rule and returns the capabilities that it grants.
     fn setting(&mut self) -> Result<CapabilitySet, PolicyError> {
         let (line, key) = self.key()?;
         match key.as_str() {
             "capabilities" => self.capabilities(),
-            "policy" => self.old_policy(),
+            "policy" => self.legacy_policy(),
             "comment" => self.value().map(|()| CapabilitySet::default()),
-            _ => Err(at(line, unenforceable(&UNENFORCEABLE_KEYS, &key).unwrap_or(PolicyFault::UnknownKey))),
+            _ => Err(error_at(
+                line,
+                unenforceable(&UNENFORCEABLE_KEYS, &key).unwrap_or(PolicyFault::UnknownKey),
+            )),
         }
     }
 
@@ -157,29 +158,31 @@ impl Parser<'_> {
             let unknown = || {
                 unenforceable(&UNENFORCEABLE_CAPABILITIES, &name).unwrap_or(PolicyFault::UnknownCapability)
             };
-            let capability = Capability::parse(&name).ok_or_else(|| at(line, unknown()))?;
+            let capability = Capability::parse(&name).ok_or_else(|| error_at(line, unknown()))?;
             granted = granted.union(capability.into());
-            if !self.accept(',')? && self.token != Token::Sign(']') {
+            if !self.accept(',')? && self.token != Token::Punctuation(']') {
                 return Err(self.expected("`,` or `]`"));
             }
         }
         Ok(granted)
     }
 
-    fn old_policy(&mut self) -> Result<CapabilitySet, PolicyError> {
+    fn legacy_policy(&mut self) -> Result<CapabilitySet, PolicyError> {
         self.assignment()?;
         let (line, name) = self.quoted("a policy in quotes")?;
-        let known = OLD_POLICIES.iter().find(|(policy, _)| *policy == name);
-        known.map(|(_, granted)| *granted).ok_or(at(line, PolicyFault::UnknownOldPolicy))
+        let known = LEGACY_POLICIES.iter().find(|(policy, _)| *policy == name);
+        known.map(|(_, granted)| *granted).ok_or(error_at(line, PolicyFault::UnknownLegacyPolicy))
     }
 
-    /// A value that means nothing to the vault: text, a number or a truth value.
+    /// Parses and discards an assignment of a string, number or boolean.
     fn value(&mut self) -> Result<(), PolicyError> {
         self.assignment()?;
         let line = self.line;
         match self.advance()? {
             Token::Text(_) | Token::Word(_) => Ok(()),
-            Token::Sign(_) | Token::End => Err(at(line, PolicyFault::Expected("a text in quotes"))),
+            Token::Punctuation(_) | Token::End => {
+                Err(error_at(line, PolicyFault::Expected("a quoted string")))
+            }
         }
     }
 
@@ -187,15 +190,15 @@ impl Parser<'_> {
         let line = self.line;
         match self.advance()? {
             Token::Text(key) | Token::Word(key) => Ok((line, key)),
-            Token::Sign(_) | Token::End => Err(at(line, PolicyFault::Expected("a key"))),
+            Token::Punctuation(_) | Token::End => Err(error_at(line, PolicyFault::Expected("a key"))),
         }
     }
 
-    fn quoted(&mut self, what: &'static str) -> Result<(usize, String), PolicyError> {
+    fn quoted(&mut self, description: &'static str) -> Result<(usize, String), PolicyError> {
         let line = self.line;
         match self.advance()? {
             Token::Text(text) => Ok((line, text)),
-            _ => Err(at(line, PolicyFault::Expected(what))),
+            _ => Err(error_at(line, PolicyFault::Expected(description))),
         }
     }
 
@@ -203,30 +206,30 @@ impl Parser<'_> {
         self.expect(if self.is_json { ':' } else { '=' })
     }
 
-    /// JSON has commas between its members, HCL may have them.
+    /// Consumes the separating comma, which is required in JSON and optional in HCL.
     fn end_member(&mut self, closing: char) -> Result<(), PolicyError> {
-        if !self.accept(',')? && self.is_json && self.token != Token::Sign(closing) {
+        if !self.accept(',')? && self.is_json && self.token != Token::Punctuation(closing) {
             return Err(self.expected("`,` or the end of the list or object"));
         }
         Ok(())
     }
 
-    fn accept(&mut self, sign: char) -> Result<bool, PolicyError> {
-        let is_next = self.token == Token::Sign(sign);
+    fn accept(&mut self, symbol: char) -> Result<bool, PolicyError> {
+        let is_next = self.token == Token::Punctuation(symbol);
         if is_next {
             self.advance()?;
         }
         Ok(is_next)
     }
 
-    fn expect(&mut self, sign: char) -> Result<(), PolicyError> {
-        let what = match sign {
+    fn expect(&mut self, symbol: char) -> Result<(), PolicyError> {
+        let description = match symbol {
             '{' => "`{`",
             '[' => "`[`",
             ':' => "`:`",
             _ => "`=`",
         };
-        if self.accept(sign)? { Ok(()) } else { Err(self.expected(what)) }
+        if self.accept(symbol)? { Ok(()) } else { Err(self.expected(description)) }
     }
 
     fn advance(&mut self) -> Result<Token, PolicyError> {
@@ -235,12 +238,12 @@ impl Parser<'_> {
         Ok(mem::replace(&mut self.token, next))
     }
 
-    fn expected(&self, what: &'static str) -> PolicyError {
-        at(self.line, PolicyFault::Expected(what))
+    fn expected(&self, description: &'static str) -> PolicyError {
+        error_at(self.line, PolicyFault::Expected(description))
     }
 }
 
-fn at(line: usize, fault: PolicyFault) -> PolicyError {
+fn error_at(line: usize, fault: PolicyFault) -> PolicyError {
     PolicyError::At { line, fault }
 }
 

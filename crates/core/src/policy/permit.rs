@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_needs_create_or_update_depending_on_existence() {
+    fn write_requires_create_or_update_by_existence() {
         for (capability, exists) in [("create", false), ("update", true)] {
             let permit = caller(&[("*", &[capability])]).permit(write::<User>("Ada")).unwrap();
             assert_eq!(permit.path(), "auth/m/users/ada");
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deny_holds_for_every_spelling_of_rule_and_request() {
+    fn deny_is_case_insensitive() {
         for rule in ["auth/m/users/ada", "auth/m/users/ADA", "auth/m/users/A*"] {
             let caller = caller(&[("*", &["update"]), (rule, &["deny"])]);
             assert!(caller.permit(write::<User>("Ada")).is_err(), "{rule}");

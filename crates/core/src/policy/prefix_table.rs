@@ -1,10 +1,10 @@
-//! Beginnings of paths, each with a value. The longest that a path begins with is found by one binary search.
+//! A map from path prefixes to values, with longest-prefix lookup.
 
 use std::collections::BTreeMap;
 
 #[derive(Debug, Clone)]
 pub(super) struct PrefixTable<T> {
-    /// In byte order, so that a beginning stands before all that go on from it.
+    /// Sorted, so that each prefix precedes its extensions.
     entries: Vec<Entry<T>>,
 }
 
@@ -12,21 +12,24 @@ pub(super) struct PrefixTable<T> {
 struct Entry<T> {
     prefix: Box<str>,
     value: T,
-    /// Where the longest other one stands that this one begins with.
+    /// Index of the longest entry that is a proper prefix of this one.
     parent: Option<usize>,
 }
 
 impl<T> PrefixTable<T> {
     pub(super) fn new(values: BTreeMap<Box<str>, T>) -> PrefixTable<T> {
-        PrefixTable::inheriting(values, |own, _| own)
+        PrefixTable::with_inheritance(values, |own, _| own)
     }
 
-    /// Each value is made of its own and of what the next shorter beginning came to.
-    pub(super) fn inheriting(values: BTreeMap<Box<str>, T>, inherit: impl Fn(T, &T) -> T) -> PrefixTable<T> {
+    /// Builds a table in which `inherit` combines each value with the final value of its parent.
+    pub(super) fn with_inheritance(
+        values: BTreeMap<Box<str>, T>,
+        inherit: impl Fn(T, &T) -> T,
+    ) -> PrefixTable<T> {
         let mut table = PrefixTable { entries: Vec::with_capacity(values.len()) };
         for (prefix, own) in values {
             let parent = table.find(&prefix);
-            let value = match parent.and_then(|at| table.entries.get(at)) {
+            let value = match parent.and_then(|position| table.entries.get(position)) {
                 Some(parent) => inherit(own, &parent.value),
                 None => own,
             };
@@ -35,7 +38,7 @@ impl<T> PrefixTable<T> {
         table
     }
 
-    /// The longest that the path begins with.
+    /// Returns the longest prefix of `path` and its value.
     pub(super) fn longest(&self, path: &str) -> Option<(&str, &T)> {
         let entry = self.entries.get(self.find(path)?)?;
         Some((&entry.prefix, &entry.value))
@@ -45,16 +48,16 @@ impl<T> PrefixTable<T> {
         self.entries.iter().map(|entry| (&*entry.prefix, &entry.value))
     }
 
-    /// The last one that isn't behind the path goes on from the one that is looked for, or is it: between the two
-    /// stands only what begins in the same way.
+    /// The last entry that sorts at or before `path` starts with the longest matching prefix, if there is one. The match
+    /// is therefore that entry or one of its ancestors.
     fn find(&self, path: &str) -> Option<usize> {
-        let mut at = self.entries.partition_point(|entry| &*entry.prefix <= path).checked_sub(1);
-        while let Some(index) = at {
+        let mut position = self.entries.partition_point(|entry| &*entry.prefix <= path).checked_sub(1);
+        while let Some(index) = position {
             let entry = self.entries.get(index)?;
             if path.starts_with(&*entry.prefix) {
                 return Some(index);
             }
-            at = entry.parent;
+            position = entry.parent;
         }
         None
     }

@@ -1,20 +1,19 @@
-//! Roles as rules of the engine.
+//! Compiles roles to ACL rules.
 //!
-//! A role's rules add up whatever their paths, and in the engine only the closest counts. So each path of a role gets
-//! the union of all rules of the role that cover it. The paths stay what they are, exact or a beginning, and never
-//! become the text of a policy: a `+` in them is a letter.
+//! Role rules are additive, but the ACL applies only the most specific rule. Each path therefore gets the union of all
+//! role rules that cover it. Paths are never parsed as policy text, so `+` stays a literal character.
 
 use std::collections::BTreeMap;
 
-use super::acl::Rules;
+use super::acl::AclBuilder;
 use super::capability::{Capability, CapabilitySet};
 use super::operation::{EVERYTHING, Folder};
 use super::prefix_table::PrefixTable;
 use super::rule_path::RulePath;
 use super::{Action, Rule};
 
-/// Adds what the rules of one role, or of several together, grant.
-pub(super) fn add<'a>(rules: &mut Rules, granted: impl Iterator<Item = &'a Rule>) {
+/// Adds the combined rules of one or more roles.
+pub(super) fn add<'a>(rules: &mut AclBuilder, granted: impl Iterator<Item = &'a Rule>) {
     let (mut names, mut prefixes) = (BTreeMap::new(), BTreeMap::new());
     for Rule { action, path } in granted {
         let (paths, path, rights) = match path.as_str().strip_suffix('*') {
@@ -24,10 +23,10 @@ pub(super) fn add<'a>(rules: &mut Rules, granted: impl Iterator<Item = &'a Rule>
         let all: &mut Rights = paths.entry(Box::<str>::from(path)).or_default();
         *all = all.union(&rights);
     }
-    let prefixes = PrefixTable::inheriting(prefixes, |own: Rights, shorter| own.union(shorter));
+    let prefixes = PrefixTable::with_inheritance(prefixes, |own: Rights, shorter| own.union(shorter));
     for (name, own) in names {
-        let rights = prefixes.longest(&name).map_or(own, |(_, around)| own.union(around));
-        // The folder of the same name is listed by the rules that are about what is in it.
+        let rights = prefixes.longest(&name).map_or(own, |(_, enclosing)| own.union(enclosing));
+        // An exact rule also matches the folder of the same name, so it must keep `list` from the prefix rules.
         let is_folder = prefixes.longest(&format!("{name}/")).is_some();
         let rights = if is_folder { rights.with_lists() } else { rights };
         rights.add_to(rules, |folder| RulePath::Exact([folder, &name].concat().into()));
@@ -37,7 +36,7 @@ pub(super) fn add<'a>(rules: &mut Rules, granted: impl Iterator<Item = &'a Rule>
     }
 }
 
-/// What is granted in each of [`Folder::ALL`].
+/// The capabilities for each of [`Folder::ALL`].
 #[derive(Debug, Clone, Copy, Default)]
 struct Rights([CapabilitySet; Folder::ALL.len()]);
 
@@ -54,7 +53,7 @@ impl Rights {
         all
     }
 
-    /// With the names of what is in the folder.
+    /// Adds `list` on the metadata path.
     fn with_lists(self) -> Rights {
         let list = Folder::ALL.map(|folder| match folder {
             Folder::Metadata => Capability::List.into(),
@@ -63,16 +62,16 @@ impl Rights {
         self.union(&Rights(list))
     }
 
-    fn add_to(&self, rules: &mut Rules, path: impl Fn(&str) -> RulePath) {
+    fn add_to(&self, rules: &mut AclBuilder, path: impl Fn(&str) -> RulePath) {
         for (folder, capabilities) in Folder::ALL.into_iter().zip(self.0) {
-            if capabilities.allows_something() {
+            if capabilities.allows_any() {
                 rules.add(path(folder.path()), capabilities);
             }
         }
     }
 }
 
-/// What an action of a role is in Vault's words. Each comes with a look at the secret's metadata.
+/// Maps a role action to capabilities. Every action includes reading the secret's metadata.
 fn capabilities(action: Action, folder: Folder) -> CapabilitySet {
     use Capability::{Create, Delete, Patch, Read, Update};
     match (action, folder) {

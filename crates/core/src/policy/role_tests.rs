@@ -1,4 +1,4 @@
-//! Roles, compiled, say what they always said.
+//! Checks that compiling roles to ACLs preserves their meaning.
 
 #![allow(clippy::unwrap_used)]
 
@@ -8,21 +8,22 @@ use proptest::sample::select;
 
 use super::*;
 
-/// What decided before roles were compiled: each rule by itself, and their sum.
-struct EachRule<'a>(&'a Role);
+/// Reference model that allows an action if any one rule allows it.
+struct ReferenceModel<'a>(&'a Role);
 
-impl EachRule<'_> {
+impl ReferenceModel<'_> {
     fn authorizes(&self, action: Action, name: &SecretName) -> bool {
         let covers = |granted: Action| granted == Action::Any || granted == action;
-        self.0.is_admin || self.0.rules.iter().any(|rule| covers(rule.action) && is_about(&rule.path, name))
+        self.0.is_admin
+            || self.0.rules.iter().any(|rule| covers(rule.action) && pattern_matches(&rule.path, name))
     }
 
     fn sees(&self, name: &SecretName) -> bool {
-        self.0.is_admin || self.0.rules.iter().any(|rule| is_about(&rule.path, name))
+        self.0.is_admin || self.0.rules.iter().any(|rule| pattern_matches(&rule.path, name))
     }
 }
 
-fn is_about(path: &PathPattern, name: &SecretName) -> bool {
+fn pattern_matches(path: &PathPattern, name: &SecretName) -> bool {
     match path.as_str().strip_suffix('*') {
         Some(prefix) => name.as_str().starts_with(prefix),
         None => name.as_str() == path.as_str(),
@@ -40,7 +41,7 @@ fn rules(rules: &[(Action, &str)]) -> Vec<Rule> {
     rules.iter().map(rule).collect()
 }
 
-fn holder(role: &Role) -> Principal {
+fn principal(role: &Role) -> Principal {
     Principal::of_role(TokenName::parse("t").unwrap(), TokenFingerprint::of(b"t"), role)
 }
 
@@ -67,26 +68,26 @@ fn any_rule() -> impl Strategy<Value = Rule> {
 
 proptest! {
     #[test]
-    fn for_every_role_action_and_name_both_say_the_same(
+    fn compiled_role_matches_reference_model(
         rules in vec(any_rule(), 0..10),
         names in vec(any_name(), 1..12),
         is_admin in proptest::bool::weighted(0.05),
     ) {
         let role = role(is_admin, rules);
-        let (holder, model) = (holder(&role), EachRule(&role));
+        let (principal, model) = (principal(&role), ReferenceModel(&role));
         for name in &names {
             for (action, text) in Action::ALL {
-                let is_granted = holder.authorize(action, name).is_ok();
+                let is_granted = principal.authorize(action, name).is_ok();
                 prop_assert_eq!(is_granted, model.authorizes(action, name), "{} {}", text, name);
             }
-            prop_assert_eq!(holder.sees(name, ""), model.sees(name), "sees {}", name);
+            prop_assert_eq!(principal.sees(name, ""), model.sees(name), "sees {}", name);
         }
-        prop_assert_eq!(holder.authorize_admin().is_ok(), is_admin);
+        prop_assert_eq!(principal.authorize_admin().is_ok(), is_admin);
     }
 }
 
 #[test]
-fn a_role_grants_through_vaults_api_what_it_grants_through_ours() {
+fn actions_map_to_kv_operations() {
     use Operation::{
         Create, CreateMetadata, Delete, DeleteCurrent, DeleteVersions, DestroyVersions, Patch, PatchMetadata,
         Read, ReadMetadata, Rotate, UndeleteVersions, Update, UpdateMetadata,
@@ -119,22 +120,22 @@ fn a_role_grants_through_vaults_api_what_it_grants_through_ours() {
         (Action::Any, &all),
     ];
     for (action, operations) in granted {
-        let holder = holder(&role(false, rules(&[(action, "db/*")])));
+        let principal = principal(&role(false, rules(&[(action, "db/*")])));
         for operation in all {
-            let is_granted = holder.authorize(operation, &name("db/a")).is_ok();
+            let is_granted = principal.authorize(operation, &name("db/a")).is_ok();
             assert_eq!(is_granted, operations.contains(&operation), "{action:?} {operation:?}");
-            assert!(holder.authorize(operation, &name("web/a")).is_err(), "{action:?} {operation:?}");
+            assert!(principal.authorize(operation, &name("web/a")).is_err(), "{action:?} {operation:?}");
         }
-        assert!(holder.lists("db/") && holder.lists("db/x") && !holder.lists(""), "{action:?}");
+        assert!(principal.lists("db/") && principal.lists("db/x") && !principal.lists(""), "{action:?}");
     }
 }
 
 #[test]
-fn a_list_shows_a_role_no_name_that_it_has_no_rule_for() {
+fn role_lists_only_fully_covered_folders() {
     let reads = |paths: &[&str]| {
-        holder(&role(false, paths.iter().flat_map(|path| rules(&[(Action::Read, path)])).collect()))
+        principal(&role(false, paths.iter().flat_map(|path| rules(&[(Action::Read, path)])).collect()))
     };
-    assert!(!reads(&["db"]).lists("db"), "what is below a secret of that name is another thing");
+    assert!(!reads(&["db"]).lists("db"), "a rule for a secret does not cover the folder of the same name");
     assert!(reads(&["db", "db/*"]).lists("db"));
     assert!(reads(&["db", "d*"]).lists("db"));
     assert!(!reads(&["db/a*"]).lists("db"));
@@ -142,7 +143,7 @@ fn a_list_shows_a_role_no_name_that_it_has_no_rule_for() {
 }
 
 #[test]
-fn several_roles_of_one_token_add_up_whatever_their_paths() {
+fn multiple_roles_are_additive() {
     let (readers, writers) =
         (role(false, rules(&[(Action::Read, "db/*")])), role(false, rules(&[(Action::Update, "db/a")])));
     let acl = Acl::compile(&[&readers, &writers], &[]);
@@ -152,7 +153,7 @@ fn several_roles_of_one_token_add_up_whatever_their_paths() {
 }
 
 #[test]
-fn a_roles_token_can_look_itself_up_and_administers_nothing() {
+fn role_token_has_default_policy_without_admin_access() {
     let acl = Acl::of_role(&role(false, rules(&[(Action::Any, "*")])));
     assert_eq!(acl.capabilities("auth/token/lookup-self"), ["read"]);
     assert_eq!(acl.capabilities(ADMIN_PATH), ["deny"]);

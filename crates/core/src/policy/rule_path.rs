@@ -1,26 +1,26 @@
-//! The path of a policy's rule: exact, a beginning (`…*`), or with segments that stand for any (`+`).
+//! Policy rule paths: exact paths, prefixes (`…*`) and patterns with single-segment wildcards (`+`).
 
 use std::cmp::Reverse;
 
 use super::canonical::{canonical, canonical_pattern};
 use super::limits::POLICY_PATH_BYTES_MAX;
 
-/// Why a text is no path of a rule. It isn't repeated.
+/// An invalid rule path. Messages never include the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RulePathError {
     #[error("a path must not be empty")]
     Empty,
-    #[error("a path has at most {max} bytes")]
+    #[error("a path must be at most {max} bytes")]
     TooLong { max: usize },
-    #[error("a path has no control characters")]
+    #[error("a path must not contain control characters")]
     ControlCharacter,
-    #[error("`*` stands for the rest of a path and only at its end; `+` stands for one segment")]
+    #[error("`*` is only allowed at the end of a path; use `+` to match one segment")]
     InnerStar,
     #[error("`+*` is ambiguous: write `+/*`")]
     PlusStar,
-    #[error("templates (`{{{{…}}}}`, `${{…}}`) can't be enforced here: write the path out, or use `+`")]
+    #[error("templates (`{{{{…}}}}`, `${{…}}`) are not supported: use a literal path or `+`")]
     Template,
-    #[error("a path with an empty segment, `.` or `..` covers nothing")]
+    #[error("a path with an empty segment, `.` or `..` never matches")]
     Unreachable,
 }
 
@@ -47,7 +47,7 @@ impl RulePath {
     }
 }
 
-/// A path that covers nothing, or not what it seems to, is refused: its author would rely on it.
+/// Rejects paths that can never match or are misleading, because the author might rely on them for a `deny`.
 fn check(path: &str, body: &str, is_prefix: bool) -> Result<(), RulePathError> {
     if path.is_empty() {
         return Err(RulePathError::Empty);
@@ -77,7 +77,7 @@ fn is_reachable(body: &str, is_prefix: bool) -> bool {
         && (is_prefix || last.is_empty() || exists(last))
 }
 
-/// A path with at least one `+`. The greater of two is the one that counts where both match.
+/// A path with at least one `+`. If several match, the greatest takes precedence.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Wildcard {
     priority: Priority,
@@ -85,13 +85,13 @@ pub(super) struct Wildcard {
     end: End,
 }
 
-/// The documented order: a fact counts where all before it are equal.
+/// Vault's precedence criteria, compared in field order.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Priority {
     /// Bytes before the first `+`.
     first_wildcard: usize,
-    /// Without a `*` at the end.
-    is_whole: bool,
+    /// Whether the pattern has no trailing `*`.
+    is_anchored: bool,
     wildcards: Reverse<usize>,
     length: usize,
     text: Box<str>,
@@ -100,14 +100,14 @@ struct Priority {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Segment {
     Any,
-    Exactly(Box<str>),
+    Literal(Box<str>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum End {
     Segment(Segment),
-    /// The rest of the path begins like this.
-    Beginning(Box<str>),
+    /// Matches any remainder that starts with this prefix.
+    Prefix(Box<str>),
 }
 
 impl Wildcard {
@@ -115,62 +115,62 @@ impl Wildcard {
         let literal = body.split('/').take_while(|segment| *segment != "+");
         let priority = Priority {
             first_wildcard: literal.map(|segment| segment.len() + 1).sum(),
-            is_whole: !is_prefix,
+            is_anchored: !is_prefix,
             wildcards: Reverse(body.split('/').filter(|segment| *segment == "+").count()),
             length: path.len(),
             text: path.into(),
         };
         let (folders, last) = match body.rsplit_once('/') {
-            Some((folders, last)) => (folders.split('/').map(Segment::of).collect(), last),
+            Some((folders, last)) => (folders.split('/').map(Segment::parse).collect(), last),
             None => (Box::default(), body),
         };
-        let end = if is_prefix { End::Beginning(last.into()) } else { End::Segment(Segment::of(last)) };
+        let end = if is_prefix { End::Prefix(last.into()) } else { End::Segment(Segment::parse(last)) };
         Wildcard { priority, folders, end }
     }
 
     pub(super) fn matches(&self, path: &str) -> bool {
         let mut rest = path;
         for folder in &self.folders {
-            let Some((segment, behind)) = rest.split_once('/') else { return false };
+            let Some((segment, remainder)) = rest.split_once('/') else { return false };
             if !folder.matches(segment) {
                 return false;
             }
-            rest = behind;
+            rest = remainder;
         }
         match &self.end {
             End::Segment(segment) => !rest.contains('/') && segment.matches(rest),
-            End::Beginning(start) => rest.starts_with(&**start),
+            End::Prefix(start) => rest.starts_with(&**start),
         }
     }
 
-    /// Whether it counts before the rule for all that begins with `prefix`, where both match.
+    /// Whether this pattern takes precedence over the rule `prefix*` when both match.
     pub(super) fn precedes(&self, prefix: &str) -> bool {
-        (self.priority.first_wildcard, self.priority.is_whole) > (prefix.len(), false)
+        (self.priority.first_wildcard, self.priority.is_anchored) > (prefix.len(), false)
     }
 
-    /// Whether it can match a path below the mount, which ends in a slash.
+    /// Whether the pattern can match a path under `mount`, which must end with a slash.
     pub(super) fn reaches_below(&self, mount: &str) -> bool {
         let mut rest = mount;
         for folder in &self.folders {
-            let Some((segment, behind)) = rest.split_once('/') else { return true };
+            let Some((segment, remainder)) = rest.split_once('/') else { return true };
             if !folder.matches(segment) {
                 return false;
             }
-            rest = behind;
+            rest = remainder;
         }
-        rest.is_empty() || matches!(&self.end, End::Beginning(start) if rest.starts_with(&**start))
+        rest.is_empty() || matches!(&self.end, End::Prefix(start) if rest.starts_with(&**start))
     }
 }
 
 impl Segment {
-    fn of(text: &str) -> Segment {
-        if text == "+" { Segment::Any } else { Segment::Exactly(text.into()) }
+    fn parse(text: &str) -> Segment {
+        if text == "+" { Segment::Any } else { Segment::Literal(text.into()) }
     }
 
     fn matches(&self, segment: &str) -> bool {
         match self {
             Segment::Any => true,
-            Segment::Exactly(text) => **text == *segment,
+            Segment::Literal(text) => **text == *segment,
         }
     }
 }

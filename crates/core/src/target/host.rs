@@ -23,7 +23,9 @@ pub enum HostError {
     Malformed,
     #[error("the port must be a number from 1 to 65535")]
     Port,
-    #[error("the host must be an IP address or at most {HOST_NAME_BYTES_MAX} of A-Z a-z 0-9 - _ .")]
+    #[error(
+        "the host must be an IP address or a name of 1 to {HOST_NAME_BYTES_MAX} characters from A-Z a-z 0-9 - _ ."
+    )]
     Name,
 }
 

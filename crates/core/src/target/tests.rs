@@ -24,7 +24,7 @@ fn parsed_hosts(hosts: &[&str]) -> Result<Vec<String>, TargetError> {
 }
 
 #[test]
-fn type_and_hosts_are_enough() {
+fn applies_defaults() {
     let target = Target::parse(&minimal()).unwrap();
     assert_eq!(target.kind, TargetKind::Postgres);
     assert_eq!(target.database.as_str(), "postgres");
@@ -34,7 +34,7 @@ fn type_and_hosts_are_enough() {
 }
 
 #[test]
-fn kinds_and_modes_are_called_as_on_the_wire() {
+fn kind_and_ssl_mode_names_round_trip() {
     for (kind, text) in TargetKind::ALL {
         assert_eq!(Target::parse(&TargetText { kind: text, ..minimal() }).unwrap().kind, kind);
         assert_eq!(kind.as_str(), text);
@@ -53,14 +53,14 @@ fn kinds_and_modes_are_called_as_on_the_wire() {
 }
 
 #[test]
-fn hosts_are_names_or_addresses_with_a_port() {
+fn normalizes_hosts() {
     let hosts = ["DB-1.example:5433", "db_2", "10.0.0.7:5432", "[2001:DB8:0::7]:6000", "[::1]"];
     let written = ["db-1.example:5433", "db_2:5432", "10.0.0.7:5432", "[2001:db8::7]:6000", "[::1]:5432"];
     assert_eq!(parsed_hosts(&hosts).unwrap(), written);
 }
 
 #[test]
-fn the_entry_that_names_no_host_is_counted_out() {
+fn reports_position_of_invalid_host() {
     let long = "x".repeat(HOST_NAME_BYTES_MAX + 1);
     for (bad, source) in [
         ("", HostError::Name),
@@ -83,7 +83,7 @@ fn the_entry_that_names_no_host_is_counted_out() {
 }
 
 #[test]
-fn there_are_1_to_16_hosts_and_no_two_the_same() {
+fn limits_host_count_and_rejects_duplicates() {
     let hosts: Vec<String> = (0..=TARGET_HOSTS_MAX).map(|number| format!("db-{number}")).collect();
     let parse = |hosts| Target::parse(&TargetText { hosts, ..minimal() });
     assert_eq!(parse(&[]), Err(TargetError::NoHosts));
@@ -93,7 +93,7 @@ fn there_are_1_to_16_hosts_and_no_two_the_same() {
 }
 
 #[test]
-fn identifiers_may_hold_what_is_special_in_sql_but_nothing_unseen() {
+fn validates_identifiers() {
     for fine in ["app", "App \"x\"; DROP ROLE y; --", "it's", "größe", "\\"] {
         assert_eq!(
             Target::parse(&TargetText { role: Some(fine), ..minimal() }).unwrap().roles,
@@ -118,7 +118,7 @@ fn one_role(name: &str) -> TargetRoles {
 }
 
 #[test]
-fn the_alternating_strategy_has_two_different_roles() {
+fn alternating_strategy_requires_two_distinct_roles() {
     let (pair, same, three) = (strings(&["a", "b"]), strings(&["a", "a"]), strings(&["a", "b", "c"]));
     let parse = |strategy, role, roles| {
         Target::parse(&TargetText { strategy, role, roles, ..minimal() }).map(|target| target.roles)
@@ -135,7 +135,7 @@ fn the_alternating_strategy_has_two_different_roles() {
         (Some("alternating"), None, Some(three.as_slice()), TargetError::Roles),
         (None, None, Some(pair.as_slice()), TargetError::Roles),
         (None, Some("a"), Some(pair.as_slice()), TargetError::Roles),
-        (Some("alternating"), Some("a"), Some(pair.as_slice()), TargetError::RoleBesideRoles),
+        (Some("alternating"), Some("a"), Some(pair.as_slice()), TargetError::RoleWithAlternatingStrategy),
         (Some("single"), None, None, TargetError::Strategy),
     ] {
         assert_eq!(parse(strategy, role, roles), Err(expected), "{strategy:?} {role:?} {roles:?}");
@@ -143,7 +143,7 @@ fn the_alternating_strategy_has_two_different_roles() {
 }
 
 #[test]
-fn a_login_secret_is_the_name_of_a_secret() {
+fn validates_login_secret_name() {
     let target = Target::parse(&TargetText { login_secret: Some("db/admin"), ..minimal() }).unwrap();
     assert_eq!(target.login_secret.unwrap().as_str(), "db/admin");
     let expected = Err(TargetError::LoginSecret(NameError::EmptySegment));
@@ -151,7 +151,7 @@ fn a_login_secret_is_the_name_of_a_secret() {
 }
 
 #[test]
-fn a_message_names_the_field_and_repeats_nothing() {
+fn errors_name_field_and_omit_input() {
     let message = |target: Result<Target, TargetError>| target.unwrap_err().to_string();
     assert_eq!(
         message(Target::parse(&TargetText { database: Some("x\0y"), ..minimal() })),
@@ -165,7 +165,7 @@ fn a_message_names_the_field_and_repeats_nothing() {
 
 /// Pins the stored encoding of every field, which future versions must still decode.
 #[test]
-fn a_stored_target_is_these_bytes() {
+fn encoding_matches_golden_bytes() {
     let hosts = strings(&["db-1:5432", "[::1]:6000"]);
     let text = TargetText {
         kind: "pg_replica",
@@ -192,7 +192,7 @@ fn a_stored_target_is_these_bytes() {
 }
 
 #[test]
-fn a_bad_host_or_identifier_does_not_decode_from_disk() {
+fn decoding_rejects_invalid_host_or_identifier() {
     for bad in ["db:0", ""] {
         let bytes = minicbor::to_vec(bad).unwrap();
         assert!(minicbor::decode::<DatabaseHost>(&bytes).is_err());
@@ -202,13 +202,13 @@ fn a_bad_host_or_identifier_does_not_decode_from_disk() {
 
 proptest! {
     #[test]
-    fn a_host_is_read_as_it_is_written(text in "[a-zA-Z0-9._-]{1,30}(:[1-9][0-9]{0,3})?") {
+    fn host_round_trips(text in "[a-zA-Z0-9._-]{1,30}(:[1-9][0-9]{0,3})?") {
         let host = DatabaseHost::parse(&text).unwrap();
         prop_assert_eq!(DatabaseHost::parse(&host.to_string()), Ok(host));
     }
 
     #[test]
-    fn no_text_panics(text in ".{0,64}") {
+    fn parse_never_panics(text in ".{0,64}") {
         let _ = DatabaseHost::parse(&text);
         let _ = DatabaseIdentifier::parse(&text);
     }

@@ -41,7 +41,7 @@ fn accepts_common_encodings_and_line_endings() {
 #[test]
 fn rejects_binary_or_unrecognized_input() {
     let message = |bytes: &[u8]| read(bytes, None).unwrap_err().to_string();
-    assert_eq!(message(b"A=\xff"), "is not UTF-8 text from byte 2 on: save it as UTF-8");
+    assert_eq!(message(b"A=\xff"), "is not UTF-8 text (invalid byte at offset 2): save it as UTF-8");
     assert_eq!(message(b"hunter2"), "cannot detect the file format; specify it explicitly");
 }
 

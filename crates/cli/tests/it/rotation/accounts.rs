@@ -35,7 +35,7 @@ async fn a_wrong_login_secret_is_named_as_the_reason_until_it_is_put_right() {
     vault.expect(Method::POST, "/v1/secrets", body, 201).await;
 
     let refused = vault.expect(Method::POST, &format!("{SECRET}/rotate"), Value::Null, 503).await;
-    let reason = "the database refuses the login; tell the vault the right password, with ?apply=false or in the \
+    let reason = "the database rejected the login; store the correct password with ?apply=false or update the \
                   login_secret";
     assert!(refused["error"].as_str().unwrap().ends_with(reason), "{refused}");
     let failing = until(&vault, "failing", |secret| secret["rotation"]["state"] == "failing").await;

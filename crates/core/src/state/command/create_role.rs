@@ -31,7 +31,7 @@ impl CreateRole {
     /// Returns the MAC input for the new role.
     #[must_use]
     pub fn granted(&self) -> Vec<u8> {
-        grant::of_role(&self.name, self.description.as_ref(), self.is_admin, &self.rules)
+        grant::role_mac_input(&self.name, self.description.as_ref(), self.is_admin, &self.rules)
     }
 
     pub(in crate::state) fn apply(

@@ -35,7 +35,7 @@ impl IssueToken {
     #[must_use]
     pub fn granted(&self) -> Vec<u8> {
         let allowed_ips = self.allowed_ips.as_deref();
-        grant::of_token(&self.name, &self.fingerprint, &self.role, self.expires_at, allowed_ips)
+        grant::token_mac_input(&self.name, &self.fingerprint, &self.role, self.expires_at, allowed_ips)
     }
 
     pub(in crate::state) fn apply(

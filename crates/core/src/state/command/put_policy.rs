@@ -27,7 +27,7 @@ impl PutPolicy {
     /// Returns the MAC input for the policy.
     #[must_use]
     pub fn granted(&self) -> Vec<u8> {
-        grant::of_policy(&self.name, &self.text)
+        grant::policy_mac_input(&self.name, &self.text)
     }
 
     pub(in crate::state) fn apply(

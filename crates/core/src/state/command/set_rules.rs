@@ -28,7 +28,7 @@ impl SetRules {
     /// Returns the MAC input for `role` with the new rules.
     #[must_use]
     pub fn granted(&self, role: &Role) -> Vec<u8> {
-        grant::of_role(&role.name, role.description.as_ref(), role.is_admin, &self.rules)
+        grant::role_mac_input(&role.name, role.description.as_ref(), role.is_admin, &self.rules)
     }
 
     pub(in crate::state) fn apply(&self, rows: &mut dyn RowsMut) -> Result<Outcome, StateFault> {

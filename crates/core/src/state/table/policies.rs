@@ -29,7 +29,7 @@ impl StoredPolicy {
     /// Returns the MAC input for the policy.
     #[must_use]
     pub fn granted(&self) -> Vec<u8> {
-        grant::of_policy(&self.name, &self.text)
+        grant::policy_mac_input(&self.name, &self.text)
     }
 }
 
