@@ -1,5 +1,5 @@
-//! `auth/MOUNT/…`: logins, and what their methods are set to. Where a method stands is up to who enables it: the mount is looked
-//! up first, and its method reads the rest of the path.
+//! `auth/MOUNT/…`: logins and auth method configuration. Operators choose mount names, so the mount is looked up first
+//! and its auth method interprets the rest of the path.
 
 mod approle;
 mod cert;
@@ -17,17 +17,17 @@ use hyperion_vault_core::auth::AuthMethod;
 use hyperion_vault_pipeline::{Admission, Call, Freshness, RequestError, Route};
 use serde::Serialize;
 
-use crate::asked::Asked;
 use crate::error::invalid;
 use crate::fields::Fields;
 use crate::operation::Operation;
-use crate::reply::{Replied, Reply};
+use crate::reply::{HandlerResult, Reply};
 use crate::route::{Access, Endpoint, Row, Verb};
+use crate::route_match::RouteMatch;
 use crate::token_view::TokenView;
-use crate::{VaultApi, refusals};
-use management::Management;
+use crate::{VaultApi, fallback};
+use management::ManagementRequest;
 
-/// All paths below this belong to a login method, but for those of tokens, which have rows of their own.
+/// Matches the paths of all auth methods except `token`, whose routes are in the main table.
 const PATTERN: &str = "/v1/auth/{*}";
 const LOGIN: &str = "login";
 
@@ -47,7 +47,7 @@ const fn row(verb: Verb, method: &'static str, operation: Operation, admission: 
         freshness: match (verb, admission) {
             (Verb::Read | Verb::List, Admission::Token) => Freshness::Asked,
             (_, Admission::Token) => Freshness::Applied,
-            // What was changed on another node a moment ago counts: a role that is gone lets nobody in.
+            // A login must see recent changes made through other nodes, such as a deleted role.
             _ => Freshness::Latest,
         },
         admission,
@@ -61,13 +61,13 @@ static LIST: Row = row(Verb::List, "LIST", Operation::ListLoginSettings, Admissi
 static WRITE: Row = row(Verb::Write, "POST", Operation::WriteLoginSetting, Admission::Token);
 static DELETE: Row = row(Verb::Delete, "DELETE", Operation::DeleteLoginSetting, Admission::Token);
 static SECRET_ID: Row = row(Verb::Write, "POST", Operation::UseSecretId, Admission::Token);
-/// What a machine shows was signed or made at random: nobody guesses it.
+/// Machine credentials are signed or random, so a failed login does not count as a guess.
 static LOG_IN: Row = row(Verb::Write, "POST", Operation::LogIn, Admission::Credentials);
 static BEGIN_SIGN_ON: Row = row(Verb::Write, "POST", Operation::BeginSignOn, Admission::Credentials);
 static FINISH_SIGN_ON: Row = row(Verb::Read, "GET", Operation::FinishSignOn, Admission::Credentials);
 static LOG_IN_BY_PASSWORD: Row = row(Verb::Write, "POST", Operation::LogInByPassword, Admission::Guess);
 
-/// The row of a request for a login method, and what follows `auth/`. `path` is decoded, without a closing slash.
+/// Returns the route of an auth method request and the path after `auth/`. `path` is decoded and has no trailing slash.
 pub(crate) fn resolve(verb: Option<Verb>, path: &str) -> Option<(&'static Row, String)> {
     let rest = path.strip_prefix("/v1/auth/").filter(|rest| !rest.is_empty())?;
     let segments: Vec<_> = rest.split('/').collect();
@@ -91,40 +91,45 @@ pub(crate) fn resolve(verb: Option<Verb>, path: &str) -> Option<(&'static Row, S
     Some((row, rest.to_owned()))
 }
 
-/// What a request is about: a method that is there, and the rest of the path.
-struct Subject {
+/// An enabled auth method and the path segments after its mount.
+struct AuthTarget {
     mounted: Mounted,
     rest: Vec<String>,
 }
 
-impl Subject {
-    fn find(api: &VaultApi, call: &Call) -> Result<Option<Subject>, RequestError> {
+impl AuthTarget {
+    fn find(api: &VaultApi, call: &Call) -> Result<Option<AuthTarget>, RequestError> {
         let mut segments = call.parameter.split('/').map(str::to_owned);
         let Some(mounted) = api.logins.mounted(&segments.next().unwrap_or_default())? else {
             return Ok(None);
         };
-        Ok(Some(Subject { mounted, rest: segments.collect() }))
+        Ok(Some(AuthTarget { mounted, rest: segments.collect() }))
     }
 
-    /// For patterns of slices.
+    /// Borrows the segments for matching against slice patterns.
     fn rest(&self) -> Vec<&str> {
         self.rest.iter().map(String::as_str).collect()
     }
 }
 
 /// Dispatches a management request to the auth method at its mount.
-pub(crate) async fn manage(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let (caller, body) = match asked.verb {
-        Verb::Write => asked.body(call).await?,
+pub(crate) async fn manage(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let (caller, body) = match matched.verb {
+        Verb::Write => matched.body(call).await?,
         _ => (call.principal()?, Vec::new().into()),
     };
-    let Some(subject) = Subject::find(api, call)? else {
-        return refusals::no_such_path(api, asked, call).await;
+    let Some(target) = AuthTarget::find(api, call)? else {
+        return fallback::no_such_path(api, matched, call).await;
     };
-    let request =
-        Management { api, caller, verb: asked.verb, subject: &subject, fields: &Fields::parse(&body)? };
+    let request = ManagementRequest {
+        api,
+        caller,
+        verb: matched.verb,
+        target: &target,
+        fields: &Fields::parse(&body)?,
+    };
     let audit = &mut call.audit;
-    match subject.mounted.method() {
+    match target.mounted.method() {
         AuthMethod::AppRole => approle::manage(&request, audit).await,
         AuthMethod::Jwt => jwt::manage(&request, audit).await,
         AuthMethod::Kubernetes => kubernetes::manage(&request, audit).await,
@@ -134,61 +139,64 @@ pub(crate) async fn manage(api: &VaultApi, asked: &Asked, call: &mut Call) -> Re
     }
 }
 
-pub(crate) async fn log_in(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let Some(subject) = Subject::find(api, call)? else {
-        return refusals::no_such_path(api, asked, call).await;
+pub(crate) async fn log_in(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let Some(target) = AuthTarget::find(api, call)? else {
+        return fallback::no_such_path(api, matched, call).await;
     };
     let body = call.bytes().await?;
-    let shown = (api, &subject.mounted, body.as_slice());
-    let origin = Origin { path: &asked.path, client: call.client, session_max: None };
-    let made = match (subject.mounted.method(), subject.rest().as_slice()) {
-        (AuthMethod::AppRole, [LOGIN]) => approle::log_in(shown, origin, &mut call.audit).await?,
-        (AuthMethod::Jwt, [LOGIN]) => jwt::log_in(shown, origin, &mut call.audit).await?,
+    let request = (api, &target.mounted, body.as_slice());
+    let origin = Origin { path: &matched.path, client: call.client, session_max: None };
+    let result = match (target.mounted.method(), target.rest().as_slice()) {
+        (AuthMethod::AppRole, [LOGIN]) => approle::log_in(request, origin, &mut call.audit).await?,
+        (AuthMethod::Jwt, [LOGIN]) => jwt::log_in(request, origin, &mut call.audit).await?,
         (AuthMethod::Kubernetes, [LOGIN]) => {
-            let made = kubernetes::log_in(shown, origin, &mut call.audit).await?;
-            // Its clients log in again on 403.
-            if let Err(LoginError::NotAdmitted { reason, .. }) = &made {
+            let result = kubernetes::log_in(request, origin, &mut call.audit).await?;
+            // Kubernetes auth clients expect 403 for a rejected login.
+            if let Err(LoginError::NotAdmitted { reason, .. }) = &result {
                 return Ok(Reply::errors(403, &[reason]));
             }
-            made
+            result
         }
         (AuthMethod::Certificate, [LOGIN]) => {
             let certificates = call.certificates.clone();
-            let certificates = certificates.as_ref().map_or(&[][..], |shown| &shown.0);
-            cert::log_in(shown, certificates, origin, &mut call.audit).await?
+            let certificates = certificates.as_ref().map_or(&[][..], |chain| &chain.0);
+            cert::log_in(request, certificates, origin, &mut call.audit).await?
         }
         _ => return Ok(unsupported()),
     };
-    given(made)
+    login_reply(result)
 }
 
-/// Apart from the others, since a password may be guessed.
-pub(crate) async fn log_in_by_password(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let Some(subject) = Subject::find(api, call)? else {
-        return refusals::no_such_path(api, asked, call).await;
+/// Separate from other logins because wrong passwords count towards the lockout.
+pub(crate) async fn log_in_by_password(
+    api: &VaultApi,
+    matched: &RouteMatch,
+    call: &mut Call,
+) -> HandlerResult {
+    let Some(target) = AuthTarget::find(api, call)? else {
+        return fallback::no_such_path(api, matched, call).await;
     };
-    let rest = subject.rest();
-    let (AuthMethod::UserPass, [LOGIN, name]) = (subject.mounted.method(), rest.as_slice()) else {
+    let rest = target.rest();
+    let (AuthMethod::UserPass, [LOGIN, name]) = (target.mounted.method(), rest.as_slice()) else {
         return Ok(unsupported());
     };
     let body = call.bytes().await?;
-    let origin = Origin { path: &asked.path, client: call.client, session_max: None };
-    let made = userpass::log_in((api, &subject.mounted, &body), name, origin, &mut call.audit).await?;
-    if !matches!(made, Err(LoginError::App(_))) {
-        call.judge_guess(!matches!(made, Err(LoginError::WrongCredentials(_))))?;
+    let origin = Origin { path: &matched.path, client: call.client, session_max: None };
+    let result = userpass::log_in((api, &target.mounted, &body), name, origin, &mut call.audit).await?;
+    if !matches!(result, Err(LoginError::App(_))) {
+        call.judge_guess(!matches!(result, Err(LoginError::WrongCredentials(_))))?;
     }
-    given(made)
+    login_reply(result)
 }
 
-/// The answer to a login.
-fn given(made: Result<MadeToken, LoginError>) -> Replied {
-    match made {
+fn login_reply(result: Result<MadeToken, LoginError>) -> HandlerResult {
+    match result {
         Ok(MadeToken { token, row, warnings }) => {
-            let json = TokenView::of_service(&row).given(&token, row.grant.created_at);
-            Ok(Reply::auth(json, Some(row.grant.accessor)).warning(warnings))
+            let json = TokenView::from_service(&row).auth_json(&token, row.grant.created_at);
+            Ok(Reply::auth(json, Some(row.grant.accessor)).with_warnings(warnings))
         }
         Err(LoginError::App(error)) => Err(error.into()),
-        Err(refused) => Err(invalid(refused)),
+        Err(error) => Err(invalid(error)),
     }
 }
 
@@ -196,17 +204,17 @@ fn unsupported() -> Reply {
     Reply::errors(404, &["1 error occurred:\n\t* unsupported path\n\n"])
 }
 
-/// A list of names; where there are none, there is no list either.
+/// Builds a LIST response. As in Vault, an empty list is a 404.
 fn keys_reply(keys: &[String]) -> Reply {
     #[derive(Serialize)]
     struct Keys<'a> {
         keys: &'a [String],
     }
-    if keys.is_empty() { Reply::missing() } else { Reply::of(&Keys { keys }) }
+    if keys.is_empty() { Reply::not_found() } else { Reply::json(&Keys { keys }) }
 }
 
-/// A field that a login can't do without.
-fn needed(text: Option<String>, name: &str) -> Result<String, AppError> {
+/// Rejects a missing or empty field.
+fn required(text: Option<String>, name: &str) -> Result<String, AppError> {
     text.filter(|text| !text.is_empty()).ok_or_else(|| AppError::Invalid(format!("missing {name}")))
 }
 
@@ -215,7 +223,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_path_below_a_method_names_a_row() {
+    fn resolves_auth_method_routes() {
         use Operation as O;
         for (verb, path, operation) in [
             (Verb::Write, "approle/login", Some(O::LogIn)),

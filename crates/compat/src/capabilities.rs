@@ -1,4 +1,4 @@
-//! What a token may do with a path.
+//! `sys/capabilities*`: reports a token's capabilities on the requested paths.
 
 use std::collections::BTreeMap;
 
@@ -7,57 +7,57 @@ use hyperion_vault_core::policy::Acl;
 use hyperion_vault_pipeline::{Call, RequestError};
 
 use crate::VaultApi;
-use crate::asked::Asked;
 use crate::error::invalid;
 use crate::fields::Fields;
-use crate::reply::{Replied, Reply};
+use crate::reply::{HandlerResult, Reply};
+use crate::route_match::RouteMatch;
 
-/// Paths that are asked about at once.
+/// Maximum number of paths per request.
 const PATHS_MAX: usize = 1_000;
 
-pub(crate) async fn own(_: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let (principal, body) = asked.body(call).await?;
-    answer(&principal.acl, &Fields::parse(&body)?)
+pub(crate) async fn for_self(_: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let (principal, body) = matched.body(call).await?;
+    capabilities_reply(&principal.acl, &Fields::parse(&body)?)
 }
 
-pub(crate) async fn of_token(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let (_, body) = asked.body(call).await?;
+pub(crate) async fn for_token(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let (_, body) = matched.body(call).await?;
     let fields = Fields::parse(&body)?;
     let token = fields.text("token")?.ok_or_else(|| invalid("no token supplied"))?;
-    of(api, &Which::Token(token.as_bytes()), &fields, call)
+    look_up(api, &Which::Token(token.as_bytes()), &fields, call)
 }
 
-pub(crate) async fn of_accessor(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let (_, body) = asked.body(call).await?;
+pub(crate) async fn for_accessor(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let (_, body) = matched.body(call).await?;
     let fields = Fields::parse(&body)?;
     let accessor = fields.text("accessor")?.ok_or_else(|| invalid("no accessor supplied"))?;
-    of(api, &Which::by_accessor(&accessor)?, &fields, call)
+    look_up(api, &Which::by_accessor(&accessor)?, &fields, call)
 }
 
-fn of(api: &VaultApi, which: &Which<'_>, fields: &Fields<'_>, call: &Call) -> Replied {
+fn look_up(api: &VaultApi, which: &Which<'_>, fields: &Fields<'_>, call: &Call) -> HandlerResult {
     let bearer = api.service_tokens.find(which)?.ok_or_else(|| invalid("invalid token or accessor"))?;
     let acl = call.acl_of(&bearer)?;
-    answer(&acl, fields)
+    capabilities_reply(&acl, fields)
 }
 
-fn answer(acl: &Acl, fields: &Fields<'_>) -> Replied {
-    let paths = asked_paths(fields)?;
-    let mut answers: BTreeMap<&str, Vec<&str>> =
+fn capabilities_reply(acl: &Acl, fields: &Fields<'_>) -> HandlerResult {
+    let paths = requested_paths(fields)?;
+    let mut by_path: BTreeMap<&str, Vec<&str>> =
         paths.iter().map(|path| (path.as_str(), acl.capabilities(path))).collect();
     if let [path] = paths.as_slice() {
-        answers.insert("capabilities", acl.capabilities(path));
+        by_path.insert("capabilities", acl.capabilities(path));
     }
-    Ok(Reply::at_both_levels(&answers))
+    Ok(Reply::flattened(&by_path))
 }
 
-fn asked_paths(fields: &Fields<'_>) -> Result<Vec<String>, RequestError> {
-    let paths = match fields.texts("paths")? {
+fn requested_paths(fields: &Fields<'_>) -> Result<Vec<String>, RequestError> {
+    let paths = match fields.strings("paths")? {
         Some(paths) => Some(paths),
-        None => fields.texts("path")?,
+        None => fields.strings("path")?,
     };
     let paths = paths.filter(|paths| !paths.is_empty()).ok_or_else(|| invalid("paths must be supplied"))?;
     if paths.len() > PATHS_MAX {
-        return Err(invalid(format!("ask about at most {PATHS_MAX} paths")));
+        return Err(invalid(format!("paths must have at most {PATHS_MAX} entries")));
     }
     Ok(paths)
 }

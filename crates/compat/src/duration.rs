@@ -1,15 +1,15 @@
-//! Durations as Go writes and reads them: `3h`, `1h30m`, `7200s`, or plain seconds.
+//! Parses and formats Go-style durations, such as `3h`, `1h30m` or `7200s`. A plain number means seconds.
 
 use std::fmt::Write;
 
 use hyperion_vault_core::time::Seconds;
 
-/// A text is no duration, or one that no clock can hold.
+/// The duration is malformed or out of range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("must be seconds or a duration such as 90s, 30m, 1h30m or 30d")]
 pub struct InvalidDuration;
 
-/// Units and their lengths in nanoseconds; those that begin like another stand before it.
+/// Unit suffixes and their lengths in nanoseconds. The longest matching suffix applies.
 const UNITS: [(&str, u128); 8] = [
     ("ns", 1),
     ("us", 1_000),
@@ -21,10 +21,10 @@ const UNITS: [(&str, u128); 8] = [
     ("d", 86_400 * 1_000_000_000),
 ];
 const NANOS_PER_SECOND: u128 = 1_000_000_000;
-/// Digits behind a point that count.
+/// Maximum number of digits after the decimal point.
 const FRACTION_DIGITS_MAX: usize = 9;
 
-/// Whole seconds; what is below one is left out, as Vault's lifetimes do.
+/// Parses a duration and truncates it to whole seconds, as Vault does for TTLs.
 ///
 /// # Errors
 /// [`InvalidDuration`].
@@ -45,7 +45,7 @@ pub fn parse(text: &str) -> Result<Seconds, InvalidDuration> {
     u64::try_from(nanos / NANOS_PER_SECOND).map(Seconds::new).map_err(|_| InvalidDuration)
 }
 
-/// A number with its unit, in nanoseconds, and what follows it.
+/// Parses one number and its unit. Returns the nanoseconds and the remaining input.
 fn next_part(text: &str) -> Result<(u128, &str), InvalidDuration> {
     let number_end =
         text.find(|c: char| !c.is_ascii_digit() && c != '.').filter(|end| *end > 0).ok_or(InvalidDuration)?;
@@ -67,12 +67,12 @@ fn next_part(text: &str) -> Result<(u128, &str), InvalidDuration> {
     Ok((whole.checked_add(part).ok_or(InvalidDuration)?, after))
 }
 
-/// As Go shows it: `0s`, `1m30s`, `3h0m0s`.
+/// Formats a duration as Go does: `0s`, `1m30s`, `3h0m0s`.
 #[must_use]
-pub fn go(length: Seconds) -> String {
+pub fn format_go(length: Seconds) -> String {
     let (hours, minutes, seconds) = (length.get() / 3_600, length.get() / 60 % 60, length.get() % 60);
     let mut text = String::new();
-    // Writing to a string has no way to fail.
+    // Writing to a `String` cannot fail.
     let _ = match (hours, minutes) {
         (0, 0) => write!(text, "{seconds}s"),
         (0, _) => write!(text, "{minutes}m{seconds}s"),
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_duration_is_read_as_go_reads_it_or_as_seconds() {
+    fn parses_go_durations_and_seconds() {
         for (text, seconds) in [
             ("", 0),
             ("0", 0),
@@ -110,10 +110,10 @@ mod tests {
     }
 
     #[test]
-    fn a_duration_is_shown_as_go_shows_it() {
+    fn formats_like_go() {
         for (seconds, text) in [(0, "0s"), (59, "59s"), (60, "1m0s"), (10_800, "3h0m0s"), (93_784, "26h3m4s")]
         {
-            assert_eq!(go(Seconds::new(seconds)), text);
+            assert_eq!(format_go(Seconds::new(seconds)), text);
             assert_eq!(parse(text), Ok(Seconds::new(seconds)));
         }
     }

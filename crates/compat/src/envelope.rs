@@ -1,48 +1,45 @@
-//! Answers in the one form that Vault's clients expect: all keys of the envelope, always, and errors as a list of texts.
+//! The JSON envelope of Vault responses. Clients expect every key to be present, and errors as a list of strings.
 //!
-//! Written piece by piece into one buffer that is wiped: what a secret's data is goes in as the JSON that it was sealed as,
-//! so that numbers stay the numbers that they were.
+//! The envelope is written into one buffer that is zeroized on drop. Secret data is copied as raw JSON, which preserves
+//! the precision and formatting of numbers.
 
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use zeroize::Zeroizing;
 
-/// Bytes of an envelope beside what it carries.
-const FRAME_BYTES: usize = 512;
+/// Buffer space for an envelope without its payload.
+const OVERHEAD_BYTES: usize = 512;
 
-/// What an envelope carries; `None` is written as `null`.
+/// The payload of a response. The byte slices contain JSON, and `None` is written as `null`.
 #[derive(Default)]
 pub struct Envelope<'a> {
     pub request_id: &'a str,
-    /// JSON.
     pub data: Option<&'a [u8]>,
-    /// JSON.
     pub auth: Option<&'a [u8]>,
-    /// JSON.
     pub wrap_info: Option<&'a [u8]>,
     pub warnings: &'a [String],
-    /// Whether the fields of `data` stand at the top level too, as `sys/mounts` and others have them.
+    /// Whether to repeat the fields of `data` at the top level, as `sys/mounts` and similar endpoints do.
     pub is_flattened: bool,
 }
 
 impl Envelope<'_> {
-    /// The envelope of an answer that was wrapped. One that can't be read has nothing in it.
+    /// Serializes a stored wrapped response with this request ID. Malformed input produces an empty envelope.
     #[must_use]
-    pub fn of_unwrapped<'a>(&self, json: &'a [u8]) -> Zeroizing<Vec<u8>> {
-        let parts: Parts<'a> = serde_json::from_slice(json).unwrap_or_default();
+    pub fn unwrapped_json<'a>(&self, json: &'a [u8]) -> Zeroizing<Vec<u8>> {
+        let parts: WrappedResponse<'a> = serde_json::from_slice(json).unwrap_or_default();
         let bytes = |part: Option<&'a RawValue>| part.map(|part| part.get().as_bytes());
         let (data, auth) = (bytes(parts.data), bytes(parts.auth));
         Envelope { data, auth, warnings: &parts.warnings, request_id: self.request_id, ..Envelope::default() }
             .to_json()
     }
 
-    /// Room is made at once, so that no growing buffer leaves a copy behind.
+    /// Preallocates the buffer, because a reallocation would leave a copy of the secret in memory.
     #[must_use]
     pub fn to_json(&self) -> Zeroizing<Vec<u8>> {
         let pieces = [self.data, self.auth, self.wrap_info];
-        let carried: usize = pieces.iter().flatten().map(|piece| piece.len()).sum();
+        let payload_bytes: usize = pieces.iter().flatten().map(|piece| piece.len()).sum();
         let warnings: usize = self.warnings.iter().map(|text| text.len() * 6 + 4).sum();
-        let mut json = Zeroizing::new(Vec::with_capacity(FRAME_BYTES + 2 * carried + warnings));
+        let mut json = Zeroizing::new(Vec::with_capacity(OVERHEAD_BYTES + 2 * payload_bytes + warnings));
         let warnings = (!self.warnings.is_empty()).then(|| to_json(self.warnings));
         json.extend_from_slice(b"{\"request_id\":");
         json.extend_from_slice(&to_json(self.request_id));
@@ -58,7 +55,7 @@ impl Envelope<'_> {
             json.extend_from_slice(b"\":");
             json.extend_from_slice(value.unwrap_or(b"null"));
         }
-        if let Some(inner) = self.data.filter(|_| self.is_flattened).and_then(members) {
+        if let Some(inner) = self.data.filter(|_| self.is_flattened).and_then(object_contents) {
             json.push(b',');
             json.extend_from_slice(inner);
         }
@@ -67,15 +64,15 @@ impl Envelope<'_> {
     }
 }
 
-/// What stands between the braces of an object, if anything does.
-fn members(object: &[u8]) -> Option<&[u8]> {
+/// Returns the contents of a JSON object without the braces, or `None` if it is empty.
+fn object_contents(object: &[u8]) -> Option<&[u8]> {
     let inner = object.trim_ascii().strip_prefix(b"{")?.strip_suffix(b"}")?;
     (!inner.trim_ascii().is_empty()).then_some(inner)
 }
 
-/// The parts of an answer that is wrapped.
+/// The stored form of a wrapped response.
 #[derive(Default, Serialize, Deserialize)]
-struct Parts<'a> {
+struct WrappedResponse<'a> {
     #[serde(borrow)]
     data: Option<&'a RawValue>,
     #[serde(borrow)]
@@ -83,13 +80,13 @@ struct Parts<'a> {
     warnings: Vec<String>,
 }
 
-/// An answer as it is wrapped: JSON of its parts.
+/// Serializes a response for storage under a wrapping token.
 #[must_use]
-pub fn to_be_wrapped(data: Option<&[u8]>, auth: Option<&[u8]>, warnings: &[String]) -> Zeroizing<Vec<u8>> {
+pub fn wrapping_payload(data: Option<&[u8]>, auth: Option<&[u8]>, warnings: &[String]) -> Zeroizing<Vec<u8>> {
     let bytes = |part: Option<&[u8]>| part.map_or(0, <[u8]>::len);
     let warnings = to_json(warnings);
     let mut json =
-        Zeroizing::new(Vec::with_capacity(FRAME_BYTES + bytes(data) + bytes(auth) + warnings.len()));
+        Zeroizing::new(Vec::with_capacity(OVERHEAD_BYTES + bytes(data) + bytes(auth) + warnings.len()));
     for (name, part) in [
         ("{\"data\":", data.unwrap_or(b"null")),
         (",\"auth\":", auth.unwrap_or(b"null")),
@@ -102,7 +99,7 @@ pub fn to_be_wrapped(data: Option<&[u8]>, auth: Option<&[u8]>, warnings: &[Strin
     json
 }
 
-/// `{"errors": […]}`.
+/// Serializes an error response: `{"errors": […]}`.
 #[must_use]
 pub fn errors(errors: &[&str]) -> Zeroizing<Vec<u8>> {
     #[derive(Serialize)]
@@ -112,7 +109,7 @@ pub fn errors(errors: &[&str]) -> Zeroizing<Vec<u8>> {
     Zeroizing::new(to_json(&Errors { errors }))
 }
 
-/// The JSON of a value that has no way to fail: own types of texts, numbers and lists.
+/// Serializes a response type. These contain only strings, numbers and collections, so serialization cannot fail.
 #[must_use]
 pub fn to_json<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
     serde_json::to_vec(value).unwrap_or_else(|_| b"null".to_vec())
@@ -123,52 +120,52 @@ pub fn to_json<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
 mod tests {
     use super::*;
 
-    fn shown(json: &[u8]) -> &str {
+    fn as_str(json: &[u8]) -> &str {
         std::str::from_utf8(json).unwrap()
     }
 
     #[test]
-    fn an_envelope_has_all_keys_and_numbers_stay_as_they_were() {
+    fn writes_all_keys_and_preserves_numbers() {
         let data = br#"{"data":{"n":1.10,"big":12345678901234567890123}}"#;
-        let answer = Envelope { request_id: "r-1", data: Some(data), ..Envelope::default() }.to_json();
+        let response = Envelope { request_id: "r-1", data: Some(data), ..Envelope::default() }.to_json();
         assert_eq!(
-            shown(&answer),
+            as_str(&response),
             r#"{"request_id":"r-1","lease_id":"","renewable":false,"lease_duration":0,"data":{"data":{"n":1.10,"big":12345678901234567890123}},"wrap_info":null,"warnings":null,"auth":null}"#
         );
     }
 
     #[test]
-    fn what_clients_of_two_kinds_read_stands_in_data_and_beside_it() {
+    fn repeats_flattened_data_at_top_level() {
         let flattened = |data: &'static [u8]| {
             let envelope = Envelope { data: Some(data), is_flattened: true, ..Envelope::default() };
             serde_json::from_slice::<serde_json::Value>(&envelope.to_json()).unwrap()
         };
-        let answer = flattened(br#"{"secret/":{"type":"kv"}}"#);
-        assert_eq!(answer["secret/"], answer["data"]["secret/"]);
-        assert_eq!(answer["secret/"]["type"], "kv");
+        let response = flattened(br#"{"secret/":{"type":"kv"}}"#);
+        assert_eq!(response["secret/"], response["data"]["secret/"]);
+        assert_eq!(response["secret/"]["type"], "kv");
         assert_eq!(flattened(b"{}")["data"], serde_json::json!({}));
     }
 
     #[test]
-    fn errors_and_warnings_are_texts_whatever_they_hold() {
-        assert_eq!(shown(&errors(&[])), r#"{"errors":[]}"#);
-        assert_eq!(shown(&errors(&["a \"b\""])), r#"{"errors":["a \"b\""]}"#);
+    fn escapes_errors_and_warnings() {
+        assert_eq!(as_str(&errors(&[])), r#"{"errors":[]}"#);
+        assert_eq!(as_str(&errors(&["a \"b\""])), r#"{"errors":["a \"b\""]}"#);
         let warnings = ["\u{1}\"".repeat(300)];
-        let answer = Envelope { warnings: &warnings, ..Envelope::default() }.to_json();
-        let read: serde_json::Value = serde_json::from_slice(&answer).unwrap();
+        let response = Envelope { warnings: &warnings, ..Envelope::default() }.to_json();
+        let read: serde_json::Value = serde_json::from_slice(&response).unwrap();
         assert_eq!(read["warnings"][0], warnings[0].as_str());
     }
 
     #[test]
-    fn a_wrapped_answer_comes_back_in_a_new_envelope() {
+    fn unwraps_into_new_envelope() {
         let warnings = ["w".to_owned()];
         let envelope = Envelope { request_id: "r-2", ..Envelope::default() };
-        let data = to_be_wrapped(Some(br#"{"n":1.10}"#), None, &warnings);
+        let data = wrapping_payload(Some(br#"{"n":1.10}"#), None, &warnings);
         assert_eq!(
-            shown(&envelope.of_unwrapped(&data)),
+            as_str(&envelope.unwrapped_json(&data)),
             r#"{"request_id":"r-2","lease_id":"","renewable":false,"lease_duration":0,"data":{"n":1.10},"wrap_info":null,"warnings":["w"],"auth":null}"#
         );
-        let auth = to_be_wrapped(None, Some(br#"{"client_token":"t"}"#), &[]);
-        assert!(shown(&envelope.of_unwrapped(&auth)).ends_with(r#""auth":{"client_token":"t"}}"#));
+        let auth = wrapping_payload(None, Some(br#"{"client_token":"t"}"#), &[]);
+        assert!(as_str(&envelope.unwrapped_json(&auth)).ends_with(r#""auth":{"client_token":"t"}}"#));
     }
 }

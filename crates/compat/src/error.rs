@@ -1,5 +1,5 @@
-//! Errors as this API's clients expect them: a refused token is always 403, on which they log in again, and what can't be done as
-//! it was asked is 400.
+//! Maps errors to the statuses that Vault clients expect. A rejected token is always 403, which makes them log in again,
+//! and a conflict is 400.
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_pipeline::RequestError;
@@ -7,12 +7,11 @@ use hyperion_vault_pipeline::RequestError;
 use crate::fields::InvalidFields;
 use crate::reply::Reply;
 
-/// GitLab compares it.
-pub(crate) const MISMATCH: &str = "check-and-set parameter did not match the current version";
+/// GitLab matches this exact message.
+pub(crate) const CAS_MISMATCH: &str = "check-and-set parameter did not match the current version";
 
 const DENIED: &str = "permission denied";
 
-/// The error in its form.
 pub(crate) fn reply(error: &RequestError) -> Reply {
     let text = error.to_string();
     let status = error.status().as_u16();
@@ -25,9 +24,9 @@ pub(crate) fn reply(error: &RequestError) -> Reply {
         AppError::Denied { .. } | AppError::ReaderDenied => {
             Reply::errors(403, &[&format!("{DENIED}: {text}")])
         }
-        AppError::NotFound(_) => Reply::missing(),
+        AppError::NotFound(_) => Reply::not_found(),
         AppError::OtherVersion { .. } | AppError::Replaced | AppError::NoVersionExpected => {
-            Reply::errors(400, &[MISMATCH])
+            Reply::errors(400, &[CAS_MISMATCH])
         }
         AppError::Conflict(_) | AppError::NotForced(_) => Reply::errors(400, &[&text]),
         _ => Reply::errors(status, &[&text]),
@@ -40,7 +39,7 @@ impl From<InvalidFields> for RequestError {
     }
 }
 
-/// What was sent can't be what is asked for.
+/// Builds a 400 error with the given message.
 pub(crate) fn invalid(error: impl ToString) -> RequestError {
     AppError::Invalid(error.to_string()).into()
 }
@@ -50,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refused_token_is_403_and_a_conflict_400() {
+    fn maps_errors_to_vault_statuses() {
         for (error, status) in [
             (AppError::Unauthenticated { detail: "x", may_be_guess: true }, 403),
             (AppError::ReaderDenied, 403),

@@ -1,7 +1,7 @@
-//! A request's body as Vault's clients write it: an object or nothing, whatever the content type says. Numbers may come as
-//! texts, lists as `a,b`, and fields that nobody knows are taken, with a warning in the answer.
+//! Lenient parsing of request bodies, as Vault clients expect. A body is a JSON object or empty, regardless of its content
+//! type. Numbers may be strings and lists may be comma-separated. Unread fields are tracked so that handlers can warn.
 //!
-//! Values stay where they were read, as pieces of the body: only its owner has secrets to wipe.
+//! Raw values borrow from the body, so parsing it makes no copies of secrets that would need zeroizing.
 
 use std::borrow::Cow;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,24 +14,24 @@ use serde_json::value::RawValue;
 
 use crate::duration;
 
-/// Fields that one body may have.
+/// Maximum number of fields in a body.
 const FIELDS_MAX: usize = 1_024;
 
-/// Why a body can't be used. What was submitted isn't repeated.
+/// An invalid request body. Messages never include submitted values.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidFields {
     #[error("failed to parse JSON input: the body must be a JSON object")]
-    NoObject,
+    NotAnObject,
     #[error("failed to parse JSON input: more than {FIELDS_MAX} fields")]
     TooMany,
     #[error("error converting input for field \"{field}\": {expected}")]
-    Mistyped { field: &'static str, expected: &'static str },
+    WrongType { field: &'static str, expected: &'static str },
 }
 
-/// The fields of a body.
+/// The top-level fields of a request body.
 pub struct Fields<'a> {
     fields: Vec<Field<'a>>,
-    /// The names that were asked for so far.
+    /// The field names that the handler has read so far.
     known: Mutex<Vec<&'static str>>,
 }
 
@@ -43,23 +43,22 @@ struct Field<'a> {
 
 impl<'a> Fields<'a> {
     /// # Errors
-    /// [`InvalidFields`] when the body is neither empty, `null` nor an object.
+    /// [`InvalidFields`] if the body has too many fields, or is not an object, `null` or empty.
     pub fn parse(body: &'a [u8]) -> Result<Fields<'a>, InvalidFields> {
         if body.trim_ascii().is_empty() {
-            return Ok(Fields::of(Vec::new()));
+            return Ok(Fields::new(Vec::new()));
         }
         let fields: Option<FieldList<'a>> =
-            serde_json::from_slice(body).map_err(|_| InvalidFields::NoObject)?;
+            serde_json::from_slice(body).map_err(|_| InvalidFields::NotAnObject)?;
         let fields = fields.map(|list| list.0).unwrap_or_default();
-        if fields.len() > FIELDS_MAX { Err(InvalidFields::TooMany) } else { Ok(Fields::of(fields)) }
+        if fields.len() > FIELDS_MAX { Err(InvalidFields::TooMany) } else { Ok(Fields::new(fields)) }
     }
 
-    fn of(fields: Vec<Field<'a>>) -> Fields<'a> {
+    fn new(fields: Vec<Field<'a>>) -> Fields<'a> {
         Fields { fields, known: Mutex::default() }
     }
 
-    /// The value as it was written; absent when it isn't there or `null`. Of two fields of one name the last counts, as
-    /// with Go.
+    /// Returns the raw JSON value, or `None` if it is absent or `null`. As in Go, the last duplicate wins.
     #[must_use]
     pub fn raw(&self, name: &str) -> Option<&'a RawValue> {
         let mut found = None;
@@ -70,29 +69,29 @@ impl<'a> Fields<'a> {
         found.filter(|value| value.get() != "null")
     }
 
-    /// Whether the field is there, be it `null`.
+    /// Returns whether the field is present, even if it is `null`.
     #[must_use]
     pub fn has(&self, name: &str) -> bool {
         self.fields.iter().any(|field| field.name == name)
     }
 
     /// # Errors
-    /// [`InvalidFields`] when it is neither text nor number nor truth value.
+    /// [`InvalidFields`] if the value is not a string, number or boolean.
     pub fn text(&self, name: &'static str) -> Result<Option<String>, InvalidFields> {
         let expected = "expected a string";
-        self.converted(name, expected, |value| scalar(value.get()))
+        self.read_field(name, expected, |value| scalar(value.get()))
     }
 
     /// # Errors
-    /// [`InvalidFields`] when it is no whole number.
+    /// [`InvalidFields`] if the value is not an integer.
     pub fn number(&self, name: &'static str) -> Result<Option<i64>, InvalidFields> {
-        self.converted(name, "expected a whole number", |value| whole_number(&scalar(value.get())?))
+        self.read_field(name, "expected a whole number", |value| parse_integer(&scalar(value.get())?))
     }
 
     /// # Errors
-    /// [`InvalidFields`] when it is no truth value.
+    /// [`InvalidFields`] if the value is not a boolean.
     pub fn flag(&self, name: &'static str) -> Result<Option<bool>, InvalidFields> {
-        self.converted(name, "expected true or false", |value| match scalar(value.get())?.as_str() {
+        self.read_field(name, "expected true or false", |value| match scalar(value.get())?.as_str() {
             "true" | "1" | "t" | "T" | "TRUE" | "True" => Some(true),
             "false" | "0" | "f" | "F" | "FALSE" | "False" | "" => Some(false),
             _ => None,
@@ -100,37 +99,37 @@ impl<'a> Fields<'a> {
     }
 
     /// # Errors
-    /// [`InvalidFields`] when it is no duration.
+    /// [`InvalidFields`] if the value is not a duration.
     pub fn seconds(&self, name: &'static str) -> Result<Option<Seconds>, InvalidFields> {
         let expected = "expected seconds or a duration such as 30m";
-        self.converted(name, expected, |value| duration::parse(&scalar(value.get())?).ok())
+        self.read_field(name, expected, |value| duration::parse(&scalar(value.get())?).ok())
     }
 
-    /// A list, also as `a,b` or as a single value.
+    /// Reads a list from an array, a comma-separated string or a single value.
     ///
     /// # Errors
-    /// [`InvalidFields`] when it is something else.
-    pub fn texts(&self, name: &'static str) -> Result<Option<Vec<String>>, InvalidFields> {
-        self.converted(name, "expected a list of strings", |value| list(value.get()))
+    /// [`InvalidFields`] if the value has another type.
+    pub fn strings(&self, name: &'static str) -> Result<Option<Vec<String>>, InvalidFields> {
+        self.read_field(name, "expected a list of strings", |value| list(value.get()))
     }
 
-    /// The same of whole numbers.
+    /// Like [`Fields::strings`], for integers.
     ///
     /// # Errors
     /// [`InvalidFields`].
     pub fn numbers(&self, name: &'static str) -> Result<Option<Vec<i64>>, InvalidFields> {
-        self.converted(name, "expected a list of whole numbers", |value| {
-            list(value.get())?.iter().map(|text| whole_number(text)).collect()
+        self.read_field(name, "expected a list of whole numbers", |value| {
+            list(value.get())?.iter().map(|text| parse_integer(text)).collect()
         })
     }
 
-    /// An object of texts.
+    /// Reads an object of strings.
     ///
     /// # Errors
     /// [`InvalidFields`].
-    pub fn text_map(&self, name: &'static str) -> Result<Option<Vec<(String, String)>>, InvalidFields> {
+    pub fn string_map(&self, name: &'static str) -> Result<Option<Vec<(String, String)>>, InvalidFields> {
         let expected = "expected an object of strings";
-        self.converted(name, expected, |value| {
+        self.read_field(name, expected, |value| {
             let inner = Fields::parse(value.get().as_bytes()).ok()?;
             inner
                 .fields
@@ -140,33 +139,36 @@ impl<'a> Fields<'a> {
         })
     }
 
-    /// The same without members that are `null`.
+    /// Like [`Fields::string_map`], but skips `null` values.
     ///
     /// # Errors
     /// [`InvalidFields`].
-    pub fn texts_but_null(&self, name: &'static str) -> Result<Option<Vec<(String, String)>>, InvalidFields> {
+    pub fn non_null_string_map(
+        &self,
+        name: &'static str,
+    ) -> Result<Option<Vec<(String, String)>>, InvalidFields> {
         let expected = "expected an object of strings";
-        self.converted(name, expected, |value| {
+        self.read_field(name, expected, |value| {
             let inner = Fields::parse(value.get().as_bytes()).ok()?;
-            let given = inner.fields.iter().filter(|field| field.value.get() != "null");
-            given.map(|field| Some((field.name.to_string(), scalar(field.value.get())?))).collect()
+            let entries = inner.fields.iter().filter(|field| field.value.get() != "null");
+            entries.map(|field| Some((field.name.to_string(), scalar(field.value.get())?))).collect()
         })
     }
 
-    /// An object, to be read like a body.
+    /// Reads a nested object.
     ///
     /// # Errors
     /// [`InvalidFields`].
     pub fn object(&self, name: &'static str) -> Result<Option<Fields<'a>>, InvalidFields> {
-        self.converted(name, "expected an object", |value| Fields::parse(value.get().as_bytes()).ok())
+        self.read_field(name, "expected an object", |value| Fields::parse(value.get().as_bytes()).ok())
     }
 
-    /// The names of all fields, with their values.
+    /// Iterates over the names and raw values, without marking them as read.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &'a RawValue)> {
         self.fields.iter().map(|field| (&*field.name, field.value))
     }
 
-    /// The fields that nobody has asked for, by name.
+    /// Returns the sorted names of the fields that have not been read.
     #[must_use]
     pub fn unknown(&self) -> Vec<&str> {
         let mut names: Vec<&str> = self
@@ -180,14 +182,14 @@ impl<'a> Fields<'a> {
         names
     }
 
-    /// The names that were asked for and aren't there.
+    /// Returns the names that the handler tried to read but the body lacks.
     #[must_use]
     pub fn missing(&self) -> Vec<&'static str> {
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         known.iter().copied().filter(|name| !self.has(name)).collect()
     }
 
-    fn converted<T>(
+    fn read_field<T>(
         &self,
         field: &'static str,
         expected: &'static str,
@@ -195,11 +197,11 @@ impl<'a> Fields<'a> {
     ) -> Result<Option<T>, InvalidFields> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner).push(field);
         let Some(value) = self.raw(field) else { return Ok(None) };
-        convert(value).map(Some).ok_or(InvalidFields::Mistyped { field, expected })
+        convert(value).map(Some).ok_or(InvalidFields::WrongType { field, expected })
     }
 }
 
-/// A text as it is, a number or truth value as it is written.
+/// Converts a JSON string, number or boolean to a string.
 fn scalar(json: &str) -> Option<String> {
     match json.as_bytes().first()? {
         b'"' => serde_json::from_str(json).ok(),
@@ -208,14 +210,17 @@ fn scalar(json: &str) -> Option<String> {
     }
 }
 
-/// Go's clients write large numbers as `1e+06` too.
-fn whole_number(text: &str) -> Option<i64> {
+/// Also accepts exponents, because Go clients can encode large numbers as `1e+06`.
+fn parse_integer(text: &str) -> Option<i64> {
     if let Ok(number) = text.trim().parse() {
         return Some(number);
     }
     const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
     let number: f64 = text.trim().parse().ok()?;
-    #[expect(clippy::cast_possible_truncation, reason = "it is whole and within what both types hold")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "the result is used only for integers that fit both types"
+    )]
     (number.fract() == 0.0 && number.abs() <= EXACT_MAX).then_some(number as i64)
 }
 
@@ -244,7 +249,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for FieldList<'a> {
                 let mut fields = Vec::new();
                 while let Some((name, value)) = map.next_entry::<Cow<'de, str>, &'de RawValue>()? {
                     fields.push(Field { name, value, is_known: AtomicBool::new(false) });
-                    // One more than there may be is enough to tell.
+                    // One extra field is enough to detect that the limit is exceeded.
                     if fields.len() > FIELDS_MAX {
                         while map.next_entry::<serde::de::IgnoredAny, serde::de::IgnoredAny>()?.is_some() {}
                         break;
@@ -263,17 +268,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_and_null_are_an_object_without_fields() {
+    fn accepts_empty_and_null_bodies() {
         for body in ["", "  \n", "null", "{}"] {
             assert_eq!(Fields::parse(body.as_bytes()).unwrap().iter().count(), 0, "{body}");
         }
         for body in ["[]", "7", "\"a\"", "{", "{\"a\":1} x"] {
-            assert_eq!(Fields::parse(body.as_bytes()).err(), Some(InvalidFields::NoObject), "{body}");
+            assert_eq!(Fields::parse(body.as_bytes()).err(), Some(InvalidFields::NotAnObject), "{body}");
         }
     }
 
     #[test]
-    fn values_are_taken_as_the_clients_write_them() {
+    fn coerces_value_types() {
         let body = r#"{"n":"7","m":7,"e":1e3,"yes":"true","ttl":"1h","secs":60,"l":"a, b,","k":["a",1],"s":"x","o":{"a":"b"},"v":[1,"2"],"w":3,"z":null,"esc\u0061pe":1}"#;
         let fields = Fields::parse(body.as_bytes()).unwrap();
         assert_eq!(fields.number("n"), Ok(Some(7)));
@@ -282,10 +287,10 @@ mod tests {
         assert_eq!(fields.flag("yes"), Ok(Some(true)));
         assert_eq!(fields.seconds("ttl"), Ok(Some(Seconds::new(3_600))));
         assert_eq!(fields.seconds("secs"), Ok(Some(Seconds::new(60))));
-        assert_eq!(fields.texts("l").unwrap().unwrap(), ["a", "b"]);
-        assert_eq!(fields.texts("k").unwrap().unwrap(), ["a", "1"]);
+        assert_eq!(fields.strings("l").unwrap().unwrap(), ["a", "b"]);
+        assert_eq!(fields.strings("k").unwrap().unwrap(), ["a", "1"]);
         assert_eq!(fields.text("s").unwrap().as_deref(), Some("x"));
-        assert_eq!(fields.text_map("o").unwrap().unwrap(), [("a".to_owned(), "b".to_owned())]);
+        assert_eq!(fields.string_map("o").unwrap().unwrap(), [("a".to_owned(), "b".to_owned())]);
         assert_eq!(fields.numbers("v").unwrap().unwrap(), [1, 2]);
         assert_eq!(fields.numbers("w").unwrap().unwrap(), [3]);
         assert_eq!(fields.text("z"), Ok(None));
@@ -294,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistyped_field_is_named_and_its_value_is_not() {
+    fn type_error_omits_value() {
         let fields = Fields::parse(br#"{"ttl":"CANARY","versions":{"CANARY":1}}"#).unwrap();
         for error in [fields.seconds("ttl").err(), fields.numbers("versions").err()] {
             let message = error.unwrap().to_string();

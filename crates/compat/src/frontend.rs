@@ -1,4 +1,4 @@
-//! This API as a frontend of the vault.
+//! Connects the Vault API to the request pipeline.
 
 use std::sync::Arc;
 
@@ -19,21 +19,21 @@ use hyperion_vault_pipeline::query::single;
 use hyperion_vault_pipeline::{Call, Frontend, Matched, RequestError, ShownToken, bearer};
 use percent_encoding::percent_decode_str;
 
-use crate::asked::Asked;
 use crate::operation::Operation;
-use crate::query::asks_for_list;
-use crate::reply::{Replied, Reply};
+use crate::query::is_list_query;
+use crate::reply::{HandlerResult, Reply};
 use crate::route::{Endpoint, resolve};
+use crate::route_match::RouteMatch;
 use crate::{error, wrapping};
 
 const X_VAULT_TOKEN: HeaderName = HeaderName::from_static("x-vault-token");
 const X_VAULT_REQUEST: HeaderName = HeaderName::from_static("x-vault-request");
 const X_VAULT_NAMESPACE: HeaderName = HeaderName::from_static("x-vault-namespace");
 
-/// Paths that are of this API alone.
-const OWN_PATHS: [&str; 3] = ["/v1/secret/", "/v1/sys/", "/v1/auth/"];
+/// Path prefixes reserved for the Vault API.
+const PATH_PREFIXES: [&str; 3] = ["/v1/secret/", "/v1/sys/", "/v1/auth/"];
 
-/// The use cases that requests are answered by.
+/// The Vault API frontend and the use cases that its handlers call.
 pub struct VaultApi {
     pub secrets: Arc<Secrets>,
     pub mounts: Mounts,
@@ -47,28 +47,28 @@ pub struct VaultApi {
 }
 
 impl VaultApi {
-    /// Whether a request that no other API knows is meant for this one: its clients show that by headers of theirs.
+    /// Returns whether an otherwise unmatched request belongs to this API, based on its path or Vault client headers.
     #[must_use]
     pub fn is_meant_by(target: &Uri, headers: &HeaderMap) -> bool {
-        let is_client_s = headers.contains_key(X_VAULT_TOKEN) || headers.contains_key(X_VAULT_REQUEST);
-        VaultApi::owns(target) || (is_client_s && target.path().starts_with("/v1/"))
+        let has_vault_header = headers.contains_key(X_VAULT_TOKEN) || headers.contains_key(X_VAULT_REQUEST);
+        VaultApi::owns(target) || (has_vault_header && target.path().starts_with("/v1/"))
     }
 
-    /// Whether a path is of this API alone.
+    /// Returns whether the path is reserved for this API.
     #[must_use]
     pub fn owns(target: &Uri) -> bool {
-        OWN_PATHS.iter().any(|own| target.path().starts_with(own))
+        PATH_PREFIXES.iter().any(|prefix| target.path().starts_with(prefix))
     }
 
-    async fn reply(&self, endpoint: Endpoint, call: &mut Call) -> Replied {
-        if !is_own_namespace(&call.headers) {
+    async fn reply(&self, endpoint: Endpoint, call: &mut Call) -> HandlerResult {
+        if !is_root_namespace(&call.headers) {
             return Ok(Reply::errors(404, &["namespace not found"]));
         }
-        let life = wrapping::asked_life(&call.headers)?;
-        let asked = Asked::admit(endpoint, call)?;
-        let reply = endpoint.operation.answer(self, &asked, call).await?;
-        match life {
-            Some(life) => wrapping::wrapped(self, reply, life, &asked, call).await,
+        let wrap_ttl = wrapping::requested_ttl(&call.headers)?;
+        let matched = RouteMatch::new(endpoint, call)?;
+        let reply = endpoint.operation.handle(self, &matched, call).await?;
+        match wrap_ttl {
+            Some(wrap_ttl) => wrapping::wrap_reply(self, reply, wrap_ttl, &matched, call).await,
             None => Ok(reply),
         }
     }
@@ -79,13 +79,13 @@ impl Frontend for VaultApi {
 
     fn route(&self, method: &str, target: &Uri) -> Result<Matched<Endpoint>, RequestError> {
         let path = percent_decode_str(target.path()).decode_utf8().map_err(|_| RequestError::NoSuchPath)?;
-        let (row, parameter) = resolve(method, asks_for_list(target.query()), &path);
+        let (row, parameter) = resolve(method, is_list_query(target.query()), &path);
         Ok(Matched { route: &row.route, parameter })
     }
 
     fn token(&self, headers: &HeaderMap) -> Option<ShownToken> {
-        let own = single(headers, &X_VAULT_TOKEN).filter(|token| !token.is_empty());
-        match own {
+        let header = single(headers, &X_VAULT_TOKEN).filter(|token| !token.is_empty());
+        match header {
             Some(token) => Some(ShownToken::new(token)),
             None if headers.contains_key(AUTHORIZATION) => bearer(headers),
             None => None,
@@ -121,11 +121,11 @@ impl Frontend for VaultApi {
     }
 }
 
-/// There is one namespace, which clients name in several ways.
-fn is_own_namespace(headers: &HeaderMap) -> bool {
-    let named = headers.get(X_VAULT_NAMESPACE).map(|name| name.as_bytes().trim_ascii());
-    let named = named.map(|name| name.strip_suffix(b"/").unwrap_or(name));
-    matches!(named, None | Some(b"" | b"root"))
+/// Only the root namespace exists. Clients spell it in several ways.
+fn is_root_namespace(headers: &HeaderMap) -> bool {
+    let namespace = headers.get(X_VAULT_NAMESPACE).map(|name| name.as_bytes().trim_ascii());
+    let namespace = namespace.map(|name| name.strip_suffix(b"/").unwrap_or(name));
+    matches!(namespace, None | Some(b"" | b"root"))
 }
 
 #[cfg(test)]
@@ -134,24 +134,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_is_for_this_api_by_its_path_or_its_client() {
-        let meant = |path: &str, header: Option<HeaderName>| {
+    fn matches_requests_by_path_or_header() {
+        let handles = |path: &str, header: Option<HeaderName>| {
             let headers = header.into_iter().map(|name| (name, "x".parse().unwrap())).collect();
             VaultApi::is_meant_by(&path.parse().unwrap(), &headers)
         };
-        assert!(meant("/v1/secret/data/x", None) && meant("/v1/sys/health", None));
-        assert!(!meant("/v1/secrets/x", None) && !meant("/v1/kv/data/x", None));
-        assert!(meant("/v1/kv/data/x", Some(X_VAULT_TOKEN)) && meant("/v1/kv/data/x", Some(X_VAULT_REQUEST)));
-        assert!(!meant("/metrics", Some(X_VAULT_TOKEN)));
+        assert!(handles("/v1/secret/data/x", None) && handles("/v1/sys/health", None));
+        assert!(!handles("/v1/secrets/x", None) && !handles("/v1/kv/data/x", None));
+        assert!(
+            handles("/v1/kv/data/x", Some(X_VAULT_TOKEN)) && handles("/v1/kv/data/x", Some(X_VAULT_REQUEST))
+        );
+        assert!(!handles("/metrics", Some(X_VAULT_TOKEN)));
     }
 
     #[test]
-    fn the_one_namespace_has_several_names() {
-        let is_own = |name: &str| {
-            is_own_namespace(&[(X_VAULT_NAMESPACE, name.parse().unwrap())].into_iter().collect())
+    fn accepts_only_root_namespace() {
+        let is_root = |name: &str| {
+            is_root_namespace(&[(X_VAULT_NAMESPACE, name.parse().unwrap())].into_iter().collect())
         };
-        assert!(is_own("") && is_own("root") && is_own("root/") && is_own("/"));
-        assert!(!is_own("team") && !is_own("team/a"));
-        assert!(is_own_namespace(&HeaderMap::new()));
+        assert!(is_root("") && is_root("root") && is_root("root/") && is_root("/"));
+        assert!(!is_root("team") && !is_root("team/a"));
+        assert!(is_root_namespace(&HeaderMap::new()));
     }
 }

@@ -1,9 +1,9 @@
-//! KV v2, at `secret/`: the vault's own secrets as maps of text and numbers.
+//! The KV v2 engine at `secret/`, which exposes the same secrets as the native API as JSON objects.
 
 pub(crate) mod config;
 pub(crate) mod data;
 pub(crate) mod metadata;
-mod shown;
+mod response;
 pub(crate) mod versions;
 
 use hyperion_vault_core::name::SecretName;
@@ -11,7 +11,7 @@ use hyperion_vault_pipeline::{Call, RequestError};
 
 use crate::error::invalid;
 
-/// The secret that the path names. From here on the record has its name, whatever is in it.
+/// Parses the secret name from the path and adds it to the audit record.
 fn secret_name(call: &mut Call) -> Result<SecretName, RequestError> {
     let name = SecretName::parse(&call.parameter).map_err(|error| invalid(format!("path {error}")))?;
     call.audit.about(name.as_str());

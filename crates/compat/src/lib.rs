@@ -1,14 +1,14 @@
-//! The HTTP API that the clients of HashiCorp Vault and OpenBao speak, over the same use cases as the vault's own.
+//! The HTTP API of HashiCorp Vault and OpenBao, built on the same use cases as the native API.
 //!
-//! A request is resolved by one table ([`route`]), answered by the function that `operation.rs` names for it, and given the one
-//! form that those clients expect. Bodies are read as they write them ([`fields`]).
+//! [`route`] maps a request to an operation, and [`operation`] maps that to its handler. [`fields`] parses request bodies,
+//! and [`envelope`] serializes responses.
 
-mod asked;
 mod auth;
 mod capabilities;
 pub mod duration;
 pub mod envelope;
 mod error;
+mod fallback;
 pub mod fields;
 mod frontend;
 mod kv;
@@ -16,9 +16,9 @@ mod mounts;
 pub mod operation;
 mod policies;
 mod query;
-mod refusals;
 mod reply;
 pub mod route;
+mod route_match;
 mod status;
 mod token;
 mod token_roles;

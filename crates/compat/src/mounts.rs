@@ -1,5 +1,5 @@
-//! Mounts: that of the secrets, and those of the login methods. Typed clients refuse a whole list for one member that one of them
-//! lacks.
+//! The KV mount and auth method mounts. Responses include unused fields, because typed clients reject a whole list if
+//! one entry lacks a field.
 
 use std::collections::BTreeMap;
 
@@ -17,13 +17,13 @@ use hyperion_vault_pipeline::{Call, RequestError};
 use serde::Serialize;
 
 use crate::VaultApi;
-use crate::asked::Asked;
 use crate::error::invalid;
 use crate::fields::Fields;
-use crate::reply::{Replied, Reply};
+use crate::reply::{HandlerResult, Reply};
+use crate::route_match::RouteMatch;
 
 const KV: &str = "kv";
-/// What `jwt` is called by those who think of people.
+/// An alias for the `jwt` type, used for browser logins.
 const OIDC: &str = "oidc";
 const SUPPORTED: &str = "supported";
 const KV_DESCRIPTION: &str = "key/value secret storage";
@@ -54,30 +54,30 @@ struct MountConfig {
     token_type: Option<&'static str>,
 }
 
-/// What a path below `sys/` is about.
-enum Subject<'a> {
+/// The mount that a `sys/` path refers to.
+enum MountPath<'a> {
     Secrets(&'a str),
-    Login(&'a str),
+    Auth(&'a str),
 }
 
-impl<'a> Subject<'a> {
-    fn of(path: &'a str) -> Subject<'a> {
+impl<'a> MountPath<'a> {
+    fn new(path: &'a str) -> MountPath<'a> {
         let path = path.strip_suffix("/tune").unwrap_or(path);
         let login = path.strip_prefix("sys/auth/").or_else(|| path.strip_prefix("sys/mounts/auth/"));
         match login {
-            Some(name) => Subject::Login(name),
-            None => Subject::Secrets(path.strip_prefix("sys/mounts/").unwrap_or(path)),
+            Some(name) => MountPath::Auth(name),
+            None => MountPath::Secrets(path.strip_prefix("sys/mounts/").unwrap_or(path)),
         }
     }
 }
 
-/// The name of the secrets' mount, without its slash.
-fn is_secrets(name: &str) -> bool {
+/// Returns whether `name`, without a trailing slash, is the KV mount.
+fn is_kv_mount(name: &str) -> bool {
     SECRETS_MOUNT.strip_suffix('/') == Some(name)
 }
 
-fn seconds(life: Option<Seconds>) -> u64 {
-    life.unwrap_or(Seconds::ZERO).get()
+fn seconds(ttl: Option<Seconds>) -> u64 {
+    ttl.unwrap_or(Seconds::ZERO).get()
 }
 
 impl VaultApi {
@@ -105,8 +105,8 @@ impl VaultApi {
     }
 }
 
-fn login_mount(mount: &AuthMount) -> Mount {
-    let kind = if mount.is_oidc() { OIDC } else { type_of(mount.method) };
+fn auth_mount(mount: &AuthMount) -> Mount {
+    let kind = if mount.is_oidc() { OIDC } else { type_name(mount.method) };
     let accessor = mount.accessor.to_string();
     Mount {
         accessor: format!("auth_{kind}_{}", accessor.get(..8).unwrap_or_default()),
@@ -128,7 +128,7 @@ fn login_mount(mount: &AuthMount) -> Mount {
     }
 }
 
-/// Random bytes in the form of a UUID.
+/// Formats 16 bytes as a UUID.
 pub(crate) fn uuid(bytes: &[u8; 16]) -> String {
     let number = u128::from_be_bytes(*bytes);
     let part = |from: u32, digits: u32| (number >> (128 - from - digits * 4)) & ((1 << (digits * 4)) - 1);
@@ -142,7 +142,7 @@ pub(crate) fn uuid(bytes: &[u8; 16]) -> String {
     )
 }
 
-const fn type_of(method: AuthMethod) -> &'static str {
+const fn type_name(method: AuthMethod) -> &'static str {
     match method {
         AuthMethod::Token => "token",
         AuthMethod::AppRole => "approle",
@@ -153,41 +153,41 @@ const fn type_of(method: AuthMethod) -> &'static str {
     }
 }
 
-pub(crate) async fn list_secrets(api: &VaultApi, _: &Asked, _: &mut Call) -> Replied {
-    Ok(Reply::at_both_levels(&BTreeMap::from([(SECRETS_MOUNT, api.secrets_mount()?)])))
+pub(crate) async fn list_secrets(api: &VaultApi, _: &RouteMatch, _: &mut Call) -> HandlerResult {
+    Ok(Reply::flattened(&BTreeMap::from([(SECRETS_MOUNT, api.secrets_mount()?)])))
 }
 
-pub(crate) async fn list_logins(api: &VaultApi, _: &Asked, _: &mut Call) -> Replied {
+pub(crate) async fn list_auth_methods(api: &VaultApi, _: &RouteMatch, _: &mut Call) -> HandlerResult {
     let mounts = api.mounts.logins()?;
-    let mounts = mounts.iter().map(|NamedMount { name, mount }| (format!("{name}/"), login_mount(mount)));
-    Ok(Reply::at_both_levels(&mounts.collect::<BTreeMap<_, _>>()))
+    let mounts = mounts.iter().map(|NamedMount { name, mount }| (format!("{name}/"), auth_mount(mount)));
+    Ok(Reply::flattened(&mounts.collect::<BTreeMap<_, _>>()))
 }
 
-pub(crate) async fn read(api: &VaultApi, asked: &Asked, _: &mut Call) -> Replied {
-    // By these texts Terraform knows that what it had made was removed.
-    match Subject::of(&asked.path) {
-        Subject::Secrets(name) if is_secrets(name) => Ok(Reply::at_both_levels(&api.secrets_mount()?)),
-        Subject::Secrets(name) => Err(invalid(format!("No secret engine mount at {name}/"))),
-        Subject::Login(name) => match api.mounts.login(name)? {
-            Some(mount) => Ok(Reply::at_both_levels(&login_mount(&mount))),
+pub(crate) async fn read(api: &VaultApi, matched: &RouteMatch, _: &mut Call) -> HandlerResult {
+    // Terraform matches these messages to detect a removed mount.
+    match MountPath::new(&matched.path) {
+        MountPath::Secrets(name) if is_kv_mount(name) => Ok(Reply::flattened(&api.secrets_mount()?)),
+        MountPath::Secrets(name) => Err(invalid(format!("No secret engine mount at {name}/"))),
+        MountPath::Auth(name) => match api.mounts.login(name)? {
+            Some(mount) => Ok(Reply::flattened(&auth_mount(&mount))),
             None => Err(invalid(format!("No auth engine at {name}/"))),
         },
     }
 }
 
-/// The mount of a path: what `kv` commands ask before anything else. Told to whoever may do something below it; to others it
-/// isn't said whether there is one.
-pub(crate) async fn of_path(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied {
+/// Returns the mount of a path, which `kv` commands request first. A caller without any capability below the mount gets
+/// the same 403 as for a missing mount.
+pub(crate) async fn read_for_path(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let principal = call.principal()?;
     let path = call.parameter.as_str();
-    let is_below = path.starts_with(SECRETS_MOUNT) || is_secrets(path);
+    let is_below = path.starts_with(SECRETS_MOUNT) || is_kv_mount(path);
     if !is_below || !principal.acl.reaches_below(SECRETS_MOUNT) {
         let text = format!(
             "preflight capability check returned 403, please ensure client's policies grant access to path {path:?}"
         );
         return Ok(Reply::errors(403, &[&text]));
     }
-    Ok(Reply::of(&Mount { path: Some(SECRETS_MOUNT), ..api.secrets_mount()? }))
+    Ok(Reply::json(&Mount { path: Some(SECRETS_MOUNT), ..api.secrets_mount()? }))
 }
 
 #[derive(Serialize)]
@@ -202,78 +202,83 @@ struct Tuning {
     token_type: Option<&'static str>,
 }
 
-pub(crate) async fn read_tuning(api: &VaultApi, asked: &Asked, _: &mut Call) -> Replied {
-    let mount = match Subject::of(&asked.path) {
-        Subject::Secrets(name) if is_secrets(name) => Some(api.secrets_mount()?),
-        Subject::Secrets(_) => None,
-        Subject::Login(name) => api.mounts.login(name)?.as_ref().map(login_mount),
+pub(crate) async fn read_tuning(api: &VaultApi, matched: &RouteMatch, _: &mut Call) -> HandlerResult {
+    let mount = match MountPath::new(&matched.path) {
+        MountPath::Secrets(name) if is_kv_mount(name) => Some(api.secrets_mount()?),
+        MountPath::Secrets(_) => None,
+        MountPath::Auth(name) => api.mounts.login(name)?.as_ref().map(auth_mount),
     };
     let mount =
         mount.ok_or_else(|| invalid("cannot fetch sysview for this path: nothing is mounted there"))?;
-    let shown = |life| if life == 0 { SYSTEM_TTL_MAX.get() } else { life };
-    Ok(Reply::at_both_levels(&Tuning {
-        default_lease_ttl: shown(mount.config.default_lease_ttl),
+    let or_default = |ttl| if ttl == 0 { SYSTEM_TTL_MAX.get() } else { ttl };
+    Ok(Reply::flattened(&Tuning {
+        default_lease_ttl: or_default(mount.config.default_lease_ttl),
         description: mount.description,
         force_no_cache: false,
-        max_lease_ttl: shown(mount.config.max_lease_ttl),
+        max_lease_ttl: or_default(mount.config.max_lease_ttl),
         options: mount.options,
         token_type: mount.config.token_type,
     }))
 }
 
-pub(crate) async fn tune(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let (caller, body) = asked.body(call).await?;
+pub(crate) async fn tune(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let (caller, body) = matched.body(call).await?;
     let change = mount_change(&Fields::parse(&body)?)?;
-    match Subject::of(&asked.path) {
-        Subject::Secrets(name) if is_secrets(name) => {
+    match MountPath::new(&matched.path) {
+        MountPath::Secrets(name) if is_kv_mount(name) => {
             api.mounts.tune_secrets(&caller.permit(TuneSecretsMount(()))?, &change, &mut call.audit).await?;
         }
-        Subject::Secrets(name) => return Err(invalid(format!("no mount at {name}/"))),
-        Subject::Login(name) => {
-            let route = if asked.path.starts_with("sys/auth/") { TuneRoute::Auth } else { TuneRoute::Mounts };
+        MountPath::Secrets(name) => return Err(invalid(format!("no mount at {name}/"))),
+        MountPath::Auth(name) => {
+            let route =
+                if matched.path.starts_with("sys/auth/") { TuneRoute::Auth } else { TuneRoute::Mounts };
             let permit = caller.permit(TuneAuthMethod((route, auth_name(name)?)))?;
             api.mounts.tune(&permit, &change, &mut call.audit).await?;
         }
     }
-    Ok(Reply::nothing())
+    Ok(Reply::no_content())
 }
 
 fn mount_change(fields: &Fields<'_>) -> Result<MountChange, RequestError> {
     let description = fields.text("description")?;
     let description = description.map(|text| TokenText::parse(&text)).transpose();
     Ok(MountChange {
-        default_ttl: life(fields, "default_lease_ttl")?,
-        max_ttl: life(fields, "max_lease_ttl")?,
+        default_ttl: ttl(fields, "default_lease_ttl")?,
+        max_ttl: ttl(fields, "max_lease_ttl")?,
         description: description.map_err(|error| invalid(format!("description {error}")))?,
     })
 }
 
-/// An empty text says nothing of it.
-fn life(fields: &Fields<'_>, name: &'static str) -> Result<Option<Seconds>, RequestError> {
+/// Parses a TTL, treating an empty string as absent.
+fn ttl(fields: &Fields<'_>, name: &'static str) -> Result<Option<Seconds>, RequestError> {
     let is_empty = fields.text(name)?.is_some_and(|text| text.is_empty());
     Ok(if is_empty { None } else { fields.seconds(name)? })
 }
 
-pub(crate) async fn enable_login(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let (caller, body) = asked.body(call).await?;
+pub(crate) async fn enable_auth_method(
+    api: &VaultApi,
+    matched: &RouteMatch,
+    call: &mut Call,
+) -> HandlerResult {
+    let (caller, body) = matched.body(call).await?;
     let fields = Fields::parse(&body)?;
-    let Subject::Login(name) = Subject::of(&asked.path) else { return Ok(Reply::missing()) };
+    let MountPath::Auth(name) = MountPath::new(&matched.path) else { return Ok(Reply::not_found()) };
     if name == TOKEN_MOUNT {
         return Err(invalid(format!("path is already in use at {name}/")));
     }
     let kind = fields.text("type")?.unwrap_or_default();
-    let method = LOGIN_METHODS.iter().find(|(known, _)| *known == kind).map(|(_, method)| *method);
-    let method = method.ok_or_else(|| invalid("plugin not found in the catalog: unknown login method"))?;
+    let method = AUTH_METHODS.iter().find(|(known, _)| *known == kind).map(|(_, method)| *method);
+    let method = method.ok_or_else(|| invalid("plugin not found in the catalog: unknown auth method"))?;
     let config = fields.object("config")?;
     let mut change = config.as_ref().map(mount_change).transpose()?.unwrap_or_default();
     change.description = mount_change(&fields)?.description.or(change.description);
     let permit = caller.permit(EnableAuthMethod(auth_name(name)?))?;
     api.mounts.enable(&permit, (method, kind == OIDC), &change, &mut call.audit).await?;
-    Ok(Reply::nothing())
+    Ok(Reply::no_content())
 }
 
-/// Those that can be enabled.
-const LOGIN_METHODS: [(&str, AuthMethod); 6] = [
+/// The auth method types that can be enabled.
+const AUTH_METHODS: [(&str, AuthMethod); 6] = [
     ("approle", AuthMethod::AppRole),
     ("cert", AuthMethod::Certificate),
     ("jwt", AuthMethod::Jwt),
@@ -282,37 +287,41 @@ const LOGIN_METHODS: [(&str, AuthMethod); 6] = [
     ("userpass", AuthMethod::UserPass),
 ];
 
-pub(crate) async fn disable_login(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let Subject::Login(name) = Subject::of(&asked.path) else { return Ok(Reply::missing()) };
+pub(crate) async fn disable_auth_method(
+    api: &VaultApi,
+    matched: &RouteMatch,
+    call: &mut Call,
+) -> HandlerResult {
+    let MountPath::Auth(name) = MountPath::new(&matched.path) else { return Ok(Reply::not_found()) };
     let permit = call.principal()?.permit(DisableAuthMethod(auth_name(name)?))?;
     api.mounts.disable(&permit, &mut call.audit).await?;
-    Ok(Reply::nothing())
+    Ok(Reply::no_content())
 }
 
-pub(crate) async fn enable_secrets(_: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let (_, body) = asked.body(call).await?;
-    let Subject::Secrets(name) = Subject::of(&asked.path) else { return Ok(Reply::missing()) };
+pub(crate) async fn enable_secrets(_: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let (_, body) = matched.body(call).await?;
+    let MountPath::Secrets(name) = MountPath::new(&matched.path) else { return Ok(Reply::not_found()) };
     let kind = Fields::parse(&body)?.text("type")?.unwrap_or_default();
-    Err(invalid(no_mount(name, &kind)))
+    Err(invalid(enable_error(name, &kind)))
 }
 
-/// Why nothing can be mounted.
-fn no_mount(name: &str, kind: &str) -> String {
-    if is_secrets(name) {
+/// Explains why a secrets engine cannot be enabled.
+fn enable_error(name: &str, kind: &str) -> String {
+    if is_kv_mount(name) {
         format!("path is already in use at {name}/")
     } else if ["", KV, "kv-v1", "kv-v2", "generic"].contains(&kind) {
-        format!("there is one mount, {SECRETS_MOUNT}: give the secrets a folder there")
+        format!("additional KV mounts are not supported; use a folder under {SECRETS_MOUNT} instead")
     } else {
-        format!("there is no secrets engine {kind:?} here, only {KV}, and that is at {SECRETS_MOUNT} already")
+        format!("unsupported secrets engine {kind:?}: only {KV} is available, at {SECRETS_MOUNT}")
     }
 }
 
-pub(crate) async fn disable_secrets(_: &VaultApi, asked: &Asked, _: &mut Call) -> Replied {
-    match Subject::of(&asked.path) {
-        Subject::Secrets(name) if is_secrets(name) => {
-            Err(invalid("this mount is always there: delete the secrets below it"))
+pub(crate) async fn disable_secrets(_: &VaultApi, matched: &RouteMatch, _: &mut Call) -> HandlerResult {
+    match MountPath::new(&matched.path) {
+        MountPath::Secrets(name) if is_kv_mount(name) => {
+            Err(invalid("the KV mount cannot be disabled; delete its secrets instead"))
         }
-        _ => Ok(Reply::nothing()),
+        _ => Ok(Reply::no_content()),
     }
 }
 
@@ -321,23 +330,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_path_is_about_the_secrets_or_a_login_method() {
+    fn parses_mount_paths() {
         let logins = ["sys/auth/jwt", "sys/auth/jwt/tune", "sys/mounts/auth/jwt/tune"];
-        assert!(logins.iter().all(|path| matches!(Subject::of(path), Subject::Login("jwt"))));
+        assert!(logins.iter().all(|path| matches!(MountPath::new(path), MountPath::Auth("jwt"))));
         let secrets = ["sys/mounts/secret", "sys/mounts/secret/tune"];
-        assert!(secrets.iter().all(|path| matches!(Subject::of(path), Subject::Secrets("secret"))));
-    }
-
-    /// Whoever asked for `transit` was told to make a folder.
-    #[test]
-    fn an_engine_that_is_not_there_is_not_taken_for_a_folder() {
-        assert!(no_mount("team", "kv-v2").contains("a folder there"));
-        assert!(no_mount("transit", "transit").contains("no secrets engine \"transit\""));
-        assert!(no_mount("secret", "kv").contains("already in use"));
+        assert!(secrets.iter().all(|path| matches!(MountPath::new(path), MountPath::Secrets("secret"))));
     }
 
     #[test]
-    fn random_bytes_have_the_form_of_a_uuid() {
+    fn suggests_folder_only_for_kv_mounts() {
+        assert!(enable_error("team", "kv-v2").contains("use a folder"));
+        assert!(enable_error("transit", "transit").contains("unsupported secrets engine \"transit\""));
+        assert!(enable_error("secret", "kv").contains("already in use"));
+    }
+
+    #[test]
+    fn formats_uuid() {
         let bytes = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15];
         assert_eq!(uuid(&bytes), "00010203-0405-0607-0809-0a0b0c0d0e0f");
     }

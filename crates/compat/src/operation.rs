@@ -1,32 +1,32 @@
-//! Everything that can be asked for by this API: what the audit log and the metrics call it, and the function that answers.
+//! The operations of the Vault API, with their metric names, audit actions and handlers.
 
 use futures::future::BoxFuture;
 use hyperion_vault_audit::Action;
 use hyperion_vault_pipeline::Call;
 
-use crate::asked::Asked;
-use crate::reply::Replied;
+use crate::reply::HandlerResult;
+use crate::route_match::RouteMatch;
 use crate::{
-    VaultApi, auth, capabilities, kv, mounts, policies, refusals, status, token, token_roles, wrapping,
+    VaultApi, auth, capabilities, fallback, kv, mounts, policies, status, token, token_roles, wrapping,
 };
 
 macro_rules! operations {
     ($($name:ident $success:literal $action:ident $($function:ident)::+,)+) => {
-        /// One thing that can be asked for.
+        /// An operation of the Vault API. Variant names appear in metric labels and must not change.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
         pub enum Operation {
             $($name,)+
         }
 
         impl Operation {
-            /// What the metrics and the traces call it. It stays, and tells this API's requests from the other's.
+            /// The stable name in metrics and traces. The prefix distinguishes it from native API operations.
             pub const fn name(self) -> &'static str {
                 match self {
                     $(Operation::$name => concat!("Vault", stringify!($name)),)+
                 }
             }
 
-            /// Status of success.
+            /// The HTTP status of a successful response.
             pub(crate) const fn success(self) -> u16 {
                 match self {
                     $(Operation::$name => $success,)+
@@ -39,15 +39,15 @@ macro_rules! operations {
                 }
             }
 
-            /// Has its function answer.
-            pub(crate) fn answer<'a>(
+            /// Calls the operation's handler.
+            pub(crate) fn handle<'a>(
                 self,
                 api: &'a VaultApi,
-                asked: &'a Asked,
+                matched: &'a RouteMatch,
                 call: &'a mut Call,
-            ) -> BoxFuture<'a, Replied> {
+            ) -> BoxFuture<'a, HandlerResult> {
                 match self {
-                    $(Operation::$name => Box::pin($($function)::+(api, asked, call)),)+
+                    $(Operation::$name => Box::pin($($function)::+(api, matched, call)),)+
                 }
             }
         }
@@ -55,7 +55,7 @@ macro_rules! operations {
 }
 
 operations! {
-    // operation          status audited as              answered by
+    // operation          status audit action            handler
     ReadData              200 SecretRead                 kv::data::read,
     WriteData             200 SecretUpdate               kv::data::write,
     PatchData             200 SecretPatch                kv::data::patch,
@@ -70,23 +70,23 @@ operations! {
     DeleteSecret          204 SecretDelete               kv::metadata::delete,
     ReadKvConfig          200 MountRead                  kv::config::read,
     WriteKvConfig         204 MountUpdate                kv::config::write,
-    ReadMount             200 MountRead                  mounts::of_path,
+    ReadMount             200 MountRead                  mounts::read_for_path,
     ListMounts            200 MountList                  mounts::list_secrets,
     ReadMountEntry        200 MountRead                  mounts::read,
-    ListAuthMethods       200 MountList                  mounts::list_logins,
+    ListAuthMethods       200 MountList                  mounts::list_auth_methods,
     ReadTuning            200 MountRead                  mounts::read_tuning,
     WriteTuning           204 MountUpdate                mounts::tune,
-    EnableAuthMethod      204 MountEnable                mounts::enable_login,
-    DisableAuthMethod     204 MountDisable               mounts::disable_login,
+    EnableAuthMethod      204 MountEnable                mounts::enable_auth_method,
+    DisableAuthMethod     204 MountDisable               mounts::disable_auth_method,
     EnableMount           204 MountEnable                mounts::enable_secrets,
     DisableMount          204 MountDisable               mounts::disable_secrets,
     ReadHealth            200 Unknown                    status::health,
     ReadSealStatus        200 Unknown                    status::seal,
     ReadLeader            200 Unknown                    status::leader,
     ReadInit              200 Unknown                    status::init,
-    OwnCapabilities       200 TokenCapabilities          capabilities::own,
-    TokenCapabilities     200 TokenCapabilities          capabilities::of_token,
-    AccessorCapabilities  200 TokenCapabilities          capabilities::of_accessor,
+    OwnCapabilities       200 TokenCapabilities          capabilities::for_self,
+    TokenCapabilities     200 TokenCapabilities          capabilities::for_token,
+    AccessorCapabilities  200 TokenCapabilities          capabilities::for_accessor,
     LookUpSelf            200 TokenRead                  token::look_up_self,
     LookUpToken           200 TokenRead                  token::look_up,
     LookUpAccessor        200 TokenRead                  token::look_up_accessor,
@@ -121,6 +121,6 @@ operations! {
     Unwrap                200 AnswerUnwrap               wrapping::unwrap,
     LookUpWrapping        200 AnswerLookUp               wrapping::look_up,
     Rewrap                200 AnswerRewrap               wrapping::rewrap,
-    RefusePath            404 Unknown                    refusals::no_such_path,
-    RefuseVerb            405 Unknown                    refusals::other_verb,
+    RefusePath            404 Unknown                    fallback::no_such_path,
+    RefuseVerb            405 Unknown                    fallback::unsupported_method,
 }

@@ -1,4 +1,4 @@
-//! Policies, at `sys/policies/acl` and at the older `sys/policy`, which calls their text rules.
+//! Policy endpoints: `sys/policies/acl`, and the legacy `sys/policy`, which returns the policy text as `rules`.
 
 use hyperion_vault_app::tokenless_reads;
 use hyperion_vault_core::policy::call::{
@@ -9,32 +9,32 @@ use hyperion_vault_pipeline::{Call, RequestError};
 use serde::Serialize;
 
 use crate::VaultApi;
-use crate::asked::Asked;
 use crate::error::invalid;
 use crate::fields::Fields;
-use crate::reply::{Replied, Reply};
+use crate::reply::{HandlerResult, Reply};
 use crate::route::Verb;
+use crate::route_match::RouteMatch;
 
 #[derive(Serialize)]
-struct Listed<'a> {
+struct ListResponse<'a> {
     keys: &'a [String],
     #[serde(skip_serializing_if = "Option::is_none")]
     policies: Option<&'a [String]>,
 }
 
-pub(crate) async fn list(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let permit = call.principal()?.permit(ListPolicies(list_route(asked)))?;
-    Ok(Reply::of(&Listed { keys: &api.policies.list(&permit)?, policies: None }))
+pub(crate) async fn list(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let permit = call.principal()?.permit(ListPolicies(list_route(matched)))?;
+    Ok(Reply::json(&ListResponse { keys: &api.policies.list(&permit)?, policies: None }))
 }
 
-pub(crate) async fn list_legacy(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let permit = call.principal()?.permit(ListPolicies(list_route(asked)))?;
+pub(crate) async fn list_legacy(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let permit = call.principal()?.permit(ListPolicies(list_route(matched)))?;
     let names = api.policies.list(&permit)?;
-    Ok(Reply::at_both_levels(&Listed { keys: &names, policies: Some(&names) }))
+    Ok(Reply::flattened(&ListResponse { keys: &names, policies: Some(&names) }))
 }
 
 #[derive(Serialize)]
-struct Shown<'a> {
+struct PolicyResponse<'a> {
     name: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     policy: Option<&'a str>,
@@ -42,54 +42,53 @@ struct Shown<'a> {
     rules: Option<&'a str>,
 }
 
-pub(crate) async fn read(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let permit = call.principal()?.permit(ReadPolicy(policy_path(asked, call)?))?;
+pub(crate) async fn read(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let permit = call.principal()?.permit(ReadPolicy(policy_path(matched, call)?))?;
     let name = &permit.target().name;
-    let Some(text) = api.policies.read(&permit)? else { return Ok(Reply::missing()) };
-    Ok(Reply::of(&Shown { name: name.as_str(), policy: Some(&text), rules: None }))
+    let Some(text) = api.policies.read(&permit)? else { return Ok(Reply::not_found()) };
+    Ok(Reply::json(&PolicyResponse { name: name.as_str(), policy: Some(&text), rules: None }))
 }
 
-pub(crate) async fn read_legacy(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let permit = call.principal()?.permit(ReadPolicy(policy_path(asked, call)?))?;
+pub(crate) async fn read_legacy(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let permit = call.principal()?.permit(ReadPolicy(policy_path(matched, call)?))?;
     let name = &permit.target().name;
-    let Some(text) = api.policies.read(&permit)? else { return Ok(Reply::missing()) };
-    Ok(Reply::at_both_levels(&Shown { name: name.as_str(), policy: None, rules: Some(&text) }))
+    let Some(text) = api.policies.read(&permit)? else { return Ok(Reply::not_found()) };
+    Ok(Reply::flattened(&PolicyResponse { name: name.as_str(), policy: None, rules: Some(&text) }))
 }
 
-pub(crate) async fn write(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let (caller, body) = asked.body(call).await?;
+pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let (caller, body) = matched.body(call).await?;
     let fields = Fields::parse(&body)?;
     let text = fields.text("policy")?.or(fields.text("rules")?);
     let text = text.ok_or_else(|| invalid("'policy' parameter not supplied or empty"))?;
-    let permit = caller.permit(WritePolicy(policy_path(asked, call)?))?;
+    let permit = caller.permit(WritePolicy(policy_path(matched, call)?))?;
     let warning = call.reads_without_token().then_some(tokenless_reads::WARNING);
     if warning.is_some() {
         call.audit.succeeds_with(200);
     }
     api.policies.write(&permit, &text, warning.is_some(), &mut call.audit).await?;
-    Ok(Reply::nothing().warning(warning.map(str::to_owned)))
+    Ok(Reply::no_content().with_warnings(warning.map(str::to_owned)))
 }
 
-pub(crate) async fn delete(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let permit = call.principal()?.permit(DeletePolicy(policy_path(asked, call)?))?;
+pub(crate) async fn delete(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let permit = call.principal()?.permit(DeletePolicy(policy_path(matched, call)?))?;
     api.policies.delete(&permit, &mut call.audit).await?;
-    Ok(Reply::nothing())
+    Ok(Reply::no_content())
 }
 
-fn policy_api(asked: &Asked) -> PolicyApi {
-    if asked.path.starts_with("sys/policies/") { PolicyApi::Current } else { PolicyApi::Legacy }
+fn policy_api(matched: &RouteMatch) -> PolicyApi {
+    if matched.path.starts_with("sys/policies/") { PolicyApi::Current } else { PolicyApi::Legacy }
 }
 
-fn list_route(asked: &Asked) -> PolicyListRoute {
-    if asked.verb == Verb::List {
-        PolicyListRoute::List(policy_api(asked))
+fn list_route(matched: &RouteMatch) -> PolicyListRoute {
+    if matched.verb == Verb::List {
+        PolicyListRoute::List(policy_api(matched))
     } else {
         PolicyListRoute::LegacyRead
     }
 }
 
-fn policy_path(asked: &Asked, call: &Call) -> Result<PolicyPath, RequestError> {
-    let name =
-        PolicyName::parse(&call.parameter).map_err(|error| invalid(format!("the policy's name {error}")))?;
-    Ok(PolicyPath { api: policy_api(asked), name })
+fn policy_path(matched: &RouteMatch, call: &Call) -> Result<PolicyPath, RequestError> {
+    let name = PolicyName::parse(&call.parameter).map_err(|error| invalid(format!("policy name {error}")))?;
+    Ok(PolicyPath { api: policy_api(matched), name })
 }

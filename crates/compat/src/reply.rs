@@ -1,4 +1,4 @@
-//! What an endpoint answers, before it has its form.
+//! The result of a handler, before it is wrapped or converted to an HTTP response.
 
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -9,10 +9,9 @@ use zeroize::Zeroizing;
 
 use crate::envelope::{Envelope, errors, to_json};
 
-/// What an endpoint's function comes to.
-pub(crate) type Replied = Result<Reply, RequestError>;
+pub(crate) type HandlerResult = Result<Reply, RequestError>;
 
-/// JSON that is wiped.
+/// Serialized JSON that is zeroized on drop.
 pub(crate) type Json = Zeroizing<Vec<u8>>;
 
 pub(crate) struct Reply {
@@ -22,22 +21,22 @@ pub(crate) struct Reply {
 }
 
 pub(crate) enum Content {
-    /// Done, and nothing to tell.
-    Nothing,
-    /// A body of its own form: probes and errors have it.
+    /// Success without a payload.
+    Empty,
+    /// A complete body that is sent unchanged, such as a health status or an error.
     Bare(Json),
-    /// `is_flattened`: its members stand at the top level too, as `sys/mounts` and others have them. `accessor`: of a secret id
-    /// in it.
+    /// The envelope's `data`. `is_flattened` repeats its fields at the top level. `accessor` is set if it contains a
+    /// secret ID.
     Data { json: Json, is_flattened: bool, accessor: Option<Accessor> },
-    /// A token, and its accessor.
+    /// The envelope's `auth`, with the accessor of its token.
     Auth { json: Json, accessor: Option<Accessor> },
-    /// What a wrapped answer was, with all of its parts.
+    /// A wrapped response in its stored form.
     Unwrapped(Json),
 }
 
 impl Reply {
-    pub(crate) fn nothing() -> Reply {
-        Reply { status: 204, content: Content::Nothing, warnings: Vec::new() }
+    pub(crate) fn no_content() -> Reply {
+        Reply { status: 204, content: Content::Empty, warnings: Vec::new() }
     }
 
     pub(crate) fn data(json: Json) -> Reply {
@@ -48,18 +47,18 @@ impl Reply {
         }
     }
 
-    /// A secret id, whose accessor is told where the answer is wrapped.
+    /// A response with a new secret ID. If it is wrapped, the accessor is reported as `wrapped_accessor`.
     pub(crate) fn secret_id(json: Json, accessor: Accessor) -> Reply {
         let content = Content::Data { json, is_flattened: false, accessor: Some(accessor) };
         Reply { status: 200, content, warnings: Vec::new() }
     }
 
-    pub(crate) fn of<T: Serialize + ?Sized>(data: &T) -> Reply {
+    pub(crate) fn json<T: Serialize + ?Sized>(data: &T) -> Reply {
         Reply::data(Zeroizing::new(to_json(data)))
     }
 
-    /// With the members of `data` at the top level too.
-    pub(crate) fn at_both_levels<T: Serialize + ?Sized>(data: &T) -> Reply {
+    /// A response that repeats the fields of `data` at the top level.
+    pub(crate) fn flattened<T: Serialize + ?Sized>(data: &T) -> Reply {
         let json = Zeroizing::new(to_json(data));
         Reply {
             status: 200,
@@ -77,49 +76,49 @@ impl Reply {
         Reply { status, content, warnings: Vec::new() }
     }
 
-    /// 404 as it is said of what isn't there: clients take any other JSON for a secret.
-    pub(crate) fn missing() -> Reply {
+    /// A 404 with an empty error list. Clients would interpret other JSON as a secret.
+    pub(crate) fn not_found() -> Reply {
         Reply::errors(404, &[])
     }
 
-    pub(crate) fn errors(status: u16, texts: &[&str]) -> Reply {
-        Reply { status, content: Content::Bare(errors(texts)), warnings: Vec::new() }
+    pub(crate) fn errors(status: u16, strings: &[&str]) -> Reply {
+        Reply { status, content: Content::Bare(errors(strings)), warnings: Vec::new() }
     }
 
     pub(crate) fn with_status(self, status: u16) -> Reply {
         Reply { status, ..self }
     }
 
-    pub(crate) fn warning(mut self, warnings: impl IntoIterator<Item = String>) -> Reply {
+    pub(crate) fn with_warnings(mut self, warnings: impl IntoIterator<Item = String>) -> Reply {
         self.warnings.extend(warnings);
         self
     }
 
-    /// With a warning of the fields and parameters that nobody knows.
-    pub(crate) fn ignoring(self, names: &[&str]) -> Reply {
-        self.warning(ignored(names))
+    /// Adds a warning about unrecognized fields or parameters, if there are any.
+    pub(crate) fn warn_ignored(self, names: &[&str]) -> Reply {
+        self.with_warnings(ignored_warning(names))
     }
 
     pub(crate) fn into_response(self, request_id: &str) -> Response {
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let envelope = Envelope { request_id, warnings: &self.warnings, ..Envelope::default() };
         let json = match &self.content {
-            // A warning needs a body.
-            Content::Nothing if self.warnings.is_empty() => return answer::no_content(),
-            Content::Nothing => return answer::secret_json(StatusCode::OK, envelope.to_json()),
+            // A 204 response cannot carry warnings, so they turn it into a 200.
+            Content::Empty if self.warnings.is_empty() => return answer::no_content(),
+            Content::Empty => return answer::secret_json(StatusCode::OK, envelope.to_json()),
             Content::Bare(json) => return answer::secret_json(status, json.clone()),
             Content::Data { json, is_flattened, .. } => {
                 Envelope { data: Some(json), is_flattened: *is_flattened, ..envelope }.to_json()
             }
             Content::Auth { json, .. } => Envelope { auth: Some(json), ..envelope }.to_json(),
-            Content::Unwrapped(json) => envelope.of_unwrapped(json),
+            Content::Unwrapped(json) => envelope.unwrapped_json(json),
         };
         answer::secret_json(status, json)
     }
 }
 
-/// The warning of fields that nobody knows, where there are some.
-pub(crate) fn ignored(names: &[&str]) -> Option<String> {
+/// Returns the warning about unrecognized fields, or `None` if there are none.
+pub(crate) fn ignored_warning(names: &[&str]) -> Option<String> {
     let warning = || format!("Endpoint ignored these unrecognized parameters: [{}]", names.join(" "));
     (!names.is_empty()).then(warning)
 }

@@ -1,4 +1,4 @@
-//! Every path of this API, in one table: what a request asks for is found here and nowhere else.
+//! The routing table of the Vault API. Routes below auth method mounts are resolved in `auth.rs`.
 
 use hyperion_vault_pipeline::{Admission, Freshness, Route};
 
@@ -7,7 +7,7 @@ use crate::auth;
 use crate::operation::Operation;
 use crate::operation::Operation as O;
 
-/// What a request wants done with a path, however its client says so.
+/// The action on a path. Several HTTP methods can map to the same verb.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verb {
     Read,
@@ -18,9 +18,9 @@ pub enum Verb {
 }
 
 impl Verb {
-    /// `is_list`: whether the query asks for a list, as clients do that can't send the method `LIST`.
+    /// `is_list` is whether the query has `list=true`, which turns a `GET` into a `LIST`.
     #[must_use]
-    pub fn of(method: &str, is_list: bool) -> Option<Verb> {
+    pub fn from_method(method: &str, is_list: bool) -> Option<Verb> {
         Some(match method {
             "GET" if is_list => List,
             "GET" | "HEAD" => Read,
@@ -43,38 +43,38 @@ impl Verb {
     }
 }
 
-/// Who may ask.
+/// The authorization that a route requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Access {
-    /// Probes, whoever sends them.
+    /// A public status endpoint.
     Probe,
-    /// Anybody: what opens by a token in the body.
+    /// Needs no client token, because the request has other credentials.
     Open,
-    /// A token whose policies grant it: what concerns the token itself is granted by `default`.
+    /// Requires the verb's capability on the path.
     Policy,
-    /// The same, with the capability `sudo`.
+    /// Requires `sudo` in addition to the verb's capability.
     Sudo,
-    /// The same, with `create` or `update` depending on whether the resource exists.
+    /// Requires `create` or `update`, depending on whether the resource exists.
     Upsert,
     /// The handler authorizes the request, for example with a permit for a secret.
     Handler,
 }
 
-/// What a request came to.
+/// The operation and access rule of a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Endpoint {
     pub operation: Operation,
     pub verb: Verb,
     pub access: Access,
-    /// `{}` is one segment, a closing `{*}` all that follows.
+    /// `{}` matches one segment, and a trailing `{*}` matches the rest of the path.
     pub pattern: &'static str,
 }
 
 impl Endpoint {
-    /// The path that was asked for, as policies name it: without `/v1/`.
+    /// Returns the request path as policies refer to it, without `/v1/`.
     #[must_use]
     pub fn path(&self, parameter: &str) -> String {
-        let pattern = self.pattern.strip_prefix(ROOT).unwrap_or(self.pattern);
+        let pattern = self.pattern.strip_prefix(API_PREFIX).unwrap_or(self.pattern);
         match (pattern.split_once('{'), pattern.split_once('}')) {
             (Some((before, _)), Some((_, after))) => format!("{before}{parameter}{after}"),
             _ => pattern.to_owned(),
@@ -82,14 +82,14 @@ impl Endpoint {
     }
 }
 
-/// One row of the table.
+/// An entry in the routing table.
 #[derive(Debug, Clone, Copy)]
 pub struct Row {
     pub verb: Verb,
     pub route: Route<Endpoint>,
 }
 
-const ROOT: &str = "/v1/";
+const API_PREFIX: &str = "/v1/";
 
 const fn with_access(verb: Verb, pattern: &'static str, operation: Operation, access: Access) -> Row {
     let admission = match access {
@@ -137,7 +137,7 @@ const fn sudo(verb: Verb, pattern: &'static str, operation: Operation) -> Row {
     with_access(verb, pattern, operation, Access::Sudo)
 }
 
-/// All rows.
+/// The routing table. The first match applies.
 pub static ROWS: &[Row] = &[
     handler(Read, "/v1/secret/data/{*}", O::ReadData),
     handler(Write, "/v1/secret/data/{*}", O::WriteData),
@@ -210,33 +210,33 @@ pub static ROWS: &[Row] = &[
     row(Write, "/v1/sys/wrapping/rewrap", O::Rewrap),
 ];
 
-/// What isn't there, and what can't be done with a path that is: only a caller with a token learns which.
+/// Fallback routes. Only an authenticated caller can distinguish an unknown path from an unsupported method.
 static NO_SUCH_PATH: Row = handler(Read, "/v1/{*}", O::RefusePath);
-static OTHER_VERB: Row = handler(Read, "/v1/{*}", O::RefuseVerb);
+static UNSUPPORTED_METHOD: Row = handler(Read, "/v1/{*}", O::RefuseVerb);
 
-/// The row of a request and what stands for its parameter, without a closing slash; empty where it has none. `path` is decoded.
+/// Returns the route of a request and its path parameter, which is empty if the route has none. `path` is already decoded.
 #[must_use]
 pub fn resolve(method: &str, is_list: bool, path: &str) -> (&'static Row, String) {
     let trimmed = path.trim_end_matches('/');
-    let verb = Verb::of(method, is_list);
-    if let Some(found) = auth::resolve(verb.filter(|_| method != "HEAD"), trimmed) {
-        return found;
+    let verb = Verb::from_method(method, is_list);
+    if let Some(resolve_operation) = auth::resolve(verb.filter(|_| method != "HEAD"), trimmed) {
+        return resolve_operation;
     }
     let mut is_known = false;
     for row in ROWS {
-        let Some(parameter) = matched(row.route.path, trimmed) else { continue };
+        let Some(parameter) = match_pattern(row.route.path, trimmed) else { continue };
         let has_method = method != "HEAD" || row.route.endpoint.operation == O::ReadHealth;
         if verb == Some(row.verb) && has_method {
             return (row, parameter.to_owned());
         }
         is_known = true;
     }
-    let refusal = if is_known { &OTHER_VERB } else { &NO_SUCH_PATH };
-    (refusal, path.strip_prefix(ROOT).unwrap_or(path).to_owned())
+    let fallback = if is_known { &UNSUPPORTED_METHOD } else { &NO_SUCH_PATH };
+    (fallback, path.strip_prefix(API_PREFIX).unwrap_or(path).to_owned())
 }
 
-/// What stands for the pattern's parameter, if the path has its form.
-fn matched<'a>(pattern: &str, path: &'a str) -> Option<&'a str> {
+/// Returns the path parameter if `path` matches `pattern`.
+fn match_pattern<'a>(pattern: &str, path: &'a str) -> Option<&'a str> {
     let Some((before, after)) = pattern.split_once('{') else {
         return (pattern == path).then_some("");
     };
@@ -254,13 +254,13 @@ fn matched<'a>(pattern: &str, path: &'a str) -> Option<&'a str> {
 mod tests {
     use super::*;
 
-    fn found(method: &str, is_list: bool, path: &str) -> (Operation, String) {
+    fn resolve_operation(method: &str, is_list: bool, path: &str) -> (Operation, String) {
         let (row, parameter) = resolve(method, is_list, &format!("/v1/{path}"));
         (row.route.endpoint.operation, parameter)
     }
 
     #[test]
-    fn a_path_and_a_verb_name_one_operation() {
+    fn resolves_operation_and_parameter() {
         for (method, is_list, path, operation, parameter) in [
             ("GET", false, "secret/data/app/db", O::ReadData, "app/db"),
             ("PUT", false, "secret/data/app/db/", O::WriteData, "app/db"),
@@ -274,12 +274,16 @@ mod tests {
             ("HEAD", false, "sys/health", O::ReadHealth, ""),
             ("GET", false, "sys/internal/ui/mounts/secret/data/x", O::ReadMount, "secret/data/x"),
         ] {
-            assert_eq!(found(method, is_list, path), (operation, parameter.to_owned()), "{method} {path}");
+            assert_eq!(
+                resolve_operation(method, is_list, path),
+                (operation, parameter.to_owned()),
+                "{method} {path}"
+            );
         }
     }
 
     #[test]
-    fn what_is_not_there_is_told_from_what_can_t_be_done() {
+    fn distinguishes_unknown_path_from_unsupported_method() {
         for (method, path, operation) in [
             ("PATCH", "sys/health", O::RefuseVerb),
             ("HEAD", "secret/data/x", O::RefuseVerb),
@@ -288,12 +292,16 @@ mod tests {
             ("GET", "secret/data", O::RefusePath),
             ("GET", "kv/data/x", O::RefusePath),
         ] {
-            assert_eq!(found(method, false, path), (operation, path.to_owned()), "{method} {path}");
+            assert_eq!(
+                resolve_operation(method, false, path),
+                (operation, path.to_owned()),
+                "{method} {path}"
+            );
         }
     }
 
     #[test]
-    fn the_path_that_policies_name_is_the_one_that_was_asked_for() {
+    fn policy_path_equals_request_path() {
         for path in ["secret/data/a/b", "sys/auth/token/tune", "sys/mounts", "auth/token/create/ci"] {
             let (row, parameter) = resolve("GET", false, &format!("/v1/{path}"));
             let (row, parameter) = match row.route.endpoint.operation {
@@ -305,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn no_two_rows_answer_the_same_request() {
+    fn routes_are_unique() {
         for (at, one) in ROWS.iter().enumerate() {
             let same = |other: &Row| other.verb == one.verb && other.route.path == one.route.path;
             assert!(!ROWS.iter().skip(at + 1).any(same), "{:?} {}", one.verb, one.route.path);

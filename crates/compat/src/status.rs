@@ -1,23 +1,23 @@
-//! What probes, load balancers and clients ask before they have a token. Every node serves reads and writes, so none is on
-//! standby; one that can't serve says that it is sealed.
+//! Unauthenticated status endpoints. Every node serves reads and writes, so none reports standby. A node that is not ready
+//! reports that it is sealed.
 
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_pipeline::{Call, RequestError};
 use serde::Serialize;
 
 use crate::VaultApi;
-use crate::asked::Asked;
 use crate::error::invalid;
 use crate::mounts::uuid;
 use crate::query;
-use crate::reply::{Replied, Reply};
+use crate::reply::{HandlerResult, Reply};
+use crate::route_match::RouteMatch;
 
-/// The version of Vault's API that is spoken, by which clients decide what they may ask for, and behind it the vault's own.
+/// The emulated Vault version, which clients use for feature detection, with the real version as build metadata.
 const VERSION: &str = concat!("1.15.0+hyperion-vault.", env!("CARGO_PKG_VERSION"));
 const CLUSTER_NAME: &str = "hyperion-vault";
 
 impl VaultApi {
-    /// The cluster's id in the form of a UUID; empty before there is a cluster.
+    /// Returns the cluster ID as a UUID, or an empty string before the cluster is initialized.
     pub(crate) fn cluster_id(&self) -> Result<String, RequestError> {
         let cluster =
             meta::cluster(&*self.replica.view()).map_err(hyperion_vault_app::error::AppError::from)?;
@@ -43,11 +43,11 @@ struct Health {
     cluster_id: String,
 }
 
-pub(crate) async fn health(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied {
+pub(crate) async fn health(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let sealed = api.is_sealed().await;
-    let (parameter, usual) = if sealed { ("sealedcode", 503) } else { ("activecode", 200) };
+    let (parameter, default_status) = if sealed { ("sealedcode", 503) } else { ("activecode", 200) };
     let status = match query::value(call.raw_query(), parameter) {
-        None => usual,
+        None => default_status,
         Some(status) => {
             let status = status.parse().ok().filter(|status| (200..600).contains(status));
             status.ok_or_else(|| invalid(format!("{parameter} must be a status from 200 to 599")))?
@@ -88,9 +88,9 @@ struct SealStatus {
     storage_type: &'static str,
 }
 
-pub(crate) async fn seal(api: &VaultApi, _: &Asked, _: &mut Call) -> Replied {
+pub(crate) async fn seal(api: &VaultApi, _: &RouteMatch, _: &mut Call) -> HandlerResult {
     let status = SealStatus {
-        // Key management opens it, and no people with parts of a key.
+        // The KMS unseals the vault automatically, so there are no key shares.
         kind: "kms",
         initialized: true,
         sealed: api.is_sealed().await,
@@ -116,17 +116,17 @@ struct Leader {
     leader_cluster_address: &'static str,
 }
 
-/// Any node may be asked, so that each is as good as a leader.
-pub(crate) async fn leader(_: &VaultApi, _: &Asked, _: &mut Call) -> Replied {
+/// Every node reports itself as the leader, because any node accepts writes.
+pub(crate) async fn leader(_: &VaultApi, _: &RouteMatch, _: &mut Call) -> HandlerResult {
     let leader = Leader { ha_enabled: true, is_self: true, leader_address: "", leader_cluster_address: "" };
     Ok(Reply::bare(200, &leader))
 }
 
 #[derive(Serialize)]
-struct Initialized {
+struct InitStatus {
     initialized: bool,
 }
 
-pub(crate) async fn init(_: &VaultApi, _: &Asked, _: &mut Call) -> Replied {
-    Ok(Reply::bare(200, &Initialized { initialized: true }))
+pub(crate) async fn init(_: &VaultApi, _: &RouteMatch, _: &mut Call) -> HandlerResult {
+    Ok(Reply::bare(200, &InitStatus { initialized: true }))
 }

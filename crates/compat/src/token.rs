@@ -1,4 +1,4 @@
-//! `auth/token/…`: tokens made, looked up, renewed and revoked, by themselves or by their accessors.
+//! `auth/token/…`: creates tokens, and looks up, renews and revokes them by value or accessor.
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::service_tokens::{MadeToken, TokenRequest, Which};
@@ -14,22 +14,22 @@ use serde::Serialize;
 use zeroize::Zeroizing;
 
 use crate::VaultApi;
-use crate::asked::Asked;
 use crate::error::invalid;
 use crate::fields::Fields;
-use crate::reply::{Replied, Reply};
+use crate::reply::{HandlerResult, Reply};
+use crate::route_match::RouteMatch;
 use crate::token_view::TokenView;
 use crate::unknown_fields;
 
 impl VaultApi {
-    /// The caller's own token. One that was used for the last time is gone by now, and known all the same.
-    fn own_token(&self, call: &Call) -> Result<Bearer, RequestError> {
+    /// Returns the caller's token, even if this request consumed its last use.
+    fn caller_token(&self, call: &Call) -> Result<Bearer, RequestError> {
         if let Some(used) = call.used_token() {
             return Ok(Bearer::Service(Box::new(used.clone())));
         }
         let found = call.token().map(|token| self.service_tokens.find(&Which::Token(token))).transpose()?;
-        let gone = AppError::Unauthenticated { detail: "revoked or expired token", may_be_guess: false };
-        Ok(found.flatten().ok_or(gone)?)
+        let revoked = AppError::Unauthenticated { detail: "revoked or expired token", may_be_guess: false };
+        Ok(found.flatten().ok_or(revoked)?)
     }
 
     /// Finds a token of any kind, wrapping tokens included.
@@ -39,68 +39,67 @@ impl VaultApi {
         selector: TokenSelector<'_>,
     ) -> Result<Option<TokenView>, AppError> {
         Ok(match self.service_tokens.find(&Which::selected(selector, caller)?)? {
-            Some(found) => Some(TokenView::of(&found)),
-            None => self.wrapping.look_up(selector).await?.map(TokenView::of_wrapping),
+            Some(found) => Some(TokenView::new(&found)),
+            None => self.wrapping.look_up(selector).await?.map(TokenView::from_wrapping),
         })
     }
 }
 
-/// The caller's own token as text.
-fn shown_token(call: &Call) -> Zeroizing<String> {
+fn client_token(call: &Call) -> Zeroizing<String> {
     let token = call.token().and_then(|token| std::str::from_utf8(token).ok());
     Zeroizing::new(token.unwrap_or_default().to_owned())
 }
 
-pub(crate) async fn look_up_self(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
+pub(crate) async fn look_up_self(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
     // Some clients use POST, although the default policy grants only `read`.
-    if !call.principal()?.acl.permits(&asked.path, Capability::Read) {
-        asked.authorize(call)?;
+    if !call.principal()?.acl.permits(&matched.path, Capability::Read) {
+        matched.authorize(call)?;
     }
-    let view = TokenView::of(&api.own_token(call)?);
-    Ok(Reply::data(view.looked_up(&shown_token(call), api.service_tokens.now()?)))
+    let view = TokenView::new(&api.caller_token(call)?);
+    Ok(Reply::data(view.lookup_json(&client_token(call), api.service_tokens.now()?)))
 }
 
-pub(crate) async fn look_up(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let (caller, body) = asked.body(call).await?;
-    let token = Zeroizing::new(named(&Fields::parse(&body)?, "token")?);
+pub(crate) async fn look_up(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let (caller, body) = matched.body(call).await?;
+    let token = Zeroizing::new(required_field(&Fields::parse(&body)?, "token")?);
     let found = api.token_view(&caller, TokenSelector::Token(&token)).await?;
     let Some(found) = found else { return Ok(Reply::errors(403, &["bad token"])) };
-    Ok(Reply::data(found.looked_up(&token, api.service_tokens.now()?)))
+    Ok(Reply::data(found.lookup_json(&token, api.service_tokens.now()?)))
 }
 
-pub(crate) async fn look_up_accessor(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let (caller, body) = asked.body(call).await?;
-    let accessor = named(&Fields::parse(&body)?, "accessor")?;
-    // Terraform takes this text for a token that has expired.
+pub(crate) async fn look_up_accessor(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let (caller, body) = matched.body(call).await?;
+    let accessor = required_field(&Fields::parse(&body)?, "accessor")?;
+    // Terraform matches "invalid accessor" to detect an expired token.
     let found = api.token_view(&caller, TokenSelector::Accessor(&accessor)).await?;
     let found = found.ok_or_else(|| invalid("invalid accessor"))?;
-    Ok(Reply::data(found.looked_up("", api.service_tokens.now()?)))
+    Ok(Reply::data(found.lookup_json("", api.service_tokens.now()?)))
 }
 
-/// A field that must be there.
-fn named(fields: &Fields<'_>, name: &'static str) -> Result<String, RequestError> {
+/// Rejects a missing or empty field.
+fn required_field(fields: &Fields<'_>, name: &'static str) -> Result<String, RequestError> {
     let text = fields.text(name)?.filter(|text| !text.is_empty());
     text.ok_or_else(|| invalid(format!("missing {name}")))
 }
 
-pub(crate) async fn create(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let (caller, body) = asked.body(call).await?;
-    let permit = caller.permit(CreateToken(token_kind(asked, call)?))?;
-    let parent = api.own_token(call)?;
+pub(crate) async fn create(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let (caller, body) = matched.body(call).await?;
+    let permit = caller.permit(CreateToken(token_kind(matched, call)?))?;
+    let parent = api.caller_token(call)?;
     let fields = Fields::parse(&body)?;
     let request = request(&fields)?;
-    // Of a mistyped `policies` the token would have all that its maker has.
+    // If a misspelled `policies` were ignored, the token would inherit all of its parent's policies.
     let ignored = unknown_fields::check(&fields, &["token_type"])?;
-    let made = api.service_tokens.create(&permit, &parent, &request, &mut call.audit).await?;
-    let MadeToken { token, row, warnings } = made;
-    let json = TokenView::of_service(&row).given(&token, row.grant.created_at);
+    let issued = api.service_tokens.create(&permit, &parent, &request, &mut call.audit).await?;
+    let MadeToken { token, row, warnings } = issued;
+    let json = TokenView::from_service(&row).auth_json(&token, row.grant.created_at);
     let reply = Reply::auth(json, Some(row.grant.accessor));
-    Ok(reply.warning(warnings).warning(ignored))
+    Ok(reply.with_warnings(warnings).with_warnings(ignored))
 }
 
-fn token_kind(asked: &Asked, call: &Call) -> Result<TokenKind, RequestError> {
+fn token_kind(matched: &RouteMatch, call: &Call) -> Result<TokenKind, RequestError> {
     Ok(match call.parameter.as_str() {
-        "" if asked.path.ends_with("-orphan") => TokenKind::Orphan,
+        "" if matched.path.ends_with("-orphan") => TokenKind::Orphan,
         "" => TokenKind::Child,
         role => TokenKind::Role(AuthName::parse(role).map_err(|_| invalid("unknown role"))?),
     })
@@ -108,22 +107,22 @@ fn token_kind(asked: &Asked, call: &Call) -> Result<TokenKind, RequestError> {
 
 fn request(fields: &Fields<'_>) -> Result<TokenRequest, RequestError> {
     if fields.text("id")?.is_some_and(|id| !id.is_empty()) {
-        return Err(invalid("a token can't be chosen: leave out id"));
+        return Err(invalid("custom token IDs are not supported; omit id"));
     }
     if fields.text("type")?.is_some_and(|kind| !["", "service", "default"].contains(&kind.as_str())) {
-        return Err(invalid("only tokens of type service are made"));
+        return Err(invalid("only service tokens are supported"));
     }
-    // What every client of this API names and no token here has.
+    // Entities are not supported, but clients send this field. Reading it avoids a warning.
     fields.text("entity_alias")?;
     let uses = fields.number("num_uses")?;
     let uses = uses.map(|uses| u64::try_from(uses).map_err(|_| invalid("number of uses cannot be negative")));
-    let (ttl, ttl_before) = (fields.seconds("ttl")?, fields.seconds("lease")?);
+    let (ttl, legacy_ttl) = (fields.seconds("ttl")?, fields.seconds("lease")?);
     Ok(TokenRequest {
-        policies: fields.texts("policies")?.unwrap_or_default(),
+        policies: fields.strings("policies")?.unwrap_or_default(),
         no_default_policy: fields.flag("no_default_policy")?.unwrap_or_default(),
         no_parent: fields.flag("no_parent")?.unwrap_or_default(),
         limits: RequestedLimits {
-            ttl: ttl.or(ttl_before),
+            ttl: ttl.or(legacy_ttl),
             max_ttl: None,
             explicit_max_ttl: fields.seconds("explicit_max_ttl")?,
             period: fields.seconds("period")?,
@@ -131,62 +130,62 @@ fn request(fields: &Fields<'_>) -> Result<TokenRequest, RequestError> {
         },
         is_renewable: fields.flag("renewable")?,
         display_name: fields.text("display_name")?.unwrap_or_default(),
-        metadata: fields.text_map("meta")?.unwrap_or_default(),
+        metadata: fields.string_map("meta")?.unwrap_or_default(),
     })
 }
 
-pub(crate) async fn renew_self(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let (caller, body) = asked.body(call).await?;
-    let token = shown_token(call);
-    renewed(api, &caller, TokenSelector::Own, &token, &Fields::parse(&body)?, call).await
+pub(crate) async fn renew_self(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let (caller, body) = matched.body(call).await?;
+    let token = client_token(call);
+    renew_selected(api, &caller, TokenSelector::Own, &token, &Fields::parse(&body)?, call).await
 }
 
-pub(crate) async fn renew(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let (caller, body) = asked.body(call).await?;
+pub(crate) async fn renew(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let (caller, body) = matched.body(call).await?;
     let fields = Fields::parse(&body)?;
-    let token = Zeroizing::new(named(&fields, "token")?);
-    renewed(api, &caller, TokenSelector::Token(&token), &token, &fields, call).await
+    let token = Zeroizing::new(required_field(&fields, "token")?);
+    renew_selected(api, &caller, TokenSelector::Token(&token), &token, &fields, call).await
 }
 
-pub(crate) async fn renew_accessor(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let (caller, body) = asked.body(call).await?;
+pub(crate) async fn renew_accessor(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let (caller, body) = matched.body(call).await?;
     let fields = Fields::parse(&body)?;
-    let accessor = named(&fields, "accessor")?;
-    renewed(api, &caller, TokenSelector::Accessor(&accessor), "", &fields, call).await
+    let accessor = required_field(&fields, "accessor")?;
+    renew_selected(api, &caller, TokenSelector::Accessor(&accessor), "", &fields, call).await
 }
 
-async fn renewed(
+async fn renew_selected(
     api: &VaultApi,
     caller: &Principal,
     selector: TokenSelector<'_>,
     token: &str,
     fields: &Fields<'_>,
     call: &mut Call,
-) -> Replied {
+) -> HandlerResult {
     let increment = fields.seconds("increment")?;
     let permit = caller.permit(RenewToken(selector))?;
     let certificates = call.certificates.as_ref().map_or(&[][..], |presented| &presented.0);
     let (row, warnings) = api.service_tokens.renew(&permit, increment, certificates, &mut call.audit).await?;
-    let json = TokenView::of_service(&row).given(token, api.service_tokens.now()?);
-    Ok(Reply::auth(json, Some(row.grant.accessor)).warning(warnings))
+    let json = TokenView::from_service(&row).auth_json(token, api.service_tokens.now()?);
+    Ok(Reply::auth(json, Some(row.grant.accessor)).with_warnings(warnings))
 }
 
-pub(crate) async fn revoke_self(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied {
-    if api.wrapping.revoke_own(&shown_token(call), &mut call.audit).await? {
-        return Ok(Reply::nothing());
+pub(crate) async fn revoke_self(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
+    if api.wrapping.revoke_own(&client_token(call), &mut call.audit).await? {
+        return Ok(Reply::no_content());
     }
     revoke_selected(api, &call.principal()?, TokenSelector::Own, call).await
 }
 
-pub(crate) async fn revoke(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let (caller, body) = asked.body(call).await?;
-    let token = Zeroizing::new(named(&Fields::parse(&body)?, "token")?);
+pub(crate) async fn revoke(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let (caller, body) = matched.body(call).await?;
+    let token = Zeroizing::new(required_field(&Fields::parse(&body)?, "token")?);
     revoke_selected(api, &caller, TokenSelector::Token(&token), call).await
 }
 
-pub(crate) async fn revoke_accessor(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let (caller, body) = asked.body(call).await?;
-    let accessor = named(&Fields::parse(&body)?, "accessor")?;
+pub(crate) async fn revoke_accessor(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let (caller, body) = matched.body(call).await?;
+    let accessor = required_field(&Fields::parse(&body)?, "accessor")?;
     revoke_selected(api, &caller, TokenSelector::Accessor(&accessor), call).await
 }
 
@@ -195,15 +194,15 @@ async fn revoke_selected(
     caller: &Principal,
     selector: TokenSelector<'_>,
     call: &mut Call,
-) -> Replied {
+) -> HandlerResult {
     let permit = caller.permit(RevokeToken(selector))?;
     if !api.service_tokens.revoke(&permit, &mut call.audit).await? {
         api.wrapping.revoke(&permit, &mut call.audit).await?;
     }
-    Ok(Reply::nothing())
+    Ok(Reply::no_content())
 }
 
-pub(crate) async fn list_accessors(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied {
+pub(crate) async fn list_accessors(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     #[derive(Serialize)]
     struct Keys {
         keys: Vec<String>,
@@ -212,5 +211,5 @@ pub(crate) async fn list_accessors(api: &VaultApi, _: &Asked, call: &mut Call) -
     let mut accessors = api.service_tokens.accessors(&permit)?;
     accessors.extend(api.wrapping.accessors(&permit).await?);
     accessors.sort_unstable();
-    Ok(Reply::of(&Keys { keys: accessors.iter().map(ToString::to_string).collect() }))
+    Ok(Reply::json(&Keys { keys: accessors.iter().map(ToString::to_string).collect() }))
 }

@@ -1,4 +1,4 @@
-//! `auth/token/roles/…`: what a token may be that is created with a role.
+//! `auth/token/roles/…`: token roles, which constrain the tokens created with them.
 
 use hyperion_vault_app::auth_settings::auth_name;
 use hyperion_vault_app::error::AppError;
@@ -12,18 +12,18 @@ use hyperion_vault_pipeline::{Call, RequestError};
 use serde::Serialize;
 
 use crate::VaultApi;
-use crate::asked::Asked;
 use crate::error::invalid;
 use crate::fields::{Fields, InvalidFields};
-use crate::reply::{Replied, Reply};
+use crate::reply::{HandlerResult, Reply};
+use crate::route_match::RouteMatch;
 use crate::unknown_fields;
 
-/// What clients send for these roles too and what limits nothing here: there are no entities, and the life and the policies of a
-/// token are up to whoever makes it.
-const HARMLESS: [&str; 4] = ["allowed_entity_aliases", "token_max_ttl", "token_policies", "token_ttl"];
+/// Fields that clients send but that are ignored with a warning. Entities are not supported, and a token's TTL and policies
+/// come from the request that creates it.
+const IGNORED_FIELDS: [&str; 4] = ["allowed_entity_aliases", "token_max_ttl", "token_policies", "token_ttl"];
 
 #[derive(Serialize)]
-struct Shown {
+struct RoleResponse {
     allowed_policies: Vec<String>,
     allowed_policies_glob: Vec<String>,
     disallowed_policies: Vec<String>,
@@ -42,12 +42,12 @@ struct Shown {
     token_type: String,
 }
 
-impl Shown {
-    fn of(name: &AuthName, role: TokenRole) -> Shown {
+impl RoleResponse {
+    fn new(name: &AuthName, role: TokenRole) -> RoleResponse {
         let names = |names: &PolicyNames| names.iter().map(ToString::to_string).collect();
-        let secs = |life: Option<Seconds>| life.unwrap_or(Seconds::ZERO).get();
+        let secs = |ttl: Option<Seconds>| ttl.unwrap_or(Seconds::ZERO).get();
         let TokenSettings { explicit_max_ttl, period, no_default_policy, uses_max, .. } = role.token;
-        Shown {
+        RoleResponse {
             allowed_policies: names(&role.allowed_policies),
             allowed_policies_glob: names(&role.allowed_policies_glob),
             disallowed_policies: names(&role.disallowed_policies),
@@ -71,7 +71,7 @@ impl Shown {
     }
 }
 
-pub(crate) async fn list(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied {
+pub(crate) async fn list(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     #[derive(Serialize)]
     struct Keys {
         keys: Vec<String>,
@@ -79,80 +79,82 @@ pub(crate) async fn list(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied 
     let roles = SettingName::<TokenRole>::of_mount(auth_name(TOKEN_MOUNT)?);
     let permit = call.principal()?.permit(ListSettings(roles))?;
     let keys = api.auth_settings.list(&permit)?;
-    Ok(if keys.is_empty() { Reply::missing() } else { Reply::of(&Keys { keys }) })
+    Ok(if keys.is_empty() { Reply::not_found() } else { Reply::json(&Keys { keys }) })
 }
 
-pub(crate) async fn read(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied {
+pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let permit = call.principal()?.permit(ReadSetting(role_name(call)?))?;
     let role = api.auth_settings.read(&permit)?;
-    Ok(role.map_or_else(Reply::missing, |role| Reply::of(&Shown::of(permit.target().name(), role))))
+    Ok(role
+        .map_or_else(Reply::not_found, |role| Reply::json(&RoleResponse::new(permit.target().name(), role))))
 }
 
-pub(crate) async fn write(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let (caller, body) = asked.body(call).await?;
+pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let (caller, body) = matched.body(call).await?;
     let permit = api.auth_settings.permit_write(&caller, role_name(call)?)?;
     let fields = Fields::parse(&body)?;
-    let change = |role: Option<TokenRole>| changed(role.unwrap_or_else(TokenRole::unrestricted), &fields);
-    // Once before anything is done: what is wrong with the fields is wrong with every role.
-    changed(TokenRole::default(), &fields)?;
-    let warnings = unknown_fields::check(&fields, &HARMLESS)?;
+    let change =
+        |role: Option<TokenRole>| apply_fields(role.unwrap_or_else(TokenRole::unrestricted), &fields);
+    // A dry run validates the fields and marks them as read before the check for unknown ones.
+    apply_fields(TokenRole::default(), &fields)?;
+    let warnings = unknown_fields::check(&fields, &IGNORED_FIELDS)?;
     if !warnings.is_empty() {
         call.audit.succeeds_with(200);
     }
     api.auth_settings.write(&permit, &mut call.audit, change).await?;
-    Ok(Reply::nothing().warning(warnings))
+    Ok(Reply::no_content().with_warnings(warnings))
 }
 
-pub(crate) async fn delete(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied {
+pub(crate) async fn delete(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let permit = call.principal()?.permit(DeleteSetting(role_name(call)?))?;
     api.auth_settings.delete(&permit, &mut call.audit).await?;
-    Ok(Reply::nothing())
+    Ok(Reply::no_content())
 }
 
 fn role_name(call: &Call) -> Result<SettingName<TokenRole>, RequestError> {
     SettingName::parse(auth_name(TOKEN_MOUNT)?, &call.parameter)
-        .map_err(|error| invalid(format!("the role's name {error}")))
+        .map_err(|error| invalid(format!("role name {error}")))
 }
 
-/// The role with what the fields say; what they don't name stays.
-fn changed(mut role: TokenRole, fields: &Fields<'_>) -> Result<TokenRole, AppError> {
-    let wrong = |error: InvalidFields| AppError::Invalid(error.to_string());
+/// Applies the request's fields to the role. Absent fields keep their values.
+fn apply_fields(mut role: TokenRole, fields: &Fields<'_>) -> Result<TokenRole, AppError> {
+    let invalid_field = |error: InvalidFields| AppError::Invalid(error.to_string());
     for (name, policies) in [
         ("allowed_policies", &mut role.allowed_policies),
         ("allowed_policies_glob", &mut role.allowed_policies_glob),
         ("disallowed_policies", &mut role.disallowed_policies),
         ("disallowed_policies_glob", &mut role.disallowed_policies_glob),
     ] {
-        if let Some(names) = fields.texts(name).map_err(wrong)? {
+        if let Some(names) = fields.strings(name).map_err(invalid_field)? {
             *policies = policy_names(&names)?;
         }
     }
-    role.is_orphan = fields.flag("orphan").map_err(wrong)?.unwrap_or(role.is_orphan);
-    role.is_renewable = fields.flag("renewable").map_err(wrong)?.unwrap_or(role.is_renewable);
-    if let Some(text) = fields.text("path_suffix").map_err(wrong)? {
-        role.path_suffix = short_text(&text)?;
+    role.is_orphan = fields.flag("orphan").map_err(invalid_field)?.unwrap_or(role.is_orphan);
+    role.is_renewable = fields.flag("renewable").map_err(invalid_field)?.unwrap_or(role.is_renewable);
+    if let Some(text) = fields.text("path_suffix").map_err(invalid_field)? {
+        role.path_suffix = short_text("path_suffix", &text)?;
     }
-    // The older names of these are still sent.
-    for (name, old_name, life) in [
+    // Some clients still send the deprecated names.
+    for (name, old_name, ttl) in [
         ("token_explicit_max_ttl", "explicit_max_ttl", &mut role.token.explicit_max_ttl),
         ("token_period", "period", &mut role.token.period),
     ] {
-        let given_before = fields.seconds(old_name).map_err(wrong)?;
-        let given = fields.seconds(name).map_err(wrong)?.or(given_before);
-        *life = given.map_or(*life, |given| Some(given).filter(|given| *given > Seconds::ZERO));
+        let legacy_value = fields.seconds(old_name).map_err(invalid_field)?;
+        let value = fields.seconds(name).map_err(invalid_field)?.or(legacy_value);
+        *ttl = value.map_or(*ttl, |value| Some(value).filter(|value| *value > Seconds::ZERO));
     }
-    let no_default = fields.flag("token_no_default_policy").map_err(wrong)?;
+    let no_default = fields.flag("token_no_default_policy").map_err(invalid_field)?;
     role.token.no_default_policy = no_default.unwrap_or(role.token.no_default_policy);
-    if let Some(uses) = fields.number("token_num_uses").map_err(wrong)? {
-        let uses =
-            u64::try_from(uses).map_err(|_| AppError::Invalid("token_num_uses is negative".to_owned()))?;
+    if let Some(uses) = fields.number("token_num_uses").map_err(invalid_field)? {
+        let uses = u64::try_from(uses)
+            .map_err(|_| AppError::Invalid("token_num_uses must not be negative".to_owned()))?;
         role.token.uses_max = Some(uses).filter(|uses| *uses > 0);
     }
-    if let Some(text) = fields.text("token_type").map_err(wrong)? {
-        role.token.token_type = short_text(&text)?;
+    if let Some(text) = fields.text("token_type").map_err(invalid_field)? {
+        role.token.token_type = short_text("token_type", &text)?;
     }
-    let legacy = fields.texts("bound_cidrs").map_err(wrong)?;
-    if let Some(addresses) = fields.texts("token_bound_cidrs").map_err(wrong)?.or(legacy) {
+    let legacy = fields.strings("bound_cidrs").map_err(invalid_field)?;
+    if let Some(addresses) = fields.strings("token_bound_cidrs").map_err(invalid_field)?.or(legacy) {
         role.token.allowed_ips = allowed_ips(addresses)?;
     }
     Ok(role)
@@ -161,12 +163,12 @@ fn changed(mut role: TokenRole, fields: &Fields<'_>) -> Result<TokenRole, AppErr
 fn policy_names(names: &[String]) -> Result<PolicyNames, AppError> {
     let names = names.iter().map(|name| PolicyName::parse(name.trim()));
     let names = names.collect::<Result<Vec<_>, _>>();
-    let names = names.map_err(|error| AppError::Invalid(format!("a policy's name {error}")))?;
+    let names = names.map_err(|error| AppError::Invalid(format!("policy name {error}")))?;
     PolicyNames::new(names).map_err(|error| AppError::Invalid(format!("a role {error}")))
 }
 
-fn short_text(text: &str) -> Result<Option<TokenText>, AppError> {
-    let parsed = TokenText::parse(text).map_err(|error| AppError::Invalid(format!("a text {error}")))?;
+fn short_text(field: &str, text: &str) -> Result<Option<TokenText>, AppError> {
+    let parsed = TokenText::parse(text).map_err(|error| AppError::Invalid(format!("{field} {error}")))?;
     Ok((!text.is_empty()).then_some(parsed))
 }
 
@@ -176,7 +178,7 @@ fn allowed_ips(addresses: Vec<String>) -> Result<Option<Vec<String>>, AppError> 
         return Ok(None);
     }
     Allowlist::parse(&addresses.join(",")).map_err(|_| {
-        AppError::Invalid("token_bound_cidrs has an entry that is no address or network".to_owned())
+        AppError::Invalid("token_bound_cidrs must contain only IP addresses or CIDR blocks".to_owned())
     })?;
     Ok(Some(addresses))
 }

@@ -1,5 +1,5 @@
-//! A token as this API shows it, whichever kind it is of. One that a person made by the vault's own API has its name for an
-//! accessor, and its role among the policies.
+//! The Vault API representation of every kind of token. A native API token uses its name as the accessor, and its role is
+//! listed as a policy.
 
 use std::collections::BTreeMap;
 
@@ -17,12 +17,11 @@ use zeroize::Zeroizing;
 use crate::reply::Json;
 
 const SERVICE: &str = "service";
-/// Before the name of a role among the policies.
-const ROLE: &str = "role/";
-/// Bytes of a token's JSON beside its lists.
-const FRAME_BYTES: usize = 64 * 1024;
+/// Marks a native role in a list of policies.
+const ROLE_PREFIX: &str = "role/";
+/// Buffer space for a serialized token.
+const BUFFER_BYTES: usize = 64 * 1024;
 
-/// What is known of a token.
 pub(crate) struct TokenView {
     pub accessor: String,
     policies: Vec<String>,
@@ -43,17 +42,17 @@ pub(crate) struct TokenView {
 }
 
 impl TokenView {
-    pub(crate) fn of(bearer: &Bearer) -> TokenView {
+    pub(crate) fn new(bearer: &Bearer) -> TokenView {
         match bearer {
-            Bearer::Named(token) => TokenView::of_named(token),
-            Bearer::Service(token) => TokenView::of_service(token),
+            Bearer::Named(token) => TokenView::from_named(token),
+            Bearer::Service(token) => TokenView::from_service(token),
         }
     }
 
-    fn of_named(token: &Token) -> TokenView {
+    fn from_named(token: &Token) -> TokenView {
         let policies = match token.role.as_str() {
             ADMIN_ROLE => vec![ROOT_POLICY.to_owned()],
-            role => vec![DEFAULT_POLICY.to_owned(), format!("{ROLE}{role}")],
+            role => vec![DEFAULT_POLICY.to_owned(), format!("{ROLE_PREFIX}{role}")],
         };
         TokenView {
             accessor: token.name.to_string(),
@@ -75,14 +74,14 @@ impl TokenView {
         }
     }
 
-    pub(crate) fn of_service(token: &ServiceToken) -> TokenView {
+    pub(crate) fn from_service(token: &ServiceToken) -> TokenView {
         let TokenGrant { metadata, .. } = &token.grant;
         let policies = token.grant.policies.iter().map(ToString::to_string);
         let roles = token.grant.roles.iter().map(|role| match role.as_str() {
             ADMIN_ROLE => ROOT_POLICY.to_owned(),
-            role => format!("{ROLE}{role}"),
+            role => format!("{ROLE_PREFIX}{role}"),
         });
-        let texts = metadata.iter().map(|(key, value)| (key.to_owned(), value.to_owned()));
+        let entries = metadata.iter().map(|(key, value)| (key.to_owned(), value.to_owned()));
         TokenView {
             accessor: token.grant.accessor.to_string(),
             policies: policies.chain(roles).collect(),
@@ -94,7 +93,7 @@ impl TokenView {
             period: token.grant.period,
             uses: token.uses_left().unwrap_or_default(),
             display_name: token.grant.display_name.to_string(),
-            metadata: (metadata.iter().len() > 0).then(|| texts.collect()),
+            metadata: (metadata.iter().len() > 0).then(|| entries.collect()),
             path: token.grant.path.to_string(),
             is_orphan: token.grant.parent.is_none(),
             is_renewable: token.grant.is_renewable,
@@ -103,7 +102,7 @@ impl TokenView {
         }
     }
 
-    pub(crate) fn of_wrapping(token: OneTimeInfo) -> TokenView {
+    pub(crate) fn from_wrapping(token: OneTimeInfo) -> TokenView {
         TokenView {
             accessor: token.accessor.to_string(),
             policies: vec![RESPONSE_WRAPPING.to_owned()],
@@ -124,17 +123,17 @@ impl TokenView {
         }
     }
 
-    /// The seconds that are left of it; 0 for one without an end.
+    /// Returns the remaining seconds, or 0 if the token never expires.
     fn ttl(&self, now: Timestamp) -> u64 {
         self.expires_at.map_or(0, |end| end.since(now).get())
     }
 
-    /// As it is looked up. `id`: the token itself, for those who have it.
-    pub(crate) fn looked_up(&self, id: &str, now: Timestamp) -> Json {
-        wiped(&LookedUp {
+    /// Serializes a lookup response. `id` is the token value, or empty for a lookup by accessor.
+    pub(crate) fn lookup_json(&self, id: &str, now: Timestamp) -> Json {
+        to_secret_json(&LookupResponse {
             accessor: &self.accessor,
             bound_cidrs: self.bound_cidrs.as_deref(),
-            creation_time: unix(self.created_at),
+            creation_time: unix_secs(self.created_at),
             creation_ttl: self.creation_ttl.get(),
             display_name: &self.display_name,
             entity_id: "",
@@ -143,7 +142,7 @@ impl TokenView {
             id,
             issue_time: rfc3339(self.created_at),
             last_renewal: self.renewed_at.map(rfc3339),
-            last_renewal_time: self.renewed_at.map(unix),
+            last_renewal_time: self.renewed_at.map(unix_secs),
             meta: self.metadata.as_ref(),
             num_uses: self.uses,
             orphan: self.is_orphan,
@@ -157,9 +156,9 @@ impl TokenView {
         })
     }
 
-    /// As a login, a creation or a renewal answers it.
-    pub(crate) fn given(&self, token: &str, now: Timestamp) -> Json {
-        wiped(&Given {
+    /// Serializes the `auth` object of a login, creation or renewal response.
+    pub(crate) fn auth_json(&self, token: &str, now: Timestamp) -> Json {
+        to_secret_json(&AuthResponse {
             accessor: &self.accessor,
             client_token: token,
             entity_id: "",
@@ -176,7 +175,7 @@ impl TokenView {
 }
 
 #[derive(Serialize)]
-struct LookedUp<'a> {
+struct LookupResponse<'a> {
     accessor: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     bound_cidrs: Option<&'a [String]>,
@@ -208,7 +207,7 @@ struct LookedUp<'a> {
 }
 
 #[derive(Serialize)]
-struct Given<'a> {
+struct AuthResponse<'a> {
     accessor: &'a str,
     client_token: &'a str,
     entity_id: &'a str,
@@ -222,14 +221,14 @@ struct Given<'a> {
     token_type: &'a str,
 }
 
-/// Room is made at once: the token is in it.
-fn wiped<T: Serialize>(value: &T) -> Json {
-    let mut json = Zeroizing::new(Vec::with_capacity(FRAME_BYTES));
-    // Own types of texts and numbers have no way to fail.
+/// Preallocates the buffer, because a reallocation would leave a copy of the token in memory.
+fn to_secret_json<T: Serialize>(value: &T) -> Json {
+    let mut json = Zeroizing::new(Vec::with_capacity(BUFFER_BYTES));
+    // Serializing strings and numbers into a `Vec` cannot fail.
     let _ = serde_json::to_writer(&mut *json, value);
     json
 }
 
-fn unix(at: Timestamp) -> u64 {
+fn unix_secs(at: Timestamp) -> u64 {
     at.as_unix_ms() / 1_000
 }

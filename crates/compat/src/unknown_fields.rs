@@ -1,16 +1,16 @@
-//! Fields that nobody knows, where fields say who is let in and what tokens can do. Vault's clients send some that mean nothing
-//! here, and are told so by a warning. What seems to be meant as a limit is refused: without it more would be let in than
-//! whoever wrote it thinks.
+//! Handles unknown fields in requests that configure access. Most produce only a warning, because Vault clients send
+//! fields for unsupported features. A field that looks like a restriction is rejected, because ignoring it would grant more
+//! access than intended.
 
 use hyperion_vault_pipeline::RequestError;
 use strsim::damerau_levenshtein;
 
 use crate::error::invalid;
 use crate::fields::Fields;
-use crate::reply::ignored;
+use crate::reply::ignored_warning;
 
-/// What the names of limits begin with, here and elsewhere.
-const LIMITS: [&str; 8] = [
+/// Prefixes of the field names that restrict access in Vault's API.
+const RESTRICTION_PREFIXES: [&str; 8] = [
     "allowed_",
     "bound_",
     "disallowed_",
@@ -20,45 +20,45 @@ const LIMITS: [&str; 8] = [
     "required_",
     "token_",
 ];
-/// Begins like one and says what goes with a token.
-const NO_LIMIT: &str = "allowed_metadata_extensions";
-/// Letters that a mistyped name differs in from the one that was meant.
-const TYPOS_MAX: usize = 2;
-/// Names shorter than this are too like each other to tell which one was meant.
-const TELLING_BYTES_MIN: usize = 6;
+/// Has such a prefix, but only selects token metadata.
+const METADATA_FIELD: &str = "allowed_metadata_extensions";
+/// Maximum edit distance at which a name is treated as a typo.
+const EDIT_DISTANCE_MAX: usize = 2;
+/// Shorter names are too similar to each other for typo detection.
+const TYPO_NAME_BYTES_MIN: usize = 6;
 
-/// The warnings for fields that nobody has asked for by now. `harmless`: names that other servers know at this place, and that
-/// limit nothing here.
+/// Returns warnings for the fields that have not been read. Names in `harmless` are never rejected.
 ///
 /// # Errors
-/// Says which of them was probably meant as a limit, or as another field.
+/// Fails if a field looks like a restriction or like a misspelling of a known field.
 pub(crate) fn check(fields: &Fields<'_>, harmless: &[&str]) -> Result<Vec<String>, RequestError> {
     let value =
-        |name: &str| fields.iter().filter(|(own, _)| *own == name).last().map(|(_, value)| value.get());
+        |name: &str| fields.iter().filter(|(key, _)| *key == name).last().map(|(_, value)| value.get());
     let mut names = fields.unknown();
-    names.retain(|name| value(name).is_some_and(says_something));
-    for name in names.iter().filter(|name| !harmless.contains(name) && **name != NO_LIMIT) {
-        if let Some(meant) = fields.missing().into_iter().find(|known| is_like(name, known)) {
-            return Err(invalid(format!("unknown field {name}: did you mean {meant}?")));
+    names.retain(|name| value(name).is_some_and(is_set));
+    for name in names.iter().filter(|name| !harmless.contains(name) && **name != METADATA_FIELD) {
+        if let Some(suggestion) = fields.missing().into_iter().find(|known| is_similar(name, known)) {
+            return Err(invalid(format!("unknown field {name}: did you mean {suggestion}?")));
         }
-        if LIMITS.iter().any(|limit| name.starts_with(limit)) {
-            return Err(invalid(format!("{name} isn't supported: it would limit nothing")));
+        if RESTRICTION_PREFIXES.iter().any(|limit| name.starts_with(limit)) {
+            return Err(invalid(format!("{name} isn't supported, so the restriction would not be enforced")));
         }
     }
-    Ok(ignored(&names).into_iter().collect())
+    Ok(ignored_warning(&names).into_iter().collect())
 }
 
-/// What clients send for a field that nobody set says nothing.
-fn says_something(json: &str) -> bool {
+/// Clients send zero values for fields that the user did not set.
+fn is_set(json: &str) -> bool {
     !matches!(json, "null" | "\"\"" | "[]" | "{}" | "false" | "0" | "\"0\"")
 }
 
-fn is_like(name: &str, known: &str) -> bool {
-    let is_telling = name.len().min(known.len()) >= TELLING_BYTES_MIN;
-    is_telling && (singular(name) == singular(known) || damerau_levenshtein(name, known) <= TYPOS_MAX)
+fn is_similar(name: &str, known: &str) -> bool {
+    let is_long_enough = name.len().min(known.len()) >= TYPO_NAME_BYTES_MIN;
+    is_long_enough
+        && (singular(name) == singular(known) || damerau_levenshtein(name, known) <= EDIT_DISTANCE_MAX)
 }
 
-/// `policy` of `policies`, `claim` of `claims`.
+/// Converts `policies` to `policy` and `claims` to `claim`.
 fn singular(name: &str) -> String {
     match name.strip_suffix("ies") {
         Some(stem) => format!("{stem}y"),
@@ -71,18 +71,18 @@ fn singular(name: &str) -> String {
 mod tests {
     use super::*;
 
-    fn checked(body: &str) -> Result<Vec<String>, String> {
+    fn check_body(body: &str) -> Result<Vec<String>, String> {
         let fields = Fields::parse(body.as_bytes()).unwrap();
         for name in ["bound_claims", "policies", "token_roles", "ttl", "user_claim"] {
-            fields.texts(name).unwrap_or_default();
+            fields.strings(name).unwrap_or_default();
         }
         check(&fields, &["token_type"]).map_err(|error| error.to_string())
     }
 
-    /// A role with `bound_claim` let in every job that GitHub knows.
+    /// Ignoring a misspelled `bound_claims` would let any GitHub job log in.
     #[test]
-    fn a_limit_that_nobody_knows_is_refused() {
-        for (body, said) in [
+    fn rejects_unknown_restrictions() {
+        for (body, expected) in [
             (r#"{"bound_claim":{"ref":"main"}}"#, "did you mean bound_claims?"),
             (r#"{"bond_claims":{"ref":"main"}}"#, "did you mean bound_claims?"),
             (r#"{"policy":"shop"}"#, "did you mean policies?"),
@@ -90,17 +90,17 @@ mod tests {
             (r#"{"token_strictly_bind_ip":true}"#, "token_strictly_bind_ip isn't supported"),
             (r#"{"max_age":60}"#, "max_age isn't supported"),
         ] {
-            let error = checked(body).unwrap_err();
-            assert!(error.contains(said), "{body}: {error}");
+            let error = check_body(body).unwrap_err();
+            assert!(error.contains(expected), "{body}: {error}");
         }
     }
 
     #[test]
-    fn what_limits_nothing_is_told_by_a_warning() {
-        assert_eq!(checked(r#"{"ttl":"1h","user_claim":"sub"}"#), Ok(Vec::new()));
+    fn warns_about_harmless_fields() {
+        assert_eq!(check_body(r#"{"ttl":"1h","user_claim":"sub"}"#), Ok(Vec::new()));
         let unset = r#"{"bound_claim":null,"token_strictly_bind_ip":false,"allowed_names":[],"max_age":0}"#;
-        assert_eq!(checked(unset), Ok(Vec::new()));
-        let warnings = checked(r#"{"verbose_oidc_logging":true,"token_type":"x","a":1}"#).unwrap();
+        assert_eq!(check_body(unset), Ok(Vec::new()));
+        let warnings = check_body(r#"{"verbose_oidc_logging":true,"token_type":"x","a":1}"#).unwrap();
         assert!(
             warnings.len() == 1
                 && warnings.iter().all(|text| text.contains("[a token_type verbose_oidc_logging]"))

@@ -1,4 +1,4 @@
-//! `auth/jwt/…`.
+//! Handlers for the JWT/OIDC auth method.
 
 use std::collections::BTreeMap;
 
@@ -13,15 +13,15 @@ use serde::Serialize;
 use zeroize::Zeroizing;
 
 use super::token_fields::{self, TokenFields};
-use super::{Management, needed, unsupported};
+use super::{ManagementRequest, required, unsupported};
 use crate::VaultApi;
 use crate::error::invalid;
 use crate::fields::Fields;
-use crate::reply::{Replied, Reply};
+use crate::reply::{HandlerResult, Reply};
 use crate::route::Verb::{Delete, List, Read, Write};
 
 #[derive(Default, Serialize)]
-struct ShownConfig {
+struct ConfigResponse {
     bound_issuer: String,
     default_role: String,
     jwks_ca_pem: String,
@@ -33,21 +33,23 @@ struct ShownConfig {
     oidc_discovery_url: String,
 }
 
-impl ShownConfig {
-    fn of(config: JwtConfig) -> ShownConfig {
+impl ConfigResponse {
+    fn new(config: JwtConfig) -> ConfigResponse {
         let ca_pem = config.ca_pem.unwrap_or_default();
         let keys = match config.keys {
             JwtKeys::Public(jwt_validation_pubkeys) => {
-                ShownConfig { jwt_validation_pubkeys, ..ShownConfig::default() }
+                ConfigResponse { jwt_validation_pubkeys, ..ConfigResponse::default() }
             }
             JwtKeys::Jwks(jwks_url) => {
-                ShownConfig { jwks_url, jwks_ca_pem: ca_pem, ..ShownConfig::default() }
+                ConfigResponse { jwks_url, jwks_ca_pem: ca_pem, ..ConfigResponse::default() }
             }
-            JwtKeys::Discovery(oidc_discovery_url) => {
-                ShownConfig { oidc_discovery_url, oidc_discovery_ca_pem: ca_pem, ..ShownConfig::default() }
-            }
+            JwtKeys::Discovery(oidc_discovery_url) => ConfigResponse {
+                oidc_discovery_url,
+                oidc_discovery_ca_pem: ca_pem,
+                ..ConfigResponse::default()
+            },
         };
-        ShownConfig {
+        ConfigResponse {
             bound_issuer: config.bound_issuer.unwrap_or_default(),
             default_role: config.default_role.map(|role| role.to_string()).unwrap_or_default(),
             jwt_supported_algs: config.algorithms,
@@ -58,7 +60,7 @@ impl ShownConfig {
 }
 
 #[derive(Serialize)]
-struct ShownRole {
+struct RoleResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     allowed_redirect_uris: Option<Vec<String>>,
     bound_audiences: Vec<String>,
@@ -75,9 +77,9 @@ struct ShownRole {
     token: TokenFields,
 }
 
-impl ShownRole {
-    fn of(role: JwtRole) -> ShownRole {
-        ShownRole {
+impl RoleResponse {
+    fn new(role: JwtRole) -> RoleResponse {
+        RoleResponse {
             allowed_redirect_uris: role.allowed_redirect_uris,
             oidc_scopes: role.scopes,
             bound_audiences: role.bound_audiences,
@@ -88,39 +90,39 @@ impl ShownRole {
             groups_claim: role.groups_claim.unwrap_or_default(),
             role_type: if role.is_interactive { "oidc" } else { "jwt" },
             user_claim: role.user_claim,
-            token: TokenFields::of(&role.token),
+            token: TokenFields::new(&role.token),
         }
     }
 }
 
-/// What no other server of this API has: there it takes an entity, a group and an alias.
+/// Group mappings are an extension. Vault and OpenBao use identity groups and aliases instead.
 #[derive(Serialize)]
-struct ShownGroup {
+struct GroupResponse {
     token_policies: Vec<String>,
     token_roles: Vec<String>,
 }
 
-impl ShownGroup {
-    fn of(group: Group) -> ShownGroup {
-        ShownGroup {
+impl GroupResponse {
+    fn new(group: Group) -> GroupResponse {
+        GroupResponse {
             token_policies: group.policies.iter().map(ToString::to_string).collect(),
             token_roles: group.roles.iter().map(ToString::to_string).collect(),
         }
     }
 }
 
-pub(super) async fn manage(request: &Management<'_>, audit: &mut AuditContext) -> Replied {
-    match (request.verb, request.subject.rest().as_slice()) {
-        (Read, ["config"]) => request.read(request.of_mount(), ShownConfig::of),
+pub(super) async fn manage(request: &ManagementRequest<'_>, audit: &mut AuditContext) -> HandlerResult {
+    match (request.verb, request.target.rest().as_slice()) {
+        (Read, ["config"]) => request.read(request.mount_setting(), ConfigResponse::new),
         (Write, ["config"]) => write_config(request, audit).await,
         (List, ["role"]) => request.list::<JwtRole>(),
-        (Read, ["role", name]) => request.read(request.name(name)?, ShownRole::of),
+        (Read, ["role", name]) => request.read(request.name(name)?, RoleResponse::new),
         (Write, ["role", name]) => request.write(name, role_input, audit).await,
         (Delete, ["role", name]) => request.delete::<JwtRole>(name, audit).await,
         (List, ["group"]) => request.list::<Group>(),
         // Group names may contain slashes.
         (Read, ["group", name @ ..]) if !name.is_empty() => {
-            request.read(request.name(&name.join("/"))?, ShownGroup::of)
+            request.read(request.name(&name.join("/"))?, GroupResponse::new)
         }
         (Write, ["group", name @ ..]) if !name.is_empty() => {
             request.write(&name.join("/"), group_input, audit).await
@@ -132,21 +134,21 @@ pub(super) async fn manage(request: &Management<'_>, audit: &mut AuditContext) -
     }
 }
 
-async fn write_config(request: &Management<'_>, audit: &mut AuditContext) -> Replied {
-    let permit = request.permit_write(request.of_mount())?;
+async fn write_config(request: &ManagementRequest<'_>, audit: &mut AuditContext) -> HandlerResult {
+    let permit = request.permit_write(request.mount_setting())?;
     let (input, warnings) = (config_input(request.fields)?, request.warnings(audit)?);
     request.api.logins.write_jwt_config(&permit, &input, audit).await?;
-    Ok(Reply::nothing().warning(warnings))
+    Ok(Reply::no_content().with_warnings(warnings))
 }
 
 fn group_input(fields: &Fields<'_>) -> Result<GroupInput, RequestError> {
-    Ok(GroupInput { policies: token_fields::policies(fields)?, roles: fields.texts("token_roles")? })
+    Ok(GroupInput { policies: token_fields::policies(fields)?, roles: fields.strings("token_roles")? })
 }
 
-/// Keys come from one place.
+/// Requires exactly one source of verification keys.
 fn config_input(fields: &Fields<'_>) -> Result<JwtConfigInput, RequestError> {
     let text = |name| Ok::<_, RequestError>(fields.text(name)?.filter(|text| !text.is_empty()));
-    let public = fields.texts("jwt_validation_pubkeys")?.filter(|keys| !keys.is_empty());
+    let public = fields.strings("jwt_validation_pubkeys")?.filter(|keys| !keys.is_empty());
     let (jwks, discovery) = (text("jwks_url")?, text("oidc_discovery_url")?);
     let (jwks_ca_pem, discovery_ca_pem) = (text("jwks_ca_pem")?, text("oidc_discovery_ca_pem")?);
     let keys = match (public, jwks, discovery) {
@@ -161,7 +163,7 @@ fn config_input(fields: &Fields<'_>) -> Result<JwtConfigInput, RequestError> {
     };
     Ok(JwtConfigInput {
         keys,
-        algorithms: fields.texts("jwt_supported_algs")?.unwrap_or_default(),
+        algorithms: fields.strings("jwt_supported_algs")?.unwrap_or_default(),
         bound_issuer: text("bound_issuer")?,
         default_role: text("default_role")?,
         client_id: text("oidc_client_id")?,
@@ -174,28 +176,28 @@ fn role_input(fields: &Fields<'_>) -> Result<JwtRoleInput, RequestError> {
     Ok(JwtRoleInput {
         role_type: fields.text("role_type")?,
         user_claim: fields.text("user_claim")?,
-        bound_audiences: fields.texts("bound_audiences")?,
+        bound_audiences: fields.strings("bound_audiences")?,
         bound_subject: fields.text("bound_subject")?,
         bound_claims: bound,
         bound_claims_type: fields.text("bound_claims_type")?,
-        claim_mappings: fields.text_map("claim_mappings")?.map(|mappings| mappings.into_iter().collect()),
+        claim_mappings: fields.string_map("claim_mappings")?.map(|mappings| mappings.into_iter().collect()),
         groups_claim: fields.text("groups_claim")?,
-        allowed_redirect_uris: fields.texts("allowed_redirect_uris")?,
-        scopes: fields.texts("oidc_scopes")?,
+        allowed_redirect_uris: fields.strings("allowed_redirect_uris")?,
+        scopes: fields.strings("oidc_scopes")?,
         token: token_fields::read(fields)?,
     })
 }
 
-/// For each claim one value, or a list of them. A comma is a letter here: values are taken as they are.
+/// Parses one value or a list of values per claim. Unlike other lists, strings are not split at commas.
 fn bound_claims(claims: &Fields<'_>) -> Result<BTreeMap<String, Vec<String>>, RequestError> {
-    let wrong = || invalid("bound_claims must have a string, or a list of strings, for each claim");
+    let invalid_field = || invalid("bound_claims must have a string, or a list of strings, for each claim");
     let values = |json: &str| {
-        let value: serde_json::Value = serde_json::from_str(json).map_err(|_| wrong())?;
+        let value: serde_json::Value = serde_json::from_str(json).map_err(|_| invalid_field())?;
         let values = if let serde_json::Value::Array(values) = value { values } else { vec![value] };
         let text = |value: serde_json::Value| match value {
             serde_json::Value::String(text) => Ok(text),
             serde_json::Value::Number(_) | serde_json::Value::Bool(_) => Ok(value.to_string()),
-            _ => Err(wrong()),
+            _ => Err(invalid_field()),
         };
         values.into_iter().map(text).collect::<Result<Vec<_>, RequestError>>()
     };
@@ -209,7 +211,7 @@ pub(super) async fn log_in(
 ) -> Result<Result<MadeToken, LoginError>, RequestError> {
     let (role, jwt) = {
         let fields = Fields::parse(body)?;
-        let jwt = Zeroizing::new(needed(fields.text("jwt")?, "token")?);
+        let jwt = Zeroizing::new(required(fields.text("jwt")?, "token")?);
         (fields.text("role")?.unwrap_or_default(), jwt)
     };
     Ok(api.logins.log_in_by_jwt(mounted, (&role, &jwt), origin, audit).await)
@@ -221,11 +223,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn claims_are_bound_to_a_value_or_to_one_of_a_list() {
+    fn parses_scalar_and_list_bound_claims() {
         let role_input = |body: &[u8]| role_input(&Fields::parse(body).unwrap());
         let input = role_input(br#"{"bound_claims":{"ref":"a,b","id":7,"env":["prod","dev"]}}"#).unwrap();
-        let texts = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
-        let expected = [("env", texts(&["prod", "dev"])), ("id", texts(&["7"])), ("ref", texts(&["a,b"]))];
+        let strings = |strings: &[&str]| strings.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
+        let expected =
+            [("env", strings(&["prod", "dev"])), ("id", strings(&["7"])), ("ref", strings(&["a,b"]))];
         let expected = expected.map(|(name, values)| (name.to_owned(), values));
         assert_eq!(input.bound_claims.unwrap(), BTreeMap::from(expected));
         assert!(role_input(br#"{"bound_claims":{"ref":{"a":"b"}}}"#).is_err());
@@ -233,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_come_from_one_place() {
+    fn requires_exactly_one_key_source() {
         let config_input = |body: &[u8]| config_input(&Fields::parse(body).unwrap());
         assert!(config_input(br#"{"jwks_url":"https://a.example/keys","oidc_discovery_url":""}"#).is_ok());
         for bad in [r#"{}"#, r#"{"jwks_url":"https://a.example/keys","jwt_validation_pubkeys":"x"}"#] {

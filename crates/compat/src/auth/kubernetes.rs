@@ -1,4 +1,4 @@
-//! `auth/kubernetes/…`.
+//! Handlers for the Kubernetes auth method.
 
 use hyperion_vault_app::logins::{KubernetesConfigInput, KubernetesRoleInput, LoginError, Mounted, Origin};
 use hyperion_vault_app::service_tokens::MadeToken;
@@ -9,15 +9,15 @@ use serde::Serialize;
 use zeroize::Zeroizing;
 
 use super::token_fields::{self, TokenFields};
-use super::{Management, needed, unsupported};
+use super::{ManagementRequest, required, unsupported};
 use crate::VaultApi;
 use crate::fields::Fields;
-use crate::reply::{Replied, Reply};
+use crate::reply::{HandlerResult, Reply};
 use crate::route::Verb::{Delete, List, Read, Write};
 
-/// Without the token that the vault asks with.
+/// Omits the token reviewer JWT, which is a secret.
 #[derive(Serialize)]
-struct ShownConfig {
+struct ConfigResponse {
     disable_iss_validation: bool,
     disable_local_ca_jwt: bool,
     issuer: &'static str,
@@ -28,7 +28,7 @@ struct ShownConfig {
 }
 
 #[derive(Serialize)]
-struct ShownRole {
+struct RoleResponse {
     audience: String,
     bound_service_account_names: Vec<String>,
     bound_service_account_namespaces: Vec<String>,
@@ -36,9 +36,9 @@ struct ShownRole {
     token: TokenFields,
 }
 
-impl ShownConfig {
-    fn of(config: KubernetesConfig) -> ShownConfig {
-        ShownConfig {
+impl ConfigResponse {
+    fn new(config: KubernetesConfig) -> ConfigResponse {
+        ConfigResponse {
             disable_iss_validation: true,
             disable_local_ca_jwt: config.no_local_ca,
             issuer: "",
@@ -50,41 +50,41 @@ impl ShownConfig {
     }
 }
 
-impl ShownRole {
-    fn of(role: KubernetesRole) -> ShownRole {
-        ShownRole {
+impl RoleResponse {
+    fn new(role: KubernetesRole) -> RoleResponse {
+        RoleResponse {
             audience: role.audience.unwrap_or_default(),
             bound_service_account_names: role.service_accounts,
             bound_service_account_namespaces: role.namespaces,
-            token: TokenFields::of(&role.token),
+            token: TokenFields::new(&role.token),
         }
     }
 }
 
-pub(super) async fn manage(request: &Management<'_>, audit: &mut AuditContext) -> Replied {
-    match (request.verb, request.subject.rest().as_slice()) {
-        (Read, ["config"]) => request.read(request.of_mount(), ShownConfig::of),
+pub(super) async fn manage(request: &ManagementRequest<'_>, audit: &mut AuditContext) -> HandlerResult {
+    match (request.verb, request.target.rest().as_slice()) {
+        (Read, ["config"]) => request.read(request.mount_setting(), ConfigResponse::new),
         (Write, ["config"]) => write_config(request, audit).await,
         (List, ["role"]) => request.list::<KubernetesRole>(),
-        (Read, ["role", name]) => request.read(request.name(name)?, ShownRole::of),
+        (Read, ["role", name]) => request.read(request.name(name)?, RoleResponse::new),
         (Write, ["role", name]) => request.write(name, role_input, audit).await,
         (Delete, ["role", name]) => request.delete::<KubernetesRole>(name, audit).await,
         _ => Ok(unsupported()),
     }
 }
 
-async fn write_config(request: &Management<'_>, audit: &mut AuditContext) -> Replied {
-    let permit = request.permit_write(request.of_mount())?;
+async fn write_config(request: &ManagementRequest<'_>, audit: &mut AuditContext) -> HandlerResult {
+    let permit = request.permit_write(request.mount_setting())?;
     let (input, warnings) = (config_input(request.fields)?, request.warnings(audit)?);
     request.api.logins.write_kubernetes_config(&permit, &input, audit).await?;
-    Ok(Reply::nothing().warning(warnings))
+    Ok(Reply::no_content().with_warnings(warnings))
 }
 
 fn config_input(fields: &Fields<'_>) -> Result<KubernetesConfigInput, RequestError> {
-    // Many clients ask for what is always so: the API server says whether a token is right.
+    // Many clients send this flag. It has no effect, because the API server validates the issuer.
     fields.flag("disable_iss_validation")?;
     Ok(KubernetesConfigInput {
-        host: needed(fields.text("kubernetes_host")?, "kubernetes_host")?,
+        host: required(fields.text("kubernetes_host")?, "kubernetes_host")?,
         ca_pem: fields.text("kubernetes_ca_cert")?,
         reviewer_jwt: fields.text("token_reviewer_jwt")?.map(Zeroizing::new),
         no_local_ca: fields.flag("disable_local_ca_jwt")?.unwrap_or_default(),
@@ -93,8 +93,8 @@ fn config_input(fields: &Fields<'_>) -> Result<KubernetesConfigInput, RequestErr
 
 fn role_input(fields: &Fields<'_>) -> Result<KubernetesRoleInput, RequestError> {
     Ok(KubernetesRoleInput {
-        service_accounts: fields.texts("bound_service_account_names")?,
-        namespaces: fields.texts("bound_service_account_namespaces")?,
+        service_accounts: fields.strings("bound_service_account_names")?,
+        namespaces: fields.strings("bound_service_account_namespaces")?,
         audience: fields.text("audience")?,
         token: token_fields::read(fields)?,
     })
@@ -107,8 +107,8 @@ pub(super) async fn log_in(
 ) -> Result<Result<MadeToken, LoginError>, RequestError> {
     let (role, jwt) = {
         let fields = Fields::parse(body)?;
-        let jwt = Zeroizing::new(needed(fields.text("jwt")?, "jwt")?);
-        (needed(fields.text("role")?, "role")?, jwt)
+        let jwt = Zeroizing::new(required(fields.text("jwt")?, "jwt")?);
+        (required(fields.text("role")?, "role")?, jwt)
     };
     Ok(api.logins.log_in_by_kubernetes(mounted, (&role, &jwt), origin, audit).await)
 }

@@ -8,10 +8,10 @@ use hyperion_vault_core::policy::{Permit, Principal};
 use hyperion_vault_pipeline::RequestError;
 use serde::Serialize;
 
-use super::{Subject, keys_reply};
+use super::{AuthTarget, keys_reply};
 use crate::error::invalid;
 use crate::fields::Fields;
-use crate::reply::{Replied, Reply};
+use crate::reply::{HandlerResult, Reply};
 use crate::route::Verb;
 use crate::{VaultApi, unknown_fields};
 
@@ -30,26 +30,26 @@ const USER_FIELDS: [&str; 11] = [
     "token_type",
 ];
 
-pub(super) struct Management<'a> {
+pub(super) struct ManagementRequest<'a> {
     pub api: &'a VaultApi,
     pub caller: Principal,
     pub verb: Verb,
-    pub subject: &'a Subject,
+    pub target: &'a AuthTarget,
     pub fields: &'a Fields<'a>,
 }
 
-impl Management<'_> {
+impl ManagementRequest<'_> {
     pub(super) fn name<S: MethodSetting>(&self, name: &str) -> Result<SettingName<S>, RequestError> {
-        let mount = self.subject.mounted.name().clone();
+        let mount = self.target.mounted.name().clone();
         SettingName::parse(mount, name).map_err(|error| invalid(format!("the name {error}")))
     }
 
-    pub(super) fn of_mount<S: MethodSetting>(&self) -> SettingName<S> {
-        SettingName::of_mount(self.subject.mounted.name().clone())
+    pub(super) fn mount_setting<S: MethodSetting>(&self) -> SettingName<S> {
+        SettingName::of_mount(self.target.mounted.name().clone())
     }
 
-    pub(super) fn list<S: MethodSetting>(&self) -> Replied {
-        let permit = self.caller.permit(ListSettings(self.of_mount::<S>()))?;
+    pub(super) fn list<S: MethodSetting>(&self) -> HandlerResult {
+        let permit = self.caller.permit(ListSettings(self.mount_setting::<S>()))?;
         Ok(keys_reply(&self.api.auth_settings.list(&permit)?))
     }
 
@@ -57,9 +57,9 @@ impl Management<'_> {
         &self,
         name: SettingName<S>,
         response: impl FnOnce(S) -> T,
-    ) -> Replied {
+    ) -> HandlerResult {
         let found = self.api.auth_settings.read(&self.caller.permit(ReadSetting(name))?)?;
-        Ok(found.map_or_else(Reply::missing, |found| Reply::of(&response(found))))
+        Ok(found.map_or_else(Reply::not_found, |found| Reply::json(&response(found))))
     }
 
     pub(super) fn permit_write<S: MethodSetting>(
@@ -74,24 +74,28 @@ impl Management<'_> {
         name: &str,
         parse: fn(&Fields<'_>) -> Result<I, RequestError>,
         audit: &mut AuditContext,
-    ) -> Replied {
+    ) -> HandlerResult {
         let permit = self.permit_write(self.name(name)?)?;
         let (input, warnings) = (parse(self.fields)?, self.warnings(audit)?);
         self.api.auth_settings.write(&permit, audit, |old| input.apply(old)).await?;
-        Ok(Reply::nothing().warning(warnings))
+        Ok(Reply::no_content().with_warnings(warnings))
     }
 
-    pub(super) async fn delete<S: MethodSetting>(&self, name: &str, audit: &mut AuditContext) -> Replied {
+    pub(super) async fn delete<S: MethodSetting>(
+        &self,
+        name: &str,
+        audit: &mut AuditContext,
+    ) -> HandlerResult {
         let permit = self.caller.permit(DeleteSetting(self.name::<S>(name)?))?;
         self.api.auth_settings.delete(&permit, audit).await?;
-        Ok(Reply::nothing())
+        Ok(Reply::no_content())
     }
 
     /// Returns the warnings for the response. Call it after all known fields are read and before the change, because warnings
     /// alter the status in the audit record.
     pub(super) fn warnings(&self, audit: &mut AuditContext) -> Result<Vec<String>, RequestError> {
         let mut warnings = unknown_fields::check(self.fields, &[])?;
-        let roles = self.fields.texts("token_roles")?.unwrap_or_default();
+        let roles = self.fields.strings("token_roles")?.unwrap_or_default();
         let missing = self.api.logins.missing_roles(&roles)?;
         warnings.extend(missing.iter().map(|role| format!("Role {role:?} does not exist")));
         if !warnings.is_empty() {

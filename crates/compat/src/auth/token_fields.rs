@@ -1,4 +1,4 @@
-//! The fields that roles and users of all methods have in common: what tokens they give.
+//! The `token_*` fields shared by the roles and users of all auth methods.
 
 use hyperion_vault_app::logins::TokenSettingsInput;
 use hyperion_vault_core::auth::TokenSettings;
@@ -9,48 +9,48 @@ use serde::Serialize;
 use crate::error::invalid;
 use crate::fields::Fields;
 
-/// What is asked for. Some clients still send the names that these fields had at first.
+/// Parses the token settings, accepting the deprecated field names that some clients still send.
 pub(super) fn read(fields: &Fields<'_>) -> Result<TokenSettingsInput, RequestError> {
     let seconds = |name, old_name| {
-        let (given, given_before) = (fields.seconds(name)?, fields.seconds(old_name)?);
-        Ok::<_, RequestError>(given.or(given_before))
+        let (value, legacy_value) = (fields.seconds(name)?, fields.seconds(old_name)?);
+        Ok::<_, RequestError>(value.or(legacy_value))
     };
-    let (uses_max, uses_max_before) = (count(fields, "token_num_uses")?, count(fields, "num_uses")?);
+    let (uses_max, legacy_uses_max) = (count(fields, "token_num_uses")?, count(fields, "num_uses")?);
     Ok(TokenSettingsInput {
         policies: policies(fields)?,
-        roles: fields.texts("token_roles")?,
+        roles: fields.strings("token_roles")?,
         no_default_policy: fields.flag("token_no_default_policy")?,
         ttl: seconds("token_ttl", "ttl")?,
         max_ttl: seconds("token_max_ttl", "max_ttl")?,
         explicit_max_ttl: fields.seconds("token_explicit_max_ttl")?,
         period: seconds("token_period", "period")?,
-        uses_max: uses_max.or(uses_max_before),
-        allowed_ips: texts(fields, "token_bound_cidrs", "bound_cidrs")?,
+        uses_max: uses_max.or(legacy_uses_max),
+        allowed_ips: strings(fields, "token_bound_cidrs", "bound_cidrs")?,
         token_type: fields.text("token_type")?,
     })
 }
 
 pub(super) fn policies(fields: &Fields<'_>) -> Result<Option<Vec<String>>, RequestError> {
-    texts(fields, "token_policies", "policies")
+    strings(fields, "token_policies", "policies")
 }
 
-/// Both are asked for, or the other would count as unknown.
-fn texts(
+/// Always reads both names, so that neither is reported as an unknown field.
+fn strings(
     fields: &Fields<'_>,
     name: &'static str,
     old_name: &'static str,
 ) -> Result<Option<Vec<String>>, RequestError> {
-    let (given, given_before) = (fields.texts(name)?, fields.texts(old_name)?);
-    Ok(given.or(given_before))
+    let (value, legacy_value) = (fields.strings(name)?, fields.strings(old_name)?);
+    Ok(value.or(legacy_value))
 }
 
-/// A number that can't be less than 0.
+/// Parses a non-negative integer.
 pub(super) fn count(fields: &Fields<'_>, name: &'static str) -> Result<Option<u64>, RequestError> {
     let number = fields.number(name)?.map(u64::try_from).transpose();
     number.map_err(|_| invalid(format!("{name} must not be negative")))
 }
 
-/// As a role shows them.
+/// The token settings in a role or user response.
 #[derive(Serialize)]
 pub(super) struct TokenFields {
     token_bound_cidrs: Vec<String>,
@@ -60,7 +60,7 @@ pub(super) struct TokenFields {
     token_num_uses: u64,
     token_period: u64,
     token_policies: Vec<String>,
-    /// Roles of the vault's own API, which no other server of this one has.
+    /// Native API roles. This field is an extension to Vault's API.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     token_roles: Vec<String>,
     token_ttl: u64,
@@ -68,7 +68,7 @@ pub(super) struct TokenFields {
 }
 
 impl TokenFields {
-    pub(super) fn of(settings: &TokenSettings) -> TokenFields {
+    pub(super) fn new(settings: &TokenSettings) -> TokenFields {
         let token_type = settings.token_type.as_ref().map(ToString::to_string).unwrap_or_default();
         TokenFields {
             token_bound_cidrs: settings.allowed_ips.clone().unwrap_or_default(),
@@ -85,7 +85,7 @@ impl TokenFields {
     }
 }
 
-/// 0 where there is no limit.
-pub(super) fn secs(life: Option<Seconds>) -> u64 {
-    life.unwrap_or(Seconds::ZERO).get()
+/// Returns the duration in seconds, or 0 if it is not set.
+pub(super) fn secs(ttl: Option<Seconds>) -> u64 {
+    ttl.unwrap_or(Seconds::ZERO).get()
 }

@@ -1,4 +1,4 @@
-//! `auth/userpass/…`.
+//! Handlers for the username and password auth method.
 
 use hyperion_vault_app::logins::{LoginError, Mounted, Origin, UserInput};
 use hyperion_vault_app::service_tokens::MadeToken;
@@ -9,17 +9,17 @@ use hyperion_vault_pipeline::RequestError;
 use zeroize::Zeroizing;
 
 use super::token_fields::{self, TokenFields};
-use super::{Management, needed, unsupported};
+use super::{ManagementRequest, required, unsupported};
 use crate::VaultApi;
 use crate::fields::Fields;
-use crate::reply::{Replied, Reply};
+use crate::reply::{HandlerResult, Reply};
 use crate::route::Verb::{Delete, List, Read, Write};
 
-pub(super) async fn manage(request: &Management<'_>, audit: &mut AuditContext) -> Replied {
-    match (request.verb, request.subject.rest().as_slice()) {
+pub(super) async fn manage(request: &ManagementRequest<'_>, audit: &mut AuditContext) -> HandlerResult {
+    match (request.verb, request.target.rest().as_slice()) {
         (List, ["users"]) => request.list::<User>(),
         (Read, ["users", name]) => {
-            request.read(request.name(name)?, |user: User| TokenFields::of(&user.token))
+            request.read(request.name(name)?, |user: User| TokenFields::new(&user.token))
         }
         (Write, ["users", name]) => write_user(request, name, audit).await,
         (Delete, ["users", name]) => request.delete::<User>(name, audit).await,
@@ -29,27 +29,35 @@ pub(super) async fn manage(request: &Management<'_>, audit: &mut AuditContext) -
     }
 }
 
-async fn write_user(request: &Management<'_>, name: &str, audit: &mut AuditContext) -> Replied {
+async fn write_user(request: &ManagementRequest<'_>, name: &str, audit: &mut AuditContext) -> HandlerResult {
     let permit = request.permit_write(request.name(name)?)?;
     let (input, warnings) = (input(request.fields)?, request.warnings(audit)?);
     request.api.logins.write_user(&permit, input, audit).await?;
-    Ok(Reply::nothing().warning(warnings))
+    Ok(Reply::no_content().with_warnings(warnings))
 }
 
-async fn set_password(request: &Management<'_>, name: &str, audit: &mut AuditContext) -> Replied {
+async fn set_password(
+    request: &ManagementRequest<'_>,
+    name: &str,
+    audit: &mut AuditContext,
+) -> HandlerResult {
     let permit = request.caller.permit(SetUserPassword(request.name(name)?))?;
-    let password = Zeroizing::new(needed(request.fields.text("password")?, "password")?);
+    let password = Zeroizing::new(required(request.fields.text("password")?, "password")?);
     let warnings = request.ignored_fields(audit)?;
     request.api.logins.set_password(&permit, password, audit).await?;
-    Ok(Reply::nothing().warning(warnings))
+    Ok(Reply::no_content().with_warnings(warnings))
 }
 
-async fn set_policies(request: &Management<'_>, name: &str, audit: &mut AuditContext) -> Replied {
+async fn set_policies(
+    request: &ManagementRequest<'_>,
+    name: &str,
+    audit: &mut AuditContext,
+) -> HandlerResult {
     let permit = request.caller.permit(SetUserPolicies(request.name(name)?))?;
     let policies = token_fields::policies(request.fields)?;
     let warnings = request.ignored_fields(audit)?;
     request.api.logins.set_user_policies(&permit, policies, audit).await?;
-    Ok(Reply::nothing().warning(warnings))
+    Ok(Reply::no_content().with_warnings(warnings))
 }
 
 fn input(fields: &Fields<'_>) -> Result<UserInput, RequestError> {
@@ -63,6 +71,6 @@ pub(super) async fn log_in(
     origin: Origin<'_>,
     audit: &mut AuditContext,
 ) -> Result<Result<MadeToken, LoginError>, RequestError> {
-    let password = Zeroizing::new(needed(Fields::parse(body)?.text("password")?, "password")?);
+    let password = Zeroizing::new(required(Fields::parse(body)?.text("password")?, "password")?);
     Ok(api.logins.log_in_by_password(mounted, (name, password), origin, audit).await)
 }

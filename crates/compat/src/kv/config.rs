@@ -1,4 +1,4 @@
-//! `secret/config`: what holds for all secrets of the mount.
+//! `secret/config`: settings for all secrets of the mount.
 
 use hyperion_vault_core::policy::call::WriteKvConfig;
 use hyperion_vault_core::state::command::Setting;
@@ -6,12 +6,12 @@ use hyperion_vault_core::time::Seconds;
 use hyperion_vault_pipeline::Call;
 use serde::Serialize;
 
-use super::metadata::{check_metadata_cas, life, shown_max, versions_max};
+use super::metadata::{check_metadata_cas, delete_after, to_max_versions, versions_max};
 use crate::VaultApi;
-use crate::asked::Asked;
 use crate::duration;
 use crate::fields::Fields;
-use crate::reply::{Replied, Reply};
+use crate::reply::{HandlerResult, Reply};
+use crate::route_match::RouteMatch;
 
 #[derive(Serialize)]
 struct Config {
@@ -20,28 +20,28 @@ struct Config {
     max_versions: u64,
 }
 
-pub(crate) async fn read(api: &VaultApi, _: &Asked, _: &mut Call) -> Replied {
+pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, _: &mut Call) -> HandlerResult {
     let settings = api.mounts.secrets()?;
-    Ok(Reply::of(&Config {
+    Ok(Reply::json(&Config {
         cas_required: settings.requires_check_and_set,
-        delete_version_after: duration::go(settings.delete_after.unwrap_or(Seconds::ZERO)),
-        max_versions: shown_max(settings.versions_max),
+        delete_version_after: duration::format_go(settings.delete_after.unwrap_or(Seconds::ZERO)),
+        max_versions: to_max_versions(settings.versions_max),
     }))
 }
 
-pub(crate) async fn write(api: &VaultApi, asked: &Asked, call: &mut Call) -> Replied {
-    let (caller, body) = asked.body(call).await?;
+pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let (caller, body) = matched.body(call).await?;
     let fields = Fields::parse(&body)?;
     check_metadata_cas(&fields)?;
-    let (versions_max, life) = (versions_max(&fields)?, life(&fields)?);
-    let requires = fields.flag("cas_required")?;
+    let (versions_max, delete_after) = (versions_max(&fields)?, delete_after(&fields)?);
+    let cas_required = fields.flag("cas_required")?;
     let change = |settings: &mut hyperion_vault_core::auth::SecretsMount| {
         apply(versions_max.as_ref(), &mut settings.versions_max);
-        apply(life.as_ref(), &mut settings.delete_after);
-        settings.requires_check_and_set = requires.unwrap_or(settings.requires_check_and_set);
+        apply(delete_after.as_ref(), &mut settings.delete_after);
+        settings.requires_check_and_set = cas_required.unwrap_or(settings.requires_check_and_set);
     };
     api.mounts.configure_kv(&caller.permit(WriteKvConfig(()))?, change, &mut call.audit).await?;
-    Ok(Reply::nothing())
+    Ok(Reply::no_content())
 }
 
 fn apply<T: Copy>(change: Option<&Setting<T>>, setting: &mut Option<T>) {

@@ -12,35 +12,35 @@ use hyperion_vault_crypto::Plaintext;
 use hyperion_vault_pipeline::{Call, RequestError};
 use serde_json::value::RawValue;
 
+use super::response::{Version, version_with_data};
 use super::secret_name;
-use super::shown::{Version, version_with_data};
 use crate::VaultApi;
-use crate::asked::Asked;
-use crate::error::{MISMATCH, invalid};
+use crate::error::{CAS_MISMATCH, invalid};
 use crate::fields::Fields;
 use crate::query;
-use crate::reply::{Replied, Reply};
+use crate::reply::{HandlerResult, Reply};
+use crate::route_match::RouteMatch;
 
-/// How often a write is begun anew because the secret came or went meanwhile.
-const WRITE_TRIES_MAX: usize = 5;
+/// Maximum attempts at a write while the secret is being created or deleted concurrently.
+const WRITE_ATTEMPTS_MAX: usize = 5;
 
-pub(crate) async fn read(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied {
+pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let principal = call.principal()?;
     let name = secret_name(call)?;
     let permit = principal.authorize(Operation::Read, &name)?;
     call.check_reader_address()?;
-    let version = asked_version(call)?;
-    let Some(found) = api.secrets.read_version(permit, version).await? else { return Ok(Reply::missing()) };
+    let version = requested_version(call)?;
+    let Some(found) = api.secrets.read_version(permit, version).await? else { return Ok(Reply::not_found()) };
     call.audit.version(found.metadata.number.get());
     let unknown = query::unknown(call.raw_query(), &["version"]);
     let unknown: Vec<&str> = unknown.iter().map(|name| &**name).collect();
-    // A client reads from the whole envelope that there was something.
+    // A deleted version is a 404 with metadata, which lets clients distinguish it from a missing one.
     let status = if found.material.is_some() { 200 } else { 404 };
-    Ok(Reply::data(version_with_data(&found)).with_status(status).ignoring(&unknown))
+    Ok(Reply::data(version_with_data(&found)).with_status(status).warn_ignored(&unknown))
 }
 
-/// Nothing and 0 are the current one.
-fn asked_version(call: &Call) -> Result<Option<VersionNumber>, RequestError> {
+/// Returns `None` (the current version) if the parameter is absent or 0.
+fn requested_version(call: &Call) -> Result<Option<VersionNumber>, RequestError> {
     match query::value(call.raw_query(), "version").as_deref() {
         None | Some("") => Ok(None),
         Some(number) => {
@@ -50,32 +50,32 @@ fn asked_version(call: &Call) -> Result<Option<VersionNumber>, RequestError> {
     }
 }
 
-/// A new value, as it was sent.
-struct NewValue<'a> {
+/// The body of a write or patch request.
+struct WriteRequest<'a> {
     data: &'a RawValue,
-    /// The version that it is to follow.
-    follows: Option<u64>,
+    /// The expected current version, for check-and-set.
+    cas: Option<u64>,
 }
 
-impl<'a> NewValue<'a> {
-    fn parse(fields: &Fields<'a>) -> Result<NewValue<'a>, RequestError> {
+impl<'a> WriteRequest<'a> {
+    fn parse(fields: &Fields<'a>) -> Result<WriteRequest<'a>, RequestError> {
         let data = fields.raw("data").ok_or_else(|| invalid("no data provided"))?;
         let options = fields.object("options")?;
-        let follows = options.map(|options| options.number("cas")).transpose()?.flatten();
-        // No version has a negative number.
-        let follows = follows.map(|number| u64::try_from(number).map_err(|_| invalid(MISMATCH)));
-        Ok(NewValue { data, follows: follows.transpose()? })
+        let cas = options.map(|options| options.number("cas")).transpose()?.flatten();
+        // A negative number cannot match any version.
+        let cas = cas.map(|number| u64::try_from(number).map_err(|_| invalid(CAS_MISMATCH)));
+        Ok(WriteRequest { data, cas: cas.transpose()? })
     }
 
     fn expected(&self) -> Option<ExpectedVersion> {
-        self.follows.map(|number| ExpectedVersion::OneOf(vec![VersionNumber::new(number).into()]))
+        self.cas.map(|number| ExpectedVersion::OneOf(vec![VersionNumber::new(number).into()]))
     }
 
     fn map(&self) -> Result<SecretMap, RequestError> {
         SecretMap::parse(self.data.get()).map_err(|error| invalid(format!("data {error}")))
     }
 
-    /// What a secret of another format takes in a map's place.
+    /// Converts the data to the format of the existing secret.
     fn material(&self, format: SecretFormat) -> Result<NewMaterial, RequestError> {
         if format == SecretFormat::Map {
             return Ok(NewMaterial::Map(self.map()?));
@@ -89,39 +89,42 @@ impl<'a> NewValue<'a> {
         let is_known = fields.unknown().is_empty();
         material.filter(|_| is_known).ok_or_else(|| {
             invalid(match format {
-                SecretFormat::UserPass => "this secret has a username and a password: data takes just these",
-                _ => "this secret has one value: data takes just value",
+                SecretFormat::UserPass => {
+                    "this secret stores a username and a password, so data must contain only those keys"
+                }
+                _ => "this secret stores a single value, so data must contain only the key value",
             })
         })
     }
 }
 
-pub(crate) async fn write(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied {
+pub(crate) async fn write(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let principal = call.principal()?;
     let name = secret_name(call)?;
     permit_write(&api.secrets, &principal, &name)?;
     let body = call.bytes().await?;
     let principal = call.principal()?;
     let fields = Fields::parse(&body)?;
-    let new = NewValue::parse(&fields)?;
-    for _ in 0..WRITE_TRIES_MAX {
+    let new = WriteRequest::parse(&fields)?;
+    for _ in 0..WRITE_ATTEMPTS_MAX {
         let (permit, state) = permit_write(&api.secrets, &principal, &name)?;
-        check_follows(&api.secrets, state.map(|_| &name), &new)?;
-        let written = match state {
+        check_cas_required(&api.secrets, state.map(|_| &name), &new)?;
+        let result = match state {
             Some(state) => update(&api.secrets, permit, state, &new, call).await,
             None => create(&api.secrets, permit, &new, call).await,
         };
-        match written {
-            // It came or went meanwhile.
+        match result {
+            // Retry if the secret was created or deleted concurrently.
             Err(RequestError::App(AppError::NotFound(_) | AppError::Conflict(_)))
                 if api.secrets.state_of(&name)?.is_some() != state.is_some() => {}
-            written => return Ok(answered(&api.secrets, &written?, call)?.ignoring(&fields.unknown())),
+            result => return Ok(write_reply(&api.secrets, &result?, call)?.warn_ignored(&fields.unknown())),
         }
     }
-    Err(AppError::unavailable("the secret is being changed by many at once", "writes conflict").into())
+    Err(AppError::unavailable("too many concurrent changes to the secret; try again", "writes conflict")
+        .into())
 }
 
-/// A write is a creation or an update by whether the secret is there.
+/// Requires `update` if the secret exists, and `create` otherwise.
 fn permit_write(
     secrets: &Secrets,
     principal: &Principal,
@@ -132,13 +135,13 @@ fn permit_write(
     Ok((principal.authorize(operation, name)?, state))
 }
 
-/// `existing`: absent for a secret that isn't there yet.
-fn check_follows(
+/// Enforces `cas_required`. `existing` is `None` for a new secret.
+fn check_cas_required(
     secrets: &Secrets,
     existing: Option<&SecretName>,
-    new: &NewValue<'_>,
+    new: &WriteRequest<'_>,
 ) -> Result<(), RequestError> {
-    if new.follows.is_none() && secrets.requires_check_and_set(existing)? {
+    if new.cas.is_none() && secrets.requires_check_and_set(existing)? {
         return Err(invalid("check-and-set parameter required for this call"));
     }
     Ok(())
@@ -147,11 +150,11 @@ fn check_follows(
 async fn create(
     secrets: &Secrets,
     permit: SecretPermit,
-    new: &NewValue<'_>,
+    new: &WriteRequest<'_>,
     call: &mut Call,
 ) -> Result<Secret, RequestError> {
-    if new.follows.is_some_and(|number| number != 0) {
-        return Err(invalid(MISMATCH));
+    if new.cas.is_some_and(|number| number != 0) {
+        return Err(invalid(CAS_MISMATCH));
     }
     let material = NewMaterial::Map(new.map()?);
     let secret = NewSecret::parse(SecretKind::Manual, Some(material), None, None, None)?;
@@ -162,7 +165,7 @@ async fn update(
     secrets: &Secrets,
     permit: SecretPermit,
     state: SecretState,
-    new: &NewValue<'_>,
+    new: &WriteRequest<'_>,
     call: &mut Call,
 ) -> Result<Secret, RequestError> {
     let material = new.material(state.format)?;
@@ -170,35 +173,37 @@ async fn update(
     Ok(secrets.update(permit, change, &mut call.audit).await?)
 }
 
-pub(crate) async fn patch(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied {
-    let name = secret_name_of_patch(call)?;
+pub(crate) async fn patch(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let name = authenticated_secret_name(call)?;
     call.principal()?.authorize(Operation::Patch, &name)?;
     let body = call.text(MERGE_PATCH_MEDIA_TYPE).await?;
     let permit = call.principal()?.authorize(Operation::Patch, &name)?;
     let fields = Fields::parse(body.as_bytes())?;
-    let new = NewValue::parse(&fields)?;
+    let new = WriteRequest::parse(&fields)?;
     let Some(state) = api.secrets.state_of(&name)?.filter(|state| state.is_readable) else {
-        return Ok(Reply::missing());
+        return Ok(Reply::not_found());
     };
-    check_follows(&api.secrets, Some(&name), &new)?;
+    check_cas_required(&api.secrets, Some(&name), &new)?;
     let change = match state.format {
         SecretFormat::Map => SecretChange::merge(new.map()?, new.expected()),
         format => SecretChange::partial(new.material(format)?, new.expected()),
     };
     let secret = api.secrets.update(permit, change, &mut call.audit).await?;
-    Ok(answered(&api.secrets, &secret, call)?.ignoring(&fields.unknown()))
+    Ok(write_reply(&api.secrets, &secret, call)?.warn_ignored(&fields.unknown()))
 }
 
-fn secret_name_of_patch(call: &mut Call) -> Result<SecretName, RequestError> {
+fn authenticated_secret_name(call: &mut Call) -> Result<SecretName, RequestError> {
     call.principal()?;
     secret_name(call)
 }
 
-/// What a write is answered with: the version that it made.
-fn answered(secrets: &Secrets, secret: &Secret, call: &mut Call) -> Replied {
+/// Builds the response to a write: the metadata of the new version.
+fn write_reply(secrets: &Secrets, secret: &Secret, call: &mut Call) -> HandlerResult {
     call.audit.version(secret.current.get());
     let found = secrets.describe_version(secret)?;
-    // Another write may have come since, and another, until this version was dropped.
-    let found = found.ok_or_else(|| AppError::unavailable("the version was replaced at once", "dropped"))?;
-    Ok(Reply::of(&Version::of(&found)))
+    // Concurrent writes may already have pruned this version.
+    let found = found.ok_or_else(|| {
+        AppError::unavailable("the version was written, but a concurrent change removed it", "dropped")
+    })?;
+    Ok(Reply::json(&Version::new(&found)))
 }

@@ -1,4 +1,4 @@
-//! `secret/metadata/…`: lists, what is known of a secret, and what it says of its versions.
+//! `secret/metadata/…`: listing, version metadata and per-secret settings.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,16 +14,16 @@ use hyperion_vault_core::time::Seconds;
 use hyperion_vault_pipeline::{Call, RequestError};
 use serde::Serialize;
 
+use super::response::{ListedVersion, metadata_map};
 use super::secret_name;
-use super::shown::{ListedVersion, texts};
 use crate::VaultApi;
-use crate::asked::Asked;
 use crate::duration;
 use crate::error::invalid;
 use crate::fields::Fields;
-use crate::reply::{Replied, Reply};
+use crate::reply::{HandlerResult, Reply};
+use crate::route_match::RouteMatch;
 
-pub(crate) async fn list(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied {
+pub(crate) async fn list(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     #[derive(Serialize)]
     struct Keys {
         keys: Vec<String>,
@@ -34,9 +34,9 @@ pub(crate) async fn list(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied 
         folder => format!("{folder}/"),
     };
     let secrets = Arc::clone(&api.secrets);
-    let listed = tokio::task::spawn_blocking(move || secrets.list_folder(&principal, &folder));
-    let keys = listed.await.map_err(AppError::internal)??;
-    Ok(if keys.is_empty() { Reply::missing() } else { Reply::of(&Keys { keys }) })
+    let task = tokio::task::spawn_blocking(move || secrets.list_folder(&principal, &folder));
+    let keys = task.await.map_err(AppError::internal)??;
+    Ok(if keys.is_empty() { Reply::not_found() } else { Reply::json(&Keys { keys }) })
 }
 
 #[derive(Serialize)]
@@ -52,7 +52,7 @@ struct Metadata<'a> {
     versions: BTreeMap<VersionKey, ListedVersion>,
 }
 
-/// In the order of the numbers, and not of their texts.
+/// A version number that sorts numerically but serializes as a string.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct VersionKey(u64);
 
@@ -63,15 +63,15 @@ impl Serialize for VersionKey {
 }
 
 impl Metadata<'_> {
-    fn of(found: &VersionedSecret) -> Metadata<'_> {
+    fn new(found: &VersionedSecret) -> Metadata<'_> {
         let VersionedSecret { secret, settings, versions, .. } = found;
         Metadata {
             cas_required: settings.requires_check_and_set,
             created_time: rfc3339(secret.created_at),
             current_version: secret.current.get(),
-            custom_metadata: texts(&settings.custom_metadata),
-            delete_version_after: duration::go(settings.delete_after.unwrap_or(Seconds::ZERO)),
-            max_versions: shown_max(settings.versions_max),
+            custom_metadata: metadata_map(&settings.custom_metadata),
+            delete_version_after: duration::format_go(settings.delete_after.unwrap_or(Seconds::ZERO)),
+            max_versions: to_max_versions(settings.versions_max),
             // Zero until a version has been pruned.
             oldest_version: versions
                 .first()
@@ -81,23 +81,23 @@ impl Metadata<'_> {
             updated_time: rfc3339(secret.updated_at),
             versions: versions
                 .iter()
-                .map(|version| (VersionKey(version.number.get()), ListedVersion::of(version)))
+                .map(|version| (VersionKey(version.number.get()), ListedVersion::new(version)))
                 .collect(),
         }
     }
 }
 
-pub(crate) async fn read(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied {
+pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let principal = call.principal()?;
     let permit = principal.authorize(Operation::ReadMetadata, &secret_name(call)?)?;
     let found = api.secrets.read_history(&permit)?;
-    Ok(found.as_ref().map_or_else(Reply::missing, |found| Reply::of(&Metadata::of(found))))
+    Ok(found.as_ref().map_or_else(Reply::not_found, |found| Reply::json(&Metadata::new(found))))
 }
 
-pub(crate) async fn write(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied {
+pub(crate) async fn write(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let operation = |name| {
-        let is_there = api.secrets.state_of(name)?.is_some();
-        Ok::<_, AppError>(if is_there { Operation::UpdateMetadata } else { Operation::CreateMetadata })
+        let exists = api.secrets.state_of(name)?.is_some();
+        Ok::<_, AppError>(if exists { Operation::UpdateMetadata } else { Operation::CreateMetadata })
     };
     let principal = call.principal()?;
     let name = secret_name(call)?;
@@ -105,55 +105,57 @@ pub(crate) async fn write(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied
     let body = call.bytes().await?;
     let permit = call.principal()?.authorize(operation(&name)?, &name)?;
     let fields = Fields::parse(&body)?;
-    let change = HistoryChange { custom_metadata: replaced(&fields)?, ..settings(&fields)? };
+    let change = HistoryChange { custom_metadata: metadata_replacement(&fields)?, ..settings(&fields)? };
     if change != HistoryChange::default() {
         api.secrets.set_history(permit, change, &mut call.audit).await?;
     }
-    Ok(Reply::nothing())
+    Ok(Reply::no_content())
 }
 
-pub(crate) async fn patch(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied {
+pub(crate) async fn patch(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let principal = call.principal()?;
     let name = secret_name(call)?;
     principal.authorize(Operation::PatchMetadata, &name)?;
     let body = call.text(MERGE_PATCH_MEDIA_TYPE).await?;
     let permit = call.principal()?.authorize(Operation::PatchMetadata, &name)?;
     let fields = Fields::parse(body.as_bytes())?;
-    let change = HistoryChange { custom_metadata: merged(&fields)?, ..settings(&fields)? };
+    let change = HistoryChange { custom_metadata: metadata_patch(&fields)?, ..settings(&fields)? };
     api.secrets.set_history(permit, change, &mut call.audit).await?;
-    Ok(Reply::nothing())
+    Ok(Reply::no_content())
 }
 
-/// All versions, for good; the next of its name begins anew.
-pub(crate) async fn delete(api: &VaultApi, _: &Asked, call: &mut Call) -> Replied {
+/// Permanently deletes all versions. A new secret with the same name starts at version 1.
+pub(crate) async fn delete(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let principal = call.principal()?;
     let permit = principal.authorize(Action::Delete, &secret_name(call)?)?;
     match api.secrets.delete(permit, None, &mut call.audit).await {
-        Ok(()) | Err(AppError::NotFound(_)) => Ok(Reply::nothing()),
+        Ok(()) | Err(AppError::NotFound(_)) => Ok(Reply::no_content()),
         Err(other) => Err(other.into()),
     }
 }
 
-/// Settings that a secret and the mount have alike.
+/// Parses the settings that exist for both a secret and the mount.
 fn settings(fields: &Fields<'_>) -> Result<HistoryChange, RequestError> {
     check_metadata_cas(fields)?;
     Ok(HistoryChange {
         versions_max: versions_max(fields)?,
         requires_check_and_set: fields.flag("cas_required")?,
-        delete_after: life(fields)?,
+        delete_after: delete_after(fields)?,
         custom_metadata: None,
     })
 }
 
-/// OpenBao checks metadata by a version of its own, too. Whoever asks for that must not believe that it is done here.
+/// Rejects OpenBao's metadata check-and-set. Ignoring it would let a client rely on a check that never runs.
 pub(super) fn check_metadata_cas(fields: &Fields<'_>) -> Result<(), RequestError> {
     if fields.flag("metadata_cas_required")? == Some(true) || fields.number("metadata_cas")?.is_some() {
-        return Err(invalid("check-and-set of metadata isn't supported: leave out metadata_cas"));
+        return Err(invalid(
+            "check-and-set for metadata is not supported; omit metadata_cas and metadata_cas_required",
+        ));
     }
     Ok(())
 }
 
-/// KV v2 counts the current version among those that are kept; 0 is as for all.
+/// Converts `max_versions`, which includes the current version, to a number of past versions. 0 selects the default.
 pub(super) fn versions_max(fields: &Fields<'_>) -> Result<Option<Setting<VersionsMax>>, RequestError> {
     Ok(match fields.number("max_versions")? {
         None => None,
@@ -166,38 +168,39 @@ pub(super) fn versions_max(fields: &Fields<'_>) -> Result<Option<Setting<Version
     })
 }
 
-pub(super) fn shown_max(versions_max: Option<VersionsMax>) -> u64 {
+pub(super) fn to_max_versions(versions_max: Option<VersionsMax>) -> u64 {
     versions_max.map_or(0, |past| u64::from(past.get()) + 1)
 }
 
-pub(super) fn life(fields: &Fields<'_>) -> Result<Option<Setting<Seconds>>, RequestError> {
+pub(super) fn delete_after(fields: &Fields<'_>) -> Result<Option<Setting<Seconds>>, RequestError> {
     Ok(match fields.seconds("delete_version_after")? {
         None => None,
         Some(Seconds::ZERO) => Some(Setting::Clear),
-        Some(life) => Some(Setting::Set(
-            check_life(life).map_err(|_| invalid("delete_version_after must be at most ten years"))?,
+        Some(delete_after) => Some(Setting::Set(
+            check_life(delete_after)
+                .map_err(|_| invalid("delete_version_after must be at most ten years"))?,
         )),
     })
 }
 
-fn replaced(fields: &Fields<'_>) -> Result<Option<MetadataChange>, RequestError> {
-    let texts = fields.text_map("custom_metadata")?;
-    texts.map(|texts| Ok(MetadataChange::Replace(metadata(&texts)?))).transpose()
+fn metadata_replacement(fields: &Fields<'_>) -> Result<Option<MetadataChange>, RequestError> {
+    let entries = fields.string_map("custom_metadata")?;
+    entries.map(|entries| Ok(MetadataChange::Replace(metadata(&entries)?))).transpose()
 }
 
-/// `null` removes a text.
-fn merged(fields: &Fields<'_>) -> Result<Option<MetadataChange>, RequestError> {
-    let Some(members) = fields.object("custom_metadata")? else { return Ok(None) };
-    let removed = members.iter().filter(|(_, value)| value.get() == "null").map(|(name, _)| name.to_owned());
+/// Parses a merge patch of the custom metadata, in which `null` removes a key.
+fn metadata_patch(fields: &Fields<'_>) -> Result<Option<MetadataChange>, RequestError> {
+    let Some(pairs) = fields.object("custom_metadata")? else { return Ok(None) };
+    let removed = pairs.iter().filter(|(_, value)| value.get() == "null").map(|(name, _)| name.to_owned());
     let removed: Vec<String> = removed.collect();
-    let texts = fields.texts_but_null("custom_metadata")?.unwrap_or_default();
-    Ok(Some(MetadataChange::Merge(metadata(&texts)?, removed)))
+    let entries = fields.non_null_string_map("custom_metadata")?.unwrap_or_default();
+    Ok(Some(MetadataChange::Merge(metadata(&entries)?, removed)))
 }
 
-fn metadata(texts: &[(String, String)]) -> Result<CustomMetadata, RequestError> {
-    if texts.iter().any(|(_, value)| value.is_empty()) {
-        return Err(invalid("a value of custom_metadata must not be empty"));
+fn metadata(entries: &[(String, String)]) -> Result<CustomMetadata, RequestError> {
+    if entries.iter().any(|(_, value)| value.is_empty()) {
+        return Err(invalid("custom_metadata values must not be empty"));
     }
-    let texts = texts.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-    CustomMetadata::parse(texts).map_err(invalid)
+    let entries = entries.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+    CustomMetadata::parse(entries).map_err(invalid)
 }

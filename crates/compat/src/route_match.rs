@@ -9,24 +9,24 @@ use zeroize::Zeroizing;
 
 use crate::route::{Access, Endpoint, Verb};
 
-pub(crate) struct Asked {
+pub(crate) struct RouteMatch {
     /// Without `/v1/` and without a trailing slash.
     pub path: String,
     pub verb: Verb,
     access: Access,
 }
 
-impl Asked {
+impl RouteMatch {
     /// # Errors
     /// [`RequestError`] if the route needs a capability that the caller lacks.
-    pub(crate) fn admit(endpoint: Endpoint, call: &mut Call) -> Result<Asked, RequestError> {
-        let asked =
-            Asked { path: endpoint.path(&call.parameter), verb: endpoint.verb, access: endpoint.access };
+    pub(crate) fn new(endpoint: Endpoint, call: &mut Call) -> Result<RouteMatch, RequestError> {
+        let matched =
+            RouteMatch { path: endpoint.path(&call.parameter), verb: endpoint.verb, access: endpoint.access };
         match endpoint.access {
             Access::Probe | Access::Open | Access::Handler => {}
-            Access::Policy | Access::Upsert | Access::Sudo => drop(asked.authorize(call)?),
+            Access::Policy | Access::Upsert | Access::Sudo => drop(matched.authorize(call)?),
         }
-        Ok(asked)
+        Ok(matched)
     }
 
     /// Returns the caller if it has the capability for the request's verb on its path.

@@ -1,4 +1,4 @@
-//! Versions and values in the words of KV v2.
+//! Serializes versions and secret values in the KV v2 format.
 
 use std::collections::BTreeMap;
 
@@ -14,9 +14,9 @@ use zeroize::Zeroizing;
 use crate::envelope::to_json;
 use crate::reply::Json;
 
-/// Bytes of an answer beside the value that it carries.
-const FRAME_BYTES: usize = 64;
-/// The most that JSON makes of one byte of text.
+/// Buffer space for the JSON syntax around a value.
+const OVERHEAD_BYTES: usize = 64;
+/// Maximum length of one byte after JSON escaping.
 const ESCAPED_BYTES_MAX: usize = 6;
 
 #[derive(Serialize)]
@@ -28,7 +28,7 @@ pub(super) struct Version<'a> {
     version: u64,
 }
 
-/// As the metadata of a secret lists it.
+/// An entry in the `versions` map of a metadata response.
 #[derive(Serialize)]
 pub(super) struct ListedVersion {
     created_time: String,
@@ -37,9 +37,9 @@ pub(super) struct ListedVersion {
 }
 
 impl Version<'_> {
-    pub(super) fn of(found: &FoundVersion) -> Version<'_> {
-        let ListedVersion { created_time, deletion_time, destroyed } = ListedVersion::of(&found.metadata);
-        let custom_metadata = texts(&found.settings.custom_metadata);
+    pub(super) fn new(found: &FoundVersion) -> Version<'_> {
+        let ListedVersion { created_time, deletion_time, destroyed } = ListedVersion::new(&found.metadata);
+        let custom_metadata = metadata_map(&found.settings.custom_metadata);
         Version {
             created_time,
             custom_metadata,
@@ -51,7 +51,7 @@ impl Version<'_> {
 }
 
 impl ListedVersion {
-    pub(super) fn of(version: &VersionMetadata) -> ListedVersion {
+    pub(super) fn new(version: &VersionMetadata) -> ListedVersion {
         ListedVersion {
             created_time: rfc3339(version.created_at),
             deletion_time: version.deleted_at.map(rfc3339).unwrap_or_default(),
@@ -60,17 +60,17 @@ impl ListedVersion {
     }
 }
 
-/// `null` where there are none.
-pub(super) fn texts(metadata: &CustomMetadata) -> Option<BTreeMap<&str, &str>> {
+/// Returns `None` for empty metadata, which KV v2 reports as `null`.
+pub(super) fn metadata_map(metadata: &CustomMetadata) -> Option<BTreeMap<&str, &str>> {
     (!metadata.is_empty()).then(|| metadata.iter().collect())
 }
 
-/// A version with its value, `null` where it can't be read.
+/// Serializes a version and its value. The value is `null` if the version is deleted or destroyed.
 pub(super) fn version_with_data(found: &FoundVersion) -> Json {
-    let metadata = to_json(&Version::of(found));
+    let metadata = to_json(&Version::new(found));
     let data = found.material.as_ref().map(data);
     let data: &[u8] = data.as_ref().map_or(b"null", |data| data.as_slice());
-    let mut json = Zeroizing::new(Vec::with_capacity(FRAME_BYTES + data.len() + metadata.len()));
+    let mut json = Zeroizing::new(Vec::with_capacity(OVERHEAD_BYTES + data.len() + metadata.len()));
     json.extend_from_slice(b"{\"data\":");
     json.extend_from_slice(data);
     json.extend_from_slice(b",\"metadata\":");
@@ -79,7 +79,7 @@ pub(super) fn version_with_data(found: &FoundVersion) -> Json {
     json
 }
 
-/// A value as a map: what the vault's own API has in other formats too.
+/// Serializes a value of any format as a JSON object.
 fn data(material: &Material) -> Json {
     match material {
         Material::Map(map) => Zeroizing::new(map.expose().to_vec()),
@@ -91,25 +91,25 @@ fn data(material: &Material) -> Json {
             }
         },
         Material::UserPass { username, password } => {
-            object(&[("password", text_of(password)), ("username", text_of(username))])
+            object(&[("password", as_utf8(password)), ("username", as_utf8(username))])
         }
     }
 }
 
-/// Both are text: they come from JSON or from the vault's own generator.
-fn text_of(value: &Plaintext) -> &str {
+/// Usernames and passwords are valid UTF-8, because they come from JSON or the password generator.
+fn as_utf8(value: &Plaintext) -> &str {
     std::str::from_utf8(value.expose()).unwrap_or_default()
 }
 
-/// Room is made at once, so that no growing buffer leaves a copy behind.
-fn object(members: &[(&str, &str)]) -> Json {
-    let bytes: usize = members.iter().map(|(name, text)| name.len() + text.len() * ESCAPED_BYTES_MAX).sum();
-    let mut json = Zeroizing::new(Vec::with_capacity(FRAME_BYTES + bytes));
+/// Preallocates the buffer, because a reallocation would leave a copy of the secret in memory.
+fn object(pairs: &[(&str, &str)]) -> Json {
+    let bytes: usize = pairs.iter().map(|(name, text)| name.len() + text.len() * ESCAPED_BYTES_MAX).sum();
+    let mut json = Zeroizing::new(Vec::with_capacity(OVERHEAD_BYTES + bytes));
     let mut separator = b'{';
-    for (name, text) in members {
+    for (name, text) in pairs {
         json.push(separator);
         separator = b',';
-        // Text has no way to fail, nor has a buffer.
+        // Serializing a string into a `Vec` cannot fail.
         let _ = serde_json::to_writer(&mut *json, name);
         json.push(b':');
         let _ = serde_json::to_writer(&mut *json, text);
@@ -123,25 +123,28 @@ fn object(members: &[(&str, &str)]) -> Json {
 mod tests {
     use super::*;
 
-    fn shown(material: &Material) -> String {
+    fn serialize(material: &Material) -> String {
         String::from_utf8(data(material).to_vec()).unwrap()
     }
 
     #[test]
-    fn every_format_is_a_map() {
+    fn serializes_every_format_as_object() {
         let map = r#"{ "n": 1.10 }"#;
-        assert_eq!(shown(&Material::Map(Plaintext::from(map.as_bytes()))), map);
-        assert_eq!(shown(&Material::Opaque(Plaintext::from("a\"\n".as_bytes()))), r#"{"value":"a\"\n"}"#);
+        assert_eq!(serialize(&Material::Map(Plaintext::from(map.as_bytes()))), map);
+        assert_eq!(serialize(&Material::Opaque(Plaintext::from("a\"\n".as_bytes()))), r#"{"value":"a\"\n"}"#);
         let binary = Material::Opaque(Plaintext::from([0xff, 0].as_slice()));
-        assert_eq!(shown(&binary), r#"{"encoding":"base64","value":"/wA="}"#);
+        assert_eq!(serialize(&binary), r#"{"encoding":"base64","value":"/wA="}"#);
         let (username, password) = (Plaintext::from("u".as_bytes()), Plaintext::from("p".as_bytes()));
-        assert_eq!(shown(&Material::UserPass { username, password }), r#"{"password":"p","username":"u"}"#);
+        assert_eq!(
+            serialize(&Material::UserPass { username, password }),
+            r#"{"password":"p","username":"u"}"#
+        );
     }
 
     #[test]
-    fn no_text_takes_more_room_than_was_made() {
+    fn escaped_value_fits_preallocated_buffer() {
         let worst = "\u{1}".repeat(10_000);
         let json = object(&[("value", &worst)]);
-        assert!(json.len() <= FRAME_BYTES + 5 + worst.len() * ESCAPED_BYTES_MAX);
+        assert!(json.len() <= OVERHEAD_BYTES + 5 + worst.len() * ESCAPED_BYTES_MAX);
     }
 }
