@@ -72,3 +72,11 @@ pub use proposal::ProposeError;
 pub use state::{Applied, StateView};
 pub use stats::{Counter, StorageStats};
 pub use storage::{CheckReport, RecoverError, Recovery, check, inspect_offline, recover};
+
+/// Entry points for the fuzz targets. Each panics if its input violates an invariant.
+#[cfg(any(test, feature = "fuzzing"))]
+pub mod fuzzing {
+    pub use crate::log_store::fuzzing as log_segments;
+    pub use crate::message::fuzzing as peer_frames;
+    pub use crate::snapshot::fuzzing as snapshots;
+}

@@ -1,6 +1,6 @@
 //! The id of a log entry: which leader proposed it, and where it stands.
 
-use minicbor::{Decode, Encode};
+use minicbor::{Decode, Decoder, Encode, decode};
 
 use super::Stored;
 use crate::types::{CommittedLeaderId, LogId};
@@ -11,8 +11,16 @@ pub(crate) struct LogIdRecord {
     term: u64,
     #[n(1)]
     leader: u64,
-    #[n(2)]
+    #[cbor(n(2), decode_with = "decode_index")]
     index: u64,
+}
+
+/// Rejects `u64::MAX`, because openraft adds one to an index without checking for overflow.
+fn decode_index<C>(decoder: &mut Decoder<'_>, _: &mut C) -> Result<u64, decode::Error> {
+    match decoder.u64()? {
+        u64::MAX => Err(decode::Error::message("log index out of range")),
+        index => Ok(index),
+    }
 }
 
 impl From<&LogId> for LogIdRecord {

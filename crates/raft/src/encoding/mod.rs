@@ -7,6 +7,8 @@
 //! `tests/vectors/` holds the bytes of each.
 
 mod entry;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) mod fuzzing;
 mod lineage_id;
 mod log_id;
 mod membership;

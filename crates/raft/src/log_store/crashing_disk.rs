@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use redb::StorageBackend;
 
+#[cfg(test)]
 use super::segments::{FILE_HEADER_BYTES, SEGMENT_BYTES};
 use crate::disk::{DatabaseFile, Disk};
 
@@ -89,6 +90,7 @@ impl CrashingDisk {
     }
 
     /// The log in lines of 32 bytes, each after its offset, without those that are zero.
+    #[cfg(test)]
     pub(super) fn hex_without_zeros(&self) -> String {
         let files = self.0.lock().unwrap();
         let lines = files.log.chunks(LINE_BYTES).enumerate();
@@ -96,6 +98,7 @@ impl CrashingDisk {
         written.map(|(line, bytes)| format!("{:06x} {}\n", line * LINE_BYTES, hex::encode(bytes))).collect()
     }
 
+    #[cfg(test)]
     pub(super) fn from_hex_without_zeros(text: &str) -> CrashingDisk {
         let mut log = vec![0; usize::try_from(FILE_HEADER_BYTES + SEGMENT_BYTES).unwrap()];
         for line in text.lines() {

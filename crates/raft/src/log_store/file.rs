@@ -318,7 +318,11 @@ impl StoredEntries {
             let end = place.position().saturating_add(u64::from(place.bytes));
             let record = layout.segments.read_stream(&*self.storage, place.position()..end)?;
             let entry = Entry::load(&record, index);
-            entries.push(entry.map_err(|damaged| Fault::Log(format!("entry {index}: {damaged}")))?);
+            let entry = entry.map_err(|damaged| Fault::Log(format!("entry {index}: {damaged}")))?;
+            if entry.log_id.index != index {
+                return Err(Fault::Log(format!("entry {index} has index {}", entry.log_id.index)));
+            }
+            entries.push(entry);
         }
         Ok(entries)
     }

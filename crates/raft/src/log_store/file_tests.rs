@@ -5,10 +5,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use proptest::prelude::*;
+use redb::StorageBackend;
 
 use super::crashing_disk::CrashingDisk;
 use super::file::{LogFile, LogWrite, RecoveredLog};
-use super::segments::FILE_HEADER_BYTES;
+use super::fuzzing::forged;
+use super::group::GroupHead;
+use super::segments::{FILE_HEADER_BYTES, SEGMENT_BYTES};
 use crate::disk::DataDirError;
 use crate::disk::header::DiskIdentity;
 use crate::identity::LineageId;
@@ -225,6 +228,37 @@ fn a_broken_segment_header_is_reconstructed() {
     assert_eq!((Model::of(&log), log.damage().repairable.len()), (intact, 1));
     log.count_start().unwrap();
     assert!(open(&disk).damage().repairable.is_empty());
+}
+
+/// Slots are reused here, so they are out of order and the newest segments have no numbered neighbour.
+#[test]
+fn any_two_lost_segment_headers_are_reconstructed() {
+    let disk = CrashingDisk::default();
+    let mut log = open(&disk);
+    for index in 1..=22 {
+        let purge = (index >= 14).then(|| LogWrite::Purged(log_id(1, index - 1)));
+        log.commit([LogWrite::Append(&[entry(1, index, 400_000)])].into_iter().chain(purge)).unwrap();
+    }
+    let (intact, slots) = (Model::of(&log), disk.len().unwrap() / SEGMENT_BYTES);
+    for lost in (0..slots).flat_map(|first| (first..slots).map(move |second| [first, second])) {
+        let disk = disk.after_kill();
+        for slot in lost {
+            disk.write(FILE_HEADER_BYTES + slot * SEGMENT_BYTES, &[0; 512]).unwrap();
+        }
+        assert!(Model::of(&open(&disk)) == intact, "slots {lost:?}");
+    }
+}
+
+#[test]
+fn an_inconsistent_group_with_a_valid_checksum_is_refused() {
+    let assert_refused = |edit: fn(&mut GroupHead), reason: &str| {
+        let disk = forged::disk_with([forged::body(&entry(1, 1, 5), edit)]);
+        let error = try_open(&disk).and_then(|(log, _)| Ok(log.recover()?)).unwrap_err();
+        assert!(error.to_string().contains(reason), "{error}");
+    };
+    assert_refused(|head| head.record_bytes = vec![u32::MAX], "entry lengths don't match");
+    assert_refused(|head| head.first_index = u64::MAX, "log index out of range");
+    assert_refused(|head| head.first_index = u64::MAX - 1, "has index 1");
 }
 
 #[test]

@@ -11,6 +11,7 @@
 //! The checksum is seeded with the group's place in the stream and with the disk's random id, so that neither what a
 //! segment held before nor what a client had written to the log is taken for a group.
 
+use std::num::TryFromIntError;
 use std::ops::Range;
 
 use minicbor::{Decode, Encode};
@@ -101,6 +102,15 @@ impl ChecksumSeed {
 }
 
 impl GroupHead {
+    /// Checks the fields that readers use to size buffers and number entries.
+    fn validate(&self, bytes_after_head: usize) -> Result<(), &'static str> {
+        if self.record_bytes.iter().copied().map(u64::from).sum::<u64>() != bytes_after_head as u64 {
+            return Err("the entry lengths don't match the group's length");
+        }
+        let end = self.first_index.checked_add(self.record_bytes.len() as u64);
+        end.map(drop).ok_or("log index out of range")
+    }
+
     pub(super) fn facts(&self) -> LogFacts {
         LogFacts {
             starts: self.starts,
@@ -140,17 +150,23 @@ impl NewGroup<'_> {
         let records_offset = u32::try_from(FRAME_BYTES.saturating_add(body.len())).map_err(too_long)?;
         records.iter().for_each(|record| body.extend_from_slice(record));
 
-        let length = u32::try_from(body.len()).map_err(too_long)?.to_le_bytes();
-        let checksum = seed.checksum(position, length, &body);
-        let mut bytes = Vec::with_capacity(FRAME_BYTES.saturating_add(body.len()).saturating_add(ALIGNMENT));
-        bytes.extend_from_slice(&MAGIC);
-        bytes.extend_from_slice(&length);
-        bytes.extend_from_slice(&checksum.to_le_bytes());
-        bytes.append(&mut body);
-        bytes.resize(bytes.len().next_multiple_of(ALIGNMENT), 0);
+        let bytes = frame(&body, position, seed).map_err(too_long)?;
         let group = StoredGroup { head, records_offset, bytes: bytes.len() as u64 };
         Ok((bytes, group))
     }
+}
+
+/// Adds the magic, length, checksum and padding to a group's body.
+pub(super) fn frame(body: &[u8], position: u64, seed: ChecksumSeed) -> Result<Vec<u8>, TryFromIntError> {
+    let length = u32::try_from(body.len())?.to_le_bytes();
+    let checksum = seed.checksum(position, length, body);
+    let mut bytes = Vec::with_capacity(FRAME_BYTES.saturating_add(body.len()).saturating_add(ALIGNMENT));
+    bytes.extend_from_slice(&MAGIC);
+    bytes.extend_from_slice(&length);
+    bytes.extend_from_slice(&checksum.to_le_bytes());
+    bytes.extend_from_slice(body);
+    bytes.resize(bytes.len().next_multiple_of(ALIGNMENT), 0);
+    Ok(bytes)
 }
 
 /// Reads the group at `position`; `None` where there is none. `read` gives a range of the stream, or `None` past its end.
@@ -174,7 +190,9 @@ pub(super) fn read_group(
     }
     let unreadable = |error: String| Fault::Log(format!("unreadable group at {position}: {error}"));
     let mut decoder = minicbor::Decoder::new(&body);
-    let head = decoder.decode().map_err(|error| unreadable(error.to_string()))?;
+    let head: GroupHead = decoder.decode().map_err(|error| unreadable(error.to_string()))?;
+    let bytes_after_head = body.len().saturating_sub(decoder.position());
+    head.validate(bytes_after_head).map_err(|reason| unreadable(reason.to_owned()))?;
     let records_offset = u32::try_from(FRAME_BYTES.saturating_add(decoder.position()));
     let bytes = (FRAME_BYTES as u64).saturating_add(body_bytes).next_multiple_of(ALIGNMENT as u64);
     Ok(Some(StoredGroup {
@@ -192,6 +210,10 @@ pub(super) fn may_begin(bytes: &[u8]) -> bool {
 /// Whether `bytes`, which failed verification, start a group written since `oldest_segment` became the oldest. A reused
 /// segment still holds groups from before that.
 pub(super) fn is_torn(bytes: &[u8], oldest_segment: u64) -> bool {
-    let head = minicbor::decode::<GroupHead>(bytes.get(FRAME_BYTES..).unwrap_or_default());
-    may_begin(bytes) && !head.is_ok_and(|head| head.oldest_segment < oldest_segment)
+    may_begin(bytes) && unverified_head(bytes).is_none_or(|head| head.oldest_segment >= oldest_segment)
+}
+
+/// Decodes the head of the group that `bytes` start with, without verifying its checksum.
+pub(super) fn unverified_head(bytes: &[u8]) -> Option<GroupHead> {
+    minicbor::decode(bytes.get(FRAME_BYTES..).filter(|_| may_begin(bytes))?).ok()
 }

@@ -111,5 +111,5 @@ fn places(group: u64, mut offset: u32, head: &GroupHead) -> impl Iterator<Item =
         offset = offset.saturating_add(bytes);
         place
     });
-    (head.first_index..).zip(records)
+    (head.first_index..u64::MAX).zip(records)
 }

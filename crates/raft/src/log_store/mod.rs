@@ -6,6 +6,8 @@
 
 mod file;
 mod file_header;
+#[cfg(any(test, feature = "fuzzing"))]
+pub mod fuzzing;
 mod group;
 mod index;
 mod lineage_start;
@@ -19,7 +21,8 @@ mod tail;
 mod takeover;
 mod writer;
 
-#[cfg(test)]
+#[cfg(any(test, feature = "fuzzing"))]
+#[cfg_attr(not(test), allow(dead_code))]
 #[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 mod crashing_disk;
 #[cfg(test)]

@@ -3,7 +3,9 @@
 //! Groups are written and synced one at a time, so a crash can tear only the last. A broken group was synced, and
 //! therefore damaged later, if an intact group follows it or if it lies before the [`SyncMark`].
 
-use std::collections::{BTreeMap, BTreeSet};
+mod lost_headers;
+
+use std::collections::BTreeMap;
 
 use redb::StorageBackend;
 
@@ -62,7 +64,7 @@ pub(super) fn read_log(
     mark: Option<SyncMark>,
 ) -> Result<FoundLog, Fault> {
     let (mut segments, mut first_groups) = Segments::read(storage)?;
-    identify_segments(storage, seed, &mut segments, &mut first_groups)?;
+    lost_headers::identify_segments(storage, seed, &mut segments, &mut first_groups)?;
     if let (None, Some(slot)) = (&mark, segments.unidentified_slot()) {
         return Err(Fault::Log(format!("damaged header of the segment in slot {slot}")));
     }
@@ -95,53 +97,6 @@ pub(super) fn read_log(
     }
     segments.release_before(last.oldest_segment);
     Ok(FoundLog { facts, index: run.index, segments, end: next, damage })
-}
-
-/// Reconstructs lost segment headers. A group's checksum depends on its position in the stream, so a group verifies
-/// only if its slot is given the right segment number.
-fn identify_segments(
-    storage: &dyn StorageBackend,
-    seed: ChecksumSeed,
-    segments: &mut Segments,
-    first_groups: &mut BTreeMap<u64, u64>,
-) -> Result<(), Fault> {
-    for slot in segments.free_slots().clone() {
-        let neighbours =
-            first_groups.keys().flat_map(|number| [number.saturating_sub(1), number.saturating_add(1)]);
-        let candidates: BTreeSet<u64> =
-            neighbours.chain([0]).filter(|number| !segments.contain(*number)).collect();
-        for number in candidates {
-            let start = start_of(number);
-            let earlier = first_groups.values().copied().filter(|position| *position < start).max();
-            let verify = |segments: &Segments| {
-                first_group(&mut StreamReader::new(storage, segments, seed), start, earlier)
-            };
-            if let Some(position) = segments.try_identify(slot, number, verify)? {
-                first_groups.insert(number, position);
-                break;
-            }
-        }
-    }
-    Ok(())
-}
-
-/// The first group boundary from `start` on, provided that an intact group overlaps the segment that begins there.
-fn first_group(
-    stream: &mut StreamReader<'_>,
-    start: u64,
-    earlier: Option<u64>,
-) -> Result<Option<u64>, Fault> {
-    let mut position = earlier.unwrap_or(start);
-    while position < start
-        && let Some(group) = stream.group(position)?
-    {
-        position = position.saturating_add(group.bytes);
-    }
-    if position > start {
-        return Ok(Some(position));
-    }
-    // Groups before the one found may be broken, so the boundary is the start: they then count as a gap.
-    Ok(stream.search_segment(start)?.map(|_| start))
 }
 
 /// The last intact group and its end.

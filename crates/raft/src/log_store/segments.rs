@@ -19,10 +19,11 @@ use crate::fault::Fault;
 
 /// Before the first segment.
 pub(super) const FILE_HEADER_BYTES: u64 = 4_096;
-pub(super) const SEGMENT_BYTES: u64 = 1024 * 1024;
+/// One page under cargo-fuzz, so that small inputs span and reuse segments.
+pub(super) const SEGMENT_BYTES: u64 = if cfg!(fuzzing) { PAGE_BYTES as u64 } else { 1024 * 1024 };
 const PAGE_BYTES: usize = 4_096;
 /// One sector: a power cut leaves the old header or the new one.
-const HEADER_BYTES: u64 = 512;
+pub(super) const HEADER_BYTES: u64 = 512;
 /// What a segment holds of the stream.
 const BODY_BYTES: u64 = SEGMENT_BYTES - HEADER_BYTES;
 
@@ -138,13 +139,25 @@ impl Segments {
         &self.free
     }
 
+    pub(super) fn slot_count(&self) -> u64 {
+        self.slot_count
+    }
+
+    /// Reads the body of a slot, whichever segment it holds.
+    pub(super) fn read_slot(&self, storage: &dyn StorageBackend, slot: u64) -> Result<Vec<u8>, Fault> {
+        let mut body = vec![0; length(0, BODY_BYTES)];
+        let offset = offset_of(slot).saturating_add(HEADER_BYTES);
+        read_padded(storage, self.short_length.unwrap_or(u64::MAX), offset, &mut body).map_err(io_fault)?;
+        Ok(body)
+    }
+
     /// Numbers of the segments in use, from `first` on.
     pub(super) fn numbers_from(&self, first: u64) -> impl Iterator<Item = u64> {
         self.slots.range(first..).map(|(number, _)| *number)
     }
 
     /// Assumes that a slot without a header holds segment `number`. `verify` confirms that by returning the
-    /// segment's first group; otherwise the slot stays free.
+    /// segment's first group; otherwise nothing changes.
     pub(super) fn try_identify(
         &mut self,
         slot: u64,
@@ -155,6 +168,7 @@ impl Segments {
         let found = verify(self)?;
         if let Some(first_group) = found {
             self.free.remove(&slot);
+            self.slots.retain(|other, other_slot| *other_slot != slot || *other == number);
             self.header_repairs.insert(slot, Some(SegmentHeader { number, first_group }));
         } else {
             self.slots.remove(&number);

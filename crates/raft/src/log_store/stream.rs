@@ -43,7 +43,7 @@ impl<'a> StreamReader<'a> {
     /// The first intact group that begins between `from` and the end of its segment.
     pub(super) fn search_segment(&mut self, from: u64) -> Result<Option<(u64, StoredGroup)>, Fault> {
         let Some(bytes) = self.read(from..next_segment_start(from))? else { return Ok(None) };
-        for (position, bytes) in (from..).step_by(ALIGNMENT).zip(bytes.chunks(ALIGNMENT)) {
+        for (position, bytes) in (from..u64::MAX).step_by(ALIGNMENT).zip(bytes.chunks(ALIGNMENT)) {
             if may_begin(bytes)
                 && let Some(group) = self.group(position)?
             {

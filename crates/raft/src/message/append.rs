@@ -61,7 +61,7 @@ impl WireMessage for AppendEntriesRequest<TypeConfig> {
         let prev_log_id: Option<LogId> = record.prev_log_id.map(Into::into);
         // Consensus relies on it, and would panic.
         let first = prev_log_id.map_or(0, |id| id.index.saturating_add(1));
-        if !entries.iter().map(|entry| entry.log_id.index).eq((first..).take(entries.len())) {
+        if !entries.iter().map(|entry| entry.log_id.index).eq((first..u64::MAX).take(entries.len())) {
             return Err("entries that don't follow each other");
         }
         let vote = Vote::from_record(record.vote)?;

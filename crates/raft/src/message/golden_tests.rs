@@ -284,31 +284,28 @@ fn a_length_beyond_the_frame_takes_no_memory() {
     }
 }
 
-fn read_as_everything(frame: &[u8]) {
-    let _ = read_call::<()>(frame);
-    let _ = read_call::<VoteRequest<TypeConfig>>(frame);
-    let _ = read_call::<TransferLeaderRequest<TypeConfig>>(frame);
-    let _ = read_call::<ForwardedCommand>(frame);
-    let _ = read_call::<MemberChange>(frame);
-    let _ = read_call::<SnapshotHeader>(frame);
-    let _ = read_message::<AppendEntriesRequest<TypeConfig>>(frame);
-    let _ = read_answer::<HeartbeatResponse>(frame);
-    let _ = read_answer::<VoteResponse<TypeConfig>>(frame);
-    let _ = read_answer::<TransferLeaderResponse<TypeConfig>>(frame);
-    let _ = read_answer::<StreamAppendResult<TypeConfig>>(frame);
-    let _ = read_answer::<SnapshotResponse<TypeConfig>>(frame);
-    let _ = read_answer::<LeaderResponse<u64>>(frame);
-    let _ = read_answer::<MemberChangeResponse>(frame);
+#[test]
+fn a_log_index_without_a_successor_is_refused() {
+    let is_accepted = |previous, index: Option<u64>| {
+        let entry = index.map(|index| Entry { log_id: log_id(index), payload: EntryPayload::Blank });
+        let mut request = append(Vec::from_iter(entry));
+        request.prev_log_id = Some(log_id(previous));
+        read_message::<AppendEntriesRequest<TypeConfig>>(&message(request).unwrap()).is_ok()
+    };
+    assert!(is_accepted(u64::MAX - 2, Some(u64::MAX - 1)));
+    assert!(!is_accepted(u64::MAX - 1, Some(u64::MAX)));
+    assert!(!is_accepted(u64::MAX - 1, Some(0)));
+    assert!(!is_accepted(u64::MAX, None));
 }
 
 proptest! {
     #[test]
     fn no_bytes_make_a_decoder_panic(mut frame in prop::collection::vec(any::<u8>(), 0..400)) {
-        read_as_everything(&frame);
+        fuzzing::check(&frame);
         if let Some(format) = frame.first_mut() {
             *format = FRAME_FORMAT;
         }
-        read_as_everything(&frame);
+        fuzzing::check(&frame);
     }
 
     #[test]
@@ -328,8 +325,8 @@ proptest! {
             let at = at.index(frame.len());
             frame[at] = byte;
         }
-        read_as_everything(&frame);
+        fuzzing::check(&frame);
         frame.truncate(cut.index(frame.len()));
-        read_as_everything(&frame);
+        fuzzing::check(&frame);
     }
 }

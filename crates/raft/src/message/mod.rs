@@ -17,6 +17,8 @@ mod append;
 mod call;
 mod election;
 pub(crate) mod frame;
+#[cfg(any(test, feature = "fuzzing"))]
+pub mod fuzzing;
 mod heartbeat;
 mod leader;
 mod membership;

@@ -26,6 +26,8 @@ const KEY_BYTES_MAX: usize = 64 * 1024;
 const VALUE_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Some hundred bytes for each member of the cluster.
 const META_BYTES_MAX: usize = 1024 * 1024;
+/// Lengths are read before any checksum covers them, so a buffer grows only as its data arrives.
+const READ_BYTES_MAX: usize = 64 * 1024;
 
 /// A file is no snapshot that can be used.
 #[derive(Debug, thiserror::Error)]
@@ -196,8 +198,12 @@ fn read_array<const N: usize>(input: &mut impl Read, digest: &mut Sha256) -> Res
 }
 
 fn read_bytes(input: &mut impl Read, digest: &mut Sha256, length: usize) -> Result<Vec<u8>, FormatError> {
-    let mut bytes = vec![0; length];
-    read_exact(input, &mut bytes)?;
+    let mut bytes = Vec::new();
+    while bytes.len() < length {
+        let filled = bytes.len();
+        bytes.resize(length.min(filled.saturating_add(READ_BYTES_MAX)), 0);
+        read_exact(input, bytes.get_mut(filled..).unwrap_or_default())?;
+    }
     digest.update(&bytes);
     Ok(bytes)
 }
@@ -205,4 +211,26 @@ fn read_bytes(input: &mut impl Read, digest: &mut Sha256, length: usize) -> Resu
 fn read_length(input: &mut impl Read, digest: &mut Sha256, max: usize) -> Result<usize, FormatError> {
     let length = usize::try_from(u32::from_le_bytes(read_array(input, digest)?)).unwrap_or(usize::MAX);
     if length <= max { Ok(length) } else { Err(FormatError::Damaged("a length out of bounds")) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct SmallReads<'a>(&'a [u8]);
+
+    impl Read for SmallReads<'_> {
+        fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+            assert!(buffer.len() <= READ_BYTES_MAX, "allocated {} bytes ahead of the data", buffer.len());
+            self.0.read(buffer)
+        }
+    }
+
+    #[test]
+    fn a_buffer_grows_only_as_its_data_arrives() {
+        let data = b"abc".repeat(50_000);
+        let read = |length| read_bytes(&mut SmallReads(&data), &mut Sha256::new(), length);
+        assert_eq!(read(data.len()).unwrap(), data);
+        assert!(matches!(read(VALUE_BYTES_MAX), Err(FormatError::Damaged(_))));
+    }
 }

@@ -6,6 +6,8 @@
 mod directory;
 mod file;
 mod format;
+#[cfg(any(test, feature = "fuzzing"))]
+pub mod fuzzing;
 mod incoming;
 
 #[cfg(test)]
