@@ -1,4 +1,4 @@
-//! The operating system behind the ports of the core.
+//! Production implementations of the ports of `core`, `app` and `kms`.
 
 pub mod clock;
 pub mod consensus;

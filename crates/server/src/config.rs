@@ -1,11 +1,10 @@
-//! The environment, turned into validated parts.
+//! Parses and validates the settings in the environment.
 //!
-//! [`Settings::from_env`] is pure over its arguments: the variables and a way to read a secret's file. It
-//! reports every error at once, each on one line with the setting's name, and never shows the value of a
-//! secret. What every setting is called and what it stands at otherwise is written down once, in
-//! [`settings_table`], from which `docs/settings.md` is made too.
+//! [`Settings::from_env`] depends only on its arguments. It reports all errors at once, one per line, and never
+//! includes a secret value. Names and defaults are defined in [`settings_table`], which also generates
+//! `docs/settings.md`.
 //!
-//! Each part has a file of its own and knows nothing of the others, but for the directory of the node's files.
+//! Each group of settings is parsed in its own module.
 
 mod access;
 mod audit;
@@ -55,12 +54,12 @@ pub use workers::Workers;
 
 use hyperion_vault_audit::AuditConfig;
 
-/// Everything the environment decides, valid and complete. Has no `Debug`: some of its parts hold secrets.
+/// The validated configuration. Does not implement `Debug`, because it contains secrets.
 pub struct Settings {
     pub listen: Listen,
-    /// How long a connection of the API stays open without a request; at least 1.
+    /// Idle timeout of API connections. At least one second.
     pub idle_max: Seconds,
-    /// `None`: plain HTTP.
+    /// If `None`, the API uses plain HTTP.
     pub tls: Option<TlsFiles>,
     pub storage: Storage,
     pub keys: Keys,
@@ -70,16 +69,16 @@ pub struct Settings {
     pub backup: Backup,
     pub workers: Workers,
     pub node: Node,
-    /// `None`: this node can't speak to others.
+    /// If `None`, this node cannot communicate with peers.
     pub peer_security: Option<PeerSecurity>,
     pub log: Log,
 }
 
 impl Settings {
-    /// Reads the settings out of `vars`, and the files that `NAME_FILE` variables name through `read_file`.
+    /// Parses `vars`, using `read_file` to load the files named by `NAME_FILE` variables.
     ///
     /// # Errors
-    /// Everything that is wrong, in the order of [`settings_table::TABLE`]; never empty.
+    /// Returns every invalid setting, in the order of [`settings_table::TABLE`].
     pub fn from_env(
         vars: impl Iterator<Item = (OsString, OsString)>,
         read_file: impl FnMut(&Path) -> io::Result<Zeroizing<Vec<u8>>>,

@@ -1,5 +1,4 @@
-//! The embedded default behind `server --dev`: a data directory, a master key kept in it, and settings made
-//! of both. Nothing else about a development vault is special.
+//! Prepares the data directory, master key and settings for `server --dev`.
 
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -14,27 +13,26 @@ use zeroize::Zeroizing;
 
 use crate::config::{SecretText, read_secret_file};
 
-/// The master key, base64 of 32 bytes, readable by its owner alone.
+/// Contains the base64-encoded master key. Only the owner can read it.
 const KEY_FILE: &str = "master.key";
-/// Keeps the token's derivation apart from every other use of the key.
+/// Domain separator for deriving the token from the master key.
 const TOKEN_DOMAIN: &[u8] = b"hyperion-vault development token\0";
-/// What may read secrets.
+/// Addresses that may read secrets.
 const LOOPBACK: &str = "127.0.0.0/8,::1";
 
 /// A development vault's environment.
 pub struct DevVault {
-    /// In the place of the process's own.
+    /// Variables to use instead of the process environment.
     pub vars: Vec<(OsString, OsString)>,
-    /// The admin token; derived from the master key, so that it is the same at each start and stands in no
-    /// file.
+    /// The admin token. It is derived from the master key, so it survives restarts without being stored.
     pub token: SecretText,
 }
 
 impl DevVault {
-    /// Makes the directory and the key if they aren't there.
+    /// Creates the directory and master key if they do not exist.
     ///
     /// # Errors
-    /// What the operating system said.
+    /// Fails if the directory or key file cannot be created or read.
     pub fn prepare(dir: &Path, port: u16, log: &str, entropy: &dyn Entropy) -> io::Result<DevVault> {
         std::fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
         let key_file = dir.join(KEY_FILE);
@@ -51,7 +49,7 @@ impl DevVault {
             (text("VAULT_API_LISTEN"), text(&format!("127.0.0.1:{port}"))),
             (text("VAULT_BOOTSTRAP_TOKEN"), text(token.expose())),
             (text("VAULT_LOG"), text(log)),
-            // A few mistyped tokens would lock out the one that was printed, and this machine alone gets here.
+            // Disable lockout: the server is local only, and a few typos would lock the user out.
             (text("VAULT_AUTH_MAX_FAILURES"), text("0")),
         ];
         Ok(DevVault { vars, token })

@@ -1,6 +1,6 @@
-//! The server: its settings, and the composition of all parts.
+//! Server configuration, startup and shutdown.
 //!
-//! Start with `server.rs`, which puts everything together.
+//! Start with `server.rs`, which connects the components.
 
 pub mod adapters;
 pub mod config;

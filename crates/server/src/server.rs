@@ -1,4 +1,4 @@
-//! The composition root: the one place that names every adapter, and the order in which a node starts and stops.
+//! The composition root: constructs the adapters and defines the startup and shutdown order.
 
 mod backups;
 mod file_limit;
@@ -45,44 +45,44 @@ use tokio_util::sync::CancellationToken;
 
 use crate::adapters::consensus::RaftConsensus;
 use crate::adapters::kms_metrics::KmsMetrics;
-use crate::adapters::peers::OwnAnswers;
+use crate::adapters::peers::AuditPeerHandler;
 use crate::config::Settings;
 
 pub use hyperion_vault_kms::CheckStep;
 pub use keys::{check_keys, recover_admin};
 
-/// How long a stop waits for rounds of the workers that have begun.
-const WORKERS_END_WITHIN: Duration = Duration::from_secs(5);
-/// How long a stop waits for another node to lead.
-const HAND_OVER_WITHIN: Duration = Duration::from_secs(3);
-/// How long a stop waits for the head of the audit log to be anchored.
-const ANCHOR_WITHIN: Duration = Duration::from_secs(2);
-/// How long the start of a node on its own waits for the log to be replayed.
-const READY_WITHIN: Duration = Duration::from_secs(60);
+/// How long shutdown waits for running workers.
+const WORKER_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long shutdown waits for the leadership transfer.
+const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long shutdown waits to anchor the audit log head.
+const ANCHOR_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a single node waits for log replay at startup.
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running vault.
 pub struct Server {
     address: SocketAddr,
     stop: CancellationToken,
-    serving: JoinHandle<Drained>,
-    /// What a start still has to do once there is a cluster; `None` when it was done before serving.
+    serve_task: JoinHandle<Drained>,
+    /// The background bootstrap task, or `None` if bootstrap finished before serving began.
     bootstrap: Option<JoinHandle<()>>,
     workers: Supervisor,
     sweeper: JoinHandle<()>,
     tls: Option<Arc<ReloadableTls>>,
-    /// Follows the files of the certificate; `None` without TLS.
-    follower: Option<JoinHandle<()>>,
+    /// Reloads the certificate when its files change. `None` without TLS.
+    tls_watcher: Option<JoinHandle<()>>,
     audit_anchor: Arc<AuditAnchor>,
     node: Arc<Node>,
     audit_log: Arc<AuditLog>,
 }
 
-/// Why a vault doesn't start.
+/// An error that prevents startup.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     #[error(transparent)]
     Tls(#[from] TlsError),
-    #[error("TLS between the nodes: {0}")]
+    #[error("failed to configure TLS between nodes: {0}")]
     NodeTls(#[from] node_tls::TlsError),
     #[error(transparent)]
     Bind(#[from] BindError),
@@ -91,7 +91,7 @@ pub enum StartError {
     #[error(transparent)]
     Audit(#[from] AuditOpenError),
     #[error("VAULT_TARGET_CA_FILE: {0}")]
-    TargetAuthorities(#[from] AuthoritiesError),
+    TargetCa(#[from] AuthoritiesError),
     #[error("VAULT_BACKUP_S3_URL: {0}")]
     BackupStore(#[from] StoreError),
     #[error("not ready: {0}")]
@@ -100,17 +100,17 @@ pub enum StartError {
     Bootstrap(BootstrapError),
 }
 
-/// Why a vault didn't stop cleanly. What was acknowledged is safe all the same: the log has it.
+/// An error during shutdown. Acknowledged writes are still durable in the Raft log.
 #[derive(Debug, thiserror::Error)]
 pub enum StopError {
-    #[error("closing the storage: {0}")]
+    #[error("failed to close storage: {0}")]
     Storage(String),
-    #[error("closing the audit log: {0}")]
+    #[error("failed to close the audit log: {0}")]
     Audit(String),
 }
 
-/// What the parts of a node share.
-struct Parts {
+/// Components shared by the frontends and workers.
+struct Components {
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
     request_ids: RequestIds,
@@ -129,11 +129,11 @@ struct Parts {
 }
 
 impl Server {
-    /// Starts a vault and serves. `on_fault` learns of the failure that this node can't go on after. A node on its
-    /// own is ready when this returns; one of several serves whatever can be served while it looks for the others.
+    /// Starts the server. `on_fault` is called if the node fails irrecoverably. A single node has replayed its log
+    /// when this returns, whereas a cluster member starts serving while it connects to its peers.
     ///
     /// # Errors
-    /// [`StartError`]; nothing is left running.
+    /// Fails if a component cannot start. Nothing is left running.
     pub fn start(settings: Settings, on_fault: OnFault) -> BoxFuture<'static, Result<Server, StartError>> {
         // Boxed, so that the whole server is compiled here and not in the crate that calls this.
         Box::pin(Server::assemble(settings, on_fault))
@@ -143,65 +143,65 @@ impl Server {
         let clock: Arc<dyn Clock> = Arc::new(crate::adapters::clock::SystemClock);
         let entropy: Arc<dyn Entropy> = Arc::new(crate::adapters::entropy::OsEntropy);
         let tls = settings.tls.clone().map(ReloadableTls::open).transpose()?.map(Arc::new);
-        let ephemeral_master_key = !settings.keys.is_lasting();
+        let ephemeral_master_key = !settings.keys.is_persistent();
         let node_config = node::node_config(&settings, Arc::clone(&clock), &*entropy)?;
         let listener = bind(&settings.listen).await?;
-        let parts = Parts::open(&mut settings, node_config, clock, entropy, tls.as_ref(), on_fault).await?;
-        let bootstrap = parts.bootstrap(&mut settings, ephemeral_master_key);
-        if !parts.is_alone(&settings) {
+        let components =
+            Components::open(&mut settings, node_config, clock, entropy, tls.as_ref(), on_fault).await?;
+        let bootstrap = components.bootstrap(&mut settings, ephemeral_master_key);
+        if !components.is_alone(&settings) {
             let bootstrap = tokio::spawn(bootstrap.run_until_done());
-            return Ok(parts.run(settings, tls, listener, Some(bootstrap)));
+            return Ok(components.run(settings, tls, listener, Some(bootstrap)));
         }
-        match parts.prepare(bootstrap).await {
-            Ok(bootstrap) => Ok(parts.run(settings, tls, listener, bootstrap)),
+        match components.prepare(bootstrap).await {
+            Ok(bootstrap) => Ok(components.run(settings, tls, listener, bootstrap)),
             Err(error) => {
-                parts.close().await;
+                components.close().await;
                 Err(error)
             }
         }
     }
 
-    /// Where the API listens.
+    /// Returns the API listen address.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Takes the certificate and its key from their files anew. What doesn't fit changes nothing, and is logged.
+    /// Reloads the TLS files. On failure, logs the error and keeps the current certificate.
     pub fn reload(&self) {
         match &self.tls {
             Some(tls) => report(tls.reload()),
-            None => tracing::info!("nothing to reload: the API speaks plain HTTP"),
+            None => tracing::info!("nothing to reload: the API uses plain HTTP"),
         }
     }
 
-    /// Stops: has another node lead, accepts nothing new, finishes what is in flight (10 s at most), makes
-    /// everything durable. What is in flight then goes to the new leader, so that nobody waits for an election.
+    /// Transfers leadership, stops accepting connections, drains requests for up to 10 s and syncs to disk. The
+    /// transfer comes first, so that in-flight requests do not wait for an election.
     ///
     /// # Errors
-    /// [`StopError`].
+    /// Fails if storage or the audit log cannot be closed.
     pub async fn stop(self) -> Result<(), StopError> {
         if let Some(bootstrap) = &self.bootstrap {
             bootstrap.abort();
         }
-        // A node that is alone has nobody to hand over to.
         if self.node.cluster().members.len() > 1 {
-            self.node.hand_over(HAND_OVER_WITHIN).await;
+            self.node.hand_over(LEADER_TRANSFER_TIMEOUT).await;
         }
         self.stop.cancel();
-        match self.serving.await {
+        match self.serve_task.await {
             Ok(Drained::Complete) => {}
             Ok(Drained::Cut { requests }) => {
-                tracing::warn!(requests, "cut requests that were still in flight");
+                tracing::warn!(requests, "aborted in-flight requests after the drain timeout");
             }
-            Err(error) => tracing::error!(%error, "serving ended badly"),
+            Err(error) => tracing::error!(%error, "the API server task failed"),
         }
-        if tokio::time::timeout(WORKERS_END_WITHIN, self.workers.ended()).await.is_err() {
-            tracing::warn!("a worker was still busy and is left behind");
+        if tokio::time::timeout(WORKER_SHUTDOWN_TIMEOUT, self.workers.ended()).await.is_err() {
+            tracing::warn!("timed out waiting for workers to stop");
         }
         self.sweeper.abort();
-        if let Some(follower) = &self.follower {
-            follower.abort();
+        if let Some(tls_watcher) = &self.tls_watcher {
+            tls_watcher.abort();
         }
         anchor_audit(&self.audit_anchor).await;
         let storage = self.node.shutdown().await;
@@ -211,7 +211,7 @@ impl Server {
     }
 }
 
-impl Parts {
+impl Components {
     async fn open(
         settings: &mut Settings,
         node_config: NodeConfig,
@@ -219,7 +219,7 @@ impl Parts {
         entropy: Arc<dyn Entropy>,
         tls: Option<&Arc<ReloadableTls>>,
         on_fault: OnFault,
-    ) -> Result<Parts, StartError> {
+    ) -> Result<Components, StartError> {
         let target = PostgresTarget::new(Arc::clone(&entropy), settings.workers.target_ca_file.as_deref())?;
         let backup_stores = backups::stores(&settings.backup)?;
         let disk = Arc::new(DataDir::beside(&settings.storage.state_file).map_err(NodeStartError::from)?);
@@ -240,7 +240,7 @@ impl Parts {
         let observed = observed_metrics::all(&audit_log, &keys, &node, &grants, tls);
         let metrics = Metrics::new(observed).with(|registry| kms_metrics.register(registry));
         metrics.expect_requests(ROUTES.iter().map(|route| (route.name, route.success)));
-        Ok(Parts {
+        Ok(Components {
             backups,
             backup_stores,
             secrets: Arc::new(secrets),
@@ -259,7 +259,7 @@ impl Parts {
         })
     }
 
-    /// Whether this node is the whole cluster and was not told of others.
+    /// Returns whether there are no other members, either configured or stored.
     fn is_alone(&self, settings: &Settings) -> bool {
         !settings.node.has_others() && self.node.cluster().members.len() <= 1
     }
@@ -282,10 +282,9 @@ impl Parts {
         }
     }
 
-    /// Waits until this node can answer, and does what a start has to do then. What key management keeps it from
-    /// goes on beside serving.
+    /// Waits until the node is ready, then bootstraps it. After a key error, bootstrap is retried in the background.
     async fn prepare(&self, bootstrap: ClusterBootstrap) -> Result<Option<JoinHandle<()>>, StartError> {
-        let ready = self.node.wait_ready(READY_WITHIN).await;
+        let ready = self.node.wait_ready(READY_TIMEOUT).await;
         ready.map_err(|error| StartError::NotReady(error.to_string()))?;
         match bootstrap.run().await {
             Ok(()) => Ok(None),
@@ -303,10 +302,10 @@ impl Parts {
     ) -> Server {
         let stop = CancellationToken::new();
         let address = listener.local_addr().unwrap_or(SocketAddr::from(([0, 0, 0, 0], 0)));
-        self.node.answer_peers(Arc::new(OwnAnswers(OwnTrail::new(Arc::clone(&self.audit_log)))));
+        self.node.answer_peers(Arc::new(AuditPeerHandler(OwnTrail::new(Arc::clone(&self.audit_log)))));
         let audit_anchor = self.audit_anchor(settings.node.id, &settings.workers);
         let workers = self.workers(&settings, &audit_anchor, &stop);
-        self.warn_of_tokenless_reads(&settings, &stop);
+        self.warn_about_tokenless_reads(&settings, &stop);
         let sweeper = tokio::spawn(keys::sweep(Arc::clone(&self.keys)));
         let limits = ConnectionLimits {
             connections_max: file_limit::raise_for_connections(),
@@ -314,17 +313,17 @@ impl Parts {
             ..ConnectionLimits::behind(&settings.access.proxies)
         };
         let frontends = self.frontends(settings, tls.clone(), &stop);
-        let follower = tls.clone().map(|tls| tokio::spawn(tls.follow()));
-        let serving = serve(listener, tls.clone(), frontends, limits, stop.clone());
+        let tls_watcher = tls.clone().map(|tls| tokio::spawn(tls.follow()));
+        let serve_task = serve(listener, tls.clone(), frontends, limits, stop.clone());
         Server {
             address,
             stop,
-            serving: tokio::spawn(serving),
+            serve_task: tokio::spawn(serve_task),
             bootstrap,
             workers,
             sweeper,
             tls,
-            follower,
+            tls_watcher,
             audit_anchor,
             node: self.node,
             audit_log: self.audit_log,
@@ -333,21 +332,21 @@ impl Parts {
 
     async fn close(&self) {
         if let Err(fault) = self.node.shutdown().await {
-            tracing::error!(%fault, "closing after a failed start");
+            tracing::error!(%fault, "failed to close storage after a startup error");
         }
         if let Err(error) = self.audit_log.close().await {
-            tracing::error!(%error, "closing after a failed start");
+            tracing::error!(%error, "failed to close the audit log after a startup error");
         }
     }
 }
 
-/// Anchors the last record of this run, where nobody can take it back. What can't be anchored now is at the next start.
+/// Anchors the last audit record, so that truncation is detectable. If this fails, the next start anchors it.
 async fn anchor_audit(audit_anchor: &AuditAnchor) {
-    match tokio::time::timeout(ANCHOR_WITHIN, audit_anchor.anchor()).await {
+    match tokio::time::timeout(ANCHOR_TIMEOUT, audit_anchor.anchor()).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => {
-            tracing::warn!(detail = error.detail(), "the audit log's head is not anchored: {error}");
+            tracing::warn!(detail = error.detail(), "failed to anchor the audit log head: {error}");
         }
-        Err(_) => tracing::warn!("the audit log's head is not anchored: no quorum in time"),
+        Err(_) => tracing::warn!("timed out anchoring the audit log head"),
     }
 }

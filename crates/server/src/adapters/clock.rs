@@ -1,4 +1,4 @@
-//! The machine's wall clock.
+//! Wall and monotonic clocks.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -6,36 +6,36 @@ use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::time::Timestamp;
 use tokio::time::Instant;
 
-/// The operating system's real-time clock. It may jump; nothing that must not is timed by it.
+/// The system's real-time clock. It can jump, so do not use it to measure intervals.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct SystemClock;
 
 impl Clock for SystemClock {
-    #[expect(clippy::disallowed_methods, reason = "the one adapter through which wall time enters")]
+    #[expect(clippy::disallowed_methods, reason = "this adapter implements the clock port")]
     fn now(&self) -> Timestamp {
-        // A clock that stands before 1970 reads as 1970: the state machine never goes back from later stamps.
+        // Clamping to the epoch is safe, because the state machine's time never moves backwards.
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Timestamp::from_unix_ms(u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX))
     }
 }
 
-/// The wall clock as it stood at the start, and from there on a clock that nobody sets: for what must not jump.
+/// A monotonic clock that starts at a given wall time.
 #[derive(Debug, Clone, Copy)]
 pub struct SteadyClock {
     started_at: Timestamp,
-    begun: Instant,
+    start_instant: Instant,
 }
 
 impl SteadyClock {
     #[must_use]
     pub fn starting_at(now: Timestamp) -> SteadyClock {
-        SteadyClock { started_at: now, begun: Instant::now() }
+        SteadyClock { started_at: now, start_instant: Instant::now() }
     }
 }
 
 impl Clock for SteadyClock {
     fn now(&self) -> Timestamp {
-        let since_start = u64::try_from(self.begun.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let since_start = u64::try_from(self.start_instant.elapsed().as_millis()).unwrap_or(u64::MAX);
         Timestamp::from_unix_ms(self.started_at.as_unix_ms().saturating_add(since_start))
     }
 }
@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tells_milliseconds_since_1970() {
+    fn returns_unix_milliseconds() {
         let start_of_2026 = Timestamp::from_unix_ms(1_767_225_600_000);
         let start_of_2126 = Timestamp::from_unix_ms(4_922_899_200_000);
         assert!((start_of_2026..start_of_2126).contains(&SystemClock.now()));

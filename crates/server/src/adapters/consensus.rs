@@ -1,4 +1,4 @@
-//! The Raft node behind the use cases' port.
+//! Implements the consensus port with the local Raft node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +9,6 @@ use hyperion_vault_core::state::{Command, Outcome};
 use hyperion_vault_raft::{CatchUpStatus, Node, PROPOSE_TIMEOUT};
 use tracing::Instrument;
 
-/// The consensus of this process's node.
 pub struct RaftConsensus(pub Arc<Node>);
 
 #[async_trait]
@@ -29,14 +28,13 @@ impl Consensus for RaftConsensus {
     }
 
     async fn propose_within(&self, command: Command, limit: Duration) -> Result<Outcome, ProposeError> {
-        let proposed =
-            self.0.propose_within(command, limit).instrument(tracing::debug_span!("propose")).await;
-        proposed.map(|applied| applied.outcome)
+        let result = self.0.propose_within(command, limit).instrument(tracing::debug_span!("propose")).await;
+        result.map(|applied| applied.outcome)
     }
 
     async fn barrier(&self) -> Result<(), ProposeError> {
-        let passed = self.0.barrier().instrument(tracing::debug_span!("barrier")).await;
-        passed.map(|_| ())
+        let result = self.0.barrier().instrument(tracing::debug_span!("barrier")).await;
+        result.map(|_| ())
     }
 
     async fn try_read_index(&self, limit: Duration) -> Option<u64> {
@@ -87,7 +85,7 @@ impl Consensus for RaftConsensus {
 
     fn check_disk_room(&self) -> Result<(), String> {
         if self.0.is_fuller_than_others() {
-            return Err("this node's disk is nearly full, and others have room".to_owned());
+            return Err("this node's disk is nearly full, and other nodes have free space".to_owned());
         }
         Ok(())
     }

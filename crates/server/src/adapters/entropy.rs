@@ -7,12 +7,11 @@ use hyperion_vault_core::ports::Entropy;
 pub struct OsEntropy;
 
 impl Entropy for OsEntropy {
-    /// Aborts the process when the generator fails: a vault without randomness would make keys and tokens that
-    /// can be guessed, and no caller could do better than to stop.
-    #[expect(clippy::disallowed_methods, reason = "the one adapter through which randomness enters")]
+    /// Aborts the process if the generator fails, because keys and tokens would otherwise be predictable.
+    #[expect(clippy::disallowed_methods, reason = "this adapter implements the entropy port")]
     fn fill(&self, bytes: &mut [u8]) {
         if let Err(error) = getrandom::fill(bytes) {
-            tracing::error!(%error, "the operating system gives no random bytes; stopping rather than making weak keys");
+            tracing::error!(%error, "the system random number generator failed; aborting");
             std::process::abort();
         }
     }
@@ -23,12 +22,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fills_the_whole_of_what_it_is_given_and_never_twice_the_same() {
+    fn fills_entire_buffer_with_fresh_bytes() {
         let (mut first, mut second) = ([0u8; 64], [0u8; 64]);
         OsEntropy.fill(&mut first);
         OsEntropy.fill(&mut second);
         assert_ne!(first, second);
-        // A half left at zero has odds of 2^-256.
+        // The probability that a half is all zeros by chance is 2^-256.
         assert!(first.chunks(32).all(|half| half.iter().any(|byte| *byte != 0)));
     }
 }

@@ -1,4 +1,4 @@
-//! Calls to key management, by what was asked and how it went. No label holds an id of a key or a word of an error.
+//! KMS request metrics. Labels never contain key IDs or error text.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 
-/// Upper bounds of the buckets of the times of calls, in seconds. An attempt is given up after 2 s.
+/// Latency histogram buckets. An attempt times out after 2 s.
 const CALL_SECONDS: [f64; 10] = [0.000_5, 0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 2.5];
 
 const OPERATIONS: [Operation; 4] =
@@ -36,7 +36,7 @@ struct OperationLabel {
     operation: &'static str,
 }
 
-/// What the key provider was asked; every attempt counts.
+/// Counts and times KMS requests, including retries.
 pub struct KmsMetrics {
     calls: Family<CallLabels, Counter>,
     seconds: Family<OperationLabel, Histogram>,
@@ -46,7 +46,7 @@ impl Default for KmsMetrics {
     fn default() -> KmsMetrics {
         let seconds = Family::new_with_constructor(call_seconds as fn() -> Histogram);
         let metrics = KmsMetrics { calls: Family::default(), seconds };
-        // There from the start, so that the first that fails is an increase.
+        // Initialize every series, so that the first failure appears as an increase.
         for operation in OPERATIONS.map(Operation::as_str) {
             for result in RESULTS.map(CallResult::as_str) {
                 drop(metrics.calls.get_or_create(&CallLabels { operation, result }));
@@ -57,20 +57,19 @@ impl Default for KmsMetrics {
 }
 
 impl KmsMetrics {
-    /// Shows them beside the rest.
     pub fn register(&self, registry: &mut Registry) {
-        registry.register("kms_calls", "Calls to key management by operation and result", self.calls.clone());
-        registry.register("kms_call_seconds", "Time of a call to key management", self.seconds.clone());
+        registry.register("kms_calls", "KMS requests by operation and result", self.calls.clone());
+        registry.register("kms_call_seconds", "KMS request latency", self.seconds.clone());
     }
 }
 
 impl KmsObserver for KmsMetrics {
-    fn called(&self, operation: Operation, result: CallResult, took: Duration) {
+    fn called(&self, operation: Operation, result: CallResult, duration: Duration) {
         let (operation, result) = (operation.as_str(), result.as_str());
         self.calls.get_or_create(&CallLabels { operation, result }).inc();
-        // One that was not made took no time, and says nothing of those that were.
-        if !took.is_zero() {
-            self.seconds.get_or_create(&OperationLabel { operation }).observe(took.as_secs_f64());
+        // Requests rejected by the circuit breaker take no time and would skew the histogram.
+        if !duration.is_zero() {
+            self.seconds.get_or_create(&OperationLabel { operation }).observe(duration.as_secs_f64());
         }
     }
 }
@@ -87,14 +86,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_call_is_counted_by_what_was_asked_and_how_it_went() {
+    fn counts_calls_by_operation_and_result() {
         let kms = KmsMetrics::default();
         let metrics = Metrics::new(Vec::new()).with(|registry| kms.register(registry));
-        let took = Duration::from_millis(3);
-        kms.called(Operation::Unwrap, CallResult::Ok, took);
-        kms.called(Operation::Unwrap, CallResult::Ok, took);
-        kms.called(Operation::Generate, CallResult::Unavailable(Outage::Throttled), took);
-        kms.called(Operation::Generate, CallResult::Misconfigured, took);
+        let duration = Duration::from_millis(3);
+        kms.called(Operation::Unwrap, CallResult::Ok, duration);
+        kms.called(Operation::Unwrap, CallResult::Ok, duration);
+        kms.called(Operation::Generate, CallResult::Unavailable(Outage::Throttled), duration);
+        kms.called(Operation::Generate, CallResult::Misconfigured, duration);
         kms.called(Operation::Generate, CallResult::Unavailable(Outage::CircuitOpen), Duration::ZERO);
         let text = metrics.encode().unwrap();
         for line in [

@@ -1,4 +1,4 @@
-//! The members of the Raft node's cluster behind the use cases' port.
+//! Implements the membership port with the local Raft node.
 
 use std::sync::Arc;
 
@@ -6,7 +6,6 @@ use async_trait::async_trait;
 use hyperion_vault_app::ports::{ClusterStatus, MemberChange, Membership, MembershipError};
 use hyperion_vault_raft::Node;
 
-/// The members as this process's node knows them.
 pub struct RaftMembership(pub Arc<Node>);
 
 #[async_trait]

@@ -1,4 +1,4 @@
-//! What the vaults of a cluster ask each other, by way of their Raft nodes.
+//! Application requests between nodes, sent over the Raft transport.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use hyperion_vault_app::audit_trails::OwnTrail;
 use hyperion_vault_app::ports::Peers;
 use hyperion_vault_raft::{AnswerPeers, Node};
 
-/// The other members, as this process's node reaches them.
+/// Sends requests to other members.
 pub struct RaftPeers(pub Arc<Node>);
 
 #[async_trait]
@@ -19,17 +19,17 @@ impl Peers for RaftPeers {
         others.filter(|node_id| *node_id != self.0.node_id()).collect()
     }
 
-    async fn ask(&self, node: u64, question: Vec<u8>, limit: Duration) -> Result<Vec<u8>, String> {
-        self.0.ask_peer(node, question, limit).await
+    async fn ask(&self, node: u64, request: Vec<u8>, limit: Duration) -> Result<Vec<u8>, String> {
+        self.0.ask_peer(node, request, limit).await
     }
 }
 
-/// What this node answers the others from.
-pub struct OwnAnswers(pub OwnTrail);
+/// Serves peers' queries from the local audit log.
+pub struct AuditPeerHandler(pub OwnTrail);
 
 #[async_trait]
-impl AnswerPeers for OwnAnswers {
-    async fn answer(&self, question: Vec<u8>) -> Option<Vec<u8>> {
-        self.0.answer(&question).await
+impl AnswerPeers for AuditPeerHandler {
+    async fn answer(&self, request: Vec<u8>) -> Option<Vec<u8>> {
+        self.0.answer(&request).await
     }
 }

@@ -1,4 +1,4 @@
-//! What lets callers in: readers' addresses, proxies, the first token, lockout.
+//! Access settings: allowlists, trusted proxies, the bootstrap token and lockout.
 
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_app::authentication::{BOOTSTRAP_TOKEN_BYTES_MAX, ReadAuth};
@@ -8,30 +8,29 @@ use hyperion_vault_core::lockout::LockoutConfig;
 use hyperion_vault_core::time::Seconds;
 
 use super::environment::Environment;
-use super::error::{Warning, shown};
+use super::error::{Warning, quote};
 use super::settings_table::{
     ALLOWED_IPS, API_COMPAT, AUTH_LOCKOUT_SECS, AUTH_MAX_FAILURES, AUTH_WINDOW_SECS, BOOTSTRAP_TOKEN,
     METRICS_ALLOWED_IPS, READ_AUTH, TRUST_PROXY, TRUSTED_PROXIES,
 };
 
-/// Shortest bootstrap token that draws no warning, in bytes: 128 bits if they are random.
-pub(super) const BOOTSTRAP_TOKEN_BYTES_ADVISED: usize = 16;
-/// Failing client addresses that a node remembers, and as many locked ones: up to 40 MB
-/// at the default of five failures, and 110 MB at the most that may be asked for.
+/// Shorter bootstrap tokens cause a warning. 16 random bytes provide 128 bits of entropy.
+pub(super) const BOOTSTRAP_TOKEN_BYTES_RECOMMENDED: usize = 16;
+/// Maximum number of failing addresses tracked per node, and separately of locked addresses. Uses up to 40 MB at the
+/// default failure limit and 110 MB at the highest.
 pub const LOCKOUT_CLIENTS_MAX: usize = 65_536;
 
-/// What guards the API.
 pub struct Access {
     /// Addresses that may read secrets; empty denies all.
     pub readers: Allowlist,
     /// Addresses that may read metrics; empty denies all.
     pub scrapers: Allowlist,
-    /// Whose `X-Forwarded-For` is believed.
+    /// Peers whose `X-Forwarded-For` header is trusted.
     pub proxies: ProxyTrust,
     pub read_auth: ReadAuth,
-    /// Whether Vault's own clients are answered too.
+    /// Whether to serve the Vault-compatible API.
     pub serves_vault_api: bool,
-    /// The first admin token; never empty, visible ASCII without blanks.
+    /// The initial admin token: non-empty printable ASCII without spaces.
     pub bootstrap_token: Option<SecretText>,
     pub lockout: LockoutConfig,
 }
@@ -40,7 +39,7 @@ impl Access {
     pub(super) fn read(env: &mut Environment) -> Access {
         let readers = env.parse(&ALLOWED_IPS, parse_addresses).unwrap_or_default();
         if readers.is_empty() {
-            env.warn(Warning::NobodyMayRead);
+            env.warn(Warning::EmptyAllowlist);
         }
         Access {
             readers,
@@ -67,11 +66,11 @@ impl Access {
     }
 }
 
-/// The entry that is wrong is named, however long it is, in short.
+/// The error quotes the invalid entry, truncated if necessary.
 fn parse_addresses(text: &str) -> Result<Allowlist, String> {
     Allowlist::parse(text).map_err(|error| match error {
         AllowlistError::Malformed { entry } => {
-            format!("{} is neither an IP address nor a network in CIDR notation", shown(&entry))
+            format!("{} is neither an IP address nor a network in CIDR notation", quote(&entry))
         }
         error => error.to_string(),
     })
@@ -94,15 +93,15 @@ fn read_proxies(env: &mut Environment) -> ProxyTrust {
     }
 }
 
-/// A token that no client could send is refused here rather than found out after the first login.
+/// Rejects at startup any token that a client could not send in a header.
 fn read_bootstrap_token(env: &mut Environment) -> Option<SecretText> {
     let token = env.secret(&BOOTSTRAP_TOKEN)?;
     let bytes = token.expose().len();
     if !token.expose().bytes().all(|byte| byte.is_ascii_graphic()) {
-        env.refuse(&BOOTSTRAP_TOKEN, "may hold only visible ASCII characters, no blanks");
+        env.reject(&BOOTSTRAP_TOKEN, "must contain only printable ASCII characters without spaces");
     } else if bytes > BOOTSTRAP_TOKEN_BYTES_MAX {
-        env.refuse(&BOOTSTRAP_TOKEN, format!("is longer than {BOOTSTRAP_TOKEN_BYTES_MAX} bytes"));
-    } else if bytes < BOOTSTRAP_TOKEN_BYTES_ADVISED {
+        env.reject(&BOOTSTRAP_TOKEN, format!("is longer than {BOOTSTRAP_TOKEN_BYTES_MAX} bytes"));
+    } else if bytes < BOOTSTRAP_TOKEN_BYTES_RECOMMENDED {
         env.warn(Warning::ShortBootstrapToken { bytes });
     }
     Some(token)

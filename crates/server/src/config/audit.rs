@@ -10,10 +10,10 @@ use super::environment::Environment;
 use super::settings_table::{AUDIT_PATH, AUDIT_SEGMENT_BYTES, AUDIT_SEGMENTS_MAX, AUDIT_STDOUT, AUDIT_SYNC};
 use super::storage::Storage;
 
-/// Where an audit log lies unless told otherwise, seen from the directory of the state.
+/// Default path of the audit log, relative to the state directory.
 const DEFAULT_PATH: &str = "audit/audit.jsonl";
 
-/// Where the audit log of a vault lies whose environment this is, whatever else is wrong with it.
+/// Returns the audit log path configured by `vars`, ignoring invalid settings.
 #[must_use]
 pub fn audit_path(vars: impl Iterator<Item = (OsString, OsString)>) -> PathBuf {
     let mut env = Environment::collect(vars, |_| Err(io::ErrorKind::Unsupported.into()));

@@ -1,4 +1,4 @@
-//! Scheduled backups: where to, how often, how many are kept.
+//! Destination, interval and retention of scheduled backups.
 
 use std::path::PathBuf;
 
@@ -6,10 +6,10 @@ use hyperion_vault_app::backup::{S3Location, Schedule};
 use hyperion_vault_core::time::Seconds;
 
 use super::environment::Environment;
-use super::error::shown;
+use super::error::quote;
 use super::settings_table::{BACKUP_DIR, BACKUP_INTERVAL_SECS, BACKUP_KEEP, BACKUP_S3_URL};
 
-/// The backups that the vault takes of itself; none where neither place is set.
+/// Scheduled backups are disabled unless at least one destination is set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Backup {
     pub directory: Option<PathBuf>,
@@ -23,7 +23,7 @@ impl Backup {
             directory: env.path(&BACKUP_DIR),
             s3: env.parse(&BACKUP_S3_URL, |text| {
                 S3Location::parse(text)
-                    .ok_or_else(|| format!("{} is not of the form s3://bucket/prefix", shown(text)))
+                    .ok_or_else(|| format!("{} is not of the form s3://bucket/prefix", quote(text)))
             }),
             schedule: Schedule {
                 interval: Seconds::new(env.number(&BACKUP_INTERVAL_SECS)),

@@ -1,7 +1,7 @@
-//! The variables that concern the vault, and typed reading of them.
+//! Typed access to environment variables.
 //!
-//! Readers never fail: a value that doesn't parse is noted and something harmless returned in its place, so
-//! that one start reports all errors. [`Environment::finish`] then refuses the whole.
+//! Accessors record invalid values and return a placeholder, so that all errors are reported together by
+//! [`Environment::finish`].
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -15,26 +15,26 @@ use hyperion_vault_core::state::FEATURE_LEVEL;
 use hyperion_vault_core::text_file::{self, TextFileError};
 use zeroize::Zeroizing;
 
-use super::error::{SettingError, Warning, shown};
+use super::error::{SettingError, Warning, quote};
 use super::settings_table::{Setting, TABLE, Values};
 
-/// Largest file that a secret is read from, in bytes.
+/// Maximum size of a secret file.
 pub const SECRET_FILE_BYTES_MAX: usize = 65_536;
 
-/// What the names of our settings begin with, but for those that deployments already know otherwise.
+/// Unknown variables with this prefix cause a warning.
 const PREFIX: &str = "VAULT_";
 const FILE_SUFFIX: &str = "_FILE";
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
-/// By which a test makes a debug build stand for an earlier one. No setting: a release build doesn't know it.
+/// Lets tests make a debug build act as an older release. Release builds ignore it.
 const PRETEND_FEATURE_LEVEL: &str = "HYPERION_VAULT_PRETEND_FEATURE_LEVEL";
 
-/// Reads a secret's file: the `read_file` of [`super::Settings::from_env`] for real use.
+/// Reads a secret file from disk. Pass this as `read_file` to [`super::Settings::from_env`].
 ///
 /// # Errors
-/// What the operating system says, or `FileTooLarge` past [`SECRET_FILE_BYTES_MAX`].
+/// Returns the I/O error, or `FileTooLarge` if the file exceeds [`SECRET_FILE_BYTES_MAX`].
 pub fn read_secret_file(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
-    // Sized ahead, so that growing leaves no copy behind.
+    // Preallocate, because reallocation would leave a copy of the secret in memory.
     let mut bytes = Zeroizing::new(Vec::with_capacity(SECRET_FILE_BYTES_MAX + 1));
     let limit = u64::try_from(SECRET_FILE_BYTES_MAX + 1).unwrap_or(u64::MAX);
     File::open(path)?.take(limit).read_to_end(&mut bytes)?;
@@ -47,19 +47,19 @@ pub fn read_secret_file(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
     Ok(bytes)
 }
 
-/// The values given for known settings, and what was found wrong or doubtful so far.
+/// Raw values of known settings, and the errors and warnings collected so far.
 #[derive(Default)]
 pub(super) struct Environment {
-    /// `None`: given as a file that couldn't be read, which has been noted.
-    given: BTreeMap<&'static str, Option<Zeroizing<Vec<u8>>>>,
-    /// [`PRETEND_FEATURE_LEVEL`].
-    pretended_feature_level: Option<OsString>,
+    /// A `None` value marks an unreadable file, for which an error has been recorded.
+    raw: BTreeMap<&'static str, Option<Zeroizing<Vec<u8>>>>,
+    /// The value of [`PRETEND_FEATURE_LEVEL`].
+    feature_level_override: Option<OsString>,
     errors: Vec<SettingError>,
     warnings: Vec<Warning>,
 }
 
-/// What the command line reads. In the shell where somebody uses a vault, they start one too.
-const OF_CLIENTS: [&str; 9] = [
+/// Variables of the CLI client. They cause no warning, because a server is often started from the same shell.
+const CLIENT_VARIABLES: [&str; 9] = [
     "VAULT_ADDR",
     "VAULT_CACERT",
     "VAULT_CLIENT_CERT",
@@ -81,27 +81,27 @@ impl Environment {
         for (name, value) in vars {
             let Some(name) = name.to_str() else { continue };
             if let Some(setting) = TABLE.iter().find(|setting| setting.name == name) {
-                // As getenv(3) does: the first of two of the same name counts.
+                // The first of any duplicates wins, as with getenv(3).
                 let value = Zeroizing::new(value.into_encoded_bytes());
-                env.given.entry(setting.name).or_insert(Some(value));
+                env.raw.entry(setting.name).or_insert(Some(value));
             } else if cfg!(debug_assertions) && name == PRETEND_FEATURE_LEVEL {
-                env.pretended_feature_level = Some(value);
+                env.feature_level_override = Some(value);
             } else if let Some(setting) = secret_by_file_name(name) {
                 files.push((setting, PathBuf::from(value)));
-            } else if name.starts_with(PREFIX) && !OF_CLIENTS.contains(&name) {
+            } else if name.starts_with(PREFIX) && !CLIENT_VARIABLES.contains(&name) {
                 env.warn(Warning::UnknownSetting { name: name.to_owned(), nearest: nearest(name) });
             }
         }
         for (setting, path) in files {
-            env.take_file(setting, &path, &mut read_file);
+            env.load_file(setting, &path, &mut read_file);
         }
         env
     }
 
-    /// The level of commands that a test makes a debug build stop at.
-    pub(super) fn pretended_feature_level(&mut self) -> Option<u32> {
-        let given = self.pretended_feature_level.take()?;
-        let level = given.to_str().and_then(|text| text.parse().ok());
+    /// Returns the feature level limit set by a test, if any.
+    pub(super) fn feature_level_override(&mut self) -> Option<u32> {
+        let raw = self.feature_level_override.take()?;
+        let level = raw.to_str().and_then(|text| text.parse().ok());
         let level = level.filter(|level| (1..=FEATURE_LEVEL).contains(level));
         if level.is_none() {
             let reason = format!("is not a number from 1 to {FEATURE_LEVEL}");
@@ -110,20 +110,21 @@ impl Environment {
         level
     }
 
-    fn take_file(
+    fn load_file(
         &mut self,
         setting: &'static Setting,
         path: &Path,
         read_file: &mut impl FnMut(&Path) -> io::Result<Zeroizing<Vec<u8>>>,
     ) {
         let name = format!("{}{FILE_SUFFIX}", setting.name);
-        if self.given.contains_key(setting.name) {
+        if self.raw.contains_key(setting.name) {
             let reason = format!("set together with {}; set only one of them", setting.name);
             return self.errors.push(SettingError { name, reason });
         }
-        let shown = shown(&path.to_string_lossy());
-        let content = read_file(path).map_err(|error| format!("can't read {shown}: {error}"));
-        let content = content.and_then(|bytes| as_utf8(bytes).map_err(|error| format!("{shown} {error}")));
+        let quoted_path = quote(&path.to_string_lossy());
+        let content = read_file(path).map_err(|error| format!("can't read {quoted_path}: {error}"));
+        let content =
+            content.and_then(|bytes| as_utf8(bytes).map_err(|error| format!("{quoted_path} {error}")));
         let content = content.map(|mut bytes| {
             trim_newline(&mut bytes);
             bytes
@@ -131,46 +132,46 @@ impl Environment {
         if let Err(reason) = &content {
             self.errors.push(SettingError { name, reason: reason.clone() });
         }
-        self.given.insert(setting.name, content.ok());
+        self.raw.insert(setting.name, content.ok());
     }
 
-    pub(super) fn is_given(&self, setting: &Setting) -> bool {
-        self.given.contains_key(setting.name)
+    pub(super) fn is_set(&self, setting: &Setting) -> bool {
+        self.raw.contains_key(setting.name)
     }
 
     fn bytes(&self, setting: &Setting) -> Option<&[u8]> {
-        self.given.get(setting.name)?.as_ref().map(|bytes| bytes.as_slice())
+        self.raw.get(setting.name)?.as_ref().map(|bytes| bytes.as_slice())
     }
 
     pub(super) fn warn(&mut self, warning: Warning) {
         self.warnings.push(warning);
     }
 
-    pub(super) fn refuse(&mut self, setting: &Setting, reason: impl Into<String>) {
+    pub(super) fn reject(&mut self, setting: &Setting, reason: impl Into<String>) {
         self.errors.push(SettingError { name: setting.name.to_owned(), reason: reason.into() });
     }
 
-    /// The value given, or else the default; `None` when there is neither, or an error was noted. An empty
-    /// value is refused unless the setting's kind gives it a meaning: to be left unset, a setting is unset.
+    /// Returns the value or its default, or `None` if both are absent or the value is invalid. Only lists may be
+    /// empty.
     fn text(&mut self, setting: &Setting) -> Option<String> {
-        if !self.is_given(setting) {
+        if !self.is_set(setting) {
             return setting.default.value().map(str::to_owned);
         }
         let text = std::str::from_utf8(self.bytes(setting)?).map(str::to_owned);
         match text {
             Ok(text) if text.is_empty() && !setting.values.may_be_empty() => {
-                self.refuse(setting, "is empty; give it a value or unset it");
+                self.reject(setting, "is empty; give it a value or unset it");
                 None
             }
             Ok(text) => Some(text),
             Err(_) => {
-                self.refuse(setting, "is not valid UTF-8");
+                self.reject(setting, "is not valid UTF-8");
                 None
             }
         }
     }
 
-    /// The value through `parse`, whose error says what is wrong with it in words that may be shown.
+    /// Parses the value and records any error. Errors are displayed, so they must not contain secrets.
     pub(super) fn parse<T, E: ToString>(
         &mut self,
         setting: &Setting,
@@ -180,27 +181,31 @@ impl Environment {
         match parse(&text) {
             Ok(value) => Some(value),
             Err(error) => {
-                self.refuse(setting, error.to_string());
+                self.reject(setting, error.to_string());
                 None
             }
         }
     }
 
-    /// A number within the bounds of the table, or its lower bound after an error.
+    /// Parses a number within the setting's bounds. Returns the lower bound on error.
     pub(super) fn number(&mut self, setting: &Setting) -> u64 {
         let (min, max) = setting.values.bounds();
         let number = self.parse(setting, |text| {
             let digits = text.bytes().all(|byte| byte.is_ascii_digit());
             let number = text.parse().ok().filter(|number| digits && (min..=max).contains(number));
-            number.ok_or_else(|| format!("{} is not a whole number from {min} to {max}", shown(text)))
+            number.ok_or_else(|| format!("{} is not a whole number from {min} to {max}", quote(text)))
         });
         number.unwrap_or(min)
     }
 
-    /// One of the words of the table, turned into a value by `of`; the default after an error.
-    pub(super) fn choice<T: Default>(&mut self, setting: &Setting, of: impl FnOnce(&str) -> Option<T>) -> T {
+    /// Parses one of the setting's allowed values. Returns `T::default()` on error.
+    pub(super) fn choice<T: Default>(
+        &mut self,
+        setting: &Setting,
+        parse: impl FnOnce(&str) -> Option<T>,
+    ) -> T {
         let words = setting.values.words();
-        self.parse(setting, |text| of(text).ok_or_else(|| not_one_of(text, words))).unwrap_or_default()
+        self.parse(setting, |text| parse(text).ok_or_else(|| not_one_of(text, words))).unwrap_or_default()
     }
 
     pub(super) fn flag(&mut self, setting: &Setting) -> bool {
@@ -211,49 +216,49 @@ impl Environment {
         })
     }
 
-    /// A path, any bytes but none at all.
+    /// Parses a non-empty path, which need not be UTF-8.
     pub(super) fn path(&mut self, setting: &Setting) -> Option<PathBuf> {
-        if !self.is_given(setting) {
+        if !self.is_set(setting) {
             return setting.default.value().map(PathBuf::from);
         }
         let bytes = self.bytes(setting)?;
         if bytes.is_empty() {
-            self.refuse(setting, "is empty; give it a value or unset it");
+            self.reject(setting, "is empty; give it a value or unset it");
             return None;
         }
         Some(PathBuf::from(OsStr::from_bytes(bytes)))
     }
 
-    /// A secret, taken out of the environment; its value shows in no error. A byte-order mark before it is none of it.
+    /// Returns a secret without its byte-order mark. Errors never include the value.
     pub(super) fn secret(&mut self, setting: &Setting) -> Option<SecretText> {
-        let secret = self.secret_as_given(setting)?;
-        let bare = secret.expose().strip_prefix(BYTE_ORDER_MARK).map(str::to_owned);
-        match bare {
-            Some(bare) if bare.is_empty() => {
-                self.refuse(setting, "is empty; give it a value or unset it");
+        let secret = self.raw_secret(setting)?;
+        let stripped = secret.expose().strip_prefix(BYTE_ORDER_MARK).map(str::to_owned);
+        match stripped {
+            Some(stripped) if stripped.is_empty() => {
+                self.reject(setting, "is empty; give it a value or unset it");
                 None
             }
-            Some(bare) => Some(SecretText::new(Zeroizing::new(bare))),
+            Some(stripped) => Some(SecretText::new(Zeroizing::new(stripped))),
             None => Some(secret),
         }
     }
 
-    /// As [`secret`](Self::secret), to the byte.
-    pub(super) fn secret_as_given(&mut self, setting: &Setting) -> Option<SecretText> {
+    /// Like [`secret`](Self::secret), but preserves a byte-order mark.
+    pub(super) fn raw_secret(&mut self, setting: &Setting) -> Option<SecretText> {
         match std::str::from_utf8(self.bytes(setting)?) {
-            Ok("") => self.refuse(setting, "is empty; give it a value or unset it"),
+            Ok("") => self.reject(setting, "is empty; give it a value or unset it"),
             Ok(text) => return Some(SecretText::new(Zeroizing::new(text.to_owned()))),
-            Err(_) => self.refuse(setting, "is not valid UTF-8"),
+            Err(_) => self.reject(setting, "is not valid UTF-8"),
         }
         None
     }
 
-    /// The warnings, if nothing was wrong.
+    /// Returns the warnings, or the errors if there are any.
     pub(super) fn finish(mut self) -> Result<Vec<Warning>, Vec<SettingError>> {
         if self.errors.is_empty() {
             return Ok(self.warnings);
         }
-        // `NAME_FILE` stands with `NAME`.
+        // Sort `NAME_FILE` at the position of `NAME`.
         self.errors.sort_by_key(|error| {
             let name = error.name.strip_suffix(FILE_SUFFIX).unwrap_or(&error.name);
             TABLE.iter().position(|setting| setting.name == name)
@@ -263,7 +268,7 @@ impl Environment {
 }
 
 pub(super) fn not_one_of(text: &str, words: &[&str]) -> String {
-    format!("{} is not one of: {}", shown(text), words.join(", "))
+    format!("{} is not one of: {}", quote(text), words.join(", "))
 }
 
 fn secret_by_file_name(name: &str) -> Option<&'static Setting> {
@@ -271,20 +276,20 @@ fn secret_by_file_name(name: &str) -> Option<&'static Setting> {
     TABLE.iter().copied().find(|setting| setting.name == name && matches!(setting.values, Values::Secret))
 }
 
-/// The known name with the fewest edits between it and `name`.
+/// Returns the known setting with the smallest edit distance to `name`.
 fn nearest(name: &str) -> &'static str {
     let names = TABLE.iter().map(|setting| setting.name);
     names.min_by_key(|known| strsim::damerau_levenshtein(known, name)).unwrap_or_default()
 }
 
-/// The file of a secret, whatever an editor saved it as. One in UTF-8 stays as it is, to the byte.
+/// Converts the contents of a secret file to UTF-8. UTF-8 input is returned unchanged.
 fn as_utf8(bytes: Zeroizing<Vec<u8>>) -> Result<Zeroizing<Vec<u8>>, TextFileError> {
     let text = text_file::decode(&bytes)?;
     let is_utf8 = std::str::from_utf8(&bytes).is_ok();
     Ok(if is_utf8 { bytes } else { Zeroizing::new(text.as_bytes().to_vec()) })
 }
 
-/// Drops the newline, LF or CR LF, that an editor puts behind the last line.
+/// Removes one trailing LF or CRLF.
 fn trim_newline(bytes: &mut Vec<u8>) {
     if bytes.last() == Some(&b'\n') {
         bytes.pop();

@@ -1,86 +1,84 @@
-//! What is wrong with the settings, and what is only doubtful.
+//! Configuration errors and warnings.
 
-use super::access::BOOTSTRAP_TOKEN_BYTES_ADVISED;
+use super::access::BOOTSTRAP_TOKEN_BYTES_RECOMMENDED;
 use super::settings_table::{
     ALLOWED_IPS, BOOTSTRAP_TOKEN, CLUSTER_SECRET, DEK_CACHE_OUTAGE_TTL_SECS, DEK_CACHE_TTL_SECS, KMS_MODE,
     LOCAL_MASTER_KEY, LOCAL_PREVIOUS_KEYS, PEERS, RAFT_TLS, TRUST_PROXY, TRUSTED_PROXIES,
 };
 
-/// Longest part of a value that a message shows, in characters.
-const SHOWN_CHARS_MAX: usize = 40;
+/// Longer values are truncated in messages.
+const QUOTED_CHARS_MAX: usize = 40;
 
-/// One setting that the vault can't start with. Shows as one line and never holds the value of a secret.
+/// An invalid setting that prevents startup. Displays as one line and never contains a secret.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{name}: {reason}")]
 pub struct SettingError {
-    /// The variable as it stands in the environment.
+    /// Name of the environment variable.
     pub name: String,
     pub reason: String,
 }
 
-/// Something that the vault starts with and its operator should know. Shows as one line.
+/// A configuration problem that does not prevent startup. Displays as one line.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Warning {
-    #[error("{name}: not a setting of this version, ignored; the nearest known one is {nearest}")]
+    #[error("{name}: unknown setting, ignored; did you mean {nearest}?")]
     UnknownSetting { name: String, nearest: &'static str },
-    #[error("{}: not set, so every read of a secret is denied", ALLOWED_IPS.name)]
-    NobodyMayRead,
+    #[error("{}: empty or not set, so every read of a secret is denied", ALLOWED_IPS.name)]
+    EmptyAllowlist,
     #[error(
-        "{}: only {bytes} bytes long; make it at least {BOOTSTRAP_TOKEN_BYTES_ADVISED} random ones",
+        "{}: only {bytes} bytes long; use at least {BOOTSTRAP_TOKEN_BYTES_RECOMMENDED} random bytes",
         BOOTSTRAP_TOKEN.name
     )]
     ShortBootstrapToken { bytes: usize },
     #[error(
-        "{}: not set, so a random master key is used: EVERYTHING SEALED NOW IS LOST FOR GOOD WHEN THIS PROCESS ENDS",
+        "{}: not set, so a random master key is used: ALL SECRETS ARE PERMANENTLY LOST WHEN THIS PROCESS EXITS",
         LOCAL_MASTER_KEY.name
     )]
     EphemeralMasterKey,
-    #[error("{name}: without effect, since {} is {mode}", KMS_MODE.name)]
-    OfAnotherKmsMode { name: &'static str, mode: &'static str },
+    #[error("{name}: ignored because {} is {mode}", KMS_MODE.name)]
+    UnusedInKmsMode { name: &'static str, mode: &'static str },
     #[error(
-        "{}: without effect, since {} is 0 and no data key is kept",
+        "{}: ignored because {} is 0, which disables the data key cache",
         DEK_CACHE_OUTAGE_TTL_SECS.name,
         DEK_CACHE_TTL_SECS.name
     )]
     OutageWithoutCache,
     #[error(
-        "{}: names earlier keys, and the nodes know each other by what is derived from {}: one that still has an \
-         earlier key is no member to this one; set {}, the same on every node, or restart all of them at once",
+        "{}: the cluster secret is derived from {}, so nodes that still use a previous key cannot \
+         connect to this one; set the same {} on every node, or restart all nodes together",
         LOCAL_PREVIOUS_KEYS.name,
         LOCAL_MASTER_KEY.name,
         CLUSTER_SECRET.name
     )]
-    NodesKnowTheOldKey,
-    #[error("{}: without effect while {} is not true", TRUSTED_PROXIES.name, TRUST_PROXY.name)]
+    ClusterSecretChanged,
+    #[error("{}: ignored because {} is not true", TRUSTED_PROXIES.name, TRUST_PROXY.name)]
     ProxiesWithoutTrust,
     #[error(
-        "{}: set without {}, so X-Forwarded-For is believed from every peer",
+        "{}: set without {}, so X-Forwarded-For is trusted from every peer",
         TRUST_PROXY.name,
         TRUSTED_PROXIES.name
     )]
     EveryPeerIsProxy,
-    #[error(
-        "secrets and tokens travel unencrypted: neither TLS nor a loopback address nor a trusted proxy is set"
-    )]
+    #[error("secrets and tokens are sent unencrypted: configure TLS, a loopback address or a trusted proxy")]
     PlainHttp,
     #[error(
-        "{}=off: whoever reaches a node's port in {} can read, change and delete everything in the vault",
+        "{}=off: anyone who can connect to a port in {} can read, change and delete everything in the vault",
         RAFT_TLS.name,
         PEERS.name
     )]
     PlainRaft,
     #[error(
-        "{}: names this node alone, and without {} no other can ever join it",
+        "{}: lists only this node, and other nodes cannot join until {} is set",
         PEERS.name,
         CLUSTER_SECRET.name
     )]
-    AloneForGood,
+    NoPeerCredentials,
 }
 
-/// A value as a message may show it: quoted, on one line, cut short.
-pub(super) fn shown(value: &str) -> String {
+/// Quotes, escapes and truncates a value for a one-line message.
+pub(super) fn quote(value: &str) -> String {
     let mut chars = value.chars();
-    let mut text: String = chars.by_ref().take(SHOWN_CHARS_MAX).collect();
+    let mut text: String = chars.by_ref().take(QUOTED_CHARS_MAX).collect();
     if chars.next().is_some() {
         text.push('…');
     }

@@ -1,4 +1,4 @@
-//! The names by which clients reach the API.
+//! Allowed host names of the API.
 
 use std::net::IpAddr;
 
@@ -6,19 +6,19 @@ use hyperion_vault_http::listen::Listen;
 use hyperion_vault_pipeline::AllowedHosts;
 
 use super::environment::Environment;
-use super::error::shown;
+use super::error::quote;
 use super::listen::is_loopback;
 use super::settings_table::ALLOWED_HOSTS;
 
 /// Longest DNS name, in bytes (RFC 1035, section 2.3.4).
 const NAME_BYTES_MAX: usize = 253;
 
-/// Where nobody listed the names, only a browser on the machine itself is kept from being misled: clients elsewhere use names
-/// that this node can't know, and so does a proxy for its own.
+/// Without an explicit list, names are enforced only on a loopback listener with no proxy. This node cannot know the
+/// names that remote clients or proxies use.
 pub(super) fn read_hosts(env: &mut Environment, listen: &Listen, behind_proxy: bool) -> AllowedHosts {
-    let given = env.parse(&ALLOWED_HOSTS, parse_names);
-    let are_enforced = given.is_some() || (is_loopback(listen) && !behind_proxy);
-    let mut names = given.unwrap_or_default();
+    let configured = env.parse(&ALLOWED_HOSTS, parse_names);
+    let are_enforced = configured.is_some() || (is_loopback(listen) && !behind_proxy);
+    let mut names = configured.unwrap_or_default();
     if let Listen::Address { host, .. } = listen
         && host.parse::<IpAddr>().is_err()
     {
@@ -29,7 +29,9 @@ pub(super) fn read_hosts(env: &mut Environment, listen: &Listen, behind_proxy: b
 
 fn parse_names(text: &str) -> Result<Vec<String>, String> {
     let entries = text.split(',').map(str::trim).filter(|entry| !entry.is_empty());
-    entries.map(|entry| parse_name(entry).ok_or_else(|| format!("{} is no DNS name", shown(entry)))).collect()
+    entries
+        .map(|entry| parse_name(entry).ok_or_else(|| format!("{} is not a valid DNS name", quote(entry))))
+        .collect()
 }
 
 fn parse_name(entry: &str) -> Option<String> {

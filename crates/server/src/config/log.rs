@@ -1,20 +1,19 @@
-//! What is logged, and how it looks.
+//! Logging and tracing settings.
 
 use super::environment::Environment;
-use super::error::shown;
+use super::error::quote;
 use super::settings_table::{LOG, LOG_FORMAT, OTLP_ENDPOINT};
 
-/// The log on standard error.
+/// Settings for the log, which is written to standard error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Log {
     /// Directives of `tracing_subscriber::EnvFilter`.
     pub filter: String,
     pub format: LogFormat,
-    /// Address of the collector of traces.
+    /// URL of the trace collector.
     pub otlp_endpoint: Option<String>,
 }
 
-/// How a log line looks.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum LogFormat {
     #[default]
@@ -26,7 +25,7 @@ impl Log {
     pub(super) fn read(env: &mut Environment) -> Log {
         let filter = env.parse(&LOG, |text| match text.parse::<tracing_subscriber::EnvFilter>() {
             Ok(_) => Ok(text.to_owned()),
-            Err(error) => Err(format!("{} is not a log filter: {error}", shown(text))),
+            Err(error) => Err(format!("{} is not a log filter: {error}", quote(text))),
         });
         let format = env.choice(&LOG_FORMAT, |text| match text {
             "text" => Some(LogFormat::Text),
@@ -38,17 +37,17 @@ impl Log {
     }
 }
 
-/// What the exporter logs of a failure has the whole address in it, so that no password may be there.
+/// Rejects credentials, because the exporter logs the full URL on failure.
 fn parse_endpoint(text: &str) -> Result<String, String> {
     if !cfg!(feature = "otlp") {
-        return Err("this build exports no traces: it is without the feature `otlp`".to_owned());
+        return Err("cannot export traces: this binary was built without the feature `otlp`".to_owned());
     }
     let url: http::Uri = text.parse().map_err(|_| "must be a URL".to_owned())?;
     match (url.scheme_str(), url.authority()) {
         (_, Some(authority)) if authority.as_str().contains('@') => {
-            Err("credentials belong into OTEL_EXPORTER_OTLP_HEADERS".to_owned())
+            Err("must not contain credentials; use OTEL_EXPORTER_OTLP_HEADERS".to_owned())
         }
         (Some("http" | "https"), Some(_)) if url.query().is_none() => Ok(text.to_owned()),
-        _ => Err("must be http:// or https:// and a host, without a query".to_owned()),
+        _ => Err("must be an http:// or https:// URL with a host and no query string".to_owned()),
     }
 }

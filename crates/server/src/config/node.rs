@@ -1,4 +1,4 @@
-//! The identity of this node, its peers, and how current its reads are.
+//! Node ID, peers and read consistency settings.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -8,25 +8,24 @@ use hyperion_vault_app::cluster::HostPort;
 use hyperion_vault_pipeline::Consistency;
 
 use super::environment::Environment;
-use super::error::shown;
+use super::error::quote;
 use super::settings_table::{NODE_ID, PEERS, READ_CONSISTENCY, READ_STALENESS_MAX_SECS};
 
-/// Members that a cluster can be formed of. Each looks at every other several times a second.
+/// Maximum number of initial members. Each member probes every other several times per second.
 pub const PEERS_MAX: usize = 32;
 
-/// This node's place in the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Node {
     /// At least 1.
     pub id: u64,
-    /// Where the members reach each other, this one included. Empty: this node is alone for good.
+    /// Raft addresses of all members, including this node. Empty for a standalone node.
     pub peers: BTreeMap<u64, HostPort>,
-    /// How current a read is that doesn't say.
+    /// Consistency of reads that do not specify one.
     pub read_consistency: Consistency,
-    /// How long a cut-off node serves reads. `None`: without limit.
+    /// How long a partitioned node serves reads. `None` means no limit.
     pub read_staleness_max: Option<Duration>,
-    /// The level of commands that a debug build is told to stop at, to stand for an earlier one.
-    pub pretended_feature_level: Option<u32>,
+    /// Feature level limit that makes a debug build act as an older release.
+    pub feature_level_override: Option<u32>,
 }
 
 impl Node {
@@ -38,23 +37,23 @@ impl Node {
             read_consistency: env.choice(&READ_CONSISTENCY, Consistency::parse),
             read_staleness_max: Some(Duration::from_secs(env.number(&READ_STALENESS_MAX_SECS)))
                 .filter(|limit| !limit.is_zero()),
-            pretended_feature_level: env.pretended_feature_level(),
+            feature_level_override: env.feature_level_override(),
         }
     }
 
-    /// Whether the cluster is formed of more than this node.
+    /// Returns whether other nodes are configured.
     #[must_use]
     pub fn has_others(&self) -> bool {
         self.peers.len() > 1
     }
 
-    /// Where the others reach this node.
+    /// Returns this node's Raft address.
     #[must_use]
     pub fn own_address(&self) -> Option<&HostPort> {
         self.peers.get(&self.id)
     }
 
-    /// Whether all members are on this machine, as far as the setting itself tells.
+    /// Returns whether every peer address is `localhost` or a loopback IP. Does not resolve names.
     pub(super) fn is_loopback(&self) -> bool {
         self.peers.values().all(|peer| {
             peer.host == "localhost" || peer.host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
@@ -62,44 +61,44 @@ impl Node {
     }
 }
 
-/// Everything that is wrong with the list is named, not only the first of it.
+/// Reports every invalid entry.
 fn read_peers(env: &mut Environment, own_id: u64) -> BTreeMap<u64, HostPort> {
     let text = env.parse(&PEERS, |text| Ok::<_, String>(text.to_owned())).unwrap_or_default();
     let mut peers = BTreeMap::new();
-    let mut wrong = Vec::new();
+    let mut errors = Vec::new();
     for entry in text.split(',').map(str::trim).filter(|entry| !entry.is_empty()) {
         match parse_peer(entry) {
-            Ok((id, _)) if peers.contains_key(&id) => wrong.push(format!("names node {id} twice")),
+            Ok((id, _)) if peers.contains_key(&id) => errors.push(format!("lists node {id} twice")),
             Ok((_, address)) if peers.values().any(|known| *known == address) => {
-                wrong.push(format!("has two nodes at {}", shown(&address.to_string())));
+                errors.push(format!("has two nodes at {}", quote(&address.to_string())));
             }
             Ok((id, address)) => {
                 peers.insert(id, address);
             }
-            Err(reason) => wrong.push(reason),
+            Err(reason) => errors.push(reason),
         }
     }
     if peers.len() > PEERS_MAX {
-        wrong.push(format!("names more than {PEERS_MAX} nodes"));
+        errors.push(format!("lists more than {PEERS_MAX} nodes"));
     }
-    if wrong.is_empty() && !peers.is_empty() && !peers.contains_key(&own_id) {
-        wrong.push(format!("does not name this node, which is {own_id} by {}", NODE_ID.name));
+    if errors.is_empty() && !peers.is_empty() && !peers.contains_key(&own_id) {
+        errors.push(format!("does not include this node ({}={own_id})", NODE_ID.name));
     }
-    for reason in wrong {
-        env.refuse(&PEERS, reason);
+    for reason in errors {
+        env.reject(&PEERS, reason);
     }
     peers
 }
 
 fn parse_peer(entry: &str) -> Result<(u64, HostPort), String> {
     let (id, address) =
-        entry.split_once('=').ok_or_else(|| format!("{} is not id=host:port", shown(entry)))?;
-    let address = address.parse::<HostPort>().map_err(|error| format!("{} {error}", shown(entry)))?;
+        entry.split_once('=').ok_or_else(|| format!("{} is not id=host:port", quote(entry)))?;
+    let address = address.parse::<HostPort>().map_err(|error| format!("{} {error}", quote(entry)))?;
     if address.port == 0 {
-        return Err(format!("{} has port 0, at which nobody can be reached", shown(entry)));
+        return Err(format!("{} must have a nonzero port", quote(entry)));
     }
     // Digits only: `u64::from_str` would also take `+1`.
     let digits = id.bytes().all(|byte| byte.is_ascii_digit());
     let id = id.parse().ok().filter(|id| digits && *id > 0);
-    Ok((id.ok_or_else(|| format!("{} does not begin with a node number", shown(entry)))?, address))
+    Ok((id.ok_or_else(|| format!("{} must start with a positive node ID", quote(entry)))?, address))
 }

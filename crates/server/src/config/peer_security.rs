@@ -1,4 +1,4 @@
-//! What the nodes know each other by.
+//! Authentication and encryption between nodes.
 
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_raft::tls::{CLUSTER_SECRET_BYTES_MIN, ClusterSecret, PkiFiles};
@@ -12,34 +12,34 @@ use super::settings_table::{
     RAFT_TLS_KEY, Setting,
 };
 
-/// How calls between nodes are authenticated and encrypted. Has no `Debug`: it may hold a secret.
+/// How peer connections are secured. Does not implement `Debug`, because it may contain a secret.
 pub enum PeerSecurity {
-    /// Not at all: the network itself keeps everybody else out.
+    /// No TLS. The network must be trusted.
     Plain,
-    /// By certificates that each node derives from this secret.
+    /// Certificates are derived from the configured cluster secret.
     Secret(SecretText),
-    /// By certificates that each node derives from this, which it derived from the local master key.
+    /// Certificates are derived from a secret that is itself derived from the local master key.
     MasterKey(ClusterSecret),
-    /// By certificates of the operator's own authority.
+    /// Certificates are issued by the operator's CA.
     Files(PkiFiles),
 }
 
 impl PeerSecurity {
-    /// `None`: nothing is set, so this node has no way to speak to another.
+    /// Returns `None` if TLS is on but no peer credentials are configured.
     pub(super) fn read(env: &mut Environment, node: &Node, keys: &Keys) -> Option<PeerSecurity> {
         let tls = env.choice(&RAFT_TLS, Tls::parse);
         let (secret, files) = (read_secret(env), read_files(env));
-        if env.is_given(&CLUSTER_SECRET) && env.is_given(&RAFT_TLS_CERT) {
-            env.refuse(&CLUSTER_SECRET, format!("set together with {}; set only one", RAFT_TLS_CERT.name));
+        if env.is_set(&CLUSTER_SECRET) && env.is_set(&RAFT_TLS_CERT) {
+            env.reject(&CLUSTER_SECRET, format!("set together with {}; set only one", RAFT_TLS_CERT.name));
         }
-        let given = FILES.iter().any(|file| env.is_given(file)) || env.is_given(&CLUSTER_SECRET);
+        let configured = FILES.iter().any(|file| env.is_set(file)) || env.is_set(&CLUSTER_SECRET);
         let local = matches!(keys.mode, KmsMode::Local { .. });
-        let master_key = local && env.is_given(&LOCAL_MASTER_KEY);
-        if node.has_others() && tls == Tls::On && !given && !master_key {
-            env.refuse(&CLUSTER_SECRET, nothing_to_know_each_other_by(local));
+        let master_key = local && env.is_set(&LOCAL_MASTER_KEY);
+        if node.has_others() && tls == Tls::On && !configured && !master_key {
+            env.reject(&CLUSTER_SECRET, missing_credentials_message(local));
         } else if node.has_others() && local && !master_key {
-            let reason = "not set, but several nodes need the same one, to open what another has sealed";
-            env.refuse(&LOCAL_MASTER_KEY, reason);
+            let reason = "not set, but all nodes need the same master key to decrypt secrets";
+            env.reject(&LOCAL_MASTER_KEY, reason);
         }
         match (tls, secret, files) {
             (Tls::Off, ..) => {
@@ -51,14 +51,14 @@ impl PeerSecurity {
             (Tls::On, _, Some(files)) => Some(PeerSecurity::Files(files)),
             (Tls::On, Some(secret), None) => Some(PeerSecurity::Secret(secret)),
             (Tls::On, None, None) if master_key => {
-                if node.has_others() && env.is_given(&LOCAL_PREVIOUS_KEYS) {
-                    env.warn(Warning::NodesKnowTheOldKey);
+                if node.has_others() && env.is_set(&LOCAL_PREVIOUS_KEYS) {
+                    env.warn(Warning::ClusterSecretChanged);
                 }
-                of_master_key(keys)
+                from_master_key(keys)
             }
             (Tls::On, None, None) => {
                 if !node.peers.is_empty() && !node.has_others() {
-                    env.warn(Warning::AloneForGood);
+                    env.warn(Warning::NoPeerCredentials);
                 }
                 None
             }
@@ -85,43 +85,43 @@ impl Tls {
 
 const FILES: [&Setting; 3] = [&RAFT_TLS_CERT, &RAFT_TLS_KEY, &RAFT_TLS_CA];
 
-/// `None`: the key was refused, or is somebody else's.
-fn of_master_key(keys: &Keys) -> Option<PeerSecurity> {
+/// Returns `None` unless a valid local master key is configured.
+fn from_master_key(keys: &Keys) -> Option<PeerSecurity> {
     let KmsMode::Local { master_key, .. } = &keys.mode else { return None };
     let secret = ClusterSecret::from_bytes(master_key.as_ref()?.cluster_secret());
     Some(PeerSecurity::MasterKey(secret))
 }
 
 fn read_secret(env: &mut Environment) -> Option<SecretText> {
-    // Which forms of it are the same is up to the nodes.
-    let secret = env.secret_as_given(&CLUSTER_SECRET)?;
+    // Keep the exact bytes, because older nodes derive their certificates from them.
+    let secret = env.raw_secret(&CLUSTER_SECRET)?;
     if secret.expose().len() < CLUSTER_SECRET_BYTES_MIN {
-        env.refuse(&CLUSTER_SECRET, format!("is shorter than {CLUSTER_SECRET_BYTES_MIN} bytes"));
+        env.reject(&CLUSTER_SECRET, format!("is shorter than {CLUSTER_SECRET_BYTES_MIN} bytes"));
     }
     Some(secret)
 }
 
-/// A part of an identity without the rest is an error, never another identity.
+/// An incomplete set of files is an error and never falls back to derived certificates.
 fn read_files(env: &mut Environment) -> Option<PkiFiles> {
     let [certificate, key, authority] = FILES.map(|file| env.path(file));
-    if let Some(given) = FILES.iter().find(|file| env.is_given(file)) {
+    if let Some(configured) = FILES.iter().find(|file| env.is_set(file)) {
         for missing in FILES {
-            if !env.is_given(missing) {
-                env.refuse(missing, format!("not set, though {} is", given.name));
+            if !env.is_set(missing) {
+                env.reject(missing, format!("required when {} is set", configured.name));
             }
         }
     }
     Some(PkiFiles { certificate: certificate?, key: key?, authority: authority? })
 }
 
-fn nothing_to_know_each_other_by(local: bool) -> String {
+fn missing_credentials_message(local: bool) -> String {
     let derived = match local {
-        true => format!("or {}, which it is then derived from; ", LOCAL_MASTER_KEY.name),
+        true => format!("or {}, from which it is derived; ", LOCAL_MASTER_KEY.name),
         false => String::new(),
     };
     format!(
-        "not set, but several nodes need something to know each other by: set it, the same on every node; {derived}or \
-         {}, {} and {}; or {}=off where the network keeps everybody else out",
+        "not set, but nodes must authenticate each other: set it to the same value on every node; {derived}or \
+         {}, {} and {}; or {}=off on a trusted network",
         RAFT_TLS_CERT.name, RAFT_TLS_KEY.name, RAFT_TLS_CA.name, RAFT_TLS.name
     )
 }

@@ -1,4 +1,4 @@
-//! The one table of all settings: name, values, default, meaning.
+//! Names, allowed values, defaults and descriptions of all settings.
 
 mod document;
 
@@ -7,37 +7,36 @@ use hyperion_vault_core::lockout::LOCKOUT_FAILURES_LIMIT;
 
 pub use document::document;
 
-/// One setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Setting {
-    /// The environment variable. A secret one is also read from the file that `NAME_FILE` names.
+    /// Name of the environment variable. A secret can also be read from the file named by `NAME_FILE`.
     pub name: &'static str,
     pub values: Values,
     pub default: Default,
-    /// One line for the documentation.
+    /// One-line description for the documentation.
     pub doc: &'static str,
 }
 
 impl Setting {
-    /// Whether its value may never be shown.
+    /// Returns whether the value must be kept out of messages.
     #[must_use]
     pub const fn is_secret(&self) -> bool {
         matches!(self.values, Values::Secret)
     }
 }
 
-/// Which values a setting takes.
+/// The allowed values of a setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Values {
-    /// A whole number within these bounds, both included.
+    /// An integer in this inclusive range.
     Number { min: u64, max: u64 },
     /// One of these words.
     Words(&'static [&'static str]),
     /// A path of a file or a directory.
     Path,
-    /// Text in the form that this says.
+    /// Text in the described format.
     Text(&'static str),
-    /// A comma-separated list of what this says; may be empty.
+    /// A possibly empty, comma-separated list of the described items.
     List(&'static str),
     /// Text that is never shown.
     Secret,
@@ -63,12 +62,12 @@ impl Values {
     }
 }
 
-/// What a setting stands at when it isn't set.
+/// The behavior of a setting that is not set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Default {
-    /// As if this had been given.
+    /// This value is used.
     Is(&'static str),
-    /// No value; this says what happens then.
+    /// There is no default value. The text describes the resulting behavior.
     Unset(&'static str),
 }
 
@@ -89,139 +88,139 @@ pub const API_PORT: Setting = Setting {
     name: "VAULT_API_PORT",
     values: Values::Number { min: 0, max: 65_535 },
     default: Default::Is("8200"),
-    doc: "Port of the API, on every interface. 0 takes any free port and logs it.",
+    doc: "Port that the API listens on, on all interfaces. 0 picks a free port and logs it.",
 };
 pub const API_LISTEN: Setting = Setting {
     name: "VAULT_API_LISTEN",
     values: Values::Text("host:port"),
     default: Default::Unset("every interface"),
-    doc: "Address and port of the API, in place of `VAULT_API_PORT`.",
+    doc: "Listen address and port of the API. Use instead of `VAULT_API_PORT`.",
 };
 pub const API_IDLE_SECS: Setting = Setting {
     name: "VAULT_API_IDLE_SECS",
     values: Values::Number { min: 1, max: DAY_SECS },
     default: Default::Is("75"),
-    doc: "Seconds that a connection without a request stays open. Set more than the idle time-out of a load balancer, which could otherwise send a request into a closed connection.",
+    doc: "Idle timeout of API connections, in seconds. Set it above the load balancer's idle timeout, so that requests are not sent on closed connections.",
 };
 pub const TLS_CERT: Setting = Setting {
     name: "VAULT_TLS_CERT",
     values: Values::Path,
     default: Default::Unset("plain HTTP"),
-    doc: "Certificate chain of the API, PEM, the server's own first. Reloaded when the file changes.",
+    doc: "PEM file with the API's certificate chain, leaf first. Reloaded when the file changes.",
 };
 pub const TLS_KEY: Setting = Setting {
     name: "VAULT_TLS_KEY",
     values: Values::Path,
     default: Default::Unset("plain HTTP"),
-    doc: "Private key to `VAULT_TLS_CERT`, PEM.",
+    doc: "PEM file with the private key for `VAULT_TLS_CERT`.",
 };
 pub const TLS_MIN_VERSION: Setting = Setting {
     name: "VAULT_TLS_MIN_VERSION",
     values: Values::Words(&["1.3", "1.2"]),
     default: Default::Is("1.3"),
-    doc: "The oldest version of TLS that the API speaks.",
+    doc: "Minimum TLS version that the API accepts.",
 };
 pub const TLS_CLIENT_CA: Setting = Setting {
     name: "VAULT_TLS_CLIENT_CA",
     values: Values::Path,
     default: Default::Unset("no client certificate"),
-    doc: "Certificate authorities, PEM. Every client needs a certificate from one of them.",
+    doc: "PEM file of CA certificates used to verify client certificates.",
 };
 pub const TLS_CLIENT_AUTH: Setting = Setting {
     name: "VAULT_TLS_CLIENT_AUTH",
     values: Values::Words(&["required", "optional"]),
     default: Default::Is("required"),
-    doc: "Whether clients need a certificate of `VAULT_TLS_CLIENT_CA`. With `optional` they can connect with any certificate or none, and only a login by certificate checks it.",
+    doc: "Whether clients must present a certificate issued by `VAULT_TLS_CLIENT_CA`. With `optional`, clients can connect with any certificate or none, and only the certificate auth method verifies it.",
 };
 pub const DATA_DIR: Setting = Setting {
     name: "VAULT_DATA_DIR",
     values: Values::Path,
     default: Default::Unset("the working directory"),
-    doc: "Directory of the node's files. A relative `VAULT_DB_PATH` is looked for in it.",
+    doc: "Data directory of the node. A relative `VAULT_DB_PATH` is resolved against it.",
 };
 pub const DB_PATH: Setting = Setting {
     name: "VAULT_DB_PATH",
     values: Values::Path,
     default: Default::Is("vault.redb"),
-    doc: "File of the replicated state. The log (`.raft.log`), the snapshots (`.snapshots`) and the lock (`.lock`) are beside it.",
+    doc: "Path of the state file. The Raft log (`.raft.log`), snapshots (`.snapshots`) and lock file (`.lock`) are stored next to it.",
 };
 pub const KMS_MODE: Setting = Setting {
     name: "VAULT_KMS_MODE",
     values: Values::Words(&["aws", "local"]),
     default: Default::Is("aws"),
-    doc: "Where the master key is: in AWS KMS, or with this process, in `VAULT_LOCAL_MASTER_KEY`.",
+    doc: "Master key provider: AWS KMS, or the local key in `VAULT_LOCAL_MASTER_KEY`.",
 };
 pub const KMS_KEY_ID: Setting = Setting {
     name: "VAULT_KMS_KEY_ID",
-    values: Values::Text("id, ARN or alias"),
-    default: Default::Unset("must be set in mode `aws`"),
-    doc: "AWS KMS key that wraps new data keys. Credentials, region and endpoint are those of the AWS SDK's environment (`AWS_*`).",
+    values: Values::Text("key ID, ARN or alias"),
+    default: Default::Unset("required in `aws` mode"),
+    doc: "AWS KMS key that wraps new data keys. Credentials, region and endpoint come from the standard AWS SDK configuration (`AWS_*`).",
 };
 pub const KMS_MAX_RETRIES: Setting = Setting {
     name: "VAULT_KMS_MAX_RETRIES",
     values: Values::Number { min: 0, max: 100 },
     default: Default::Is("5"),
-    doc: "How often a call to key management is repeated if it was throttled, timed out or failed in the service, within 4 s in all. 0: never.",
+    doc: "Maximum retries of a KMS request after throttling, a timeout or a service error, within 4 s in total. 0 disables retries.",
 };
 pub const KMS_REWRAP_ENABLED: Setting = Setting {
     name: "VAULT_KMS_REWRAP_ENABLED",
     values: FLAG,
     default: Default::Is("false"),
-    doc: "Whether the leader checks for rotations of the master key and re-wraps all data keys after one.",
+    doc: "Whether the leader polls for master key rotations and re-wraps all data keys when it detects one.",
 };
 pub const KMS_REWRAP_POLL_SECS: Setting = Setting {
     name: "VAULT_KMS_REWRAP_POLL_SECS",
     values: Values::Number { min: 1, max: 366 * DAY_SECS },
     default: Default::Is("86400"),
-    doc: "Seconds between two checks for a rotation of the master key.",
+    doc: "Interval between checks for a master key rotation, in seconds.",
 };
 pub const KMS_REWRAP_MAX_PER_SEC: Setting = Setting {
     name: "VAULT_KMS_REWRAP_MAX_PER_SEC",
     values: Values::Number { min: 0, max: 100_000 },
     default: Default::Is("10"),
-    doc: "Data keys that are re-wrapped in a second. 0: as fast as it goes.",
+    doc: "Maximum number of data keys re-wrapped per second. 0 means no limit.",
 };
 pub const LOCAL_MASTER_KEY: Setting = Setting {
     name: "VAULT_LOCAL_MASTER_KEY",
     values: Values::Secret,
-    default: Default::Unset("a random key that is lost when the process ends"),
-    doc: "Master key of local mode: base64 of 32 bytes, the same on every node.",
+    default: Default::Unset("a random key that is lost when the process exits"),
+    doc: "Master key for `local` mode: 32 bytes, base64-encoded. Must be the same on every node.",
 };
 pub const LOCAL_PREVIOUS_KEYS: Setting = Setting {
     name: "VAULT_LOCAL_PREVIOUS_KEYS",
     values: Values::Secret,
     default: Default::Unset("none"),
-    doc: "Earlier master keys of local mode, each as base64, comma-separated, at most 16. They decrypt what they wrapped until it is re-wrapped.",
+    doc: "Up to 16 previous master keys for `local` mode, base64-encoded and comma-separated. Used to unwrap data keys that have not been re-wrapped yet.",
 };
 pub const DEK_CACHE_TTL_SECS: Setting = Setting {
     name: "VAULT_DEK_CACHE_TTL_SECS",
     values: Values::Number { min: 0, max: DAY_SECS },
     default: Default::Is("300"),
-    doc: "Seconds that an unwrapped data key stays in memory. 0 turns the cache off.",
+    doc: "How long an unwrapped data key is cached, in seconds. 0 disables the cache.",
 };
 pub const DEK_CACHE_OUTAGE_TTL_SECS: Setting = Setting {
     name: "VAULT_DEK_CACHE_OUTAGE_TTL_SECS",
     values: Values::Number { min: 0, max: 7 * DAY_SECS },
     default: Default::Is("0"),
-    doc: "Seconds that a data key stays in memory beyond that, while key management can't be reached.",
+    doc: "How much longer a data key stays cached while the KMS is unavailable, in seconds.",
 };
 pub const ALLOWED_IPS: Setting = Setting {
     name: "VAULT_ALLOWED_IPS",
     values: Values::List("addresses and networks (CIDR), IPv4 and IPv6"),
-    default: Default::Unset("nobody"),
-    doc: "Who may read secrets. Empty: every read is denied.",
+    default: Default::Unset("all reads are denied"),
+    doc: "Client addresses that may read secrets. If empty, all reads are denied.",
 };
 pub const METRICS_ALLOWED_IPS: Setting = Setting {
     name: "VAULT_METRICS_ALLOWED_IPS",
     values: Values::List("addresses and networks (CIDR), IPv4 and IPv6"),
     default: Default::Is("127.0.0.0/8,::1"),
-    doc: "Who may read `/metrics` without an admin token. Empty: nobody.",
+    doc: "Client addresses that may read `/metrics` without an admin token. If empty, a token is always required.",
 };
 pub const ALLOWED_HOSTS: Setting = Setting {
     name: "VAULT_ALLOWED_HOSTS",
     values: Values::List("DNS names, `*.` for one label"),
     default: Default::Unset("any, with a warning; none if `VAULT_API_LISTEN` is a loopback address"),
-    doc: "Host names of the API, besides `localhost`, IP addresses and the names in `VAULT_TLS_CERT`. Under another name every read needs a token, so that no web page can read secrets through a browser on an allowed machine.",
+    doc: "Allowed host names of the API, in addition to `localhost`, IP addresses and the names in `VAULT_TLS_CERT`. Reads through any other name require a token, which prevents DNS rebinding attacks.",
 };
 pub const TRUST_PROXY: Setting = Setting {
     name: "VAULT_TRUST_PROXY",
@@ -233,175 +232,175 @@ pub const TRUSTED_PROXIES: Setting = Setting {
     name: "VAULT_TRUSTED_PROXIES",
     values: Values::Text("addresses and networks (CIDR), comma-separated"),
     default: Default::Unset("every direct peer"),
-    doc: "Proxies whose `X-Forwarded-For` counts when `VAULT_TRUST_PROXY` is on.",
+    doc: "Proxies whose `X-Forwarded-For` header is trusted when `VAULT_TRUST_PROXY` is enabled.",
 };
 pub const READ_AUTH: Setting = Setting {
     name: "VAULT_READ_AUTH",
     values: Values::Words(&["none", "token"]),
     default: Default::Is("none"),
-    doc: "Whether a read needs, besides an allowed address, a token with the `read` action on the name.",
+    doc: "With `token`, a read requires a token with the `read` action on the secret, in addition to an allowed address.",
 };
 pub const API_COMPAT: Setting = Setting {
     name: "VAULT_API_COMPAT",
     values: FLAG,
     default: Default::Is("true"),
-    doc: "Whether the API of HashiCorp Vault and OpenBao is served too, so that their clients can be used. All logins need it, `hyperion-vault login --method` too.",
+    doc: "Whether to serve the API compatible with HashiCorp Vault and OpenBao clients. Required for auth methods, including `hyperion-vault login --method`.",
 };
 pub const BOOTSTRAP_TOKEN: Setting = Setting {
     name: "VAULT_BOOTSTRAP_TOKEN",
     values: Values::Secret,
-    default: Default::Unset("no token is made"),
-    doc: "First admin token, used once; the same on every node. With less than 16 bytes there is a warning.",
+    default: Default::Unset("no token is created"),
+    doc: "Initial admin token, installed only once. Must be the same on every node. A token shorter than 16 bytes causes a warning.",
 };
 pub const AUTH_MAX_FAILURES: Setting = Setting {
     name: "VAULT_AUTH_MAX_FAILURES",
     values: Values::Number { min: 0, max: LOCKOUT_FAILURES_LIMIT as u64 },
     default: Default::Is("5"),
-    doc: "Failures within the window that lock a client address out. Only those that may be guesses count. 0 turns lockout off.",
+    doc: "Number of authentication failures within the window that locks out a client address. Only failures that could be guessing attempts count. 0 disables lockout.",
 };
 pub const AUTH_WINDOW_SECS: Setting = Setting {
     name: "VAULT_AUTH_WINDOW_SECS",
     values: Values::Number { min: 1, max: DAY_SECS },
     default: Default::Is("300"),
-    doc: "Seconds for which a failure counts.",
+    doc: "Window in which authentication failures are counted, in seconds.",
 };
 pub const AUTH_LOCKOUT_SECS: Setting = Setting {
     name: "VAULT_AUTH_LOCKOUT_SECS",
     values: Values::Number { min: 1, max: TEN_YEARS_SECS },
     default: Default::Is("900"),
-    doc: "Seconds that a lockout lasts.",
+    doc: "Duration of a lockout, in seconds.",
 };
 pub const AUDIT_PATH: Setting = Setting {
     name: "VAULT_AUDIT_PATH",
     values: Values::Path,
-    default: Default::Unset("`audit/audit.jsonl` beside the state"),
-    doc: "File of the audit log.",
+    default: Default::Unset("`audit/audit.jsonl` next to the state file"),
+    doc: "Path of the audit log.",
 };
 pub const AUDIT_SYNC: Setting = Setting {
     name: "VAULT_AUDIT_SYNC",
     values: Values::Words(&["batch", "always"]),
     default: Default::Is("batch"),
-    doc: "`batch`: written before the answer leaves and synced within 50 ms. `always`: synced before the answer.",
+    doc: "With `batch`, a record is written before the response and synced within 50 ms. With `always`, it is synced before the response.",
 };
 pub const AUDIT_SEGMENT_BYTES: Setting = Setting {
     name: "VAULT_AUDIT_SEGMENT_BYTES",
     values: Values::Number { min: 65_536, max: 1_099_511_627_776 },
     default: Default::Is("67108864"),
-    doc: "Size at which the audit log continues in a new file.",
+    doc: "Size at which the audit log is rotated, in bytes.",
 };
 pub const AUDIT_SEGMENTS_MAX: Setting = Setting {
     name: "VAULT_AUDIT_SEGMENTS_MAX",
     values: Values::Number { min: 0, max: 1_000_000 },
     default: Default::Is("64"),
-    doc: "Finished audit files that are kept. 0 keeps all.",
+    doc: "Number of rotated audit files to keep. 0 keeps all.",
 };
 pub const AUDIT_STDOUT: Setting = Setting {
     name: "VAULT_AUDIT_STDOUT",
     values: FLAG,
     default: Default::Is("false"),
-    doc: "Whether each audit record is printed on standard output too.",
+    doc: "Whether to also write audit records to standard output.",
 };
 pub const AUDIT_ANCHOR_SECS: Setting = Setting {
     name: "VAULT_AUDIT_ANCHOR_SECS",
     values: Values::Number { min: 1, max: DAY_SECS },
     default: Default::Is("60"),
-    doc: "Seconds between two anchors of this node's audit log, which the cluster stores.",
+    doc: "Interval at which this node anchors its audit log head in the replicated state, in seconds.",
 };
 pub const BACKUP_DIR: Setting = Setting {
     name: "VAULT_BACKUP_DIR",
     values: Values::Path,
-    default: Default::Unset("no scheduled backup there"),
+    default: Default::Unset("no scheduled backups to a directory"),
     doc: "Directory that the leader writes scheduled backups to.",
 };
 pub const BACKUP_S3_URL: Setting = Setting {
     name: "VAULT_BACKUP_S3_URL",
     values: Values::Text("s3://bucket/prefix"),
-    default: Default::Unset("no scheduled backup there"),
-    doc: "S3-compatible storage that the leader writes scheduled backups to. Endpoint, region and credentials are those of the environment (`AWS_*`).",
+    default: Default::Unset("no scheduled backups to S3"),
+    doc: "S3-compatible storage that the leader writes scheduled backups to. Endpoint, region and credentials come from the standard AWS configuration (`AWS_*`).",
 };
 pub const BACKUP_INTERVAL_SECS: Setting = Setting {
     name: "VAULT_BACKUP_INTERVAL_SECS",
     values: Values::Number { min: 1, max: 366 * DAY_SECS },
     default: Default::Is("86400"),
-    doc: "Seconds between two scheduled backups.",
+    doc: "Interval between scheduled backups, in seconds.",
 };
 pub const BACKUP_KEEP: Setting = Setting {
     name: "VAULT_BACKUP_KEEP",
     values: Values::Number { min: 0, max: 1_000_000 },
     default: Default::Is("7"),
-    doc: "Scheduled backups of this cluster that are kept in each place. 0 keeps all.",
+    doc: "Number of this cluster's scheduled backups to keep in each destination. 0 keeps all.",
 };
 pub const ROTATION_ENABLED: Setting = Setting {
     name: "VAULT_ROTATION_ENABLED",
     values: FLAG,
     default: Default::Is("true"),
-    doc: "Whether automatic secrets rotate when they are due, in databases too; the same on every node. Set `false` for a copy of a vault, which would otherwise change the passwords in the original's databases.",
+    doc: "Whether automatic secrets, including database passwords, are rotated on schedule. Must be the same on every node. Set to `false` on a copy of a vault, so that it does not change passwords in the original's databases.",
 };
 pub const ROTATION_POLL_SECS: Setting = Setting {
     name: "VAULT_ROTATION_POLL_SECS",
     values: Values::Number { min: 1, max: DAY_SECS },
     default: Default::Is("15"),
-    doc: "Seconds between two checks for secrets to rotate and versions to remove, at the longest. What is due is usually done at its time.",
+    doc: "Maximum interval between checks for due rotations and expired versions, in seconds. Scheduled work usually runs as soon as it is due.",
 };
 pub const DELETED_KEEP_SECS: Setting = Setting {
     name: "VAULT_DELETED_KEEP_SECS",
     values: Values::Number { min: 1, max: PERIOD_MAX.get() },
     default: Default::Is("2592000"),
-    doc: "Seconds for which a secret that was deleted with `?recoverable=true` can be brought back.",
+    doc: "How long a secret deleted with `?recoverable=true` can be undeleted, in seconds.",
 };
 pub const TARGET_CA_FILE: Setting = Setting {
     name: "VAULT_TARGET_CA_FILE",
     values: Values::Path,
     default: Default::Unset("targets with `verify-ca` or `verify-full` can't be used"),
-    doc: "Certificate authorities of databases, PEM, for rotation targets with an `sslmode` of `verify-ca` or `verify-full`.",
+    doc: "PEM file of CA certificates used to verify rotation targets whose `sslmode` is `verify-ca` or `verify-full`.",
 };
 pub const NODE_ID: Setting = Setting {
     name: "NODE_ID",
     values: Values::Number { min: 1, max: u64::MAX },
     default: Default::Is("1"),
-    doc: "This node's number in the cluster.",
+    doc: "ID of this node, unique within the cluster.",
 };
 pub const PEERS: Setting = Setting {
     name: "VAULT_PEERS",
     values: Values::List("`id=host:port`"),
-    default: Default::Unset("a cluster of one"),
-    doc: "Members that form the cluster and the addresses they reach each other at, this node among them; the same on every node. A node listens on the port of its own entry, and on that address alone if it is an IP address.",
+    default: Default::Unset("a single-node cluster"),
+    doc: "IDs and Raft addresses of the cluster members, including this node. Must be the same on every node. A node binds the address in its own entry, or that port on all interfaces if the host is a DNS name.",
 };
 pub const CLUSTER_SECRET: Setting = Setting {
     name: "VAULT_CLUSTER_SECRET",
     values: Values::Secret,
     default: Default::Unset("in local mode, derived from the master key"),
-    doc: "Secret by which the nodes identify each other, the same on every node: at least 16 random bytes, better 32.",
+    doc: "Shared secret that nodes use to authenticate each other. Use at least 16 random bytes, preferably 32.",
 };
 pub const RAFT_TLS: Setting = Setting {
     name: "VAULT_RAFT_TLS",
     values: Values::Words(&["on", "off"]),
     default: Default::Is("on"),
-    doc: "Whether the nodes use TLS among themselves. Set `off` only in a network that nobody else can reach.",
+    doc: "Whether connections between nodes use TLS. Set to `off` only on an isolated, trusted network.",
 };
 pub const RAFT_TLS_CERT: Setting = Setting {
     name: "VAULT_RAFT_TLS_CERT",
     values: Values::Path,
     default: Default::Unset("certificates are derived from the cluster secret"),
-    doc: "This node's certificate chain towards the others, PEM, in place of a cluster secret. Its DNS name is `node-<id>.hyperion-vault.internal`.",
+    doc: "PEM file with this node's certificate chain for peer connections, used instead of a cluster secret. Must be valid for `node-<id>.hyperion-vault.internal`.",
 };
 pub const RAFT_TLS_KEY: Setting = Setting {
     name: "VAULT_RAFT_TLS_KEY",
     values: Values::Path,
     default: Default::Unset("as for `VAULT_RAFT_TLS_CERT`"),
-    doc: "Private key to `VAULT_RAFT_TLS_CERT`, PEM.",
+    doc: "PEM file with the private key for `VAULT_RAFT_TLS_CERT`.",
 };
 pub const RAFT_TLS_CA: Setting = Setting {
     name: "VAULT_RAFT_TLS_CA",
     values: Values::Path,
     default: Default::Unset("as for `VAULT_RAFT_TLS_CERT`"),
-    doc: "Certificate authorities, PEM. Every node needs a certificate from one of them.",
+    doc: "PEM file of CA certificates used to verify peer certificates.",
 };
 pub const READ_CONSISTENCY: Setting = Setting {
     name: "VAULT_READ_CONSISTENCY",
     values: Values::Words(&["local", "linearizable"]),
     default: Default::Is("local"),
-    doc: "`local`: a read answers from what this node has. `linearizable`: the node first fetches everything that was acknowledged before. A request can choose with `?consistency=`.",
+    doc: "Default read consistency. `local` reads this node's state. `linearizable` first waits for all previously acknowledged writes. A request can override it with `?consistency=`.",
 };
 pub const READ_STALENESS_MAX_SECS: Setting = Setting {
     name: "VAULT_READ_STALENESS_MAX_SECS",
@@ -413,20 +412,20 @@ pub const LOG: Setting = Setting {
     name: "VAULT_LOG",
     values: Values::Text("filter, such as `info,hyperion_vault_raft=debug`"),
     default: Default::Is("info,openraft=warn"),
-    doc: "What is logged. `openraft` is the consensus library, which logs much at `info`.",
+    doc: "Log filter. `openraft` is the consensus library and is verbose at `info`.",
 };
 pub const LOG_FORMAT: Setting = Setting {
     name: "VAULT_LOG_FORMAT",
     values: Values::Words(&["text", "json"]),
     default: Default::Is("text"),
-    doc: "Format of the log.",
+    doc: "Log output format.",
 };
 
 pub const OTLP_ENDPOINT: Setting = Setting {
     name: "VAULT_OTLP_ENDPOINT",
     values: Values::Text("URL, such as `http://127.0.0.1:4318`"),
     default: Default::Unset("no traces are exported"),
-    doc: "Collector that traces are exported to, by OTLP over HTTP. OpenTelemetry's own variables (`OTEL_*`) set the rest.",
+    doc: "OTLP/HTTP collector that receives traces. Other options use the standard `OTEL_*` variables.",
 };
 
 /// All settings, in the order of the documentation.

@@ -1,4 +1,4 @@
-//! What the environment may say, and what the vault answers.
+//! Tests for parsing and validating settings.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -20,11 +20,11 @@ const NO_FILES: fn(&Path) -> io::Result<Zeroizing<Vec<u8>>> = |_| Err(io::ErrorK
 /// 32 bytes in base64.
 const MASTER_KEY: &str = "AwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwM=";
 
-/// The smallest environment that starts, and these on top.
+/// Returns a minimal valid environment, extended with `vars`.
 fn env(vars: &[(&str, &str)]) -> Vec<(OsString, OsString)> {
     let local = ("VAULT_KMS_MODE", "local");
-    let mode_given = vars.iter().any(|(name, _)| *name == local.0);
-    let vars = vars.iter().chain((!mode_given).then_some(&local));
+    let has_mode = vars.iter().any(|(name, _)| *name == local.0);
+    let vars = vars.iter().chain((!has_mode).then_some(&local));
     vars.map(|(name, value)| (name.into(), value.into())).collect()
 }
 
@@ -41,13 +41,13 @@ fn warnings(vars: &[(&str, &str)]) -> Vec<Warning> {
     read(vars).1
 }
 
-fn refusals(vars: &[(&str, &str)]) -> Vec<String> {
-    let refused = Settings::from_env(env(vars).into_iter(), NO_FILES).err().expect("should be refused");
-    refused.iter().map(ToString::to_string).collect()
+fn error_messages(vars: &[(&str, &str)]) -> Vec<String> {
+    let rejected = Settings::from_env(env(vars).into_iter(), NO_FILES).err().expect("should be refused");
+    rejected.iter().map(ToString::to_string).collect()
 }
 
 #[test]
-fn the_defaults_are_those_of_the_table() {
+fn applies_defaults() {
     let settings = settings(&[]);
     assert_eq!(settings.listen, Listen::EveryInterface { port: 8200 });
     assert_eq!((settings.idle_max.get(), &settings.tls), (75, &None));
@@ -69,14 +69,14 @@ fn the_defaults_are_those_of_the_table() {
     assert_eq!((rewrap.enabled, rewrap.poll.get(), rewrap.versions_per_sec_max), (false, 86_400, Some(10)));
     assert_eq!((settings.node.id, settings.node.peers.len()), (1, 0));
     assert_eq!(settings.node.read_consistency, Consistency::Local);
-    assert_eq!(settings.node.pretended_feature_level, None);
+    assert_eq!(settings.node.feature_level_override, None);
     assert!(settings.peer_security.is_none());
     let log = Log { filter: "info,openraft=warn".into(), format: LogFormat::Text, otlp_endpoint: None };
     assert_eq!(settings.log, log);
 }
 
 #[test]
-fn all_errors_are_reported_at_once_in_the_order_of_the_table() {
+fn reports_all_errors_in_table_order() {
     let vars = [
         ("VAULT_ROTATION_POLL_SECS", "soon"),
         ("VAULT_API_PORT", "65536"),
@@ -86,7 +86,7 @@ fn all_errors_are_reported_at_once_in_the_order_of_the_table() {
         ("VAULT_KMS_MAX_RETRIES", "-1"),
     ];
     assert_eq!(
-        refusals(&vars),
+        error_messages(&vars),
         [
             "VAULT_API_PORT: \"65536\" is not a whole number from 0 to 65535",
             "VAULT_KMS_MAX_RETRIES: \"-1\" is not a whole number from 0 to 100",
@@ -99,7 +99,7 @@ fn all_errors_are_reported_at_once_in_the_order_of_the_table() {
 }
 
 #[test]
-fn names_of_hosts_are_enforced_on_loopback_and_where_they_are_listed() {
+fn enforces_hosts_on_loopback_or_when_listed() {
     let hosts = |vars: &[(&str, &str)]| {
         let AllowedHosts { names, are_enforced } = settings(vars).hosts;
         (names.join(" "), are_enforced)
@@ -112,18 +112,19 @@ fn names_of_hosts_are_enforced_on_loopback_and_where_they_are_listed() {
     let listed = ("VAULT_ALLOWED_HOSTS", " Vault.example.com., *.svc,");
     assert_eq!(hosts(&[proxy, listed]), ("vault.example.com *.svc".to_owned(), true));
     assert_eq!(hosts(&[("VAULT_ALLOWED_HOSTS", "")]), (String::new(), true));
-    for wrong in ["https://vault.example.com", "vault.example.com:8200", "*", "a..b", "a.*.b", "ü.example"] {
-        let refused = refusals(&[("VAULT_ALLOWED_HOSTS", wrong)]);
-        assert_eq!(refused, [format!("VAULT_ALLOWED_HOSTS: {wrong:?} is no DNS name")]);
+    for invalid in ["https://vault.example.com", "vault.example.com:8200", "*", "a..b", "a.*.b", "ü.example"]
+    {
+        let rejected = error_messages(&[("VAULT_ALLOWED_HOSTS", invalid)]);
+        assert_eq!(rejected, [format!("VAULT_ALLOWED_HOSTS: {invalid:?} is not a valid DNS name")]);
     }
 }
 
 #[test]
-fn every_refusal_is_one_short_line() {
+fn errors_are_short_single_lines() {
     let hostile = "a\nb\r\u{2028}".repeat(100);
     for setting in settings_table::TABLE {
-        let refused = Settings::from_env(env(&[(setting.name, &hostile)]).into_iter(), NO_FILES);
-        for error in refused.err().unwrap_or_default() {
+        let rejected = Settings::from_env(env(&[(setting.name, &hostile)]).into_iter(), NO_FILES);
+        for error in rejected.err().unwrap_or_default() {
             let line = error.to_string();
             assert!(!line.contains(['\n', '\r', '\u{2028}']), "{line:?}");
             assert!(line.chars().count() < 400, "{line:?}");
@@ -132,7 +133,7 @@ fn every_refusal_is_one_short_line() {
 }
 
 #[test]
-fn no_refusal_or_warning_shows_a_secret() {
+fn errors_do_not_leak_secrets() {
     let not_utf8 = OsString::from_vec(b"s3cr3t\xff".to_vec());
     for setting in settings_table::TABLE.iter().filter(|setting| setting.is_secret()) {
         for value in
@@ -147,47 +148,47 @@ fn no_refusal_or_warning_shows_a_secret() {
 }
 
 #[test]
-fn numbers_keep_their_bounds() {
+fn enforces_numeric_bounds() {
     for setting in settings_table::TABLE {
         let settings_table::Values::Number { min, max } = setting.values else { continue };
-        let refused = |value: String| {
+        let rejected = |value: String| {
             let errors = Settings::from_env(env(&[(setting.name, &value)]).into_iter(), NO_FILES).err();
             errors.is_some_and(|errors| errors.iter().any(|error| error.name == setting.name))
         };
-        assert!(!refused(min.to_string()) && !refused(max.to_string()), "{}", setting.name);
-        assert!(refused((u128::from(max) + 1).to_string()), "{}", setting.name);
-        assert!(min == 0 || refused((min - 1).to_string()), "{}", setting.name);
+        assert!(!rejected(min.to_string()) && !rejected(max.to_string()), "{}", setting.name);
+        assert!(rejected((u128::from(max) + 1).to_string()), "{}", setting.name);
+        assert!(min == 0 || rejected((min - 1).to_string()), "{}", setting.name);
         for text in ["", " 1", "+1", "-1", "1.0", "0x10"] {
-            assert!(refused(text.to_owned()), "{} = {text:?}", setting.name);
+            assert!(rejected(text.to_owned()), "{} = {text:?}", setting.name);
         }
     }
 }
 
 #[test]
-fn each_word_of_the_table_is_understood_and_no_other() {
+fn accepts_only_listed_choices() {
     for setting in
         settings_table::TABLE.iter().filter(|setting| setting.name != settings_table::KMS_MODE.name)
     {
         let settings_table::Values::Words(words) = setting.values else { continue };
         for word in words {
-            // Some are about certificates.
+            // Some choices require TLS to be configured.
             let tls = [("VAULT_TLS_CERT", "c"), ("VAULT_TLS_KEY", "k"), ("VAULT_TLS_CLIENT_CA", "a")];
             settings(&[&[(setting.name, *word)][..], &tls].concat());
         }
-        assert_eq!(refusals(&[(setting.name, "maybe")]).len(), 1, "{}", setting.name);
+        assert_eq!(error_messages(&[(setting.name, "maybe")]).len(), 1, "{}", setting.name);
     }
 }
 
 #[test]
-fn empty_values_are_refused_except_for_lists() {
+fn rejects_empty_values_except_lists() {
     for setting in settings_table::TABLE {
-        let refused = Settings::from_env(env(&[(setting.name, "")]).into_iter(), NO_FILES).is_err();
-        assert_eq!(refused, !setting.values.may_be_empty(), "{}", setting.name);
+        let rejected = Settings::from_env(env(&[(setting.name, "")]).into_iter(), NO_FILES).is_err();
+        assert_eq!(rejected, !setting.values.may_be_empty(), "{}", setting.name);
     }
 }
 
 #[test]
-fn an_address_takes_the_place_of_the_port() {
+fn parses_listen_address() {
     let address = |host: &str, port| Listen::Address { host: host.into(), port };
     assert_eq!(settings(&[("VAULT_API_LISTEN", "127.0.0.1:1")]).listen, address("127.0.0.1", 1));
     assert_eq!(
@@ -195,17 +196,17 @@ fn an_address_takes_the_place_of_the_port() {
         address("::1", 9)
     );
     assert_eq!(
-        refusals(&[("VAULT_API_LISTEN", "localhost:9"), ("VAULT_API_PORT", "8200")]),
-        ["VAULT_API_LISTEN: names another port than VAULT_API_PORT; set only one"]
+        error_messages(&[("VAULT_API_LISTEN", "localhost:9"), ("VAULT_API_PORT", "8200")]),
+        ["VAULT_API_LISTEN: specifies a different port from VAULT_API_PORT; set only one"]
     );
     assert_eq!(
-        refusals(&[("VAULT_API_LISTEN", "8200")]),
+        error_messages(&[("VAULT_API_LISTEN", "8200")]),
         ["VAULT_API_LISTEN: \"8200\" has no port; write host:port"]
     );
 }
 
 #[test]
-fn half_a_tls_setup_never_means_plain_http() {
+fn rejects_incomplete_tls_settings() {
     let (cert, key, ca) =
         (("VAULT_TLS_CERT", "c.pem"), ("VAULT_TLS_KEY", "k.pem"), ("VAULT_TLS_CLIENT_CA", "ca.pem"));
     let tls = settings(&[cert, key, ca]).tls.unwrap();
@@ -213,16 +214,19 @@ fn half_a_tls_setup_never_means_plain_http() {
         (tls.certificate, tls.key, tls.client_ca),
         ("c.pem".into(), "k.pem".into(), Some("ca.pem".into()))
     );
-    assert_eq!(refusals(&[cert]), ["VAULT_TLS_KEY: not set, though VAULT_TLS_CERT is"]);
-    assert_eq!(refusals(&[key, ca]), ["VAULT_TLS_CERT: not set, though VAULT_TLS_KEY is"]);
-    assert_eq!(refusals(&[ca]), ["VAULT_TLS_CLIENT_CA: needs VAULT_TLS_CERT and VAULT_TLS_KEY"]);
+    assert_eq!(error_messages(&[cert]), ["VAULT_TLS_KEY: required when VAULT_TLS_CERT is set"]);
+    assert_eq!(error_messages(&[key, ca]), ["VAULT_TLS_CERT: required when VAULT_TLS_KEY is set"]);
+    assert_eq!(error_messages(&[ca]), ["VAULT_TLS_CLIENT_CA: needs VAULT_TLS_CERT and VAULT_TLS_KEY"]);
     let optional = ("VAULT_TLS_CLIENT_AUTH", "optional");
-    assert_eq!(refusals(&[optional]), ["VAULT_TLS_CLIENT_AUTH: needs VAULT_TLS_CERT and VAULT_TLS_KEY"]);
+    assert_eq!(
+        error_messages(&[optional]),
+        ["VAULT_TLS_CLIENT_AUTH: needs VAULT_TLS_CERT and VAULT_TLS_KEY"]
+    );
     assert_eq!(settings(&[cert, key, ca, optional]).tls.unwrap().client_auth, ClientAuth::Optional);
 }
 
 #[test]
-fn plain_http_is_warned_of_unless_nobody_else_can_listen_in() {
+fn warns_about_exposed_plain_http() {
     assert!(warnings(&[]).contains(&Warning::PlainHttp));
     for quiet in [
         [("VAULT_API_LISTEN", "127.0.0.1:8200"), ("VAULT_LOG", "info")],
@@ -236,7 +240,7 @@ fn plain_http_is_warned_of_unless_nobody_else_can_listen_in() {
 }
 
 #[test]
-fn the_state_lies_where_the_settings_say() {
+fn resolves_state_file_path() {
     let storage = |vars: &[_]| settings(vars).storage;
     let with_dir = storage(&[("VAULT_DATA_DIR", "/var/lib/vault")]);
     assert_eq!(with_dir.state_file, PathBuf::from("/var/lib/vault/vault.redb"));
@@ -247,11 +251,11 @@ fn the_state_lies_where_the_settings_say() {
     let absolute = storage(&[("VAULT_DATA_DIR", "/d"), ("VAULT_DB_PATH", "/e/state.db")]);
     assert_eq!(absolute.state_file, PathBuf::from("/e/state.db"));
     assert_eq!(storage(&[]).dir(), Path::new("."));
-    assert_eq!(refusals(&[("VAULT_DB_PATH", "..")]), ["VAULT_DB_PATH: does not end in the name of a file"]);
+    assert_eq!(error_messages(&[("VAULT_DB_PATH", "..")]), ["VAULT_DB_PATH: must end in a file name"]);
 }
 
 #[test]
-fn the_audit_log_lies_with_the_data_unless_told_otherwise() {
+fn resolves_audit_log_path() {
     let path = |vars: &[_]| settings(vars).audit.path;
     assert_eq!(path(&[("VAULT_DATA_DIR", "/d")]), PathBuf::from("/d/audit/audit.jsonl"));
     assert_eq!(path(&[("VAULT_DB_PATH", "/e/v.redb")]), PathBuf::from("/e/audit/audit.jsonl"));
@@ -259,11 +263,11 @@ fn the_audit_log_lies_with_the_data_unless_told_otherwise() {
 }
 
 #[test]
-fn proxies_are_believed_as_far_as_they_are_named() {
+fn parses_proxy_trust() {
     let proxies = |vars: &[_]| settings(vars).access.proxies;
     assert_eq!(proxies(&[("VAULT_TRUST_PROXY", "true")]), ProxyTrust::Peer);
     let named = [("VAULT_TRUST_PROXY", "1"), ("VAULT_TRUSTED_PROXIES", "10.0.0.0/8")];
-    let ProxyTrust::Proxies(list) = proxies(&named) else { panic!("a list was named") };
+    let ProxyTrust::Proxies(list) = proxies(&named) else { panic!("expected a proxy list") };
     assert!(list.permits("10.1.2.3".parse().unwrap()) && !list.permits("11.0.0.1".parse().unwrap()));
     assert_eq!(proxies(&[("VAULT_TRUSTED_PROXIES", "10.0.0.0/8")]), ProxyTrust::Nobody);
 
@@ -272,17 +276,17 @@ fn proxies_are_believed_as_far_as_they_are_named() {
 }
 
 #[test]
-fn a_bootstrap_token_must_be_one_that_a_client_can_send() {
+fn validates_bootstrap_token() {
     let token = |text: &str| settings(&[("VAULT_BOOTSTRAP_TOKEN", text)]).access.bootstrap_token.unwrap();
     assert_eq!(token("0123456789abcdef").expose(), "0123456789abcdef");
     for text in ["two words", "naïve-and-long-enough", "tab\tbed-and-long-enough"] {
         assert_eq!(
-            refusals(&[("VAULT_BOOTSTRAP_TOKEN", text)]),
-            ["VAULT_BOOTSTRAP_TOKEN: may hold only visible ASCII characters, no blanks"]
+            error_messages(&[("VAULT_BOOTSTRAP_TOKEN", text)]),
+            ["VAULT_BOOTSTRAP_TOKEN: must contain only printable ASCII characters without spaces"]
         );
     }
     assert_eq!(
-        refusals(&[("VAULT_BOOTSTRAP_TOKEN", &"x".repeat(1_025))]),
+        error_messages(&[("VAULT_BOOTSTRAP_TOKEN", &"x".repeat(1_025))]),
         ["VAULT_BOOTSTRAP_TOKEN: is longer than 1024 bytes"]
     );
     assert!(
@@ -296,7 +300,7 @@ fn a_bootstrap_token_must_be_one_that_a_client_can_send() {
 }
 
 #[test]
-fn a_secret_may_come_from_a_file_and_loses_one_newline() {
+fn strips_trailing_newline_from_secret_file() {
     for (content, token) in [
         ("0123456789abcdef", "0123456789abcdef"),
         ("0123456789abcdef\n", "0123456789abcdef"),
@@ -312,37 +316,38 @@ fn a_secret_may_come_from_a_file_and_loses_one_newline() {
     }
 }
 
-/// What Notepad and PowerShell save: the text with a byte-order mark before it, in UTF-8 or UTF-16.
-fn marked(text: &str) -> [Vec<u8>; 2] {
-    let marked = format!("\u{feff}{text}\r\n");
-    [marked.as_bytes().to_vec(), marked.encode_utf16().flat_map(u16::to_le_bytes).collect()]
+/// Encodes `text` as UTF-8 and UTF-16 with a byte-order mark, as Notepad and PowerShell do.
+fn with_bom(text: &str) -> [Vec<u8>; 2] {
+    let with_bom = format!("\u{feff}{text}\r\n");
+    [with_bom.as_bytes().to_vec(), with_bom.encode_utf16().flat_map(u16::to_le_bytes).collect()]
 }
 
 #[test]
-fn a_secret_is_the_same_whatever_an_editor_saved_its_file_as() {
+fn decodes_secret_file_with_bom() {
     let vars = [("VAULT_BOOTSTRAP_TOKEN_FILE", "token"), ("VAULT_LOCAL_MASTER_KEY_FILE", "key")];
-    for (token, key) in marked("0123456789abcdef").into_iter().zip(marked(MASTER_KEY)) {
+    for (token, key) in with_bom("0123456789abcdef").into_iter().zip(with_bom(MASTER_KEY)) {
         let file = |path: &Path| Ok(Zeroizing::new(if path == "key" { key.clone() } else { token.clone() }));
         let read = Settings::from_env(env(&vars).into_iter(), file);
         let (settings, _) = read.unwrap_or_else(|errors| panic!("{errors:?}"));
         assert_eq!(settings.access.bootstrap_token.unwrap().expose(), "0123456789abcdef");
-        assert!(settings.keys.is_lasting());
+        assert!(settings.keys.is_persistent());
     }
-    let unmarked = marked("0123456789abcdef")[1][2..].to_vec();
-    let file = |_: &Path| Ok(Zeroizing::new(unmarked.clone()));
-    let refused = Settings::from_env(env(&vars[..1]).into_iter(), file).err().unwrap();
-    let said = "VAULT_BOOTSTRAP_TOKEN_FILE: \"token\" is UTF-16 without a byte-order mark: save it as UTF-8";
-    assert_eq!(refused[0].to_string(), said);
+    let without_bom = with_bom("0123456789abcdef")[1][2..].to_vec();
+    let file = |_: &Path| Ok(Zeroizing::new(without_bom.clone()));
+    let rejected = Settings::from_env(env(&vars[..1]).into_iter(), file).err().unwrap();
+    let expected =
+        "VAULT_BOOTSTRAP_TOKEN_FILE: \"token\" is UTF-16 without a byte-order mark: save it as UTF-8";
+    assert_eq!(rejected[0].to_string(), expected);
 }
 
 #[test]
-fn a_secret_file_that_cannot_be_used_keeps_the_vault_from_starting() {
+fn rejects_unusable_secret_file() {
     assert_eq!(
-        refusals(&[("VAULT_BOOTSTRAP_TOKEN_FILE", "/none")]),
+        error_messages(&[("VAULT_BOOTSTRAP_TOKEN_FILE", "/none")]),
         ["VAULT_BOOTSTRAP_TOKEN_FILE: can't read \"/none\": entity not found"]
     );
     assert_eq!(
-        refusals(&[("VAULT_LOCAL_MASTER_KEY_FILE", "/f"), ("VAULT_LOCAL_MASTER_KEY", MASTER_KEY)]),
+        error_messages(&[("VAULT_LOCAL_MASTER_KEY_FILE", "/f"), ("VAULT_LOCAL_MASTER_KEY", MASTER_KEY)]),
         ["VAULT_LOCAL_MASTER_KEY_FILE: set together with VAULT_LOCAL_MASTER_KEY; set only one of them"]
     );
     let empty = Settings::from_env(env(&[("VAULT_BOOTSTRAP_TOKEN_FILE", "/f")]).into_iter(), |_| {
@@ -355,7 +360,7 @@ fn a_secret_file_that_cannot_be_used_keeps_the_vault_from_starting() {
 }
 
 #[test]
-fn secret_files_are_read_up_to_their_limit() {
+fn limits_secret_file_size() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("secret");
     std::fs::write(&path, vec![b'x'; SECRET_FILE_BYTES_MAX]).unwrap();
@@ -365,15 +370,15 @@ fn secret_files_are_read_up_to_their_limit() {
 }
 
 #[test]
-fn an_empty_allowlist_is_warned_of() {
-    assert!(warnings(&[("VAULT_ALLOWED_IPS", "")]).contains(&Warning::NobodyMayRead));
+fn warns_about_empty_allowlist() {
+    assert!(warnings(&[("VAULT_ALLOWED_IPS", "")]).contains(&Warning::EmptyAllowlist));
     let (settings, warnings) = read(&[("VAULT_ALLOWED_IPS", "127.0.0.1,::1,10.0.0.0/8")]);
-    assert!(!warnings.contains(&Warning::NobodyMayRead));
+    assert!(!warnings.contains(&Warning::EmptyAllowlist));
     assert!(settings.access.readers.permits("10.9.8.7".parse().unwrap()));
 }
 
 #[test]
-fn unknown_names_are_warned_of_with_the_nearest_known_one() {
+fn suggests_closest_setting_name() {
     for (name, nearest) in [
         ("VAULT_ALOWED_IPS", "VAULT_ALLOWED_IPS"),
         ("VAULT_BOOTSTRAP_TOKE", "VAULT_BOOTSTRAP_TOKEN"),
@@ -382,37 +387,34 @@ fn unknown_names_are_warned_of_with_the_nearest_known_one() {
     ] {
         let unknown = Warning::UnknownSetting { name: name.into(), nearest };
         assert!(warnings(&[(name, "x")]).contains(&unknown), "{name}");
-        assert_eq!(
-            unknown.to_string(),
-            format!("{name}: not a setting of this version, ignored; the nearest known one is {nearest}")
-        );
+        assert_eq!(unknown.to_string(), format!("{name}: unknown setting, ignored; did you mean {nearest}?"));
     }
-    let of_clients = [("VAULT_ADDR", "http://127.0.0.1:8200"), ("VAULT_TOKEN", "c")];
-    let others = [&of_clients[..], &[("PATH", "/bin"), ("NODE_NAME", "a"), ("MY_VAULT_X", "b")]].concat();
+    let client_vars = [("VAULT_ADDR", "http://127.0.0.1:8200"), ("VAULT_TOKEN", "c")];
+    let others = [&client_vars[..], &[("PATH", "/bin"), ("NODE_NAME", "a"), ("MY_VAULT_X", "b")]].concat();
     let others = warnings(&others);
     assert!(others.iter().all(|warning| !matches!(warning, Warning::UnknownSetting { .. })));
 }
 
 #[test]
-fn a_log_filter_that_cannot_be_read_is_refused() {
+fn rejects_invalid_log_filter() {
     assert_eq!(
         settings(&[("VAULT_LOG", "warn,hyperion_vault_raft=debug")]).log.filter,
         "warn,hyperion_vault_raft=debug"
     );
     assert_eq!(settings(&[("VAULT_LOG_FORMAT", "json")]).log.format, LogFormat::Json);
-    let refused = refusals(&[("VAULT_LOG", "info,=,x=loud")]);
-    assert!(refused[0].starts_with("VAULT_LOG: "), "{refused:?}");
+    let rejected = error_messages(&[("VAULT_LOG", "info,=,x=loud")]);
+    assert!(rejected[0].starts_with("VAULT_LOG: "), "{rejected:?}");
 }
 
 #[test]
-fn the_documentation_is_in_step_with_the_table() {
+fn settings_documentation_is_up_to_date() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/settings.md");
     let written = std::fs::read_to_string(path).unwrap_or_default();
-    assert!(written == settings_table::document(), "docs/settings.md is out of step: run `cargo xtask fix`");
+    assert!(written == settings_table::document(), "docs/settings.md is out of date: run `cargo xtask fix`");
 }
 
 #[test]
-fn names_are_told_once_and_fit_in_a_table() {
+fn table_entries_are_unique_and_well_formed() {
     for (at, setting) in settings_table::TABLE.iter().enumerate() {
         assert!(
             settings_table::TABLE[at + 1..].iter().all(|other| other.name != setting.name),
@@ -425,22 +427,22 @@ fn names_are_told_once_and_fit_in_a_table() {
 
 #[cfg(feature = "otlp")]
 #[test]
-fn the_collector_of_traces_is_a_url_without_credentials() {
+fn validates_otlp_endpoint() {
     let address = "https://collector.example:4318/otlp";
     assert_eq!(settings(&[("VAULT_OTLP_ENDPOINT", address)]).log.otlp_endpoint.as_deref(), Some(address));
-    for wrong in ["collector:4318", "ftp://collector", "http://", "http://collector/?key=hidden"] {
-        assert_eq!(refusals(&[("VAULT_OTLP_ENDPOINT", wrong)]).len(), 1, "{wrong}");
+    for invalid in ["collector:4318", "ftp://collector", "http://", "http://collector/?key=hidden"] {
+        assert_eq!(error_messages(&[("VAULT_OTLP_ENDPOINT", invalid)]).len(), 1, "{invalid}");
     }
-    let refused = refusals(&[("VAULT_OTLP_ENDPOINT", "http://vault:hidden@collector:4318")]);
+    let rejected = error_messages(&[("VAULT_OTLP_ENDPOINT", "http://vault:hidden@collector:4318")]);
     assert!(
-        refused[0].contains("OTEL_EXPORTER_OTLP_HEADERS") && !refused[0].contains("hidden"),
-        "{refused:?}"
+        rejected[0].contains("OTEL_EXPORTER_OTLP_HEADERS") && !rejected[0].contains("hidden"),
+        "{rejected:?}"
     );
 }
 
 #[cfg(not(feature = "otlp"))]
 #[test]
-fn a_build_that_exports_no_traces_says_so() {
-    let refused = refusals(&[("VAULT_OTLP_ENDPOINT", "http://collector:4318")]);
-    assert!(refused[0].contains("without the feature"), "{refused:?}");
+fn rejects_otlp_endpoint_without_feature() {
+    let rejected = error_messages(&[("VAULT_OTLP_ENDPOINT", "http://collector:4318")]);
+    assert!(rejected[0].contains("without the feature"), "{rejected:?}");
 }

@@ -1,11 +1,11 @@
-//! The files of the API's TLS, and how old a client may be.
+//! TLS settings of the API.
 
 use hyperion_vault_http::tls::{ClientAuth, TlsFiles, TlsVersion};
 
 use super::environment::Environment;
 use super::settings_table::{TLS_CERT, TLS_CLIENT_AUTH, TLS_CLIENT_CA, TLS_KEY, TLS_MIN_VERSION};
 
-/// A part of a TLS setup without the rest is an error, never plain HTTP.
+/// Incomplete TLS settings are an error and never fall back to plain HTTP.
 pub(super) fn read_tls(env: &mut Environment) -> Option<TlsFiles> {
     let (certificate, key, client_ca) = (env.path(&TLS_CERT), env.path(&TLS_KEY), env.path(&TLS_CLIENT_CA));
     let min_version = env.choice(&TLS_MIN_VERSION, |text| match text {
@@ -18,18 +18,18 @@ pub(super) fn read_tls(env: &mut Environment) -> Option<TlsFiles> {
         "optional" => Some(ClientAuth::Optional),
         _ => None,
     });
-    let (has_certificate, has_key) = (env.is_given(&TLS_CERT), env.is_given(&TLS_KEY));
+    let (has_certificate, has_key) = (env.is_set(&TLS_CERT), env.is_set(&TLS_KEY));
     if has_certificate && !has_key {
-        env.refuse(&TLS_KEY, format!("not set, though {} is", TLS_CERT.name));
+        env.reject(&TLS_KEY, format!("required when {} is set", TLS_CERT.name));
     }
     if has_key && !has_certificate {
-        env.refuse(&TLS_CERT, format!("not set, though {} is", TLS_KEY.name));
+        env.reject(&TLS_CERT, format!("required when {} is set", TLS_KEY.name));
     }
-    if env.is_given(&TLS_CLIENT_CA) && !has_certificate && !has_key {
-        env.refuse(&TLS_CLIENT_CA, format!("needs {} and {}", TLS_CERT.name, TLS_KEY.name));
+    if env.is_set(&TLS_CLIENT_CA) && !has_certificate && !has_key {
+        env.reject(&TLS_CLIENT_CA, format!("needs {} and {}", TLS_CERT.name, TLS_KEY.name));
     }
     if client_auth == ClientAuth::Optional && !has_certificate && !has_key {
-        env.refuse(&TLS_CLIENT_AUTH, format!("needs {} and {}", TLS_CERT.name, TLS_KEY.name));
+        env.reject(&TLS_CLIENT_AUTH, format!("needs {} and {}", TLS_CERT.name, TLS_KEY.name));
     }
     Some(TlsFiles { certificate: certificate?, key: key?, client_ca, client_auth, min_version })
 }

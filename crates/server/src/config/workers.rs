@@ -1,4 +1,4 @@
-//! The pace of the workers.
+//! Background worker settings.
 
 use std::path::PathBuf;
 
@@ -11,18 +11,18 @@ use super::settings_table::{
     ROTATION_ENABLED, ROTATION_POLL_SECS, TARGET_CA_FILE,
 };
 
-/// How often the leader's workers look for something to do.
+/// All durations are at least one second.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Workers {
-    /// Whether secrets are rotated when they are due, and what their targets have is changed at all.
+    /// Enables scheduled rotation and all password changes in targets.
     pub rotation_enabled: bool,
-    /// Between two looks for secrets to rotate and versions to remove; at least 1.
+    /// Maximum interval between checks for due rotations and expired versions.
     pub rotation_poll: Seconds,
-    /// How long a secret is kept that was deleted so that it can be had back; at least 1.
+    /// Retention period of recoverably deleted secrets.
     pub deleted_keep: Seconds,
-    /// Certificates of the authorities that vouch for databases, PEM.
+    /// PEM file of CA certificates used to verify databases.
     pub target_ca_file: Option<PathBuf>,
-    /// Between two times that the head of the audit log is anchored; at least 1.
+    /// Interval at which the audit log head is anchored.
     pub audit_anchor: Seconds,
     pub rewrap: RewrapConfig,
 }

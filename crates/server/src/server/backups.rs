@@ -1,4 +1,4 @@
-//! Backups, and where the scheduled ones go.
+//! Constructs the backup service and its stores.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ pub(super) fn backups(
     })
 }
 
-/// The stores that are set.
+/// Returns the configured backup stores.
 pub(super) fn stores(settings: &Backup) -> Result<Vec<Arc<dyn BackupStore>>, StoreError> {
     let mut stores: Vec<Arc<dyn BackupStore>> = Vec::new();
     if let Some(directory) = &settings.directory {

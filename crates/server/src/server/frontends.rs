@@ -1,4 +1,4 @@
-//! The frontends, and what their requests are answered by.
+//! Constructs the frontends and the request pipeline.
 
 use std::sync::Arc;
 
@@ -26,26 +26,26 @@ use hyperion_vault_pipeline::{Frontend, Guard, HostNames, Pipeline, RequestError
 use hyperion_vault_web::{Failures, Page};
 use tokio_util::sync::CancellationToken;
 
-use super::Parts;
+use super::Components;
 use crate::adapters::clock::SteadyClock;
 use crate::adapters::identity_provider::HttpsIdentityProvider;
 use crate::adapters::membership::RaftMembership;
 use crate::adapters::peers::RaftPeers;
 use crate::config::Settings;
 
-/// Leads each request through the pipeline, for the frontend that it is for.
+/// Selects the frontend for each request and runs it through the pipeline.
 #[derive(Clone)]
 pub(super) struct Frontends {
     pipeline: Arc<Pipeline>,
     native: Arc<NativeApi>,
-    page: Arc<Page>,
-    /// Absent where it is turned off.
+    web_ui: Arc<Page>,
+    /// `None` if the Vault-compatible API is disabled.
     vault: Option<Arc<VaultApi>>,
 }
 
 impl Frontends {
-    /// Vault's API, if the request is for it: by its path, or where the vault's own API has no such path, by what only Vault's
-    /// clients send.
+    /// Returns the Vault-compatible API if it owns the path, or if the request comes from a Vault client and the
+    /// native API has no such path.
     fn vault_for(&self, request: &http::Request<Body>) -> Option<&VaultApi> {
         let vault = self.vault.as_deref()?;
         let target = request.uri();
@@ -53,8 +53,8 @@ impl Frontends {
             return Some(vault);
         }
         let is_unknown = || {
-            let named = self.native.route(request.method().as_str(), target);
-            matches!(named, Err(RequestError::NoSuchPath))
+            let route = self.native.route(request.method().as_str(), target);
+            matches!(route, Err(RequestError::NoSuchPath))
         };
         (VaultApi::is_meant_by(target, request.headers()) && is_unknown()).then_some(vault)
     }
@@ -63,7 +63,7 @@ impl Frontends {
 impl Handler for Frontends {
     async fn answer(self, request: http::Request<Body>) -> http::Response<Body> {
         if Page::answers(request.uri().path()) {
-            return self.pipeline.answer(&*self.page, request).await;
+            return self.pipeline.answer(&*self.web_ui, request).await;
         }
         match self.vault_for(&request) {
             Some(vault) => self.pipeline.answer(vault, request).await,
@@ -76,23 +76,23 @@ impl Handler for Frontends {
     }
 }
 
-impl Parts {
+impl Components {
     pub(super) fn frontends(
         &self,
         settings: Settings,
         tls: Option<Arc<ReloadableTls>>,
         stop: &CancellationToken,
     ) -> Frontends {
-        // A step of the wall clock must neither free anybody nor lock them out for years.
+        // Use a monotonic clock, so that a clock jump neither ends nor extends lockouts.
         let clock = Arc::new(SteadyClock::starting_at(self.clock.now()));
         let lockouts = Arc::new(LockoutGuard::new(settings.access.lockout, clock, Arc::clone(&self.metrics)));
         let native = self.native_api(Arc::clone(&lockouts), settings.workers.rewrap.enabled, stop);
-        // What is kept of issuers, and the turns to hash passwords, are one for all frontends.
+        // All frontends share the issuer cache and the concurrency limit for password hashing.
         let logins = Arc::new(self.logins());
         let vault = settings.access.serves_vault_api.then(|| Arc::new(self.vault_api(Arc::clone(&logins))));
-        let page = Arc::new(self.page(&settings, Arc::clone(&lockouts), logins, tls.is_some(), stop));
+        let web_ui = Arc::new(self.web_ui(&settings, Arc::clone(&lockouts), logins, tls.is_some(), stop));
         let pipeline = self.pipeline(settings, tls, lockouts);
-        Frontends { pipeline: Arc::new(pipeline), native: Arc::new(native), page, vault }
+        Frontends { pipeline: Arc::new(pipeline), native: Arc::new(native), web_ui, vault }
     }
 
     fn auth_settings(&self) -> Arc<AuthSettings> {
@@ -205,7 +205,7 @@ impl Parts {
         }
     }
 
-    fn page(
+    fn web_ui(
         &self,
         settings: &Settings,
         lockouts: Arc<LockoutGuard>,

@@ -1,8 +1,7 @@
-//! Key management, as the settings name it: the provider that holds the master key, and what stands between it and the use
-//! cases.
+//! Constructs the configured key provider.
 //!
-//! From the use cases on: what is wrong is reported, what was unwrapped is remembered, what doesn't get through is
-//! tried again or not tried at all, and behind that is the provider.
+//! From the outside in, the layers are: error logging, the data key cache, retries with a circuit breaker, and the
+//! provider.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,29 +18,29 @@ use zeroize::Zeroizing;
 use crate::adapters::entropy::OsEntropy;
 use crate::config::{self, KmsMode, Settings};
 
-/// Data keys that the cache holds at most; 32 bytes each, and some 200 of bookkeeping.
+/// Cache capacity. Each entry uses 32 bytes plus about 200 bytes of overhead.
 const CACHED_DATA_KEYS_MAX: u64 = 100_000;
-/// How much longer than its time to live an unwrapped data key may stay in memory.
-const CACHE_SWEEP: Duration = Duration::from_secs(1);
+/// Bounds how long an expired data key stays in memory.
+const CACHE_SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The key provider that the use cases have, whichever service holds the master key.
+/// The key provider with all its layers.
 pub(super) type Keys = LoggingKeyProvider<CachingKeyProvider<RetryingKeyProvider<Arc<dyn KeyProvider>>>>;
 
-/// Takes the master keys out of the settings: one place has them.
+/// Moves the master keys out of `settings`, so that only the provider holds them.
 pub(super) fn provider_chain(
     settings: &mut config::Keys,
     entropy: &Arc<dyn Entropy>,
     observer: Arc<dyn KmsObserver>,
 ) -> Keys {
     let provider = provider(&mut settings.mode, Arc::clone(entropy));
-    let patience = ResilientConfig { retries_max: settings.retries_max };
-    let resilient = RetryingKeyProvider::new(provider, patience, Arc::clone(entropy), observer);
-    let memory = CacheConfig {
+    let retry_config = ResilientConfig { retries_max: settings.retries_max };
+    let retrying = RetryingKeyProvider::new(provider, retry_config, Arc::clone(entropy), observer);
+    let cache_config = CacheConfig {
         ttl: Duration::from_secs(settings.data_key_cache_ttl.get()),
         outage_ttl: Duration::from_secs(settings.data_key_cache_outage_ttl.get()),
         entries_max: CACHED_DATA_KEYS_MAX,
     };
-    LoggingKeyProvider::new(CachingKeyProvider::new(resilient, memory))
+    LoggingKeyProvider::new(CachingKeyProvider::new(retrying, cache_config))
 }
 
 fn provider(mode: &mut KmsMode, entropy: Arc<dyn Entropy>) -> Arc<dyn KeyProvider> {
@@ -54,27 +53,27 @@ fn provider(mode: &mut KmsMode, entropy: Arc<dyn Entropy>) -> Arc<dyn KeyProvide
     }
 }
 
-/// Tries each thing that the vault asks of key management, once, and says how it went.
+/// Runs each required KMS operation once and returns the results.
 pub async fn check_keys(mut keys: config::Keys) -> Vec<CheckStep> {
     check(&*provider(&mut keys.mode, Arc::new(OsEntropy))).await
 }
 
-/// Makes a new admin token for the vault on these files, which isn't running; see [`order_admin`].
+/// Creates a new admin token for a stopped node. See [`order_admin`].
 ///
 /// # Errors
-/// [`RecoveryError`].
+/// Fails if the state or integrity key cannot be opened, or the recovery file cannot be written.
 pub async fn recover_admin(mut settings: Settings) -> Result<Zeroizing<String>, RecoveryError> {
     let entropy: Arc<dyn Entropy> = Arc::new(OsEntropy);
     let keys = provider(&mut settings.keys.mode, Arc::clone(&entropy));
     order_admin(&settings.storage.state_file, &*keys, &*entropy).await
 }
 
-/// Wipes, at an interval, what the cache has no more use for. Never ends.
+/// Periodically evicts expired data keys. Never returns.
 pub(super) async fn sweep(keys: Arc<Keys>) {
-    // Tells which master key is in use, without which nobody knows what is still wrapped by others.
+    // The probe reveals the current master key ID, which is needed to count versions awaiting a re-wrap.
     let _ = keys.generate_data_key(&EncryptionContext::for_probe()).await;
     loop {
-        tokio::time::sleep(CACHE_SWEEP).await;
+        tokio::time::sleep(CACHE_SWEEP_INTERVAL).await;
         keys.provider().evict_expired().await;
     }
 }
@@ -94,7 +93,7 @@ mod tests {
 
     fn settings(vars: &[(&str, &str)]) -> config::Keys {
         let local = [("VAULT_KMS_MODE", "local")];
-        // The first of two of the same name counts.
+        // The first of any duplicate variables wins.
         let vars =
             vars.iter().chain(&local).map(|(name, value)| (OsString::from(name), OsString::from(value)));
         let no_files = |_: &std::path::Path| Err(std::io::ErrorKind::NotFound.into());
@@ -107,35 +106,35 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_changed_local_key_opens_what_the_former_wrapped_once_it_is_told_of_it() {
+    async fn unwraps_with_previous_master_key() {
         let context = EncryptionContext::for_probe();
-        let made = chain(&[OLD_KEY]).generate_data_key(&context).await.unwrap();
-        let told = chain(&[NEW_KEY, ("VAULT_LOCAL_PREVIOUS_KEYS", OLD_KEY.1)]);
-        let unwrapped = told.unwrap_data_key(&made.wrapped, &context).await.unwrap();
-        assert_eq!(unwrapped.expose(), made.plaintext.expose());
-        let rewrapped = told.rewrap_data_key(&made.wrapped, &context).await.unwrap();
+        let data_key = chain(&[OLD_KEY]).generate_data_key(&context).await.unwrap();
+        let with_previous = chain(&[NEW_KEY, ("VAULT_LOCAL_PREVIOUS_KEYS", OLD_KEY.1)]);
+        let unwrapped = with_previous.unwrap_data_key(&data_key.wrapped, &context).await.unwrap();
+        assert_eq!(unwrapped.expose(), data_key.plaintext.expose());
+        let rewrapped = with_previous.rewrap_data_key(&data_key.wrapped, &context).await.unwrap();
 
-        let untold = chain(&[NEW_KEY]);
-        let refused = untold.unwrap_data_key(&made.wrapped, &context).await;
-        assert!(matches!(refused, Err(KmsError::Misconfigured { .. })));
-        assert!(untold.unwrap_data_key(&rewrapped, &context).await.is_ok());
+        let without_previous = chain(&[NEW_KEY]);
+        let result = without_previous.unwrap_data_key(&data_key.wrapped, &context).await;
+        assert!(matches!(result, Err(KmsError::Misconfigured { .. })));
+        assert!(without_previous.unwrap_data_key(&rewrapped, &context).await.is_ok());
     }
 
     #[tokio::test]
-    async fn the_cache_is_as_it_was_set() {
+    async fn applies_cache_ttl() {
         let context = EncryptionContext::for_probe();
         for (ttl, hits) in [("300", 1), ("0", 0)] {
             let keys = chain(&[OLD_KEY, ("VAULT_DEK_CACHE_TTL_SECS", ttl)]);
-            let made = keys.generate_data_key(&context).await.unwrap();
+            let data_key = keys.generate_data_key(&context).await.unwrap();
             for _ in 0..2 {
-                keys.unwrap_data_key(&made.wrapped, &context).await.unwrap();
+                keys.unwrap_data_key(&data_key.wrapped, &context).await.unwrap();
             }
             assert_eq!(keys.provider().stats().hits, hits, "{ttl}");
         }
     }
 
     #[tokio::test]
-    async fn checking_tries_the_provider_that_is_set() {
+    async fn checks_configured_provider() {
         let steps = check_keys(settings(&[OLD_KEY])).await;
         assert!(steps.len() >= 4 && steps.iter().all(|step| step.result.is_ok()), "{steps:?}");
     }

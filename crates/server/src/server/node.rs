@@ -1,4 +1,4 @@
-//! How the Raft node is set up: where it listens for the others, and by what it knows them.
+//! Configures the Raft node's listen address and transport security.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -10,10 +10,10 @@ use hyperion_vault_raft::{NodeConfig, RANDOM_ID_BYTES};
 
 use crate::config::{PeerSecurity, Settings};
 
-/// How the node is set up.
+/// Builds the Raft configuration from the settings.
 ///
 /// # Errors
-/// [`TlsError`] when there is no identity to be had from what the settings name.
+/// Fails if the TLS identity cannot be loaded or derived.
 pub(super) fn node_config(
     settings: &Settings,
     clock: Arc<dyn Clock>,
@@ -23,10 +23,10 @@ pub(super) fn node_config(
     entropy.fill(&mut random);
     let node = &settings.node;
     let mut config = NodeConfig::new(node.id, random);
-    if let Some(level) = node.pretended_feature_level {
+    if let Some(level) = node.feature_level_override {
         config.feature_level = level;
     }
-    // There is no other node, or nothing to know one by.
+    // Without an address or peer credentials, the node runs standalone.
     let (Some(address), Some(security)) = (node.own_address(), &settings.peer_security) else {
         return Ok(config);
     };
@@ -37,17 +37,16 @@ pub(super) fn node_config(
     Ok(config)
 }
 
-/// The address if it is one, else the port on every interface: what a name means to the others need not be
-/// something that this machine has.
+/// Uses the wildcard address if the host is a DNS name, because it may not resolve to a local interface.
 fn listen(own: &HostPort) -> SocketAddr {
     match own.host.parse::<IpAddr>() {
         Ok(address) => SocketAddr::new(address, own.port),
-        Err(_) => SocketAddr::new(every_interface(), own.port),
+        Err(_) => SocketAddr::new(wildcard_address(), own.port),
     }
 }
 
-/// The IPv6 socket takes IPv4 too; only a kernel without IPv6 needs the IPv4 one.
-fn every_interface() -> IpAddr {
+/// Prefers a dual-stack IPv6 socket, and falls back to IPv4 if the kernel lacks IPv6.
+fn wildcard_address() -> IpAddr {
     match TcpListener::bind((Ipv6Addr::UNSPECIFIED, 0)) {
         Ok(_) => Ipv6Addr::UNSPECIFIED.into(),
         Err(_) => Ipv4Addr::UNSPECIFIED.into(),
@@ -81,7 +80,7 @@ mod tests {
     use super::*;
     use crate::adapters::entropy::OsEntropy;
 
-    /// What a node with these settings, in local mode and with a master key, is set up as.
+    /// Builds the configuration for `vars` in local KMS mode.
     fn config(vars: &[(&str, &str)]) -> NodeConfig {
         let basic = [
             ("VAULT_KMS_MODE", "local"),
@@ -95,13 +94,13 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_peers_listens_nowhere() {
+    fn standalone_node_does_not_listen() {
         let config = config(&[]);
         assert_eq!((config.listen, config.address.as_str(), config.peers.len()), (None, "", 0));
     }
 
     #[test]
-    fn a_node_listens_at_its_own_address_or_at_its_port_everywhere() {
+    fn listens_on_own_ip_or_wildcard_address() {
         let peers = ("VAULT_PEERS", "1=127.0.0.1:8301,2=vault-2.internal:8302,3=[::1]:8303");
         let listen = |id| config(&[peers, ("NODE_ID", id)]).listen.unwrap();
         assert_eq!(listen("1").to_string(), "127.0.0.1:8301");
@@ -111,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn peers_are_known_by_certificates_unless_that_is_off() {
+    fn peer_tls_is_enabled_by_default() {
         let peers = ("VAULT_PEERS", "1=127.0.0.1:8301,2=127.0.0.1:8302");
         for vars in [&[peers][..], &[peers, ("VAULT_CLUSTER_SECRET", "sixteen-bytes-ok")]] {
             assert!(matches!(config(vars).security, TransportSecurity::Tls(_)));
@@ -120,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pretended_level_is_that_of_the_node() {
+    fn applies_feature_level_override() {
         assert_eq!(config(&[("HYPERION_VAULT_PRETEND_FEATURE_LEVEL", "1")]).feature_level, 1);
     }
 }

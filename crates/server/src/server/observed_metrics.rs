@@ -1,4 +1,4 @@
-//! The metrics that are read where they are kept: in the audit log, the cache, the storage, consensus.
+//! Metrics that are read from their components at scrape time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,30 +21,36 @@ pub(super) fn all(
     grants: &Arc<GrantVerifier>,
     tls: Option<&Arc<ReloadableTls>>,
 ) -> Vec<ObservedMetric> {
-    let parts = of_audit(audit_log).into_iter().chain(of_keys(keys));
-    let parts = parts.chain(of_storage(node)).chain(of_consensus(node)).chain(of_rewrap(node, keys));
-    let parts = parts.chain(of_rotation(node)).chain(of_grants(grants)).chain([of_tls(tls), of_log()]);
-    parts.collect()
+    let metrics = audit_metrics(audit_log).into_iter().chain(key_metrics(keys));
+    let metrics =
+        metrics.chain(storage_metrics(node)).chain(consensus_metrics(node)).chain(rewrap_metrics(node, keys));
+    let metrics = metrics
+        .chain(rotation_metrics(node))
+        .chain(grant_metrics(grants))
+        .chain([tls_metric(tls), log_metric()]);
+    metrics.collect()
 }
 
-fn of_log() -> ObservedMetric {
+fn log_metric() -> ObservedMetric {
     ObservedMetric {
         name: "log_lines_dropped",
-        help: "Lines of the log that standard error didn't take",
+        help: "Log lines that could not be written to standard error",
         read: Box::new(|| Some(MetricValue::Counter(log_lines_dropped()))),
     }
 }
 
-fn of_audit(audit_log: &Arc<AuditLog>) -> [ObservedMetric; 8] {
+fn audit_metrics(audit_log: &Arc<AuditLog>) -> [ObservedMetric; 8] {
     [
-        gauge("audit_queue_records", "Audit records that wait to be written", audit_log, |audit_log| {
+        gauge("audit_queue_records", "Audit records waiting to be written", audit_log, |audit_log| {
             Some(length(audit_log.queued()))
         }),
-        spent("audit_sync_seconds", "Time of the syncs of the audit log", audit_log, |audit_log| {
+        duration_counter("audit_sync_seconds", "Time spent syncing the audit log", audit_log, |audit_log| {
             audit_log.stats().sync_time
         }),
         counter("audit_records", "Audit records written", audit_log, |audit_log| audit_log.stats().records),
-        counter("audit_groups", "Writes of audit records", audit_log, |audit_log| audit_log.stats().groups),
+        counter("audit_groups", "Audit record batches written", audit_log, |audit_log| {
+            audit_log.stats().groups
+        }),
         counter("audit_syncs", "Syncs of the audit log", audit_log, |audit_log| audit_log.stats().syncs),
         counter(
             "audit_breaks",
@@ -57,43 +63,38 @@ fn of_audit(audit_log: &Arc<AuditLog>) -> [ObservedMetric; 8] {
         }),
         counter(
             "audit_unprinted_records",
-            "Audit records that standard output didn't take",
+            "Audit records that could not be written to standard output",
             audit_log,
             |audit_log| audit_log.stats().unprinted,
         ),
     ]
 }
 
-fn of_keys(keys: &Arc<Keys>) -> [ObservedMetric; 5] {
+fn key_metrics(keys: &Arc<Keys>) -> [ObservedMetric; 5] {
     [
         gauge("data_key_cache_entries", "Data keys in memory", keys, |keys| {
             Some(signed(keys.provider().stats().entries))
         }),
-        counter("data_key_cache_hits", "Data keys found in memory", keys, |keys| {
-            keys.provider().stats().hits
-        }),
-        counter("data_key_cache_misses", "Data keys not in memory", keys, |keys| {
+        counter("data_key_cache_hits", "Data key cache hits", keys, |keys| keys.provider().stats().hits),
+        counter("data_key_cache_misses", "Data key cache misses", keys, |keys| {
             keys.provider().stats().misses
         }),
-        counter("kms_unwraps", "Data keys that key management was asked to unwrap", keys, |keys| {
+        counter("kms_unwraps", "Unwrap requests sent to the KMS", keys, |keys| {
             keys.provider().stats().provider_calls
         }),
-        gauge(
-            "kms_circuit_open",
-            "1 while key management isn't asked, since it can't be reached",
-            keys,
-            |keys| Some(i64::from(!keys.is_reachable())),
-        ),
+        gauge("kms_circuit_open", "1 if the KMS circuit breaker is open, else 0", keys, |keys| {
+            Some(i64::from(!keys.is_reachable()))
+        }),
     ]
 }
 
-fn of_storage(node: &Arc<Node>) -> [ObservedMetric; 8] {
+fn storage_metrics(node: &Arc<Node>) -> [ObservedMetric; 8] {
     [
-        spent("raft_log_sync_seconds", "Time of the syncs of the Raft log", node, |node| {
+        duration_counter("raft_log_sync_seconds", "Time spent syncing the Raft log", node, |node| {
             node.stats().log_sync_time.get()
         }),
         counter("raft_log_syncs", "Syncs of the Raft log", node, |node| node.stats().log_syncs.get()),
-        counter("raft_log_batches", "Batches of the Raft log", node, |node| node.stats().log_batches.get()),
+        counter("raft_log_batches", "Raft log batches written", node, |node| node.stats().log_batches.get()),
         counter("raft_entries_applied", "Entries applied", node, |node| node.stats().entries_applied.get()),
         counter("state_syncs", "Syncs of the state file", node, |node| node.stats().state_syncs.get()),
         counter("state_views", "Views of the state published", node, |node| {
@@ -104,16 +105,16 @@ fn of_storage(node: &Arc<Node>) -> [ObservedMetric; 8] {
     ]
 }
 
-fn of_consensus(node: &Arc<Node>) -> [ObservedMetric; 12] {
+fn consensus_metrics(node: &Arc<Node>) -> [ObservedMetric; 12] {
     [
-        gauge("raft_leader_id", "The node that leads, as far as this one knows", node, |node| {
+        gauge("raft_leader_id", "ID of the leader known to this node", node, |node| {
             node.status().leader.map(signed)
         }),
         gauge("raft_commit_index", "Last entry known to be committed", node, |node| {
             node.status().committed_index.map(signed)
         }),
         gauge("raft_term", "Latest term seen", node, |node| Some(signed(node.status().term))),
-        gauge("raft_is_leader", "1 on the node that leads, else 0", node, |node| {
+        gauge("raft_is_leader", "1 if this node is the leader, else 0", node, |node| {
             Some(i64::from(node.is_leader()))
         }),
         gauge("raft_applied_index", "Last entry applied", node, |node| Some(signed(node.applied_index()))),
@@ -124,37 +125,35 @@ fn of_consensus(node: &Arc<Node>) -> [ObservedMetric; 12] {
         gauge("cluster_members", "Members of the cluster", node, |node| {
             Some(length(node.cluster().members.len()))
         }),
-        gauge(
-            "cluster_members_reachable",
-            "Members that were heard lately, this one included",
-            node,
-            |node| {
-                let reachable = node.cluster().members.into_iter().filter(|member| member.reachable);
-                Some(length(reachable.count()))
-            },
-        ),
-        gauge("clock_skew_ms", "This node's clock before (+) or behind (-) the cluster's", node, |node| {
-            Some(own(node).and_then(|own| own.clock_skew_ms).unwrap_or(0))
+        gauge("cluster_members_reachable", "Recently reachable members, including this node", node, |node| {
+            let reachable = node.cluster().members.into_iter().filter(|member| member.reachable);
+            Some(length(reachable.count()))
         }),
         gauge(
+            "clock_skew_ms",
+            "Offset from the cluster clock, positive if this node is ahead",
+            node,
+            |node| Some(local_member(node).and_then(|member| member.clock_skew_ms).unwrap_or(0)),
+        ),
+        gauge(
             "cluster_time_ahead_ms",
-            "How far the cluster's time is ahead of its members' clocks; it stands still meanwhile",
+            "How far cluster time is ahead of the members' clocks; it pauses until they catch up",
             node,
             |node| i64::try_from(node.time_ahead().as_millis()).ok(),
         ),
-        gauge("disk_nearly_full", "1 while this node's disk has no room for changes, else 0", node, |node| {
+        gauge("disk_nearly_full", "1 if this node's disk is too full for writes, else 0", node, |node| {
             Some(i64::from(node.is_full()))
         }),
-        gauge("feature_level", "Level of the commands that the cluster uses", node, |node| {
+        gauge("feature_level", "Active feature level of the cluster", node, |node| {
             meta::feature_level(&*node.view()).ok().map(i64::from)
         }),
     ]
 }
 
-fn of_rewrap(node: &Arc<Node>, keys: &Arc<Keys>) -> [ObservedMetric; 2] {
+fn rewrap_metrics(node: &Arc<Node>, keys: &Arc<Keys>) -> [ObservedMetric; 2] {
     let sources = Arc::new((Arc::clone(node), Arc::clone(keys)));
     [
-        gauge("rewrap_pending_versions", "Versions that are to be re-wrapped", &sources, |(node, keys)| {
+        gauge("rewrap_pending_versions", "Versions waiting to be re-wrapped", &sources, |(node, keys)| {
             let key_id = keys.sealing_key_id();
             rewrap::pending_under(&*node.view(), key_id.as_deref())
                 .ok()
@@ -162,60 +161,57 @@ fn of_rewrap(node: &Arc<Node>, keys: &Arc<Keys>) -> [ObservedMetric; 2] {
         }),
         gauge(
             "rewrap_completed_rotation_seconds",
-            "Rotation of the master key up to which nothing is left to re-wrap, as Unix time",
+            "Unix time of the latest master key rotation for which re-wrapping is complete",
             node,
             |node| {
-                let agreed = rewrap::get(&*node.view()).ok()??;
-                Some(signed(agreed.completed_rotation_at?.as_unix_ms() / 1_000))
+                let state = rewrap::get(&*node.view()).ok()??;
+                Some(signed(state.completed_rotation_at?.as_unix_ms() / 1_000))
             },
         ),
     ]
 }
 
-/// Entries of the index of rotations that are counted at most.
-const DUE_COUNTED_MAX: usize = 10_000;
+/// Limits the work done per scrape.
+const ROTATIONS_SCANNED_MAX: usize = 10_000;
 
-fn of_rotation(node: &Arc<Node>) -> [ObservedMetric; 2] {
+fn rotation_metrics(node: &Arc<Node>) -> [ObservedMetric; 2] {
     [
-        gauge("rotations_due", "Secrets that are due to be rotated, or to be tried again", node, |node| {
+        gauge("rotations_due", "Secrets due for rotation or a rotation retry", node, |node| {
             Some(length(overdue_ms(node)?.len()))
         }),
-        gauge(
-            "rotation_overdue_seconds",
-            "For how long the most overdue rotation has been due",
-            node,
-            |node| Some(signed(overdue_ms(node)?.into_iter().max().unwrap_or(0) / 1_000)),
-        ),
+        gauge("rotation_overdue_seconds", "Age of the oldest overdue rotation", node, |node| {
+            Some(signed(overdue_ms(node)?.into_iter().max().unwrap_or(0) / 1_000))
+        }),
     ]
 }
 
-/// For how long each rotation has been due that is, the first [`DUE_COUNTED_MAX`] of them.
+/// Returns how overdue each due rotation is, for up to [`ROTATIONS_SCANNED_MAX`] rotations.
 fn overdue_ms(node: &Node) -> Option<Vec<u64>> {
     let (view, now) = (node.view(), node.cluster_clock().now());
-    let entries = rotation_due::first(&*view, DUE_COUNTED_MAX).ok()?;
+    let entries = rotation_due::first(&*view, ROTATIONS_SCANNED_MAX).ok()?;
     let due_at = entries.into_iter().map(|entry| entry.overdue_since.unwrap_or(entry.at));
     Some(due_at.filter(|at| *at <= now).map(|at| now.ms_since(at)).collect())
 }
 
-fn of_grants(grants: &Arc<GrantVerifier>) -> [ObservedMetric; 2] {
+fn grant_metrics(grants: &Arc<GrantVerifier>) -> [ObservedMetric; 2] {
     [
         gauge("grants_in_force", "1 while tokens can be checked on this node, else 0", grants, |grants| {
             Some(i64::from(grants.are_in_force()))
         }),
         gauge(
             "altered_grants",
-            "Roles and tokens on this disk that the vault did not write",
+            "Stored grants, such as roles and tokens, that failed the integrity check",
             grants,
             |grants| Some(signed(grants.altered())),
         ),
     ]
 }
 
-fn of_tls(tls: Option<&Arc<ReloadableTls>>) -> ObservedMetric {
+fn tls_metric(tls: Option<&Arc<ReloadableTls>>) -> ObservedMetric {
     let tls = tls.map(Arc::clone);
     ObservedMetric {
         name: "tls_certificate_expires_seconds",
-        help: "When the certificate of the API runs out, as Unix time; infinite without one",
+        help: "Expiry of the API certificate as Unix time, or infinity without TLS",
         read: Box::new(move || match &tls {
             Some(tls) => Some(MetricValue::Gauge(signed(tls.not_after()?.as_unix_ms() / 1_000))),
             None => Some(MetricValue::Never),
@@ -223,7 +219,7 @@ fn of_tls(tls: Option<&Arc<ReloadableTls>>) -> ObservedMetric {
     }
 }
 
-fn own(node: &Node) -> Option<MemberStatus> {
+fn local_member(node: &Node) -> Option<MemberStatus> {
     let own_id = node.status().node_id;
     node.cluster().members.into_iter().find(|member| member.node_id == own_id)
 }
@@ -238,7 +234,7 @@ fn counter<T: Send + Sync + 'static>(
     ObservedMetric { name, help, read: Box::new(move || Some(MetricValue::Counter(read(&source)))) }
 }
 
-fn spent<T: Send + Sync + 'static>(
+fn duration_counter<T: Send + Sync + 'static>(
     name: &'static str,
     help: &'static str,
     source: &Arc<T>,
@@ -258,8 +254,8 @@ fn gauge<T: Send + Sync + 'static>(
     ObservedMetric { name, help, read: Box::new(move || read(&source).map(MetricValue::Gauge)) }
 }
 
-fn signed(figure: u64) -> i64 {
-    i64::try_from(figure).unwrap_or(i64::MAX)
+fn signed(value: u64) -> i64 {
+    i64::try_from(value).unwrap_or(i64::MAX)
 }
 
 fn length(length: usize) -> i64 {

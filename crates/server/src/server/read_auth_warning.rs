@@ -7,13 +7,13 @@ use hyperion_vault_app::authentication::ReadAuth;
 use hyperion_vault_app::tokenless_reads::{WARNING, has_policies};
 use tokio_util::sync::CancellationToken;
 
-use super::{Parts, Settings};
+use super::{Components, Settings};
 
 const READY_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-impl Parts {
+impl Components {
     /// Logs the warning once the node is ready: a new member has no policies before it has caught up.
-    pub(super) fn warn_of_tokenless_reads(&self, settings: &Settings, stop: &CancellationToken) {
+    pub(super) fn warn_about_tokenless_reads(&self, settings: &Settings, stop: &CancellationToken) {
         if settings.access.read_auth == ReadAuth::Token || settings.access.readers.is_empty() {
             return;
         }

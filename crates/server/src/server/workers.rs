@@ -1,4 +1,4 @@
-//! The workers of a node, and what each is given.
+//! Constructs and starts the background workers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,11 +11,10 @@ use hyperion_vault_app::worker::{
 use tokio::sync::RwLock;
 use tokio_util::sync::CancellationToken;
 
-use super::Parts;
+use super::Components;
 use crate::config::{Settings, Workers};
 
-impl Parts {
-    /// What anchors the head of this node's audit trail.
+impl Components {
     pub(super) fn audit_anchor(&self, node_id: u64, settings: &Workers) -> Arc<AuditAnchor> {
         Arc::new(AuditAnchor::new(
             Arc::clone(&self.replica),
@@ -44,7 +43,7 @@ impl Parts {
                 stop: stop.clone(),
             });
         } else {
-            tracing::warn!("VAULT_ROTATION_ENABLED is false: no secret rotates by itself");
+            tracing::warn!("VAULT_ROTATION_ENABLED is false: scheduled rotation is disabled");
         }
         workers.run(Expiry {
             replica: Arc::clone(&self.replica),

@@ -1,4 +1,4 @@
-//! The shield around the process, read back from inside a child that put it up.
+//! Verifies process hardening from inside a child process.
 
 use std::process::Command;
 
@@ -7,9 +7,9 @@ use rustix::process::{DumpableBehavior, dumpable_behavior};
 
 const CHILD: &str = "hardening::child_that_hardens_itself";
 
-/// Not a test of its own: what follows in the child's process, whose limits nobody else shares.
+/// Runs in a child process, so that its limits do not affect other tests.
 #[test]
-#[ignore = "run by the test below in a process of its own"]
+#[ignore = "run as a child process by the test below"]
 fn child_that_hardens_itself() {
     harden_process().unwrap();
     assert_eq!(dumpable_behavior().unwrap(), DumpableBehavior::NotDumpable);
@@ -20,9 +20,9 @@ fn child_that_hardens_itself() {
 }
 
 #[test]
-fn a_hardened_process_leaves_no_core_and_can_not_be_traced() {
-    let own = std::env::current_exe().unwrap();
-    let child = Command::new(own).args(["--exact", CHILD, "--ignored"]).output().unwrap();
-    let printed = String::from_utf8_lossy(&child.stdout);
-    assert!(child.status.success() && printed.contains("1 passed"), "{printed}");
+fn disables_core_dumps_and_tracing() {
+    let executable = std::env::current_exe().unwrap();
+    let child = Command::new(executable).args(["--exact", CHILD, "--ignored"]).output().unwrap();
+    let stdout = String::from_utf8_lossy(&child.stdout);
+    assert!(child.status.success() && stdout.contains("1 passed"), "{stdout}");
 }

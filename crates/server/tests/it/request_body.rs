@@ -42,28 +42,28 @@ async fn start(limits: BodyLimits) -> SocketAddr {
 }
 
 #[tokio::test]
-async fn a_body_may_have_two_mebibytes_and_no_byte_more() {
+async fn enforces_body_size_limit() {
     let address = start(BodyLimits::default()).await;
     for (bytes, status) in [(REQUEST_BODY_BYTES_MAX, "200"), (REQUEST_BODY_BYTES_MAX + 1, "413")] {
         let body = "x".repeat(bytes);
         let sized = format!("Content-Length: {bytes}\r\n\r\n{body}");
         let chunked = format!("Transfer-Encoding: chunked\r\n\r\n{bytes:x}\r\n{body}\r\n0\r\n\r\n");
         for rest in [sized, chunked] {
-            let (mut reading, mut writing) = TcpStream::connect(address).await.unwrap().into_split();
+            let (mut reader, mut writer) = TcpStream::connect(address).await.unwrap().into_split();
             let request = format!("POST /body HTTP/1.1\r\nHost: vault\r\n{rest}");
-            // A client that closed its half would be taken for gone, so the half is handed back.
-            let sending = tokio::spawn(async move {
-                let _ = writing.write_all(request.as_bytes()).await;
-                writing
+            // Keep the write half open, because the server treats a half-close as a disconnect.
+            let send_task = tokio::spawn(async move {
+                let _ = writer.write_all(request.as_bytes()).await;
+                writer
             });
-            read_until(&mut reading, &format!("HTTP/1.1 {status} ")).await;
-            sending.await.unwrap();
+            read_until(&mut reader, &format!("HTTP/1.1 {status} ")).await;
+            send_task.await.unwrap();
         }
     }
 }
 
 #[tokio::test]
-async fn a_body_that_stops_coming_is_cut() {
+async fn times_out_stalled_body() {
     let address = start(BodyLimits { idle_max: Duration::from_millis(200), ..BodyLimits::default() }).await;
     let mut stream = TcpStream::connect(address).await.unwrap();
     let request = b"POST /body HTTP/1.1\r\nHost: vault\r\nContent-Length: 100\r\n\r\nhalf";

@@ -1,21 +1,21 @@
-//! `docs/settings.md`, made from the table.
+//! Generates `docs/settings.md` from the settings table.
 
 use super::{Default, TABLE, Values};
 
-const DOCUMENT_HEAD: &str = "\
+const HEADER: &str = "\
 # Settings
 
 Environment variables configure the vault; there is no configuration file. It reads them once, when it starts.
 [production.md](production.md) shows which ones a first node needs.
 
-- **Wrong values:** the vault doesn't start. It reports all of them, each on one line with its name and the reason, and
+- **Invalid values:** the vault doesn't start. It reports all of them, each on one line with its name and the reason, and
   never shows the value of a secret setting.
-- **Secret settings** can also be in a file, which `NAME_FILE` names. The file is text in UTF-8, or in UTF-16 with a
-  byte-order mark. The mark and one newline at the end are ignored. Setting both `NAME` and `NAME_FILE` is an error.
+- **Secret settings** can be read from the file named by `NAME_FILE`. The file must be UTF-8, or UTF-16 with a
+  byte-order mark. The mark and one trailing newline are ignored. Setting both `NAME` and `NAME_FILE` is an error.
 - **Empty values** are an error, except for lists. To leave a setting out, unset it.
-- **Unknown names** that begin with `VAULT_` lead to a warning with the most similar known name.
+- **Unknown names** that begin with `VAULT_` cause a warning that suggests the closest known name.
 
-`cargo xtask fix` writes this page from the table in `crates/server/src/config/settings_table.rs`.
+`cargo xtask fix` generates this page from the table in `crates/server/src/config/settings_table.rs`.
 
 | setting | values | when not set | meaning |
 |---|---|---|---|
@@ -34,7 +34,7 @@ pub fn document() -> String {
             setting.doc
         )
     });
-    std::iter::once(DOCUMENT_HEAD.to_owned()).chain(rows).collect()
+    std::iter::once(HEADER.to_owned()).chain(rows).collect()
 }
 
 impl Values {
@@ -56,7 +56,7 @@ impl Default {
     fn describe(self) -> String {
         match self {
             Default::Is(value) => format!("`{value}`"),
-            Default::Unset(then) => then.to_owned(),
+            Default::Unset(behavior) => behavior.to_owned(),
         }
     }
 }

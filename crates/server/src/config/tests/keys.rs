@@ -1,4 +1,4 @@
-//! What the environment may say of key management.
+//! Tests for KMS settings.
 
 use super::*;
 
@@ -7,58 +7,63 @@ const ARN: &str = "arn:aws:kms:eu-central-1:111122223333:key/1234abcd-12ab-34cd-
 const AWS: [(&str, &str); 2] = [("VAULT_KMS_MODE", "aws"), ("VAULT_KMS_KEY_ID", ARN)];
 
 fn aws_key_id(settings: Settings) -> String {
-    let KmsMode::Aws { key_id } = settings.keys.mode else { panic!("aws was asked for") };
+    let KmsMode::Aws { key_id } = settings.keys.mode else { panic!("expected AWS mode") };
     key_id
 }
 
-/// Whether there is a master key, and the number of those before it.
+/// Returns whether a master key is set, and the number of previous keys.
 fn local_keys(vars: &[(&str, &str)]) -> (bool, usize) {
     let KmsMode::Local { master_key, previous } = settings(vars).keys.mode else {
-        panic!("local was asked for")
+        panic!("expected local mode")
     };
     (master_key.is_some(), previous.len())
 }
 
 #[test]
-fn aws_is_the_mode_whether_asked_for_or_not_and_names_its_key() {
-    let asked = settings(&AWS);
-    assert!(asked.keys.is_lasting());
-    assert_eq!(aws_key_id(asked), ARN);
-    let unasked = [("VAULT_KMS_KEY_ID".into(), "alias/vault".into())];
-    let (unasked, _) = Settings::from_env(unasked.into_iter(), NO_FILES).unwrap_or_else(|e| panic!("{e:?}"));
-    assert_eq!(aws_key_id(unasked), "alias/vault");
+fn defaults_to_aws_mode() {
+    let explicit = settings(&AWS);
+    assert!(explicit.keys.is_persistent());
+    assert_eq!(aws_key_id(explicit), ARN);
+    let implicit = [("VAULT_KMS_KEY_ID".into(), "alias/vault".into())];
+    let (implicit, _) =
+        Settings::from_env(implicit.into_iter(), NO_FILES).unwrap_or_else(|e| panic!("{e:?}"));
+    assert_eq!(aws_key_id(implicit), "alias/vault");
 }
 
 #[test]
-fn aws_without_a_key_is_refused_with_the_way_out_whether_asked_for_or_not() {
-    let way_out = "VAULT_KMS_KEY_ID: not set, but VAULT_KMS_MODE=aws, the default, needs the id, ARN or alias of the \
-                   AWS KMS key that wraps the data keys; without AWS, set VAULT_KMS_MODE=local, and VAULT_LOCAL_MASTER_KEY";
-    assert_eq!(refusals(&[("VAULT_KMS_MODE", "aws")]), [way_out]);
+fn aws_mode_requires_key_id() {
+    let expected = "VAULT_KMS_KEY_ID: not set, but VAULT_KMS_MODE=aws, the default, requires the ID, ARN or alias of the \
+                   AWS KMS key that wraps the data keys; without AWS, set VAULT_KMS_MODE=local and VAULT_LOCAL_MASTER_KEY";
+    assert_eq!(error_messages(&[("VAULT_KMS_MODE", "aws")]), [expected]);
     let unset = Settings::from_env(std::iter::empty(), NO_FILES).err().unwrap();
-    assert_eq!(unset.iter().map(ToString::to_string).collect::<Vec<_>>(), [way_out]);
+    assert_eq!(unset.iter().map(ToString::to_string).collect::<Vec<_>>(), [expected]);
 }
 
 #[test]
-fn a_key_id_is_one_that_aws_could_know_whatever_the_mode() {
+fn validates_key_id_in_both_modes() {
     for mode in ["aws", "local"] {
-        let refusals = |key_id: &str| refusals(&[("VAULT_KMS_MODE", mode), ("VAULT_KMS_KEY_ID", key_id)]);
-        let reason = "VAULT_KMS_KEY_ID: may hold only visible ASCII characters, no blanks";
+        let error_messages =
+            |key_id: &str| error_messages(&[("VAULT_KMS_MODE", mode), ("VAULT_KMS_KEY_ID", key_id)]);
+        let reason = "VAULT_KMS_KEY_ID: must contain only printable ASCII characters without spaces";
         for key_id in [" ", "alias/my vault", "alias/vault\n", "alias/schlüssel"] {
-            assert_eq!(refusals(key_id), [reason], "{key_id:?}");
+            assert_eq!(error_messages(key_id), [reason], "{key_id:?}");
         }
-        assert_eq!(refusals(&"k".repeat(2_049)), ["VAULT_KMS_KEY_ID: is longer than 2048 bytes"]);
+        assert_eq!(error_messages(&"k".repeat(2_049)), ["VAULT_KMS_KEY_ID: is longer than 2048 bytes"]);
     }
     assert_eq!(aws_key_id(settings(&[AWS[0], ("VAULT_KMS_KEY_ID", &"k".repeat(2_048))])).len(), 2_048);
 }
 
 #[test]
-fn a_mode_that_is_none_is_the_only_thing_wrong() {
-    assert_eq!(refusals(&[("VAULT_KMS_MODE", "gcp")]), ["VAULT_KMS_MODE: \"gcp\" is not one of: aws, local"]);
+fn unknown_mode_causes_one_error() {
+    assert_eq!(
+        error_messages(&[("VAULT_KMS_MODE", "gcp")]),
+        ["VAULT_KMS_MODE: \"gcp\" is not one of: aws, local"]
+    );
 }
 
 #[test]
-fn settings_of_the_other_mode_are_warned_of_and_do_nothing() {
-    let unused = |name, mode| Warning::OfAnotherKmsMode { name, mode };
+fn warns_about_settings_of_other_mode() {
+    let unused = |name, mode| Warning::UnusedInKmsMode { name, mode };
     let local = ("VAULT_LOCAL_MASTER_KEY", MASTER_KEY);
     let previous = ("VAULT_LOCAL_PREVIOUS_KEYS", OTHER_KEY);
     let (settings, warnings) = read(&[AWS[0], AWS[1], local, previous]);
@@ -70,20 +75,20 @@ fn settings_of_the_other_mode_are_warned_of_and_do_nothing() {
     let (_, warnings) = read(&[local, AWS[1]]);
     let warning = unused("VAULT_KMS_KEY_ID", "local");
     assert!(warnings.contains(&warning));
-    assert_eq!(warning.to_string(), "VAULT_KMS_KEY_ID: without effect, since VAULT_KMS_MODE is local");
+    assert_eq!(warning.to_string(), "VAULT_KMS_KEY_ID: ignored because VAULT_KMS_MODE is local");
 }
 
 #[test]
-fn a_missing_master_key_is_warned_of_loudly() {
+fn warns_about_missing_master_key() {
     let (settings, warnings) = read(&[]);
-    assert!(warnings.contains(&Warning::EphemeralMasterKey) && !settings.keys.is_lasting());
+    assert!(warnings.contains(&Warning::EphemeralMasterKey) && !settings.keys.is_persistent());
     let (settings, warnings) = read(&[("VAULT_LOCAL_MASTER_KEY", MASTER_KEY)]);
-    assert!(!warnings.contains(&Warning::EphemeralMasterKey) && settings.keys.is_lasting());
+    assert!(!warnings.contains(&Warning::EphemeralMasterKey) && settings.keys.is_persistent());
     assert_eq!(local_keys(&[("VAULT_LOCAL_MASTER_KEY", MASTER_KEY)]), (true, 0));
 }
 
 #[test]
-fn previous_keys_are_a_list_of_master_keys_among_which_the_current_one_does_no_harm() {
+fn parses_previous_keys() {
     let current = ("VAULT_LOCAL_MASTER_KEY", MASTER_KEY);
     for (list, keys) in [
         (OTHER_KEY.to_owned(), 1),
@@ -97,22 +102,23 @@ fn previous_keys_are_a_list_of_master_keys_among_which_the_current_one_does_no_h
 }
 
 #[test]
-fn a_previous_key_that_is_none_is_told_by_its_place() {
-    let refusals =
-        |list: &str| refusals(&[("VAULT_LOCAL_MASTER_KEY", MASTER_KEY), ("VAULT_LOCAL_PREVIOUS_KEYS", list)]);
+fn reports_position_of_invalid_previous_key() {
+    let error_messages = |list: &str| {
+        error_messages(&[("VAULT_LOCAL_MASTER_KEY", MASTER_KEY), ("VAULT_LOCAL_PREVIOUS_KEYS", list)])
+    };
     assert_eq!(
-        refusals(&format!("no!,{OTHER_KEY},c2hvcnQ=")),
+        error_messages(&format!("no!,{OTHER_KEY},c2hvcnQ=")),
         [
             "VAULT_LOCAL_PREVIOUS_KEYS: key 1 of the list is not base64",
             "VAULT_LOCAL_PREVIOUS_KEYS: key 3 of the list must be the base64 of 32 bytes, but is that of 5",
         ]
     );
     let many = vec![OTHER_KEY; LOCAL_PREVIOUS_KEYS_MAX + 1].join(",");
-    assert_eq!(refusals(&many), ["VAULT_LOCAL_PREVIOUS_KEYS: names more than 16 keys"]);
+    assert_eq!(error_messages(&many), ["VAULT_LOCAL_PREVIOUS_KEYS: lists more than 16 keys"]);
 }
 
 #[test]
-fn previous_keys_may_come_from_a_file() {
+fn reads_previous_keys_from_file() {
     let vars =
         env(&[("VAULT_LOCAL_MASTER_KEY", MASTER_KEY), ("VAULT_LOCAL_PREVIOUS_KEYS_FILE", "/run/previous")]);
     let file = |path: &Path| {
@@ -121,20 +127,20 @@ fn previous_keys_may_come_from_a_file() {
     };
     let (settings, _) =
         Settings::from_env(vars.into_iter(), file).unwrap_or_else(|errors| panic!("{errors:?}"));
-    let KmsMode::Local { previous, .. } = settings.keys.mode else { panic!("local was asked for") };
+    let KmsMode::Local { previous, .. } = settings.keys.mode else { panic!("expected local mode") };
     assert_eq!(previous.len(), 1);
 }
 
 #[test]
-fn previous_keys_without_a_current_one_are_refused() {
+fn previous_keys_require_master_key() {
     assert_eq!(
-        refusals(&[("VAULT_LOCAL_PREVIOUS_KEYS", OTHER_KEY)]),
-        ["VAULT_LOCAL_MASTER_KEY: not set, though VAULT_LOCAL_PREVIOUS_KEYS is"]
+        error_messages(&[("VAULT_LOCAL_PREVIOUS_KEYS", OTHER_KEY)]),
+        ["VAULT_LOCAL_MASTER_KEY: required when VAULT_LOCAL_PREVIOUS_KEYS is set"]
     );
 }
 
 #[test]
-fn patience_and_memory_are_as_long_as_they_are_set() {
+fn parses_retry_and_cache_settings() {
     let keys = settings(&[
         ("VAULT_KMS_MAX_RETRIES", "0"),
         ("VAULT_DEK_CACHE_TTL_SECS", "60"),
@@ -146,7 +152,7 @@ fn patience_and_memory_are_as_long_as_they_are_set() {
 }
 
 #[test]
-fn an_outage_that_nothing_is_kept_for_is_warned_of() {
+fn warns_about_outage_ttl_without_cache() {
     let (off, long) = (("VAULT_DEK_CACHE_TTL_SECS", "0"), ("VAULT_DEK_CACHE_OUTAGE_TTL_SECS", "60"));
     assert!(warnings(&[off, long]).contains(&Warning::OutageWithoutCache));
     assert!(!warnings(&[long]).contains(&Warning::OutageWithoutCache));
@@ -154,7 +160,7 @@ fn an_outage_that_nothing_is_kept_for_is_warned_of() {
 }
 
 #[test]
-fn rewrapping_is_switched_and_paced() {
+fn parses_rewrap_settings() {
     let rewrap = settings(&[
         ("VAULT_KMS_REWRAP_ENABLED", "true"),
         ("VAULT_KMS_REWRAP_POLL_SECS", "60"),
