@@ -1,4 +1,4 @@
-//! Backups in S3-compatible storage, in processes whose environment says where that is, as it does for AWS's own tools.
+//! Backups to S3-compatible storage. Uploads run in child processes, because they are configured by the environment.
 
 use std::convert::Infallible;
 use std::io::Write;
@@ -8,26 +8,25 @@ use futures::stream;
 use hyperion_vault_app::backup::{BackupStore, S3Backups, S3Location, SpooledBackup};
 use tokio::process::Command;
 
-use crate::s3_store::{Refuses, S3Store};
+use crate::s3_store::{Faults, S3Store};
 
 const NAME: &str = "hyperion-vault-00000000-20260101T000000Z-00000000000000000001.jsonl";
 const KEY: &str = "vaults/prod/hyperion-vault-00000000-20260101T000000Z-00000000000000000001.jsonl";
-/// The names of the tests that a child runs have these sizes in them.
+/// The child tests include these sizes in their names.
 const SMALL: usize = 5_000;
-/// So much is sent in two parts.
+/// Large enough for a two-part upload.
 const LARGE: usize = 17_000_000;
 
-/// What the child says.
 #[derive(Debug, PartialEq, Eq)]
-struct Said {
-    /// Empty where the backup was kept, else why it wasn't.
+struct ChildOutput {
+    /// The upload error, or an empty string on success.
     error: String,
-    /// What counts as kept then.
+    /// The backups listed after the upload.
     names: Vec<String>,
 }
 
-/// Keeps a backup of this size, in a process with these variables and no others.
-async fn keep(environment: &[(&str, &str)], bytes: usize) -> Said {
+/// Uploads a backup of `bytes` bytes from a child process with the given environment.
+async fn keep(environment: &[(&str, &str)], bytes: usize) -> ChildOutput {
     let process = Command::new(std::env::current_exe().unwrap())
         .args(["--ignored", "--exact", "--nocapture", &format!("backup_s3::keeps_{bytes}_bytes")])
         .env_clear()
@@ -36,34 +35,34 @@ async fn keep(environment: &[(&str, &str)], bytes: usize) -> Said {
         .output()
         .await
         .unwrap();
-    let said = String::from_utf8(process.stdout).unwrap();
-    assert!(process.status.success(), "{said}");
-    let after = |word| said.lines().find_map(|line| line.strip_prefix(word)).expect(&said);
-    Said {
+    let output = String::from_utf8(process.stdout).unwrap();
+    assert!(process.status.success(), "{output}");
+    let after = |word| output.lines().find_map(|line| line.strip_prefix(word)).expect(&output);
+    ChildOutput {
         error: after("ERROR ").to_owned(),
         names: after("NAMES ").split_whitespace().map(str::to_owned).collect(),
     }
 }
 
 #[tokio::test]
-#[ignore = "run by those below, in an environment of its own"]
+#[ignore = "run as a child process by the tests below"]
 async fn keeps_5000_bytes() {
-    keep_here(SMALL).await;
+    upload_backup(SMALL).await;
 }
 
 #[tokio::test]
-#[ignore = "run by those below, in an environment of its own"]
+#[ignore = "run as a child process by the tests below"]
 async fn keeps_17000000_bytes() {
-    keep_here(LARGE).await;
+    upload_backup(LARGE).await;
 }
 
-async fn keep_here(bytes: usize) {
+async fn upload_backup(bytes: usize) {
     let dir = tempfile::tempdir().unwrap();
     let upload = stream::iter([Ok::<_, Infallible>(Bytes::from(content(bytes)))]);
     let file = SpooledBackup::receive(dir.path(), upload).await.unwrap();
     let backups = S3Backups::from_env(S3Location::parse("s3://bucket/vaults/prod").unwrap()).unwrap();
-    let kept = backups.keep(NAME, file).await;
-    let error = kept.err().map(|error| error.to_string().replace('\n', " ")).unwrap_or_default();
+    let result = backups.keep(NAME, file).await;
+    let error = result.err().map(|error| error.to_string().replace('\n', " ")).unwrap_or_default();
     let names = backups.names().await.unwrap().join(" ");
     let mut stdout = std::io::stdout();
     writeln!(stdout, "\nERROR {error}\nNAMES {names}").unwrap();
@@ -84,28 +83,28 @@ fn environment(store: &S3Store) -> [(&str, &str); 4] {
     ]
 }
 
-/// One that couldn't be read back stayed where it was, and counted as the newest backup for a whole interval.
+/// Regression: a backup that failed read-back verification still counted as the latest for a full interval.
 #[tokio::test]
-async fn what_cannot_be_read_back_is_removed_and_counts_as_none_even_where_it_stays() {
-    let store = S3Store::start(Refuses { reads: true, ..Refuses::default() }).await;
+async fn discards_unreadable_backup() {
+    let store = S3Store::start(Faults { reads: true, ..Faults::default() }).await;
     for removals in [false, true] {
-        store.refuses(Refuses { reads: true, removals, ..Refuses::default() });
-        let said = keep(&environment(&store), SMALL).await;
-        assert!(said.error.contains("it can't be read back"), "{}", said.error);
-        assert_eq!(said.names, [""; 0]);
+        store.faults(Faults { reads: true, removals, ..Faults::default() });
+        let output = keep(&environment(&store), SMALL).await;
+        assert!(output.error.contains("it can't be read back"), "{}", output.error);
+        assert_eq!(output.names, [""; 0]);
         assert_eq!(store.content().objects.contains_key(KEY), removals);
     }
-    store.refuses(Refuses::default());
-    let said = keep(&environment(&store), SMALL).await;
-    assert_eq!(said, Said { error: String::new(), names: vec![NAME.to_owned()] });
+    store.faults(Faults::default());
+    let output = keep(&environment(&store), SMALL).await;
+    assert_eq!(output, ChildOutput { error: String::new(), names: vec![NAME.to_owned()] });
     assert_eq!(store.content().objects[KEY], content(SMALL));
 }
 
-/// A bucket with Object Lock refused every part, for want of a checksum.
+/// Regression: buckets with Object Lock rejected parts that had no checksum.
 #[tokio::test]
-async fn a_bucket_gets_checksums_where_it_asks_for_them_and_none_where_it_takes_none() {
+async fn adapts_to_bucket_checksum_support() {
     for (no_checksum, checksum) in [(true, false), (false, true)] {
-        let store = S3Store::start(Refuses { no_checksum, checksum, ..Refuses::default() }).await;
+        let store = S3Store::start(Faults { no_checksum, checksum, ..Faults::default() }).await;
         for bytes in [SMALL, LARGE] {
             assert_eq!(keep(&environment(&store), bytes).await.error, "");
             assert!(store.content().objects[KEY] == content(bytes), "{bytes}");
@@ -114,11 +113,11 @@ async fn a_bucket_gets_checksums_where_it_asks_for_them_and_none_where_it_takes_
     }
 }
 
-/// Its parts stayed in the bucket, listed nowhere and paid for.
+/// Regression: parts of failed uploads stayed in the bucket and incurred charges.
 #[tokio::test]
-async fn an_upload_that_fails_leaves_nothing_open() {
+async fn aborts_failed_multipart_upload() {
     for part in [1, 2] {
-        let store = S3Store::start(Refuses { part: Some(part), ..Refuses::default() }).await;
+        let store = S3Store::start(Faults { part: Some(part), ..Faults::default() }).await;
         assert_ne!(keep(&environment(&store), LARGE).await.error, "");
         let content = store.content();
         assert!(content.open_uploads.is_empty() && content.objects.is_empty());
@@ -126,8 +125,8 @@ async fn an_upload_that_fails_leaves_nothing_open() {
 }
 
 #[tokio::test]
-async fn a_profile_says_who_asks_and_where() {
-    let (store, dir) = (S3Store::start(Refuses::default()).await, tempfile::tempdir().unwrap());
+async fn reads_credentials_and_endpoint_from_profile() {
+    let (store, dir) = (S3Store::start(Faults::default()).await, tempfile::tempdir().unwrap());
     let (config, credentials) = (dir.path().join("config"), dir.path().join("credentials"));
     let own = "services = own\nregion = eu-central-1\n[services own]\ns3 =\n  endpoint_url = ";
     std::fs::write(&config, format!("[profile backups]\n{own}{}\n", store.url)).unwrap();
@@ -139,6 +138,6 @@ async fn a_profile_says_who_asks_and_where() {
         ("AWS_SHARED_CREDENTIALS_FILE", credentials.to_str().unwrap()),
     ];
     assert_eq!(keep(&environment, SMALL).await.error, "");
-    assert!(store.content().asked_by.iter().all(|key| key == "of-the-profile"));
+    assert!(store.content().access_keys.iter().all(|key| key == "of-the-profile"));
     assert!(store.content().objects.contains_key(KEY));
 }

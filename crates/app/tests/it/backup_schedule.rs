@@ -1,4 +1,4 @@
-//! Backups on a schedule, of a vault that nobody changes.
+//! Scheduled backups of an idle vault.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -22,20 +22,20 @@ const DAY: Seconds = Seconds::new(86_400);
 const DAY_MS: u64 = 86_400_000;
 
 /// An idle vault that backs itself up once a day.
-struct Idle {
+struct IdleVault {
     clock: Arc<SetClock>,
     worker: ScheduledBackup,
     dir: TempDir,
 }
 
-impl Idle {
-    async fn new(keep: u32) -> Idle {
-        let (world, clock, dir) = (World::new(), SetClock::new(), TempDir::new().unwrap());
-        let grants = world.started().await.grants;
+impl IdleVault {
+    async fn new(keep: u32) -> IdleVault {
+        let (env, clock, dir) = (World::new(), SetClock::new(), TempDir::new().unwrap());
+        let grants = env.started().await.grants;
         let backups = Backups::new(BackupDependencies {
-            replica: Arc::new(Replica::new(Arc::clone(&world.disk) as Arc<_>, Arc::clone(&clock) as Arc<_>)),
+            replica: Arc::new(Replica::new(Arc::clone(&env.disk) as Arc<_>, Arc::clone(&clock) as Arc<_>)),
             grants,
-            keys: Arc::clone(&world.kms) as Arc<dyn KeyProvider>,
+            keys: Arc::clone(&env.kms) as Arc<dyn KeyProvider>,
             entropy: Arc::new(TestEntropy),
             spool_dir: dir.path().to_owned(),
         });
@@ -49,11 +49,11 @@ impl Idle {
             metrics: Arc::new(Metrics::new(Vec::new())),
             next: BackupTimer::new(&schedule),
         };
-        Idle { clock, worker, dir }
+        IdleVault { clock, worker, dir }
     }
 
-    /// What is kept after so many days, on each of which another node leads.
-    async fn after(&mut self, days: u64) -> Vec<String> {
+    /// Runs the worker as a new leader would on the given day, and lists the stored backups.
+    async fn run_on_day(&mut self, days: u64) -> Vec<String> {
         self.clock.set(START_MS + days * DAY_MS);
         self.worker.next = BackupTimer::new(&self.worker.schedule);
         self.worker.round().await;
@@ -69,17 +69,17 @@ fn files(directory: &Path) -> Vec<String> {
     names
 }
 
-/// A backup was called after the last change. That of an idle vault got the name of the one before, took its place and
-/// was then removed as one too many.
+/// Regression: backups were named after the last write, so those of an idle vault overwrote each other and were
+/// pruned.
 #[tokio::test]
-async fn as_many_backups_of_an_idle_vault_are_kept_as_are_to_be() {
+async fn retains_configured_number_of_backups() {
     for keep in [1, 3] {
-        let mut vault = Idle::new(keep).await;
+        let mut vault = IdleVault::new(keep).await;
         for days in 0..6 {
-            let kept = vault.after(days).await;
-            assert_eq!(kept.len() as u64, u64::from(keep).min(days + 1), "day {days}: {kept:?}");
-            let newest = BackupName::parse(kept.last().unwrap()).unwrap();
-            assert_eq!(newest.at().as_unix_ms(), START_MS + days * DAY_MS, "called after its own day");
+            let names = vault.run_on_day(days).await;
+            assert_eq!(names.len() as u64, u64::from(keep).min(days + 1), "day {days}: {names:?}");
+            let newest = BackupName::parse(names.last().unwrap()).unwrap();
+            assert_eq!(newest.at().as_unix_ms(), START_MS + days * DAY_MS, "wrong timestamp in the name");
         }
     }
 }

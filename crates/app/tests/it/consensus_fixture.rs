@@ -16,30 +16,30 @@ use hyperion_vault_fixtures::clock::START_MS;
 pub(crate) type Table = BTreeMap<Vec<u8>, Vec<u8>>;
 
 /// A node ID that belongs to no member.
-const NOBODY: u64 = 0;
+const NO_LEADER: u64 = 0;
 
 /// One node of a mock cluster. Leadership and quorum settings are shared by all members.
 pub(crate) struct Member {
     id: u64,
     cluster: Arc<Cluster>,
     /// The local state of a lagging node. If `None`, the node sees every change immediately.
-    seen: Option<Mutex<Applied>>,
+    local: Option<Mutex<State>>,
     barriers: AtomicU64,
 }
 
 struct Cluster {
-    applied: Mutex<Applied>,
+    applied: Mutex<State>,
     leader: AtomicU64,
     /// Number of proposals accepted before quorum is lost. `None` means unlimited.
     changes_left: Mutex<Option<usize>>,
     before_change: Mutex<Option<Box<dyn Fn() + Send>>>,
     /// Snapshots taken after each change, if enabled.
-    kept: Mutex<Option<Vec<Arc<Table>>>>,
+    snapshots: Mutex<Option<Vec<Arc<Table>>>>,
 }
 
 /// The state and its last applied log index.
 #[derive(Clone, Default)]
-struct Applied {
+struct State {
     rows: Arc<Table>,
     index: u64,
 }
@@ -52,9 +52,9 @@ impl Default for Member {
             leader: AtomicU64::new(1),
             changes_left: Mutex::default(),
             before_change: Mutex::default(),
-            kept: Mutex::default(),
+            snapshots: Mutex::default(),
         };
-        Member { id: 1, cluster: Arc::new(cluster), seen: None, barriers: AtomicU64::new(0) }
+        Member { id: 1, cluster: Arc::new(cluster), local: None, barriers: AtomicU64::new(0) }
     }
 }
 
@@ -62,14 +62,14 @@ impl Member {
     /// Returns another node in the same cluster.
     #[must_use]
     pub(crate) fn peer(&self, id: u64) -> Member {
-        Member { id, cluster: Arc::clone(&self.cluster), seen: None, barriers: AtomicU64::new(0) }
+        Member { id, cluster: Arc::clone(&self.cluster), local: None, barriers: AtomicU64::new(0) }
     }
 
     /// Makes this node lag. It then catches up only on a read barrier or when its own proposal is applied.
     #[must_use]
     pub(crate) fn lagging(self) -> Member {
-        let seen = self.cluster.applied.lock().unwrap().clone();
-        Member { seen: Some(Mutex::new(seen)), ..self }
+        let local = self.cluster.applied.lock().unwrap().clone();
+        Member { local: Some(Mutex::new(local)), ..self }
     }
 
     /// Makes this node the leader.
@@ -77,9 +77,9 @@ impl Member {
         self.cluster.leader.store(self.id, Ordering::Relaxed);
     }
 
-    /// Makes this node a follower if `follows` is true, otherwise the leader.
-    pub(crate) fn follows(&self, follows: bool) {
-        self.cluster.leader.store(if follows { NOBODY } else { self.id }, Ordering::Relaxed);
+    /// Makes this node a follower if `is_follower` is true, otherwise the leader.
+    pub(crate) fn set_follower(&self, is_follower: bool) {
+        self.cluster.leader.store(if is_follower { NO_LEADER } else { self.id }, Ordering::Relaxed);
     }
 
     /// Loses quorum after the given number of proposals. `None` restores quorum.
@@ -87,8 +87,8 @@ impl Member {
         *self.cluster.changes_left.lock().unwrap() = changes;
     }
 
-    pub(crate) fn has_quorum(&self, has: bool) {
-        self.lose_quorum_after((!has).then_some(0));
+    pub(crate) fn set_quorum(&self, available: bool) {
+        self.lose_quorum_after((!available).then_some(0));
     }
 
     /// Sets a hook that runs before each proposal is processed.
@@ -111,14 +111,14 @@ impl Member {
         let proposal = Proposal { stamp: Timestamp::from_unix_ms(stamp), command, origin: None };
         let outcome = apply(&proposal, rows).unwrap();
         applied.index += 1;
-        if let Some(kept) = &mut *cluster.kept.lock().unwrap() {
-            kept.push(Arc::clone(&applied.rows));
+        if let Some(snapshots) = &mut *cluster.snapshots.lock().unwrap() {
+            snapshots.push(Arc::clone(&applied.rows));
         }
         outcome
     }
 
     /// Advances the applied index without changing any rows.
-    pub(crate) fn apply_nothing(&self) {
+    pub(crate) fn apply_noop(&self) {
         self.cluster.applied.lock().unwrap().index += 1;
     }
 
@@ -133,23 +133,23 @@ impl Member {
     }
 
     /// Starts taking a snapshot after each change.
-    pub(crate) fn keep_changes(&self) {
-        self.cluster.kept.lock().unwrap().get_or_insert_default();
+    pub(crate) fn enable_snapshots(&self) {
+        self.cluster.snapshots.lock().unwrap().get_or_insert_default();
     }
 
-    /// Returns the snapshots taken since `keep_changes` was called.
-    pub(crate) fn kept(&self) -> Vec<Arc<Table>> {
-        self.cluster.kept.lock().unwrap().clone().expect("`keep_changes` comes first")
+    /// Returns the snapshots taken since `enable_snapshots` was called.
+    pub(crate) fn snapshots(&self) -> Vec<Arc<Table>> {
+        self.cluster.snapshots.lock().unwrap().clone().expect("call `enable_snapshots` first")
     }
 
     fn catch_up(&self) {
-        if let Some(seen) = &self.seen {
-            *seen.lock().unwrap() = self.cluster.applied.lock().unwrap().clone();
+        if let Some(local) = &self.local {
+            *local.lock().unwrap() = self.cluster.applied.lock().unwrap().clone();
         }
     }
 
-    fn applied(&self) -> Applied {
-        self.seen.as_ref().unwrap_or(&self.cluster.applied).lock().unwrap().clone()
+    fn applied(&self) -> State {
+        self.local.as_ref().unwrap_or(&self.cluster.applied).lock().unwrap().clone()
     }
 }
 
@@ -160,7 +160,7 @@ impl Consensus for Member {
     }
 
     fn view_at(&self) -> (View, u64) {
-        let Applied { rows, index } = self.applied();
+        let State { rows, index } = self.applied();
         (rows, index)
     }
 

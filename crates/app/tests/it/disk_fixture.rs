@@ -1,12 +1,12 @@
-//! The replicated state on a disk that somebody else than the vault can write, who knows its format.
+//! Modifies stored rows directly, as an attacker with disk access could.
 
-/// A cluster of one, whose state is on a disk that others can write too.
+/// A single-node cluster whose rows can be overwritten.
 pub(crate) use crate::consensus_fixture::Member as Disk;
 pub(crate) use crate::consensus_fixture::Table;
 
 use minicbor::{Decode, Encode};
 
-/// `body` as a row under `key`: with the checksum that the vault itself would compute.
+/// Appends a valid row checksum to `body`.
 pub(crate) fn with_checksum(key: &[u8], body: &[u8]) -> Vec<u8> {
     let mut hash = xxhash_rust::xxh3::Xxh3::with_seed(key.len() as u64);
     hash.update(key);
@@ -28,7 +28,7 @@ where
     put(rows, key, &changed);
 }
 
-/// The record under a key.
+/// Decodes the record stored under `key`.
 pub(crate) fn record<T: for<'b> Decode<'b, ()>>(rows: &Table, key: &[u8]) -> T {
     minicbor::decode(&without_checksum(&rows[key])[1..]).unwrap()
 }

@@ -1,4 +1,4 @@
-//! A vault with roles and tokens, on a disk that somebody else can write, with key management that does as it is told.
+//! A vault with roles and tokens, a writable disk and a fake KMS.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -37,36 +37,35 @@ use crate::disk_fixture::Disk;
 pub(crate) const ADMIN: &str = "hvt_the-bootstrap-token-of-the-tests";
 pub(crate) const CLIENT: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(127, 0, 0, 1));
 
-/// Key management that answers as it is told, with the master key it is given.
-pub(crate) struct Kms {
+/// A KMS whose master key and availability are controlled by the test.
+pub(crate) struct FakeKms {
     provider: Mutex<Arc<LocalProvider>>,
-    says_no: Mutex<Option<KmsError>>,
+    failure: Mutex<Option<KmsError>>,
 }
 
-impl Kms {
-    /// `number` tells master keys apart.
-    pub(crate) fn with_master_key(number: u8) -> Arc<Kms> {
-        let kms = Kms { provider: Mutex::new(Arc::new(provider(number))), says_no: Mutex::default() };
+impl FakeKms {
+    /// Derives the master key from `number`.
+    pub(crate) fn with_master_key(number: u8) -> Arc<FakeKms> {
+        let kms = FakeKms { provider: Mutex::new(Arc::new(provider(number))), failure: Mutex::default() };
         Arc::new(kms)
     }
 
-    /// The operator mends a wrong setting.
     pub(crate) fn use_master_key(&self, number: u8) {
         *self.provider.lock().unwrap() = Arc::new(provider(number));
     }
 
-    pub(crate) fn goes_away(&self) {
-        let detail = "nobody answers".to_owned();
-        *self.says_no.lock().unwrap() = Some(KmsError::Unavailable { outage: Outage::Unreachable, detail });
+    pub(crate) fn start_outage(&self) {
+        let detail = "connection refused".to_owned();
+        *self.failure.lock().unwrap() = Some(KmsError::Unavailable { outage: Outage::Unreachable, detail });
     }
 
-    pub(crate) fn is_back(&self) {
-        *self.says_no.lock().unwrap() = None;
+    pub(crate) fn end_outage(&self) {
+        *self.failure.lock().unwrap() = None;
     }
 
-    fn answering(&self) -> Result<Arc<LocalProvider>, KmsError> {
-        match &*self.says_no.lock().unwrap() {
-            Some(no) => Err(no.clone()),
+    fn available_provider(&self) -> Result<Arc<LocalProvider>, KmsError> {
+        match &*self.failure.lock().unwrap() {
+            Some(error) => Err(error.clone()),
             None => Ok(Arc::clone(&self.provider.lock().unwrap())),
         }
     }
@@ -77,9 +76,9 @@ fn provider(number: u8) -> LocalProvider {
 }
 
 #[async_trait]
-impl KeyProvider for Kms {
+impl KeyProvider for FakeKms {
     async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        self.answering()?.generate_data_key(context).await
+        self.available_provider()?.generate_data_key(context).await
     }
 
     async fn unwrap_data_key(
@@ -87,7 +86,7 @@ impl KeyProvider for Kms {
         wrapped: &WrappedDataKey,
         context: &EncryptionContext,
     ) -> Result<DataKey, KmsError> {
-        self.answering()?.unwrap_data_key(wrapped, context).await
+        self.available_provider()?.unwrap_data_key(wrapped, context).await
     }
 
     async fn rewrap_data_key(
@@ -95,22 +94,22 @@ impl KeyProvider for Kms {
         wrapped: &WrappedDataKey,
         context: &EncryptionContext,
     ) -> Result<WrappedDataKey, KmsError> {
-        self.answering()?.rewrap_data_key(wrapped, context).await
+        self.available_provider()?.rewrap_data_key(wrapped, context).await
     }
 
     async fn current_key(&self) -> Result<CurrentKey, KmsError> {
-        self.answering()?.current_key().await
+        self.available_provider()?.current_key().await
     }
 
     async fn health(&self) -> Result<(), KmsError> {
-        self.answering().map(|_| ())
+        self.available_provider().map(|_| ())
     }
 }
 
-/// A node's disks, and the key management that it turns to.
+/// The storage and KMS that persist across node restarts.
 pub(crate) struct World {
     pub(crate) disk: Arc<Disk>,
-    pub(crate) kms: Arc<Kms>,
+    pub(crate) kms: Arc<FakeKms>,
     audit: Arc<AuditLog>,
     audit_path: PathBuf,
     _dir: TempDir,
@@ -122,14 +121,14 @@ impl World {
         let audit_path = log_path(dir.path());
         World {
             disk: Arc::new(Disk::default()),
-            kms: Kms::with_master_key(1),
+            kms: FakeKms::with_master_key(1),
             audit: Arc::new(open(&AuditConfig::at(&audit_path))),
             audit_path,
             _dir: dir,
         }
     }
 
-    /// A start of the node's process.
+    /// Simulates a process start, without bootstrapping.
     pub(crate) fn node(&self) -> Node {
         let (disk, keys) = (Arc::clone(&self.disk), Arc::clone(&self.kms) as Arc<dyn KeyProvider>);
         let replica = Arc::new(Replica::new(disk, SetClock::new()));
@@ -165,7 +164,7 @@ impl World {
         }
     }
 
-    /// A start that has come to its end.
+    /// Starts and bootstraps a node.
     pub(crate) async fn started(&self) -> Node {
         let node = self.node();
         node.bootstrap().run().await.unwrap();
@@ -181,7 +180,7 @@ pub(crate) struct Node {
     pub(crate) replica: Arc<Replica>,
     pub(crate) grants: Arc<GrantVerifier>,
     pub(crate) access: Authenticator,
-    /// As with `VAULT_READ_AUTH=token`.
+    /// Configured with `VAULT_READ_AUTH=token`.
     pub(crate) access_by_token: Authenticator,
     pub(crate) roles: Roles,
     pub(crate) tokens: Tokens,
@@ -216,7 +215,7 @@ impl Node {
         self.access.authenticate(Some(token.as_bytes()), CLIENT, &mut self.audit_context())
     }
 
-    /// Whether the token may do this to the secret now.
+    /// Returns whether `token` has `right` on `secret`.
     pub(crate) fn may(&self, token: &str, right: Right, secret: &str) -> bool {
         let secret = SecretName::parse(secret).unwrap();
         self.authenticate(token).is_ok_and(|principal| principal.authorize(right, &secret).is_ok())
@@ -227,7 +226,7 @@ impl Node {
         self.roles.create(permit(), new, &mut self.audit_context()).await.unwrap();
     }
 
-    /// A token of 3,600 s, for the loopback address.
+    /// Issues a one-hour token restricted to the loopback address.
     pub(crate) async fn issue(&self, name: &str, role_name: &str) -> String {
         let (lifetime, addresses) = (Some(Seconds::new(3_600)), Some(vec!["127.0.0.1".to_owned()]));
         let new = NewToken::parse(token(name), role(role_name), lifetime, addresses).unwrap();

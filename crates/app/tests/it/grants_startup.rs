@@ -1,5 +1,4 @@
-//! What a start does about the cluster's integrity key: made once, opened by each node, and while it can't be, no token
-//! counts and everything that needs none goes on.
+//! Creation and unwrapping of the integrity key at startup. Until it is available, only tokenless requests succeed.
 
 use std::time::Duration;
 
@@ -18,7 +17,7 @@ use hyperion_vault_kms::KeyProvider;
 use tokio::task::JoinHandle;
 
 use crate::disk_fixture::{Table, edit, put, record};
-use crate::grants_fixture::{ADMIN, CLIENT, Kms, Node, World};
+use crate::grants_fixture::{ADMIN, CLIENT, FakeKms, Node, World};
 
 const INTEGRITY_KEY: &[u8] = b"\x01integrity key";
 const CLUSTER: &[u8] = b"\x01cluster";
@@ -26,21 +25,21 @@ const COUNTS: &[u8] = b"\x01counts";
 
 const CLOSED: &str = "key management unavailable: roles and tokens can't be checked yet";
 
-/// Begins a start that goes on in the background, and waits until it can't go on for now.
-async fn starting(node: &Node) -> JoinHandle<()> {
-    let starting = tokio::spawn(node.bootstrap().run_until_done());
+/// Starts bootstrap in the background and waits for its first failure.
+async fn spawn_bootstrap(node: &Node) -> JoinHandle<()> {
+    let task = tokio::spawn(node.bootstrap().run_until_done());
     while node.grants.fault().is_none() {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    starting
+    task
 }
 
-/// No token counts, and what needs none goes on.
+/// Asserts that token authentication is unavailable and tokenless reads still work.
 async fn assert_closed(node: &Node, reason: &str) {
     for token in [ADMIN, "hvt_one-that-nobody-knows"] {
-        let answered = node.authenticate(token).unwrap_err();
-        assert_eq!(answered.to_string(), CLOSED);
-        assert!(matches!(answered, AppError::Unavailable { .. }), "{answered:?}");
+        let result = node.authenticate(token).unwrap_err();
+        assert_eq!(result.to_string(), CLOSED);
+        assert!(matches!(result, AppError::Unavailable { .. }), "{result:?}");
         let reader = node.access.admit_reader(Some(token.as_bytes()), CLIENT, &mut node.audit_context());
         assert!(matches!(reader, Ok(Reader::Address)));
         let reader =
@@ -50,9 +49,9 @@ async fn assert_closed(node: &Node, reason: &str) {
     let none = node.access.authenticate(None, CLIENT, &mut node.audit_context());
     assert!(
         matches!(none, Err(AppError::Unauthenticated { .. })),
-        "no token is none, whatever is known of others"
+        "a missing token should still be unauthenticated"
     );
-    assert_eq!(node.replica.check_prepared(), Ok(()), "reads go on");
+    assert_eq!(node.replica.check_prepared(), Ok(()), "reads should still work");
     let ready = node.readiness.check().await.unwrap_err();
     assert!(ready.contains(reason), "{ready}");
 }
@@ -62,92 +61,92 @@ async fn assert_open(node: &Node) {
     assert_eq!(node.readiness.check().await, Ok(()));
 }
 
-fn key_of(world: &World) -> Option<WrappedIntegrityKey> {
-    meta::integrity_key(&*world.disk.view()).unwrap()
+fn integrity_key_row(env: &World) -> Option<WrappedIntegrityKey> {
+    meta::integrity_key(&*env.disk.view()).unwrap()
 }
 
-/// Writes the rows of a stopped node.
-fn write(world: &World, change: impl FnOnce(&mut Table)) {
-    let mut rows = world.disk.rows();
+/// Modifies the rows of a stopped node.
+fn write(env: &World, change: impl FnOnce(&mut Table)) {
+    let mut rows = env.disk.rows();
     change(&mut rows);
-    world.disk.overwrite(rows);
+    env.disk.overwrite(rows);
 }
 
 #[tokio::test]
-async fn the_first_start_makes_the_key_and_later_ones_open_it() {
-    let world = World::new();
-    assert_open(&world.started().await).await;
-    let key = key_of(&world).unwrap();
-    assert_open(&world.started().await).await;
-    assert_eq!(key_of(&world).unwrap(), key);
-    let actions: Vec<_> = world.records().iter().map(|record| record.action).collect();
+async fn creates_key_on_first_start_only() {
+    let env = World::new();
+    assert_open(&env.started().await).await;
+    let key = integrity_key_row(&env).unwrap();
+    assert_open(&env.started().await).await;
+    assert_eq!(integrity_key_row(&env).unwrap(), key);
+    let actions: Vec<_> = env.records().iter().map(|record| record.action).collect();
     assert_eq!(actions, [Action::ClusterInitialize, Action::IntegrityKeyInstall, Action::TokenBootstrap]);
 }
 
 #[tokio::test]
-async fn who_does_not_lead_waits_until_the_leader_has_made_the_key() {
-    let world = World::new();
-    world.disk.follows(true);
-    let follower = world.node();
+async fn follower_waits_for_leader_to_create_key() {
+    let env = World::new();
+    env.disk.set_follower(true);
+    let follower = env.node();
     let start = tokio::spawn(follower.bootstrap().run_until_done());
     tokio::time::sleep(Duration::from_millis(50)).await;
     assert!(follower.replica.check_prepared().is_err(), "there is no cluster yet");
-    world.disk.follows(false);
-    assert_open(&world.started().await).await;
-    world.disk.follows(true);
+    env.disk.set_follower(false);
+    assert_open(&env.started().await).await;
+    env.disk.set_follower(true);
     start.await.unwrap();
     assert_open(&follower).await;
 }
 
 #[tokio::test]
-async fn with_key_management_away_no_token_counts_until_it_is_back() {
-    let world = World::new();
-    world.started().await;
-    world.kms.goes_away();
-    let node = world.node();
-    let start = starting(&node).await;
+async fn rejects_tokens_during_kms_outage() {
+    let env = World::new();
+    env.started().await;
+    env.kms.start_outage();
+    let node = env.node();
+    let start = spawn_bootstrap(&node).await;
     assert_closed(&node, "the cluster's integrity key can't be opened").await;
-    assert!(node.readiness.check().await.unwrap_err().contains("nobody answers"));
-    world.kms.is_back();
+    assert!(node.readiness.check().await.unwrap_err().contains("connection refused"));
+    env.kms.end_outage();
     start.await.unwrap();
     assert_open(&node).await;
 }
 
 #[tokio::test]
-async fn a_new_cluster_waits_for_key_management() {
-    let world = World::new();
-    world.kms.goes_away();
-    let node = world.node();
-    let start = starting(&node).await;
-    assert_eq!(key_of(&world), None);
+async fn new_cluster_waits_for_kms() {
+    let env = World::new();
+    env.kms.start_outage();
+    let node = env.node();
+    let start = spawn_bootstrap(&node).await;
+    assert_eq!(integrity_key_row(&env), None);
     assert!(node.replica.check_prepared().is_err(), "there is nothing to read");
     let ready = node.readiness.check().await.unwrap_err();
     assert!(ready.contains("the cluster's integrity key can't be made: key management is unavailable"));
-    world.kms.is_back();
+    env.kms.end_outage();
     start.await.unwrap();
     assert_open(&node).await;
 }
 
 #[tokio::test]
-async fn a_node_with_another_master_key_says_so_and_recovers_when_it_is_mended() {
-    let world = World::new();
-    world.started().await;
-    world.kms.use_master_key(2);
-    let node = world.node();
-    let start = starting(&node).await;
+async fn reports_wrong_master_key_and_recovers() {
+    let env = World::new();
+    env.started().await;
+    env.kms.use_master_key(2);
+    let node = env.node();
+    let start = spawn_bootstrap(&node).await;
     assert_closed(&node, "but the master key is local:").await;
-    world.kms.use_master_key(1);
+    env.kms.use_master_key(1);
     start.await.unwrap();
     assert_open(&node).await;
 }
 
-/// A random master key opens nothing of an earlier run: there is nothing to wait for.
+/// An ephemeral master key can never unwrap keys from an earlier run, so retrying is pointless.
 #[tokio::test]
-async fn a_random_master_key_says_what_to_do() {
-    let world = World::new();
-    world.started().await;
-    world.kms.use_master_key(2);
-    let node = world.node();
+async fn explains_restart_with_ephemeral_key() {
+    let env = World::new();
+    env.started().await;
+    env.kms.use_master_key(2);
+    let node = env.node();
     let mut bootstrap = node.bootstrap();
     bootstrap.ephemeral_master_key = true;
     assert!(matches!(bootstrap.run().await, Err(BootstrapError::KeyOfEarlierRun)));
@@ -155,33 +154,33 @@ async fn a_random_master_key_says_what_to_do() {
 }
 
 #[tokio::test]
-async fn a_key_that_is_missing_where_there_are_grants_is_not_made_anew() {
-    let world = World::new();
-    world.started().await;
-    let intact = world.disk.rows();
+async fn does_not_recreate_key_when_grants_exist() {
+    let env = World::new();
+    env.started().await;
+    let intact = env.disk.rows();
     let removals: [fn(&mut Table); 2] = [
         |rows| drop(rows.remove(INTEGRITY_KEY)),
-        // The counts stand on the same disk, and the state machine believes them.
+        // The state machine trusts the row counts, which an attacker can also remove.
         |rows| rows.retain(|key, _| key != INTEGRITY_KEY && key != COUNTS),
     ];
     for remove in removals {
-        write(&world, remove);
-        let node = world.node();
-        let start = starting(&node).await;
+        write(&env, remove);
+        let node = env.node();
+        let start = spawn_bootstrap(&node).await;
         assert_closed(&node, "is missing from a state that holds secrets or grants").await;
-        assert_eq!(key_of(&world), None);
-        world.disk.overwrite(intact.clone());
+        assert_eq!(integrity_key_row(&env), None);
+        env.disk.overwrite(intact.clone());
         start.await.unwrap();
         assert_open(&node).await;
     }
 }
 
 #[tokio::test]
-async fn a_key_that_is_not_the_cluster_s_is_not_opened() {
-    let (world, other) = (World::new(), World::new());
-    world.started().await;
+async fn rejects_foreign_or_corrupt_key() {
+    let (env, other) = (World::new(), World::new());
+    env.started().await;
     other.started().await;
-    let intact = world.disk.rows();
+    let intact = env.disk.rows();
     let foreign = record::<WrappedIntegrityKey>(&other.disk.rows(), INTEGRITY_KEY);
     type Change = (&'static str, fn(&mut WrappedIntegrityKey, &WrappedIntegrityKey));
     let changes: [Change; 3] = [
@@ -189,77 +188,76 @@ async fn a_key_that_is_not_the_cluster_s_is_not_opened() {
         ("that of another cluster under the same master key", |key, foreign| *key = foreign.clone()),
         ("nothing", |key, _| key.wrapped.clear()),
     ];
-    for (what, change) in changes {
-        write(&world, |rows| {
+    for (case, change) in changes {
+        write(&env, |rows| {
             edit(rows, INTEGRITY_KEY, |key: &mut WrappedIntegrityKey| change(key, &foreign));
         });
-        let node = world.node();
-        assert!(matches!(node.bootstrap().run().await, Err(BootstrapError::KeyNotOpened(_))), "{what}");
+        let node = env.node();
+        assert!(matches!(node.bootstrap().run().await, Err(BootstrapError::KeyNotOpened(_))), "{case}");
         assert_closed(&node, "is not authentic").await;
-        world.disk.overwrite(intact.clone());
+        env.disk.overwrite(intact.clone());
         node.bootstrap().run().await.unwrap();
         assert_open(&node).await;
     }
 }
 
-/// Another cluster's key together with its identity: that is another cluster, whose key vouches for nothing here.
+/// With another cluster's ID and key, unwrapping succeeds but no local MAC is valid.
 #[tokio::test]
-async fn under_another_cluster_s_identity_no_token_of_this_one_counts() {
-    let (world, other) = (World::new(), World::new());
-    world.started().await;
+async fn rejects_tokens_under_foreign_cluster_identity() {
+    let (env, other) = (World::new(), World::new());
+    env.started().await;
     other.started().await;
     let foreign = other.disk.rows();
-    write(&world, |rows| {
+    write(&env, |rows| {
         for key in [INTEGRITY_KEY, CLUSTER] {
             let row: Vec<u8> = foreign[key].clone();
             rows.insert(key.to_vec(), row);
         }
     });
-    let node = world.started().await;
+    let node = env.started().await;
     assert!(matches!(node.authenticate(ADMIN), Err(AppError::Unauthenticated { .. })));
 }
 
-/// An attacker who writes the Raft log can have any key installed in a state that they emptied, but none that a KMS opens.
+/// An attacker who can write the Raft log can install a key in an emptied state, but the KMS will not unwrap it.
 #[tokio::test]
-async fn a_forged_installation_of_a_key_vouches_for_nothing() {
-    let world = World::new();
-    world.started().await;
-    let own = Kms::with_master_key(9);
-    let made = own.generate_data_key(&EncryptionContext::for_probe()).await.unwrap().wrapped;
+async fn rejects_forged_key_installation() {
+    let env = World::new();
+    env.started().await;
+    let attacker_kms = FakeKms::with_master_key(9);
+    let data_key = attacker_kms.generate_data_key(&EncryptionContext::for_probe()).await.unwrap().wrapped;
     let key = WrappedIntegrityKey {
-        kms_key_id: key_of(&world).unwrap().kms_key_id,
-        wrapped: made.bytes,
+        kms_key_id: integrity_key_row(&env).unwrap().kms_key_id,
+        wrapped: data_key.bytes,
         wrapped_rotation_at: None,
     };
     let install = || Command::InstallIntegrityKey(InstallIntegrityKey { key: key.clone() });
     let refused = |refusal| Ok(Outcome::Refused(refusal));
-    assert_eq!(world.disk.propose(install()).await, refused(Refusal::IntegrityKeyExists));
-    write(&world, |rows| drop(rows.remove(INTEGRITY_KEY)));
-    assert_eq!(world.disk.propose(install()).await, refused(Refusal::NotPristine));
-    write(&world, |rows| drop(rows.remove(COUNTS)));
-    assert!(matches!(world.disk.propose(install()).await, Ok(Outcome::Applied(_))));
-    let node = world.node();
+    assert_eq!(env.disk.propose(install()).await, refused(Refusal::IntegrityKeyExists));
+    write(&env, |rows| drop(rows.remove(INTEGRITY_KEY)));
+    assert_eq!(env.disk.propose(install()).await, refused(Refusal::NotPristine));
+    write(&env, |rows| drop(rows.remove(COUNTS)));
+    assert!(matches!(env.disk.propose(install()).await, Ok(Outcome::Applied(_))));
+    let node = env.node();
     assert!(matches!(node.bootstrap().run().await, Err(BootstrapError::KeyNotOpened(_))));
     assert_closed(&node, "is not authentic").await;
 }
 
-/// Before the key is open nothing could be said of a row; afterwards its check says what it finds.
 #[tokio::test]
-async fn rows_are_checked_as_soon_as_they_can_be() {
-    let world = World::new();
-    world.started().await;
+async fn checks_rows_once_key_is_available() {
+    let env = World::new();
+    env.started().await;
     let key = b"\x07bootstrap-admin";
-    write(&world, |rows| {
+    write(&env, |rows| {
         let mut admin = record::<Token>(rows, key);
         admin.expires_at = Some(admin.created_at);
         put(rows, key, &admin);
     });
-    world.kms.goes_away();
-    let node = world.node();
-    let start = starting(&node).await;
+    env.kms.start_outage();
+    let node = env.node();
+    let start = spawn_bootstrap(&node).await;
     assert!(node.check.round().await <= Duration::from_secs(1));
     assert_eq!(node.grants.altered(), 0);
-    world.kms.is_back();
+    env.kms.end_outage();
     start.await.unwrap();
     assert!(node.check.round().await >= Duration::from_secs(10));
     assert_eq!(node.grants.altered(), 1);

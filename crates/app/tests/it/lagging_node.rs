@@ -1,7 +1,6 @@
-//! A node whose view is behind what was acknowledged elsewhere refuses nothing for that, and records what happened.
+//! A lagging node must not reject requests because of stale state, and must audit the actual outcome.
 //!
-//! Two nodes share a log. One of them sees what the other changed only when it has to: by a barrier, or by having a
-//! change of its own applied.
+//! Two nodes share a log. Each sees the other's writes only after a read barrier or a write of its own.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -16,7 +15,9 @@ use hyperion_vault_app::secrets::{
     ExpectedVersion, NewMaterial, NewSecret, OpenedSecret, SecretChange, Secrets,
 };
 use hyperion_vault_app::tokens::{NewToken, Tokens};
-use hyperion_vault_audit::{AuditConfig, AuditContext, AuditLog, Completion, Outcome as Recorded, Record};
+use hyperion_vault_audit::{
+    AuditConfig, AuditContext, AuditLog, Completion, Outcome as AuditOutcome, Record,
+};
 use hyperion_vault_core::history::VersionState;
 use hyperion_vault_core::name::{RoleName, SecretName, TokenName};
 use hyperion_vault_core::policy::{Action, Operation, Principal, Role, SecretPermit};
@@ -47,7 +48,7 @@ struct Node {
 }
 
 impl Node {
-    fn of(member: Member) -> Node {
+    fn new(member: Member) -> Node {
         let dir = TempDir::new().unwrap();
         let audit_path = log_path(dir.path());
         let member = Arc::new(member.lagging());
@@ -76,15 +77,15 @@ impl Node {
         AuditContext::of_request(Arc::clone(&self.audit), "request".to_owned(), IpAddr::from([127, 0, 0, 1]))
     }
 
-    /// As the last step of a request does.
-    async fn end<T>(
+    /// Completes the audit record, as the request pipeline does.
+    async fn finish<T>(
         &self,
         mut audit_context: AuditContext,
-        answered: Result<T, AppError>,
+        result: Result<T, AppError>,
     ) -> Result<T, AppError> {
-        let outcome = if answered.is_ok() { Recorded::Ok } else { Recorded::Conflict };
+        let outcome = if result.is_ok() { AuditOutcome::Ok } else { AuditOutcome::Conflict };
         audit_context.finish(Completion { status: None, outcome }).await.unwrap();
-        answered
+        result
     }
 
     fn last_record(&self) -> Record {
@@ -96,7 +97,7 @@ impl Node {
         let new = NewSecret::parse(kind, Some(material(value)), None, interval, None).unwrap();
         let mut audit_context = self.audit_context();
         let created = self.secrets.create(permit(Action::Create), new, &mut audit_context).await;
-        self.end(audit_context, created).await
+        self.finish(audit_context, created).await
     }
 
     async fn update(&self, value: &str, if_match: Option<u64>) -> Result<u64, AppError> {
@@ -105,33 +106,33 @@ impl Node {
         let change = SecretChange::parse(Some(material(value)), None, None, None, if_match).unwrap();
         let mut audit_context = self.audit_context();
         let updated = self.secrets.update(permit(Action::Update), change, &mut audit_context).await;
-        self.end(audit_context, updated.map(|secret| secret.current.get())).await
+        self.finish(audit_context, updated.map(|secret| secret.current.get())).await
     }
 
     async fn rotate(&self) -> Result<u64, AppError> {
         let mut audit_context = self.audit_context();
         let rotated = self.secrets.rotate(permit(Action::Rotate), None, &mut audit_context).await;
-        self.end(audit_context, rotated.map(|opened| opened.version.get())).await
+        self.finish(audit_context, rotated.map(|opened| opened.version.get())).await
     }
 
     async fn delete(&self) -> Result<(), AppError> {
         let mut audit_context = self.audit_context();
         let deleted = self.secrets.delete(permit(Action::Delete), None, &mut audit_context).await;
-        self.end(audit_context, deleted).await
+        self.finish(audit_context, deleted).await
     }
 
     async fn value(&self) -> String {
         let opened = self.secrets.read(permit(Action::Read), None).await.unwrap();
-        let Material::Opaque(value) = &opened.material else { panic!("an opaque secret") };
+        let Material::Opaque(value) = &opened.material else { panic!("expected an opaque secret") };
         String::from_utf8(value.expose().to_vec()).unwrap()
     }
 }
 
-/// Two nodes that have seen the same, and follow.
+/// Returns two followers with the same state.
 fn two_nodes() -> (Node, Node) {
     let leader = Member::default();
     leader.apply(Command::InitializeCluster(InitializeCluster { cluster_id: [1; 16] }));
-    (Node::of(leader.peer(2)), Node::of(leader.peer(3)))
+    (Node::new(leader.peer(2)), Node::new(leader.peer(3)))
 }
 
 fn principal() -> Principal {
@@ -148,184 +149,185 @@ fn material(value: &str) -> NewMaterial {
 }
 
 #[tokio::test]
-async fn a_yes_costs_no_round_and_a_no_costs_one() {
+async fn only_rejections_need_read_barrier() {
     let (node, _) = two_nodes();
     node.create(SecretKind::Manual, "a").await.unwrap();
     node.update("b", Some(1)).await.unwrap();
     assert_eq!(node.barriers(), 0);
-    let refused = node.create(SecretKind::Manual, "c").await;
-    assert!(matches!(refused, Err(AppError::Conflict(_))));
+    let result = node.create(SecretKind::Manual, "c").await;
+    assert!(matches!(result, Err(AppError::Conflict(_))));
     assert_eq!(node.barriers(), 1);
 }
 
 #[tokio::test]
-async fn a_secret_that_was_made_elsewhere_is_there_to_be_changed() {
-    let (here, elsewhere) = two_nodes();
-    elsewhere.create(SecretKind::Manual, "a").await.unwrap();
-    assert_eq!(here.update("b", None).await, Ok(2));
+async fn modifies_remotely_created_secret() {
+    let (local, remote) = two_nodes();
+    remote.create(SecretKind::Manual, "a").await.unwrap();
+    assert_eq!(local.update("b", None).await, Ok(2));
 
-    let (here, elsewhere) = two_nodes();
-    elsewhere.create(SecretKind::Automatic, "a").await.unwrap();
-    assert_eq!(here.rotate().await, Ok(2));
+    let (local, remote) = two_nodes();
+    remote.create(SecretKind::Automatic, "a").await.unwrap();
+    assert_eq!(local.rotate().await, Ok(2));
 
-    let (here, elsewhere) = two_nodes();
-    elsewhere.create(SecretKind::Manual, "a").await.unwrap();
-    assert_eq!(here.delete().await, Ok(()));
+    let (local, remote) = two_nodes();
+    remote.create(SecretKind::Manual, "a").await.unwrap();
+    assert_eq!(local.delete().await, Ok(()));
 }
 
 #[tokio::test]
-async fn a_name_that_was_freed_elsewhere_can_be_taken() {
-    let (here, elsewhere) = two_nodes();
-    here.create(SecretKind::Manual, "old").await.unwrap();
-    elsewhere.delete().await.unwrap();
-    here.create(SecretKind::Manual, "new").await.unwrap();
-    assert_eq!(here.value().await, "new");
+async fn reuses_remotely_deleted_name() {
+    let (local, remote) = two_nodes();
+    local.create(SecretKind::Manual, "old").await.unwrap();
+    remote.delete().await.unwrap();
+    local.create(SecretKind::Manual, "new").await.unwrap();
+    assert_eq!(local.value().await, "new");
 }
 
 #[tokio::test]
-async fn a_name_that_was_taken_elsewhere_is_refused_and_the_trail_ends_with_it() {
-    let (here, elsewhere) = two_nodes();
-    elsewhere.create(SecretKind::Manual, "theirs").await.unwrap();
-    let refused = here.create(SecretKind::Manual, "ours").await;
-    assert!(matches!(refused, Err(AppError::Conflict(_))));
-    assert_eq!(here.value().await, "theirs");
-    assert_eq!(here.last_record().outcome, Recorded::Conflict);
+async fn rejects_and_audits_name_conflict() {
+    let (local, remote) = two_nodes();
+    remote.create(SecretKind::Manual, "theirs").await.unwrap();
+    let result = local.create(SecretKind::Manual, "ours").await;
+    assert!(matches!(result, Err(AppError::Conflict(_))));
+    assert_eq!(local.value().await, "theirs");
+    assert_eq!(local.last_record().outcome, AuditOutcome::Conflict);
 }
 
 #[tokio::test]
-async fn a_change_is_made_again_on_top_of_one_that_came_first() {
-    let (here, elsewhere) = two_nodes();
-    here.create(SecretKind::Automatic, "a").await.unwrap();
-    elsewhere.update("b", None).await.unwrap();
-    assert_eq!(here.update("c", None).await, Ok(3));
-    assert_eq!(here.value().await, "c");
-    let last = here.last_record();
-    assert_eq!((last.outcome, last.version), (Recorded::Ok, Some(3)));
+async fn retries_on_top_of_concurrent_write() {
+    let (local, remote) = two_nodes();
+    local.create(SecretKind::Automatic, "a").await.unwrap();
+    remote.update("b", None).await.unwrap();
+    assert_eq!(local.update("c", None).await, Ok(3));
+    assert_eq!(local.value().await, "c");
+    let last = local.last_record();
+    assert_eq!((last.outcome, last.version), (AuditOutcome::Ok, Some(3)));
 
-    assert_eq!(elsewhere.rotate().await, Ok(4));
-    assert_eq!(here.rotate().await, Ok(5));
-    assert_eq!(here.last_record().version, Some(5));
+    assert_eq!(remote.rotate().await, Ok(4));
+    assert_eq!(local.rotate().await, Ok(5));
+    assert_eq!(local.last_record().version, Some(5));
 }
 
 #[tokio::test]
-async fn a_version_seen_elsewhere_is_one_to_build_on() {
-    let (here, elsewhere) = two_nodes();
-    here.create(SecretKind::Manual, "a").await.unwrap();
-    elsewhere.update("b", Some(1)).await.unwrap();
-    assert_eq!(here.update("c", Some(2)).await, Ok(3));
-    elsewhere.update("d", None).await.unwrap();
-    assert_eq!(here.update("e", Some(3)).await, Err(AppError::OtherVersion { current: 4 }));
+async fn checks_precondition_against_latest_version() {
+    let (local, remote) = two_nodes();
+    local.create(SecretKind::Manual, "a").await.unwrap();
+    remote.update("b", Some(1)).await.unwrap();
+    assert_eq!(local.update("c", Some(2)).await, Ok(3));
+    remote.update("d", None).await.unwrap();
+    assert_eq!(local.update("e", Some(3)).await, Err(AppError::OtherVersion { current: 4 }));
 }
 
 #[tokio::test]
-async fn a_version_that_gave_way_elsewhere_is_neither_rotated_nor_deleted() {
-    let (here, elsewhere) = two_nodes();
-    here.create(SecretKind::Automatic, "a").await.unwrap();
-    elsewhere.update("b", None).await.unwrap();
-    let seen = |version: u64| ExpectedVersion::OneOf(vec![VersionNumber::new(version).into()]);
-    let mut audit_context = here.audit_context();
-    let rotated = here.secrets.rotate(permit(Action::Rotate), Some(&seen(1)), &mut audit_context).await;
-    let rotated = here.end(audit_context, rotated.map(|opened| opened.version.get())).await;
+async fn rejects_rotate_and_delete_of_superseded_version() {
+    let (local, remote) = two_nodes();
+    local.create(SecretKind::Automatic, "a").await.unwrap();
+    remote.update("b", None).await.unwrap();
+    let expected = |version: u64| ExpectedVersion::OneOf(vec![VersionNumber::new(version).into()]);
+    let mut audit_context = local.audit_context();
+    let rotated = local.secrets.rotate(permit(Action::Rotate), Some(&expected(1)), &mut audit_context).await;
+    let rotated = local.finish(audit_context, rotated.map(|opened| opened.version.get())).await;
     assert_eq!(rotated, Err(AppError::OtherVersion { current: 2 }));
 
-    elsewhere.update("c", None).await.unwrap();
-    let mut audit_context = here.audit_context();
-    let deleted = here.secrets.delete(permit(Action::Delete), Some(&seen(2)), &mut audit_context).await;
-    assert_eq!(here.end(audit_context, deleted).await, Err(AppError::OtherVersion { current: 3 }));
-    assert_eq!(here.value().await, "c");
+    remote.update("c", None).await.unwrap();
+    let mut audit_context = local.audit_context();
+    let deleted = local.secrets.delete(permit(Action::Delete), Some(&expected(2)), &mut audit_context).await;
+    assert_eq!(local.finish(audit_context, deleted).await, Err(AppError::OtherVersion { current: 3 }));
+    assert_eq!(local.value().await, "c");
 }
 
 #[tokio::test]
-async fn a_secret_that_was_made_anew_elsewhere_is_changed_as_the_new_one() {
-    let (here, elsewhere) = two_nodes();
-    here.create(SecretKind::Manual, "first life").await.unwrap();
-    here.update("first life 2", None).await.unwrap();
-    elsewhere.delete().await.unwrap();
-    elsewhere.create(SecretKind::Automatic, "second life").await.unwrap();
-    assert_eq!(here.update("changed", None).await, Ok(2));
-    assert_eq!(here.value().await, "changed");
+async fn modifies_remotely_recreated_secret() {
+    let (local, remote) = two_nodes();
+    local.create(SecretKind::Manual, "first life").await.unwrap();
+    local.update("first life 2", None).await.unwrap();
+    remote.delete().await.unwrap();
+    remote.create(SecretKind::Automatic, "second life").await.unwrap();
+    assert_eq!(local.update("changed", None).await, Ok(2));
+    assert_eq!(local.value().await, "changed");
 
-    elsewhere.delete().await.unwrap();
-    elsewhere.create(SecretKind::Automatic, "third life").await.unwrap();
-    assert_eq!(here.rotate().await, Ok(2));
+    remote.delete().await.unwrap();
+    remote.create(SecretKind::Automatic, "third life").await.unwrap();
+    assert_eq!(local.rotate().await, Ok(2));
 }
 
 #[tokio::test]
-async fn the_trail_of_a_deletion_has_the_version_that_was_deleted() {
-    let (here, elsewhere) = two_nodes();
-    here.create(SecretKind::Manual, "a").await.unwrap();
-    elsewhere.update("b", None).await.unwrap();
-    here.delete().await.unwrap();
-    let last = here.last_record();
-    assert_eq!((last.outcome, last.version), (Recorded::Ok, Some(2)));
+async fn audits_actual_deleted_version() {
+    let (local, remote) = two_nodes();
+    local.create(SecretKind::Manual, "a").await.unwrap();
+    remote.update("b", None).await.unwrap();
+    local.delete().await.unwrap();
+    let last = local.last_record();
+    assert_eq!((last.outcome, last.version), (AuditOutcome::Ok, Some(2)));
 }
 
-/// It was refused as the current one.
+/// Regression: the request was rejected because the version still appeared to be current.
 #[tokio::test]
-async fn a_version_that_gave_way_elsewhere_can_be_destroyed() {
-    let (here, elsewhere) = two_nodes();
-    here.member.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL }));
-    here.create(SecretKind::Manual, "pasted by mistake").await.unwrap();
-    elsewhere.update("b", None).await.unwrap();
+async fn destroys_remotely_superseded_version() {
+    let (local, remote) = two_nodes();
+    local.member.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL }));
+    local.create(SecretKind::Manual, "pasted by mistake").await.unwrap();
+    remote.update("b", None).await.unwrap();
     let name = SecretName::parse(NAME).unwrap();
     let permit = principal().authorize(Operation::DestroyVersions, &name).unwrap();
-    let mut audit_context = here.audit_context();
-    let destroyed = here.secrets.destroy_version(permit, VersionNumber::new(1), &mut audit_context).await;
-    assert_eq!(here.end(audit_context, destroyed).await, Ok(()));
-    let states: Vec<_> = here.secrets.versions(&name).unwrap().iter().map(|version| version.state).collect();
+    let mut audit_context = local.audit_context();
+    let destroyed = local.secrets.destroy_version(permit, VersionNumber::new(1), &mut audit_context).await;
+    assert_eq!(local.finish(audit_context, destroyed).await, Ok(()));
+    let states: Vec<_> = local.secrets.versions(&name).unwrap().iter().map(|version| version.state).collect();
     assert_eq!(states, [VersionState::Destroyed, VersionState::Current]);
 }
 
 #[tokio::test]
-async fn a_role_made_elsewhere_can_be_given_to_a_token() {
-    let (here, elsewhere) = two_nodes();
+async fn issues_token_for_remotely_created_role() {
+    let (local, remote) = two_nodes();
     let name = || RoleName::parse("ops").unwrap();
     let admin = || principal().authorize_admin().unwrap();
     let new = NewRole { name: name(), description: None, is_admin: false, rules: Vec::new() };
-    elsewhere.roles.create(admin(), new, &mut elsewhere.audit_context()).await.unwrap();
+    remote.roles.create(admin(), new, &mut remote.audit_context()).await.unwrap();
     let new = NewToken::parse(TokenName::parse("t").unwrap(), name(), None, None).unwrap();
-    here.tokens.issue(admin(), new, &mut here.audit_context()).await.unwrap();
-    let refused = elsewhere.roles.delete(admin(), name(), &mut elsewhere.audit_context()).await;
-    assert!(matches!(refused, Err(AppError::Conflict(_))), "its token was issued elsewhere: {refused:?}");
+    local.tokens.issue(admin(), new, &mut local.audit_context()).await.unwrap();
+    let result = remote.roles.delete(admin(), name(), &mut remote.audit_context()).await;
+    assert!(matches!(result, Err(AppError::Conflict(_))), "its token was issued elsewhere: {result:?}");
 }
 
-/// What a MAC is over is a whole role. Rules for one that is gone must not be vouched for as those of its namesake.
+/// The MAC covers the entire role, so it must be recomputed if the role was recreated.
 #[tokio::test]
-async fn rules_are_set_for_the_role_that_is_there_and_not_for_the_one_before() {
-    let (here, elsewhere) = two_nodes();
+async fn sets_rules_on_recreated_role() {
+    let (local, remote) = two_nodes();
     let name = || RoleName::parse("ops").unwrap();
     let admin = || principal().authorize_admin().unwrap();
     let new = |is_admin| NewRole { name: name(), description: None, is_admin, rules: Vec::new() };
-    here.roles.create(admin(), new(false), &mut here.audit_context()).await.unwrap();
-    elsewhere.roles.delete(admin(), name(), &mut elsewhere.audit_context()).await.unwrap();
-    elsewhere.roles.create(admin(), new(true), &mut elsewhere.audit_context()).await.unwrap();
-    let changed = here.roles.set_rules(admin(), name(), Vec::new(), &mut here.audit_context()).await.unwrap();
+    local.roles.create(admin(), new(false), &mut local.audit_context()).await.unwrap();
+    remote.roles.delete(admin(), name(), &mut remote.audit_context()).await.unwrap();
+    remote.roles.create(admin(), new(true), &mut remote.audit_context()).await.unwrap();
+    let changed =
+        local.roles.set_rules(admin(), name(), Vec::new(), &mut local.audit_context()).await.unwrap();
     assert!(changed.is_admin);
     assert!(
-        elsewhere.roles.read(admin(), &name(), &mut elsewhere.audit_context()).is_ok(),
-        "its MAC is over the new role"
+        remote.roles.read(admin(), &name(), &mut remote.audit_context()).is_ok(),
+        "the MAC should cover the new role"
     );
 }
 
 #[tokio::test]
-async fn a_no_that_nobody_confirms_is_no_answer() {
+async fn unconfirmed_rejection_is_unavailable() {
     let (node, _) = two_nodes();
-    node.member.has_quorum(false);
-    for answered in
+    node.member.set_quorum(false);
+    for result in
         [node.update("a", None).await.map(|_| ()), node.delete().await, node.rotate().await.map(|_| ())]
     {
-        assert!(matches!(answered, Err(AppError::Unavailable { .. })), "{answered:?}");
+        assert!(matches!(result, Err(AppError::Unavailable { .. })), "{result:?}");
     }
 }
 
 #[tokio::test]
-async fn a_change_is_taken_back_in_the_trail_only_if_it_stands_there() {
+async fn retracts_only_recorded_change() {
     let (node, _) = two_nodes();
-    node.audit_context().take_back(Recorded::Conflict).await.unwrap();
+    node.audit_context().take_back(AuditOutcome::Conflict).await.unwrap();
     assert_eq!(records(&node.audit_path).len(), 0);
     let mut audit_context = node.audit_context();
     audit_context.record_before_change().await.unwrap();
-    audit_context.take_back(Recorded::Conflict).await.unwrap();
+    audit_context.take_back(AuditOutcome::Conflict).await.unwrap();
     let outcomes: Vec<_> = records(&node.audit_path).iter().map(|record| record.outcome).collect();
-    assert_eq!(outcomes, [Recorded::Ok, Recorded::Conflict]);
+    assert_eq!(outcomes, [AuditOutcome::Ok, AuditOutcome::Conflict]);
 }

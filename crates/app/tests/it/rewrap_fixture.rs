@@ -1,4 +1,4 @@
-//! Two nodes that share a log, and a key management service that does as it is told.
+//! Nodes that share a log, and a scripted KMS.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -21,7 +21,7 @@ use hyperion_vault_core::state::command::{
     CreateSecret, InitializeCluster, InstallIntegrityKey, RaiseFeatureLevel,
 };
 use hyperion_vault_core::state::table::meta::{self, WrappedIntegrityKey};
-use hyperion_vault_core::state::table::rewrap::{self, EndedPass, Pending, Rewrap as Agreed};
+use hyperion_vault_core::state::table::rewrap::{self, EndedPass, Pending, Rewrap as RewrapState};
 use hyperion_vault_core::state::table::versions;
 use hyperion_vault_core::state::{Command, Outcome, REWRAP_SINCE};
 use hyperion_vault_core::time::{Seconds, Timestamp};
@@ -43,21 +43,21 @@ use crate::consensus_fixture::Member;
 pub(crate) const CLUSTER_ID: [u8; 16] = [1; 16];
 pub(crate) const POLL: Duration = Duration::from_secs(3_600);
 
-/// What the KMS answers to the call of this number, the first being 1, for this context; `None`: as it should.
+/// Returns the error to inject, if any, given the call number (from 1) and encryption context.
 type Script = Box<dyn Fn(u64, &str) -> Option<KmsError> + Send>;
 
-/// A KMS whose wrapped keys say by what they are wrapped, for which context and how often they were.
-pub(crate) struct Kms {
+/// A KMS whose wrapped keys record the master key, context and re-wrap count in plain text.
+pub(crate) struct FakeKms {
     current: Mutex<CurrentKey>,
     script: Mutex<Script>,
     /// Time of each call to re-wrap.
     pub(crate) calls: Mutex<Vec<Instant>>,
-    call_takes_ms: AtomicU64,
-    looks: AtomicU64,
+    latency_ms: AtomicU64,
+    polls: AtomicU64,
     hangs: AtomicBool,
 }
 
-impl Kms {
+impl FakeKms {
     pub(crate) fn current(&self) -> CurrentKey {
         self.current.lock().unwrap().clone()
     }
@@ -70,15 +70,15 @@ impl Kms {
         *self.current.lock().unwrap() = CurrentKey { key_id: key_id.to_owned(), rotated_at: Ok(None) };
     }
 
-    pub(crate) fn answers(&self, script: impl Fn(u64, &str) -> Option<KmsError> + Send + 'static) {
+    pub(crate) fn set_script(&self, script: impl Fn(u64, &str) -> Option<KmsError> + Send + 'static) {
         *self.script.lock().unwrap() = Box::new(script);
     }
 
-    pub(crate) fn call_takes(&self, time: Duration) {
-        self.call_takes_ms.store(u64::try_from(time.as_millis()).unwrap(), Ordering::Relaxed);
+    pub(crate) fn set_latency(&self, time: Duration) {
+        self.latency_ms.store(u64::try_from(time.as_millis()).unwrap(), Ordering::Relaxed);
     }
 
-    /// Nobody is told any more which key is the current one.
+    /// Makes `current_key` hang forever.
     pub(crate) fn hang(&self) {
         self.hangs.store(true, Ordering::Relaxed);
     }
@@ -87,17 +87,17 @@ impl Kms {
         self.calls.lock().unwrap().len()
     }
 
-    pub(crate) fn looks(&self) -> u64 {
-        self.looks.load(Ordering::Relaxed)
+    pub(crate) fn polls(&self) -> u64 {
+        self.polls.load(Ordering::Relaxed)
     }
 }
 
-pub(crate) fn away() -> KmsError {
-    KmsError::Unavailable { outage: Outage::Unreachable, detail: "nobody answers".to_owned() }
+pub(crate) fn unavailable() -> KmsError {
+    KmsError::Unavailable { outage: Outage::Unreachable, detail: "connection refused".to_owned() }
 }
 
 pub(crate) fn tampered() -> KmsError {
-    KmsError::Tampered { detail: "not what was wrapped".to_owned() }
+    KmsError::Tampered { detail: "invalid ciphertext".to_owned() }
 }
 
 /// `<key>|<rotation>|<context>|<times re-wrapped>`
@@ -105,19 +105,19 @@ fn wrapped(key: &CurrentKey, context: &str, times: u32) -> Vec<u8> {
     format!("{}|{:?}|{context}|{times}", key.key_id, key.rotated_at).into_bytes()
 }
 
-fn words(context: &EncryptionContext) -> String {
+fn format_context(context: &EncryptionContext) -> String {
     let pairs: Vec<_> = context.pairs().map(|(key, value)| format!("{key}={value}")).collect();
     pairs.join(",")
 }
 
 #[async_trait]
-impl KeyProvider for Kms {
+impl KeyProvider for FakeKms {
     async fn generate_data_key(&self, _: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        Err(away())
+        Err(unavailable())
     }
 
     async fn unwrap_data_key(&self, _: &WrappedDataKey, _: &EncryptionContext) -> Result<DataKey, KmsError> {
-        Err(away())
+        Err(unavailable())
     }
 
     async fn rewrap_data_key(
@@ -130,8 +130,8 @@ impl KeyProvider for Kms {
             calls.push(Instant::now());
             calls.len() as u64
         };
-        tokio::time::sleep(Duration::from_millis(self.call_takes_ms.load(Ordering::Relaxed))).await;
-        let context = words(context);
+        tokio::time::sleep(Duration::from_millis(self.latency_ms.load(Ordering::Relaxed))).await;
+        let context = format_context(context);
         if let Some(error) = (*self.script.lock().unwrap())(number, &context) {
             return Err(error);
         }
@@ -145,12 +145,12 @@ impl KeyProvider for Kms {
     }
 
     async fn current_key(&self) -> Result<CurrentKey, KmsError> {
-        self.looks.fetch_add(1, Ordering::Relaxed);
+        self.polls.fetch_add(1, Ordering::Relaxed);
         if self.hangs.load(Ordering::Relaxed) {
             std::future::pending::<()>().await;
         }
-        // As context of a look stands its own name.
-        match (*self.script.lock().unwrap())(0, "look") {
+        // The script sees a poll as call 0 with this context.
+        match (*self.script.lock().unwrap())(0, "poll") {
             Some(error) => Err(error),
             None => Ok(self.current()),
         }
@@ -161,33 +161,33 @@ impl KeyProvider for Kms {
     }
 }
 
-/// The log of the cluster and who leads it.
+/// The shared log and KMS.
 pub(crate) struct Cluster {
     log: Member,
-    pub(crate) kms: Arc<Kms>,
+    pub(crate) kms: Arc<FakeKms>,
 }
 
-/// A clock that stands, and that keeps tokio's, where a test holds it, from leaping for a moment. It is asked right
-/// before something is recorded; the audit log answers from a thread, which a leap to the next timer would make late.
-struct Moment;
+/// A fixed clock that briefly stops tokio's paused clock from auto-advancing. It is read just before each audit
+/// write, which completes on another thread and would otherwise time out.
+struct BlockingClock;
 
-impl Clock for Moment {
+impl Clock for BlockingClock {
     fn now(&self) -> Timestamp {
         tokio::task::spawn_blocking(hold_time);
         Timestamp::from_unix_ms(START_MS)
     }
 }
 
-/// Held time doesn't leap while something blocks.
-#[expect(clippy::disallowed_methods, reason = "blocks a thread that is there for it")]
+/// Paused time does not advance while a blocking task runs.
+#[expect(clippy::disallowed_methods, reason = "runs on a blocking thread")]
 fn hold_time() {
     std::thread::sleep(Duration::from_millis(30));
 }
 
 impl Cluster {
-    /// At the level of re-wrapping, with an integrity key, led by node 1. Its master key was never rotated.
+    /// Creates a cluster that supports re-wrapping, with node 1 as leader and a master key that was never rotated.
     pub(crate) fn new() -> Arc<Cluster> {
-        let cluster = Cluster::of_level_1();
+        let cluster = Cluster::at_level_1();
         cluster.raise_level();
         cluster
     }
@@ -196,18 +196,18 @@ impl Cluster {
         self.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: REWRAP_SINCE }));
     }
 
-    pub(crate) fn of_level_1() -> Arc<Cluster> {
-        let kms = Kms {
+    pub(crate) fn at_level_1() -> Arc<Cluster> {
+        let kms = FakeKms {
             current: Mutex::new(CurrentKey { key_id: "key-1".to_owned(), rotated_at: Ok(None) }),
             script: Mutex::new(Box::new(|_, _| None)),
             calls: Mutex::default(),
-            call_takes_ms: AtomicU64::new(0),
-            looks: AtomicU64::new(0),
+            latency_ms: AtomicU64::new(0),
+            polls: AtomicU64::new(0),
             hangs: AtomicBool::new(false),
         };
         let cluster = Arc::new(Cluster { log: Member::default(), kms: Arc::new(kms) });
         cluster.apply(Command::InitializeCluster(InitializeCluster { cluster_id: CLUSTER_ID }));
-        let context = words(&EncryptionContext::for_integrity_key(&CLUSTER_ID));
+        let context = format_context(&EncryptionContext::for_integrity_key(&CLUSTER_ID));
         let key = WrappedIntegrityKey {
             kms_key_id: "key-1".to_owned(),
             wrapped: wrapped(&cluster.kms.current(), &context, 0),
@@ -225,22 +225,22 @@ impl Cluster {
         self.log.peer(node).lead();
     }
 
-    pub(crate) fn has_quorum(&self, has: bool) {
-        self.log.has_quorum(has);
+    pub(crate) fn set_quorum(&self, has: bool) {
+        self.log.set_quorum(has);
     }
 
-    /// Secrets `<prefix>000`, `<prefix>001` …, sealed by the current key, with the rotation that is known.
+    /// Creates secrets `<prefix>000`, `<prefix>001` and so on under the current key, without a rotation timestamp.
     pub(crate) fn seal(&self, prefix: &str, count: u64) {
         for number in 0..count {
             self.seal_stamped(&format!("{prefix}{number:03}"), None);
         }
     }
 
-    /// A secret that was sealed when `rotation_at` was known as the newest rotation.
+    /// Creates a secret stamped with the master key rotation `rotation_at`.
     pub(crate) fn seal_stamped(&self, name: &str, rotation_at: Option<Timestamp>) {
         let name = SecretName::parse(name).unwrap();
         let key = self.kms.current();
-        let context = words(&EncryptionContext::for_version(&name, VersionNumber::FIRST));
+        let context = format_context(&EncryptionContext::for_version(&name, VersionNumber::FIRST));
         let sealed = SealedVersion {
             envelope_format: 1,
             wrapped_data_key: wrapped(&key, &context, 0),
@@ -271,7 +271,7 @@ impl Cluster {
         versions::get(&*self.log.view(), &name, VersionNumber::FIRST).unwrap().unwrap().sealed
     }
 
-    /// How often the data key of a version was wrapped anew, as it tells itself.
+    /// Returns the re-wrap count recorded in the secret's wrapped data key.
     pub(crate) fn times_rewrapped(&self, name: &str) -> u32 {
         let text = String::from_utf8(self.sealed(name).wrapped_data_key).unwrap();
         text.rsplit('|').next().unwrap().parse().unwrap()
@@ -281,26 +281,26 @@ impl Cluster {
         meta::integrity_key(&*self.log.view()).unwrap().unwrap()
     }
 
-    pub(crate) fn agreed(&self) -> Option<Agreed> {
+    pub(crate) fn agreed(&self) -> Option<RewrapState> {
         rewrap::get(&*self.log.view()).unwrap()
     }
 
     pub(crate) fn last_pass(&self) -> EndedPass {
-        self.agreed().and_then(|agreed| agreed.last).expect("a pass that ended")
+        self.agreed().and_then(|agreed| agreed.last).expect("no pass has finished")
     }
 
     pub(crate) fn pending(&self) -> Pending {
         rewrap::pending(&*self.log.view()).unwrap()
     }
 
-    /// What everything is to be wrapped by after a pass now.
+    /// Returns the epoch that a new pass would target.
     pub(crate) fn current(&self) -> WrapEpoch {
         let CurrentKey { key_id, rotated_at } = self.kms.current();
         WrapEpoch { kms_key_id: key_id, rotation_at: rotated_at.unwrap() }
     }
 }
 
-/// One node: its worker and what can be asked of it.
+/// A node's re-wrap worker and service.
 pub(crate) struct Node {
     pub(crate) worker: Arc<Rewrap>,
     rewrap_passes: RewrapPasses,
@@ -310,7 +310,7 @@ pub(crate) struct Node {
     _dir: TempDir,
 }
 
-/// Looks for rotations and goes as fast as it can.
+/// Enables polling, without a rate limit.
 pub(crate) fn enabled() -> RewrapConfig {
     RewrapConfig { enabled: true, poll: Seconds::new(POLL.as_secs()), versions_per_sec_max: None }
 }
@@ -325,7 +325,7 @@ impl Node {
         let audit_path = log_path(dir.path());
         let audit = Arc::new(open(&AuditConfig::at(&audit_path)));
         let member = Arc::new(cluster.log.peer(id));
-        let replica = Arc::new(Replica::new(member, Arc::new(Moment)));
+        let replica = Arc::new(Replica::new(member, Arc::new(BlockingClock)));
         let keys = Arc::clone(&cluster.kms) as Arc<dyn KeyProvider>;
         let worker = Rewrap {
             replica: Arc::clone(&replica),
@@ -347,7 +347,7 @@ impl Node {
         }
     }
 
-    /// Lets the worker do what is due, and says when it wants to be called again.
+    /// Runs the worker until it is idle or loses leadership, and returns the delay before its next run.
     pub(crate) async fn work(&self) -> Duration {
         loop {
             let pause = self.worker.round().await;
@@ -375,7 +375,7 @@ impl Node {
         records(&self.audit_path)
     }
 
-    /// What the records say was done.
+    /// Returns the actions in the audit log.
     pub(crate) fn actions(&self) -> Vec<&'static str> {
         self.records().iter().map(|record| record.action.as_str()).collect()
     }

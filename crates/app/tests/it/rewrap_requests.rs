@@ -1,4 +1,4 @@
-//! A pass that somebody asks for, and what can be learnt of how far re-wrapping is.
+//! Manually requested re-wrap passes and progress reporting.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use hyperion_vault_core::state::command::{AdoptRotation, BeginRewrap};
 use hyperion_vault_core::time::Timestamp;
 use tokio::time::Instant;
 
-use crate::rewrap_fixture::{Cluster, Node, away, disabled, enabled};
+use crate::rewrap_fixture::{Cluster, Node, disabled, enabled, unavailable};
 
 const ROTATED_MS: u64 = 1_700_000_000_000;
 
@@ -18,7 +18,7 @@ fn rotated() -> Option<Timestamp> {
     Some(Timestamp::from_unix_ms(ROTATED_MS))
 }
 
-/// The worker of this node as its supervisor runs it.
+/// Runs the node's worker in a background loop.
 fn supervise(node: &Node) {
     let worker = Arc::clone(&node.worker);
     let stop = node.stop.clone();
@@ -30,7 +30,7 @@ fn supervise(node: &Node) {
     });
 }
 
-/// Rotated since five versions were sealed, and nobody looks for that.
+/// Creates five versions and then rotates the master key, with polling disabled.
 fn cluster() -> (Arc<Cluster>, Node, Node) {
     let cluster = Cluster::new();
     cluster.seal("app/", 5);
@@ -40,12 +40,12 @@ fn cluster() -> (Arc<Cluster>, Node, Node) {
 }
 
 #[tokio::test]
-async fn any_node_is_asked_the_leader_does_it_and_the_answer_has_the_counts() {
+async fn leader_runs_pass_requested_on_follower() {
     let (cluster, leader, follower) = cluster();
     supervise(&leader);
-    let ended = follower.force().await.unwrap();
-    assert_eq!((ended.pass.scanned, ended.pass.rewrapped, ended.pass.failed), (5, 5, 0));
-    assert_eq!(ended.target, cluster.current());
+    let summary = follower.force().await.unwrap();
+    assert_eq!((summary.pass.scanned, summary.pass.rewrapped, summary.pass.failed), (5, 5, 0));
+    assert_eq!(summary.target, cluster.current());
     assert!(cluster.pending().is_nothing());
     assert_eq!((follower.actions(), leader.actions()), (vec!["kms.rewrap"], vec!["kms.rewrap_end"]));
     let record = follower.records().remove(0);
@@ -54,7 +54,7 @@ async fn any_node_is_asked_the_leader_does_it_and_the_answer_has_the_counts() {
 }
 
 #[tokio::test]
-async fn what_is_done_already_is_not_done_again() {
+async fn second_pass_has_no_work() {
     let (_cluster, leader, follower) = cluster();
     supervise(&leader);
     follower.force().await.unwrap();
@@ -64,49 +64,49 @@ async fn what_is_done_already_is_not_done_again() {
 }
 
 #[tokio::test]
-async fn while_one_is_running_another_is_refused_without_a_call_to_the_kms() {
+async fn rejects_concurrent_pass_without_kms_call() {
     let (cluster, _, follower) = cluster();
     let target = cluster.current();
     cluster.apply(Command::BeginRewrap(BeginRewrap { target }));
     assert!(matches!(follower.force().await, Err(AppError::Conflict(_))));
-    assert_eq!(cluster.kms.looks(), 0);
+    assert_eq!(cluster.kms.polls(), 0);
     assert!(follower.records().is_empty());
 }
 
 #[tokio::test(start_paused = true)]
-async fn below_its_level_it_is_refused_with_the_reason() {
-    let cluster = Cluster::of_level_1();
-    let asked = Instant::now();
-    let refused = Node::of(&cluster, 1, disabled()).force().await.unwrap_err();
-    assert_eq!(asked.elapsed().as_secs(), 3);
-    assert!(matches!(&refused, AppError::Conflict(_)), "{refused:?}");
-    assert!(refused.to_string().contains("upgrade all nodes"), "{refused}");
+async fn requires_rewrap_feature_level() {
+    let cluster = Cluster::at_level_1();
+    let start = Instant::now();
+    let error = Node::of(&cluster, 1, disabled()).force().await.unwrap_err();
+    assert_eq!(start.elapsed().as_secs(), 3);
+    assert!(matches!(&error, AppError::Conflict(_)), "{error:?}");
+    assert!(error.to_string().contains("upgrade all nodes"), "{error}");
 }
 
-/// The first second of every vault: a cluster begins at the first level, and raises it once it has looked around.
+/// A new cluster starts at level 1 and raises it shortly afterwards.
 #[tokio::test(start_paused = true)]
-async fn a_cluster_that_is_about_to_reach_the_level_is_waited_for() {
-    let cluster = Cluster::of_level_1();
+async fn waits_for_feature_level() {
+    let cluster = Cluster::at_level_1();
     let node = Node::of(&cluster, 1, disabled());
     supervise(&node);
-    let (ended, ()) = tokio::join!(node.force(), async {
+    let (summary, ()) = tokio::join!(node.force(), async {
         tokio::time::sleep(Duration::from_secs(1)).await;
         cluster.raise_level();
     });
-    assert!(ended.unwrap().complete);
+    assert!(summary.unwrap().complete);
     node.stop.cancel();
 }
 
 #[tokio::test]
-async fn with_the_kms_away_nothing_is_begun() {
+async fn does_not_start_during_kms_outage() {
     let (cluster, leader, _) = cluster();
-    cluster.kms.answers(|_, _| Some(away()));
+    cluster.kms.set_script(|_, _| Some(unavailable()));
     assert!(matches!(leader.force().await, Err(AppError::Unavailable { .. })));
     assert_eq!(cluster.agreed(), None);
 }
 
 #[tokio::test]
-async fn a_node_whose_kms_answers_with_an_older_rotation_leads_nobody_back() {
+async fn rejects_stale_rotation() {
     let (cluster, leader, follower) = cluster();
     supervise(&leader);
     follower.force().await.unwrap();
@@ -117,28 +117,28 @@ async fn a_node_whose_kms_answers_with_an_older_rotation_leads_nobody_back() {
 }
 
 #[tokio::test]
-async fn a_node_that_stops_answers_that_the_pass_goes_on() {
+async fn shutdown_reports_that_pass_continues() {
     let (cluster, _, follower) = cluster();
     let stop = follower.stop.clone();
-    let (answered, ()) = tokio::join!(follower.force(), async {
+    let (result, ()) = tokio::join!(follower.force(), async {
         tokio::time::sleep(Duration::from_millis(100)).await;
         stop.cancel();
     });
-    let failure = answered.unwrap_err();
+    let failure = result.unwrap_err();
     assert!(failure.to_string().contains("the pass goes on"), "{failure}");
     assert!(cluster.agreed().unwrap().pass.is_some());
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_waits_longer_than_ten_minutes() {
+async fn times_out_after_ten_minutes() {
     let (_cluster, _, follower) = cluster();
-    let asked = Instant::now();
+    let start = Instant::now();
     assert!(matches!(follower.force().await, Err(AppError::Unavailable { .. })));
-    assert_eq!(asked.elapsed().as_secs(), 600);
+    assert_eq!(start.elapsed().as_secs(), 600);
 }
 
 #[tokio::test]
-async fn the_status_has_the_figures_at_every_stage() {
+async fn reports_progress_at_each_stage() {
     let (cluster, leader, follower) = cluster();
     let before = follower.overview().await;
     assert_eq!((before.enabled, before.agreed.clone()), (false, None));
@@ -159,15 +159,15 @@ async fn the_status_has_the_figures_at_every_stage() {
     assert!(Node::of(&cluster, 2, enabled()).overview().await.enabled);
 }
 
-/// Operators let go of a key when nothing is pending, and nothing was until a first pass had run.
+/// Regression: nothing was pending before the first pass, so operators could retire a key that was still needed.
 #[tokio::test]
-async fn what_another_master_key_wrapped_is_pending_whatever_was_agreed() {
+async fn counts_versions_under_other_key_as_pending() {
     let cluster = Cluster::new();
     let node = Node::of(&cluster, 1, disabled());
     let pending = async || node.overview().await.pending.count();
     assert_eq!(pending().await, 0);
     cluster.kms.use_key("key-2");
-    assert_eq!(pending().await, 1, "the integrity key alone");
+    assert_eq!(pending().await, 1, "only the integrity key should be pending");
     cluster.kms.use_key("key-1");
     cluster.seal("app/", 5);
     assert_eq!(pending().await, 0);
@@ -182,14 +182,14 @@ async fn what_another_master_key_wrapped_is_pending_whatever_was_agreed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_kms_that_does_not_answer_delays_the_status_by_two_seconds_at_most() {
+async fn status_waits_at_most_two_seconds_for_kms() {
     let (cluster, leader, follower) = cluster();
     supervise(&leader);
     follower.force().await.unwrap();
     leader.stop.cancel();
     cluster.kms.hang();
-    let asked = Instant::now();
+    let start = Instant::now();
     let overview = follower.overview().await;
-    assert_eq!((overview.latest_rotation_at, asked.elapsed().as_secs()), (rotated(), 2));
-    assert_eq!(overview.pending.versions, 5, "nobody knows which key is in use, so none may go");
+    assert_eq!((overview.latest_rotation_at, start.elapsed().as_secs()), (rotated(), 2));
+    assert_eq!(overview.pending.versions, 5, "all versions are pending if the current key is unknown");
 }

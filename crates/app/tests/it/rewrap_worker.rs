@@ -1,4 +1,4 @@
-//! The leader re-wraps every data key after the master key was rotated or replaced, once, whichever node leads.
+//! The leader re-wraps each data key once after the master key is rotated or replaced.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_kms::KmsError;
 use tokio::time::{Instant, advance};
 
-use crate::rewrap_fixture::{Cluster, Node, POLL, away, disabled, enabled, tampered};
+use crate::rewrap_fixture::{Cluster, Node, POLL, disabled, enabled, tampered, unavailable};
 
 const ROTATED_MS: u64 = 1_700_000_000_000;
 
@@ -18,7 +18,7 @@ fn rotated() -> Option<Timestamp> {
     Some(Timestamp::from_unix_ms(ROTATED_MS))
 }
 
-/// A cluster that holds so many versions and adopted a baseline, and whose master key was rotated since.
+/// Creates `versions` versions, adopts a baseline and then rotates the master key.
 async fn rotated_cluster(versions: u64, settings: RewrapConfig) -> (Arc<Cluster>, Node) {
     let cluster = Cluster::new();
     cluster.seal("app/", versions);
@@ -30,7 +30,7 @@ async fn rotated_cluster(versions: u64, settings: RewrapConfig) -> (Arc<Cluster>
 }
 
 #[tokio::test(start_paused = true)]
-async fn enabling_takes_the_newest_rotation_as_the_baseline_and_sweeps_nothing() {
+async fn first_poll_adopts_baseline_without_rewrapping() {
     let cluster = Cluster::new();
     cluster.seal("app/", 3);
     cluster.kms.rotate_at(ROTATED_MS);
@@ -44,9 +44,9 @@ async fn enabling_takes_the_newest_rotation_as_the_baseline_and_sweeps_nothing()
     assert_eq!(node.actions(), ["kms.adopt_rotation"]);
 }
 
-/// The new key was taken for the baseline, and what the old one had wrapped stayed with it for good.
+/// Regression: a new key was adopted as the baseline, so data keys under the old one were never re-wrapped.
 #[tokio::test(start_paused = true)]
-async fn a_first_look_sweeps_what_another_key_wrapped() {
+async fn first_poll_rewraps_versions_under_other_key() {
     let cluster = Cluster::new();
     cluster.seal("app/", 3);
     cluster.kms.use_key("key-2");
@@ -57,9 +57,9 @@ async fn a_first_look_sweeps_what_another_key_wrapped() {
     assert!(cluster.last_pass().complete);
 }
 
-/// As by the restore of an old backup.
+/// This happens when an old backup is restored.
 #[tokio::test(start_paused = true)]
-async fn what_comes_back_under_a_former_key_after_the_baseline_is_swept_too() {
+async fn rewraps_restored_versions() {
     let cluster = Cluster::new();
     cluster.seal("app/", 1);
     let node = Node::of(&cluster, 1, enabled());
@@ -74,7 +74,7 @@ async fn what_comes_back_under_a_former_key_after_the_baseline_is_swept_too() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_newer_rotation_has_every_data_key_wrapped_anew_and_nothing_else_changed() {
+async fn rotation_rewraps_keys_without_changing_ciphertext() {
     let (cluster, node) = rotated_cluster(600, enabled()).await;
     let before = cluster.sealed("app/000");
     assert_eq!(node.work().await, POLL);
@@ -86,29 +86,29 @@ async fn a_newer_rotation_has_every_data_key_wrapped_anew_and_nothing_else_chang
     assert_eq!((after.nonce, &after.ciphertext), (before.nonce, &before.ciphertext));
     assert_ne!(after.wrapped_data_key, before.wrapped_data_key);
     assert_eq!(cluster.integrity_key().epoch(), cluster.current());
-    let (ended, agreed) = (cluster.last_pass(), cluster.agreed().unwrap());
-    assert_eq!((ended.pass.scanned, ended.pass.rewrapped, ended.pass.failed), (600, 600, 0));
-    assert!(ended.complete);
+    let (summary, agreed) = (cluster.last_pass(), cluster.agreed().unwrap());
+    assert_eq!((summary.pass.scanned, summary.pass.rewrapped, summary.pass.failed), (600, 600, 0));
+    assert!(summary.complete);
     assert_eq!((agreed.pass, agreed.completed_rotation_at), (None, rotated()));
     assert_eq!(cluster.kms.calls(), 601);
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_audit_log_has_the_begin_and_the_end_of_a_pass_and_how_much_it_did() {
+async fn audits_pass_start_and_end() {
     let (_cluster, node) = rotated_cluster(5, enabled()).await;
     node.work().await;
     assert_eq!(node.actions(), ["kms.adopt_rotation", "kms.rewrap", "kms.rewrap_end"]);
     let records = node.records();
-    let said: Vec<_> = records
+    let counts: Vec<_> = records
         .iter()
         .map(|record| record.pass.map(|pass| [pass.number, pass.scanned, pass.rewrapped, pass.failed]))
         .collect();
-    assert_eq!(said, [None, Some([1, 0, 0, 0]), Some([1, 5, 5, 0])]);
+    assert_eq!(counts, [None, Some([1, 0, 0, 0]), Some([1, 5, 5, 0])]);
     assert!(records.iter().all(|record| record.actor == "system:rewrap"));
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_dealt_with_is_not_done_again() {
+async fn does_not_repeat_completed_pass() {
     let (cluster, node) = rotated_cluster(5, enabled()).await;
     node.work().await;
     let (calls, records) = (cluster.kms.calls(), node.records().len());
@@ -118,7 +118,7 @@ async fn what_was_dealt_with_is_not_done_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn another_master_key_has_everything_moved_to_it() {
+async fn rewraps_under_new_master_key() {
     let (cluster, node) = rotated_cluster(5, enabled()).await;
     cluster.kms.use_key("key-2");
     node.work().await;
@@ -127,9 +127,8 @@ async fn another_master_key_has_everything_moved_to_it() {
     assert!(cluster.last_pass().complete);
 }
 
-/// It must not lead back to a rotation that was dealt with.
 #[tokio::test(start_paused = true)]
-async fn an_answer_of_the_kms_that_is_out_of_date_begins_nothing() {
+async fn ignores_stale_rotation() {
     let (cluster, node) = rotated_cluster(5, enabled()).await;
     node.work().await;
     cluster.kms.rotate_at(ROTATED_MS - 1);
@@ -139,56 +138,56 @@ async fn an_answer_of_the_kms_that_is_out_of_date_begins_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_look_that_fails_is_repeated_after_a_minute_and_then_less_often() {
+async fn retries_failed_poll_with_backoff() {
     let cluster = Cluster::new();
     let node = Node::of(&cluster, 1, enabled());
-    cluster.kms.answers(|_, _| Some(away()));
+    cluster.kms.set_script(|_, _| Some(unavailable()));
     for pause in [60, 120, 240] {
         let pause = Duration::from_secs(pause);
         assert_eq!(node.work().await, pause);
         advance(pause).await;
     }
-    cluster.kms.answers(|_, _| None);
+    cluster.kms.set_script(|_, _| None);
     assert_eq!(node.work().await, POLL);
     assert!(cluster.agreed().is_some());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_pass_keeps_to_its_pace_and_not_below_it() {
-    let paced = RewrapConfig { versions_per_sec_max: Some(10), ..enabled() };
-    let (cluster, node) = rotated_cluster(99, paced).await;
-    cluster.kms.call_takes(Duration::from_millis(300));
+async fn runs_at_configured_rate() {
+    let rate_limited = RewrapConfig { versions_per_sec_max: Some(10), ..enabled() };
+    let (cluster, node) = rotated_cluster(99, rate_limited).await;
+    cluster.kms.set_latency(Duration::from_millis(300));
     node.work().await;
     let calls = cluster.kms.calls.lock().unwrap().clone();
-    let took = *calls.last().unwrap() - calls[0];
-    // 99 versions and the integrity key; a page's last answer is waited for before what comes next.
-    assert!((9_900..10_400).contains(&took.as_millis()), "{took:?}");
-    assert!(calls.windows(11).all(|eleven| eleven[10] - eleven[0] >= Duration::from_millis(999)));
+    let elapsed = *calls.last().unwrap() - calls[0];
+    // There are 99 versions plus the integrity key. Each page completes before the next starts.
+    assert!((9_900..10_400).contains(&elapsed.as_millis()), "{elapsed:?}");
+    assert!(calls.windows(11).all(|window| window[10] - window[0] >= Duration::from_millis(999)));
 }
 
-/// No version is wrapped twice, and the counts of both leaders make one sum.
+/// No version is re-wrapped twice, and the totals include both leaders' work.
 #[tokio::test(start_paused = true)]
-async fn another_leader_goes_on_in_the_middle_of_a_pass() {
-    let paced = RewrapConfig { versions_per_sec_max: Some(10), ..enabled() };
-    let (cluster, first) = rotated_cluster(300, paced).await;
-    let second = Node::of(&cluster, 2, paced);
+async fn new_leader_resumes_pass() {
+    let rate_limited = RewrapConfig { versions_per_sec_max: Some(10), ..enabled() };
+    let (cluster, first) = rotated_cluster(300, rate_limited).await;
+    let second = Node::of(&cluster, 2, rate_limited);
     let hand_over = Arc::downgrade(&cluster);
-    cluster.kms.answers(move |call, _| {
+    cluster.kms.set_script(move |call, _| {
         if call == 155 {
             hand_over.upgrade().unwrap().lead(2);
         }
         None
     });
     first.work().await;
-    let done_by_first = cluster.agreed().unwrap().pass.expect("the pass goes on").rewrapped;
+    let done_by_first = cluster.agreed().unwrap().pass.expect("the pass should still be active").rewrapped;
     assert!((100..155).contains(&done_by_first), "{done_by_first}");
     let stopped_after = cluster.kms.calls();
-    assert!(stopped_after <= 155 + 8, "stops within the calls that are under way: {stopped_after}");
+    assert!(stopped_after <= 155 + 8, "calls continued after losing leadership: {stopped_after}");
 
     second.work().await;
-    let ended = cluster.last_pass();
-    assert_eq!((ended.pass.number, ended.pass.rewrapped, ended.pass.failed), (1, 300, 0));
-    assert!(ended.complete);
+    let summary = cluster.last_pass();
+    assert_eq!((summary.pass.number, summary.pass.rewrapped, summary.pass.failed), (1, 300, 0));
+    assert!(summary.complete);
     for number in 0..300 {
         assert_eq!(cluster.times_rewrapped(&format!("app/{number:03}")), 1, "app/{number:03}");
     }
@@ -196,11 +195,11 @@ async fn another_leader_goes_on_in_the_middle_of_a_pass() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stop_ends_the_nodes_part_at_once_and_its_next_start_goes_on() {
-    let paced = RewrapConfig { versions_per_sec_max: Some(1), ..enabled() };
-    let (cluster, node) = rotated_cluster(10, paced).await;
+async fn stops_promptly_and_resumes_after_restart() {
+    let rate_limited = RewrapConfig { versions_per_sec_max: Some(1), ..enabled() };
+    let (cluster, node) = rotated_cluster(10, rate_limited).await;
     let (worker, stop) = (Arc::clone(&node.worker), node.stop.clone());
-    let began = Instant::now();
+    let start = Instant::now();
     tokio::spawn(async move {
         tokio::time::sleep(Duration::from_millis(5_500)).await;
         stop.cancel();
@@ -208,7 +207,7 @@ async fn a_stop_ends_the_nodes_part_at_once_and_its_next_start_goes_on() {
     while !node.stop.is_cancelled() {
         hyperion_vault_app::worker::Job::round(&*worker).await;
     }
-    assert!(began.elapsed() < Duration::from_millis(5_800), "{:?}", began.elapsed());
+    assert!(start.elapsed() < Duration::from_millis(5_800), "{:?}", start.elapsed());
     assert!(cluster.agreed().unwrap().pass.is_some());
 
     Node::of(&cluster, 1, enabled()).work().await;
@@ -216,68 +215,68 @@ async fn a_stop_ends_the_nodes_part_at_once_and_its_next_start_goes_on() {
     assert!(cluster.last_pass().complete);
 }
 
-/// The rotation doesn't count as dealt with, and a further pass does only what is left.
+/// The rotation stays incomplete, and the next pass handles only the remaining versions.
 #[tokio::test(start_paused = true)]
-async fn what_fails_keeps_the_rotation_open_and_is_tried_again_later() {
+async fn retries_failed_versions() {
     let (cluster, node) = rotated_cluster(20, enabled()).await;
-    cluster.kms.answers(|_, context| context.contains("app/007").then(tampered));
+    cluster.kms.set_script(|_, context| context.contains("app/007").then(tampered));
     assert_eq!(node.work().await, Duration::from_secs(60));
-    let (ended, agreed) = (cluster.last_pass(), cluster.agreed().unwrap());
-    assert_eq!((ended.pass.scanned, ended.pass.rewrapped, ended.pass.failed), (20, 19, 1));
-    assert_eq!((ended.complete, agreed.completed_rotation_at), (false, None));
+    let (summary, agreed) = (cluster.last_pass(), cluster.agreed().unwrap());
+    assert_eq!((summary.pass.scanned, summary.pass.rewrapped, summary.pass.failed), (20, 19, 1));
+    assert_eq!((summary.complete, agreed.completed_rotation_at), (false, None));
     assert_eq!(cluster.pending().versions, 1);
 
     advance(Duration::from_secs(59)).await;
     node.work().await;
     assert_eq!(cluster.agreed().unwrap().passes, 1);
 
-    cluster.kms.answers(|_, _| None);
+    cluster.kms.set_script(|_, _| None);
     advance(Duration::from_secs(1)).await;
     node.work().await;
-    let ended = cluster.last_pass();
-    assert_eq!((ended.pass.number, ended.pass.scanned, ended.pass.rewrapped), (2, 1, 1));
+    let summary = cluster.last_pass();
+    assert_eq!((summary.pass.number, summary.pass.scanned, summary.pass.rewrapped), (2, 1, 1));
     assert_eq!(cluster.agreed().unwrap().completed_rotation_at, rotated());
     assert_eq!(cluster.times_rewrapped("app/006"), 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_outage_is_waited_out() {
+async fn survives_short_outage() {
     let (cluster, node) = rotated_cluster(20, enabled()).await;
     let until = Instant::now() + Duration::from_secs(100);
-    cluster.kms.answers(move |call, _| (call > 5 && Instant::now() < until).then(away));
+    cluster.kms.set_script(move |call, _| (call > 5 && Instant::now() < until).then(unavailable));
     node.work().await;
-    let ended = cluster.last_pass();
-    assert_eq!((ended.pass.rewrapped, ended.pass.failed, ended.complete), (20, 0, true));
+    let summary = cluster.last_pass();
+    assert_eq!((summary.pass.rewrapped, summary.pass.failed, summary.complete), (20, 0, true));
     assert!(Instant::now() < until + Duration::from_secs(35));
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_outage_that_lasts_ends_the_pass_incomplete() {
+async fn long_outage_aborts_pass() {
     let (cluster, node) = rotated_cluster(1_000, enabled()).await;
-    let began = Instant::now();
-    cluster.kms.answers(|call, _| (call > 5).then(away));
+    let start = Instant::now();
+    cluster.kms.set_script(|call, _| (call > 5).then(unavailable));
     node.work().await;
-    let ended = cluster.last_pass();
-    assert_eq!((ended.pass.rewrapped, ended.complete), (5, false));
-    assert!(ended.pass.failed > 0);
-    assert!((150..240).contains(&began.elapsed().as_secs()), "{:?}", began.elapsed());
+    let summary = cluster.last_pass();
+    assert_eq!((summary.pass.rewrapped, summary.complete), (5, false));
+    assert!(summary.pass.failed > 0);
+    assert!((150..240).contains(&start.elapsed().as_secs()), "{:?}", start.elapsed());
     assert!(cluster.kms.calls() < 150, "{}", cluster.kms.calls());
 }
 
 #[tokio::test(start_paused = true)]
-async fn refusals_one_after_the_other_end_the_pass() {
+async fn consecutive_failures_abort_pass() {
     let (cluster, node) = rotated_cluster(1_000, enabled()).await;
     let denied = || KmsError::Misconfigured { detail: "kms:ReEncryptFrom is denied".to_owned() };
-    cluster.kms.answers(move |_, context| (context != "look").then(denied));
+    cluster.kms.set_script(move |_, context| (context != "poll").then(denied));
     node.work().await;
-    let ended = cluster.last_pass();
-    assert_eq!((ended.pass.rewrapped, ended.complete), (0, false));
-    assert!((20..30).contains(&ended.pass.failed), "{}", ended.pass.failed);
+    let summary = cluster.last_pass();
+    assert_eq!((summary.pass.rewrapped, summary.complete), (0, false));
+    assert!((20..30).contains(&summary.pass.failed), "{}", summary.pass.failed);
 }
 
-/// The leader's own setting is another than that of the node which was asked for the pass.
+/// The leader is configured with a different key than the node that received the request.
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_is_set_to_another_master_key_moves_nothing_to_it() {
+async fn leader_with_wrong_key_rewraps_nothing() {
     let (cluster, node) = rotated_cluster(3, disabled()).await;
     let mut target = cluster.current();
     target.kms_key_id = "key-2".to_owned();
@@ -288,9 +287,9 @@ async fn a_leader_that_is_set_to_another_master_key_moves_nothing_to_it() {
     assert_eq!(cluster.times_rewrapped("app/001"), 0);
 }
 
-/// Such as what a node sealed that did not know of the rotation yet.
+/// A node that has not yet seen the rotation can still write versions with the old stamp.
 #[tokio::test(start_paused = true)]
-async fn what_was_left_over_is_swept_up_without_a_further_rotation() {
+async fn rewraps_late_versions_without_new_rotation() {
     let (cluster, node) = rotated_cluster(3, enabled()).await;
     node.work().await;
     cluster.seal_stamped("late", None);
@@ -298,34 +297,34 @@ async fn what_was_left_over_is_swept_up_without_a_further_rotation() {
     assert_eq!(cluster.pending().versions, 1);
     advance(Duration::from_secs(60)).await;
     node.work().await;
-    let ended = cluster.last_pass();
-    assert_eq!((ended.pass.number, ended.pass.scanned, ended.complete), (2, 1, true));
+    let summary = cluster.last_pass();
+    assert_eq!((summary.pass.number, summary.pass.scanned, summary.complete), (2, 1, true));
     assert_eq!((cluster.times_rewrapped("late"), cluster.times_rewrapped("in-time")), (1, 0));
 }
 
 #[tokio::test(start_paused = true)]
-async fn below_its_level_nothing_is_asked_and_nothing_proposed() {
-    let cluster = Cluster::of_level_1();
+async fn is_idle_below_feature_level() {
+    let cluster = Cluster::at_level_1();
     cluster.seal("app/", 3);
     let node = Node::of(&cluster, 1, enabled());
     node.work().await;
-    assert_eq!((cluster.agreed(), cluster.kms.looks(), node.records().len()), (None, 0, 0));
+    assert_eq!((cluster.agreed(), cluster.kms.polls(), node.records().len()), (None, 0, 0));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_worker_that_is_not_enabled_looks_for_nothing_and_runs_what_was_begun() {
+async fn disabled_worker_runs_only_requested_pass() {
     let (cluster, node) = rotated_cluster(3, disabled()).await;
     node.work().await;
-    assert_eq!((cluster.agreed(), cluster.kms.looks()), (None, 0));
+    assert_eq!((cluster.agreed(), cluster.kms.polls()), (None, 0));
     let target = cluster.current();
     cluster.apply(Command::BeginRewrap(BeginRewrap { target }));
     node.work().await;
     assert_eq!(cluster.last_pass().pass.rewrapped, 3);
-    assert_eq!(cluster.kms.looks(), 0);
+    assert_eq!(cluster.kms.polls(), 0);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_does_not_lead_leaves_a_pass_alone() {
+async fn follower_does_not_run_pass() {
     let (cluster, node) = rotated_cluster(3, enabled()).await;
     cluster.lead(2);
     let target = cluster.current();
@@ -336,28 +335,28 @@ async fn a_node_that_does_not_lead_leaves_a_pass_alone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_a_quorum_a_pass_is_gone_on_with_when_there_is_one() {
+async fn resumes_when_quorum_returns() {
     let (cluster, node) = rotated_cluster(3, disabled()).await;
     let target = cluster.current();
     cluster.apply(Command::BeginRewrap(BeginRewrap { target }));
-    cluster.has_quorum(false);
-    let begun = Instant::now();
+    cluster.set_quorum(false);
+    let start = Instant::now();
     hyperion_vault_app::worker::Job::round(&*node.worker).await;
-    assert!(begun.elapsed() >= Duration::from_secs(1), "doesn't spin");
-    cluster.has_quorum(true);
+    assert!(start.elapsed() >= Duration::from_secs(1), "the worker should back off");
+    cluster.set_quorum(true);
     node.work().await;
-    let ended = cluster.last_pass();
-    assert_eq!((ended.pass.scanned, ended.pass.rewrapped), (3, 3));
+    let summary = cluster.last_pass();
+    assert_eq!((summary.pass.scanned, summary.pass.rewrapped), (3, 3));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_pass_that_was_ended_elsewhere_meanwhile_is_left() {
-    let paced = RewrapConfig { versions_per_sec_max: Some(1), ..disabled() };
-    let (cluster, node) = rotated_cluster(30, paced).await;
+async fn abandons_pass_ended_by_other_node() {
+    let rate_limited = RewrapConfig { versions_per_sec_max: Some(1), ..disabled() };
+    let (cluster, node) = rotated_cluster(30, rate_limited).await;
     let target = cluster.current();
     cluster.apply(Command::BeginRewrap(BeginRewrap { target }));
     let elsewhere = Arc::downgrade(&cluster);
-    cluster.kms.answers(move |call, _| {
+    cluster.kms.set_script(move |call, _| {
         if call == 5 {
             elsewhere.upgrade().unwrap().apply(Command::EndRewrap(EndRewrap { pass: 1 }));
         }

@@ -1,5 +1,5 @@
-//! Attempts to rotate a secret with a target: wherever one is cut off, the password that the database has is stored, and
-//! the next attempt makes it current.
+//! Rotation of a secret with a target. Wherever an attempt is interrupted, the database's password is already stored,
+//! and the next attempt makes it current.
 
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -28,14 +28,14 @@ use crate::vault_fixture::{Vault, name, user_pass};
 
 const NAME: &str = "db/app";
 
-/// A database with two roles, that does as it is told.
+/// An in-memory database with fault injection.
 #[derive(Default)]
 struct Database {
     passwords: Mutex<Vec<(String, String)>>,
-    says: Mutex<Option<RotationFault>>,
-    loses_answers: Mutex<bool>,
-    /// Holds up the next proof.
-    holds: Mutex<Option<Arc<Notify>>>,
+    fail_with: Mutex<Option<RotationFault>>,
+    drops_responses: Mutex<bool>,
+    /// Blocks the next password verification until notified.
+    gate: Mutex<Option<Arc<Notify>>>,
     applied: AtomicUsize,
 }
 
@@ -51,13 +51,13 @@ impl Database {
         passwords.push((role.to_owned(), password.to_owned()));
     }
 
-    fn says(&self, fault: Option<RotationFault>) {
-        *self.says.lock().unwrap() = fault;
+    fn fail_with(&self, fault: Option<RotationFault>) {
+        *self.fail_with.lock().unwrap() = fault;
     }
 
-    fn answer(&self) -> Result<(), DatabaseError> {
-        match *self.says.lock().unwrap() {
-            Some(fault) => Err(DatabaseError { fault, detail: "told to".to_owned() }),
+    fn check_fault(&self) -> Result<(), DatabaseError> {
+        match *self.fail_with.lock().unwrap() {
+            Some(fault) => Err(DatabaseError { fault, detail: "injected fault".to_owned() }),
             None => Ok(()),
         }
     }
@@ -73,7 +73,7 @@ impl CredentialTarget for Database {
         new_password: &Plaintext,
     ) -> Result<(), DatabaseError> {
         yield_now().await;
-        self.answer()?;
+        self.check_fault()?;
         if self.password(login.username.as_str()) != Some(text(&login.password)) {
             return Err(DatabaseError { fault: RotationFault::LoginRefused, detail: "28P01".to_owned() });
         }
@@ -81,8 +81,10 @@ impl CredentialTarget for Database {
         self.applied.fetch_add(1, Ordering::Relaxed);
         self.set(role.as_str(), &text(new_password));
         yield_now().await;
-        match *self.loses_answers.lock().unwrap() {
-            true => Err(DatabaseError { fault: RotationFault::Unreachable, detail: "broken off".to_owned() }),
+        match *self.drops_responses.lock().unwrap() {
+            true => {
+                Err(DatabaseError { fault: RotationFault::Unreachable, detail: "disconnected".to_owned() })
+            }
             false => Ok(()),
         }
     }
@@ -94,13 +96,13 @@ impl CredentialTarget for Database {
         password: &Plaintext,
     ) -> Result<Proof, DatabaseError> {
         yield_now().await;
-        let held = self.holds.lock().unwrap().take();
+        let held = self.gate.lock().unwrap().take();
         if let Some(release) = held {
             release.notified().await;
         }
-        self.answer()?;
-        let is_it = self.password(role.as_str()) == Some(text(password));
-        Ok(if is_it { Proof::Accepted } else { Proof::Refused })
+        self.check_fault()?;
+        let matches = self.password(role.as_str()) == Some(text(password));
+        Ok(if matches { Proof::Accepted } else { Proof::Refused })
     }
 }
 
@@ -129,7 +131,7 @@ impl World {
         database.set("app", "first");
         let hosts = ["db1".to_owned()];
         let target = Target::parse(&TargetText { hosts: &hosts, ..*target }).unwrap();
-        let world = World {
+        let env = World {
             dependencies: RotationDependencies {
                 target: Arc::clone(&database) as Arc<_>,
                 audit_log: vault.audit(),
@@ -139,8 +141,8 @@ impl World {
             database,
             vault,
         };
-        world.set_target(target).await;
-        world
+        env.set_target(target).await;
+        env
     }
 
     async fn set_target(&self, target: Target) {
@@ -174,29 +176,29 @@ impl World {
         self.attempt().await.map_err(|failed| failed.error.fault()).unwrap_err()
     }
 
-    /// Username and password as they are read.
+    /// Reads the current username and password.
     async fn current(&self) -> (String, String) {
         match self.vault.read(NAME).await.material {
             Material::UserPass { username, password } => (text(&username), text(&password)),
-            Material::Opaque(_) | Material::Map(_) => panic!("a userpass secret"),
+            Material::Opaque(_) | Material::Map(_) => panic!("expected a userpass secret"),
         }
     }
 
-    async fn assert_in_step(&self) {
+    async fn assert_in_sync(&self) {
         let (username, password) = self.current().await;
         assert_eq!(self.database.password(&username), Some(password));
         assert!(self.secret().pending().is_none());
     }
 }
 
-/// A future that is dropped after it was polled so many times.
-struct CutOff<F> {
+/// Cancels a future after a fixed number of polls.
+struct CancelAfter<F> {
     work: F,
     polls: usize,
 }
 
-impl<F: Future + Unpin> Future for CutOff<F> {
-    /// `None`: it was cut off.
+impl<F: Future + Unpin> Future for CancelAfter<F> {
+    /// `None` if the future was cancelled.
     type Output = Option<F::Output>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
@@ -207,115 +209,114 @@ impl<F: Future + Unpin> Future for CutOff<F> {
 }
 
 #[tokio::test]
-async fn the_new_password_is_applied_proved_and_current() {
-    let world = World::new().await;
-    world.attempt().await.unwrap();
-    world.assert_in_step().await;
-    assert_eq!((world.secret().current.get(), world.current().await.0), (2, "app".to_owned()));
-    assert_ne!(world.database.password("app").unwrap(), "first");
+async fn applies_verifies_and_promotes_password() {
+    let env = World::new().await;
+    env.attempt().await.unwrap();
+    env.assert_in_sync().await;
+    assert_eq!((env.secret().current.get(), env.current().await.0), (2, "app".to_owned()));
+    assert_ne!(env.database.password("app").unwrap(), "first");
     let records =
-        world.dependencies.audit_log.query(Query { limit: 3, ..Query::default() }).await.unwrap().records;
-    let told: Vec<_> = records.iter().map(|record| (record.action.as_str(), record.version)).collect();
-    assert_eq!(told, [("secret.rotate", Some(2)), ("secret.apply", Some(2)), ("secret.prepare", Some(2))]);
+        env.dependencies.audit_log.query(Query { limit: 3, ..Query::default() }).await.unwrap().records;
+    let entries: Vec<_> = records.iter().map(|record| (record.action.as_str(), record.version)).collect();
+    assert_eq!(entries, [("secret.rotate", Some(2)), ("secret.apply", Some(2)), ("secret.prepare", Some(2))]);
     assert!(records.iter().all(|record| record.outcome == Outcome::Ok));
 }
 
 #[tokio::test]
-async fn a_step_that_was_recorded_and_could_not_be_made_is_taken_back_in_the_audit_log() {
-    for (made, action) in ["secret.prepare", "secret.apply", "secret.rotate"].into_iter().enumerate() {
-        let world = World::new().await;
-        world.vault.lose_quorum_after(Some(made));
-        assert_eq!(world.fault().await, RotationFault::Cluster);
+async fn retracts_audit_record_of_failed_step() {
+    for (steps, action) in ["secret.prepare", "secret.apply", "secret.rotate"].into_iter().enumerate() {
+        let env = World::new().await;
+        env.vault.lose_quorum_after(Some(steps));
+        assert_eq!(env.fault().await, RotationFault::Cluster);
         let records =
-            world.dependencies.audit_log.query(Query { limit: 2, ..Query::default() }).await.unwrap().records;
-        let told: Vec<_> = records.iter().map(|record| (record.action.as_str(), record.outcome)).collect();
-        assert_eq!(told, [(action, Outcome::Unavailable), (action, Outcome::Ok)]);
+            env.dependencies.audit_log.query(Query { limit: 2, ..Query::default() }).await.unwrap().records;
+        let entries: Vec<_> = records.iter().map(|record| (record.action.as_str(), record.outcome)).collect();
+        assert_eq!(entries, [(action, Outcome::Unavailable), (action, Outcome::Ok)]);
         assert_eq!(records[0].request_id, records[1].request_id);
-        world.vault.lose_quorum_after(None);
-        world.attempt().await.unwrap();
-        world.assert_in_step().await;
+        env.vault.lose_quorum_after(None);
+        env.attempt().await.unwrap();
+        env.assert_in_sync().await;
     }
 }
 
-/// As by a crash, or a change of leader: the attempt ends at any of the points where it waits for something.
+/// Simulates a crash or leader change at every await point.
 #[tokio::test]
-async fn cut_off_anywhere_it_is_taken_up_by_the_next_attempt() {
-    let mut cut_off = 0;
+async fn resumes_after_cancellation_at_any_point() {
+    let mut cancellations = 0;
     for polls in 0.. {
-        let world = World::new().await;
-        let ended = CutOff { work: pin!(world.attempt()), polls }.await;
-        let (_, password) = world.current().await;
-        let applied = world.database.password("app").unwrap();
-        assert!(applied == password || world.secret().pending().is_some(), "after {polls} polls");
-        if let Some(ended) = ended {
-            ended.unwrap();
+        let env = World::new().await;
+        let outcome = CancelAfter { work: pin!(env.attempt()), polls }.await;
+        let (_, password) = env.current().await;
+        let applied = env.database.password("app").unwrap();
+        assert!(applied == password || env.secret().pending().is_some(), "after {polls} polls");
+        if let Some(outcome) = outcome {
+            outcome.unwrap();
             break;
         }
-        cut_off += 1;
-        world.attempt().await.unwrap();
-        world.assert_in_step().await;
-        assert_eq!(world.secret().current.get() - u64::from(applied == password && applied != "first"), 2);
+        cancellations += 1;
+        env.attempt().await.unwrap();
+        env.assert_in_sync().await;
+        assert_eq!(env.secret().current.get() - u64::from(applied == password && applied != "first"), 2);
     }
-    assert!(cut_off > 8, "{cut_off} points");
-}
-
-/// The database has it, and nobody was told so.
-#[tokio::test]
-async fn a_password_whose_answer_was_lost_is_found_out_and_not_applied_again() {
-    let world = World::new().await;
-    *world.database.loses_answers.lock().unwrap() = true;
-    assert_eq!(world.fault().await, RotationFault::Unreachable);
-    assert_eq!(world.current().await.1, "first");
-    *world.database.loses_answers.lock().unwrap() = false;
-    world.attempt().await.unwrap();
-    world.assert_in_step().await;
-    assert_eq!(world.database.applied.load(Ordering::Relaxed), 1);
+    assert!(cancellations > 8, "{cancellations} points");
 }
 
 #[tokio::test]
-async fn while_the_database_is_away_the_current_password_stays_and_the_same_new_one_is_tried() {
-    let world = World::new().await;
-    world.database.says(Some(RotationFault::Unreachable));
+async fn does_not_reapply_after_lost_response() {
+    let env = World::new().await;
+    *env.database.drops_responses.lock().unwrap() = true;
+    assert_eq!(env.fault().await, RotationFault::Unreachable);
+    assert_eq!(env.current().await.1, "first");
+    *env.database.drops_responses.lock().unwrap() = false;
+    env.attempt().await.unwrap();
+    env.assert_in_sync().await;
+    assert_eq!(env.database.applied.load(Ordering::Relaxed), 1);
+}
+
+#[tokio::test]
+async fn reuses_pending_password_after_outage() {
+    let env = World::new().await;
+    env.database.fail_with(Some(RotationFault::Unreachable));
     for _ in 0..3 {
-        assert_eq!(world.fault().await, RotationFault::Unreachable);
+        assert_eq!(env.fault().await, RotationFault::Unreachable);
     }
-    assert_eq!(world.current().await.1, "first");
-    let prepared = world.vault.sealed(NAME, 2);
-    world.database.says(None);
-    world.attempt().await.unwrap();
-    world.assert_in_step().await;
-    assert_eq!(world.vault.sealed(NAME, 2).ciphertext, prepared.ciphertext);
+    assert_eq!(env.current().await.1, "first");
+    let prepared = env.vault.sealed(NAME, 2);
+    env.database.fail_with(None);
+    env.attempt().await.unwrap();
+    env.assert_in_sync().await;
+    assert_eq!(env.vault.sealed(NAME, 2).ciphertext, prepared.ciphertext);
 }
 
 #[tokio::test]
-async fn a_wrong_login_is_told_and_nothing_is_changed() {
-    let world = World::new().await;
-    world.database.set("app", "changed by somebody else");
+async fn failed_login_changes_nothing() {
+    let env = World::new().await;
+    env.database.set("app", "changed by somebody else");
     for _ in 0..2 {
-        assert_eq!(world.fault().await, RotationFault::LoginRefused);
+        assert_eq!(env.fault().await, RotationFault::LoginRefused);
     }
-    assert_eq!(world.database.password("app").unwrap(), "changed by somebody else");
+    assert_eq!(env.database.password("app").unwrap(), "changed by somebody else");
 }
 
 #[tokio::test]
-async fn the_login_secret_logs_in_where_one_is_named() {
+async fn uses_login_secret() {
     let login = TargetText { kind: "postgres", login_secret: Some("db/admin"), ..TargetText::default() };
-    let world = World::with(&login).await;
-    assert_eq!(world.fault().await, RotationFault::LoginSecret);
-    world.vault.create("db/admin", crate::vault_fixture::opaque("no login")).await.unwrap();
-    assert_eq!(world.fault().await, RotationFault::LoginSecret);
+    let env = World::with(&login).await;
+    assert_eq!(env.fault().await, RotationFault::LoginSecret);
+    env.vault.create("db/admin", crate::vault_fixture::opaque("no login")).await.unwrap();
+    assert_eq!(env.fault().await, RotationFault::LoginSecret);
 
-    let world = World::with(&login).await;
-    world.vault.create("db/admin", user_pass(Some("root"), "of root")).await.unwrap();
-    world.database.set("root", "of root");
-    // What the vault knew of the role's own password doesn't matter.
-    world.database.set("app", "forgotten");
-    world.attempt().await.unwrap();
-    world.assert_in_step().await;
+    let env = World::with(&login).await;
+    env.vault.create("db/admin", user_pass(Some("root"), "of root")).await.unwrap();
+    env.database.set("root", "of root");
+    // With a login secret, the role's current password is not needed.
+    env.database.set("app", "forgotten");
+    env.attempt().await.unwrap();
+    env.assert_in_sync().await;
 }
 
 #[tokio::test]
-async fn two_roles_take_turns_and_the_one_in_use_keeps_its_password() {
+async fn alternating_roles_keep_active_password() {
     let roles = ["app".to_owned(), "app_b".to_owned()];
     let text = TargetText {
         kind: "postgres",
@@ -323,98 +324,98 @@ async fn two_roles_take_turns_and_the_one_in_use_keeps_its_password() {
         roles: Some(&roles),
         ..TargetText::default()
     };
-    let world = World::with(&text).await;
-    world.database.set("app_b", "unknown");
-    let mut before = world.current().await;
+    let env = World::with(&text).await;
+    env.database.set("app_b", "unknown");
+    let mut before = env.current().await;
     for turn in ["app_b", "app", "app_b"] {
-        world.attempt().await.unwrap();
-        world.assert_in_step().await;
-        assert_eq!(world.current().await.0, turn);
-        assert_eq!(world.database.password(&before.0), Some(before.1));
-        before = world.current().await;
+        env.attempt().await.unwrap();
+        env.assert_in_sync().await;
+        assert_eq!(env.current().await.0, turn);
+        assert_eq!(env.database.password(&before.0), Some(before.1));
+        before = env.current().await;
     }
 }
 
 #[tokio::test]
-async fn a_role_that_is_named_is_changed_whatever_the_username_is() {
+async fn explicit_role_overrides_username() {
     let text = TargetText { kind: "postgres", role: Some("service"), ..TargetText::default() };
-    let world = World::with(&text).await;
-    world.database.set("service", "first");
-    world.attempt().await.unwrap();
-    assert_eq!(world.database.password("service"), Some(world.current().await.1));
-    assert_eq!(world.database.password("app").unwrap(), "first");
+    let env = World::with(&text).await;
+    env.database.set("service", "first");
+    env.attempt().await.unwrap();
+    assert_eq!(env.database.password("service"), Some(env.current().await.1));
+    assert_eq!(env.database.password("app").unwrap(), "first");
 }
 
 #[tokio::test]
-async fn with_key_management_away_nothing_is_prepared_and_the_database_not_asked() {
-    let world = World::new().await;
-    world.vault.keys.says(KmsError::Misconfigured { detail: "disabled".to_owned() });
-    let failed = world.attempt().await.unwrap_err();
+async fn kms_failure_leaves_database_untouched() {
+    let env = World::new().await;
+    env.vault.keys.fail_with(KmsError::Misconfigured { detail: "disabled".to_owned() });
+    let failed = env.attempt().await.unwrap_err();
     assert_eq!((failed.error.fault(), failed.attempt), (RotationFault::KeyManagement, None));
-    assert!(world.secret().pending().is_none());
-    assert_eq!(world.database.applied.load(Ordering::Relaxed), 0);
+    assert!(env.secret().pending().is_none());
+    assert_eq!(env.database.applied.load(Ordering::Relaxed), 0);
 }
 
-/// The first is of a leader that was; it comes back to itself when another one has gone on with its work.
+/// Simulates a former leader that resumes after its successor has finished the rotation.
 #[tokio::test]
-async fn what_another_attempt_took_over_is_not_promoted_by_the_first() {
-    let world = World::new().await;
+async fn superseded_attempt_does_not_promote() {
+    let env = World::new().await;
     let release = Arc::new(Notify::new());
-    *world.database.holds.lock().unwrap() = Some(Arc::clone(&release));
-    let (first, ()) = tokio::join!(world.attempt(), async {
-        while world.database.applied.load(Ordering::Relaxed) == 0 {
+    *env.database.gate.lock().unwrap() = Some(Arc::clone(&release));
+    let (first, ()) = tokio::join!(env.attempt(), async {
+        while env.database.applied.load(Ordering::Relaxed) == 0 {
             yield_now().await;
         }
-        world.attempt().await.unwrap();
+        env.attempt().await.unwrap();
         release.notify_one();
     });
     assert_eq!(first.unwrap_err().error.fault(), RotationFault::Changed);
-    world.assert_in_step().await;
-    assert_eq!(world.secret().current.get(), 2);
+    env.assert_in_sync().await;
+    assert_eq!(env.secret().current.get(), 2);
 }
 
-/// It took the place of the only one that logged in, which was then gone for good.
+/// Regression: a stale password supplied by a user permanently replaced the only working one.
 #[tokio::test]
-async fn a_stale_password_that_is_given_costs_no_access() {
-    let world = World::new().await;
-    world.attempt().await.unwrap();
-    let works = world.database.password("app").unwrap();
-    world.vault.tell(NAME, user_pass(None, "stale")).await.unwrap();
-    assert_eq!(world.fault().await, RotationFault::LoginRefused, "which is told");
-    assert_eq!(world.database.password("app"), Some(works));
+async fn stale_supplied_password_keeps_fallback() {
+    let env = World::new().await;
+    env.attempt().await.unwrap();
+    let valid_password = env.database.password("app").unwrap();
+    env.vault.set_applied(NAME, user_pass(None, "stale")).await.unwrap();
+    assert_eq!(env.fault().await, RotationFault::LoginRefused, "the stale password should be reported");
+    assert_eq!(env.database.password("app"), Some(valid_password));
     let rotation = async {
-        while world.secret().pending().is_none() {
+        while env.secret().pending().is_none() {
             yield_now().await;
         }
-        world.attempt().await.unwrap();
+        env.attempt().await.unwrap();
     };
-    let (rotated, ()) = tokio::join!(world.vault.rotate(NAME), rotation);
+    let (rotated, ()) = tokio::join!(env.vault.rotate(NAME), rotation);
     rotated.unwrap();
-    world.assert_in_step().await;
+    env.assert_in_sync().await;
 }
 
 #[tokio::test]
-async fn a_right_password_that_is_given_is_confirmed_and_the_old_one_goes() {
-    let world = World::new().await;
-    world.database.set("app", "by hand");
-    world.vault.tell(NAME, user_pass(None, "by hand")).await.unwrap();
-    assert_eq!(world.secret().fallbacks().len(), 1);
-    world.attempt().await.unwrap();
-    world.assert_in_step().await;
-    assert_eq!((world.secret().fallbacks(), world.current().await.1), ([].as_slice(), "by hand".to_owned()));
-    assert_eq!(world.database.applied.load(Ordering::Relaxed), 0, "nothing is rotated for it");
+async fn verified_supplied_password_clears_fallback() {
+    let env = World::new().await;
+    env.database.set("app", "by hand");
+    env.vault.set_applied(NAME, user_pass(None, "by hand")).await.unwrap();
+    assert_eq!(env.secret().fallbacks().len(), 1);
+    env.attempt().await.unwrap();
+    env.assert_in_sync().await;
+    assert_eq!((env.secret().fallbacks(), env.current().await.1), ([].as_slice(), "by hand".to_owned()));
+    assert_eq!(env.database.applied.load(Ordering::Relaxed), 0, "no rotation should occur");
 }
 
-/// The answer had the password that somebody gave meanwhile, as if the database had been seen to take it.
+/// Regression: the response contained a concurrently supplied password as if it had been verified.
 #[tokio::test]
-async fn a_rotation_that_gave_way_is_no_success() {
-    let world = World::new().await;
-    let give = async {
-        while world.secret().pending().is_none() {
+async fn superseded_rotation_returns_conflict() {
+    let env = World::new().await;
+    let update = async {
+        while env.secret().pending().is_none() {
             yield_now().await;
         }
-        world.vault.tell(NAME, user_pass(None, "another")).await.unwrap();
+        env.vault.set_applied(NAME, user_pass(None, "another")).await.unwrap();
     };
-    let (rotated, ()) = tokio::join!(world.vault.rotate(NAME), give);
+    let (rotated, ()) = tokio::join!(env.vault.rotate(NAME), update);
     assert!(matches!(rotated, Err(AppError::Conflict(_))), "{rotated:?}");
 }

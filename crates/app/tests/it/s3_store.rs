@@ -1,5 +1,4 @@
-//! A store that speaks as much of S3's protocol as a backup takes, and that is difficult where a test wants it to be. It
-//! has one bucket, `bucket`, in path style.
+//! A minimal S3 server with fault injection. It has one path-style bucket named `bucket`.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -15,44 +14,43 @@ use tokio::net::TcpListener;
 
 const ROOT: &str = "/bucket/";
 
-/// What it doesn't do. A refusal is a 403, which nobody tries again.
+/// Requests to reject, with a status that clients do not retry.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Refuses {
+pub(crate) struct Faults {
     pub(crate) reads: bool,
     pub(crate) removals: bool,
-    /// The part of this number of an upload, from 1.
+    /// Rejects the upload part with this number, starting at 1.
     pub(crate) part: Option<u32>,
-    /// Uploads without a checksum, as a bucket with Object Lock does.
+    /// Rejects uploads without a checksum, like a bucket with Object Lock.
     pub(crate) no_checksum: bool,
-    /// Uploads with one, as some stores do that know of none.
+    /// Rejects uploads with a checksum, like a store that does not support them.
     pub(crate) checksum: bool,
 }
 
 #[derive(Default)]
 pub(crate) struct Content {
-    /// By key.
     pub(crate) objects: BTreeMap<String, Vec<u8>>,
-    /// Parts of the uploads that were begun and neither completed nor aborted, by the upload's id.
+    /// Parts of unfinished multipart uploads, by upload ID.
     pub(crate) open_uploads: BTreeMap<String, BTreeMap<u32, Vec<u8>>>,
-    /// The access keys of those who asked.
-    pub(crate) asked_by: Vec<String>,
-    refuses: Refuses,
+    /// The access key ID of each request.
+    pub(crate) access_keys: Vec<String>,
+    faults: Faults,
     uploads: u32,
 }
 
-/// Ends with the test's runtime.
+/// Runs until the test's runtime shuts down.
 pub(crate) struct S3Store {
     pub(crate) url: String,
     content: Arc<Mutex<Content>>,
 }
 
 impl S3Store {
-    pub(crate) async fn start(refuses: Refuses) -> S3Store {
-        let content = Arc::new(Mutex::new(Content { refuses, ..Content::default() }));
+    pub(crate) async fn start(faults: Faults) -> S3Store {
+        let content = Arc::new(Mutex::new(Content { faults, ..Content::default() }));
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let service = Router::new()
-            .fallback(answer)
+            .fallback(handle)
             .layer(DefaultBodyLimit::disable())
             .with_state(Arc::clone(&content));
         tokio::spawn(async move { axum::serve(listener, service).await });
@@ -63,12 +61,12 @@ impl S3Store {
         self.content.lock().unwrap()
     }
 
-    pub(crate) fn refuses(&self, refuses: Refuses) {
-        self.content().refuses = refuses;
+    pub(crate) fn faults(&self, faults: Faults) {
+        self.content().faults = faults;
     }
 }
 
-async fn answer(State(content): State<Arc<Mutex<Content>>>, request: Request) -> Response {
+async fn handle(State(content): State<Arc<Mutex<Content>>>, request: Request) -> Response {
     let (head, body) = request.into_parts();
     let body = body.collect().await.unwrap().to_bytes();
     let query: BTreeMap<_, _> = head
@@ -80,13 +78,13 @@ async fn answer(State(content): State<Arc<Mutex<Content>>>, request: Request) ->
         .collect();
     let key = head.uri.path().strip_prefix(ROOT).unwrap_or_default();
     let mut content = content.lock().unwrap();
-    content.asked_by.extend(access_key(&head.headers));
-    let (status, said) = content.answer(&head.method, key, &query, &head.headers, &body);
+    content.access_keys.extend(access_key(&head.headers));
+    let (status, response) = content.handle(&head.method, key, &query, &head.headers, &body);
     Response::builder()
         .status(status)
         .header("ETag", "\"tag\"")
         .header("Last-Modified", "Thu, 01 Jan 2026 00:00:00 GMT")
-        .body(Body::from(said))
+        .body(Body::from(response))
         .unwrap()
 }
 
@@ -96,7 +94,7 @@ fn access_key(headers: &HeaderMap) -> Option<String> {
 }
 
 impl Content {
-    fn answer(
+    fn handle(
         &mut self,
         method: &Method,
         key: &str,
@@ -104,20 +102,20 @@ impl Content {
         headers: &HeaderMap,
         body: &[u8],
     ) -> (StatusCode, Vec<u8>) {
-        let (refused, done) = ((StatusCode::FORBIDDEN, Vec::new()), (StatusCode::OK, Vec::new()));
+        let (forbidden, done) = ((StatusCode::FORBIDDEN, Vec::new()), (StatusCode::OK, Vec::new()));
         let upload = query.get("uploadId").map(|id| (*id).to_owned());
         match (method.as_str(), upload) {
-            ("PUT", _) if self.refuses_checksum_of(headers) => (StatusCode::BAD_REQUEST, Vec::new()),
+            ("PUT", _) if self.fails_checksum_policy(headers) => (StatusCode::BAD_REQUEST, Vec::new()),
             ("PUT", None) => {
                 self.objects.insert(key.to_owned(), body.to_vec());
                 done
             }
             ("PUT", Some(upload)) => {
                 let part = query["partNumber"].parse().unwrap();
-                if self.refuses.part == Some(part) {
-                    return refused;
+                if self.faults.part == Some(part) {
+                    return forbidden;
                 }
-                // A part may come after its upload was given up for another one.
+                // A part may arrive after its upload was aborted.
                 let Some(parts) = self.open_uploads.get_mut(&upload) else {
                     return (StatusCode::NOT_FOUND, xml("Error", "<Code>NoSuchUpload</Code>"));
                 };
@@ -139,24 +137,24 @@ impl Content {
                 self.open_uploads.remove(&upload);
                 done
             }
-            ("DELETE", None) if !self.refuses.removals => {
+            ("DELETE", None) if !self.faults.removals => {
                 self.objects.remove(key);
                 done
             }
             ("GET", _) if query.contains_key("list-type") => (StatusCode::OK, self.list(query["prefix"])),
-            ("GET", _) if !self.refuses.reads => match self.objects.get(key) {
+            ("GET", _) if !self.faults.reads => match self.objects.get(key) {
                 Some(object) => (StatusCode::OK, object.clone()),
                 None => (StatusCode::NOT_FOUND, Vec::new()),
             },
-            ("GET" | "DELETE", _) => refused,
-            // Such as the removal of many at once.
+            ("GET" | "DELETE", _) => forbidden,
+            // For example, bulk deletion.
             _ => (StatusCode::NOT_IMPLEMENTED, Vec::new()),
         }
     }
 
-    fn refuses_checksum_of(&self, headers: &HeaderMap) -> bool {
-        let has_one = headers.keys().any(|name| name.as_str().starts_with("x-amz-checksum-"));
-        if has_one { self.refuses.checksum } else { self.refuses.no_checksum }
+    fn fails_checksum_policy(&self, headers: &HeaderMap) -> bool {
+        let has_checksum = headers.keys().any(|name| name.as_str().starts_with("x-amz-checksum-"));
+        if has_checksum { self.faults.checksum } else { self.faults.no_checksum }
     }
 
     fn list(&self, prefix: &str) -> Vec<u8> {

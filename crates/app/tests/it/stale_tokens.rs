@@ -1,4 +1,4 @@
-//! Tokens that count no longer leave, and are told from guesses all the same.
+//! Revoked and expired tokens are evicted but remain distinguishable from guesses.
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::Consensus;
@@ -12,31 +12,34 @@ use crate::grants_fixture::{Node, World, permit, token};
 
 const COUNTS: &[u8] = b"\x01counts";
 
-fn refusal(node: &Node, token: &str) -> &'static str {
+fn rejection_detail(node: &Node, token: &str) -> &'static str {
     match node.authenticate(token) {
         Err(AppError::Unauthenticated { detail, .. }) => detail,
         other => panic!("{other:?}"),
     }
 }
 
-/// A hundred thousand that were revoked or had expired, and there was never another.
+/// Regression: once revoked and expired tokens filled the table, no new token could be issued.
 #[tokio::test]
-async fn a_revoked_token_gives_its_place_up_and_is_no_guess() {
-    let world = World::new();
-    let node = world.started().await;
+async fn evicts_revoked_token_but_still_recognizes_it() {
+    let env = World::new();
+    let node = env.started().await;
     let raise = Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL });
-    world.disk.propose(raise).await.unwrap();
+    env.disk.propose(raise).await.unwrap();
     let old = node.issue("old", "admin").await;
     assert_eq!(old.len(), 47);
     node.tokens.revoke(permit(), token("old"), &mut node.audit_context()).await.unwrap();
-    let mut rows = world.disk.rows();
+    let mut rows = env.disk.rows();
     edit(&mut rows, COUNTS, |counts: &mut Counts| counts.tokens = TOKENS_MAX);
-    world.disk.overwrite(rows);
+    env.disk.overwrite(rows);
 
     let new = node.issue("new", "admin").await;
     node.authenticate(&new).unwrap();
     let listed: Vec<_> = node.tokens.list(permit()).unwrap().into_iter().map(|token| token.name).collect();
     assert_eq!(listed, ["bootstrap-admin", "new"].map(token));
     let guess = format!("{}AAAA", &old[..43]);
-    assert_eq!((refusal(&node, &old), refusal(&node, &guess)), ("revoked or expired token", "unknown token"));
+    assert_eq!(
+        (rejection_detail(&node, &old), rejection_detail(&node, &guess)),
+        ("revoked or expired token", "unknown token")
+    );
 }

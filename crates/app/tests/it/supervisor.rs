@@ -1,4 +1,4 @@
-//! When the workers do their rounds: what is the leader's on the leader alone, and as soon as there is a reason.
+//! Scheduling of leader-only and per-node jobs.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,17 +13,17 @@ use tokio_util::sync::CancellationToken;
 
 use crate::consensus_fixture::Member;
 
-/// Longest time between two rounds here.
+/// Maximum interval between runs.
 const SLEEP_MAX: Duration = Duration::from_secs(60);
 
-/// Counts its rounds and never has anything due.
-struct Counting {
+/// A job that only counts its runs.
+struct CountingJob {
     runs_on: RunsOn,
     rounds: Arc<AtomicU64>,
 }
 
 #[async_trait]
-impl Job for Counting {
+impl Job for CountingJob {
     fn name(&self) -> &'static str {
         "counting"
     }
@@ -46,18 +46,18 @@ struct World {
 }
 
 impl World {
-    fn with_a_job_of(runs_on: RunsOn) -> World {
+    fn with_job(runs_on: RunsOn) -> World {
         let (member, stop) = (Arc::new(Member::default()), CancellationToken::new());
-        member.follows(true);
+        member.set_follower(true);
         let replica = Arc::new(Replica::new(member.clone(), SetClock::new()));
         let mut supervisor = Supervisor::new(replica, SLEEP_MAX, stop.clone());
         let rounds = Arc::new(AtomicU64::new(0));
-        supervisor.run(Counting { runs_on, rounds: Arc::clone(&rounds) });
+        supervisor.run(CountingJob { runs_on, rounds: Arc::clone(&rounds) });
         World { member, rounds, supervisor, stop }
     }
 
-    fn lead(&self, leads: bool) {
-        self.member.follows(!leads);
+    fn lead(&self, is_leader: bool) {
+        self.member.set_follower(!is_leader);
     }
 
     async fn rounds_after(&self, pause: Duration) -> u64 {
@@ -66,62 +66,62 @@ impl World {
     }
 }
 
-const MOMENT: Duration = Duration::from_secs(1);
+const TICK: Duration = Duration::from_secs(1);
 
 #[tokio::test(start_paused = true)]
-async fn the_leaders_work_begins_with_the_leadership_and_ends_with_it() {
-    let world = World::with_a_job_of(RunsOn::Leader);
-    assert_eq!(world.rounds_after(10 * SLEEP_MAX).await, 0);
-    world.lead(true);
-    assert_eq!(world.rounds_after(MOMENT).await, 1);
-    assert_eq!(world.rounds_after(SLEEP_MAX).await, 2, "no round comes later than this");
-    world.lead(false);
-    assert_eq!(world.rounds_after(10 * SLEEP_MAX).await, 2);
-    world.lead(true);
-    assert_eq!(world.rounds_after(MOMENT).await, 3);
+async fn leader_job_runs_only_on_leader() {
+    let env = World::with_job(RunsOn::Leader);
+    assert_eq!(env.rounds_after(10 * SLEEP_MAX).await, 0);
+    env.lead(true);
+    assert_eq!(env.rounds_after(TICK).await, 1);
+    assert_eq!(env.rounds_after(SLEEP_MAX).await, 2, "the job should run within SLEEP_MAX");
+    env.lead(false);
+    assert_eq!(env.rounds_after(10 * SLEEP_MAX).await, 2);
+    env.lead(true);
+    assert_eq!(env.rounds_after(TICK).await, 3);
 }
 
-/// A secret that was made by way of a follower was rotated up to a poll's time late.
+/// Regression: a secret created through a follower was rotated up to one poll interval late.
 #[tokio::test(start_paused = true)]
-async fn what_was_changed_by_way_of_another_node_wakes_the_leaders_work() {
-    let world = World::with_a_job_of(RunsOn::Leader);
-    world.lead(true);
-    assert_eq!(world.rounds_after(MOMENT).await, 1);
-    world.member.apply_nothing();
-    assert_eq!(world.rounds_after(MOMENT).await, 2);
-    assert_eq!(world.rounds_after(MOMENT).await, 2, "once for each reason");
+async fn replicated_write_wakes_leader_job() {
+    let env = World::with_job(RunsOn::Leader);
+    env.lead(true);
+    assert_eq!(env.rounds_after(TICK).await, 1);
+    env.member.apply_noop();
+    assert_eq!(env.rounds_after(TICK).await, 2);
+    assert_eq!(env.rounds_after(TICK).await, 2, "one write should cause one run");
 }
 
 #[tokio::test(start_paused = true)]
-async fn many_changes_make_few_rounds() {
-    let world = World::with_a_job_of(RunsOn::Leader);
-    world.lead(true);
+async fn coalesces_wakeups() {
+    let env = World::with_job(RunsOn::Leader);
+    env.lead(true);
     for _ in 0..1_000 {
-        world.member.apply_nothing();
+        env.member.apply_noop();
         sleep(Duration::from_millis(10)).await;
     }
-    let rounds = world.rounds_after(MOMENT).await;
+    let rounds = env.rounds_after(TICK).await;
     assert!((20..=50).contains(&rounds), "{rounds} in ten seconds");
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_nodes_own_work_is_done_whoever_leads_and_at_its_own_pace() {
-    let world = World::with_a_job_of(RunsOn::EveryNode);
-    assert_eq!(world.rounds_after(MOMENT).await, 1);
-    world.member.apply_nothing();
-    assert_eq!(world.rounds_after(MOMENT).await, 1);
-    assert_eq!(world.rounds_after(SLEEP_MAX).await, 2);
+async fn node_job_runs_on_own_schedule() {
+    let env = World::with_job(RunsOn::EveryNode);
+    assert_eq!(env.rounds_after(TICK).await, 1);
+    env.member.apply_noop();
+    assert_eq!(env.rounds_after(TICK).await, 1);
+    assert_eq!(env.rounds_after(SLEEP_MAX).await, 2);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stop_ends_whoever_waits() {
+async fn shutdown_stops_idle_workers() {
     for runs_on in [RunsOn::Leader, RunsOn::EveryNode] {
-        for leads in [false, true] {
-            let world = World::with_a_job_of(runs_on);
-            world.lead(leads);
-            sleep(MOMENT).await;
-            world.stop.cancel();
-            tokio::time::timeout(MOMENT, world.supervisor.ended()).await.expect("a worker that waits stops");
+        for is_leader in [false, true] {
+            let env = World::with_job(runs_on);
+            env.lead(is_leader);
+            sleep(TICK).await;
+            env.stop.cancel();
+            tokio::time::timeout(TICK, env.supervisor.ended()).await.expect("an idle worker should stop");
         }
     }
 }

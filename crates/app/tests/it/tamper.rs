@@ -1,18 +1,15 @@
-//! What an attacker can make of the stored rows who can write the disk but has no master key.
+//! Tampering with stored secrets by an attacker who has disk access but no master key.
 //!
-//! They know the format, compute checksums as well as the vault does, and have kept the rows of every earlier moment. They
-//! flip bits, move rows and parts of rows, rename and renumber. Whatever they do, a read answers with what was sealed as that
-//! version of that secret, or it is refused; it never answers with another value.
+//! The attacker knows the format, can compute checksums and has copies of all earlier rows. After any modification, a
+//! read must either fail or return the value that was encrypted for that secret and version.
 //!
-//! What they can still do, because it needs no key:
-//! - set a secret back as a whole, its row and its versions' rows together, to a moment that they kept
-//!   (`a_secret_set_back_as_a_whole_opens_again` below shows it);
-//! - remove rows, so that a secret or a version isn't found;
-//! - change what is not sealed: a description, a schedule, when a version was made or when it expires, so that
-//!   a superseded version which is still stored stays valid for longer.
+//! The attacker can still:
+//! - roll back all rows of a secret together (see `full_rollback_is_not_detected`);
+//! - delete secrets or versions;
+//! - change unauthenticated metadata such as descriptions, schedules and timestamps, which can extend the validity of
+//!   a superseded version.
 //!
-//! The remedy for these is the same: nobody but the vault writes its data directory; another node's copy and
-//! the audit log tell the difference.
+//! Only restricting write access to the data directory prevents these. Other replicas and the audit log reveal them.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -40,28 +37,28 @@ use tempfile::TempDir;
 use crate::audit_fixture::{log_path, open};
 use crate::disk_fixture::{Disk, Table, edit, record, with_checksum, without_checksum};
 
-/// First bytes of the keys of these tables.
+/// Table key prefixes.
 const SECRETS: u8 = 2;
 const VERSIONS: u8 = 3;
 
 const OPAQUE: &str = "db/password";
 const OPAQUE_VERSIONS: u64 = 3;
 const USER_PASS: &str = "db/login";
-const REBORN: &str = "db/reborn";
-const NAMES: [&str; 3] = [OPAQUE, USER_PASS, REBORN];
+const RECREATED: &str = "db/reborn";
+const NAMES: [&str; 3] = [OPAQUE, USER_PASS, RECREATED];
 
-/// What a secret's versions hold, as text, and which is current.
-struct Truth {
+/// A secret's true values and current version.
+struct Expected {
     current: u64,
     versions: BTreeMap<u64, String>,
 }
 
-/// A vault whose rows can be tampered with, and what it should answer.
+/// A vault with writable rows, and its expected contents.
 struct World {
     disk: Arc<Disk>,
     secrets: Secrets,
     audit: Arc<AuditLog>,
-    truth: BTreeMap<&'static str, Truth>,
+    expected: BTreeMap<&'static str, Expected>,
     _dir: TempDir,
 }
 
@@ -70,29 +67,29 @@ impl World {
         let dir = TempDir::new().unwrap();
         let audit = Arc::new(open(&AuditConfig::at(log_path(dir.path()))));
         let disk = Arc::new(Disk::default());
-        disk.keep_changes();
+        disk.enable_snapshots();
         let entropy = Arc::new(TestEntropy);
-        // The keys are cached, so that a key in memory is no way round what the disk must not do.
+        // Enable the cache to check that cached keys do not bypass tamper detection.
         let ttl = Duration::from_secs(300);
         let cache = CacheConfig { ttl, outage_ttl: Duration::ZERO, entries_max: 1_000 };
         let keys = Arc::new(CachingKeyProvider::new(LocalProvider::ephemeral(entropy.clone()), cache));
         let replica = Arc::new(Replica::new(disk.clone(), SetClock::new()));
         let secrets = Secrets::new(replica, Arc::new(Sealing::new(keys, entropy)), true);
-        let mut world = World { disk, secrets, audit, truth: BTreeMap::new(), _dir: dir };
-        world.create(OPAQUE, ["opaque 1", ""]).await;
-        world.update(OPAQUE, ["opaque 2", ""]).await;
-        world.update(OPAQUE, ["opaque 3", ""]).await;
-        world.create(USER_PASS, ["user 1", "pass 1"]).await;
-        world.update(USER_PASS, ["user 2", "pass 2"]).await;
-        world.create(REBORN, ["first life 1", ""]).await;
-        world.update(REBORN, ["first life 2", ""]).await;
-        let permit = admin(Action::Delete, REBORN);
-        world.secrets.delete(permit, None, &mut world.audit_context()).await.unwrap();
-        world.create(REBORN, ["second life 1", ""]).await;
-        world.update(REBORN, ["second life 2", ""]).await;
-        let refused = world.refusals(&world.disk.rows(), "nothing").await;
-        assert!(refused.is_empty(), "what nobody touched opens: {refused:?}");
-        world
+        let mut env = World { disk, secrets, audit, expected: BTreeMap::new(), _dir: dir };
+        env.create(OPAQUE, ["opaque 1", ""]).await;
+        env.update(OPAQUE, ["opaque 2", ""]).await;
+        env.update(OPAQUE, ["opaque 3", ""]).await;
+        env.create(USER_PASS, ["user 1", "pass 1"]).await;
+        env.update(USER_PASS, ["user 2", "pass 2"]).await;
+        env.create(RECREATED, ["first life 1", ""]).await;
+        env.update(RECREATED, ["first life 2", ""]).await;
+        let permit = admin(Action::Delete, RECREATED);
+        env.secrets.delete(permit, None, &mut env.audit_context()).await.unwrap();
+        env.create(RECREATED, ["second life 1", ""]).await;
+        env.update(RECREATED, ["second life 2", ""]).await;
+        let failures = env.check_all(&env.disk.rows(), "nothing").await;
+        assert!(failures.is_empty(), "reads failed before tampering: {failures:?}");
+        env
     }
 
     fn audit_context(&self) -> AuditContext {
@@ -104,85 +101,91 @@ impl World {
         let new = NewSecret::parse(SecretKind::Manual, Some(material(texts)), None, None, grace).unwrap();
         let opened =
             self.secrets.create(admin(Action::Create, name), new, &mut self.audit_context()).await.unwrap();
-        let versions = BTreeMap::from([(1, shown(&opened).1)]);
-        self.truth.insert(name, Truth { current: 1, versions });
+        let versions = BTreeMap::from([(1, describe(&opened).1)]);
+        self.expected.insert(name, Expected { current: 1, versions });
     }
 
     async fn update(&mut self, name: &'static str, texts: [&str; 2]) {
         let change = SecretChange::parse(Some(material(texts)), None, None, None, None).unwrap();
         self.secrets.update(admin(Action::Update, name), change, &mut self.audit_context()).await.unwrap();
-        let (version, text) = shown(&self.read(name, None).await.unwrap());
-        let truth = self.truth.get_mut(name).unwrap();
-        truth.current = version;
-        truth.versions.insert(version, text);
+        let (version, text) = describe(&self.read(name, None).await.unwrap());
+        let expected = self.expected.get_mut(name).unwrap();
+        expected.current = version;
+        expected.versions.insert(version, text);
     }
 
     async fn read(&self, name: &str, version: Option<u64>) -> Result<OpenedSecret, AppError> {
         self.secrets.read(permit(name), version.map(VersionNumber::new)).await
     }
 
-    /// As [`World::refusals_of`], of everything.
-    async fn refusals(&self, rows: &Table, tampering: &str) -> Vec<String> {
-        self.refusals_of(&NAMES, rows, tampering).await
+    /// Runs [`World::check_reads`] for every secret.
+    async fn check_all(&self, rows: &Table, tampering: &str) -> Vec<String> {
+        self.check_reads(&NAMES, rows, tampering).await
     }
 
-    /// Puts these rows on the disk, reads the named secrets in every way there is, and holds each answer
-    /// against the truth; the reads that were refused. The rows are put back as they were.
-    async fn refusals_of(&self, names: &[&str], rows: &Table, tampering: &str) -> Vec<String> {
+    /// Temporarily installs `rows` and compares every read of `names` with the expected value. Returns the reads that
+    /// failed.
+    async fn check_reads(&self, names: &[&str], rows: &Table, tampering: &str) -> Vec<String> {
         let before = self.disk.rows();
         self.disk.overwrite(rows.clone());
-        let mut refused = Vec::new();
+        let mut failures = Vec::new();
         for name in names {
-            let truth = &self.truth[name];
-            let versions = truth.versions.keys().copied();
-            for asked in versions.map(Some).chain([None, Some(0), Some(9)]) {
-                let number = asked.unwrap_or(truth.current);
-                match self.read(name, asked).await {
+            let expected = &self.expected[name];
+            let versions = expected.versions.keys().copied();
+            for requested in versions.map(Some).chain([None, Some(0), Some(9)]) {
+                let number = requested.unwrap_or(expected.current);
+                match self.read(name, requested).await {
                     Ok(opened) => {
-                        let (version, text) = shown(&opened);
-                        let answer = (opened.secret.name.as_str(), version, Some(&text));
-                        assert_eq!(answer, (*name, number, truth.versions.get(&number)), "{tampering}");
+                        let (version, text) = describe(&opened);
+                        let actual = (opened.secret.name.as_str(), version, Some(&text));
+                        assert_eq!(actual, (*name, number, expected.versions.get(&number)), "{tampering}");
                     }
-                    Err(failure) if truth.versions.contains_key(&number) => {
-                        refused.push(refusal(&format!("{name} {asked:?}"), failure, tampering));
+                    Err(failure) if expected.versions.contains_key(&number) => {
+                        failures.push(check_error(&format!("{name} {requested:?}"), failure, tampering));
                     }
                     Err(_) => {}
                 }
             }
-            self.check_verdicts(name, truth, &mut refused, tampering).await;
+            self.check_verify(name, expected, &mut failures, tampering).await;
         }
         self.disk.overwrite(before);
-        refused
+        failures
     }
 
-    /// No value is found valid for a secret, or for a version of it, that it was not sealed as.
-    async fn check_verdicts(&self, name: &str, truth: &Truth, refused: &mut Vec<String>, tampering: &str) {
-        let foreign = ["first life 2".to_owned(), self.truth[OPAQUE].versions[&OPAQUE_VERSIONS].clone()];
-        for candidate in truth.versions.values().rev().take(2).chain(&foreign) {
+    /// Asserts that `verify` never accepts a value of another secret or version.
+    async fn check_verify(
+        &self,
+        name: &str,
+        expected: &Expected,
+        failures: &mut Vec<String>,
+        tampering: &str,
+    ) {
+        let foreign = ["first life 2".to_owned(), self.expected[OPAQUE].versions[&OPAQUE_VERSIONS].clone()];
+        for candidate in expected.versions.values().rev().take(2).chain(&foreign) {
             let value = candidate.split_once(':').map_or(candidate.as_str(), |(_, password)| password);
             match self.secrets.verify(permit(name), &Plaintext::from(value.as_bytes())).await {
                 Ok(VerifyOutcome::Valid(version)) => {
-                    assert_eq!(truth.versions.get(&version.get()), Some(candidate), "{name}: {tampering}");
+                    assert_eq!(expected.versions.get(&version.get()), Some(candidate), "{name}: {tampering}");
                 }
                 Ok(VerifyOutcome::Invalid) => {}
-                Err(failure) => refused.push(refusal(&format!("verify {name}"), failure, tampering)),
+                Err(failure) => failures.push(check_error(&format!("verify {name}"), failure, tampering)),
             }
         }
     }
 
-    /// The rows as they were after each change, the present ones included.
-    fn kept(&self) -> Vec<Arc<Table>> {
-        self.disk.kept()
+    /// Returns the state after each write, including the latest.
+    fn snapshots(&self) -> Vec<Arc<Table>> {
+        self.disk.snapshots()
     }
 }
 
-/// A refused read must be the vault's own failure, or say that there is nothing: never the caller's fault.
-fn refusal(what: &str, failure: AppError, tampering: &str) -> String {
-    // Another master key's id in the place of ours is the operator's to look into.
-    let fits =
+/// Asserts that a failed read is reported as a server error or as not found.
+fn check_error(case: &str, failure: AppError, tampering: &str) -> String {
+    // A modified master key ID appears as a configuration error.
+    let is_allowed =
         matches!(failure, AppError::Internal { .. } | AppError::NotFound(_) | AppError::Misconfigured { .. });
-    assert!(fits, "{what}: {failure:?} after {tampering}");
-    what.to_owned()
+    assert!(is_allowed, "{case}: {failure:?} after {tampering}");
+    case.to_owned()
 }
 
 fn permit(name: &str) -> SecretPermit {
@@ -196,7 +199,7 @@ fn admin(action: Action, name: &str) -> SecretPermit {
     principal.authorize(action, &SecretName::parse(name).unwrap()).unwrap()
 }
 
-/// A value, or a username and a password.
+/// Builds an opaque value if `second` is empty, otherwise a username and password.
 fn material([first, second]: [&str; 2]) -> NewMaterial {
     let text = |text: &str| Some(Plaintext::from(text.as_bytes()));
     let parsed = match second {
@@ -206,21 +209,21 @@ fn material([first, second]: [&str; 2]) -> NewMaterial {
     parsed.unwrap().unwrap()
 }
 
-/// The version that was opened, and its value or `username:password`.
-fn shown(opened: &OpenedSecret) -> (u64, String) {
+/// Returns the version number and its value or `username:password`.
+fn describe(opened: &OpenedSecret) -> (u64, String) {
     let text = |plaintext: &Plaintext| String::from_utf8(plaintext.expose().to_vec()).unwrap();
-    let shown = match &opened.material {
+    let describe = match &opened.material {
         Material::Opaque(value) | Material::Map(value) => text(value),
         Material::UserPass { username, password } => format!("{}:{}", text(username), text(password)),
     };
-    (opened.version.get(), shown)
+    (opened.version.get(), describe)
 }
 
-fn key_of_secret(name: &str) -> Vec<u8> {
+fn secret_key(name: &str) -> Vec<u8> {
     [&[SECRETS], name.as_bytes()].concat()
 }
 
-fn key_of_version(name: &str, version: u64) -> Vec<u8> {
+fn version_key(name: &str, version: u64) -> Vec<u8> {
     [&[VERSIONS], name.as_bytes(), &[0], &version.to_be_bytes()].concat()
 }
 
@@ -228,128 +231,127 @@ fn sealed(rows: &Table, key: &[u8]) -> SealedVersion {
     record::<Version>(rows, key).sealed
 }
 
-fn keys_of_versions(rows: &Table) -> Vec<Vec<u8>> {
+fn version_keys(rows: &Table) -> Vec<Vec<u8>> {
     rows.keys().filter(|key| key[0] == VERSIONS).cloned().collect()
 }
 
-/// Whether a read can come upon the row at all.
+/// Returns whether secret reads access this row.
 fn is_read(key: &[u8]) -> bool {
     key[0] == SECRETS || key[0] == VERSIONS
 }
 
-/// The secret that a row which is read belongs to, and all of them for any other row.
-fn secrets_of(key: &[u8]) -> Vec<&str> {
+/// Returns the secret that owns the row, or all secrets for rows of other tables.
+fn affected_secrets(key: &[u8]) -> Vec<&str> {
     let named = |name: &&str| key[1..].split(|byte| *byte == 0).next() == Some(name.as_bytes());
     NAMES.into_iter().filter(|name| !is_read(key) || named(name)).collect()
 }
 
-/// Whether a read of the row's secret was among those refused.
-fn concerns(key: &[u8], refused: &[String]) -> bool {
-    secrets_of(key).iter().any(|name| refused.iter().any(|read| read.contains(name)))
+/// Returns whether a read of the row's secret failed.
+fn was_detected(key: &[u8], failures: &[String]) -> bool {
+    affected_secrets(key).iter().any(|name| failures.iter().any(|read| read.contains(name)))
 }
 
 #[tokio::test]
-async fn a_flipped_bit_is_found_out() {
-    let world = World::filled().await;
-    let rows = world.disk.rows();
+async fn detects_bit_flips() {
+    let env = World::filled().await;
+    let rows = env.disk.rows();
     for (key, row) in &rows {
-        for place in 0..row.len() {
-            // Every byte as a whole, and every bit of some.
-            let bits = (0..8).map(|bit| 1 << bit).filter(|_| place % 29 == 0);
+        for offset in 0..row.len() {
+            // Invert every byte, and flip single bits in a sample of bytes.
+            let bits = (0..8).map(|bit| 1 << bit).filter(|_| offset % 29 == 0);
             for mask in bits.chain([0xff]) {
                 let mut tampered = rows.clone();
-                tampered.get_mut(key).unwrap()[place] ^= mask;
-                let what = format!("byte {place} of {key:?} ^ {mask:#x}");
-                let refused = world.refusals_of(&secrets_of(key), &tampered, &what).await;
-                assert!(!is_read(key) || concerns(key, &refused), "unnoticed: {what}");
+                tampered.get_mut(key).unwrap()[offset] ^= mask;
+                let case = format!("byte {offset} of {key:?} ^ {mask:#x}");
+                let failures = env.check_reads(&affected_secrets(key), &tampered, &case).await;
+                assert!(!is_read(key) || was_detected(key, &failures), "unnoticed: {case}");
             }
         }
     }
 }
 
 #[tokio::test]
-async fn a_flipped_bit_under_a_mended_checksum_gives_no_other_value() {
-    let world = World::filled().await;
-    let rows = world.disk.rows();
+async fn bit_flip_with_valid_checksum_returns_no_wrong_value() {
+    let env = World::filled().await;
+    let rows = env.disk.rows();
     for (key, row) in &rows {
-        for place in 0..without_checksum(row).len() {
+        for offset in 0..without_checksum(row).len() {
             for mask in [0x01, 0xff] {
                 let mut body = without_checksum(row).to_vec();
-                body[place] ^= mask;
+                body[offset] ^= mask;
                 let mut tampered = rows.clone();
                 tampered.insert(key.clone(), with_checksum(key, &body));
-                let what = format!("byte {place} of {key:?} ^ {mask:#x}");
-                world.refusals_of(&secrets_of(key), &tampered, &what).await;
+                let case = format!("byte {offset} of {key:?} ^ {mask:#x}");
+                env.check_reads(&affected_secrets(key), &tampered, &case).await;
             }
         }
     }
 }
 
-/// Every row of every moment under every key of the present: versions of one secret and of two, secrets under
-/// each other's names, what an earlier secret of the same name left behind.
+/// Copies every historical row, including those of deleted secrets, to every current key.
 #[tokio::test]
-async fn a_row_put_in_another_s_place_gives_no_other_value() {
-    let world = World::filled().await;
-    let rows = world.disk.rows();
-    let kept = world.kept();
-    let mut sources: Vec<_> = kept.iter().flat_map(|rows| rows.iter()).collect();
+async fn detects_substituted_row() {
+    let env = World::filled().await;
+    let rows = env.disk.rows();
+    let snapshots = env.snapshots();
+    let mut sources: Vec<_> = snapshots.iter().flat_map(|rows| rows.iter()).collect();
     sources.sort();
     sources.dedup();
     for (source, row) in sources {
         for target in rows.keys() {
             let mut tampered = rows.clone();
             tampered.insert(target.clone(), with_checksum(target, without_checksum(row)));
-            let refused = world.refusals(&tampered, &format!("{source:?} under {target:?}")).await;
-            let noticed = !is_read(target) || source == target || concerns(target, &refused);
+            let failures = env.check_all(&tampered, &format!("{source:?} under {target:?}")).await;
+            let noticed = !is_read(target) || source == target || was_detected(target, &failures);
             assert!(noticed, "{source:?} under {target:?}");
         }
     }
 }
 
 #[tokio::test]
-async fn rows_that_change_places_give_no_other_value() {
-    let world = World::filled().await;
-    let rows = world.disk.rows();
+async fn swapped_rows_return_no_wrong_value() {
+    let env = World::filled().await;
+    let rows = env.disk.rows();
     for (one, one_row) in &rows {
         for (other, other_row) in rows.range(one.clone()..).skip(1) {
             let mut tampered = rows.clone();
             tampered.insert(one.clone(), with_checksum(one, without_checksum(other_row)));
             tampered.insert(other.clone(), with_checksum(other, without_checksum(one_row)));
-            world.refusals(&tampered, &format!("{one:?} and {other:?} change places")).await;
+            env.check_all(&tampered, &format!("swapped {one:?} and {other:?}")).await;
         }
     }
 }
 
-/// Whole names: all rows of one secret under the name of another, with and without the name in the record.
+/// Copies all rows of a secret to another name, with and without updating the name in the record.
 #[tokio::test]
-async fn a_secret_under_another_name_does_not_open() {
-    let world = World::filled().await;
-    let rows = world.disk.rows();
+async fn detects_renamed_secret() {
+    let env = World::filled().await;
+    let rows = env.disk.rows();
     for (from, to) in NAMES.iter().flat_map(|from| NAMES.map(|to| (*from, to))).filter(|(a, b)| a != b) {
         for renamed in [false, true] {
             let mut tampered = rows.clone();
-            for version in world.truth[from].versions.keys() {
-                let target = key_of_version(to, *version);
-                let row = with_checksum(&target, without_checksum(&rows[&key_of_version(from, *version)]));
+            for version in env.expected[from].versions.keys() {
+                let target = version_key(to, *version);
+                let row = with_checksum(&target, without_checksum(&rows[&version_key(from, *version)]));
                 tampered.insert(target, row);
             }
-            let target = key_of_secret(to);
-            let row = with_checksum(&target, without_checksum(&rows[&key_of_secret(from)]));
+            let target = secret_key(to);
+            let row = with_checksum(&target, without_checksum(&rows[&secret_key(from)]));
             tampered.insert(target.clone(), row);
             if renamed {
                 edit(&mut tampered, &target, |secret: &mut Secret| {
                     secret.name = SecretName::parse(to).unwrap();
                 });
             }
-            let refused = world.refusals(&tampered, &format!("{from} as {to}")).await;
-            assert!(concerns(&target, &refused), "{from} as {to}");
+            let failures = env.check_all(&tampered, &format!("{from} as {to}")).await;
+            assert!(was_detected(&target, &failures), "{from} as {to}");
         }
     }
 }
 
-/// Each part of a sealed version in place of the same part of each other.
+/// Replaces each envelope field with the same field from every other version.
 #[tokio::test]
-async fn a_sealed_version_with_another_s_part_does_not_open() {
+async fn detects_substituted_envelope_field() {
     type Part = (&'static str, fn(&mut SealedVersion, SealedVersion));
     let parts: [Part; 4] = [
         ("wrapped key", |own, other| own.wrapped_data_key = other.wrapped_data_key),
@@ -357,12 +359,12 @@ async fn a_sealed_version_with_another_s_part_does_not_open() {
         ("ciphertext", |own, other| own.ciphertext = other.ciphertext),
         ("all", |own, other| *own = other),
     ];
-    let world = World::filled().await;
-    let rows = world.disk.rows();
-    let kept = world.kept();
-    for target in keys_of_versions(&rows) {
-        for source_rows in &kept {
-            for source in keys_of_versions(source_rows) {
+    let env = World::filled().await;
+    let rows = env.disk.rows();
+    let snapshots = env.snapshots();
+    for target in version_keys(&rows) {
+        for source_rows in &snapshots {
+            for source in version_keys(source_rows) {
                 let other = sealed(source_rows, &source);
                 if other == sealed(&rows, &target) {
                     continue;
@@ -372,9 +374,9 @@ async fn a_sealed_version_with_another_s_part_does_not_open() {
                     edit(&mut tampered, &target, |version: &mut Version| {
                         replace(&mut version.sealed, other.clone());
                     });
-                    let what = format!("{part} of {source:?} in {target:?}");
-                    let refused = world.refusals(&tampered, &what).await;
-                    assert!(concerns(&target, &refused), "unnoticed: {what}");
+                    let case = format!("{part} of {source:?} in {target:?}");
+                    let failures = env.check_all(&tampered, &case).await;
+                    assert!(was_detected(&target, &failures), "unnoticed: {case}");
                 }
             }
         }
@@ -382,57 +384,55 @@ async fn a_sealed_version_with_another_s_part_does_not_open() {
 }
 
 #[tokio::test]
-async fn a_secret_says_of_itself_only_what_is_sealed() {
-    let world = World::filled().await;
-    let rows = world.disk.rows();
-    let key = key_of_secret(OPAQUE);
+async fn detects_modified_version_format_or_id() {
+    let env = World::filled().await;
+    let rows = env.disk.rows();
+    let key = secret_key(OPAQUE);
     for current in (0..OPAQUE_VERSIONS).chain([OPAQUE_VERSIONS + 1, u64::MAX]) {
         let mut tampered = rows.clone();
         edit(&mut tampered, &key, |secret: &mut Secret| secret.current = VersionNumber::new(current));
-        let refused = world.refusals(&tampered, &format!("current is {current}")).await;
-        assert!(concerns(&key, &refused), "current is {current}");
+        let failures = env.check_all(&tampered, &format!("current is {current}")).await;
+        assert!(was_detected(&key, &failures), "current is {current}");
     }
     for (name, format) in [(OPAQUE, SecretFormat::UserPass), (USER_PASS, SecretFormat::Opaque)] {
         let mut tampered = rows.clone();
-        let key = key_of_secret(name);
+        let key = secret_key(name);
         edit(&mut tampered, &key, |secret: &mut Secret| secret.format = format);
-        assert!(concerns(&key, &world.refusals(&tampered, "format").await), "{name}");
+        assert!(was_detected(&key, &env.check_all(&tampered, "format").await), "{name}");
     }
-    let other: Secret = record(&rows, &key_of_secret(REBORN));
+    let other: Secret = record(&rows, &secret_key(RECREATED));
     let mut tampered = rows.clone();
     edit(&mut tampered, &key, |secret: &mut Secret| secret.id = other.id);
-    assert!(concerns(&key, &world.refusals(&tampered, "another's id").await));
+    assert!(was_detected(&key, &env.check_all(&tampered, "replaced ID").await));
 }
 
-/// An earlier version under the number of the next: the row moved, and the secret told so.
+/// Copies a version to a higher number and marks it as current.
 #[tokio::test]
-async fn an_old_version_does_not_open_under_a_new_number() {
-    let world = World::filled().await;
-    let rows = world.disk.rows();
-    let key = key_of_secret(OPAQUE);
+async fn detects_renumbered_version() {
+    let env = World::filled().await;
+    let rows = env.disk.rows();
+    let key = secret_key(OPAQUE);
     for source in 1..=OPAQUE_VERSIONS {
         for number in [source + 1, OPAQUE_VERSIONS + 1] {
             let mut tampered = rows.clone();
-            let target = key_of_version(OPAQUE, number);
-            let row = with_checksum(&target, without_checksum(&rows[&key_of_version(OPAQUE, source)]));
+            let target = version_key(OPAQUE, number);
+            let row = with_checksum(&target, without_checksum(&rows[&version_key(OPAQUE, source)]));
             tampered.insert(target.clone(), row);
             edit(&mut tampered, &target, |version: &mut Version| version.expires_at = None);
             edit(&mut tampered, &key, |secret: &mut Secret| secret.current = VersionNumber::new(number));
-            let refused = world.refusals(&tampered, &format!("{source} as {number}")).await;
-            assert!(concerns(&key, &refused), "{source} as {number}");
+            let failures = env.check_all(&tampered, &format!("{source} as {number}")).await;
+            assert!(was_detected(&key, &failures), "{source} as {number}");
         }
     }
 }
 
-/// The limit of what can be found out without a word from another node, written down so that nobody takes it
-/// for covered: with every row of a secret set back, a read answers with what was true then. But for its first life, the id of
-/// which is in each of its sealed versions, no single row of the past is of use (see above).
+/// Documents a known limitation: if all rows of a secret are rolled back together, a read returns the old value.
 #[tokio::test]
-async fn a_secret_set_back_as_a_whole_opens_again() {
-    let world = World::filled().await;
-    let kept = world.kept();
-    // After the first change of all: `db/password` at its first version.
-    world.disk.overwrite(Table::clone(&kept[0]));
-    let opened = world.read(OPAQUE, None).await.unwrap();
-    assert_eq!(shown(&opened), (1, "opaque 1".to_owned()));
+async fn full_rollback_is_not_detected() {
+    let env = World::filled().await;
+    let snapshots = env.snapshots();
+    // The first snapshot contains version 1 of `db/password`.
+    env.disk.overwrite(Table::clone(&snapshots[0]));
+    let opened = env.read(OPAQUE, None).await.unwrap();
+    assert_eq!(describe(&opened), (1, "opaque 1".to_owned()));
 }

@@ -1,4 +1,4 @@
-//! The use cases of secrets on a cluster of one, with a key provider that does as it is told.
+//! The secrets service on a single node with a mock KMS.
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -34,19 +34,18 @@ use tempfile::TempDir;
 use crate::audit_fixture::{log_path, open};
 use crate::consensus_fixture::Member;
 
-/// In real time; nobody holds it this long.
+/// A real-time upper bound that tests should never reach.
 const HOLD_MAX: Duration = Duration::from_secs(10);
 
-/// Keeps a held clock from leaping to the next timer while a record is written: the audit log answers from a thread
-/// that the clock knows nothing of.
+/// Stops tokio's paused clock from auto-advancing during an audit write, which completes on another thread.
 #[derive(Default)]
-struct Hold(Mutex<Vec<mpsc::Sender<()>>>);
+struct ClockHold(Mutex<Vec<mpsc::Sender<()>>>);
 
-impl Hold {
-    /// From now on, until [`Hold::release`].
+impl ClockHold {
+    /// Holds the clock until [`ClockHold::release`] is called.
     fn take(&self) {
         let (release, released) = mpsc::channel::<()>();
-        // Held time doesn't leap while something blocks.
+        // Paused time does not advance while a blocking task runs.
         tokio::task::spawn_blocking(move || released.recv_timeout(HOLD_MAX));
         self.0.lock().unwrap().push(release);
     }
@@ -56,55 +55,55 @@ impl Hold {
     }
 }
 
-/// A provider that does as it is told.
-pub(crate) struct Told {
+/// A key provider with configurable latency and failures.
+pub(crate) struct MockKms {
     provider: LocalProvider,
-    unwrap_takes: Mutex<Box<dyn Fn(usize) -> Duration + Send>>,
-    generate_takes_ms: AtomicU64,
+    unwrap_latency: Mutex<Box<dyn Fn(usize) -> Duration + Send>>,
+    generate_latency_ms: AtomicU64,
     unwraps: AtomicUsize,
-    under_way: AtomicUsize,
-    pub(crate) under_way_most: AtomicUsize,
-    says_no: Mutex<Option<KmsError>>,
-    until_proposed: Arc<Hold>,
+    in_flight: AtomicUsize,
+    pub(crate) in_flight_max: AtomicUsize,
+    failure: Mutex<Option<KmsError>>,
+    until_proposed: Arc<ClockHold>,
 }
 
-impl Told {
-    fn new(until_proposed: Arc<Hold>) -> Told {
-        Told {
+impl MockKms {
+    fn new(until_proposed: Arc<ClockHold>) -> MockKms {
+        MockKms {
             until_proposed,
             provider: LocalProvider::ephemeral(Arc::new(TestEntropy)),
-            unwrap_takes: Mutex::new(Box::new(|_| Duration::ZERO)),
-            generate_takes_ms: AtomicU64::new(0),
+            unwrap_latency: Mutex::new(Box::new(|_| Duration::ZERO)),
+            generate_latency_ms: AtomicU64::new(0),
             unwraps: AtomicUsize::new(0),
-            under_way: AtomicUsize::new(0),
-            under_way_most: AtomicUsize::new(0),
-            says_no: Mutex::default(),
+            in_flight: AtomicUsize::new(0),
+            in_flight_max: AtomicUsize::new(0),
+            failure: Mutex::default(),
         }
     }
 
-    /// `takes` of the number of the call.
-    pub(crate) fn unwrap_takes(&self, takes: impl Fn(usize) -> Duration + Send + 'static) {
-        *self.unwrap_takes.lock().unwrap() = Box::new(takes);
+    /// Sets the unwrap latency as a function of the call number.
+    pub(crate) fn unwrap_latency(&self, latency: impl Fn(usize) -> Duration + Send + 'static) {
+        *self.unwrap_latency.lock().unwrap() = Box::new(latency);
     }
 
-    pub(crate) fn generate_takes(&self, time: Duration) {
-        self.generate_takes_ms.store(u64::try_from(time.as_millis()).unwrap(), Ordering::Relaxed);
+    pub(crate) fn generate_latency(&self, time: Duration) {
+        self.generate_latency_ms.store(u64::try_from(time.as_millis()).unwrap(), Ordering::Relaxed);
     }
 
-    pub(crate) fn says(&self, no: KmsError) {
-        *self.says_no.lock().unwrap() = Some(no);
+    pub(crate) fn fail_with(&self, error: KmsError) {
+        *self.failure.lock().unwrap() = Some(error);
     }
 
-    fn answer(&self) -> Result<(), KmsError> {
-        self.says_no.lock().unwrap().clone().map_or(Ok(()), Err)
+    fn check_fault(&self) -> Result<(), KmsError> {
+        self.failure.lock().unwrap().clone().map_or(Ok(()), Err)
     }
 }
 
 #[async_trait]
-impl KeyProvider for Told {
+impl KeyProvider for MockKms {
     async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        tokio::time::sleep(Duration::from_millis(self.generate_takes_ms.load(Ordering::Relaxed))).await;
-        self.answer()?;
+        tokio::time::sleep(Duration::from_millis(self.generate_latency_ms.load(Ordering::Relaxed))).await;
+        self.check_fault()?;
         self.until_proposed.take();
         self.provider.generate_data_key(context).await
     }
@@ -115,12 +114,12 @@ impl KeyProvider for Told {
         context: &EncryptionContext,
     ) -> Result<DataKey, KmsError> {
         let number = self.unwraps.fetch_add(1, Ordering::Relaxed);
-        let under_way = self.under_way.fetch_add(1, Ordering::Relaxed) + 1;
-        self.under_way_most.fetch_max(under_way, Ordering::Relaxed);
-        let takes = (*self.unwrap_takes.lock().unwrap())(number);
-        tokio::time::sleep(takes).await;
-        self.under_way.fetch_sub(1, Ordering::Relaxed);
-        self.answer()?;
+        let in_flight = self.in_flight.fetch_add(1, Ordering::Relaxed) + 1;
+        self.in_flight_max.fetch_max(in_flight, Ordering::Relaxed);
+        let latency = (*self.unwrap_latency.lock().unwrap())(number);
+        tokio::time::sleep(latency).await;
+        self.in_flight.fetch_sub(1, Ordering::Relaxed);
+        self.check_fault()?;
         self.provider.unwrap_data_key(wrapped, context).await
     }
 
@@ -137,12 +136,12 @@ impl KeyProvider for Told {
     }
 
     async fn health(&self) -> Result<(), KmsError> {
-        self.answer()
+        self.check_fault()
     }
 }
 
 pub(crate) struct Vault {
-    pub(crate) keys: Arc<Told>,
+    pub(crate) keys: Arc<MockKms>,
     cluster: Arc<Member>,
     secrets: Secrets,
     audit: Arc<AuditLog>,
@@ -152,8 +151,8 @@ pub(crate) struct Vault {
 impl Vault {
     pub(crate) fn new() -> Vault {
         let dir = TempDir::new().unwrap();
-        let (cluster, until_proposed) = (Arc::new(Member::default()), Arc::<Hold>::default());
-        let keys = Arc::new(Told::new(Arc::clone(&until_proposed)));
+        let (cluster, until_proposed) = (Arc::new(Member::default()), Arc::<ClockHold>::default());
+        let keys = Arc::new(MockKms::new(Arc::clone(&until_proposed)));
         cluster.before_change(move || until_proposed.release());
         let replica = Arc::new(Replica::new(cluster.clone(), SetClock::new()));
         let sealing = Arc::new(Sealing::new(Arc::clone(&keys) as Arc<_>, Arc::new(TestEntropy)));
@@ -166,7 +165,7 @@ impl Vault {
         }
     }
 
-    /// With secrets of these names, each of which is its own value.
+    /// Creates a vault in which each secret's value equals its name.
     pub(crate) async fn with(names: &[String]) -> Vault {
         let vault = Vault::new();
         for name in names {
@@ -175,29 +174,29 @@ impl Vault {
         vault
     }
 
-    /// Makes a change that is not a secret's.
+    /// Proposes a command directly.
     pub(crate) async fn apply(&self, command: Command) -> Outcome {
         self.cluster.propose(command).await.unwrap()
     }
 
-    /// The quorum is lost after so many changes, or never.
+    /// Loses quorum after the given number of proposals. `None` restores quorum.
     pub(crate) fn lose_quorum_after(&self, changes: Option<usize>) {
         self.cluster.lose_quorum_after(changes);
     }
 
-    /// Another node leads from now on.
     pub(crate) fn lose_leadership(&self) {
-        self.cluster.follows(true);
+        self.cluster.set_follower(true);
     }
 
-    /// As the leader's worker does it.
+    /// Runs a scheduled rotation, as the leader's worker does.
     pub(crate) async fn rotate_due(&self, secret: &str) -> Result<(), AppError> {
         let found = secrets::get(&*self.cluster.view(), &name(secret)).unwrap().unwrap();
         let permit = permit_scheduled_rotation(&name(secret));
-        let done = self.secrets.rotate_due(permit, found.due_at().unwrap(), &mut self.audit_context()).await;
-        // It may have come to nothing, and nothing have been proposed.
+        let result =
+            self.secrets.rotate_due(permit, found.due_at().unwrap(), &mut self.audit_context()).await;
+        // The clock is still held if nothing was proposed.
         self.keys.until_proposed.release();
-        done
+        result
     }
 
     pub(crate) fn secrets(&self) -> &Secrets {
@@ -212,7 +211,7 @@ impl Vault {
         self.cluster.view()
     }
 
-    /// A version as it is stored.
+    /// Returns the stored, encrypted version.
     pub(crate) fn sealed(&self, secret: &str, version: u64) -> SealedVersion {
         let stored = versions::get(&*self.cluster.view(), &name(secret), VersionNumber::new(version));
         stored.unwrap().unwrap().sealed
@@ -235,8 +234,8 @@ impl Vault {
         self.secrets.update(permit, change, &mut self.audit_context()).await.map(|_| ())
     }
 
-    /// Gives what the secret's target is said to have.
-    pub(crate) async fn tell(&self, secret: &str, material: NewMaterial) -> Result<(), AppError> {
+    /// Stores a value that the caller claims is already set in the target.
+    pub(crate) async fn set_applied(&self, secret: &str, material: NewMaterial) -> Result<(), AppError> {
         let change = SecretChange::parse(Some(material), None, None, None, None).unwrap();
         let permit = admin().authorize(Action::Update, &name(secret)).unwrap();
         self.secrets
@@ -289,6 +288,6 @@ pub(crate) fn user_pass(username: Option<&str>, password: &str) -> NewMaterial {
 }
 
 fn value(opened: OpenedSecret) -> String {
-    let Material::Opaque(value) = &opened.material else { panic!("an opaque secret") };
+    let Material::Opaque(value) = &opened.material else { panic!("expected an opaque secret") };
     String::from_utf8(value.expose().to_vec()).unwrap()
 }

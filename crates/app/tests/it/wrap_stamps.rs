@@ -1,4 +1,4 @@
-//! What a new version says of the rotation of the master key that wrapped it.
+//! The master key rotation timestamp recorded in new versions.
 
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ async fn begin(vault: &Vault, kms_key_id: String, rotation_at: Timestamp) {
 }
 
 #[tokio::test]
-async fn a_version_tells_the_newest_rotation_that_was_known_when_it_was_sealed() {
+async fn stamps_latest_known_rotation() {
     let vault = Vault::new();
     vault.create(NAME, opaque("before any was known")).await.unwrap();
     adopt(&vault, key_id(&vault).await, FIRST).await;
@@ -46,21 +46,20 @@ async fn a_version_tells_the_newest_rotation_that_was_known_when_it_was_sealed()
 }
 
 #[tokio::test]
-async fn a_rotation_of_another_key_says_nothing_of_the_one_that_wrapped() {
+async fn ignores_rotation_of_other_key() {
     let vault = Vault::new();
     adopt(&vault, "another key".to_owned(), FIRST).await;
     vault.create(NAME, opaque("value")).await.unwrap();
     assert_eq!(stamp(&vault, 1), None);
 }
 
-/// What is learnt while the data key is under way may be of a rotation after the wrap: a version that claimed it
-/// would never be re-wrapped.
+/// The rotation may have happened after the key was wrapped. A version stamped with it would never be re-wrapped.
 #[tokio::test]
-async fn a_rotation_that_is_learnt_while_the_data_key_is_made_is_not_claimed() {
+async fn ignores_rotation_seen_during_key_generation() {
     let vault = Vault::new();
     adopt(&vault, key_id(&vault).await, FIRST).await;
     tokio::time::pause();
-    vault.keys.generate_takes(Duration::from_secs(2));
+    vault.keys.generate_latency(Duration::from_secs(2));
     let key_id = key_id(&vault).await;
     let meanwhile = async {
         tokio::time::sleep(Duration::from_secs(1)).await;

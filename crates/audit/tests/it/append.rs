@@ -11,15 +11,15 @@ use hyperion_vault_audit::{
 use hyperion_vault_fixtures::clock::SetClock;
 
 use crate::audit_fixture::{log_path, open, records};
-use crate::fixture::{always, files, lines, read_of, small_segments, written_log};
+use crate::fixture::{files, lines, read_event, small_segments, with_sync_always, written_log};
 
 #[tokio::test]
-async fn a_record_is_in_the_file_when_append_returns() {
+async fn append_writes_before_returning() {
     let directory = tempfile::tempdir().unwrap();
     let path = log_path(directory.path());
     let log = open(&AuditConfig::at(&path));
     for seq in 1..=3 {
-        assert_eq!(log.append(read_of("db/password")).await.unwrap().seq, seq);
+        assert_eq!(log.append(read_event("db/password")).await.unwrap().seq, seq);
         assert_eq!(lines(&path).len() as u64, seq);
         assert_eq!((log.head().seq, log.stats().records), (seq, seq));
     }
@@ -29,11 +29,11 @@ async fn a_record_is_in_the_file_when_append_returns() {
 }
 
 #[tokio::test]
-async fn only_the_owner_can_read_the_files() {
+async fn files_are_owner_only() {
     let directory = tempfile::tempdir().unwrap();
     written_log(&small_segments(directory.path()), 10).await;
     let path = log_path(directory.path());
-    let mode = |of: &std::path::Path| fs::metadata(of).unwrap().permissions().mode() & 0o777;
+    let mode = |path: &std::path::Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
     assert_eq!(mode(path.parent().unwrap()), 0o700);
     for file in files(&path) {
         assert_eq!(mode(&file), 0o600);
@@ -41,14 +41,14 @@ async fn only_the_owner_can_read_the_files() {
 }
 
 #[tokio::test]
-async fn what_one_caller_appends_one_after_the_other_stands_in_that_order() {
+async fn preserves_call_order() {
     let directory = tempfile::tempdir().unwrap();
     let log = open(&small_segments(directory.path()));
-    // Not awaited one by one: the order is that of the calls, not of the answers.
-    let appends = (0..200).map(|number| log.append(read_of(&number.to_string())));
-    let answers = futures::future::join_all(appends).await;
+    // Await the appends together to show that call order alone determines record order.
+    let appends = (0..200).map(|number| log.append(read_event(&number.to_string())));
+    let results = futures::future::join_all(appends).await;
     assert_eq!(
-        answers.iter().map(|answer| answer.unwrap().seq).collect::<Vec<_>>(),
+        results.iter().map(|result| result.unwrap().seq).collect::<Vec<_>>(),
         (1..=200).collect::<Vec<_>>()
     );
     let names: Vec<_> =
@@ -56,13 +56,13 @@ async fn what_one_caller_appends_one_after_the_other_stands_in_that_order() {
     assert_eq!(names, (0..200).map(|number| number.to_string()).collect::<Vec<_>>());
 }
 
-async fn thirty_two_appenders(config: &AuditConfig, each: usize) -> AuditLog {
+async fn append_concurrently(config: &AuditConfig, each: usize) -> AuditLog {
     let log = Arc::new(open(config));
     let tasks = (0..32).map(|task| {
         let log = Arc::clone(&log);
         tokio::spawn(async move {
             for number in 0..each {
-                log.append(read_of(&format!("{task}/{number}"))).await.unwrap();
+                log.append(read_event(&format!("{task}/{number}"))).await.unwrap();
             }
         })
     });
@@ -90,7 +90,7 @@ fn assert_one_record_each(config: &AuditConfig, log: &AuditLog, each: usize) {
 async fn concurrent_appenders_share_writes_and_syncs() {
     let directory = tempfile::tempdir().unwrap();
     let config = AuditConfig { segment_bytes_max: 200_000, ..AuditConfig::at(log_path(directory.path())) };
-    let log = thirty_two_appenders(&config, 50).await;
+    let log = append_concurrently(&config, 50).await;
     assert_one_record_each(&config, &log, 50);
     let stats = log.stats();
     assert_eq!((stats.records, stats.failures), (1_600, 0));
@@ -98,10 +98,10 @@ async fn concurrent_appenders_share_writes_and_syncs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn with_always_there_is_a_sync_for_each_group_and_a_group_for_many_records() {
+async fn sync_always_syncs_every_batch() {
     let directory = tempfile::tempdir().unwrap();
-    let config = always(AuditConfig::at(log_path(directory.path())));
-    let log = thirty_two_appenders(&config, 20).await;
+    let config = with_sync_always(AuditConfig::at(log_path(directory.path())));
+    let log = append_concurrently(&config, 20).await;
     assert_one_record_each(&config, &log, 20);
     let stats = log.stats();
     assert!(stats.syncs >= stats.groups, "{stats:?}");
@@ -109,10 +109,10 @@ async fn with_always_there_is_a_sync_for_each_group_and_a_group_for_many_records
 }
 
 #[tokio::test]
-async fn with_batch_the_disk_follows_by_itself_and_a_quiet_log_is_not_synced_again() {
+async fn sync_batch_syncs_in_background_only_when_dirty() {
     let directory = tempfile::tempdir().unwrap();
     let log = open(&AuditConfig::at(log_path(directory.path())));
-    log.append(read_of("x")).await.unwrap();
+    log.append(read_event("x")).await.unwrap();
     while log.stats().syncs == 0 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
@@ -121,7 +121,7 @@ async fn with_batch_the_disk_follows_by_itself_and_a_quiet_log_is_not_synced_aga
 }
 
 #[tokio::test]
-async fn a_log_goes_on_where_it_ended() {
+async fn reopening_continues_sequence() {
     let directory = tempfile::tempdir().unwrap();
     let config = small_segments(directory.path());
     for round in 1..=6 {
@@ -132,7 +132,7 @@ async fn a_log_goes_on_where_it_ended() {
 }
 
 #[tokio::test]
-async fn a_log_goes_on_after_a_crash_between_two_files() {
+async fn recovers_from_crash_during_rotation() {
     let directory = tempfile::tempdir().unwrap();
     let config = small_segments(directory.path());
     let head = written_log(&config, 3).await.head();
@@ -151,26 +151,26 @@ async fn a_log_goes_on_after_a_crash_between_two_files() {
 }
 
 #[tokio::test]
-async fn a_line_torn_anywhere_is_cut_off_and_a_record_says_so() {
+async fn truncates_torn_line_and_records_recovery() {
     let directory = tempfile::tempdir().unwrap();
     let config = AuditConfig::at(log_path(directory.path()));
     written_log(&config, 3).await;
-    let whole = fs::read(&config.path).unwrap();
-    let kept = whole.len() - lines(&config.path)[2].len() - 1;
-    for len in (kept + 1..whole.len()).step_by(7) {
-        fs::write(&config.path, &whole[..len]).unwrap();
+    let contents = fs::read(&config.path).unwrap();
+    let kept = contents.len() - lines(&config.path)[2].len() - 1;
+    for len in (kept + 1..contents.len()).step_by(7) {
+        fs::write(&config.path, &contents[..len]).unwrap();
         let log = open(&config);
         let last = records(&config.path).pop().unwrap();
         assert_eq!((last.seq, last.action, last.actor.as_str()), (3, Action::AuditRecovered, "system:audit"));
         assert_eq!(last.detail.unwrap(), format!("cut {} bytes of a torn line", len - kept));
-        log.append(read_of("after")).await.unwrap();
+        log.append(read_event("after")).await.unwrap();
         log.close().await.unwrap();
         assert_eq!(verify(&config.path, Some(log.head())).unwrap().last_seq, 4);
     }
 }
 
 #[tokio::test]
-async fn a_first_line_torn_leaves_an_empty_log_that_starts_again() {
+async fn recovers_from_torn_first_line() {
     let directory = tempfile::tempdir().unwrap();
     let config = AuditConfig::at(log_path(directory.path()));
     fs::create_dir(config.path.parent().unwrap()).unwrap();
@@ -180,22 +180,22 @@ async fn a_first_line_torn_leaves_an_empty_log_that_starts_again() {
 }
 
 #[tokio::test]
-async fn a_log_whose_end_was_edited_is_not_opened() {
+async fn open_rejects_edited_last_record() {
     let directory = tempfile::tempdir().unwrap();
     let config = AuditConfig::at(log_path(directory.path()));
     written_log(&config, 4).await;
     let edited = fs::read_to_string(&config.path).unwrap().replace("secret-4", "secret-5");
     fs::write(&config.path, edited).unwrap();
-    let refused = AuditLog::open(config.clone(), SetClock::new(), 1).err().unwrap();
-    let is_named = matches!(
-        &refused,
+    let error = AuditLog::open(config.clone(), SetClock::new(), 1).err().unwrap();
+    let is_expected = matches!(
+        &error,
         AuditOpenError::Damaged { path, line: 4, fault: LineError::WrongHash } if *path == config.path
     );
-    assert!(is_named, "{refused}");
+    assert!(is_expected, "{error}");
 }
 
 #[tokio::test]
-async fn what_is_no_file_or_no_log_is_not_opened() {
+async fn open_rejects_invalid_path_or_content() {
     let directory = tempfile::tempdir().unwrap();
     let open_error = |path: &str| {
         AuditLog::open(AuditConfig::at(directory.path().join(path)), SetClock::new(), 1).err().unwrap()
@@ -211,18 +211,18 @@ async fn what_is_no_file_or_no_log_is_not_opened() {
 }
 
 #[tokio::test]
-async fn two_can_not_write_one_log() {
+async fn rejects_second_writer() {
     let directory = tempfile::tempdir().unwrap();
     let config = AuditConfig::at(log_path(directory.path()));
     let log = open(&config);
-    let refused = AuditLog::open(config.clone(), SetClock::new(), 1).err().unwrap();
-    assert!(matches!(refused, AuditOpenError::Locked { .. }));
+    let error = AuditLog::open(config.clone(), SetClock::new(), 1).err().unwrap();
+    assert!(matches!(error, AuditOpenError::Locked { .. }));
     log.close().await.unwrap();
     open(&config);
 }
 
 #[tokio::test]
-async fn full_files_become_segments_named_by_their_first_record() {
+async fn names_segments_by_first_sequence_number() {
     let directory = tempfile::tempdir().unwrap();
     let config = small_segments(directory.path());
     written_log(&config, 20).await;
@@ -238,7 +238,7 @@ async fn full_files_become_segments_named_by_their_first_record() {
 }
 
 #[tokio::test]
-async fn the_oldest_segments_are_removed_and_the_rest_still_proves_itself() {
+async fn log_verifies_after_pruning() {
     let directory = tempfile::tempdir().unwrap();
     let config = AuditConfig { segments_max: 2, ..small_segments(directory.path()) };
     let log = written_log(&config, 40).await;
@@ -249,103 +249,102 @@ async fn the_oldest_segments_are_removed_and_the_rest_still_proves_itself() {
     assert_eq!(kept, (summary.first_seq..=40).collect::<Vec<_>>());
 }
 
-/// Otherwise what somebody deleted would look like what was removed.
+/// Otherwise, deleted segments would be indistinguishable from pruned ones.
 #[tokio::test]
-async fn where_the_trail_is_anchored_old_segments_go_after_it_is_known_elsewhere() {
+async fn prunes_anchored_log_only_after_release() {
     let directory = tempfile::tempdir().unwrap();
     let config = AuditConfig { segments_max: 2, is_anchored: true, ..small_segments(directory.path()) };
     let log = open(&config);
     let append_until = async |count: usize| {
         while files(&config.path).len() != count {
-            log.append(read_of("x")).await.unwrap();
+            log.append(read_event("x")).await.unwrap();
         }
     };
     append_until(5).await;
     let kept_from = log.kept_from();
     assert!(kept_from > 1);
-    assert_eq!(records(&config.path)[0].seq, 1, "not yet");
+    assert_eq!(records(&config.path)[0].seq, 1, "pruned before release");
     log.release(kept_from);
     append_until(4).await;
     assert_eq!(records(&config.path)[0].seq, kept_from);
     log.close().await.unwrap();
 }
 
-/// Somebody who puts files there, or splits those that are there, could have the vault itself remove the oldest, and anchor that.
+/// By adding or splitting files, an attacker could otherwise make the vault prune old segments and anchor the result.
 #[tokio::test]
-async fn files_that_others_put_there_do_not_age_the_log() {
+async fn planted_files_do_not_trigger_pruning() {
     let directory = tempfile::tempdir().unwrap();
     let config = AuditConfig { segments_max: 5, ..small_segments(directory.path()) };
-    let named = |seq: u64| config.path.with_file_name(format!("audit.jsonl.{seq:020}"));
+    let segment_path = |seq: u64| config.path.with_file_name(format!("audit.jsonl.{seq:020}"));
     written_log(&config, 10).await;
     let full = files(&config.path).len();
-    let (first, second) = (lines(&named(1)), named(2));
-    fs::write(named(1), format!("{}\n", first[0])).unwrap();
+    let (first, second) = (lines(&segment_path(1)), segment_path(2));
+    fs::write(segment_path(1), format!("{}\n", first[0])).unwrap();
     fs::write(&second, first[1..].join("\n") + "\n").unwrap();
     for seq in 1_000..1_010 {
-        fs::File::create(named(seq)).unwrap().set_len(1 << 20).unwrap();
+        fs::File::create(segment_path(seq)).unwrap().set_len(1 << 20).unwrap();
     }
     let log = open(&config);
     for seq in 2_000..2_010 {
-        fs::write(named(seq), "planted").unwrap();
+        fs::write(segment_path(seq), "planted").unwrap();
     }
     while files(&config.path).len() < full + 1 + 20 + 1 {
-        log.append(read_of("x")).await.unwrap();
+        log.append(read_event("x")).await.unwrap();
     }
     assert_eq!(log.kept_from(), 1);
-    assert!(named(1).exists() && second.exists());
+    assert!(segment_path(1).exists() && second.exists());
     log.close().await.unwrap();
 }
 
 #[tokio::test]
-async fn a_closed_log_takes_no_record_and_says_so() {
+async fn closed_log_rejects_appends() {
     let directory = tempfile::tempdir().unwrap();
     let log = open(&AuditConfig::at(log_path(directory.path())));
     assert_eq!(log.health(), Ok(()));
-    log.append(read_of("x")).await.unwrap();
+    log.append(read_event("x")).await.unwrap();
     log.close().await.unwrap();
-    assert_eq!(log.append(read_of("y")).await, Err(AuditError::Closed));
+    assert_eq!(log.append(read_event("y")).await, Err(AuditError::Closed));
     assert_eq!(log.health(), Err(AuditError::Closed));
     assert_eq!(log.close().await, Err(AuditError::Closed));
 }
 
-/// A log rotator that was pointed at the file, or somebody who wants to be rid of it.
+/// The file may be moved by a log rotation tool or an attacker.
 #[tokio::test]
-async fn a_log_moved_away_under_the_writer_goes_on_in_its_place_and_the_gap_shows() {
+async fn recreates_moved_file_and_reports_gap() {
     let directory = tempfile::tempdir().unwrap();
     let config = AuditConfig::at(log_path(directory.path()));
     let log = open(&config);
-    log.append(read_of("moved away")).await.unwrap();
+    log.append(read_event("moved away")).await.unwrap();
     fs::rename(&config.path, directory.path().join("away")).unwrap();
-    log.append(read_of("after")).await.unwrap();
-    assert_eq!(lines(&config.path).len(), 2, "that it was touched, and what came after");
+    log.append(read_event("after")).await.unwrap();
+    assert_eq!(lines(&config.path).len(), 2, "expected a tamper record and the new record");
     assert_eq!(verify(&config.path, None).unwrap_err().seq, 1);
 }
 
 #[tokio::test]
-async fn a_log_emptied_under_the_writer_is_kept_as_evidence_and_goes_on_in_another_file() {
+async fn keeps_truncated_file_and_starts_new_one() {
     let directory = tempfile::tempdir().unwrap();
     let config = AuditConfig::at(log_path(directory.path()));
     let log = open(&config);
-    log.append(read_of("emptied")).await.unwrap();
+    log.append(read_event("emptied")).await.unwrap();
     fs::File::create(&config.path).unwrap();
-    log.append(read_of("after")).await.unwrap();
-    assert_eq!(lines(&config.path).len(), 2, "that it was touched, and what came after");
+    log.append(read_event("after")).await.unwrap();
+    assert_eq!(lines(&config.path).len(), 2, "expected a tamper record and the new record");
     assert_eq!(files(&config.path).len(), 2);
     assert_eq!(verify(&config.path, None).unwrap_err().seq, 1);
 }
 
-/// `logrotate` does that with `copytruncate`. A vault that was restarted before the next record found no end of its log, and
-/// didn't start.
+/// Regression: after `logrotate` with `copytruncate`, a vault that restarted before its next record failed to start.
 #[tokio::test]
-async fn a_log_emptied_before_a_restart_goes_on_with_its_numbers_and_the_gap_shows() {
+async fn continues_sequence_after_truncation_and_restart() {
     let directory = tempfile::tempdir().unwrap();
     let config = AuditConfig::at(log_path(directory.path()));
     for day in 1..=3 {
         let log = open(&config);
-        log.append(read_of("kept in the copy")).await.unwrap();
+        log.append(read_event("kept in the copy")).await.unwrap();
         fs::File::create(&config.path).unwrap();
         log.close().await.unwrap();
-        assert_eq!(log.head().seq, 2 * day, "the last record says that the file was touched");
+        assert_eq!(log.head().seq, 2 * day, "the last record should report the truncation");
         let reopened = open(&config);
         assert_eq!(reopened.head(), log.head());
         reopened.close().await.unwrap();
@@ -353,14 +352,14 @@ async fn a_log_emptied_before_a_restart_goes_on_with_its_numbers_and_the_gap_sho
     }
 }
 
-/// As if it was killed right after.
+/// Simulates a crash immediately after truncation.
 #[tokio::test]
-async fn a_log_of_which_nothing_is_left_gives_no_number_again_that_it_knows_of() {
+async fn recovers_sequence_from_segment_names() {
     let directory = tempfile::tempdir().unwrap();
     let config = AuditConfig::at(log_path(directory.path()));
     for _ in 0..2 {
         let log = open(&config);
-        log.append(read_of("kept in the copy")).await.unwrap();
+        log.append(read_event("kept in the copy")).await.unwrap();
         fs::File::create(&config.path).unwrap();
         log.close().await.unwrap();
     }
@@ -368,7 +367,7 @@ async fn a_log_of_which_nothing_is_left_gives_no_number_again_that_it_knows_of()
         fs::File::create(file).unwrap();
     }
     let log = open(&config);
-    let seq = log.append(read_of("after")).await.unwrap().seq;
-    assert!(seq > 2, "{seq} was given before, as a file's name says");
+    let seq = log.append(read_event("after")).await.unwrap().seq;
+    assert!(seq > 2, "sequence number {seq} was reused");
     assert!(matches!(verify(&config.path, None).unwrap_err().what, Damage::Emptied));
 }

@@ -15,16 +15,16 @@ pub(crate) fn open(config: &AuditConfig) -> AuditLog {
     AuditLog::open(config.clone(), SetClock::new(), 1).unwrap()
 }
 
-/// All records, the oldest first.
+/// Returns all records, oldest first.
 pub(crate) fn records(path: &Path) -> Vec<Record> {
     let mut all = Vec::new();
-    let mut asked = Query::default();
+    let mut filter = Query::default();
     loop {
-        let page = query(path, &asked).unwrap();
+        let page = query(path, &filter).unwrap();
         assert_eq!(page.unreadable, 0);
         all.extend(page.records);
-        asked.before = page.next_before;
-        if asked.before.is_none() {
+        filter.before = page.next_before;
+        if filter.before.is_none() {
             all.reverse();
             return all;
         }

@@ -1,4 +1,4 @@
-//! What the tests of the audit log share.
+//! Sample events and logs.
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -8,17 +8,16 @@ use hyperion_vault_core::name::SecretName;
 
 use crate::audit_fixture::{log_path, open};
 
-/// Small segments, all kept.
+/// Returns a configuration with small segments and unlimited retention.
 pub(crate) fn small_segments(directory: &Path) -> AuditConfig {
     AuditConfig { segment_bytes_max: 2_000, segments_max: 0, ..AuditConfig::at(log_path(directory)) }
 }
 
-pub(crate) fn always(config: AuditConfig) -> AuditConfig {
+pub(crate) fn with_sync_always(config: AuditConfig) -> AuditConfig {
     AuditConfig { sync: AuditSync::Always, ..config }
 }
 
-/// A read of the secret `name`.
-pub(crate) fn read_of(name: &str) -> Event {
+pub(crate) fn read_event(name: &str) -> Event {
     Event {
         request_id: format!("request-for-{name}"),
         actor: Actor::Anonymous,
@@ -34,8 +33,8 @@ pub(crate) fn read_of(name: &str) -> Event {
     }
 }
 
-/// A batch read of secrets, each with the version that was revealed.
-pub(crate) fn batch_read_of(secrets: &[(&str, Option<u64>)]) -> Event {
+/// Builds a batch read event from secret names and the versions returned.
+pub(crate) fn batch_read_event(secrets: &[(&str, Option<u64>)]) -> Event {
     let secrets = secrets
         .iter()
         .map(|(name, version)| BatchSecret { name: SecretName::parse(name).unwrap(), version: *version });
@@ -44,21 +43,21 @@ pub(crate) fn batch_read_of(secrets: &[(&str, Option<u64>)]) -> Event {
         name: None,
         secrets: secrets.collect(),
         version: None,
-        ..read_of("batch")
+        ..read_event("batch")
     }
 }
 
-/// A closed log of `count` reads of `secret-1`, `secret-2`, …
+/// Writes `count` read events for `secret-1`, `secret-2` and so on, then closes the log.
 pub(crate) async fn written_log(config: &AuditConfig, count: u64) -> AuditLog {
     let log = open(config);
     for number in 1..=count {
-        log.append(read_of(&format!("secret-{number}"))).await.unwrap();
+        log.append(read_event(&format!("secret-{number}"))).await.unwrap();
     }
     log.close().await.unwrap();
     log
 }
 
-/// The active file and the segments, the oldest first.
+/// Returns the segments, oldest first, followed by the active file.
 pub(crate) fn files(path: &Path) -> Vec<PathBuf> {
     let mut files: Vec<_> = std::fs::read_dir(path.parent().unwrap())
         .unwrap()

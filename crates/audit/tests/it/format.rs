@@ -1,4 +1,4 @@
-//! Format version 1 of a line of the audit log.
+//! Version 1 of the audit record format.
 
 use std::borrow::Cow;
 
@@ -10,14 +10,14 @@ use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_fixtures::clock::START_MS;
 use proptest::prelude::*;
 
-use crate::fixture::{batch_read_of, read_of};
+use crate::fixture::{batch_read_event, read_event};
 
-/// Written by format version 1; must be readable, and written the same, for as long as that version is.
+/// Reference output. It must not change while format version 1 is supported.
 const GOLDEN: &str = include_str!("../vectors/audit_v1.jsonl");
 
 fn golden_records() -> Vec<Record> {
-    let read = Event { actor: Actor::Token("deploy".to_owned()), ..read_of("db/password") };
-    let refused = Event {
+    let read = Event { actor: Actor::Token("deploy".to_owned()), ..read_event("db/password") };
+    let not_found = Event {
         client: "2001:db8::1".parse().ok(),
         action: Action::Unknown,
         name: Some("\"quoted\" \\ \n\r\u{0}\u{7f}\u{9b}\u{2028}\u{202e}é😀".to_owned()),
@@ -25,7 +25,7 @@ fn golden_records() -> Vec<Record> {
         status: Some(404),
         outcome: Outcome::NotFound,
         detail: Some("no such path"),
-        ..read_of("")
+        ..read_event("")
     };
     let expired = Event {
         request_id: String::new(),
@@ -34,11 +34,11 @@ fn golden_records() -> Vec<Record> {
         action: Action::SecretExpire,
         version: Some(u64::MAX),
         status: None,
-        ..read_of("db/password")
+        ..read_event("db/password")
     };
-    let batch = batch_read_of(&[("b1", Some(3)), ("missing", None), ("b1", Some(3))]);
+    let batch = batch_read_event(&[("b1", Some(3)), ("missing", None), ("b1", Some(3))]);
     let pass = PassRecord { number: 2, scanned: 5, rewrapped: 3, failed: 1 };
-    let ended = Event {
+    let rewrap_end = Event {
         actor: Actor::System("rewrap"),
         client: None,
         action: Action::KmsRewrapEnd,
@@ -46,19 +46,19 @@ fn golden_records() -> Vec<Record> {
         version: None,
         pass: Some(pass),
         status: None,
-        ..read_of("")
+        ..read_event("")
     };
     let at = |event, seq, ms| Record::of(event, seq, Timestamp::from_unix_ms(ms), 3);
     vec![
         at(read, 1, START_MS),
-        at(refused, 2, START_MS + 7),
+        at(not_found, 2, START_MS + 7),
         at(expired, 3, u64::MAX),
         at(batch, 4, START_MS),
-        at(ended, 5, START_MS),
+        at(rewrap_end, 5, START_MS),
     ]
 }
 
-fn sealed(records: &[Record]) -> Vec<u8> {
+fn encode(records: &[Record]) -> Vec<u8> {
     let mut lines = Vec::new();
     let mut head = Head::GENESIS;
     for record in records {
@@ -67,19 +67,19 @@ fn sealed(records: &[Record]) -> Vec<u8> {
     lines
 }
 
-fn sealed_line(record: &Record) -> Vec<u8> {
-    let mut line = sealed(std::slice::from_ref(record));
+fn encode_line(record: &Record) -> Vec<u8> {
+    let mut line = encode(std::slice::from_ref(record));
     assert_eq!(line.pop(), Some(b'\n'));
     line
 }
 
 #[test]
-fn records_are_written_as_in_the_golden_file() {
-    assert_eq!(String::from_utf8(sealed(&golden_records())).unwrap(), GOLDEN);
+fn encoding_matches_golden_file() {
+    assert_eq!(String::from_utf8(encode(&golden_records())).unwrap(), GOLDEN);
 }
 
 #[test]
-fn the_golden_file_is_read_as_the_records_it_was_written_from() {
+fn decodes_golden_file() {
     let mut prev = Hash::ZERO;
     for (line, record) in GOLDEN.lines().zip(golden_records()) {
         let link = check(line.as_bytes()).unwrap();
@@ -92,21 +92,21 @@ fn the_golden_file_is_read_as_the_records_it_was_written_from() {
 }
 
 #[test]
-fn a_time_beyond_the_calendar_is_written_as_its_end() {
+fn clamps_out_of_range_timestamp() {
     assert!(GOLDEN.contains("\"time\":\"2027-01-15T08:00:00.007Z\""));
     assert!(GOLDEN.contains("\"time\":\"9999-12-30T22:00:00.999Z\""));
 }
 
 #[test]
-fn an_address_of_ipv4_in_ipv6_is_recorded_as_that_of_ipv4() {
-    let event = Event { client: "::ffff:10.0.0.7".parse().ok(), ..read_of("x") };
+fn normalizes_ipv4_mapped_address() {
+    let event = Event { client: "::ffff:10.0.0.7".parse().ok(), ..read_event("x") };
     let record = Record::of(event, 1, Timestamp::EPOCH, 1);
     assert_eq!(record.client.unwrap().to_string(), "10.0.0.7");
 }
 
 #[test]
-fn each_changed_byte_of_a_line_is_noticed() {
-    let line = sealed_line(&golden_records()[0]);
+fn detects_any_modified_byte() {
+    let line = encode_line(&golden_records()[0]);
     for at in 0..line.len() {
         for flip in [1, 0x20, 0x80] {
             let mut changed = line.clone();
@@ -114,7 +114,7 @@ fn each_changed_byte_of_a_line_is_noticed() {
             let is_hex_in_other_case = line[at].is_ascii_alphabetic() && flip == 0x20;
             match check(&changed) {
                 Err(_) => {}
-                // The same hash, in capitals, at the end of the line: nothing else was said.
+                // Changing the case of a hex digit in the trailing hash does not change the record.
                 Ok(link) => assert!(is_hex_in_other_case && link == check(&line).unwrap(), "byte {at}"),
             }
         }
@@ -122,17 +122,17 @@ fn each_changed_byte_of_a_line_is_noticed() {
 }
 
 #[test]
-fn a_line_cut_anywhere_is_no_record() {
-    let line = sealed_line(&golden_records()[0]);
+fn rejects_truncated_line() {
+    let line = encode_line(&golden_records()[0]);
     for len in 0..line.len() {
         check(&line[..len]).unwrap_err();
     }
 }
 
 #[test]
-fn a_format_of_the_future_is_named() {
+fn reports_unknown_format_version() {
     let line =
-        String::from_utf8(sealed_line(&golden_records()[0])).unwrap().replace("{\"v\":1,", "{\"v\":2,");
+        String::from_utf8(encode_line(&golden_records()[0])).unwrap().replace("{\"v\":1,", "{\"v\":2,");
     assert_eq!(check(line.as_bytes()), Err(LineError::UnknownFormat(2)));
 }
 
@@ -140,10 +140,10 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
 
     #[test]
-    fn no_text_can_break_a_line_or_colour_a_terminal(name in any::<String>(), request_id in "\\PC{0,300}") {
-        let event = Event { name: Some(name.clone()), request_id, ..read_of("") };
+    fn escapes_text_as_printable_ascii(name in any::<String>(), request_id in "\\PC{0,300}") {
+        let event = Event { name: Some(name.clone()), request_id, ..read_event("") };
         let record = Record::of(event, 7, Timestamp::from_unix_ms(START_MS), 1);
-        let line = sealed_line(&record);
+        let line = encode_line(&record);
         prop_assert!(line.iter().all(|byte| (b' '..=b'~').contains(byte)));
         prop_assert!(line.len() <= 96 << 10);
         prop_assert_eq!(check(&line).unwrap().seq, 7);
@@ -155,18 +155,18 @@ proptest! {
 }
 
 #[test]
-fn the_longest_record_fits_a_line() {
+fn largest_record_fits_line_limit() {
     let long = "😀".repeat(70_000);
     let longest = "ä".repeat(SECRET_NAME_BYTES_MAX / 2);
     let event = Event {
         request_id: long.clone(),
         actor: Actor::Token(long.clone()),
         name: Some(long),
-        ..batch_read_of(&vec![(longest.as_str(), Some(u64::MAX)); BATCH_NAMES_MAX])
+        ..batch_read_event(&vec![(longest.as_str(), Some(u64::MAX)); BATCH_NAMES_MAX])
     };
     let record = Record {
         detail: Some(Cow::Borrowed("d")),
         ..Record::of(event, u64::MAX, Timestamp::EPOCH, u64::MAX)
     };
-    assert!(sealed_line(&record).len() <= 448 << 10);
+    assert!(encode_line(&record).len() <= 448 << 10);
 }

@@ -1,4 +1,4 @@
-//! A full disk and a killed process, for real.
+//! Recovery from a real full disk and a killed process.
 
 use std::fs;
 use std::io::{self, BufRead, BufReader};
@@ -10,13 +10,13 @@ use hyperion_vault_audit::{AuditConfig, AuditError, AuditLog, Step, verify};
 use hyperion_vault_fixtures::prerequisite::skip;
 
 use crate::audit_fixture::{log_path, open, records};
-use crate::fixture::{always, read_of, small_segments};
+use crate::fixture::{read_event, small_segments, with_sync_always};
 
-/// A small file system of its own, in memory.
+/// A small temporary tmpfs mount.
 struct SmallDisk(tempfile::TempDir);
 
 impl SmallDisk {
-    /// None when this process may not mount.
+    /// Returns `None` if mounting is not permitted.
     fn mount(kib: u32) -> Option<SmallDisk> {
         let directory = tempfile::tempdir().unwrap();
         let mounted = Command::new("mount")
@@ -36,9 +36,9 @@ impl Drop for SmallDisk {
 async fn append_until_refused(log: &AuditLog, accepted: &mut Vec<String>) -> AuditError {
     loop {
         let name = format!("secret-{}", accepted.len());
-        match log.append(read_of(&name)).await {
+        match log.append(read_event(&name)).await {
             Ok(_) => accepted.push(name),
-            Err(refused) => return refused,
+            Err(error) => return error,
         }
     }
 }
@@ -52,18 +52,18 @@ async fn fill_and_free(disk: &SmallDisk, config: AuditConfig) {
     fs::write(&ballast, vec![1; 64 << 10]).unwrap();
     let log = open(&config);
     let mut accepted = Vec::new();
-    let refused = append_until_refused(&log, &mut accepted).await;
+    let error = append_until_refused(&log, &mut accepted).await;
     let kind = io::ErrorKind::StorageFull;
     assert!(
-        matches!(refused, AuditError::Failed { step: Step::Write | Step::Rotate, kind: found } if found == kind)
+        matches!(error, AuditError::Failed { step: Step::Write | Step::Rotate, kind: found } if found == kind)
     );
-    assert!(accepted.len() > 100, "it held {} records", accepted.len());
-    assert_eq!(log.append(read_of("refused")).await, Err(refused));
-    assert_eq!(log.health(), Err(refused));
-    assert_eq!(names(&config.path), accepted, "what was refused left nothing");
+    assert!(accepted.len() > 100, "only {} records were accepted", accepted.len());
+    assert_eq!(log.append(read_event("refused")).await, Err(error));
+    assert_eq!(log.health(), Err(error));
+    assert_eq!(names(&config.path), accepted, "a rejected record was written");
 
     fs::remove_file(&ballast).unwrap();
-    log.append(read_of("after")).await.unwrap();
+    log.append(read_event("after")).await.unwrap();
     assert_eq!(log.health(), Ok(()));
     accepted.push("after".to_owned());
     append_until_refused(&log, &mut accepted).await;
@@ -73,8 +73,8 @@ async fn fill_and_free(disk: &SmallDisk, config: AuditConfig) {
 }
 
 #[tokio::test]
-async fn a_full_disk_refuses_and_when_space_is_back_the_log_goes_on() {
-    for make in [AuditConfig::at, |path| always(AuditConfig::at(path))] {
+async fn rejects_appends_until_disk_has_space() {
+    for make in [AuditConfig::at, |path| with_sync_always(AuditConfig::at(path))] {
         let Some(disk) = SmallDisk::mount(192) else {
             skip("permission to mount a tmpfs");
             return;
@@ -85,7 +85,7 @@ async fn a_full_disk_refuses_and_when_space_is_back_the_log_goes_on() {
 }
 
 #[tokio::test]
-async fn a_log_with_space_again_becomes_healthy_without_a_request() {
+async fn health_recovers_without_append() {
     let Some(disk) = SmallDisk::mount(192) else {
         skip("permission to mount a tmpfs");
         return;
@@ -104,15 +104,15 @@ async fn a_log_with_space_again_becomes_healthy_without_a_request() {
 
 const CHILD_DIRECTORY: &str = "AUDIT_TEST_CHILD_DIRECTORY";
 
-/// Not a test: what the next one kills.
+/// The child process of the next test.
 #[tokio::test]
-#[ignore = "the process that another test starts and kills"]
-#[expect(clippy::disallowed_methods, reason = "a test process learns from its environment what it is for")]
+#[ignore = "run as a child process by the test below"]
+#[expect(clippy::disallowed_methods, reason = "the parent test passes the directory in the environment")]
 async fn child_that_appends_until_it_is_killed() {
     let Some(directory) = std::env::var_os(CHILD_DIRECTORY) else { return };
     let log = open(&small_segments(Path::new(&directory)));
     for number in 0.. {
-        let appends = (0..8).map(|lane| log.append(read_of(&format!("{number}/{lane}"))));
+        let appends = (0..8).map(|lane| log.append(read_event(&format!("{number}/{lane}"))));
         for appended in futures::future::join_all(appends).await {
             println!("acknowledged {}", appended.unwrap().seq);
         }
@@ -120,7 +120,7 @@ async fn child_that_appends_until_it_is_killed() {
 }
 
 #[tokio::test]
-async fn a_process_killed_at_any_moment_has_lost_no_record_it_acknowledged() {
+async fn acknowledged_records_survive_kill() {
     let directory = tempfile::tempdir().unwrap();
     let mut acknowledged = 0;
     for round in 0..8 {
@@ -131,16 +131,16 @@ async fn a_process_killed_at_any_moment_has_lost_no_record_it_acknowledged() {
             .spawn()
             .unwrap();
         let mut output = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
-        let seq_in = |line: String| line.split_once("acknowledged ")?.1.parse::<u64>().ok();
-        acknowledged = output.by_ref().filter_map(seq_in).nth(40 + 17 * round).unwrap();
+        let parse_seq = |line: String| line.split_once("acknowledged ")?.1.parse::<u64>().ok();
+        acknowledged = output.by_ref().filter_map(parse_seq).nth(40 + 17 * round).unwrap();
         child.kill().unwrap();
-        acknowledged = output.filter_map(seq_in).last().unwrap_or(acknowledged);
+        acknowledged = output.filter_map(parse_seq).last().unwrap_or(acknowledged);
         child.wait().unwrap();
 
         let log = open(&small_segments(directory.path()));
         assert!(
             log.head().seq >= acknowledged,
-            "{acknowledged} was acknowledged, {} is there",
+            "{acknowledged} was acknowledged, but the log ends at {}",
             log.head().seq
         );
         log.close().await.unwrap();

@@ -1,4 +1,4 @@
-//! An edit, a deletion, another order or a cut in a closed log is found out, at its place.
+//! Verification detects and locates edits, deletions, reordering and truncation.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,23 +8,23 @@ use hyperion_vault_fixtures::clock::SetClock;
 use tempfile::TempDir;
 
 use crate::audit_fixture::log_path;
-use crate::fixture::{files, lines, read_of, small_segments, written_log};
+use crate::fixture::{files, lines, read_event, small_segments, written_log};
 
 const RECORDS: u64 = 18;
 
-/// A whole log of several files.
-struct Trail {
+/// An intact log with several segments.
+struct TestLog {
     directory: TempDir,
     head: Head,
 }
 
-impl Trail {
-    async fn new() -> Trail {
+impl TestLog {
+    async fn new() -> TestLog {
         let directory = tempfile::tempdir().unwrap();
         let log: AuditLog = written_log(&small_segments(directory.path()), RECORDS).await;
-        let trail = Trail { directory, head: log.head() };
-        assert!(files(&trail.path()).len() >= 4, "the tests need several segments");
-        trail
+        let fixture = TestLog { directory, head: log.head() };
+        assert!(files(&fixture.path()).len() >= 4, "the tests need several segments");
+        fixture
     }
 
     fn path(&self) -> PathBuf {
@@ -35,18 +35,18 @@ impl Trail {
         files(&self.path())
     }
 
-    /// Verifies after `change` of the lines of `file`, and undoes the change.
-    fn finding_after(&self, file: &Path, change: impl FnOnce(&mut Vec<String>)) -> VerifyError {
+    /// Applies `change` to the lines of `file`, returns the verification error and restores the file.
+    fn error_after(&self, file: &Path, change: impl FnOnce(&mut Vec<String>)) -> VerifyError {
         let before = fs::read(file).unwrap();
         let mut changed = lines(file);
         change(&mut changed);
         fs::write(file, changed.iter().map(|line| format!("{line}\n")).collect::<String>()).unwrap();
-        let finding = verify(&self.path(), Some(self.head)).unwrap_err();
+        let error = verify(&self.path(), Some(self.head)).unwrap_err();
         fs::write(file, before).unwrap();
-        finding
+        error
     }
 
-    /// Each line of each file: the file, the index of the line in it, and how many lines the file has.
+    /// Returns `(file, line index, line count)` for every line in the log.
     fn each_line(&self) -> Vec<(PathBuf, usize, usize)> {
         let each = |file: PathBuf| {
             let count = lines(&file).len();
@@ -56,210 +56,207 @@ impl Trail {
     }
 }
 
-fn assert_place(finding: &VerifyError, file: &Path, at: usize) {
-    assert_eq!((finding.file.as_path(), finding.line), (file, at as u64 + 1), "{finding}");
+fn assert_location(error: &VerifyError, file: &Path, at: usize) {
+    assert_eq!((error.file.as_path(), error.line), (file, at as u64 + 1), "{error}");
 }
 
 #[tokio::test]
-async fn a_whole_log_is_found_whole() {
-    let trail = Trail::new().await;
-    let summary = verify(&trail.path(), Some(trail.head)).unwrap();
+async fn accepts_intact_log() {
+    let fixture = TestLog::new().await;
+    let summary = verify(&fixture.path(), Some(fixture.head)).unwrap();
     assert_eq!((summary.first_seq, summary.last_seq), (1, RECORDS));
-    assert_eq!((summary.head, summary.segments), (trail.head, trail.files().len() as u64 - 1));
-    assert_eq!(verify(&trail.path(), None).unwrap(), summary);
+    assert_eq!((summary.head, summary.segments), (fixture.head, fixture.files().len() as u64 - 1));
+    assert_eq!(verify(&fixture.path(), None).unwrap(), summary);
 }
 
 #[tokio::test]
-async fn an_edited_line_is_named() {
-    let trail = Trail::new().await;
-    for (file, at, _) in trail.each_line() {
-        let finding =
-            trail.finding_after(&file, |lines| lines[at] = lines[at].replace("10.0.0.7", "10.0.0.8"));
-        assert_place(&finding, &file, at);
-        assert!(matches!(finding.what, Damage::Line(LineError::WrongHash)), "{finding}");
+async fn locates_edited_line() {
+    let fixture = TestLog::new().await;
+    for (file, at, _) in fixture.each_line() {
+        let error = fixture.error_after(&file, |lines| lines[at] = lines[at].replace("10.0.0.7", "10.0.0.8"));
+        assert_location(&error, &file, at);
+        assert!(matches!(error.what, Damage::Line(LineError::WrongHash)), "{error}");
     }
 }
 
 #[tokio::test]
-async fn a_deleted_line_is_named() {
-    let trail = Trail::new().await;
-    let active = trail.path();
-    for (seq, (file, at, count)) in (1..).zip(trail.each_line()) {
-        let finding = trail.finding_after(&file, |lines| drop(lines.remove(at)));
-        assert_eq!(finding.seq, seq, "{finding}");
+async fn locates_deleted_line() {
+    let fixture = TestLog::new().await;
+    let active = fixture.path();
+    for (seq, (file, at, count)) in (1..).zip(fixture.each_line()) {
+        let error = fixture.error_after(&file, |lines| drop(lines.remove(at)));
+        assert_eq!(error.seq, seq, "{error}");
         if at + 1 < count {
-            assert!(matches!(finding.what, Damage::Removed { last } if last == seq), "{finding}");
-            assert_place(&finding, &file, at);
+            assert!(matches!(error.what, Damage::Removed { last } if last == seq), "{error}");
+            assert_location(&error, &file, at);
         } else if file == active {
-            assert!(matches!(finding.what, Damage::CutTail { last: RECORDS }), "{finding}");
-            assert_place(&finding, &file, at);
+            assert!(matches!(error.what, Damage::CutTail { last: RECORDS }), "{error}");
+            assert_location(&error, &file, at);
         } else {
-            // Nothing tells the end of a file from the start of the next: the gap is between the two.
+            // A gap at a file boundary could belong to either file.
             let gap = |what| matches!(what, Damage::MissingSegment { last } | Damage::Removed { last } if last == seq);
-            assert!(gap(finding.what));
+            assert!(gap(error.what));
         }
     }
 }
 
 #[tokio::test]
-async fn swapped_and_repeated_lines_are_named() {
-    let trail = Trail::new().await;
-    for (file, at, count) in trail.each_line() {
+async fn locates_swapped_and_repeated_lines() {
+    let fixture = TestLog::new().await;
+    for (file, at, count) in fixture.each_line() {
         if at + 1 < count {
-            let finding = trail.finding_after(&file, |lines| lines.swap(at, at + 1));
-            assert_place(&finding, &file, at);
-            assert!(matches!(finding.what, Damage::Reordered { .. }), "{finding}");
+            let error = fixture.error_after(&file, |lines| lines.swap(at, at + 1));
+            assert_location(&error, &file, at);
+            assert!(matches!(error.what, Damage::Reordered { .. }), "{error}");
         }
-        let finding = trail.finding_after(&file, |lines| lines.insert(at, lines[at].clone()));
-        assert_place(&finding, &file, at + 1);
-        assert!(matches!(finding.what, Damage::Reordered { .. }), "{finding}");
+        let error = fixture.error_after(&file, |lines| lines.insert(at, lines[at].clone()));
+        assert_location(&error, &file, at + 1);
+        assert!(matches!(error.what, Damage::Reordered { .. }), "{error}");
     }
 }
 
 #[tokio::test]
-async fn a_file_cut_inside_a_line_is_named() {
-    let trail = Trail::new().await;
-    for file in trail.files() {
-        let whole = fs::read(&file).unwrap();
+async fn locates_truncated_line() {
+    let fixture = TestLog::new().await;
+    for file in fixture.files() {
+        let original = fs::read(&file).unwrap();
         let last_line = lines(&file).len() - 1;
         for missing in [1, 2, 100] {
-            fs::write(&file, &whole[..whole.len() - missing]).unwrap();
-            let finding = verify(&trail.path(), None).unwrap_err();
-            assert_place(&finding, &file, last_line);
-            assert!(matches!(finding.what, Damage::Cut), "{finding}");
+            fs::write(&file, &original[..original.len() - missing]).unwrap();
+            let error = verify(&fixture.path(), None).unwrap_err();
+            assert_location(&error, &file, last_line);
+            assert!(matches!(error.what, Damage::Cut), "{error}");
         }
-        fs::write(&file, whole).unwrap();
+        fs::write(&file, original).unwrap();
     }
 }
 
 #[tokio::test]
-async fn a_cut_tail_is_found_by_the_head_that_was_kept_elsewhere() {
-    let trail = Trail::new().await;
-    let active = trail.path();
+async fn anchor_detects_truncated_tail() {
+    let fixture = TestLog::new().await;
+    let active = fixture.path();
     let count = lines(&active).len();
     for kept in 0..count {
-        let finding = trail.finding_after(&active, |lines| lines.truncate(kept));
-        assert_place(&finding, &active, kept);
-        assert!(matches!(finding.what, Damage::CutTail { last: RECORDS }), "{finding}");
+        let error = fixture.error_after(&active, |lines| lines.truncate(kept));
+        assert_location(&error, &active, kept);
+        assert!(matches!(error.what, Damage::CutTail { last: RECORDS }), "{error}");
     }
     fs::remove_file(&active).unwrap();
-    let finding = verify(&active, Some(trail.head)).unwrap_err();
-    assert!(matches!(finding.what, Damage::CutTail { .. }), "{finding}");
+    let error = verify(&active, Some(fixture.head)).unwrap_err();
+    assert!(matches!(error.what, Damage::CutTail { .. }), "{error}");
 }
 
 #[tokio::test]
-async fn a_missing_segment_is_named() {
-    let trail = Trail::new().await;
-    let files = trail.files();
+async fn locates_missing_segment() {
+    let fixture = TestLog::new().await;
+    let files = fixture.files();
     for missing in &files[1..files.len() - 2] {
-        let aside = trail.directory.path().join("aside");
+        let aside = fixture.directory.path().join("aside");
         let last = lines(missing).len() as u64;
         fs::rename(missing, &aside).unwrap();
-        let finding = verify(&trail.path(), None).unwrap_err();
-        assert_place(&finding, missing, 0);
-        assert!(
-            matches!(finding.what, Damage::MissingSegment { last: gone } if gone == finding.seq + last - 1)
-        );
+        let error = verify(&fixture.path(), None).unwrap_err();
+        assert_location(&error, missing, 0);
+        assert!(matches!(error.what, Damage::MissingSegment { last: gone } if gone == error.seq + last - 1));
         fs::rename(&aside, missing).unwrap();
     }
-    // Before the active file there is no name that tells; the record that is expected there does.
+    // The active file's name has no sequence number, so its first record reveals the gap.
     fs::remove_file(&files[files.len() - 2]).unwrap();
-    let finding = verify(&trail.path(), None).unwrap_err();
-    assert_place(&finding, &trail.path(), 0);
-    assert!(matches!(finding.what, Damage::Removed { .. }), "{finding}");
+    let error = verify(&fixture.path(), None).unwrap_err();
+    assert_location(&error, &fixture.path(), 0);
+    assert!(matches!(error.what, Damage::Removed { .. }), "{error}");
 }
 
 #[tokio::test]
-async fn without_its_segments_a_log_has_no_beginning() {
-    let trail = Trail::new().await;
-    let files = trail.files();
+async fn detects_removal_of_all_segments() {
+    let fixture = TestLog::new().await;
+    let files = fixture.files();
     for segment in &files[..files.len() - 1] {
         fs::remove_file(segment).unwrap();
     }
-    let finding = verify(&trail.path(), Some(trail.head)).unwrap_err();
-    assert_eq!(finding.seq, 1);
-    assert!(matches!(finding.what, Damage::Removed { .. }), "{finding}");
+    let error = verify(&fixture.path(), Some(fixture.head)).unwrap_err();
+    assert_eq!(error.seq, 1);
+    assert!(matches!(error.what, Damage::Removed { .. }), "{error}");
 }
 
-/// The same number of records of the same sizes, with other content.
+/// Writes a log with the same layout but different content.
 async fn other_log() -> TempDir {
     let directory = tempfile::tempdir().unwrap();
     let log = AuditLog::open(small_segments(directory.path()), SetClock::new(), 2).unwrap();
     for number in 1..=RECORDS {
-        log.append(read_of(&format!("secret-{number}"))).await.unwrap();
+        log.append(read_event(&format!("secret-{number}"))).await.unwrap();
     }
     log.close().await.unwrap();
     directory
 }
 
 #[tokio::test]
-async fn a_segment_of_another_log_or_of_another_place_is_named() {
-    let (trail, other) = (Trail::new().await, other_log().await);
-    let (files, others) = (trail.files(), files(&log_path(other.path())));
+async fn locates_replaced_segment() {
+    let (fixture, other) = (TestLog::new().await, other_log().await);
+    let (files, others) = (fixture.files(), files(&log_path(other.path())));
     let (_, segments) = files.split_last().unwrap();
     for at in 1..segments.len() {
-        let whole = fs::read(&segments[at]).unwrap();
+        let original = fs::read(&segments[at]).unwrap();
         for replacement in [&others[at], &segments[at - 1]] {
             fs::copy(replacement, &segments[at]).unwrap();
-            let finding = verify(&trail.path(), None).unwrap_err();
-            assert_place(&finding, &segments[at], 0);
-            assert!(matches!(finding.what, Damage::ReplacedSegment), "{finding}");
+            let error = verify(&fixture.path(), None).unwrap_err();
+            assert_location(&error, &segments[at], 0);
+            assert!(matches!(error.what, Damage::ReplacedSegment), "{error}");
         }
-        fs::write(&segments[at], whole).unwrap();
+        fs::write(&segments[at], original).unwrap();
     }
 }
 
 #[tokio::test]
-async fn a_log_written_anew_is_found_by_the_head_that_was_kept_elsewhere() {
-    let (trail, anew) = (Trail::new().await, other_log().await);
-    let path = log_path(anew.path());
+async fn anchor_detects_rewritten_log() {
+    let (fixture, rewritten) = (TestLog::new().await, other_log().await);
+    let path = log_path(rewritten.path());
     verify(&path, None).unwrap();
-    let finding = verify(&path, Some(trail.head)).unwrap_err();
-    assert_eq!(finding.seq, RECORDS);
-    assert!(matches!(finding.what, Damage::Rewritten), "{finding}");
+    let error = verify(&path, Some(fixture.head)).unwrap_err();
+    assert_eq!(error.seq, RECORDS);
+    assert!(matches!(error.what, Damage::Rewritten), "{error}");
 }
 
 #[tokio::test]
-async fn a_head_in_the_middle_or_just_before_the_kept_part_can_still_be_compared() {
-    let trail = Trail::new().await;
-    let files = trail.files();
+async fn verifies_anchor_within_or_just_before_retained_range() {
+    let fixture = TestLog::new().await;
+    let files = fixture.files();
     let first_of_second = lines(&files[0]).len() as u64 + 1;
-    let hash_of = |file: &Path, at: usize| check(lines(file)[at].as_bytes()).unwrap().head();
-    let before = hash_of(&files[0], lines(&files[0]).len() - 1);
-    let oldest = hash_of(&files[0], 0);
-    let middle = hash_of(&files[1], 1);
+    let head_at = |file: &Path, at: usize| check(lines(file)[at].as_bytes()).unwrap().head();
+    let before = head_at(&files[0], lines(&files[0]).len() - 1);
+    let oldest = head_at(&files[0], 0);
+    let middle = head_at(&files[1], 1);
     fs::remove_file(&files[0]).unwrap();
-    for kept_elsewhere in [before, middle, trail.head] {
-        let summary = verify(&trail.path(), Some(kept_elsewhere)).unwrap();
+    for anchor in [before, middle, fixture.head] {
+        let summary = verify(&fixture.path(), Some(anchor)).unwrap();
         assert_eq!(summary.first_seq, first_of_second);
     }
-    let finding = verify(&trail.path(), Some(oldest)).unwrap_err();
-    assert!(matches!(finding.what, Damage::HeadNotKept), "{finding}");
-    let forged = Head { seq: before.seq, hash: trail.head.hash };
-    assert!(matches!(verify(&trail.path(), Some(forged)).unwrap_err().what, Damage::Rewritten));
+    let error = verify(&fixture.path(), Some(oldest)).unwrap_err();
+    assert!(matches!(error.what, Damage::HeadNotKept), "{error}");
+    let forged = Head { seq: before.seq, hash: fixture.head.hash };
+    assert!(matches!(verify(&fixture.path(), Some(forged)).unwrap_err().what, Damage::Rewritten));
 }
 
 #[tokio::test]
-async fn no_log_is_not_a_whole_log() {
+async fn rejects_missing_log() {
     let directory = tempfile::tempdir().unwrap();
-    let finding = verify(&directory.path().join("audit.jsonl"), None).unwrap_err();
-    assert!(matches!(finding.what, Damage::NoLog), "{finding}");
+    let error = verify(&directory.path().join("audit.jsonl"), None).unwrap_err();
+    assert!(matches!(error.what, Damage::NoLog), "{error}");
 }
 
-/// All that was older than the first file counted as removed for its age: nobody noticed that the oldest files were deleted, or
-/// that the whole trail was replaced by one that begins later than what was anchored.
+/// Regression: all records before the first file were assumed to be pruned. Deleting the oldest files, or replacing
+/// the log with one that starts after the anchor, went undetected.
 #[tokio::test]
-async fn a_beginning_that_was_not_anchored_is_not_taken_for_age() {
-    let trail = Trail::new().await;
-    let (path, head) = (trail.path(), trail.head);
+async fn detects_unanchored_pruning() {
+    let fixture = TestLog::new().await;
+    let (path, head) = (fixture.path(), fixture.head);
     assert!(contains_head(&path, &head, 1).unwrap());
-    let files = trail.files();
+    let files = fixture.files();
     let second = lines(&files[0]).len() as u64 + 1;
     fs::write(&files[0], "").unwrap();
-    assert!(!contains_head(&path, &head, 1).unwrap(), "its name alone is no beginning");
+    assert!(!contains_head(&path, &head, 1).unwrap(), "an empty segment must not count as present");
     fs::remove_file(&files[0]).unwrap();
     assert!(!contains_head(&path, &head, 1).unwrap() && !contains_head(&path, &head, second - 1).unwrap());
-    assert!(contains_head(&path, &head, second).unwrap(), "that one went for its age");
+    assert!(contains_head(&path, &head, second).unwrap(), "anchored pruning should be accepted");
 
     for file in &files[1..] {
         fs::remove_file(file).unwrap();

@@ -1,4 +1,4 @@
-//! A router behind the shell on a port of its own, and plain clients to it.
+//! A test server on an ephemeral port, and raw HTTP clients.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -12,7 +12,7 @@ use axum::http::{Request, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use futures::{Stream, StreamExt, stream};
-use hyperion_vault_fixtures::socket::{SOON, read_until};
+use hyperion_vault_fixtures::socket::{TIMEOUT, read_until};
 use hyperion_vault_http::listen::{Listen, bind};
 use hyperion_vault_http::serve::{ConnectionLimits, Drained, Handler, Peer, PeerCertificates, serve};
 use hyperion_vault_http::tls::ReloadableTls;
@@ -24,48 +24,47 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
-/// Limits so short that a test can wait for them, and so long that a busy machine keeps them.
+/// Returns timeouts that are short enough for tests but tolerate a busy machine.
 pub(crate) fn short_limits() -> ConnectionLimits {
     ConnectionLimits {
         handshake_max: Duration::from_millis(300),
         headers_max: Duration::from_millis(300),
-        drain_max: SOON,
+        drain_max: TIMEOUT,
         ..ConnectionLimits::default()
     }
 }
 
-/// A running shell.
-pub(crate) struct Served {
+pub(crate) struct TestServer {
     pub(crate) address: SocketAddr,
     pub(crate) stop: CancellationToken,
-    /// Lets the requests to `/held` end.
+    /// Unblocks requests to `/held`.
     pub(crate) release: Arc<Notify>,
-    /// Tells of each request to `/held` that has begun.
+    /// Notified when a request to `/held` starts.
     pub(crate) held: Arc<Notify>,
-    /// Tells of each request to `/held` that has ended.
-    pub(crate) carried_out: Arc<Notify>,
-    serving: JoinHandle<Drained>,
+    /// Notified when a request to `/held` completes.
+    pub(crate) completed: Arc<Notify>,
+    task: JoinHandle<Drained>,
 }
 
-impl Served {
-    pub(crate) async fn start(limits: ConnectionLimits, tls: Option<Arc<ReloadableTls>>) -> Served {
+impl TestServer {
+    pub(crate) async fn start(limits: ConnectionLimits, tls: Option<Arc<ReloadableTls>>) -> TestServer {
         let listen = Listen::Address { host: "127.0.0.1".into(), port: 0 };
         let listener = bind(&listen).await.unwrap();
         let address = listener.local_addr().unwrap();
         let stop = CancellationToken::new();
-        let [release, held, carried_out] = [(); 3].map(|()| Arc::new(Notify::new()));
-        let routes = Routes(router(Arc::clone(&release), Arc::clone(&held), Arc::clone(&carried_out)));
-        let serving = tokio::spawn(serve(listener, tls, routes, limits, stop.clone()));
-        Served { address, stop, release, held, carried_out, serving }
+        let [release, held, completed] = [(); 3].map(|()| Arc::new(Notify::new()));
+        let routes = Routes(router(Arc::clone(&release), Arc::clone(&held), Arc::clone(&completed)));
+        let task = tokio::spawn(serve(listener, tls, routes, limits, stop.clone()));
+        TestServer { address, stop, release, held, completed, task }
     }
 
     pub(crate) async fn connect(&self) -> TcpStream {
         TcpStream::connect(self.address).await.unwrap()
     }
 
-    /// Waits for serving to end after a stop.
-    pub(crate) async fn ended(self) -> Drained {
-        timeout(SOON, self.serving).await.expect("serving should end").unwrap()
+    /// Waits for shutdown to finish.
+    pub(crate) async fn join(self) -> Drained {
+        timeout(TIMEOUT, self.task).await.expect("the server should stop").unwrap()
     }
 }
 
@@ -83,41 +82,41 @@ impl Handler for Routes {
     }
 }
 
-fn router(release: Arc<Notify>, held: Arc<Notify>, carried_out: Arc<Notify>) -> Router {
+fn router(release: Arc<Notify>, held: Arc<Notify>, completed: Arc<Notify>) -> Router {
     let hold = move || async move {
         held.notify_one();
         release.notified().await;
-        carried_out.notify_one();
+        completed.notify_one();
         "released"
     };
     Router::new()
         .route("/peer", get(|Extension(Peer(peer)): Extension<Peer>| async move { peer.to_string() }))
-        .route("/certificates", get(|request: Request<Body>| async move { shown_certificates(&request) }))
+        .route("/certificates", get(|request: Request<Body>| async move { certificate_count(&request) }))
         .route("/big", get(|| async { vec![b'x'; 64 << 20] }))
-        .route("/stream", get(|| async { Body::from_stream(drip()) }))
+        .route("/stream", get(|| async { Body::from_stream(slow_stream()) }))
         .route("/held", get(hold))
 }
 
-/// How many certificates the client showed.
-fn shown_certificates(request: &Request<Body>) -> String {
-    let shown = request.extensions().get::<PeerCertificates>();
-    format!("{} shown", shown.map_or(0, |shown| shown.0.len()))
+/// Reports how many certificates the client presented.
+fn certificate_count(request: &Request<Body>) -> String {
+    let chain = request.extensions().get::<PeerCertificates>();
+    format!("{} shown", chain.map_or(0, |chain| chain.0.len()))
 }
 
-/// Parts that come one after the other, for much longer than a connection may be idle in the test.
-fn drip() -> impl Stream<Item = Result<&'static str, Infallible>> {
+/// Yields chunks for much longer than the test's idle timeout.
+fn slow_stream() -> impl Stream<Item = Result<&'static str, Infallible>> {
     stream::iter(0..12).then(|part| async move {
         tokio::time::sleep(Duration::from_millis(50)).await;
         Ok(if part == 11 { "last" } else { "part" })
     })
 }
 
-/// The head of a `GET`, its last line included.
+/// Formats a complete `GET` request.
 pub(crate) fn get_request(path: &str) -> String {
     format!("GET {path} HTTP/1.1\r\nHost: vault\r\n\r\n")
 }
 
-/// Sends a `GET` and reads the answer up to and with this text.
+/// Sends a `GET` request and reads until the response contains `text`.
 pub(crate) async fn get_until(stream: &mut TcpStream, path: &str, text: &str) {
     stream.write_all(get_request(path).as_bytes()).await.unwrap();
     read_until(stream, text).await;

@@ -1,4 +1,4 @@
-//! Binding.
+//! Binding the listen address.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -6,7 +6,7 @@ use hyperion_vault_http::listen::{Listen, bind};
 use tokio::net::TcpStream;
 
 #[tokio::test]
-async fn a_port_in_use_is_said_to_be() {
+async fn reports_port_in_use() {
     let listen = |port| Listen::Address { host: "127.0.0.1".into(), port };
     let first = bind(&listen(0)).await.unwrap();
     let port = first.local_addr().unwrap().port();
@@ -17,7 +17,7 @@ async fn a_port_in_use_is_said_to_be() {
 }
 
 #[tokio::test]
-async fn a_port_in_use_is_said_to_be_on_every_interface_too() {
+async fn reports_port_in_use_on_wildcard_address() {
     let first = bind(&Listen::EveryInterface { port: 0 }).await.unwrap();
     let port = first.local_addr().unwrap().port();
     let error = bind(&Listen::EveryInterface { port }).await.unwrap_err();
@@ -25,8 +25,8 @@ async fn a_port_in_use_is_said_to_be_on_every_interface_too() {
 }
 
 #[tokio::test]
-async fn an_address_of_another_machine_is_said_to_be() {
-    // TEST-NET-1 (RFC 5737) is nobody's.
+async fn reports_nonlocal_address() {
+    // TEST-NET-1 is reserved for documentation (RFC 5737).
     let listen = Listen::Address { host: "192.0.2.1".into(), port: 0 };
     assert_eq!(
         bind(&listen).await.unwrap_err().to_string(),
@@ -35,7 +35,7 @@ async fn an_address_of_another_machine_is_said_to_be() {
 }
 
 #[tokio::test]
-async fn every_interface_takes_ipv4_and_where_there_is_ipv6_that_too() {
+async fn wildcard_address_is_dual_stack() {
     let listener = bind(&Listen::EveryInterface { port: 0 }).await.unwrap();
     let address = listener.local_addr().unwrap();
     let mut loopbacks = vec![IpAddr::V4(Ipv4Addr::LOCALHOST)];

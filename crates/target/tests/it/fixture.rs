@@ -1,4 +1,4 @@
-//! A target as a secret describes it, and what the tests of PostgreSQL have in common.
+//! Shared setup for the PostgreSQL tests.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -13,11 +13,11 @@ use hyperion_vault_target::{CredentialTarget, DatabaseError, Login, Proof};
 /// The role whose password rotates.
 pub(crate) const APP: &str = "app";
 pub(crate) const FIRST_PASSWORD: &str = "the first password";
-/// The account that rotates it.
+/// The role that performs the rotation.
 pub(crate) const ROTATOR: &str = "rotator";
 pub(crate) const ROTATOR_PASSWORD: &str = "the rotator's own";
 
-/// A server with both roles.
+/// Starts a server with both roles.
 pub(crate) fn server() -> Server {
     let server = Server::start();
     create_roles(&server);
@@ -32,22 +32,22 @@ pub(crate) fn create_roles(server: &Server) {
     ));
 }
 
-/// Hosts that are asked, and how.
-pub(crate) struct Described {
+/// A target configuration and the client that connects to it.
+pub(crate) struct TestTarget {
     pub(crate) kind: &'static str,
     pub(crate) hosts: Vec<String>,
     pub(crate) sslmode: &'static str,
     pub(crate) database: &'static str,
-    pub(crate) vault: PostgresTarget,
+    pub(crate) client: PostgresTarget,
 }
 
-impl Described {
-    pub(crate) fn of(servers: &[&Server]) -> Described {
-        Described::at(servers.iter().map(|server| server.host()).collect())
+impl TestTarget {
+    pub(crate) fn of(servers: &[&Server]) -> TestTarget {
+        TestTarget::at(servers.iter().map(|server| server.host()).collect())
     }
 
-    pub(crate) fn at(hosts: Vec<String>) -> Described {
-        Described { kind: "postgres", hosts, sslmode: "disable", database: "postgres", vault: vault(None) }
+    pub(crate) fn at(hosts: Vec<String>) -> TestTarget {
+        TestTarget { kind: "postgres", hosts, sslmode: "disable", database: "postgres", client: client(None) }
     }
 
     pub(crate) fn target(&self) -> Target {
@@ -61,7 +61,7 @@ impl Described {
         Target::parse(&text).unwrap()
     }
 
-    /// As the account that is there for it.
+    /// Sets the password while logged in as [`ROTATOR`].
     pub(crate) async fn apply(&self, role: &str, password: &str) -> Result<(), DatabaseError> {
         self.apply_as((ROTATOR, ROTATOR_PASSWORD), role, password).await
     }
@@ -73,16 +73,16 @@ impl Described {
         password: &str,
     ) -> Result<(), DatabaseError> {
         let login = Login { username: identifier(username), password: plaintext(login) };
-        self.vault.apply(&self.target(), &login, &identifier(role), &plaintext(password)).await
+        self.client.apply(&self.target(), &login, &identifier(role), &plaintext(password)).await
     }
 
     pub(crate) async fn prove(&self, role: &str, password: &str) -> Result<Proof, DatabaseError> {
-        self.vault.prove(&self.target(), &identifier(role), &plaintext(password)).await
+        self.client.prove(&self.target(), &identifier(role), &plaintext(password)).await
     }
 }
 
-pub(crate) fn vault(authorities: Option<&Path>) -> PostgresTarget {
-    PostgresTarget::new(Arc::new(TestEntropy), authorities).unwrap()
+pub(crate) fn client(ca_file: Option<&Path>) -> PostgresTarget {
+    PostgresTarget::new(Arc::new(TestEntropy), ca_file).unwrap()
 }
 
 pub(crate) fn identifier(name: &str) -> DatabaseIdentifier {

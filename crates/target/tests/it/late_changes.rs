@@ -1,4 +1,4 @@
-//! Changes of a password that the database forgets, or is told of when it has another one already.
+//! Password changes that are lost in a crash or delayed in transit.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -8,56 +8,56 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-use crate::fixture::{APP, Described, server};
+use crate::fixture::{APP, TestTarget, server};
 
-/// A database with `synchronous_commit = off` answered, crashed, and came back with the old password, which the vault had
-/// let go of by then.
+/// Regression: with `synchronous_commit = off`, a crash restored a password that the vault had already discarded.
 #[tokio::test]
-async fn a_password_that_was_set_outlives_a_crash_of_the_database() {
+async fn password_change_survives_database_crash() {
     let mut server = server();
     for setting in ["synchronous_commit = off", "wal_writer_delay = '10s'"] {
         server.sql(&format!("ALTER SYSTEM SET {setting}"));
     }
     server.sql("SELECT pg_reload_conf()");
-    Described::of(&[&server]).apply(APP, "new").await.unwrap();
+    TestTarget::of(&[&server]).apply(APP, "new").await.unwrap();
     server.kill();
     server.restart();
     assert!(server.lets_in(APP, "new"));
 }
 
-/// What a closed connection had sent still arrived, seconds later, and set a password that had been replaced meanwhile.
+/// Regression: a delayed statement from a closed connection overwrote a newer password.
 #[tokio::test]
-async fn a_statement_that_arrives_late_changes_nothing() {
+async fn delayed_statement_has_no_effect() {
     let server = server();
-    let (let_go, held) = watch::channel(false);
-    let slow = passing_on(server.port(), held).await;
-    let late = Described::at(vec![format!("localhost:{slow}")]).apply(APP, "late").await.unwrap_err();
+    let (release, held) = watch::channel(false);
+    let slow = delaying_proxy(server.port(), held).await;
+    let late = TestTarget::at(vec![format!("localhost:{slow}")]).apply(APP, "late").await.unwrap_err();
     assert_eq!(late.fault, RotationFault::TimedOut);
-    Described::of(&[&server]).apply(APP, "later").await.unwrap();
+    TestTarget::of(&[&server]).apply(APP, "later").await.unwrap();
 
-    let_go.send(true).unwrap();
+    release.send(true).unwrap();
     while !server.log().contains("division by zero") {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     assert!(server.lets_in(APP, "later") && !server.lets_in(APP, "late"));
 }
 
-/// Passes on what is said to the server of this port, but holds back the change of a password.
-async fn passing_on(server: u16, mut held: watch::Receiver<bool>) -> u16 {
+/// Starts a proxy that delays `ALTER ROLE` until `held` becomes true. Returns its port.
+async fn delaying_proxy(server: u16, mut held: watch::Receiver<bool>) -> u16 {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let port = listener.local_addr().unwrap().port();
     tokio::spawn(async move {
         let (client, _) = listener.accept().await.unwrap();
         let server = TcpStream::connect((Ipv4Addr::LOCALHOST, server)).await.unwrap();
-        let ((mut asks, mut hears), (mut answers, mut is_asked)) = (client.into_split(), server.into_split());
-        tokio::spawn(async move { copy(&mut answers, &mut hears).await });
-        let mut said = [0; 4096];
-        while let Ok(length @ 1..) = asks.read(&mut said).await {
-            let said = &said[..length];
-            if said.windows(10).any(|word| word == b"ALTER ROLE") {
-                held.wait_for(|is_over| *is_over).await.unwrap();
+        let ((mut client_read, mut client_write), (mut server_read, mut server_write)) =
+            (client.into_split(), server.into_split());
+        tokio::spawn(async move { copy(&mut server_read, &mut client_write).await });
+        let mut buffer = [0; 4096];
+        while let Ok(length @ 1..) = client_read.read(&mut buffer).await {
+            let buffer = &buffer[..length];
+            if buffer.windows(10).any(|word| word == b"ALTER ROLE") {
+                held.wait_for(|released| *released).await.unwrap();
             }
-            is_asked.write_all(said).await.unwrap();
+            server_write.write_all(buffer).await.unwrap();
         }
     });
     port

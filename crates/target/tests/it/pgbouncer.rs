@@ -1,5 +1,4 @@
-//! PgBouncer before a PostgreSQL, in a process of its own: a connection is lent for a transaction and then serves the
-//! next client of the same role as it was left.
+//! Runs PgBouncer in transaction mode, where session state carries over to the next client of the same role.
 
 use std::fs::{self, Permissions};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
@@ -12,25 +11,25 @@ use std::time::Duration;
 use hyperion_vault_fixtures::postgres_server::{Identity, SUPERUSER, SUPERUSER_PASSWORD, Server};
 use tempfile::TempDir;
 
-/// Where Debian has it.
+/// The path used by Debian's package.
 const PROGRAM: &str = "/usr/sbin/pgbouncer";
-const SET_UP: &str = "PgBouncer is not installed: run `cargo xtask setup`";
-/// It doesn't run as root. `nobody` of Debian's, which every system has.
+const INSTALL_HINT: &str = "PgBouncer is not installed: run `cargo xtask setup`";
+/// The `nobody` user and group. PgBouncer refuses to run as root.
 const UNPRIVILEGED_ID: u32 = 65_534;
-/// Ports that somebody else took between their choice and their use.
+/// Another process may take the chosen port before PgBouncer binds it.
 const START_ATTEMPTS: u32 = 5;
-const LOOK_INTERVAL: Duration = Duration::from_millis(20);
-/// Half a minute, on a machine that has much else to do.
-const START_LOOKS_MAX: u32 = 1_500;
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// Allows 30 seconds for startup on a busy machine.
+const START_POLLS_MAX: u32 = 1_500;
 
-/// Ends it when standard input is closed: with the value that holds it, or with its process.
-const RUN: &str = r#""$0" --quiet "$1" <&- & pool=$!
+/// Kills PgBouncer when standard input closes, so that it cannot outlive the test.
+const LAUNCH_SCRIPT: &str = r#""$0" --quiet "$1" <&- & pool=$!
 exec 3<&0
 (read -r _ <&3; kill -KILL $pool) & exec 3<&-
 exec 2>/dev/null
 wait $pool"#;
 
-/// One connection for each role, by whose password the role's clients log in.
+/// Uses one server connection per role.
 const SETTINGS: &str = "
 [pgbouncer]
 listen_addr = 127.0.0.1
@@ -41,7 +40,7 @@ auth_type = scram-sha-256
 server_login_retry = 1
 ";
 
-/// Ends with this value.
+/// A PgBouncer process that is killed on drop.
 pub(crate) struct Pool {
     pub(crate) port: u16,
     process: Child,
@@ -49,18 +48,18 @@ pub(crate) struct Pool {
 }
 
 impl Pool {
-    /// With TLS, which it then demands, where there is an identity.
+    /// Starts a pool in front of `server`. Clients must use TLS if `identity` is set.
     ///
     /// # Panics
-    /// When PgBouncer isn't installed: these tests are never skipped.
-    pub(crate) fn before(server: &Server, identity: Option<Identity<'_>>) -> Pool {
-        assert!(Path::new(PROGRAM).exists(), "{SET_UP}");
+    /// If PgBouncer is not installed or fails to start.
+    pub(crate) fn start(server: &Server, identity: Option<Identity<'_>>) -> Pool {
+        assert!(Path::new(PROGRAM).exists(), "{INSTALL_HINT}");
         (0..START_ATTEMPTS)
-            .find_map(|_| Pool::start(server, identity.as_ref()))
+            .find_map(|_| Pool::try_start(server, identity.as_ref()))
             .expect("PgBouncer didn't start")
     }
 
-    fn start(server: &Server, identity: Option<&Identity<'_>>) -> Option<Pool> {
+    fn try_start(server: &Server, identity: Option<&Identity<'_>>) -> Option<Pool> {
         let dir = tempfile::tempdir().unwrap();
         let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port();
         let file = |name: &str, text: &str| {
@@ -79,7 +78,7 @@ impl Pool {
         }
         let settings = file("pool.ini", &settings);
         let mut command = Command::new("sh");
-        command.args(["-c", RUN, PROGRAM, &settings]).stdin(Stdio::piped());
+        command.args(["-c", LAUNCH_SCRIPT, PROGRAM, &settings]).stdin(Stdio::piped());
         if fs::metadata("/proc/self").unwrap().uid() == 0 {
             for owned in fs::read_dir(dir.path()).unwrap().map(|file| file.unwrap().path()) {
                 chown(owned, Some(UNPRIVILEGED_ID), Some(UNPRIVILEGED_ID)).unwrap();
@@ -92,16 +91,16 @@ impl Pool {
         pool.is_up().then_some(pool)
     }
 
-    #[expect(clippy::disallowed_methods, reason = "a process of its own is waited for")]
+    #[expect(clippy::disallowed_methods, reason = "polls an external process")]
     fn is_up(&mut self) -> bool {
-        for _ in 0..START_LOOKS_MAX {
+        for _ in 0..START_POLLS_MAX {
             if self.process.try_wait().unwrap().is_some() {
                 return false;
             }
             if TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).is_ok() {
                 return true;
             }
-            std::thread::sleep(LOOK_INTERVAL);
+            std::thread::sleep(POLL_INTERVAL);
         }
         false
     }

@@ -1,4 +1,4 @@
-//! What a PostgreSQL that logs every statement has of a password, and the function that takes the password itself.
+//! Passwords must not appear in the PostgreSQL log, even with statement logging enabled.
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -6,11 +6,11 @@ use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_fixtures::postgres_server::Server;
 use hyperion_vault_target::Proof;
 
-use crate::fixture::{APP, Described, FIRST_PASSWORD, ROTATOR, server};
+use crate::fixture::{APP, FIRST_PASSWORD, ROTATOR, TestTarget, server};
 
 const NEW: &str = "c0rrect-horse-battery-staple";
 
-/// The function as the documents advise it, for the account that calls it.
+/// Creates the rotation function from the documentation and grants access to it.
 fn create_function(server: &Server) {
     let document = include_str!("../../../../docs/rotation.md");
     server.sql(document.split("```sql\n").nth(1).unwrap().split("```").next().unwrap());
@@ -23,18 +23,18 @@ fn assert_is_not_logged(server: &Server, password: &str) {
     for form in
         [password.to_owned(), STANDARD.encode(bytes), URL_SAFE_NO_PAD.encode(bytes), hex::encode(bytes)]
     {
-        assert!(!log.contains(&form), "{form} stands in the log:\n{log}");
+        assert!(!log.contains(&form), "found {form} in the log:\n{log}");
     }
 }
 
-fn replica(server: &Server) -> Described {
-    Described { kind: "pg_replica", ..Described::of(&[server]) }
+fn replica(server: &Server) -> TestTarget {
+    TestTarget { kind: "pg_replica", ..TestTarget::of(&[server]) }
 }
 
 #[tokio::test]
 async fn alter_role_is_logged_with_a_verifier() {
     let server = server();
-    let database = Described::of(&[&server]);
+    let database = TestTarget::of(&[&server]);
     database.apply(APP, NEW).await.unwrap();
     database.prove(APP, NEW).await.unwrap();
     assert!(server.log().contains("ALTER ROLE \"app\" PASSWORD 'SCRAM-SHA-256$4096:"));
@@ -44,7 +44,7 @@ async fn alter_role_is_logged_with_a_verifier() {
 }
 
 #[tokio::test]
-async fn the_function_takes_the_password_where_the_log_leaves_parameters_out() {
+async fn calls_function_when_parameters_are_not_logged() {
     for setting in [
         "ALTER ROLE rotator SET log_parameter_max_length = 0",
         "GRANT SET ON PARAMETER log_parameter_max_length TO rotator",
@@ -63,7 +63,7 @@ async fn the_function_takes_the_password_where_the_log_leaves_parameters_out() {
 }
 
 #[tokio::test]
-async fn the_function_is_not_called_where_the_log_would_have_the_password() {
+async fn refuses_function_when_parameters_are_logged() {
     let server = server();
     create_function(&server);
     let database = replica(&server);
@@ -74,15 +74,15 @@ async fn the_function_is_not_called_where_the_log_would_have_the_password() {
         server.sql(&format!("ALTER ROLE rotator SET {setting}"));
         let fault = database.apply(APP, NEW).await.unwrap_err();
         assert_eq!(fault.fault, RotationFault::Refused);
-        let said = "would log the parameters of the statement, and with them the password";
-        assert_eq!(fault.detail, format!("{} {said}", server.host()));
+        let expected = "would log the parameters of the statement, and with them the password";
+        assert_eq!(fault.detail, format!("{} {expected}", server.host()));
         assert!(server.lets_in(APP, FIRST_PASSWORD));
         assert_is_not_logged(&server, NEW);
     }
 }
 
 #[tokio::test]
-async fn a_function_that_fails_leaves_no_parameter_behind_and_one_that_is_missing_is_named() {
+async fn reports_function_errors_without_logging_password() {
     let server = server();
     server.sql("ALTER ROLE rotator SET log_parameter_max_length = 0");
     server.sql("ALTER SYSTEM SET log_parameter_max_length_on_error = -1");
@@ -105,9 +105,9 @@ async fn a_function_that_fails_leaves_no_parameter_behind_and_one_that_is_missin
     assert_is_not_logged(&server, NEW);
 }
 
-/// The server logged the statement that was cancelled while it waited within the function, and the password in it.
+/// Regression: when a statement inside the function timed out, the server logged it with the password.
 #[tokio::test]
-async fn a_function_that_waits_in_vain_leaves_nothing_in_the_log() {
+async fn function_timeout_does_not_log_password() {
     let server = server();
     server.sql("ALTER ROLE rotator SET log_parameter_max_length = 0");
     create_function(&server);
@@ -117,9 +117,9 @@ async fn a_function_that_waits_in_vain_leaves_nothing_in_the_log() {
     assert_is_not_logged(&server, NEW);
 }
 
-/// The fault of the vault's must not carry a server's words: here they hold the password.
+/// Server messages can contain the password, as this one does.
 #[tokio::test]
-async fn nothing_that_the_server_says_is_repeated() {
+async fn errors_omit_server_message() {
     let server = server();
     server.sql("ALTER ROLE rotator SET log_parameter_max_length = 0");
     create_function(&server);

@@ -1,4 +1,4 @@
-//! Somebody between the vault and PostgreSQL, with a certificate of their own, who passes everything on.
+//! A proxy that intercepts TLS between the vault and PostgreSQL with its own certificate.
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -10,27 +10,26 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-/// The name of the server.
 const NAME: &str = "localhost";
 const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
 
-pub(crate) struct Between {
+pub(crate) struct TlsProxy {
     port: u16,
 }
 
-impl Between {
-    /// Ends with the test's runtime.
-    pub(crate) async fn start(server: u16, authority: CertificateDer<'static>) -> Between {
+impl TlsProxy {
+    /// Starts the proxy, which runs until the test's runtime shuts down.
+    pub(crate) async fn start(server: u16, ca: CertificateDer<'static>) -> TlsProxy {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let port = listener.local_addr().unwrap().port();
-        let (acceptor, connector) = (acceptor(), connector(authority));
+        let (acceptor, connector) = (acceptor(), connector(ca));
         tokio::spawn(async move {
             loop {
                 let (client, _) = listener.accept().await.unwrap();
-                tokio::spawn(pass_on(client, server, acceptor.clone(), connector.clone()));
+                tokio::spawn(relay(client, server, acceptor.clone(), connector.clone()));
             }
         });
-        Between { port }
+        TlsProxy { port }
     }
 
     pub(crate) fn port(&self) -> u16 {
@@ -38,7 +37,7 @@ impl Between {
     }
 }
 
-async fn pass_on(mut client: TcpStream, server: u16, acceptor: TlsAcceptor, connector: TlsConnector) {
+async fn relay(mut client: TcpStream, server: u16, acceptor: TlsAcceptor, connector: TlsConnector) {
     let mut request = [0; SSL_REQUEST.len()];
     client.read_exact(&mut request).await.unwrap();
     assert_eq!(request, SSL_REQUEST);
@@ -67,9 +66,9 @@ fn acceptor() -> TlsAcceptor {
     TlsAcceptor::from(Arc::new(config))
 }
 
-fn connector(authority: CertificateDer<'static>) -> TlsConnector {
+fn connector(ca: CertificateDer<'static>) -> TlsConnector {
     let mut roots = RootCertStore::empty();
-    roots.add(authority).unwrap();
+    roots.add(ca).unwrap();
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
