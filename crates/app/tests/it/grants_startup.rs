@@ -121,7 +121,7 @@ async fn new_cluster_waits_for_kms() {
     assert_eq!(integrity_key_row(&env), None);
     assert!(node.replica.check_prepared().is_err(), "there is nothing to read");
     let ready = node.readiness.check().await.unwrap_err();
-    assert!(ready.contains("the cluster's integrity key can't be made: key management is unavailable"));
+    assert!(ready.contains("the cluster's integrity key can't be made: KMS is unavailable"));
     env.kms.end_outage();
     start.await.unwrap();
     assert_open(&node).await;
@@ -194,7 +194,7 @@ async fn rejects_foreign_or_corrupt_key() {
         });
         let node = env.node();
         assert!(matches!(node.bootstrap().run().await, Err(BootstrapError::KeyNotOpened(_))), "{case}");
-        assert_closed(&node, "is not authentic").await;
+        assert_closed(&node, "failed authentication").await;
         env.disk.overwrite(intact.clone());
         node.bootstrap().run().await.unwrap();
         assert_open(&node).await;
@@ -239,7 +239,7 @@ async fn rejects_forged_key_installation() {
     assert!(matches!(env.disk.propose(install()).await, Ok(Outcome::Applied(_))));
     let node = env.node();
     assert!(matches!(node.bootstrap().run().await, Err(BootstrapError::KeyNotOpened(_))));
-    assert_closed(&node, "is not authentic").await;
+    assert_closed(&node, "failed authentication").await;
 }
 
 #[tokio::test]

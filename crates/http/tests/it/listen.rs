@@ -30,7 +30,7 @@ async fn reports_nonlocal_address() {
     let listen = Listen::Address { host: "192.0.2.1".into(), port: 0 };
     assert_eq!(
         bind(&listen).await.unwrap_err().to_string(),
-        "can't listen on 192.0.2.1:0: no interface of this machine has that address"
+        "can't listen on 192.0.2.1:0: the address is not assigned to a local interface"
     );
 }
 

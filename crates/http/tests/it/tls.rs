@@ -225,11 +225,15 @@ fn reports_invalid_tls_files() {
     let error = |files: TlsFiles| ReloadableTls::open(files).unwrap_err().to_string();
     for (files, file_name, reason) in [
         (TlsFiles { certificate: missing.clone(), ..good.clone() }, "missing.pem", "can't read"),
-        (TlsFiles { certificate: empty.clone(), ..good.clone() }, "empty.pem", "holds no certificate"),
+        (TlsFiles { certificate: empty.clone(), ..good.clone() }, "empty.pem", "contains no certificate"),
         (TlsFiles { certificate: torn, ..good.clone() }, "torn.pem", "is not PEM"),
-        (TlsFiles { key: empty.clone(), ..good.clone() }, "empty.pem", "holds no private key"),
-        (TlsFiles { key: other.key, ..good.clone() }, "server.key", "don't make a TLS identity"),
-        (TlsFiles { client_ca: Some(empty), ..good.clone() }, "empty.pem", "holds no certificate"),
+        (TlsFiles { key: empty.clone(), ..good.clone() }, "empty.pem", "contains no private key"),
+        (
+            TlsFiles { key: other.key, ..good.clone() },
+            "server.key",
+            "are not a valid certificate and key pair",
+        ),
+        (TlsFiles { client_ca: Some(empty), ..good.clone() }, "empty.pem", "contains no certificate"),
         (TlsFiles { client_ca: Some(missing), ..good }, "missing.pem", "can't read"),
     ] {
         let error = error(files);

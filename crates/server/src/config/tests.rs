@@ -90,7 +90,7 @@ fn reports_all_errors_in_table_order() {
         [
             "VAULT_API_PORT: \"65536\" is not a whole number from 0 to 65535",
             "VAULT_KMS_MAX_RETRIES: \"-1\" is not a whole number from 0 to 100",
-            "VAULT_LOCAL_MASTER_KEY: must be the base64 of 32 bytes, but is that of 5",
+            "VAULT_LOCAL_MASTER_KEY: must decode to 32 bytes, but decodes to 5",
             "VAULT_ALLOWED_IPS: \"10.0.0.300\" is neither an IP address nor a network in CIDR notation",
             "VAULT_BOOTSTRAP_TOKEN: is empty; give it a value or unset it",
             "VAULT_ROTATION_POLL_SECS: \"soon\" is not a whole number from 1 to 86400",

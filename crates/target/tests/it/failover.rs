@@ -64,7 +64,7 @@ async fn rejects_multiple_primaries() {
     let database = TestTarget::of(&[&primary, &standby]);
     let fault = database.apply(APP, "second").await.unwrap_err();
     assert_eq!(fault.fault, RotationFault::SeveralPrimaries);
-    let expected = format!("{} and {} both say that they are the primary", primary.host(), standby.host());
+    let expected = format!("{} and {} both claim to be the primary", primary.host(), standby.host());
     assert_eq!(fault.detail, expected);
     assert_eq!(database.prove(APP, FIRST_PASSWORD).await.unwrap_err().fault, RotationFault::SeveralPrimaries);
     assert!(primary.lets_in(APP, FIRST_PASSWORD) && standby.lets_in(APP, FIRST_PASSWORD));

@@ -105,7 +105,7 @@ async fn rejects_invalid_password_before_connecting() {
     let database = TestTarget::at(vec!["127.0.0.1:1".to_owned()]);
     for password in ["", "nul\0inside"] {
         let fault = database.apply(APP, password).await.unwrap_err();
-        assert_eq!(fault.detail, "the password can't be one of PostgreSQL's");
+        assert_eq!(fault.detail, "a PostgreSQL password must be non-empty UTF-8 without NUL bytes");
     }
 }
 
@@ -141,7 +141,11 @@ async fn does_not_rotate_role_that_cannot_log_in() {
         server.sql(&format!("ALTER ROLE {APP} {change}"));
         let fault = database.apply(APP, "new").await.unwrap_err();
         assert_eq!(fault.fault, RotationFault::Refused, "{change}");
-        assert!(fault.detail.starts_with("the role may not log in at 127.0.0.1:"), "{}", fault.detail);
+        assert!(
+            fault.detail.starts_with("the role lacks LOGIN or has expired at 127.0.0.1:"),
+            "{}",
+            fault.detail
+        );
         server.sql(&format!("ALTER ROLE {APP} {revert}"));
     }
     assert!(server.lets_in(APP, FIRST_PASSWORD));
@@ -166,14 +170,14 @@ async fn verifies_password_despite_connection_restrictions() {
         assert_eq!(database.prove(APP, "wrong").await, Ok(Proof::Refused), "{change}");
     }
     let fault = missing.apply(APP, "new").await.unwrap_err();
-    assert!(fault.detail.starts_with("there is no such database at "), "{}", fault.detail);
+    assert!(fault.detail.starts_with("the database does not exist at "), "{}", fault.detail);
     // Regression: this was reported as missing permission to change the password.
     let fault = closed.apply(APP, "new").await.unwrap_err();
     assert_eq!(fault.fault, RotationFault::Refused);
-    assert!(fault.detail.starts_with("the login may not connect to "), "{}", fault.detail);
+    assert!(fault.detail.starts_with("the user cannot connect to "), "{}", fault.detail);
     server.sql(&format!("ALTER ROLE {ROTATOR} NOLOGIN"));
     let fault = open.apply(APP, "new").await.unwrap_err();
-    assert!(fault.detail.starts_with("the role may not log in at "), "{}", fault.detail);
+    assert!(fault.detail.starts_with("the role lacks LOGIN or has expired at "), "{}", fault.detail);
 }
 
 /// The server does not distinguish these cases from a wrong password.
@@ -199,8 +203,8 @@ async fn hba_rejection_is_inconclusive() {
 #[tokio::test]
 async fn rejects_trust_and_cleartext_authentication() {
     for (method, expected) in [
-        ("trust", " asks for no password"),
-        ("password", " asks for the password itself, and its certificate is not verified"),
+        ("trust", " does not require a password, so passwords cannot be verified"),
+        ("password", " requested a cleartext password, but its certificate is not verified"),
     ] {
         let server = Server::with_hba(&format!("host all all 127.0.0.1/32 {method}"));
         create_roles(&server);
@@ -218,7 +222,7 @@ async fn recovers_from_connection_limit_and_timeout() {
     let database = TestTarget::of(&[&server]);
     let fault = database.apply(APP, "new").await.unwrap_err();
     assert_eq!(fault.fault, RotationFault::Unreachable);
-    assert_eq!(fault.detail, format!("{} has no room for another connection", server.host()));
+    assert_eq!(fault.detail, format!("{} has too many connections", server.host()));
     server.sql(&format!("ALTER ROLE {ROTATOR} CONNECTION LIMIT -1"));
 
     let held = server.hold("BEGIN; ALTER ROLE app CONNECTION LIMIT 5");

@@ -74,7 +74,7 @@ async fn refuses_function_when_parameters_are_logged() {
         server.sql(&format!("ALTER ROLE rotator SET {setting}"));
         let fault = database.apply(APP, NEW).await.unwrap_err();
         assert_eq!(fault.fault, RotationFault::Refused);
-        let expected = "would log the parameters of the statement, and with them the password";
+        let expected = "logs statement parameters, which would expose the password";
         assert_eq!(fault.detail, format!("{} {expected}", server.host()));
         assert!(server.lets_in(APP, FIRST_PASSWORD));
         assert_is_not_logged(&server, NEW);
@@ -100,7 +100,7 @@ async fn reports_function_errors_without_logging_password() {
     );
     let fault = database.apply(APP, NEW).await.unwrap_err();
     assert_eq!(fault.fault, RotationFault::Refused);
-    assert_eq!(fault.detail, format!("{} answers with SQLSTATE XX123", server.host()));
+    assert_eq!(fault.detail, format!("{} returned SQLSTATE XX123", server.host()));
     assert!(server.lets_in(APP, FIRST_PASSWORD));
     assert_is_not_logged(&server, NEW);
 }

@@ -77,8 +77,8 @@ async fn verifies_issuer_and_name_per_sslmode() {
     let (ca, other_ca) = (TestCa::new(), TestCa::new());
     let server = ca.server();
     let (unknown, other_name) = (
-        "no authority in the file vouches for the server's certificate",
-        "the server's certificate is for another name",
+        "the server's certificate is not signed by a trusted CA",
+        "the server's certificate does not match the host name",
     );
     for (sslmode, host, trusted, refused) in [
         ("verify-full", NAME, &ca, None),
@@ -99,7 +99,7 @@ async fn verifies_issuer_and_name_per_sslmode() {
         };
         let fault = result.unwrap_err();
         assert_eq!(fault.fault, RotationFault::Tls);
-        let expected = format!("no TLS with {host}:{} as sslmode asks for it: {reason}", server.port());
+        let expected = format!("TLS connection to {host}:{} failed: {reason}", server.port());
         assert_eq!(fault.detail, expected);
     }
 }
@@ -140,7 +140,7 @@ async fn verification_requires_ca_file() {
     for sslmode in ["verify-ca", "verify-full"] {
         let fault = target(&server, NAME, sslmode, None).apply(APP, "second").await.unwrap_err();
         assert_eq!(fault.fault, RotationFault::Tls);
-        assert!(fault.detail.contains("need the file of authorities"), "{}", fault.detail);
+        assert!(fault.detail.contains("require a CA file"), "{}", fault.detail);
     }
 }
 
@@ -174,7 +174,7 @@ async fn channel_binding_detects_interception() {
         TestTarget { sslmode: "require", ..TestTarget::at(vec![format!("{NAME}:{}", proxy.port())]) };
     let fault = database.apply(APP, "second").await.unwrap_err();
     assert_eq!(fault.fault, RotationFault::Tls, "{fault}");
-    assert!(fault.detail.starts_with("somebody between "), "{fault}");
+    assert!(fault.detail.starts_with("SCRAM channel binding with "), "{fault}");
     assert!(database.prove(APP, FIRST_PASSWORD).await.is_err());
     assert!(server.lets_in(APP, FIRST_PASSWORD));
 
@@ -211,7 +211,7 @@ fn reports_invalid_ca_file() {
     let refused = || PostgresTarget::new(Arc::new(TestEntropy), Some(&path));
     assert!(matches!(refused(), Err(AuthoritiesError::Unreadable { .. })));
     for (text, expected) in
-        [("", "holds no certificate"), ("-----BEGIN CERTIFICATE-----\nAAAA\n", "is not PEM")]
+        [("", "contains no certificate"), ("-----BEGIN CERTIFICATE-----\nAAAA\n", "is not PEM")]
     {
         std::fs::write(&path, text).unwrap();
         let error = refused().err().unwrap().to_string();

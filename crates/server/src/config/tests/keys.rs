@@ -110,7 +110,7 @@ fn reports_position_of_invalid_previous_key() {
         error_messages(&format!("no!,{OTHER_KEY},c2hvcnQ=")),
         [
             "VAULT_LOCAL_PREVIOUS_KEYS: key 1 of the list is not base64",
-            "VAULT_LOCAL_PREVIOUS_KEYS: key 3 of the list must be the base64 of 32 bytes, but is that of 5",
+            "VAULT_LOCAL_PREVIOUS_KEYS: key 3 of the list must decode to 32 bytes, but decodes to 5",
         ]
     );
     let many = vec![OTHER_KEY; LOCAL_PREVIOUS_KEYS_MAX + 1].join(",");
