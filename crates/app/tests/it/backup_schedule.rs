@@ -16,7 +16,7 @@ use hyperion_vault_telemetry::request_id::RequestIds;
 use tempfile::TempDir;
 
 use crate::audit_fixture::{log_path, open};
-use crate::grants_fixture::World;
+use crate::grants_fixture::TestEnv;
 
 const DAY: Seconds = Seconds::new(86_400);
 const DAY_MS: u64 = 86_400_000;
@@ -30,7 +30,7 @@ struct IdleVault {
 
 impl IdleVault {
     async fn new(keep: u32) -> IdleVault {
-        let (env, clock, dir) = (World::new(), SetClock::new(), TempDir::new().unwrap());
+        let (env, clock, dir) = (TestEnv::new(), SetClock::new(), TempDir::new().unwrap());
         let grants = env.started().await.grants;
         let backups = Backups::new(BackupDependencies {
             replica: Arc::new(Replica::new(Arc::clone(&env.disk) as Arc<_>, Arc::clone(&clock) as Arc<_>)),

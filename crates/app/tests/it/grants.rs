@@ -21,7 +21,7 @@ use hyperion_vault_core::token::{Token, TokenFingerprint};
 use hyperion_vault_fixtures::clock::START_MS;
 
 use crate::disk_fixture::{Table, edit, put, record};
-use crate::grants_fixture::{ADMIN, CLIENT, Node, World, permit, role, rule, token};
+use crate::grants_fixture::{ADMIN, CLIENT, Node, TestEnv, permit, role, rule, token};
 
 /// Table key prefixes.
 const ROLES: u8 = 6;
@@ -33,7 +33,7 @@ const FORGED_TOKEN: &str = "hvt_a-token-that-its-holder-made-up";
 
 /// A vault with two roles and a token of each.
 struct Fixture {
-    env: World,
+    env: TestEnv,
     node: Node,
     /// May update `app/*`.
     worker: String,
@@ -44,7 +44,7 @@ struct Fixture {
 
 impl Fixture {
     async fn new() -> Fixture {
-        let env = World::new();
+        let env = TestEnv::new();
         let node = env.started().await;
         node.create_role("ops", false, vec![rule(Right::Update, "app/*")]).await;
         node.create_role("chiefs", true, Vec::new()).await;

@@ -107,7 +107,7 @@ impl KeyProvider for FakeKms {
 }
 
 /// The storage and KMS that persist across node restarts.
-pub(crate) struct World {
+pub(crate) struct TestEnv {
     pub(crate) disk: Arc<Disk>,
     pub(crate) kms: Arc<FakeKms>,
     audit: Arc<AuditLog>,
@@ -115,11 +115,11 @@ pub(crate) struct World {
     _dir: TempDir,
 }
 
-impl World {
-    pub(crate) fn new() -> World {
+impl TestEnv {
+    pub(crate) fn new() -> TestEnv {
         let dir = TempDir::new().unwrap();
         let audit_path = log_path(dir.path());
-        World {
+        TestEnv {
             disk: Arc::new(Disk::default()),
             kms: FakeKms::with_master_key(1),
             audit: Arc::new(open(&AuditConfig::at(&audit_path))),

@@ -17,7 +17,7 @@ use hyperion_vault_kms::KeyProvider;
 use tokio::task::JoinHandle;
 
 use crate::disk_fixture::{Table, edit, put, record};
-use crate::grants_fixture::{ADMIN, CLIENT, FakeKms, Node, World};
+use crate::grants_fixture::{ADMIN, CLIENT, FakeKms, Node, TestEnv};
 
 const INTEGRITY_KEY: &[u8] = b"\x01integrity key";
 const CLUSTER: &[u8] = b"\x01cluster";
@@ -61,12 +61,12 @@ async fn assert_open(node: &Node) {
     assert_eq!(node.readiness.check().await, Ok(()));
 }
 
-fn integrity_key_row(env: &World) -> Option<WrappedIntegrityKey> {
+fn integrity_key_row(env: &TestEnv) -> Option<WrappedIntegrityKey> {
     meta::integrity_key(&*env.disk.view()).unwrap()
 }
 
 /// Modifies the rows of a stopped node.
-fn write(env: &World, change: impl FnOnce(&mut Table)) {
+fn write(env: &TestEnv, change: impl FnOnce(&mut Table)) {
     let mut rows = env.disk.rows();
     change(&mut rows);
     env.disk.overwrite(rows);
@@ -74,7 +74,7 @@ fn write(env: &World, change: impl FnOnce(&mut Table)) {
 
 #[tokio::test]
 async fn creates_key_on_first_start_only() {
-    let env = World::new();
+    let env = TestEnv::new();
     assert_open(&env.started().await).await;
     let key = integrity_key_row(&env).unwrap();
     assert_open(&env.started().await).await;
@@ -85,7 +85,7 @@ async fn creates_key_on_first_start_only() {
 
 #[tokio::test]
 async fn follower_waits_for_leader_to_create_key() {
-    let env = World::new();
+    let env = TestEnv::new();
     env.disk.set_follower(true);
     let follower = env.node();
     let start = tokio::spawn(follower.bootstrap().run_until_done());
@@ -100,7 +100,7 @@ async fn follower_waits_for_leader_to_create_key() {
 
 #[tokio::test]
 async fn rejects_tokens_during_kms_outage() {
-    let env = World::new();
+    let env = TestEnv::new();
     env.started().await;
     env.kms.start_outage();
     let node = env.node();
@@ -114,7 +114,7 @@ async fn rejects_tokens_during_kms_outage() {
 
 #[tokio::test]
 async fn new_cluster_waits_for_kms() {
-    let env = World::new();
+    let env = TestEnv::new();
     env.kms.start_outage();
     let node = env.node();
     let start = spawn_bootstrap(&node).await;
@@ -129,7 +129,7 @@ async fn new_cluster_waits_for_kms() {
 
 #[tokio::test]
 async fn reports_wrong_master_key_and_recovers() {
-    let env = World::new();
+    let env = TestEnv::new();
     env.started().await;
     env.kms.use_master_key(2);
     let node = env.node();
@@ -143,7 +143,7 @@ async fn reports_wrong_master_key_and_recovers() {
 /// An ephemeral master key can never unwrap keys from an earlier run, so retrying is pointless.
 #[tokio::test]
 async fn explains_restart_with_ephemeral_key() {
-    let env = World::new();
+    let env = TestEnv::new();
     env.started().await;
     env.kms.use_master_key(2);
     let node = env.node();
@@ -155,7 +155,7 @@ async fn explains_restart_with_ephemeral_key() {
 
 #[tokio::test]
 async fn does_not_recreate_key_when_grants_exist() {
-    let env = World::new();
+    let env = TestEnv::new();
     env.started().await;
     let intact = env.disk.rows();
     let removals: [fn(&mut Table); 2] = [
@@ -177,7 +177,7 @@ async fn does_not_recreate_key_when_grants_exist() {
 
 #[tokio::test]
 async fn rejects_foreign_or_corrupt_key() {
-    let (env, other) = (World::new(), World::new());
+    let (env, other) = (TestEnv::new(), TestEnv::new());
     env.started().await;
     other.started().await;
     let intact = env.disk.rows();
@@ -204,7 +204,7 @@ async fn rejects_foreign_or_corrupt_key() {
 /// With another cluster's ID and key, unwrapping succeeds but no local MAC is valid.
 #[tokio::test]
 async fn rejects_tokens_under_foreign_cluster_identity() {
-    let (env, other) = (World::new(), World::new());
+    let (env, other) = (TestEnv::new(), TestEnv::new());
     env.started().await;
     other.started().await;
     let foreign = other.disk.rows();
@@ -221,7 +221,7 @@ async fn rejects_tokens_under_foreign_cluster_identity() {
 /// An attacker who can write the Raft log can install a key in an emptied state, but the KMS will not unwrap it.
 #[tokio::test]
 async fn rejects_forged_key_installation() {
-    let env = World::new();
+    let env = TestEnv::new();
     env.started().await;
     let attacker_kms = FakeKms::with_master_key(9);
     let data_key = attacker_kms.generate_data_key(&EncryptionContext::for_probe()).await.unwrap().wrapped;
@@ -244,7 +244,7 @@ async fn rejects_forged_key_installation() {
 
 #[tokio::test]
 async fn checks_rows_once_key_is_available() {
-    let env = World::new();
+    let env = TestEnv::new();
     env.started().await;
     let key = b"\x07bootstrap-admin";
     write(&env, |rows| {

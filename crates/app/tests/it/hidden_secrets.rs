@@ -1,4 +1,4 @@
-//! Secrets that are kept out of sight: what the leader's worker makes of them, and what a cluster says that knows none yet.
+//! Purging of deleted secrets and staged copies, and their feature level gate.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use hyperion_vault_app::replica::Replica;
 use hyperion_vault_app::sealing::Sealing;
 use hyperion_vault_app::secrets::{MoveCopyPermits, NewMaterial, NewSecret, Secrets};
 use hyperion_vault_app::worker::{Job, Purge};
-use hyperion_vault_audit::{Action as Recorded, AuditConfig, AuditContext, AuditLog};
+use hyperion_vault_audit::{Action as AuditAction, AuditConfig, AuditContext, AuditLog};
 use hyperion_vault_core::name::{SecretName, TokenName};
 use hyperion_vault_core::policy::{Action, Operation, Principal, Role, SecretPermit};
 use hyperion_vault_core::secret::{Secret, SecretId, SecretKind};
@@ -41,7 +41,7 @@ struct Node {
 }
 
 impl Node {
-    /// A cluster of one at this level, with one secret. What is deleted is kept for no time at all.
+    /// Creates a single-node cluster with one secret and no retention of deleted secrets.
     async fn at_level(level: u32) -> Node {
         let (dir, member) = (TempDir::new().unwrap(), Arc::new(Member::default()));
         member.apply(Command::InitializeCluster(InitializeCluster { cluster_id: [1; 16] }));
@@ -78,10 +78,10 @@ impl Node {
         self.secrets.delete_recoverably(permit, None, None, &mut audit).await
     }
 
-    /// The names of the secrets that the worker says it removed.
+    /// Returns the secret names in the purge audit records.
     fn purged(&self) -> Vec<Option<String>> {
         let records = records(&self.audit_path).into_iter();
-        records.filter(|record| record.action == Recorded::SecretPurge).map(|record| record.name).collect()
+        records.filter(|record| record.action == AuditAction::SecretPurge).map(|record| record.name).collect()
     }
 }
 
@@ -98,9 +98,9 @@ fn permit(action: impl Into<Operation>, secret: &str) -> SecretPermit {
 }
 
 #[tokio::test]
-async fn below_its_level_a_cluster_says_that_all_nodes_must_run_this_version_first() {
+async fn requires_history_feature_level() {
     let node = Node::at_level(HISTORY_SINCE - 1).await;
-    // It waits a little for the level to rise.
+    // Skip the wait for the feature level to rise.
     tokio::time::pause();
     let permits = MoveCopyPermits {
         read: permit(Action::Read, NAME),
@@ -109,15 +109,15 @@ async fn below_its_level_a_cluster_says_that_all_nodes_must_run_this_version_fir
         create: permit(Action::Create, "db/copy"),
     };
     let copied = node.secrets.relocate(&permits, None, &mut node.audit_context()).await.map(drop);
-    for refused in [node.delete().await, copied] {
-        let Err(AppError::Conflict(message)) = refused else { panic!("{refused:?}") };
+    for result in [node.delete().await, copied] {
+        let Err(AppError::Conflict(message)) = result else { panic!("{result:?}") };
         assert!(message.starts_with("all nodes must run this version first"), "{message}");
     }
     assert!(node.secret().is_some());
 }
 
 #[tokio::test]
-async fn a_deleted_secret_is_removed_in_its_time_with_a_record() {
+async fn purges_and_audits_deleted_secret() {
     let node = Node::at_level(FEATURE_LEVEL).await;
     node.delete().await.unwrap();
     assert_eq!(node.secret(), None);
@@ -128,7 +128,7 @@ async fn a_deleted_secret_is_removed_in_its_time_with_a_record() {
 }
 
 #[tokio::test]
-async fn a_copy_that_nobody_finishes_disappears() {
+async fn purges_abandoned_copy() {
     let node = Node::at_level(FEATURE_LEVEL).await;
     let staged = node.member.apply(Command::StageCopy(StageCopy {
         source: name(NAME),
@@ -142,6 +142,6 @@ async fn a_copy_that_nobody_finishes_disappears() {
     assert_eq!(purge_due::first(&*node.member.view(), 9).unwrap().len(), 1);
     node.purge.round().await;
     assert_eq!(purge_due::first(&*node.member.view(), 9).unwrap(), []);
-    assert_eq!(node.purged(), [], "it was nobody's secret");
+    assert_eq!(node.purged(), [], "a staged copy should not be audited as a secret");
     assert!(node.secret().is_some());
 }

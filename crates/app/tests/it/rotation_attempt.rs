@@ -111,18 +111,18 @@ fn text(plaintext: &Plaintext) -> String {
 }
 
 /// A vault with one secret, whose target is the database.
-struct World {
+struct TestEnv {
     vault: Vault,
     database: Arc<Database>,
     dependencies: RotationDependencies,
 }
 
-impl World {
-    async fn new() -> World {
-        World::with(&TargetText { kind: "postgres", ..TargetText::default() }).await
+impl TestEnv {
+    async fn new() -> TestEnv {
+        TestEnv::with(&TargetText { kind: "postgres", ..TargetText::default() }).await
     }
 
-    async fn with(target: &TargetText<'_>) -> World {
+    async fn with(target: &TargetText<'_>) -> TestEnv {
         let vault = Vault::new();
         vault.apply(Command::InitializeCluster(InitializeCluster { cluster_id: [1; 16] })).await;
         vault.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL })).await;
@@ -131,7 +131,7 @@ impl World {
         database.set("app", "first");
         let hosts = ["db1".to_owned()];
         let target = Target::parse(&TargetText { hosts: &hosts, ..*target }).unwrap();
-        let env = World {
+        let env = TestEnv {
             dependencies: RotationDependencies {
                 target: Arc::clone(&database) as Arc<_>,
                 audit_log: vault.audit(),
@@ -210,7 +210,7 @@ impl<F: Future + Unpin> Future for CancelAfter<F> {
 
 #[tokio::test]
 async fn applies_verifies_and_promotes_password() {
-    let env = World::new().await;
+    let env = TestEnv::new().await;
     env.attempt().await.unwrap();
     env.assert_in_sync().await;
     assert_eq!((env.secret().current.get(), env.current().await.0), (2, "app".to_owned()));
@@ -225,7 +225,7 @@ async fn applies_verifies_and_promotes_password() {
 #[tokio::test]
 async fn retracts_audit_record_of_failed_step() {
     for (steps, action) in ["secret.prepare", "secret.apply", "secret.rotate"].into_iter().enumerate() {
-        let env = World::new().await;
+        let env = TestEnv::new().await;
         env.vault.lose_quorum_after(Some(steps));
         assert_eq!(env.fault().await, RotationFault::Cluster);
         let records =
@@ -244,7 +244,7 @@ async fn retracts_audit_record_of_failed_step() {
 async fn resumes_after_cancellation_at_any_point() {
     let mut cancellations = 0;
     for polls in 0.. {
-        let env = World::new().await;
+        let env = TestEnv::new().await;
         let outcome = CancelAfter { work: pin!(env.attempt()), polls }.await;
         let (_, password) = env.current().await;
         let applied = env.database.password("app").unwrap();
@@ -263,7 +263,7 @@ async fn resumes_after_cancellation_at_any_point() {
 
 #[tokio::test]
 async fn does_not_reapply_after_lost_response() {
-    let env = World::new().await;
+    let env = TestEnv::new().await;
     *env.database.drops_responses.lock().unwrap() = true;
     assert_eq!(env.fault().await, RotationFault::Unreachable);
     assert_eq!(env.current().await.1, "first");
@@ -275,7 +275,7 @@ async fn does_not_reapply_after_lost_response() {
 
 #[tokio::test]
 async fn reuses_pending_password_after_outage() {
-    let env = World::new().await;
+    let env = TestEnv::new().await;
     env.database.fail_with(Some(RotationFault::Unreachable));
     for _ in 0..3 {
         assert_eq!(env.fault().await, RotationFault::Unreachable);
@@ -290,7 +290,7 @@ async fn reuses_pending_password_after_outage() {
 
 #[tokio::test]
 async fn failed_login_changes_nothing() {
-    let env = World::new().await;
+    let env = TestEnv::new().await;
     env.database.set("app", "changed by somebody else");
     for _ in 0..2 {
         assert_eq!(env.fault().await, RotationFault::LoginRefused);
@@ -301,12 +301,12 @@ async fn failed_login_changes_nothing() {
 #[tokio::test]
 async fn uses_login_secret() {
     let login = TargetText { kind: "postgres", login_secret: Some("db/admin"), ..TargetText::default() };
-    let env = World::with(&login).await;
+    let env = TestEnv::with(&login).await;
     assert_eq!(env.fault().await, RotationFault::LoginSecret);
     env.vault.create("db/admin", crate::vault_fixture::opaque("no login")).await.unwrap();
     assert_eq!(env.fault().await, RotationFault::LoginSecret);
 
-    let env = World::with(&login).await;
+    let env = TestEnv::with(&login).await;
     env.vault.create("db/admin", user_pass(Some("root"), "of root")).await.unwrap();
     env.database.set("root", "of root");
     // With a login secret, the role's current password is not needed.
@@ -324,7 +324,7 @@ async fn alternating_roles_keep_active_password() {
         roles: Some(&roles),
         ..TargetText::default()
     };
-    let env = World::with(&text).await;
+    let env = TestEnv::with(&text).await;
     env.database.set("app_b", "unknown");
     let mut before = env.current().await;
     for turn in ["app_b", "app", "app_b"] {
@@ -339,7 +339,7 @@ async fn alternating_roles_keep_active_password() {
 #[tokio::test]
 async fn explicit_role_overrides_username() {
     let text = TargetText { kind: "postgres", role: Some("service"), ..TargetText::default() };
-    let env = World::with(&text).await;
+    let env = TestEnv::with(&text).await;
     env.database.set("service", "first");
     env.attempt().await.unwrap();
     assert_eq!(env.database.password("service"), Some(env.current().await.1));
@@ -348,7 +348,7 @@ async fn explicit_role_overrides_username() {
 
 #[tokio::test]
 async fn kms_failure_leaves_database_untouched() {
-    let env = World::new().await;
+    let env = TestEnv::new().await;
     env.vault.keys.fail_with(KmsError::Misconfigured { detail: "disabled".to_owned() });
     let failed = env.attempt().await.unwrap_err();
     assert_eq!((failed.error.fault(), failed.attempt), (RotationFault::KeyManagement, None));
@@ -359,7 +359,7 @@ async fn kms_failure_leaves_database_untouched() {
 /// Simulates a former leader that resumes after its successor has finished the rotation.
 #[tokio::test]
 async fn superseded_attempt_does_not_promote() {
-    let env = World::new().await;
+    let env = TestEnv::new().await;
     let release = Arc::new(Notify::new());
     *env.database.gate.lock().unwrap() = Some(Arc::clone(&release));
     let (first, ()) = tokio::join!(env.attempt(), async {
@@ -377,7 +377,7 @@ async fn superseded_attempt_does_not_promote() {
 /// Regression: a stale password supplied by a user permanently replaced the only working one.
 #[tokio::test]
 async fn stale_supplied_password_keeps_fallback() {
-    let env = World::new().await;
+    let env = TestEnv::new().await;
     env.attempt().await.unwrap();
     let valid_password = env.database.password("app").unwrap();
     env.vault.set_applied(NAME, user_pass(None, "stale")).await.unwrap();
@@ -396,7 +396,7 @@ async fn stale_supplied_password_keeps_fallback() {
 
 #[tokio::test]
 async fn verified_supplied_password_clears_fallback() {
-    let env = World::new().await;
+    let env = TestEnv::new().await;
     env.database.set("app", "by hand");
     env.vault.set_applied(NAME, user_pass(None, "by hand")).await.unwrap();
     assert_eq!(env.secret().fallbacks().len(), 1);
@@ -409,7 +409,7 @@ async fn verified_supplied_password_clears_fallback() {
 /// Regression: the response contained a concurrently supplied password as if it had been verified.
 #[tokio::test]
 async fn superseded_rotation_returns_conflict() {
-    let env = World::new().await;
+    let env = TestEnv::new().await;
     let update = async {
         while env.secret().pending().is_none() {
             yield_now().await;

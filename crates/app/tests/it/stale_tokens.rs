@@ -8,7 +8,7 @@ use hyperion_vault_core::state::table::meta::Counts;
 use hyperion_vault_core::state::{Command, FEATURE_LEVEL};
 
 use crate::disk_fixture::edit;
-use crate::grants_fixture::{Node, World, permit, token};
+use crate::grants_fixture::{Node, TestEnv, permit, token};
 
 const COUNTS: &[u8] = b"\x01counts";
 
@@ -22,7 +22,7 @@ fn rejection_detail(node: &Node, token: &str) -> &'static str {
 /// Regression: once revoked and expired tokens filled the table, no new token could be issued.
 #[tokio::test]
 async fn evicts_revoked_token_but_still_recognizes_it() {
-    let env = World::new();
+    let env = TestEnv::new();
     let node = env.started().await;
     let raise = Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL });
     env.disk.propose(raise).await.unwrap();

@@ -38,22 +38,22 @@ impl Job for CountingJob {
     }
 }
 
-struct World {
+struct TestEnv {
     member: Arc<Member>,
     rounds: Arc<AtomicU64>,
     supervisor: Supervisor,
     stop: CancellationToken,
 }
 
-impl World {
-    fn with_job(runs_on: RunsOn) -> World {
+impl TestEnv {
+    fn with_job(runs_on: RunsOn) -> TestEnv {
         let (member, stop) = (Arc::new(Member::default()), CancellationToken::new());
         member.set_follower(true);
         let replica = Arc::new(Replica::new(member.clone(), SetClock::new()));
         let mut supervisor = Supervisor::new(replica, SLEEP_MAX, stop.clone());
         let rounds = Arc::new(AtomicU64::new(0));
         supervisor.run(CountingJob { runs_on, rounds: Arc::clone(&rounds) });
-        World { member, rounds, supervisor, stop }
+        TestEnv { member, rounds, supervisor, stop }
     }
 
     fn lead(&self, is_leader: bool) {
@@ -70,7 +70,7 @@ const TICK: Duration = Duration::from_secs(1);
 
 #[tokio::test(start_paused = true)]
 async fn leader_job_runs_only_on_leader() {
-    let env = World::with_job(RunsOn::Leader);
+    let env = TestEnv::with_job(RunsOn::Leader);
     assert_eq!(env.rounds_after(10 * SLEEP_MAX).await, 0);
     env.lead(true);
     assert_eq!(env.rounds_after(TICK).await, 1);
@@ -84,7 +84,7 @@ async fn leader_job_runs_only_on_leader() {
 /// Regression: a secret created through a follower was rotated up to one poll interval late.
 #[tokio::test(start_paused = true)]
 async fn replicated_write_wakes_leader_job() {
-    let env = World::with_job(RunsOn::Leader);
+    let env = TestEnv::with_job(RunsOn::Leader);
     env.lead(true);
     assert_eq!(env.rounds_after(TICK).await, 1);
     env.member.apply_noop();
@@ -94,7 +94,7 @@ async fn replicated_write_wakes_leader_job() {
 
 #[tokio::test(start_paused = true)]
 async fn coalesces_wakeups() {
-    let env = World::with_job(RunsOn::Leader);
+    let env = TestEnv::with_job(RunsOn::Leader);
     env.lead(true);
     for _ in 0..1_000 {
         env.member.apply_noop();
@@ -106,7 +106,7 @@ async fn coalesces_wakeups() {
 
 #[tokio::test(start_paused = true)]
 async fn node_job_runs_on_own_schedule() {
-    let env = World::with_job(RunsOn::EveryNode);
+    let env = TestEnv::with_job(RunsOn::EveryNode);
     assert_eq!(env.rounds_after(TICK).await, 1);
     env.member.apply_noop();
     assert_eq!(env.rounds_after(TICK).await, 1);
@@ -117,7 +117,7 @@ async fn node_job_runs_on_own_schedule() {
 async fn shutdown_stops_idle_workers() {
     for runs_on in [RunsOn::Leader, RunsOn::EveryNode] {
         for is_leader in [false, true] {
-            let env = World::with_job(runs_on);
+            let env = TestEnv::with_job(runs_on);
             env.lead(is_leader);
             sleep(TICK).await;
             env.stop.cancel();

@@ -54,7 +54,7 @@ struct Expected {
 }
 
 /// A vault with writable rows, and its expected contents.
-struct World {
+struct TestEnv {
     disk: Arc<Disk>,
     secrets: Secrets,
     audit: Arc<AuditLog>,
@@ -62,8 +62,8 @@ struct World {
     _dir: TempDir,
 }
 
-impl World {
-    async fn filled() -> World {
+impl TestEnv {
+    async fn filled() -> TestEnv {
         let dir = TempDir::new().unwrap();
         let audit = Arc::new(open(&AuditConfig::at(log_path(dir.path()))));
         let disk = Arc::new(Disk::default());
@@ -75,7 +75,7 @@ impl World {
         let keys = Arc::new(CachingKeyProvider::new(LocalProvider::ephemeral(entropy.clone()), cache));
         let replica = Arc::new(Replica::new(disk.clone(), SetClock::new()));
         let secrets = Secrets::new(replica, Arc::new(Sealing::new(keys, entropy)), true);
-        let mut env = World { disk, secrets, audit, expected: BTreeMap::new(), _dir: dir };
+        let mut env = TestEnv { disk, secrets, audit, expected: BTreeMap::new(), _dir: dir };
         env.create(OPAQUE, ["opaque 1", ""]).await;
         env.update(OPAQUE, ["opaque 2", ""]).await;
         env.update(OPAQUE, ["opaque 3", ""]).await;
@@ -118,7 +118,7 @@ impl World {
         self.secrets.read(permit(name), version.map(VersionNumber::new)).await
     }
 
-    /// Runs [`World::check_reads`] for every secret.
+    /// Runs [`TestEnv::check_reads`] for every secret.
     async fn check_all(&self, rows: &Table, tampering: &str) -> Vec<String> {
         self.check_reads(&NAMES, rows, tampering).await
     }
@@ -253,7 +253,7 @@ fn was_detected(key: &[u8], failures: &[String]) -> bool {
 
 #[tokio::test]
 async fn detects_bit_flips() {
-    let env = World::filled().await;
+    let env = TestEnv::filled().await;
     let rows = env.disk.rows();
     for (key, row) in &rows {
         for offset in 0..row.len() {
@@ -272,7 +272,7 @@ async fn detects_bit_flips() {
 
 #[tokio::test]
 async fn bit_flip_with_valid_checksum_returns_no_wrong_value() {
-    let env = World::filled().await;
+    let env = TestEnv::filled().await;
     let rows = env.disk.rows();
     for (key, row) in &rows {
         for offset in 0..without_checksum(row).len() {
@@ -291,7 +291,7 @@ async fn bit_flip_with_valid_checksum_returns_no_wrong_value() {
 /// Copies every historical row, including those of deleted secrets, to every current key.
 #[tokio::test]
 async fn detects_substituted_row() {
-    let env = World::filled().await;
+    let env = TestEnv::filled().await;
     let rows = env.disk.rows();
     let snapshots = env.snapshots();
     let mut sources: Vec<_> = snapshots.iter().flat_map(|rows| rows.iter()).collect();
@@ -310,7 +310,7 @@ async fn detects_substituted_row() {
 
 #[tokio::test]
 async fn swapped_rows_return_no_wrong_value() {
-    let env = World::filled().await;
+    let env = TestEnv::filled().await;
     let rows = env.disk.rows();
     for (one, one_row) in &rows {
         for (other, other_row) in rows.range(one.clone()..).skip(1) {
@@ -325,7 +325,7 @@ async fn swapped_rows_return_no_wrong_value() {
 /// Copies all rows of a secret to another name, with and without updating the name in the record.
 #[tokio::test]
 async fn detects_renamed_secret() {
-    let env = World::filled().await;
+    let env = TestEnv::filled().await;
     let rows = env.disk.rows();
     for (from, to) in NAMES.iter().flat_map(|from| NAMES.map(|to| (*from, to))).filter(|(a, b)| a != b) {
         for renamed in [false, true] {
@@ -359,7 +359,7 @@ async fn detects_substituted_envelope_field() {
         ("ciphertext", |own, other| own.ciphertext = other.ciphertext),
         ("all", |own, other| *own = other),
     ];
-    let env = World::filled().await;
+    let env = TestEnv::filled().await;
     let rows = env.disk.rows();
     let snapshots = env.snapshots();
     for target in version_keys(&rows) {
@@ -385,7 +385,7 @@ async fn detects_substituted_envelope_field() {
 
 #[tokio::test]
 async fn detects_modified_version_format_or_id() {
-    let env = World::filled().await;
+    let env = TestEnv::filled().await;
     let rows = env.disk.rows();
     let key = secret_key(OPAQUE);
     for current in (0..OPAQUE_VERSIONS).chain([OPAQUE_VERSIONS + 1, u64::MAX]) {
@@ -409,7 +409,7 @@ async fn detects_modified_version_format_or_id() {
 /// Copies a version to a higher number and marks it as current.
 #[tokio::test]
 async fn detects_renumbered_version() {
-    let env = World::filled().await;
+    let env = TestEnv::filled().await;
     let rows = env.disk.rows();
     let key = secret_key(OPAQUE);
     for source in 1..=OPAQUE_VERSIONS {
@@ -429,7 +429,7 @@ async fn detects_renumbered_version() {
 /// Documents a known limitation: if all rows of a secret are rolled back together, a read returns the old value.
 #[tokio::test]
 async fn full_rollback_is_not_detected() {
-    let env = World::filled().await;
+    let env = TestEnv::filled().await;
     let snapshots = env.snapshots();
     // The first snapshot contains version 1 of `db/password`.
     env.disk.overwrite(Table::clone(&snapshots[0]));
