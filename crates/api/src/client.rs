@@ -12,6 +12,7 @@
 //! What an answer says of secrets is read into memory that is wiped. The buffers of the connection are not.
 
 mod config;
+mod consistency;
 mod endpoints;
 mod error;
 mod history;
@@ -29,7 +30,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue, RETRY_AFTER};
+use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue, IF_MATCH, RETRY_AFTER};
 use reqwest::{Body, Method, Response, StatusCode};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
@@ -68,6 +69,8 @@ pub struct Client {
     authorization: Option<HeaderValue>,
     /// Of a client that logs in by itself.
     session: Option<Arc<Session>>,
+    /// The `If-Match` header for writes to a secret.
+    if_match: Option<String>,
 }
 
 struct Shared {
@@ -222,6 +225,7 @@ impl Client {
             retry_policy,
             authorization,
             session: None,
+            if_match: None,
         })
     }
 
@@ -438,6 +442,10 @@ impl Client {
         if let Some(keyed) = call.keyed {
             request = request.header(IDEMPOTENCY_KEY, &keyed.key);
         }
+        let if_match = self.if_match.as_ref().filter(|_| !call.is_repeatable && call.path.is_secret());
+        if let Some(tag) = if_match {
+            request = request.header(IF_MATCH, tag);
+        }
         if let Some((media_type, body)) = (call.body)() {
             request = request.header(CONTENT_TYPE, media_type).body(body);
         }
@@ -450,8 +458,7 @@ impl Client {
             return AttemptOutcome::Broken(format!("no answer within {} s", within.as_secs()));
         };
         match answer {
-            // This client makes no other condition.
-            Ok(answer) if is_held_to_index && answer.status() == StatusCode::PRECONDITION_FAILED => {
+            Ok(answer) if is_held_to_index && consistency::is_behind(&answer, index, if_match.is_some()) => {
                 AttemptOutcome::Behind(Box::new(refusal(answer).await))
             }
             Ok(answer) if call.keyed.is_some() && is_gateway_failure(answer.status()) => {

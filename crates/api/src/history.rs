@@ -207,6 +207,8 @@ pub struct SecretMaterial {
     pub version: u64,
     pub material: Material,
     pub created_at: Timestamp,
+    /// The `ETag` of the response that contained this version.
+    pub etag: Option<String>,
 }
 
 impl SecretMaterial {
@@ -218,7 +220,7 @@ impl SecretMaterial {
         material: Material,
         created_at: Timestamp,
     ) -> SecretMaterial {
-        SecretMaterial { name, kind, version, material, created_at }
+        SecretMaterial { name, kind, version, material, created_at, etag: None }
     }
 }
 

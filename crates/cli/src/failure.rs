@@ -18,6 +18,7 @@ const NOT_FOUND: u8 = 3;
 const INVALID: u16 = 400;
 /// The status of what doesn't go with what is there.
 const CONFLICT: u16 = 409;
+pub(crate) const PRECONDITION_FAILED: u16 = 412;
 /// The token doesn't count, or doesn't allow it.
 const DENIED: u8 = 4;
 /// No node could be asked, or none can do it now: the same command may do later.
@@ -27,7 +28,8 @@ const NOT_STARTED: u8 = 126;
 const NO_PROGRAM: u8 = 127;
 
 /// What the API calls a thing, and the argument that was typed for it.
-const ARGUMENTS: [(&str, &str); 11] = [
+const ARGUMENTS: [(&str, &str); 12] = [
+    ("If-Match", "--if-version"),
     ("rotation_interval_secs", "--rotate-every"),
     ("grace_period_secs", "--grace"),
     ("expires_in_secs", "--expires-in"),
@@ -135,9 +137,11 @@ fn where_from_a_token_comes() -> String {
 /// A refusal of what was asked for, in the words that it was typed in.
 fn as_typed(error: ClientError) -> ClientError {
     match error {
-        ClientError::Refused { status: status @ (INVALID | CONFLICT), message, request_id } => {
-            ClientError::Refused { status, message: in_typed_words(&message), request_id }
-        }
+        ClientError::Refused {
+            status: status @ (INVALID | CONFLICT | PRECONDITION_FAILED),
+            message,
+            request_id,
+        } => ClientError::Refused { status, message: in_typed_words(&message), request_id },
         error => error,
     }
 }

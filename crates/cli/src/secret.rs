@@ -7,6 +7,7 @@ mod export;
 mod get;
 mod history;
 mod import;
+mod precondition;
 mod put;
 mod relocate;
 mod set;
@@ -22,6 +23,7 @@ use hyperion_vault_api::client::Client;
 use hyperion_vault_api::history::DescribedSecret;
 use hyperion_vault_api::secrets::{Kind, SecretMetadata, VerifyRequest, VersionInfo};
 
+use self::precondition::Precondition;
 use crate::confirm::confirm;
 use crate::duration::shown_secs;
 use crate::failure::advise;
@@ -102,6 +104,8 @@ struct RotateArgs {
     name: String,
     #[command(flatten)]
     format: Format,
+    #[command(flatten)]
+    precondition: Precondition,
 }
 
 /// Ask whether a value is valid: the current one, or one in its grace period.
@@ -150,11 +154,13 @@ struct DeleteArgs {
     #[arg(long)]
     forever: bool,
     /// Remove only this old version, for ever: a value that should never have been there
-    #[arg(long, value_name = "NUMBER", conflicts_with = "forever")]
+    #[arg(long, value_name = "NUMBER", conflicts_with_all = ["forever", "if_version"])]
     version: Option<u64>,
     /// Don't ask
     #[arg(long)]
     yes: bool,
+    #[command(flatten)]
+    precondition: Precondition,
 }
 
 pub(crate) fn run(args: &SecretArgs) -> anyhow::Result<ExitCode> {
@@ -164,8 +170,8 @@ pub(crate) fn run(args: &SecretArgs) -> anyhow::Result<ExitCode> {
             SecretCommand::Put(args) => put::put(&client, args).await?,
             SecretCommand::Get(args) => get::get(&client, args).await?,
             SecretCommand::List(args) => list(&client, args).await?,
-            SecretCommand::Rotate(RotateArgs { name, format }) => {
-                let rotated = client.rotate_secret(name).await.map_err(advise)?;
+            SecretCommand::Rotate(RotateArgs { name, format, precondition }) => {
+                let rotated = precondition.apply(&client).rotate_secret(name).await.map_err(advise)?;
                 print_change(&client, name, format, &format!("is at version {}", rotated.version)).await?;
             }
             SecretCommand::Verify(args) => return verify(&client, args).await,
@@ -231,7 +237,8 @@ fn extent(is_exact: bool) -> Extent {
 }
 
 async fn delete(client: &Client, args: &DeleteArgs) -> anyhow::Result<()> {
-    let DeleteArgs { name, forever, version, yes } = args;
+    let DeleteArgs { name, forever, version, yes, precondition } = args;
+    let client = precondition.apply(client);
     if let Some(version) = version {
         let what = format!("version {version} of {name}");
         confirm(*yes, &format!("The value of {what} will be gone for ever."), name)?;
@@ -241,6 +248,7 @@ async fn delete(client: &Client, args: &DeleteArgs) -> anyhow::Result<()> {
     let is_folder = name.ends_with('/');
     let names = match is_folder {
         true => {
+            precondition.reject_for_folder()?;
             client.list_secrets(name).await.map_err(advise)?.into_iter().map(|secret| secret.name).collect()
         }
         false => vec![name.clone()],

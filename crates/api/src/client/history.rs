@@ -4,13 +4,14 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyperion_vault_core::time::Timestamp;
-use reqwest::Method;
+use reqwest::header::ETAG;
+use reqwest::{Method, Response};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
 use zeroize::Zeroizing;
 
-use super::{ApiRequest, Client, ClientError, Path, read_json, read_list, write};
+use super::{ApiRequest, Client, ClientError, Path, header, read_json, read_list, write};
 use crate::history::{
     DeletedSecret, DescribedSecret, Material, PutOptions, RelocateRequest, RollbackRequest, SecretMaterial,
     ShareAnswer, UndeleteRequest, VersionEntry,
@@ -36,7 +37,7 @@ struct MaterialAnswer {
 }
 
 impl MaterialAnswer {
-    fn into_material(self) -> Result<SecretMaterial, ClientError> {
+    fn into_material(self, etag: Option<String>) -> Result<SecretMaterial, ClientError> {
         let created_at: Timestamp = parse_rfc3339(&self.created_at).map_err(|_| ClientError::Unreadable)?;
         let material = match (self.value, self.username, self.password) {
             (Some(json), None, None) if self.data.is_some() => Material::Map(json),
@@ -46,8 +47,13 @@ impl MaterialAnswer {
             _ => return Err(ClientError::Unreadable),
         };
         let MaterialAnswer { name, kind, version, .. } = self;
-        Ok(SecretMaterial { name, kind, version, material, created_at })
+        Ok(SecretMaterial { name, kind, version, material, created_at, etag })
     }
+}
+
+async fn parse_secret(response: Response) -> Result<SecretMaterial, ClientError> {
+    let etag = header(&response, ETAG.as_str()).map(str::to_owned);
+    read_json::<MaterialAnswer>(response).await?.into_material(etag)
 }
 
 fn decoded(base64: &SecretText) -> Result<Zeroizing<Vec<u8>>, ClientError> {
@@ -74,7 +80,7 @@ impl Client {
         let version = version.map(|version| version.to_string());
         let query: Vec<_> = version.iter().map(|version| ("version", version.as_str())).collect();
         let answer = self.ask(ApiRequest::read(Path::secret(name)?.with(&query))).await?;
-        read_json::<MaterialAnswer>(answer).await?.into_material()
+        parse_secret(answer).await
     }
 
     /// `POST /v1/secrets`: a manual secret with material of any kind.
@@ -86,7 +92,7 @@ impl Client {
     ) -> Result<SecretMaterial, ClientError> {
         let body = write::create_material(name, material, options)?;
         let call = ApiRequest::keyed(Method::POST, Path::of("/v1/secrets")).with(body);
-        read_json::<MaterialAnswer>(self.ask(call).await?).await?.into_material()
+        parse_secret(self.ask(call).await?).await
     }
 
     /// `PUT /v1/secrets/{name}`: new material of the secret's own format, other settings, or both.

@@ -88,6 +88,10 @@ impl Path {
         })
     }
 
+    pub(super) fn is_secret(&self) -> bool {
+        self.0.starts_with("/v1/secrets/")
+    }
+
     pub(super) fn as_str(&self) -> &str {
         &self.0
     }

@@ -289,7 +289,7 @@ mod tests {
         let written = |material| {
             let created_at = hyperion_vault_core::time::Timestamp::from_unix_ms(0);
             let name = "a".to_owned();
-            let secret = SecretMaterial { name, kind: Kind::Manual, version: 1, material, created_at };
+            let secret = SecretMaterial::new(name, Kind::Manual, 1, material, created_at);
             serde_json::from_slice::<Value>(&material_answer(&secret)).unwrap()
         };
         let map = written(Material::Map(secret(r#"{"PORT": 5432}"#).unwrap()));

@@ -11,9 +11,8 @@ use hyperion_vault_formats::{Entries, OutputFormat, read_map, read_yaml_map, wri
 use zeroize::Zeroizing;
 
 use super::history::unless_deleted;
-use super::metadata;
 use crate::editor::Editor;
-use crate::failure::advise;
+use crate::failure::{PRECONDITION_FAILED, advise};
 use crate::output::line;
 use crate::server::complain;
 
@@ -48,7 +47,8 @@ pub(super) async fn edit(client: &Client, args: &EditArgs) -> anyhow::Result<()>
     };
     let document = Document::of(&secret)?;
     let file_name = if matches!(secret.material, Material::Text(_)) { "value.txt" } else { "secret.yaml" };
-    let (editor, mut text, mut seen) = (Editor::prepare()?, document.text.clone(), secret.version);
+    let (editor, mut text, mut conditional) =
+        (Editor::prepare()?, document.text.clone(), client.if_unchanged(&secret));
     loop {
         text = editor.edit(&text, file_name)?;
         if text == document.text {
@@ -57,7 +57,7 @@ pub(super) async fn edit(client: &Client, args: &EditArgs) -> anyhow::Result<()>
         if text.trim().is_empty() {
             bail!("the editor left nothing, and so nothing was changed; {IF_EMPTY}");
         }
-        let error = match save(client, &secret, &document, &text, &mut seen).await {
+        let error = match save(&mut conditional, &secret, &document, &text).await {
             Ok(version) => return line(&format!("{} is at version {version}", secret.name)),
             Err(error) => error,
         };
@@ -82,23 +82,22 @@ fn wait_for_enter() -> anyhow::Result<()> {
 
 /// The number of the version that it makes. Another one than was seen is told of once, and then replaced.
 async fn save(
-    client: &Client,
+    client: &mut Client,
     secret: &SecretMaterial,
     document: &Document,
     text: &str,
-    seen: &mut u64,
 ) -> anyhow::Result<u64> {
     let material = document.material(&secret.material, text)?;
-    let now = metadata(client, &secret.name).await?;
-    if let Some(now) = now.filter(|now| now.version != *seen) {
-        *seen = now.version;
+    let changed = client.update_material(&secret.name, Some(&material), &PutOptions::default()).await;
+    if changed.as_ref().is_err_and(|error| error.status() == Some(PRECONDITION_FAILED)) {
+        let current = client.read_material(&secret.name, None).await.map_err(advise)?;
+        *client = client.if_unchanged(&current);
         bail!(
-            "{} was changed meanwhile, and is at version {}: see `secret diff`; what is saved from now on replaces that",
-            now.name,
-            now.version
+            "{} changed while you were editing and is now at version {} (see `secret diff`); saving again overwrites that change",
+            current.name,
+            current.version
         );
     }
-    let changed = client.update_material(&secret.name, Some(&material), &PutOptions::default()).await;
     Ok(changed.map_err(advise)?.version)
 }
 

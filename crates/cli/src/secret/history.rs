@@ -8,6 +8,7 @@ use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::history::{DeletedSecret, VersionEntry, VersionState};
 use hyperion_vault_api::secrets::SecretMetadata;
 
+use super::precondition::Precondition;
 use super::print_changed;
 use crate::failure::advise;
 use crate::output::{self, Format, line, or_dash, table, whole_secs};
@@ -41,6 +42,8 @@ pub(super) struct RollbackArgs {
     to: u64,
     #[command(flatten)]
     format: Format,
+    #[command(flatten)]
+    precondition: Precondition,
 }
 
 /// Bring back a deleted secret or folder, with all versions, or one deleted version.
@@ -74,7 +77,7 @@ pub(super) async fn history(client: &Client, args: &HistoryArgs) -> anyhow::Resu
 }
 
 pub(super) async fn roll_back(client: &Client, args: &RollbackArgs) -> anyhow::Result<()> {
-    let changed = client.roll_back(&args.name, args.to).await.map_err(advise)?;
+    let changed = args.precondition.apply(client).roll_back(&args.name, args.to).await.map_err(advise)?;
     let what =
         format!("{} is at version {}, with the value of version {}", changed.name, changed.version, args.to);
     print_changed(client, &changed, &args.format, what).await

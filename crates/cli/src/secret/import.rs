@@ -1,6 +1,6 @@
 //! `secret import`: secrets out of the files that people keep them in, and out of what other tools export.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use anyhow::{Context, bail};
@@ -20,7 +20,7 @@ use zeroize::Zeroizing;
 
 use super::compare::{Change, Parts, compare};
 use crate::confirm::confirm;
-use crate::failure::advise;
+use crate::failure::{PRECONDITION_FAILED, advise};
 use crate::input::{read_whole, shown};
 use crate::output::{line, or_dash, table};
 use crate::part::{VALUE, parts_of};
@@ -100,7 +100,8 @@ struct Planned {
 /// The same beside what there is.
 struct Step {
     planned: Planned,
-    is_there: bool,
+    /// A client conditional on the previewed version, or `None` if the secret is new.
+    updater: Option<Client>,
     /// By the name of the part; none where what is there can't be read.
     changes: Option<Vec<(String, Change)>>,
 }
@@ -214,24 +215,24 @@ impl Planned {
 /// Only what is there is read.
 async fn compare_with_vault(client: &Client, into: &str, planned: Vec<Planned>) -> anyhow::Result<Vec<Step>> {
     let there = client.list_secrets(into.trim_end_matches('/')).await.map_err(advise)?;
-    let there: BTreeSet<_> = there.into_iter().map(|secret| secret.name).collect();
+    let there: BTreeMap<_, _> = there.into_iter().map(|secret| (secret.name, secret.version)).collect();
     let mut steps = Vec::new();
     for planned in planned {
-        let is_there = there.contains(&planned.secret.name);
-        let known = match is_there {
-            true => known_parts(client, &planned.secret).await?,
-            false => Some(Parts::new()),
+        let mut updater = there.get(&planned.secret.name).map(|version| client.if_version(*version));
+        let known = match &mut updater {
+            Some(updater) => known_parts(updater, &planned.secret).await?,
+            None => Some(Parts::new()),
         };
         let parts: Parts = parts_of(&planned.secret)?.into_iter().collect();
         let owned = |(name, change): (&str, Change)| (name.to_owned(), change);
         let changes = known.map(|known| compare(&known, &parts).into_iter().map(owned).collect());
-        steps.push(Step { planned, is_there, changes });
+        steps.push(Step { planned, updater, changes });
     }
     Ok(steps)
 }
 
 /// None where the token may write and not read.
-async fn known_parts(client: &Client, planned: &SecretMaterial) -> anyhow::Result<Option<Parts>> {
+async fn known_parts(client: &mut Client, planned: &SecretMaterial) -> anyhow::Result<Option<Parts>> {
     let name = &planned.name;
     match client.read_material(name, None).await {
         Ok(known) if what_it_is(&known.material) != what_it_is(&planned.material) => bail!(
@@ -240,7 +241,10 @@ async fn known_parts(client: &Client, planned: &SecretMaterial) -> anyhow::Resul
             what_it_is(&known.material),
             what_it_is(&planned.material)
         ),
-        Ok(known) => Ok(Some(parts_of(&known)?.into_iter().collect())),
+        Ok(known) => {
+            *client = client.if_unchanged(&known);
+            Ok(Some(parts_of(&known)?.into_iter().collect()))
+        }
         Err(error) if error.status() == Some(DENIED) => Ok(None),
         // Its value was deleted and the name kept, as Vault's clients delete it.
         Err(error) if error.status() == Some(NOT_FOUND) => Ok(Some(Parts::new())),
@@ -261,17 +265,20 @@ impl Step {
     fn changes_something(&self) -> bool {
         let all_same =
             |changes: &Vec<(String, Change)>| changes.iter().all(|(_, change)| *change == Change::Same);
-        !self.is_there || !self.changes.as_ref().is_some_and(all_same)
+        self.updater.is_none() || !self.changes.as_ref().is_some_and(all_same)
     }
 
     async fn carry_out(&self, client: &Client) -> anyhow::Result<()> {
         let SecretMaterial { name, material, .. } = &self.planned.secret;
         let options = PutOptions::default();
-        match self.is_there {
-            true => client.update_material(name, Some(material), &options).await.map(drop),
-            false => client.create_material(name, material, &options).await.map(drop),
+        let result = match &self.updater {
+            Some(updater) => updater.update_material(name, Some(material), &options).await.map(drop),
+            None => client.create_material(name, material, &options).await.map(drop),
+        };
+        if result.as_ref().is_err_and(|error| error.status() == Some(PRECONDITION_FAILED)) {
+            bail!("the secret changed after the preview and was not overwritten");
         }
-        .map_err(advise)
+        result.map_err(advise)
     }
 }
 

@@ -16,6 +16,7 @@ use hyperion_vault_core::limits::VALUE_BYTES_MAX;
 use hyperion_vault_formats::{Entries, OutputFormat, write};
 use zeroize::Zeroizing;
 
+use super::precondition::Precondition;
 use super::{described, extent, kind_name, metadata, print_change, print_changed};
 use crate::duration::parse_secs;
 use crate::failure::{advise, in_typed_words};
@@ -95,6 +96,8 @@ pub(super) struct PutArgs {
     keep_value: bool,
     #[command(flatten)]
     format: Format,
+    #[command(flatten)]
+    precondition: Precondition,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -105,6 +108,7 @@ enum KindArg {
 
 /// Gives a secret that is there a new value, and creates one that isn't.
 pub(super) async fn put(client: &Client, args: &PutArgs) -> anyhow::Result<()> {
+    let client = &args.precondition.apply(client);
     if args.binary {
         return put_bytes(client, args).await;
     }
@@ -125,8 +129,9 @@ pub(super) async fn put(client: &Client, args: &PutArgs) -> anyhow::Result<()> {
         target: args.target.as_deref().map(read_target).transpose()?.map(Some),
         generator: generator.map(Some),
     };
+    let may_create = !args.keep_value && args.precondition.allows_create();
     let is_new = match args.kind {
-        Some(kind) => !is_there(client, &args.name, kind.into()).await? && !args.keep_value,
+        Some(kind) => !is_there(client, &args.name, kind.into()).await? && may_create,
         None => false,
     };
     let refused = match is_new {
@@ -134,7 +139,7 @@ pub(super) async fn put(client: &Client, args: &PutArgs) -> anyhow::Result<()> {
         false => match update(client, args, &mut request).await {
             Ok(changed) => return print_update(client, &args.format, &changed).await,
             // Who may only create is refused whether or not it is there.
-            Err(refused) if matches!(refused.status(), Some(403 | 404)) && !args.keep_value => Some(refused),
+            Err(refused) if matches!(refused.status(), Some(403 | 404)) && may_create => Some(refused),
             Err(refused) => return Err(advise(refused)),
         },
     };
@@ -151,18 +156,21 @@ async fn put_member(client: &Client, args: &PutArgs, field: &str) -> anyhow::Res
     let mut entries = Entries::default();
     entries.insert(field, Zeroizing::new(value.expose().to_owned())).with_context(|| format!("{field:?}"))?;
     let member = SecretText::new(write(&entries, OutputFormat::Json)?.text);
-    let refused = match client.patch_map(&args.name, &member).await {
+    let refused = match patch(client, &args.name, &member).await {
         Ok(changed) => return print_update(client, &args.format, &changed).await,
-        Err(refused) if matches!(refused.status(), Some(NOT_FOUND | CONFLICT)) => refused,
+        Err(refused) if refused.status() == Some(CONFLICT) => refused,
+        Err(refused) if refused.status() == Some(NOT_FOUND) && args.precondition.allows_create() => refused,
         Err(refused) => return Err(advise(refused)),
     };
     let (material, options) = (Material::Map(member), PutOptions::default());
     if refused.status() == Some(CONFLICT) {
         // Its value was deleted and the name kept, as Vault's clients delete it: there is nothing that the member could join.
-        if described(client, &args.name).await?.is_none_or(|secret| secret.is_readable()) {
+        let Some(deleted) = described(client, &args.name).await?.filter(|secret| !secret.is_readable())
+        else {
             return Err(advise(refused));
-        }
-        let changed = client.update_material(&args.name, Some(&material), &options).await;
+        };
+        let version = args.precondition.or_version(deleted.metadata.version);
+        let changed = client.if_version(version).update_material(&args.name, Some(&material), &options).await;
         return print_update(client, &args.format, &changed.map_err(advise)?).await;
     }
     match client.create_material(&args.name, &material, &options).await {
@@ -170,6 +178,29 @@ async fn put_member(client: &Client, args: &PutArgs, field: &str) -> anyhow::Res
         Err(error) if error.status() == Some(CONFLICT) => Err(advise(refused)),
         Err(error) => Err(advise(error)),
     }
+}
+
+/// A patch is atomic, so it is only made conditional if the secret requires that. Otherwise concurrent patches to
+/// different keys would conflict.
+async fn patch(client: &Client, name: &str, patch: &SecretText) -> Result<SecretMetadata, ClientError> {
+    let result = client.patch_map(name, patch).await;
+    if !result.as_ref().is_err_and(requires_version) {
+        return result;
+    }
+    let listed = client.list_secrets(name).await?.into_iter().find(|secret| secret.name == name);
+    let conditional = match listed {
+        Some(secret) => client.if_version(secret.version),
+        None => match client.read_material(name, None).await {
+            Ok(secret) => client.if_unchanged(&secret),
+            Err(error) if matches!(error.status(), Some(403 | 404)) => return result,
+            Err(error) => return Err(error),
+        },
+    };
+    conditional.patch_map(name, patch).await
+}
+
+fn requires_version(error: &ClientError) -> bool {
+    matches!(error, ClientError::Refused { status: INVALID, message, .. } if message.contains("cas_required"))
 }
 
 async fn put_bytes(client: &Client, args: &PutArgs) -> anyhow::Result<()> {
@@ -185,7 +216,9 @@ async fn put_bytes(client: &Client, args: &PutArgs) -> anyhow::Result<()> {
     let material = Material::Bytes(bytes);
     let refused = match client.update_material(&args.name, Some(&material), &options).await {
         Ok(changed) => return print_update(client, &args.format, &changed).await,
-        Err(refused) if matches!(refused.status(), Some(403 | 404)) => refused,
+        Err(refused) if matches!(refused.status(), Some(403 | 404)) && args.precondition.allows_create() => {
+            refused
+        }
         Err(refused) => return Err(advise(refused)),
     };
     match client.create_material(&args.name, &material, &options).await {

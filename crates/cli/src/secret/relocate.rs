@@ -6,6 +6,7 @@ use anyhow::{Context, bail};
 use clap::Args;
 use hyperion_vault_api::client::Client;
 
+use super::precondition::Precondition;
 use super::secrets_table;
 use crate::failure::advise;
 use crate::output::{self, Format, line};
@@ -39,6 +40,8 @@ pub(super) struct CopyArgs {
     /// Leave out what is there already, as to go on with a copy that was interrupted
     #[arg(long, short = 'n')]
     no_clobber: bool,
+    #[command(flatten)]
+    precondition: Precondition,
 }
 
 /// Give a secret or a folder another name; its versions go with it.
@@ -53,6 +56,8 @@ pub(super) struct MoveArgs {
     from: String,
     /// The new name, or the folder to move it to
     to: String,
+    #[command(flatten)]
+    precondition: Precondition,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -74,27 +79,35 @@ pub(super) async fn find(client: &Client, args: &FindArgs) -> anyhow::Result<()>
 }
 
 pub(super) async fn copy(client: &Client, args: &CopyArgs) -> anyhow::Result<()> {
-    relocate(client, &args.from, &args.to, Verb::Copy, args.no_clobber).await
+    relocate(client, &args.from, &args.to, Verb::Copy, args.no_clobber, &args.precondition).await
 }
 
 pub(super) async fn move_to(client: &Client, args: &MoveArgs) -> anyhow::Result<()> {
-    relocate(client, &args.from, &args.to, Verb::Move, false).await
+    relocate(client, &args.from, &args.to, Verb::Move, false, &args.precondition).await
 }
 
 /// `leaves_out`: what is there already, rather than stopping at it.
-async fn relocate(client: &Client, from: &str, to: &str, verb: Verb, leaves_out: bool) -> anyhow::Result<()> {
+async fn relocate(
+    client: &Client,
+    from: &str,
+    to: &str,
+    verb: Verb,
+    leaves_out: bool,
+    precondition: &Precondition,
+) -> anyhow::Result<()> {
     let listed = names(client, from.trim_end_matches('/')).await?;
     let Some(pairs) = pairs_of_folder(&listed, from, to) else {
         let to = name_in(from, to);
         if leaves_out && names(client, &to).await?.contains(&to) {
             return line(&format!("{to} is there already"));
         }
-        one(client, from, &to, verb).await?;
+        one(&precondition.apply(client), from, &to, verb).await?;
         return line(&match verb {
             Verb::Copy => format!("{from} is copied to {to}"),
             Verb::Move => format!("{from} is now {to}"),
         });
     };
+    precondition.reject_for_folder()?;
     if pairs.is_empty() {
         bail!("{from} is an empty folder");
     }

@@ -7,6 +7,7 @@ use clap::Args;
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::history::PutOptions;
 
+use super::precondition::Precondition;
 use super::print_changed;
 use crate::failure::advise;
 use crate::output::Format;
@@ -30,10 +31,12 @@ pub(super) struct SetArgs {
     description: Option<String>,
     #[command(flatten)]
     format: Format,
+    #[command(flatten)]
+    precondition: Precondition,
 }
 
 pub(super) async fn set(client: &Client, args: &SetArgs) -> anyhow::Result<()> {
-    let SetArgs { name, keep, metadata, description, format } = args;
+    let SetArgs { name, keep, metadata, description, format, precondition } = args;
     let mut options = PutOptions::default();
     options.versions_max = *keep;
     options.description.clone_from(description);
@@ -43,7 +46,7 @@ pub(super) async fn set(client: &Client, args: &SetArgs) -> anyhow::Result<()> {
     if options == PutOptions::default() {
         bail!("say what to change: --keep, --metadata or --description");
     }
-    let changed = client.update_material(name, None, &options).await.map_err(advise)?;
+    let changed = precondition.apply(client).update_material(name, None, &options).await.map_err(advise)?;
     let when = if keep.is_some() { ", and old ones that are too many until there is a new one" } else { "" };
     print_changed(client, &changed, format, format!("{name} is changed; its value stays{when}")).await
 }

@@ -1,5 +1,6 @@
 //! CLI behavior on a terminal, in scripts and as a process wrapper.
 
+mod check_and_set;
 mod compose;
 mod credential;
 mod edit;
@@ -118,6 +119,14 @@ fn expect_code(output: &Output, code: i32, words: &str) {
     let said =
         format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(output.status.code() == Some(code) && said.contains(words), "{:?}: {said}", output.status);
+}
+
+/// Creates a token that is governed by `policy`. The server must require tokens for reads.
+async fn policy_token(vault: &Vault, policy: &str) -> String {
+    vault.expect(Method::POST, "/v1/sys/policies/acl/test", json!({"policy": policy}), 204).await;
+    let response =
+        vault.expect(Method::POST, "/v1/auth/token/create", json!({"policies": ["test"]}), 200).await;
+    response["auth"]["client_token"].as_str().unwrap().to_owned()
 }
 
 async fn value_of(vault: &Vault, name: &str) -> Value {

@@ -53,7 +53,7 @@ async fn what_somebody_else_changed_meanwhile_is_replaced_once_it_was_told() {
     std::fs::write(vault.home().join("editor"), script).unwrap();
     let line = format!("EDITOR='sh ./editor' {program} secret edit a");
     let (code, shown) = typed_line(&vault, &line, &[("gives up: ", "")]);
-    assert!(code == Some(0) && shown.contains("changed meanwhile"), "{shown}");
+    assert!(code == Some(0) && shown.contains("changed while you were editing"), "{shown}");
     assert!(shown.contains("a is at version 3"), "{shown}");
     assert_eq!(value_of(&vault, "a").await, "mine");
 }
