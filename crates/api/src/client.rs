@@ -71,6 +71,7 @@ pub struct Client {
     session: Option<Arc<Session>>,
     /// The `If-Match` header for writes to a secret.
     if_match: Option<String>,
+    is_linearizable: bool,
 }
 
 struct Shared {
@@ -226,6 +227,7 @@ impl Client {
             authorization,
             session: None,
             if_match: None,
+            is_linearizable: false,
         })
     }
 
@@ -430,10 +432,8 @@ impl Client {
         freshness: Freshness,
         (within, authorization): (Duration, Option<&HeaderValue>),
     ) -> AttemptOutcome {
-        let path = match freshness {
-            Freshness::Now if call.takes_consistency => call.path.clone().with(&[CONSISTENCY_NOW]),
-            _ => call.path.clone(),
-        };
+        let needs_barrier = call.takes_consistency && (self.is_linearizable || freshness == Freshness::Now);
+        let path = call.path.clone().with(needs_barrier.then_some(CONSISTENCY_NOW).as_slice());
         let mut request =
             self.shared.http.request(call.method.clone(), format!("{address}{}", path.as_str()));
         if let Some(authorization) = authorization {

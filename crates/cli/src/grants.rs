@@ -245,7 +245,7 @@ pub(crate) fn run_token(args: &TokenArgs) -> anyhow::Result<()> {
             TokenCommand::Create(args) => issue(&client, args).await,
             TokenCommand::List(args) => list(&client, args).await,
             TokenCommand::Revoke(RevokeToken { name, yes }) => {
-                if is_last_admin(&client, name).await {
+                if is_last_admin(&client.linearizable(), name).await {
                     complain(&format!("no admin token is left after {name}: {NEXT_ADMIN}"));
                 }
                 confirm(*yes, &format!("Whoever uses the token {name} will be refused."), name)?;

@@ -163,8 +163,26 @@ struct DeleteArgs {
     precondition: Precondition,
 }
 
+impl SecretCommand {
+    fn is_read_only(&self) -> bool {
+        matches!(
+            self,
+            Self::Get(_)
+                | Self::List(_)
+                | Self::Verify(_)
+                | Self::Versions(_)
+                | Self::Export(_)
+                | Self::History(_)
+                | Self::Diff(_)
+                | Self::Find(_)
+        )
+    }
+}
+
 pub(crate) fn run(args: &SecretArgs) -> anyhow::Result<ExitCode> {
     let client = args.remote.client()?;
+    // A lagging follower must not decide what is changed, or that nothing needs to change.
+    let client = if args.command.is_read_only() { client } else { client.linearizable() };
     block_on(async {
         match &args.command {
             SecretCommand::Put(args) => put::put(&client, args).await?,

@@ -6,6 +6,12 @@ use super::{Client, X_VAULT_INDEX, header};
 use crate::history::SecretMaterial;
 
 impl Client {
+    /// Returns a client whose reads of secrets, roles and tokens reflect every acknowledged write. They need a quorum.
+    #[must_use]
+    pub fn linearizable(&self) -> Client {
+        Client { is_linearizable: true, ..self.clone() }
+    }
+
     /// Returns a client whose writes fail with status 412 unless the secret is at `version`.
     ///
     /// Applies to update, patch, rollback, rotate, delete, and the source of a move or copy. It has no effect on create,

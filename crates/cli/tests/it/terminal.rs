@@ -2,6 +2,7 @@
 
 mod check_and_set;
 mod compose;
+mod consistency;
 mod credential;
 mod edit;
 mod files;

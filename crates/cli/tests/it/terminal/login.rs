@@ -9,7 +9,7 @@ use super::{command, expect_code, fed};
 use crate::vault::{ADMIN, Vault};
 
 /// Starts a mock server for one request. Returns its address and a thread that yields the request head.
-fn stranger() -> (String, thread::JoinHandle<String>) {
+pub(super) fn stranger() -> (String, thread::JoinHandle<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://{}", listener.local_addr().unwrap());
     let asked = thread::Builder::new().name("another vault".to_owned()).spawn(move || {
