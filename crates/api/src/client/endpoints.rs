@@ -2,6 +2,7 @@
 
 use percent_encoding::percent_decode_str;
 use reqwest::Method;
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
@@ -77,6 +78,21 @@ impl Client {
     /// `GET /v1/secrets`: all whose names begin with `prefix`, page by page.
     pub async fn list_secrets(&self, prefix: &str) -> Result<Vec<SecretMetadata>, ClientError> {
         self.read_pages("/v1/secrets", &[("prefix", prefix)]).await
+    }
+
+    /// `LIST /v1/secret/metadata/{folder}` of the Vault-compatible API. Returns the direct children, including those that
+    /// the token cannot access. Subfolders end in `/`.
+    pub async fn list_folder(&self, folder: &str) -> Result<Vec<String>, ClientError> {
+        #[derive(Deserialize)]
+        struct ListResponse {
+            data: Keys,
+        }
+        #[derive(Deserialize)]
+        struct Keys {
+            keys: Vec<String>,
+        }
+        let response = self.ask(ApiRequest::get(Path::kv_folder(folder)?)).await?;
+        Ok(read_json::<ListResponse>(response).await?.data.keys)
     }
 
     pub(super) async fn read_pages<T: DeserializeOwned>(

@@ -30,6 +30,12 @@ impl Path {
         Ok(Path(format!("/v1/versions/{}", encoded(name.as_str()))))
     }
 
+    pub(super) fn kv_folder(folder: &str) -> Result<Path, ClientError> {
+        let folder =
+            SecretName::parse(folder.trim_end_matches('/')).map_err(|error| invalid("folder", error))?;
+        Ok(Path(format!("/v1/secret/metadata/{}/?list=true", encoded(folder.as_str()))))
+    }
+
     pub(super) fn role(name: &str) -> Result<Path, ClientError> {
         let name = RoleName::parse(name).map_err(|error| invalid("name", error))?;
         Ok(Path(format!("/v1/roles/{}", encoded(name.as_str()))))

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use super::{expect_code, piped, run, typed};
+use super::{command, expect_code, piped, policy_token, run, typed};
 use crate::vault::Vault;
 
 /// A `.env` file with comments, `export`, quoting, and empty and multiline values.
@@ -120,4 +120,26 @@ async fn one_member_of_a_map_is_changed_and_the_others_stay() {
     expect_code(&piped(&vault, &["secret", "put", "app"], "text"), 1, "--field changes one member");
     let (code, shown) = typed(&vault, &["secret", "get", "app"], &[]);
     assert!(code == Some(0) && shown.contains("member    PORT") && !shown.contains("5432"), "{shown}");
+}
+
+#[tokio::test]
+async fn export_warns_about_unlistable_subfolder() {
+    let vault = Vault::start(&[("VAULT_READ_AUTH", "token")]);
+    for name in ["app/a", "app/sub/b"] {
+        piped(&vault, &["secret", "put", name], "v");
+    }
+    let export = |token: &str| {
+        command(&vault, &["secret", "export", "app/"]).env("VAULT_TOKEN", token).output().unwrap()
+    };
+    let policy = r#"
+        path "secret/data/*" { capabilities = ["read"] }
+        path "secret/metadata/app/" { capabilities = ["list"] }"#;
+    let partial = export(&policy_token(&vault, policy).await);
+    expect_code(&partial, 0, "warning: app/sub/ was not exported");
+    assert_eq!(partial.stdout, b"A=v\n");
+
+    run(&vault, &["role", "create", "app", "--allow", "read:app/*"]);
+    let token = run(&vault, &["token", "create", "app", "--role", "app"]).stdout;
+    let complete = export(String::from_utf8(token).unwrap().trim());
+    assert!(complete.stdout == b"A=v\nB=v\n" && complete.stderr.is_empty(), "{complete:?}");
 }
