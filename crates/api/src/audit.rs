@@ -1,4 +1,4 @@
-//! The audit trail on the wire.
+//! Wire types for the audit log.
 
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -7,21 +7,21 @@ use serde_json::value::RawValue;
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Serialize, Deserialize)]
 pub struct AuditPage {
-    /// Records as they stand in the node's file, without their links in its chain.
+    /// Audit records as stored on the node, without the hash chain fields.
     #[cfg_attr(feature = "openapi", schema(value_type = Vec<serde_json::Value>))]
     pub records: Vec<Box<RawValue>>,
-    /// Ask again with `?before=` this for older ones; null when there are none.
+    /// Pass as `?before=` to fetch older records. `null` on the last page.
     pub next_before: Option<u64>,
-    /// The newest record that was looked at, be it on the page or not; only where `?after=` was asked for, which this goes on.
+    /// The highest sequence number scanned, for use as the next `?after=`. Only present if `?after=` was given.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub newest: Option<u64>,
 }
 
-/// `GET /v1/admin/audit/heads`: what was anchored of the nodes' audit trails.
+/// `GET /v1/admin/audit/heads`: the audit log hashes anchored in the cluster.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditHeads {
-    /// By their ids; also those that are no members any more.
+    /// Sorted by node ID. Includes former members.
     pub nodes: Vec<NodeAuditHeads>,
 }
 
@@ -30,20 +30,19 @@ pub struct AuditHeads {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeAuditHeads {
     pub node_id: u64,
-    /// Its trails, the newest first. More than one: records that had been anchored were gone, with the node's disk or by
-    /// somebody's hand.
+    /// The node's audit logs, newest first. More than one means that anchored records were lost or deleted.
     pub trails: Vec<AuditTrailHeads>,
 }
 
-/// The anchored heads of one trail.
+/// The anchored heads of one audit log.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditTrailHeads {
-    /// Counts the trails of the node, from 1.
+    /// The log's generation on this node, starting at 1.
     pub trail: u64,
-    /// Number of the oldest record that the node keeps; older ones go for their age. A trail that begins later lost records.
+    /// Sequence number of the oldest retained record. A log that starts later has lost records.
     pub kept_from: u64,
-    /// The newest first.
+    /// Sorted newest first.
     pub heads: Vec<AuditHead>,
 }
 
@@ -51,9 +50,9 @@ pub struct AuditTrailHeads {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditHead {
-    /// Number of the record.
+    /// The record's sequence number.
     pub seq: u64,
-    /// Its `hash`, 64 hexadecimal digits.
+    /// The record's hash, as 64 hexadecimal digits.
     pub hash: String,
     pub anchored_at: String,
 }

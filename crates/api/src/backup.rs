@@ -1,45 +1,45 @@
-//! Backup and restore on the wire. A backup itself is a stream of JSON Lines, which is what `POST /v1/restore` takes.
+//! Wire types for backup and restore. The backup itself is a JSON Lines stream.
 
 use serde::{Deserialize, Serialize};
 
 /// The media type of a backup.
 pub const BACKUP_MEDIA_TYPE: &str = "application/x-ndjson";
-/// On the answer to a restore: the master keys that its values need, comma-separated.
+/// Restore response header with the comma-separated IDs of the required master keys.
 pub const KMS_KEY_IDS_HEADER: &str = "x-vault-kms-key-ids";
 
-/// `POST /v1/restore?dry_run=true`: what a restore would change.
+/// `POST /v1/restore?dry_run=true`: the changes that a restore would make.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestorePlan {
     pub backup: BackupInfo,
-    /// The master keys that its values need.
+    /// The master keys needed to decrypt the backup's values.
     pub kms_keys: Vec<KmsKeyNeed>,
     pub secrets: Difference,
     pub roles: Difference,
-    /// Without the caller's own token, which stays, and those that were revoked since, which stay revoked.
+    /// Excludes the caller's token, which is kept, and tokens that stay revoked.
     pub tokens: Difference,
 }
 
-/// The plan, and what becomes of rotations.
+/// A restore plan and its effect on rotations.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestorePreview {
     #[serde(flatten)]
     pub plan: RestorePlan,
-    /// `null` from a vault that doesn't tell yet.
+    /// `null` from older servers.
     pub rotations: Option<RestoredRotations>,
 }
 
-/// The same, and what becomes of policies and of settings.
+/// A restore preview and its effect on policies and settings.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RestoreEffects {
     #[serde(flatten)]
     pub preview: RestorePreview,
-    /// `null` from a vault that doesn't tell yet.
+    /// `null` from older servers.
     pub policies: Option<Difference>,
-    /// Of logins and mounts, by the paths that they have in Vault's API; `null` as above.
+    /// Auth method and mount settings, by Vault API path. `null` from older servers.
     pub settings: Option<Difference>,
 }
 
@@ -49,22 +49,22 @@ impl From<RestorePreview> for RestoreEffects {
     }
 }
 
-/// What becomes of the automatic secrets that are restored. Their schedules begin anew with the restore.
+/// Summary of the restored automatic secrets, whose rotation schedules restart.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoredRotations {
     pub secrets: u64,
-    /// Those whose rotation was due since the backup.
+    /// Number of secrets that became due for rotation after the backup.
     pub overdue: u64,
-    /// Those whose passwords a database has too, perhaps later ones than the backup.
+    /// Number of secrets with a database target, whose password may be newer than the backup.
     pub with_target: u64,
-    /// When the first of them is rotated.
+    /// Time of the first rotation after the restore.
     pub first_at: Option<String>,
-    /// What to see to before, for people.
+    /// Human-readable warnings to review before restoring.
     pub warnings: Vec<String>,
 }
 
-/// The point that a backup is of.
+/// The origin and record counts of a backup.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupInfo {
@@ -77,18 +77,18 @@ pub struct BackupInfo {
     pub tokens: u64,
 }
 
-/// A master key that values need.
+/// A master key that a backup requires.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KmsKeyNeed {
     pub key_id: String,
-    /// How many versions it wrapped the data keys of.
+    /// Number of versions whose data keys it wraps.
     pub versions: u64,
-    /// Whether the vault can use it; `null` where that wasn't tried.
+    /// Whether the server can use the key. `null` if not tested.
     pub usable: Option<bool>,
 }
 
-/// How the records of one kind would differ.
+/// The changes to one kind of record.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Difference {
@@ -97,7 +97,7 @@ pub struct Difference {
     pub removed: Names,
 }
 
-/// Some names: all of them up to 10,000, and how many there are.
+/// A total count and up to 10,000 names.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Names {

@@ -1,15 +1,14 @@
-//! The typed client: asks the nodes of a cluster in turn until one answers, and remembers how far the answers were.
+//! A typed client with failover, retries and read-your-writes consistency.
 //!
-//! A request that was certainly not carried out is asked again of the next node: one whose connection was refused, and
-//! one that was answered with 503, after as long as that says. One whose connection broke may have been carried out,
-//! and so may one whose 503 says so (`X-Vault-Unconfirmed`), and one that a node took and said nothing to; it is asked again
-//! only where that makes no difference. Each answer's `X-Vault-Index` is sent along from then on, so that what one node
-//! acknowledged is there whichever node is asked next. Where no node has come so far, the cluster began anew, as after a
-//! restore on empty disks: then the state is asked for as the cluster has it now, and the index begins anew too.
+//! A request that was definitely not applied (connection refused, or 503) is retried on the next node, honouring
+//! `Retry-After`. If the outcome is unknown (broken connection, timeout or `X-Vault-Unconfirmed`), only idempotent
+//! requests are retried. The client sends the highest `X-Vault-Index` it has seen, so that every node reflects its
+//! earlier writes. If no node has reached that index, for example because the cluster was rebuilt, it falls back to a
+//! linearizable read and resets the index.
 //!
 //! Secret writes carry an idempotency key if the cluster supports that, and are then retried in all these cases.
 //!
-//! What an answer says of secrets is read into memory that is wiped. The buffers of the connection are not.
+//! Response bodies are read into memory that is wiped on drop. Connection buffers are not wiped.
 
 mod config;
 mod consistency;
@@ -49,25 +48,24 @@ use crate::wiped::Wiped;
 use idempotency::{IDEMPOTENCY_KEY, KeySupport, KeyedWrite, is_gateway_failure};
 use path::Path;
 use refusal::refusal;
-use retry::{AnswerTime, RetryPolicy, RetryState};
+use retry::{RetryPolicy, RetryState, TimeoutClass};
 use session::Session;
 
 const JSON_MEDIA_TYPE: &str = "application/json";
 const X_VAULT_INDEX: &str = "x-vault-index";
-/// Of a 503: the change may still be made.
+/// Marks a 503 response whose write may still be applied.
 const X_VAULT_UNCONFIRMED: &str = "x-vault-unconfirmed";
-/// Asks for all that was acknowledged by now.
-const CONSISTENCY_NOW: (&str, &str) = ("consistency", "linearizable");
+const LINEARIZABLE: (&str, &str) = ("consistency", "linearizable");
 const X_REQUEST_ID: &str = "x-request-id";
 
-/// A cluster, as somebody with a token sees it. Cheap to clone; clones share what they know.
+/// A client for one cluster. Clones are cheap and share connections and the last seen index.
 #[derive(Clone)]
 pub struct Client {
     shared: Arc<Shared>,
     retry_policy: RetryPolicy,
-    /// The token that was given.
+    /// The configured token.
     authorization: Option<HeaderValue>,
-    /// Of a client that logs in by itself.
+    /// Set if the client logs in automatically.
     session: Option<Arc<Session>>,
     /// The `If-Match` header for writes to a secret.
     if_match: Option<String>,
@@ -77,54 +75,54 @@ pub struct Client {
 struct Shared {
     http: reqwest::Client,
     addresses: Vec<String>,
-    /// The address that is asked first: the last that answered.
+    /// Index of the last address that responded, which is tried first.
     preferred: AtomicUsize,
     /// The highest `X-Vault-Index` seen.
     index: AtomicU64,
     key_support: KeySupport,
 }
 
-/// A request with a body of JSON, or none.
+/// A request with an optional JSON body.
 struct ApiRequest {
     method: Method,
     path: Path,
-    is_repeatable: bool,
+    is_idempotent: bool,
     takes_key: bool,
     takes_consistency: bool,
-    answer_time: AnswerTime,
+    timeout_class: TimeoutClass,
     body: Option<Zeroizing<Vec<u8>>>,
 }
 
 impl ApiRequest {
-    /// What concerns one node.
+    /// A GET request that does not take `?consistency=`.
     fn get(path: Path) -> ApiRequest {
         ApiRequest { takes_consistency: false, ..ApiRequest::read(path) }
     }
 
-    /// What is replicated.
+    /// A read of replicated state.
     fn read(path: Path) -> ApiRequest {
-        let (method, answer_time) = (Method::GET, AnswerTime::Read);
+        let (method, timeout_class) = (Method::GET, TimeoutClass::Read);
         ApiRequest {
             method,
             path,
-            is_repeatable: true,
+            is_idempotent: true,
             takes_key: false,
             takes_consistency: true,
-            answer_time,
+            timeout_class,
             body: None,
         }
     }
 
-    /// Not asked again where it may have been carried out.
+    /// A request that is not retried if it may have been applied.
     fn once(method: Method, path: Path) -> ApiRequest {
-        let answer_time = AnswerTime::Change;
+        let timeout_class = TimeoutClass::Change;
         ApiRequest {
             method,
             path,
-            is_repeatable: false,
+            is_idempotent: false,
             takes_key: false,
             takes_consistency: false,
-            answer_time,
+            timeout_class,
             body: None,
         }
     }
@@ -135,7 +133,7 @@ impl ApiRequest {
     }
 
     fn allow_long(self) -> ApiRequest {
-        ApiRequest { answer_time: AnswerTime::Long, ..self }
+        ApiRequest { timeout_class: TimeoutClass::Long, ..self }
     }
 
     fn with(self, body: Zeroizing<Vec<u8>>) -> ApiRequest {
@@ -158,59 +156,56 @@ fn wiped(bytes: &Zeroizing<Vec<u8>>) -> Body {
 struct RetryableRequest<'a> {
     method: Method,
     path: Path,
-    /// Asking twice is as good as once.
-    is_repeatable: bool,
+    /// Whether the request is idempotent.
+    is_idempotent: bool,
     keyed: Option<&'a KeyedWrite>,
-    /// `?consistency=` may be asked for, and isn't yet.
+    /// Whether `?consistency=` may be appended to the path.
     takes_consistency: bool,
-    answer_time: AnswerTime,
+    timeout_class: TimeoutClass,
     body: &'a (dyn Fn() -> Option<(&'static str, Body)> + Send + Sync),
 }
 
-/// How current a state is asked for.
+/// How up to date the responding node must be.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Freshness {
-    /// At least as the client has seen it.
+    /// At or beyond the last index that this client saw.
     Seen,
-    /// As the cluster has it now, however far that is.
+    /// The cluster's current state, even if its index is lower.
     Now,
 }
 
-/// What came of asking every node once.
 enum Round {
-    /// By one of them.
-    Answered(Response),
-    Failed(Failed),
+    Response(Response),
+    Failed(RoundFailure),
 }
 
-/// Why no node answered.
+/// The failures from one pass over all nodes.
 #[derive(Default)]
-struct Failed {
-    /// Their own words; the last ones.
-    said: Option<Box<ClientError>>,
+struct RoundFailure {
+    /// The most recent error response.
+    last_error: Option<Box<ClientError>>,
     retry_after_secs: Option<u64>,
     unreached: Vec<Unreached>,
-    /// There is a node at one address at least.
+    /// Whether any node accepted a connection.
     is_reached: bool,
     is_behind: bool,
 }
 
-/// What became of one attempt.
 enum AttemptOutcome {
-    Answered(Response),
-    /// Not carried out.
-    Refused(String),
-    /// 503; with the message, once it was read.
+    Response(Response),
+    /// The request never reached the server.
+    NotSent(String),
+    /// A 503 response and its `Retry-After` seconds.
     Unavailable(Box<ClientError>, Option<u64>),
-    /// 412: not carried out, for the node hasn't come as far as the client has seen.
+    /// A 412 response from a node that has not reached the client's index.
     Behind(Box<ClientError>),
-    /// Nobody knows.
-    Broken(String),
+    /// The request may or may not have been applied.
+    Unconfirmed(String),
 }
 
 impl Client {
     /// # Errors
-    /// [`ConfigError`] says which part of the configuration can't be used.
+    /// Returns [`ConfigError`] if the configuration is invalid.
     pub fn new(config: ClientConfig) -> Result<Client, ConfigError> {
         let retry_policy = RetryPolicy::new(config.try_for);
         let (http, addresses, authorization) = config.build()?;
@@ -231,25 +226,25 @@ impl Client {
         })
     }
 
-    /// The same, but it logs in by itself, and again before its token ends.
+    /// Logs in on the first request, and again before each token expires.
     #[must_use]
     pub fn logging_in(self, login: Login) -> Client {
         Client { session: Some(Arc::new(Session::new(login, None))), ..self }
     }
 
-    /// The same, but it shows the token that it was given until that is refused.
+    /// Uses the configured token until it is rejected, then logs in automatically.
     #[must_use]
     pub fn logging_in_once_refused(self, login: Login) -> Client {
         let session = Session::new(login, self.authorization.clone());
         Client { session: Some(Arc::new(session)), ..self }
     }
 
-    /// Who logs in shows no token.
+    /// Login requests must not carry a token.
     fn without_token(&self) -> Client {
         Client { session: None, authorization: None, ..self.clone() }
     }
 
-    /// The token that the next request shows.
+    /// Returns the `Authorization` header, logging in if necessary.
     async fn authorization(&self) -> Result<Option<HeaderValue>, ClientError> {
         match &self.session {
             Some(session) => session.authorization(self).await.map(Some),
@@ -257,24 +252,24 @@ impl Client {
         }
     }
 
-    /// The same, but where there is no node at any address, it is tried for so long at most: for people, who have mistyped one.
+    /// Limits the retry time when no address accepts a connection, so that a mistyped address fails quickly.
     #[must_use]
     pub fn reaching_within(self, limit: Duration) -> Client {
         Client { retry_policy: self.retry_policy.reaching_within(limit), ..self }
     }
 
-    /// Begins to download a backup: of all that was acknowledged by now or, `local`, of what the node has that answers,
-    /// which takes no leader and no majority.
+    /// Starts downloading a backup of all acknowledged writes. With `local`, backs up the responding node's state
+    /// instead, which needs no quorum.
     ///
     /// # Errors
     /// [`ClientError`].
     pub async fn backup(&self, local: bool) -> Result<Download, ClientError> {
         let query: &[_] = if local { &[("consistency", "local")] } else { &[] };
-        let request = ApiRequest::get(Path::of("/v1/backup").with(query));
-        Ok(Download::new(self.ask(request.allow_long()).await?))
+        let request = ApiRequest::get(Path::new("/v1/backup").with(query));
+        Ok(Download::new(self.execute(request.allow_long()).await?))
     }
 
-    /// What restoring a backup would change. `open` opens its bytes anew for each attempt.
+    /// Returns the changes that a restore would make. `open` must reopen the backup for each attempt.
     ///
     /// # Errors
     /// [`ClientError`].
@@ -283,10 +278,10 @@ impl Client {
         options: &RestoreOptions,
         open: &(dyn Fn() -> Upload + Send + Sync),
     ) -> Result<RestorePlan, ClientError> {
-        read_json(self.send(&restore_call(options, true, &stream::body_of(open))).await?).await
+        read_json(self.send(&restore_call(options, true, &stream::upload_body(open))).await?).await
     }
 
-    /// The same, and what becomes of the rotations of what is restored.
+    /// Like [`Client::plan_restore`], but includes the effect on rotations.
     ///
     /// # Errors
     /// [`ClientError`].
@@ -295,10 +290,10 @@ impl Client {
         options: &RestoreOptions,
         open: &(dyn Fn() -> Upload + Send + Sync),
     ) -> Result<RestorePreview, ClientError> {
-        read_json(self.send(&restore_call(options, true, &stream::body_of(open))).await?).await
+        read_json(self.send(&restore_call(options, true, &stream::upload_body(open))).await?).await
     }
 
-    /// All that restoring a backup would change.
+    /// Like [`Client::preview_restore`], but includes policies and settings.
     ///
     /// # Errors
     /// [`ClientError`].
@@ -307,10 +302,11 @@ impl Client {
         options: &RestoreOptions,
         open: &(dyn Fn() -> Upload + Send + Sync),
     ) -> Result<RestoreEffects, ClientError> {
-        read_json(self.send(&restore_call(options, true, &stream::body_of(open))).await?).await
+        read_json(self.send(&restore_call(options, true, &stream::upload_body(open))).await?).await
     }
 
-    /// Restores a backup; answers which master keys its values need. `open` as for [`Client::plan_restore`].
+    /// Restores a backup and returns the IDs of the master keys that it needs. `open` must reopen the backup for each
+    /// attempt.
     ///
     /// # Errors
     /// [`ClientError`].
@@ -319,12 +315,12 @@ impl Client {
         options: &RestoreOptions,
         open: &(dyn Fn() -> Upload + Send + Sync),
     ) -> Result<Vec<String>, ClientError> {
-        let answer = self.send(&restore_call(options, false, &stream::body_of(open))).await?;
-        Ok(stream::kms_key_ids(answer.headers()))
+        let response = self.send(&restore_call(options, false, &stream::upload_body(open))).await?;
+        Ok(stream::kms_key_ids(response.headers()))
     }
 
-    async fn ask(&self, request: ApiRequest) -> Result<Response, ClientError> {
-        let ApiRequest { method, path, is_repeatable, takes_key, takes_consistency, answer_time, body } =
+    async fn execute(&self, request: ApiRequest) -> Result<Response, ClientError> {
+        let ApiRequest { method, path, is_idempotent, takes_key, takes_consistency, timeout_class, body } =
             request;
         let keyed = if takes_key { self.keyed_write().await } else { None };
         let media_type = if method == Method::PATCH { MERGE_PATCH_MEDIA_TYPE } else { JSON_MEDIA_TYPE };
@@ -332,10 +328,10 @@ impl Client {
         self.send(&RetryableRequest {
             method,
             path,
-            is_repeatable,
+            is_idempotent,
             keyed: keyed.as_ref(),
             takes_consistency,
-            answer_time,
+            timeout_class,
             body: &body,
         })
         .await
@@ -345,41 +341,43 @@ impl Client {
         })
     }
 
-    /// Asks node after node until one answers, or it has been tried for too long.
+    /// Retries across nodes until one responds or the deadline passes.
     async fn send(&self, call: &RetryableRequest<'_>) -> Result<Response, ClientError> {
-        let (mut retries, mut said, mut freshness) = (self.retry_policy.begin(), None, Freshness::Seen);
+        let (mut retries, mut last_error, mut freshness) = (self.retry_policy.begin(), None, Freshness::Seen);
         let (mut authorization, mut is_renewed) = (self.authorization().await?, false);
         loop {
             let failed = match self.round(call, freshness, &retries, authorization.as_ref()).await? {
-                // It was revoked, or the vault is another one: one login more may do. Nothing was carried out.
-                Round::Answered(answer) if !is_renewed && answer.status() == StatusCode::UNAUTHORIZED => {
+                // The token may have been revoked, so log in again once.
+                Round::Response(response) if !is_renewed && response.status() == StatusCode::UNAUTHORIZED => {
                     let (Some(session), Some(refused)) = (&self.session, &authorization) else {
-                        return accepted(answer).await;
+                        return check_status(response).await;
                     };
                     session.forget(refused).await;
                     // Keys are scoped to the token, so a new token would apply the write again.
                     if call.keyed.is_some_and(KeyedWrite::may_be_applied) {
-                        return accepted(answer).await;
+                        return check_status(response).await;
                     }
                     (authorization, is_renewed) = (self.authorization().await?, true);
                     continue;
                 }
-                Round::Answered(answer) => return accepted(answer).await,
+                Round::Response(response) => return check_status(response).await,
                 Round::Failed(failed) => failed,
             };
             if failed.is_behind {
-                // At once: the nodes have waited before they said so.
+                // Retry immediately, because the nodes already waited for the index.
                 freshness = Freshness::Now;
                 continue;
             }
-            said = failed.said.or(said);
+            last_error = failed.last_error.or(last_error);
             if !retries.pause(failed.retry_after_secs, failed.is_reached).await {
-                return Err(said.map_or(ClientError::Unreachable(failed.unreached), |said| *said));
+                return Err(
+                    last_error.map_or(ClientError::Unreachable(failed.unreached), |last_error| *last_error)
+                );
             }
         }
     }
 
-    /// Asks each node until one answers.
+    /// Tries each node once, stopping at the first usable response.
     async fn round(
         &self,
         call: &RetryableRequest<'_>,
@@ -387,7 +385,7 @@ impl Client {
         retries: &RetryState,
         authorization: Option<&HeaderValue>,
     ) -> Result<Round, ClientError> {
-        let (addresses, mut failed) = (&self.shared.addresses, Failed::default());
+        let (addresses, mut failed) = (&self.shared.addresses, RoundFailure::default());
         let first = self.shared.preferred.load(Ordering::Relaxed);
         for turn in 0..addresses.len() {
             let at = (first + turn) % addresses.len();
@@ -395,29 +393,29 @@ impl Client {
             if call.keyed.is_some_and(KeyedWrite::is_expired) {
                 return Err(ClientError::Unreachable(failed.unreached));
             }
-            let within = retries.answer_within(call.answer_time);
-            let attempt = self.attempt(address, call, freshness, (within, authorization)).await;
-            failed.is_reached |= !matches!(attempt, AttemptOutcome::Refused(_));
-            if let (AttemptOutcome::Broken(why), Some(keyed)) = (&attempt, call.keyed) {
+            let time_limit = retries.response_timeout(call.timeout_class);
+            let attempt = self.attempt(address, call, freshness, (time_limit, authorization)).await;
+            failed.is_reached |= !matches!(attempt, AttemptOutcome::NotSent(_));
+            if let (AttemptOutcome::Unconfirmed(why), Some(keyed)) = (&attempt, call.keyed) {
                 keyed.note_unconfirmed(address, why);
             }
             match attempt {
-                AttemptOutcome::Answered(answer) => {
+                AttemptOutcome::Response(response) => {
                     self.shared.preferred.store(at, Ordering::Relaxed);
-                    return Ok(Round::Answered(answer));
+                    return Ok(Round::Response(response));
                 }
-                AttemptOutcome::Broken(why) if !call.is_repeatable && call.keyed.is_none() => {
+                AttemptOutcome::Unconfirmed(why) if !call.is_idempotent && call.keyed.is_none() => {
                     return Err(ClientError::Unconfirmed { address: address.clone(), why });
                 }
-                AttemptOutcome::Refused(why) | AttemptOutcome::Broken(why) => {
+                AttemptOutcome::NotSent(why) | AttemptOutcome::Unconfirmed(why) => {
                     failed.unreached.push(Unreached { address: address.clone(), why });
                 }
                 AttemptOutcome::Unavailable(error, secs) => {
-                    failed.said = Some(error);
+                    failed.last_error = Some(error);
                     failed.retry_after_secs = failed.retry_after_secs.or(secs);
                 }
                 AttemptOutcome::Behind(error) => {
-                    failed.said = Some(error);
+                    failed.last_error = Some(error);
                     failed.is_behind = true;
                 }
             }
@@ -430,10 +428,10 @@ impl Client {
         address: &str,
         call: &RetryableRequest<'_>,
         freshness: Freshness,
-        (within, authorization): (Duration, Option<&HeaderValue>),
+        (time_limit, authorization): (Duration, Option<&HeaderValue>),
     ) -> AttemptOutcome {
         let needs_barrier = call.takes_consistency && (self.is_linearizable || freshness == Freshness::Now);
-        let path = call.path.clone().with(needs_barrier.then_some(CONSISTENCY_NOW).as_slice());
+        let path = call.path.clone().with(needs_barrier.then_some(LINEARIZABLE).as_slice());
         let mut request =
             self.shared.http.request(call.method.clone(), format!("{address}{}", path.as_str()));
         if let Some(authorization) = authorization {
@@ -442,7 +440,7 @@ impl Client {
         if let Some(keyed) = call.keyed {
             request = request.header(IDEMPOTENCY_KEY, &keyed.key);
         }
-        let if_match = self.if_match.as_ref().filter(|_| !call.is_repeatable && call.path.is_secret());
+        let if_match = self.if_match.as_ref().filter(|_| !call.is_idempotent && call.path.is_secret());
         if let Some(tag) = if_match {
             request = request.header(IF_MATCH, tag);
         }
@@ -450,39 +448,41 @@ impl Client {
             request = request.header(CONTENT_TYPE, media_type).body(body);
         }
         let index = self.shared.index.load(Ordering::Relaxed);
-        let is_held_to_index = freshness == Freshness::Seen && index > 0;
-        if is_held_to_index {
+        let sends_index = freshness == Freshness::Seen && index > 0;
+        if sends_index {
             request = request.header(X_VAULT_INDEX, index);
         }
-        let Ok(answer) = timeout(within, request.send()).await else {
-            return AttemptOutcome::Broken(format!("no answer within {} s", within.as_secs()));
+        let Ok(response) = timeout(time_limit, request.send()).await else {
+            return AttemptOutcome::Unconfirmed(format!("no response within {} s", time_limit.as_secs()));
         };
-        match answer {
-            Ok(answer) if is_held_to_index && consistency::is_behind(&answer, index, if_match.is_some()) => {
-                AttemptOutcome::Behind(Box::new(refusal(answer).await))
+        match response {
+            Ok(response) if sends_index && consistency::is_behind(&response, index, if_match.is_some()) => {
+                AttemptOutcome::Behind(Box::new(refusal(response).await))
             }
-            Ok(answer) if call.keyed.is_some() && is_gateway_failure(answer.status()) => {
-                AttemptOutcome::Broken(refusal(answer).await.to_string())
+            Ok(response) if call.keyed.is_some() && is_gateway_failure(response.status()) => {
+                AttemptOutcome::Unconfirmed(refusal(response).await.to_string())
             }
-            Ok(answer) => {
-                self.shared.key_support.note(&answer);
-                self.note_index(&answer, freshness);
-                judge(answer, call.is_repeatable).await
+            Ok(response) => {
+                self.shared.key_support.note(&response);
+                self.note_index(&response, freshness);
+                classify(response, call.is_idempotent).await
             }
             Err(error) if error.is_connect() || error::was_never_read(&error) => {
-                AttemptOutcome::Refused(error::describe(&error))
+                AttemptOutcome::NotSent(error::describe(&error))
             }
-            Err(error) => AttemptOutcome::Broken(error::describe(&error)),
+            Err(error) => AttemptOutcome::Unconfirmed(error::describe(&error)),
         }
     }
 
-    fn note_index(&self, answer: &Response, freshness: Freshness) {
-        let Some(index) = header(answer, X_VAULT_INDEX).and_then(|index| index.parse().ok()) else { return };
-        // A client that is locked out, or asks a node without a state, is answered before the node looks how far that is.
-        let is_of_the_state =
-            !matches!(answer.status(), StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE);
+    fn note_index(&self, response: &Response, freshness: Freshness) {
+        let Some(index) = header(response, X_VAULT_INDEX).and_then(|index| index.parse().ok()) else {
+            return;
+        };
+        // 429 and 503 responses can precede the read barrier, so their index may be stale.
+        let is_index_current =
+            !matches!(response.status(), StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE);
         match freshness {
-            Freshness::Now if is_of_the_state => self.shared.index.store(index, Ordering::Relaxed),
+            Freshness::Now if is_index_current => self.shared.index.store(index, Ordering::Relaxed),
             _ => {
                 self.shared.index.fetch_max(index, Ordering::Relaxed);
             }
@@ -490,15 +490,15 @@ impl Client {
     }
 }
 
-async fn judge(answer: Response, is_repeatable: bool) -> AttemptOutcome {
-    if answer.status() != StatusCode::SERVICE_UNAVAILABLE {
-        return AttemptOutcome::Answered(answer);
+async fn classify(response: Response, is_idempotent: bool) -> AttemptOutcome {
+    if response.status() != StatusCode::SERVICE_UNAVAILABLE {
+        return AttemptOutcome::Response(response);
     }
-    if !is_repeatable && header(&answer, X_VAULT_UNCONFIRMED).is_some() {
-        return AttemptOutcome::Broken(refusal(answer).await.to_string());
+    if !is_idempotent && header(&response, X_VAULT_UNCONFIRMED).is_some() {
+        return AttemptOutcome::Unconfirmed(refusal(response).await.to_string());
     }
-    let secs = header(&answer, RETRY_AFTER.as_str()).and_then(|secs| secs.parse().ok());
-    AttemptOutcome::Unavailable(Box::new(refusal(answer).await), secs)
+    let secs = header(&response, RETRY_AFTER.as_str()).and_then(|secs| secs.parse().ok());
+    AttemptOutcome::Unavailable(Box::new(refusal(response).await), secs)
 }
 
 fn restore_call<'a>(
@@ -506,57 +506,57 @@ fn restore_call<'a>(
     dry_run: bool,
     body: &'a (dyn Fn() -> Option<(&'static str, Body)> + Send + Sync),
 ) -> RetryableRequest<'a> {
-    let (method, path) = (Method::POST, Path::of("/v1/restore").with(&options.query(dry_run)));
-    let answer_time = AnswerTime::Upload;
+    let (method, path) = (Method::POST, Path::new("/v1/restore").with(&options.query(dry_run)));
+    let timeout_class = TimeoutClass::Upload;
     RetryableRequest {
         method,
         path,
-        is_repeatable: dry_run,
+        is_idempotent: dry_run,
         keyed: None,
         takes_consistency: false,
-        answer_time,
+        timeout_class,
         body,
     }
 }
 
-fn header<'a>(answer: &'a Response, name: &str) -> Option<&'a str> {
-    answer.headers().get(name)?.to_str().ok()
+fn header<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
+    response.headers().get(name)?.to_str().ok()
 }
 
-async fn accepted(answer: Response) -> Result<Response, ClientError> {
-    if answer.status().is_success() { Ok(answer) } else { Err(refusal(answer).await) }
+async fn check_status(response: Response) -> Result<Response, ClientError> {
+    if response.status().is_success() { Ok(response) } else { Err(refusal(response).await) }
 }
 
-async fn read_json<T: DeserializeOwned>(answer: Response) -> Result<T, ClientError> {
-    let bytes = read(answer).await?;
+async fn read_json<T: DeserializeOwned>(response: Response) -> Result<T, ClientError> {
+    let bytes = read(response).await?;
     json::parse(&bytes).map_err(|_| ClientError::Unreadable)
 }
 
-async fn read_list<T: DeserializeOwned>(answer: Response) -> Result<Vec<T>, ClientError> {
-    let bytes = read(answer).await?;
+async fn read_list<T: DeserializeOwned>(response: Response) -> Result<Vec<T>, ClientError> {
+    let bytes = read(response).await?;
     serde_json::from_slice(&bytes).map_err(|_| ClientError::Unreadable)
 }
 
-/// Longest answer that is read at once, in bytes.
-const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
+const RESPONSE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// No answer takes longer between two of its parts.
-const SILENCE_MAX: Duration = Duration::from_secs(120);
+/// Maximum time between two chunks of a response body.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The next bytes of an answer; none after the last.
-async fn next_chunk(answer: &mut Response) -> Result<Option<Bytes>, ClientError> {
+/// Returns the next chunk, or `None` at the end of the body.
+async fn next_chunk(response: &mut Response) -> Result<Option<Bytes>, ClientError> {
     let broken = |why| ClientError::BrokeOff { why };
-    let next = timeout(SILENCE_MAX, answer.chunk()).await;
-    next.map_err(|_| broken("nothing more came".to_owned()))?.map_err(|error| broken(error::describe(&error)))
+    let next = timeout(CHUNK_TIMEOUT, response.chunk()).await;
+    next.map_err(|_| broken("timed out waiting for data".to_owned()))?
+        .map_err(|error| broken(error::describe(&error)))
 }
 
-async fn read(mut answer: Response) -> Result<Zeroizing<Vec<u8>>, ClientError> {
-    let mut whole = Wiped::default();
-    while let Some(chunk) = next_chunk(&mut answer).await? {
-        if whole.len() + chunk.len() > ANSWER_BYTES_MAX {
+async fn read(mut response: Response) -> Result<Zeroizing<Vec<u8>>, ClientError> {
+    let mut buffer = Wiped::default();
+    while let Some(chunk) = next_chunk(&mut response).await? {
+        if buffer.len() + chunk.len() > RESPONSE_BYTES_MAX {
             return Err(ClientError::Unreadable);
         }
-        whole.take(chunk);
+        buffer.take(chunk);
     }
-    Ok(whole.into_bytes())
+    Ok(buffer.into_bytes())
 }

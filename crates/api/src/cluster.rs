@@ -1,46 +1,46 @@
-//! The cluster on the wire.
+//! Wire types for cluster administration.
 
 use serde::{Deserialize, Serialize};
 
 /// Response header of `GET /v1/admin/cluster`, sent once for each warning about the node's configuration.
 pub const WARNING_HEADER: &str = "x-vault-warning";
 
-/// `GET /v1/admin/cluster`: the cluster as the node that answers sees it.
+/// `GET /v1/admin/cluster`: the responding node's view of the cluster.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterInfo {
-    /// 32 hexadecimal digits, drawn when the cluster was formed, and anew when it was recovered.
+    /// 32 hexadecimal digits, generated when the cluster is formed or recovered.
     pub cluster_id: Option<String>,
     pub leader: Option<u64>,
     pub term: u64,
     pub feature_level: u32,
-    /// Whether there is a leader and a majority of the voters was heard lately.
+    /// Whether there is a leader and a majority of voters responded recently.
     pub quorum: bool,
     pub nodes: Vec<NodeInfo>,
 }
 
-/// One member. What is `null` isn't known, because the member was not heard.
+/// A cluster member. Fields are `null` if the member has not reported them.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeInfo {
     pub id: u64,
-    /// `host:port`; empty where it has none.
+    /// `host:port`, or empty if the node has no cluster address.
     pub address: String,
     pub role: NodeRole,
     pub voter: bool,
     pub term: Option<u64>,
     pub log_index: Option<u64>,
     pub applied_index: Option<u64>,
-    /// Entries that it is behind the leader.
+    /// Number of log entries by which the node trails the leader.
     pub lag: Option<u64>,
     pub last_contact_ms: Option<u64>,
-    /// Its wall clock before (+) or behind (-) the cluster's time.
+    /// Offset of the node's clock from cluster time. Positive means ahead.
     pub clock_skew_ms: Option<i64>,
     pub feature_level: Option<u32>,
     pub version: Option<String>,
 }
 
-/// What a member was last seen to be.
+/// A member's last known role.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -74,6 +74,6 @@ pub struct MemberAnswer {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StepDownAnswer {
-    /// Who leads now, once the node that answers knows it.
+    /// The new leader, if already known.
     pub leader: Option<u64>,
 }

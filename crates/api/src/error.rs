@@ -1,15 +1,15 @@
-//! The one shape of every error: `{"error": "<message>"}`. Logins have another, which is that of HashiCorp Vault.
+//! Error response bodies.
 
 use serde::{Deserialize, Serialize};
 
-/// What went wrong, in words for a person. Never what was submitted.
+/// A human-readable error message. Never contains submitted values.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErrorBody {
     pub error: String,
 }
 
-/// The same as logins answer it.
+/// The error body of the Vault-compatible API.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct ErrorList {
     pub errors: Vec<String>,

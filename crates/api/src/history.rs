@@ -1,5 +1,4 @@
-//! What was, on the wire: versions and who made them, deleted secrets, and values that are handed over once. Material of every
-//! kind that a secret can have, beside the texts of [`secrets`](crate::secrets).
+//! Wire types for version history, deleted secrets, shares, and values of every format.
 
 use std::collections::BTreeMap;
 
@@ -10,21 +9,21 @@ use zeroize::{Zeroize, Zeroizing};
 use crate::secrets::{Kind, SecretMetadata, escaped_bytes};
 use crate::text::SecretText;
 
-/// What became of a version.
+/// The lifecycle state of a version.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum VersionState {
-    /// What a read answers with.
+    /// Returned by default on reads.
     Current,
     /// Superseded, and accepted by `verify` until its grace period is over.
     Grace,
-    /// Superseded and kept: readable by its number, accepted by nobody.
+    /// Superseded. Readable by number, but rejected by `verify`.
     Past,
-    /// Can be brought back.
+    /// Deleted but recoverable.
     Deleted,
-    /// The material is gone.
+    /// The value was permanently removed.
     Destroyed,
 }
 
@@ -36,7 +35,7 @@ pub struct VersionEntry {
     pub version: u64,
     pub state: VersionState,
     pub created_at: String,
-    /// The token that made it, or whoever a login showed the caller to be; absent where nobody is known.
+    /// The token name or login identity that created the version, if known.
     pub created_by: Option<String>,
     /// When its grace period ends or ended.
     pub expires_at: Option<String>,
@@ -55,7 +54,7 @@ impl VersionEntry {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RollbackRequest {
-    /// Its value becomes the next version.
+    /// The version whose value is copied to a new version.
     pub version: u64,
 }
 
@@ -64,7 +63,7 @@ pub struct RollbackRequest {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct UndeleteRequest {
-    /// Of several deleted secrets of the name; absent: the one that was deleted last.
+    /// Selects among deleted secrets with this name. Defaults to the most recently deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
 }
@@ -86,28 +85,28 @@ pub struct DeletedSecret {
     pub version: u64,
     pub deleted_at: String,
     pub deleted_by: Option<String>,
-    /// When it is removed for good.
+    /// When the secret will be permanently removed.
     pub kept_until: String,
 }
 
-/// A secret without its material, and what its owner says of it: one of `GET /v1/secrets`.
+/// An item of `GET /v1/secrets`, including retention and custom metadata.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct DescribedSecret {
     #[serde(flatten)]
     pub metadata: SecretMetadata,
-    /// Past versions that are kept; absent: as many as for each secret of the kind.
+    /// Number of past versions to keep. Absent if the default for the kind applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub versions_max: Option<u64>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub custom_metadata: BTreeMap<String, String>,
-    /// `false` where there is no value to read: the current version was deleted, or there never was one.
+    /// `false` if the current version is deleted or the secret has no versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub readable: Option<bool>,
 }
 
 impl DescribedSecret {
-    /// One of which its owner says nothing, and that can be read.
+    /// Describes a readable secret with default settings.
     #[must_use]
     pub fn new(metadata: SecretMetadata) -> DescribedSecret {
         DescribedSecret { metadata, versions_max: None, custom_metadata: BTreeMap::new(), readable: None }
@@ -126,12 +125,12 @@ impl DescribedSecret {
 #[serde(deny_unknown_fields)]
 pub struct ShareRequest {
     pub value: SecretText,
-    /// A day where nothing is said.
+    /// Defaults to one day.
     #[serde(default)]
     pub expires_in_secs: Option<u64>,
 }
 
-/// What is handed to the receiver: whoever shows the code first gets the value.
+/// A one-time code that retrieves the shared value.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Serialize, Deserialize)]
 pub struct ShareAnswer {
@@ -140,7 +139,7 @@ pub struct ShareAnswer {
 }
 
 impl ShareAnswer {
-    /// The answer's bytes, wiped when dropped, as the code is now. Neither code nor time has a character that JSON escapes.
+    /// Serializes into a buffer that is wiped on drop, and wipes the code. Neither field needs JSON escaping.
     #[must_use]
     pub fn into_json(mut self) -> Zeroizing<Vec<u8>> {
         let parts = [r#"{"code":""#, &self.code, r#"","expires_at":""#, &self.expires_at, r#""}"#];
@@ -161,22 +160,22 @@ pub struct OpenShareRequest {
     pub code: SecretText,
 }
 
-/// What was shared, shown this once. It goes to bytes by [`OpenedShare::to_json`] alone, which wipes them.
+/// A shared value, which is returned only once.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct OpenedShare {
     pub value: SecretText,
 }
 
 impl OpenedShare {
-    /// The answer's bytes, wiped when dropped.
+    /// Serializes into a buffer that is wiped on drop.
     #[must_use]
     pub fn to_json(&self) -> Zeroizing<Vec<u8>> {
         let (start, end) = (br#"{"value":"#, b"}");
-        // Room for all of it at once: bytes that grew would leave a copy of the value behind, unwiped.
-        let room = start.len() + escaped_bytes(&self.value) + 2 + end.len();
-        let mut json = Zeroizing::new(Vec::with_capacity(room));
+        // Preallocate, because reallocation would leave an unwiped copy of the value.
+        let capacity = start.len() + escaped_bytes(&self.value) + 2 + end.len();
+        let mut json = Zeroizing::new(Vec::with_capacity(capacity));
         json.extend_from_slice(start);
-        // Writing text into a vector has no way to fail.
+        // Serializing a string into a vector cannot fail.
         let Ok(()) = serde_json::to_writer(&mut *json, self.value.expose()).map_err(|_| ()) else {
             return json;
         };
@@ -185,11 +184,11 @@ impl OpenedShare {
     }
 }
 
-/// Material of any kind.
+/// A secret value of any format.
 #[non_exhaustive]
 pub enum Material {
     Text(SecretText),
-    /// Bytes that are no text.
+    /// Binary data.
     Bytes(Zeroizing<Vec<u8>>),
     UserPass {
         username: SecretText,
@@ -199,7 +198,7 @@ pub enum Material {
     Map(SecretText),
 }
 
-/// A secret with material of any kind, as [`Client::read_material`](crate::client::Client::read_material) answers.
+/// A secret and its value, as returned by [`Client::read_material`](crate::client::Client::read_material).
 #[non_exhaustive]
 pub struct SecretMaterial {
     pub name: String,
@@ -224,13 +223,13 @@ impl SecretMaterial {
     }
 }
 
-/// What beside its material is said of a secret that is put. Absent fields stay as they are, or as they are by default.
+/// Optional settings for a write. Absent fields keep their current or default values.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct PutOptions {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
-    /// Past versions that are kept.
+    /// Number of past versions to keep.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub versions_max: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -260,7 +259,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_that_hold_a_secret_are_written_without_growing() {
+    fn serializes_shares_without_reallocating() {
         let expires_at = "2026-01-02T03:04:05.000Z".to_owned();
         let json = ShareAnswer { code: "0f".repeat(32), expires_at }.into_json();
         assert_eq!(json.capacity(), json.len());

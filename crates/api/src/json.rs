@@ -1,32 +1,31 @@
-//! JSON bodies, read strictly: no unknown field, no duplicate key, no mistyped value; and an error never
-//! repeats what was submitted, which may be a secret.
+//! Strict JSON parsing that rejects unknown fields, duplicate keys and wrong types. Errors never echo the input, which
+//! may be secret.
 
 use serde::de::{DeserializeOwned, Deserializer, Visitor};
 use serde::{Deserialize, forward_to_deserialize_any};
 
-/// Why a body isn't what the endpoint takes.
+/// A request body that does not match the endpoint's schema.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("invalid request body: {what} at line {line} column {column}")]
+#[error("invalid request body: {reason} at line {line} column {column}")]
 pub struct InvalidBody {
-    what: String,
+    reason: String,
     line: usize,
     column: usize,
 }
 
-/// Reads a whole body.
+/// Parses a complete request body.
 ///
 /// # Errors
-/// [`InvalidBody`] says where and what was expected. Nesting deeper than `serde_json`'s limit of 128 is one.
+/// Returns [`InvalidBody`] with the position and the expected input. Nesting is limited to 128 levels.
 pub fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, InvalidBody> {
     serde_json::from_slice(body).map(|Object(value)| value).map_err(|error| InvalidBody {
-        what: describe(&error),
+        reason: describe(&error),
         line: error.line(),
         column: error.column(),
     })
 }
 
-/// A value that is written as a JSON object and as nothing else. By itself, `serde` takes an array of a
-/// struct's fields for the struct too.
+/// Accepts only a JSON object. By default, `serde` also deserializes structs from arrays.
 #[derive(Debug, Clone)]
 pub struct Object<T>(pub T);
 
@@ -36,7 +35,7 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Object<T> {
     }
 }
 
-/// Asks for an object, whatever it is asked for.
+/// Forwards every deserialization method to `deserialize_map`.
 struct ObjectOnly<D>(D);
 
 impl<'de, D: Deserializer<'de>> Deserializer<'de> for ObjectOnly<D> {
@@ -52,10 +51,10 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for ObjectOnly<D> {
     }
 }
 
-/// What went wrong, made of the names that our own types declare and of nothing else.
+/// Describes an error using only names declared by our own types.
 ///
-/// The messages of `serde` put what was submitted first and what was expected last, behind `, expected `;
-/// a missing or duplicate field is named by the type that declares it.
+/// `serde` messages put the input before `, expected `, so only the text after it is safe. Names of missing and
+/// duplicate fields come from the type.
 fn describe(error: &serde_json::Error) -> String {
     if !error.is_data() {
         return "malformed JSON".to_owned();
@@ -68,10 +67,10 @@ fn describe(error: &serde_json::Error) -> String {
             return format!("{declared}{field}`");
         }
     }
-    let what = if text.starts_with("unknown field") { "unknown field" } else { "mistyped value" };
+    let reason = if text.starts_with("unknown field") { "unknown field" } else { "mistyped value" };
     match text.rsplit_once(", expected ") {
-        Some((_, expected)) => format!("{what}, expected {}", without_position(expected)),
-        None => what.to_owned(),
+        Some((_, expected)) => format!("{reason}, expected {}", without_position(expected)),
+        None => reason.to_owned(),
     }
 }
 
@@ -91,7 +90,7 @@ mod tests {
     use crate::secrets::{CreateSecretRequest, VerifyRequest};
     use crate::tokens::IssueTokenRequest;
 
-    fn refuse<T: DeserializeOwned>(body: &str) -> String {
+    fn parse_error<T: DeserializeOwned>(body: &str) -> String {
         match parse::<T>(body.as_bytes()) {
             Ok(_) => panic_on(body),
             Err(error) => error.to_string(),
@@ -104,22 +103,23 @@ mod tests {
     }
 
     #[test]
-    fn an_error_names_the_field_and_the_place() {
+    fn error_names_field_and_position() {
         assert_eq!(
-            refuse::<VerifyRequest>("{}"),
+            parse_error::<VerifyRequest>("{}"),
             "invalid request body: missing field `value` at line 1 column 2"
         );
         assert_eq!(
-            refuse::<VerifyRequest>(r#"{"value":"a","value":"b"}"#),
+            parse_error::<VerifyRequest>(r#"{"value":"a","value":"b"}"#),
             "invalid request body: duplicate field `value` at line 1 column 20"
         );
         assert!(
-            refuse::<IssueTokenRequest>(r#"{"name":"n","role":"r","expires_in_secs":"x"}"#).contains("u64")
+            parse_error::<IssueTokenRequest>(r#"{"name":"n","role":"r","expires_in_secs":"x"}"#)
+                .contains("u64")
         );
     }
 
     #[test]
-    fn an_error_never_repeats_what_was_submitted() {
+    fn error_never_echoes_input() {
         let canary = "CANARY, expected CANARY `CANARY`";
         for body in [
             format!(r#"{{"{canary}":1}}"#),
@@ -131,39 +131,39 @@ mod tests {
             format!(r#"{{"name":"{canary}"#),
             format!(r#"{{"missing field `{canary}`":1}}"#),
         ] {
-            let message = refuse::<CreateSecretRequest>(&body);
+            let message = parse_error::<CreateSecretRequest>(&body);
             assert!(!message.contains("CANARY"), "{message}");
         }
     }
 
-    /// An array of a struct's fields, and a word written as an object, were taken for what they are not.
+    /// Regression test: arrays were accepted as structs, and objects as enum values.
     #[test]
-    fn nothing_but_an_object_is_an_object_and_nothing_but_a_string_is_a_word() {
+    fn rejects_alternative_representations() {
         for body in [r#"["CANARY"]"#, r#""CANARY""#, "7", "null", "[]", ""] {
-            refuse::<VerifyRequest>(body);
+            parse_error::<VerifyRequest>(body);
         }
-        refuse::<SetPermissionsRequest>(r#"{"permissions":[["read","*"]]}"#);
-        refuse::<CreateRoleRequest>(r#"{"name":"r","permissions":[["read","*"]]}"#);
+        parse_error::<SetPermissionsRequest>(r#"{"permissions":[["read","*"]]}"#);
+        parse_error::<CreateRoleRequest>(r#"{"name":"r","permissions":[["read","*"]]}"#);
         for kind in [r#"{"manual":null}"#, "0", "null", r#"["manual"]"#, r#""Manual""#] {
             let message =
-                refuse::<CreateSecretRequest>(&format!(r#"{{"name":"n","kind":{kind},"value":"v"}}"#));
+                parse_error::<CreateSecretRequest>(&format!(r#"{{"name":"n","kind":{kind},"value":"v"}}"#));
             assert!(message.contains("manual or automatic"), "{message}");
         }
     }
 
     #[test]
-    fn depth_size_of_numbers_and_wrong_utf8_are_errors_and_no_panic() {
+    fn rejects_deep_nesting_bad_numbers_and_invalid_utf8() {
         let deep = "[".repeat(100_000);
-        assert!(refuse::<VerifyRequest>(&deep).contains("mistyped value"));
+        assert!(parse_error::<VerifyRequest>(&deep).contains("mistyped value"));
         let deep = format!(r#"{{"value":{deep}"#);
-        refuse::<VerifyRequest>(&deep);
-        refuse::<CreateSecretRequest>(&format!(
+        parse_error::<VerifyRequest>(&deep);
+        parse_error::<CreateSecretRequest>(&format!(
             r#"{{"name":"n","kind":"manual","grace_period_secs":1{}}}"#,
             "0".repeat(400)
         ));
-        refuse::<CreateSecretRequest>(r#"{"name":"n","kind":"manual","grace_period_secs":-1}"#);
-        refuse::<CreateSecretRequest>(r#"{"name":"n","kind":"manual","grace_period_secs":1.5}"#);
+        parse_error::<CreateSecretRequest>(r#"{"name":"n","kind":"manual","grace_period_secs":-1}"#);
+        parse_error::<CreateSecretRequest>(r#"{"name":"n","kind":"manual","grace_period_secs":1.5}"#);
         assert!(parse::<VerifyRequest>(b"{\"value\":\"\xff\"}").is_err());
-        refuse::<VerifyRequest>(r#"{"value":"a"} x"#);
+        parse_error::<VerifyRequest>(r#"{"value":"a"} x"#);
     }
 }

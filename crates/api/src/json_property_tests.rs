@@ -1,4 +1,4 @@
-//! Bodies of any kind, put together by proptest.
+//! Property tests for request body parsing.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
@@ -12,7 +12,7 @@ use crate::roles::{CreateRoleRequest, SetPermissionsRequest};
 use crate::secrets::{BatchReadRequest, CreateSecretRequest, UpdateSecretRequest, VerifyRequest};
 use crate::tokens::IssueTokenRequest;
 
-/// What every type of request has to say against a body.
+/// Parses the body as each request type and returns the errors.
 fn messages(body: &[u8]) -> Vec<String> {
     fn message<T: DeserializeOwned>(body: &[u8]) -> Option<String> {
         parse::<T>(body).err().map(|error| error.to_string())
@@ -48,7 +48,7 @@ const FIELDS: [&str; 16] = [
     "allowed_ips",
 ];
 
-/// A JSON string with the canary in it, and with what our own messages are put together from.
+/// Generates a JSON string that contains the canary and the delimiters used in error messages.
 fn any_text() -> impl Strategy<Value = String> {
     any::<String>().prop_map(|text| {
         let text = format!("CANARY{text}, expected CANARY `CANARY` at line CANARY");
@@ -56,7 +56,7 @@ fn any_text() -> impl Strategy<Value = String> {
     })
 }
 
-/// Any JSON there is, and some that is none.
+/// Generates arbitrary JSON, some of it malformed.
 fn any_json() -> impl Strategy<Value = String> {
     const WORDS: [&str; 6] = ["null", "true", "1e999", "-0", "01", r#""\ud800CANARY""#];
     let leaf = prop_oneof![
@@ -78,19 +78,19 @@ fn any_json() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn no_bytes_panic(body in vec(any::<u8>(), 0..256)) {
+    fn arbitrary_bytes_never_panic(body in vec(any::<u8>(), 0..256)) {
         messages(&body);
     }
 
     #[test]
-    fn no_json_is_repeated(body in any_json()) {
+    fn errors_never_echo_json(body in any_json()) {
         for message in messages(body.as_bytes()) {
             prop_assert!(!message.contains("CANARY"), "{message}");
         }
     }
 
     #[test]
-    fn no_cut_or_changed_json_is_repeated(body in any_json(), place: usize, byte: u8) {
+    fn errors_never_echo_corrupted_json(body in any_json(), place: usize, byte: u8) {
         let mut body = body.into_bytes();
         let place = place % body.len();
         body[place] = byte;
@@ -100,7 +100,7 @@ proptest! {
     }
 
     #[test]
-    fn any_text_comes_back_however_it_is_escaped(text: String) {
+    fn escaped_text_round_trips(text: String) {
         let escaped: String = text.encode_utf16().map(|unit| format!("\\u{unit:04x}")).collect();
         for written in [serde_json::to_string(&text).unwrap(), format!("\"{escaped}\"")] {
             let request: VerifyRequest = parse(format!(r#"{{"value":{written}}}"#).as_bytes()).unwrap();

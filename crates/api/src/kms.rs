@@ -1,16 +1,16 @@
-//! Key management on the wire.
+//! Wire types for KMS administration.
 
 use serde::{Deserialize, Serialize};
 
-/// `POST /v1/admin/kms/rewrap`: how the pass that it began ended. Counts are of versions;
-/// `failed` counts the cluster's integrity key too.
+/// `POST /v1/admin/kms/rewrap`: the result of the pass. Counts are versions; `failed` also includes the cluster's
+/// integrity key.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RewrapAnswer {
     pub scanned: u64,
     pub rewrapped: u64,
     pub failed: u64,
-    /// The rotation that the pass wrapped for; `null` for a master key that was never rotated.
+    /// The master key rotation that the pass targeted. `null` if the key was never rotated.
     pub target_rotation_at: Option<String>,
 }
 
@@ -18,26 +18,26 @@ pub struct RewrapAnswer {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RewrapStatus {
-    /// Whether the vault looks for rotations of itself.
+    /// Whether the server checks for master key rotations automatically.
     pub enabled: bool,
     /// Whether a pass is running.
     pub busy: bool,
-    /// Every version is wrapped at least as new as this.
+    /// All versions are wrapped with a key at least as recent as this rotation.
     pub last_completed_rotation_at: Option<String>,
-    /// The newest that the KMS knows, or, while it can't be asked, the vault.
+    /// The latest rotation reported by the KMS, or the last known one if the KMS is unavailable.
     pub latest_rotation_at: Option<String>,
     pub total_versions: u64,
     /// Versions that a pass would re-wrap.
     pub pending_versions: u64,
-    /// The master key that passes wrap for; `null` before there was a reason for one.
+    /// The master key that passes rewrap to. `null` until a pass is needed.
     pub target_key_id: Option<String>,
-    /// The one that is running.
+    /// The running pass.
     pub pass: Option<RewrapPass>,
-    /// The one that ended last.
+    /// The most recently finished pass.
     pub last_pass: Option<EndedRewrapPass>,
 }
 
-/// A pass, and how far it has come.
+/// The progress of a rewrap pass.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RewrapPass {
@@ -47,7 +47,7 @@ pub struct RewrapPass {
     pub failed: u64,
 }
 
-/// A pass that has ended.
+/// A finished rewrap pass.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EndedRewrapPass {

@@ -1,7 +1,6 @@
-//! The HTTP contract of the vault: its wire types, and a client of it. No rules and no storage.
+//! Wire types and a client for the native HTTP API.
 //!
-//! Requests are read by [`json::parse`] alone, which refuses what it doesn't know and never repeats what
-//! was submitted.
+//! Requests are parsed with [`json::parse`], which rejects unknown fields and never echoes input in errors.
 
 pub mod audit;
 pub mod backup;

@@ -1,8 +1,8 @@
-//! Lockouts on the wire.
+//! Wire types for lockouts.
 
 use serde::{Deserialize, Serialize};
 
-/// An address, or for IPv6 its /64, that this node answers 429.
+/// An IPv4 address or IPv6 /64 that this node has locked out.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockoutInfo {

@@ -1,5 +1,5 @@
-//! What the vault itself reads and writes of secrets: what [`secrets`](crate::secrets) has, whose types programs build and take
-//! apart as they were at the first release, and what has come since.
+//! The server's wire types for secrets. They extend those in [`secrets`](crate::secrets), which cannot gain fields
+//! without breaking clients.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,18 +11,18 @@ use serde_json::value::RawValue;
 use zeroize::Zeroizing;
 
 use crate::history::VersionEntry;
-use crate::rotation::{GeneratorInfo, TargetInfo, given};
+use crate::rotation::{GeneratorInfo, TargetInfo, nullable};
 use crate::secrets::{Kind, MaterialText, SecretMetadata, SecretValue, wiped_json};
 use crate::text::SecretText;
 
-/// What is sent as `application/merge-patch+json` (RFC 7396).
+/// The media type of a JSON merge patch (RFC 7396).
 pub const MERGE_PATCH_MEDIA_TYPE: &str = "application/merge-patch+json";
 
-/// JSON as it was written, wiped when dropped. Nobody has looked into it.
+/// Raw JSON text, wiped on drop.
 pub struct JsonText(Zeroizing<String>);
 
 impl JsonText {
-    /// The text itself. Don't keep, log or format it.
+    /// Returns the plaintext, which must not be logged or retained.
     #[must_use]
     pub fn expose(&self) -> &str {
         &self.0
@@ -36,8 +36,8 @@ impl<'de> Deserialize<'de> for JsonText {
     }
 }
 
-/// `POST /v1/secrets`. Which of `value`, `value_base64`, `data`, or `username` and `password` is given decides the format; what
-/// an automatic secret leaves out is generated.
+/// `POST /v1/secrets`. The format depends on whether `value`, `value_base64`, `data`, or `username` and `password` are
+/// given. An automatic secret's value is generated if omitted.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = CreateSecretRequest))]
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -46,7 +46,7 @@ pub struct CreateSecretBody {
     pub kind: Kind,
     #[serde(default)]
     pub value: Option<SecretText>,
-    /// Any bytes.
+    /// A base64-encoded binary value.
     #[serde(default)]
     pub value_base64: Option<SecretText>,
     /// A JSON object.
@@ -63,11 +63,11 @@ pub struct CreateSecretBody {
     pub rotation_interval_secs: Option<u64>,
     #[serde(default)]
     pub grace_period_secs: Option<u64>,
-    /// Past versions that are kept, 0 to 100.
+    /// Number of past versions to keep, 0 to 100.
     #[serde(default)]
     pub versions_max: Option<u64>,
-    /// Short texts that are not sealed.
-    #[serde(default, deserialize_with = "texts")]
+    /// Key-value metadata, stored unencrypted.
+    #[serde(default, deserialize_with = "unique_string_map")]
     pub custom_metadata: Option<BTreeMap<String, String>>,
     #[serde(default)]
     pub target: Option<TargetInfo>,
@@ -75,15 +75,15 @@ pub struct CreateSecretBody {
     pub generator: Option<GeneratorInfo>,
 }
 
-/// `PUT /v1/secrets/{name}`. What is left out stays as it is; a target or generator of `null` is taken away, and with
-/// `versions_max` of `null` as many are kept as for each secret of the kind.
+/// `PUT /v1/secrets/{name}`. Omitted fields are unchanged. `null` removes `target` or `generator`, and resets
+/// `versions_max` to the default.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = UpdateSecretRequest))]
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct UpdateSecretBody {
     #[serde(default)]
     pub value: Option<SecretText>,
-    /// Any bytes.
+    /// A base64-encoded binary value.
     #[serde(default)]
     pub value_base64: Option<SecretText>,
     /// A JSON object.
@@ -100,87 +100,89 @@ pub struct UpdateSecretBody {
     pub rotation_interval_secs: Option<u64>,
     #[serde(default)]
     pub grace_period_secs: Option<u64>,
-    #[serde(default, deserialize_with = "given")]
+    #[serde(default, deserialize_with = "nullable")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
     pub versions_max: Option<Option<u64>>,
-    /// In place of all that there were.
-    #[serde(default, deserialize_with = "texts")]
+    /// Replaces all existing custom metadata.
+    #[serde(default, deserialize_with = "unique_string_map")]
     pub custom_metadata: Option<BTreeMap<String, String>>,
-    #[serde(default, deserialize_with = "given")]
+    #[serde(default, deserialize_with = "nullable")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<TargetInfo>))]
     pub target: Option<Option<TargetInfo>>,
-    #[serde(default, deserialize_with = "given")]
+    #[serde(default, deserialize_with = "nullable")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<GeneratorInfo>))]
     pub generator: Option<Option<GeneratorInfo>>,
 }
 
-/// Texts by their keys, none of which stands twice.
-fn texts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<BTreeMap<String, String>>, D::Error> {
-    struct Texts(BTreeMap<String, String>);
+/// Deserializes a string map, rejecting duplicate keys.
+fn unique_string_map<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<BTreeMap<String, String>>, D::Error> {
+    struct StringMap(BTreeMap<String, String>);
 
-    impl<'de> Deserialize<'de> for Texts {
-        fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Texts, D::Error> {
-            deserializer.deserialize_map(TextsVisitor)
+    impl<'de> Deserialize<'de> for StringMap {
+        fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<StringMap, D::Error> {
+            deserializer.deserialize_map(StringMapVisitor)
         }
     }
 
-    struct TextsVisitor;
+    struct StringMapVisitor;
 
-    impl<'de> Visitor<'de> for TextsVisitor {
-        type Value = Texts;
+    impl<'de> Visitor<'de> for StringMapVisitor {
+        type Value = StringMap;
 
         fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
             f.write_str("an object of strings")
         }
 
-        fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Texts, A::Error> {
-            let mut texts = BTreeMap::new();
+        fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<StringMap, A::Error> {
+            let mut entries = BTreeMap::new();
             while let Some((key, text)) = map.next_entry()? {
-                if texts.insert(key, text).is_some() {
-                    return Err(A::Error::custom("a key twice, expected each once"));
+                if entries.insert(key, text).is_some() {
+                    return Err(A::Error::custom("duplicate key, expected unique keys"));
                 }
             }
-            Ok(Texts(texts))
+            Ok(StringMap(entries))
         }
     }
 
-    Ok(Option::<Texts>::deserialize(deserializer)?.map(|Texts(texts)| texts))
+    Ok(Option::<StringMap>::deserialize(deserializer)?.map(|StringMap(entries)| entries))
 }
 
-/// What `value` of an answer is, beside itself.
+/// How a response's `value` is encoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ValueForm {
     Text,
-    /// Bytes that are no text.
+    /// Binary data.
     Base64,
-    /// A JSON object, which the answer has as `data` too.
+    /// A JSON object, also returned as `data`.
     Map,
 }
 
-/// A secret with its material, as the vault answers it: a [`SecretValue`], in which older clients find what they know.
+/// A secret value response. It is a superset of [`SecretValue`], so older clients can parse it.
 pub struct SecretAnswer {
     pub secret: SecretValue,
     pub form: ValueForm,
 }
 
 impl SecretAnswer {
-    /// The answer's bytes, wiped when dropped.
+    /// Serializes into a buffer that is wiped on drop.
     ///
     /// # Errors
-    /// Where a map is no JSON.
+    /// Fails if a map is not valid JSON.
     pub fn to_json(&self) -> Result<Zeroizing<Vec<u8>>, serde_json::Error> {
         wiped_json(self.json_bytes_max(), self)
     }
 
-    /// The bytes of a list of answers, wiped when dropped.
+    /// Serializes a list into a buffer that is wiped on drop.
     ///
     /// # Errors
-    /// As above.
-    pub fn list_to_json(answers: &[SecretAnswer]) -> Result<Zeroizing<Vec<u8>>, serde_json::Error> {
-        wiped_json(answers.iter().map(SecretAnswer::json_bytes_max).sum(), answers)
+    /// Fails if a map is not valid JSON.
+    pub fn list_to_json(responses: &[SecretAnswer]) -> Result<Zeroizing<Vec<u8>>, serde_json::Error> {
+        wiped_json(responses.iter().map(SecretAnswer::json_bytes_max).sum(), responses)
     }
 
-    /// Bytes of the answer at most.
+    /// An upper bound on the serialized size.
     #[must_use]
     pub fn json_bytes_max(&self) -> usize {
         self.secret.json_bytes_max() + self.map().map_or(0, |json| json.expose().len())
@@ -194,7 +196,7 @@ impl SecretAnswer {
     }
 }
 
-/// Written by hand: a type that holds plaintext derives nothing that could show it.
+/// Implemented manually, because types that hold plaintext must not derive traits that expose it.
 impl Serialize for SecretAnswer {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(None)?;
@@ -204,14 +206,14 @@ impl Serialize for SecretAnswer {
         }
         if let Some(json) = self.map() {
             let raw: &RawValue = serde_json::from_str(json.expose())
-                .map_err(|_| serde::ser::Error::custom("a stored map is no JSON"))?;
+                .map_err(|_| serde::ser::Error::custom("stored map is not valid JSON"))?;
             map.serialize_entry("data", raw)?;
         }
         map.end()
     }
 }
 
-/// A secret without its material, as the vault answers it. What its owner didn't say of its history is left out.
+/// A secret metadata response. Unset retention and custom metadata are omitted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct MetadataAnswer {
     #[serde(flatten)]
@@ -222,7 +224,7 @@ pub struct MetadataAnswer {
     pub custom_metadata: BTreeMap<String, String>,
 }
 
-/// One version of `GET /v1/versions/{name}?past=true`. With `current` it is one of the list without past ones, too.
+/// An item of `GET /v1/versions/{name}?past=true`. `current` keeps it compatible with the default listing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct VersionAnswer {
     #[serde(flatten)]

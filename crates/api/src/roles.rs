@@ -1,4 +1,4 @@
-//! Roles on the wire.
+//! Wire types for roles.
 
 use hyperion_vault_core::policy::{Role, Rule};
 use serde::{Deserialize, Serialize};
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::json::Object;
 use crate::time::rfc3339;
 
-/// One rule: what may be done on which names.
+/// Allows an action on the secrets that match a path.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

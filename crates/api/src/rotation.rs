@@ -1,4 +1,4 @@
-//! Targets, generators and the state of rotations on the wire.
+//! Wire types for rotation targets, generators and rotation status.
 
 use hyperion_vault_core::generator as domain;
 use hyperion_vault_core::secret::{Secret, SecretKind};
@@ -7,13 +7,13 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::time::rfc3339;
 
-/// Characters of a generated value where a generator names no number: as many as every value has.
+/// Matches the length of values generated without a custom generator.
 const LENGTH_DEFAULT: u32 = 43;
-/// Where a generator names no alphabet: base64url (RFC 4648 §5).
+/// The base64url alphabet (RFC 4648 §5).
 const ALPHABET_DEFAULT: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 const STRATEGY_ALTERNATING: &str = "alternating";
 
-/// Where rotations apply a new password.
+/// The database to which rotations apply the new password.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -21,13 +21,13 @@ pub struct TargetInfo {
     /// `postgres` or `pg_replica`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// `host:port`, among which the primary is found.
+    /// `host:port` addresses that are searched for the primary.
     pub hosts: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
-    /// `alternating`, with `roles`.
+    /// Set to `alternating` to switch between the two `roles`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub strategy: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -77,55 +77,54 @@ impl From<&Target> for TargetInfo {
     }
 }
 
-/// How a secret's material is generated.
+/// Rules for generating a secret's value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "GeneratorMembers", into = "GeneratorMembers")]
+#[serde(from = "GeneratorFields", into = "GeneratorFields")]
 pub struct GeneratorInfo {
     pub length: u32,
-    /// The characters that a value is made of. On further lines, each a part of them that every value has a character of:
-    /// [`GeneratorInfo::requiring`] writes those.
+    /// The allowed characters. Each additional line is a required character set, added by [`GeneratorInfo::requiring`].
     pub alphabet: String,
 }
 
-/// Begins what a value must have, in an alphabet. No alphabet contains it.
-const REQUIRED: char = '\n';
+/// Separates the required character sets. It is never valid in an alphabet.
+const SET_SEPARATOR: char = '\n';
 
-/// The same on the wire.
+/// Rules for generating a secret's value.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct GeneratorMembers {
+struct GeneratorFields {
     #[serde(default = "length_default")]
     length: u32,
     #[serde(default = "alphabet_default")]
     alphabet: String,
-    /// Sets of characters of the alphabet; every value has at least one of each.
+    /// Subsets of the alphabet. Each value contains at least one character from each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     require: Vec<String>,
 }
 
-impl From<GeneratorMembers> for GeneratorInfo {
-    fn from(members: GeneratorMembers) -> GeneratorInfo {
-        // What no alphabet contains is refused as such, and not taken for the beginning of something else.
-        let plain = |text: &str| text.replace(REQUIRED, " ");
-        let sets: Vec<_> = members.require.iter().map(|set| plain(set)).collect();
-        let info = GeneratorInfo { length: members.length, alphabet: plain(&members.alphabet) };
+impl From<GeneratorFields> for GeneratorInfo {
+    fn from(fields: GeneratorFields) -> GeneratorInfo {
+        // Replace newlines with another invalid character, so that they are rejected instead of acting as separators.
+        let plain = |text: &str| text.replace(SET_SEPARATOR, " ");
+        let sets: Vec<_> = fields.require.iter().map(|set| plain(set)).collect();
+        let info = GeneratorInfo { length: fields.length, alphabet: plain(&fields.alphabet) };
         info.requiring(sets.iter().map(String::as_str))
     }
 }
 
-impl From<GeneratorInfo> for GeneratorMembers {
-    fn from(info: GeneratorInfo) -> GeneratorMembers {
+impl From<GeneratorInfo> for GeneratorFields {
+    fn from(info: GeneratorInfo) -> GeneratorFields {
         let (alphabet, require) = info.parts();
         let require = require.map(str::to_owned).collect();
-        GeneratorMembers { length: info.length, alphabet: alphabet.to_owned(), require }
+        GeneratorFields { length: info.length, alphabet: alphabet.to_owned(), require }
     }
 }
 
 #[cfg(feature = "openapi")]
 impl utoipa::PartialSchema for GeneratorInfo {
     fn schema() -> utoipa::openapi::RefOr<utoipa::openapi::schema::Schema> {
-        GeneratorMembers::schema()
+        GeneratorFields::schema()
     }
 }
 
@@ -141,25 +140,25 @@ fn alphabet_default() -> String {
 }
 
 impl GeneratorInfo {
-    /// Values of so many characters out of `alphabet`, or out of that of every value.
+    /// Creates a generator of `length` characters. The alphabet defaults to base64url.
     #[must_use]
     pub fn new(length: u32, alphabet: Option<String>) -> GeneratorInfo {
         GeneratorInfo { length, alphabet: alphabet.unwrap_or_else(alphabet_default) }
     }
 
-    /// With at least one character of each of these sets in every value: `0123456789`, for a system that asks for a digit.
+    /// Requires at least one character from each set, such as `0123456789` for a digit.
     #[must_use]
     pub fn requiring<'s>(mut self, sets: impl IntoIterator<Item = &'s str>) -> GeneratorInfo {
         for set in sets {
-            self.alphabet.push(REQUIRED);
+            self.alphabet.push(SET_SEPARATOR);
             self.alphabet.push_str(set);
         }
         self
     }
 
-    /// The alphabet itself, and what every value has of it.
+    /// Splits the alphabet from the required sets.
     fn parts(&self) -> (&str, impl Iterator<Item = &str>) {
-        let mut lines = self.alphabet.split(REQUIRED);
+        let mut lines = self.alphabet.split(SET_SEPARATOR);
         (lines.next().unwrap_or_default(), lines)
     }
 
@@ -178,7 +177,7 @@ impl From<&domain::Generator> for GeneratorInfo {
     }
 }
 
-/// How the rotations of an automatic secret go.
+/// The rotation status of an automatic secret.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RotationInfo {
@@ -186,7 +185,7 @@ pub struct RotationInfo {
     pub state: String,
     pub last_attempt_at: Option<String>,
     pub last_error: Option<String>,
-    /// Attempts that failed since the last one that didn't.
+    /// Number of consecutive failed attempts.
     pub failures: u32,
     pub next_attempt_at: Option<String>,
 }
@@ -214,8 +213,8 @@ impl RotationInfo {
     }
 }
 
-/// A member that may be left out, or be `null` to take away what there is.
-pub(crate) fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+/// Distinguishes an explicit `null`, which clears a setting, from an omitted field.
+pub(crate) fn nullable<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
     deserializer: D,
 ) -> Result<Option<Option<T>>, D::Error> {
     Option::deserialize(deserializer).map(Some)
@@ -227,7 +226,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rules_are_a_member_of_their_own_on_the_wire() {
+    fn required_sets_use_separate_field() {
         let json = r#"{"length":20,"alphabet":"abcdefghijklmnop012!","require":["012","!"]}"#;
         let info: GeneratorInfo = serde_json::from_str(json).unwrap();
         assert_eq!(
@@ -243,6 +242,6 @@ mod tests {
         );
         let line_break = r#"{"alphabet":"abcdefghijklmnop\nabc"}"#;
         let refused = serde_json::from_str::<GeneratorInfo>(line_break).unwrap().parse();
-        assert_eq!(refused, Err(domain::GeneratorError::Alphabet), "no way round the member");
+        assert_eq!(refused, Err(domain::GeneratorError::Alphabet), "a newline must not add a required set");
     }
 }

@@ -1,4 +1,4 @@
-//! Descriptions of wire types that can't be derived from them.
+//! OpenAPI schemas that cannot be derived.
 
 use std::borrow::Cow;
 
@@ -12,7 +12,7 @@ use crate::material::MetadataAnswer;
 use crate::secrets::{Kind, SecretMetadata, SecretValue};
 use crate::text::SecretText;
 
-/// Text that is kept out of sight.
+/// The `password` format makes API viewers mask the text.
 impl PartialSchema for SecretText {
     fn schema() -> RefOr<Schema> {
         let format = SchemaFormat::KnownFormat(KnownFormat::Password);
@@ -22,12 +22,12 @@ impl PartialSchema for SecretText {
 
 impl ToSchema for SecretText {}
 
-/// By its format it has a value, or a username and a password.
+/// Has either a value or a username and password, depending on the format.
 impl PartialSchema for SecretValue {
     fn schema() -> RefOr<Schema> {
         let both = OneOfBuilder::new()
             .item(Schema::Object(opaque()))
-            .item(Schema::Object(value_of("userpass", &["username", "password"])));
+            .item(Schema::Object(value_schema("userpass", &["username", "password"])));
         Schema::OneOf(both.build()).into()
     }
 }
@@ -38,28 +38,28 @@ impl ToSchema for SecretValue {
     }
 }
 
-/// Bytes that are no text are base64, and a map is there as an object too.
+/// Binary values add `encoding`, and maps add `data`.
 fn opaque() -> Object {
     let base64 = ObjectBuilder::new().schema_type(Type::String).enum_values(Some(["base64"]));
-    ObjectBuilder::from(value_of("opaque", &["value"]))
+    ObjectBuilder::from(value_schema("opaque", &["value"]))
         .property("encoding", base64.build())
         .property("data", ObjectBuilder::new().schema_type(Type::Object).build())
         .build()
 }
 
-/// What a client of the first release knows, and what may be left out.
+/// Extends the first release's schema with optional fields.
 impl PartialSchema for MetadataAnswer {
     fn schema() -> RefOr<Schema> {
-        let RefOr::T(Schema::Object(known)) = SecretMetadata::schema() else {
+        let RefOr::T(Schema::Object(base)) = SecretMetadata::schema() else {
             return SecretMetadata::schema();
         };
         let number = ObjectBuilder::new().schema_type(Type::Integer).minimum(Some(0.0)).maximum(Some(100.0));
         let text = ObjectBuilder::new().schema_type(Type::String);
         let texts = ObjectBuilder::new().schema_type(Type::Object).additional_properties(Some(text));
-        let all = ObjectBuilder::from(known).property("versions_max", number.build());
+        let all = ObjectBuilder::from(base).property("versions_max", number.build());
         let readable = ObjectBuilder::new()
             .schema_type(Type::Boolean)
-            .description(Some("false: its current version was deleted, or it never had one"));
+            .description(Some("false if the current version is deleted or the secret has no versions"));
         let all = all.property("custom_metadata", texts.build()).property("readable", readable.build());
         Schema::Object(all.build()).into()
     }
@@ -75,21 +75,21 @@ impl ToSchema for MetadataAnswer {
     }
 }
 
-fn value_of(format: &str, members: &[&str]) -> Object {
+fn value_schema(format: &str, fields: &[&str]) -> Object {
     let text = || ObjectBuilder::new().schema_type(Type::String).build();
-    let word = ObjectBuilder::new().schema_type(Type::String).enum_values(Some([format]));
+    let format_schema = ObjectBuilder::new().schema_type(Type::String).enum_values(Some([format]));
     let version = ObjectBuilder::new().schema_type(Type::Integer).minimum(Some(1.0));
     let value = ObjectBuilder::new()
         .property("name", text())
         .required("name")
         .property("kind", Ref::from_schema_name(Kind::name()))
         .required("kind")
-        .property("format", word.build())
+        .property("format", format_schema.build())
         .required("format")
         .property("version", version.build())
         .required("version")
         .property("created_at", text())
         .required("created_at");
-    let members = members.iter();
-    members.fold(value, |value, name| value.property(*name, SecretText::schema()).required(*name)).build()
+    let fields = fields.iter();
+    fields.fold(value, |value, name| value.property(*name, SecretText::schema()).required(*name)).build()
 }

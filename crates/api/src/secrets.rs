@@ -1,4 +1,4 @@
-//! Secrets on the wire.
+//! Wire types for secrets.
 
 use std::fmt;
 
@@ -10,11 +10,11 @@ use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use zeroize::Zeroizing;
 
-use crate::rotation::{GeneratorInfo, RotationInfo, TargetInfo, given};
+use crate::rotation::{GeneratorInfo, RotationInfo, TargetInfo, nullable};
 use crate::text::SecretText;
 use crate::time::{parse_rfc3339, rfc3339};
 
-/// Who changes the material: `manual` or `automatic`.
+/// Whether a secret is updated manually or rotated automatically.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -23,7 +23,7 @@ pub enum Kind {
     Automatic,
 }
 
-/// Written by hand: `serde`'s own takes `{"manual": null}` too.
+/// Implemented manually, because the derived version also accepts `{"manual": null}`.
 impl<'de> Deserialize<'de> for Kind {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Kind, D::Error> {
         deserializer.deserialize_str(KindVisitor)
@@ -48,7 +48,7 @@ impl Visitor<'_> for KindVisitor {
     }
 }
 
-/// What the material is.
+/// The format of a secret's value.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -57,8 +57,8 @@ pub enum Format {
     UserPass,
 }
 
-/// `POST /v1/secrets`. Which of `value` or `username` and `password` is given decides the format; what an
-/// automatic secret leaves out is generated.
+/// `POST /v1/secrets`. The format depends on whether `value` or `username` and `password` are given. An automatic
+/// secret's value is generated if omitted.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -83,7 +83,7 @@ pub struct CreateSecretRequest {
     pub generator: Option<GeneratorInfo>,
 }
 
-/// `PUT /v1/secrets/{name}`. What is left out stays as it is; a target or generator of `null` is taken away.
+/// `PUT /v1/secrets/{name}`. Omitted fields are unchanged. `null` removes `target` or `generator`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -100,10 +100,10 @@ pub struct UpdateSecretRequest {
     pub rotation_interval_secs: Option<u64>,
     #[serde(default)]
     pub grace_period_secs: Option<u64>,
-    #[serde(default, deserialize_with = "given")]
+    #[serde(default, deserialize_with = "nullable")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<TargetInfo>))]
     pub target: Option<Option<TargetInfo>>,
-    #[serde(default, deserialize_with = "given")]
+    #[serde(default, deserialize_with = "nullable")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<GeneratorInfo>))]
     pub generator: Option<Option<GeneratorInfo>>,
 }
@@ -116,7 +116,7 @@ pub struct VerifyRequest {
     pub value: SecretText,
 }
 
-/// Whether the value is that of a version which is current or in grace, and of which one.
+/// Whether the value matches the current version or one in its grace period, and which version matched.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VerifyAnswer {
@@ -132,43 +132,43 @@ pub struct BatchReadRequest {
     pub names: Vec<String>,
 }
 
-/// The material of one version.
+/// The value of one version.
 pub enum MaterialText {
     Opaque { value: SecretText },
     UserPass { username: SecretText, password: SecretText },
 }
 
-/// A secret with its material. It goes to bytes by [`SecretValue::to_json`] alone, which wipes them.
+/// A secret and its value. Serialize it with [`SecretValue::to_json`], which wipes its buffer.
 pub struct SecretValue {
     pub name: String,
     pub kind: Kind,
     pub format: Format,
     pub version: u64,
     pub material: MaterialText,
-    /// When this version was made.
+    /// When this version was created.
     pub created_at: Timestamp,
 }
 
-/// Bytes for a value beside its material: keys, punctuation, the longest name and a time.
+/// Capacity for everything but the value: field names, punctuation, the name and a timestamp.
 const VALUE_FRAME_BYTES: usize = 512;
 impl SecretValue {
-    /// The answer's bytes, wiped when dropped.
+    /// Serializes into a buffer that is wiped on drop.
     ///
     /// # Errors
-    /// None in practice: a map of strings has no way to fail.
+    /// Never fails in practice.
     pub fn to_json(&self) -> Result<Zeroizing<Vec<u8>>, serde_json::Error> {
         wiped_json(self.json_bytes_max(), self)
     }
 
-    /// The bytes of a list of values, wiped when dropped.
+    /// Serializes a list into a buffer that is wiped on drop.
     ///
     /// # Errors
-    /// None in practice, as above.
+    /// Never fails in practice.
     pub fn list_to_json(values: &[SecretValue]) -> Result<Zeroizing<Vec<u8>>, serde_json::Error> {
         wiped_json(values.iter().map(SecretValue::json_bytes_max).sum(), values)
     }
 
-    /// Bytes of the answer at most.
+    /// An upper bound on the serialized size.
     #[must_use]
     pub fn json_bytes_max(&self) -> usize {
         let material = match &self.material {
@@ -181,17 +181,17 @@ impl SecretValue {
     }
 }
 
-/// Room is made at once, so that no growing buffer leaves a copy behind.
+/// Preallocates the buffer, because reallocation would leave unwiped copies.
 pub(crate) fn wiped_json<T: Serialize + ?Sized>(
     size: usize,
-    what: &T,
+    value: &T,
 ) -> Result<Zeroizing<Vec<u8>>, serde_json::Error> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(size + VALUE_FRAME_BYTES));
-    serde_json::to_writer(&mut *bytes, what)?;
+    serde_json::to_writer(&mut *bytes, value)?;
     Ok(bytes)
 }
 
-/// Bytes of the text as a JSON string: a control character takes six (`\u0000`) at most.
+/// An upper bound on the JSON-escaped length. A control character takes up to six bytes (`\u0000`).
 pub(crate) fn escaped_bytes(text: &SecretText) -> usize {
     let escaped = |byte: u8| match byte {
         0..0x20 => 6,
@@ -201,7 +201,7 @@ pub(crate) fn escaped_bytes(text: &SecretText) -> usize {
     text.expose().bytes().map(escaped).sum()
 }
 
-/// Written by hand: a type that holds plaintext derives nothing that could show it.
+/// Implemented manually, because types that hold plaintext must not derive traits that expose it.
 impl Serialize for SecretValue {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(None)?;
@@ -227,11 +227,10 @@ impl SecretValue {
     }
 }
 
-/// As an answer has it.
 impl<'de> Deserialize<'de> for SecretValue {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<SecretValue, D::Error> {
         #[derive(Deserialize)]
-        struct Members {
+        struct Fields {
             name: String,
             kind: Kind,
             format: Format,
@@ -241,26 +240,26 @@ impl<'de> Deserialize<'de> for SecretValue {
             password: Option<SecretText>,
             created_at: String,
         }
-        let members = Members::deserialize(deserializer)?;
-        let material = match (members.format, members.value, members.username, members.password) {
+        let fields = Fields::deserialize(deserializer)?;
+        let material = match (fields.format, fields.value, fields.username, fields.password) {
             (Format::Opaque, Some(value), None, None) => MaterialText::Opaque { value },
             (Format::UserPass, None, Some(username), Some(password)) => {
                 MaterialText::UserPass { username, password }
             }
-            _ => return Err(D::Error::custom("the material is not of the format that is named")),
+            _ => return Err(D::Error::custom("the value fields do not match the format")),
         };
         Ok(SecretValue {
-            name: members.name,
-            kind: members.kind,
-            format: members.format,
-            version: members.version,
+            name: fields.name,
+            kind: fields.kind,
+            format: fields.format,
+            version: fields.version,
             material,
-            created_at: parse_rfc3339(&members.created_at).map_err(D::Error::custom)?,
+            created_at: parse_rfc3339(&fields.created_at).map_err(D::Error::custom)?,
         })
     }
 }
 
-/// A secret without its material.
+/// A secret's metadata, without its value.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SecretMetadata {
@@ -276,7 +275,7 @@ pub struct SecretMetadata {
     pub updated_at: String,
     pub target: Option<TargetInfo>,
     pub generator: Option<GeneratorInfo>,
-    /// How its rotations go; `null` for a manual secret.
+    /// Rotation status. `null` for a manual secret.
     pub rotation: Option<RotationInfo>,
 }
 
@@ -311,7 +310,7 @@ impl From<domain::SecretKind> for Kind {
 impl From<domain::SecretFormat> for Format {
     fn from(format: domain::SecretFormat) -> Format {
         match format {
-            // Clients that know no maps go on reading their lists.
+            // Report maps as opaque so that older clients can still parse listings.
             domain::SecretFormat::Opaque | domain::SecretFormat::Map => Format::Opaque,
             domain::SecretFormat::UserPass => Format::UserPass,
         }
@@ -339,7 +338,7 @@ impl From<&Secret> for SecretMetadata {
 }
 
 impl VersionInfo {
-    /// What may be told of a version to who may see the secret.
+    /// Extracts a version's metadata.
     #[must_use]
     pub fn of(number: VersionNumber, version: &Version, current: VersionNumber) -> VersionInfo {
         VersionInfo {

@@ -1,11 +1,11 @@
-//! Secret text at the border: what came in a request or a setting, and what goes out in an answer.
+//! Secret strings in requests, responses and settings.
 
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer};
 use zeroize::Zeroizing;
 
-/// Text that must not be shown anywhere but in the answer it was asked for in. It is wiped when dropped, and has
-/// neither `Debug` nor `Display`, so that no message can show it by accident.
+/// A secret string that is wiped on drop. It implements neither `Debug` nor `Display`, so it cannot be logged by
+/// accident.
 pub struct SecretText(Zeroizing<String>);
 
 impl SecretText {
@@ -14,7 +14,7 @@ impl SecretText {
         SecretText(text)
     }
 
-    /// The text itself. Don't keep, log or format it.
+    /// Returns the plaintext, which must not be logged or retained.
     #[must_use]
     pub fn expose(&self) -> &str {
         &self.0

@@ -1,8 +1,8 @@
-//! Times on the wire: RFC 3339, UTC, with milliseconds.
+//! Timestamps in RFC 3339 format, in UTC with milliseconds.
 
 use hyperion_vault_core::time::Timestamp;
 
-/// `2026-01-02T03:04:05.678Z`. A time beyond what the format can say is shown as the last that it can.
+/// Formats as `2026-01-02T03:04:05.678Z`, saturating at the latest representable time.
 #[must_use]
 pub fn rfc3339(at: Timestamp) -> String {
     let ms = i64::try_from(at.as_unix_ms()).unwrap_or(i64::MAX);
@@ -10,7 +10,7 @@ pub fn rfc3339(at: Timestamp) -> String {
     format!("{at:.3}")
 }
 
-/// A text is no time of RFC 3339 after 1970.
+/// The text is not an RFC 3339 timestamp, or is before 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("must be a time such as 2026-01-02T03:04:05Z")]
 pub struct NotATime;
@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_go_out_in_utc_with_milliseconds_and_come_back() {
+    fn timestamps_round_trip() {
         let at = Timestamp::from_unix_ms(1_767_323_045_678);
         assert_eq!(rfc3339(at), "2026-01-02T03:04:05.678Z");
         assert_eq!(parse_rfc3339(&rfc3339(at)), Ok(at));

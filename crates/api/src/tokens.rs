@@ -1,4 +1,4 @@
-//! Tokens on the wire.
+//! Wire types for tokens.
 
 use hyperion_vault_core::service_token::ServiceToken;
 use hyperion_vault_core::token::Token;
@@ -21,7 +21,7 @@ pub struct IssueTokenRequest {
     pub allowed_ips: Option<Vec<String>>,
 }
 
-/// A token, shown this once. It goes to bytes by [`IssuedToken::to_json`] alone, which wipes them.
+/// A new token, which is returned only once.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Deserialize)]
 pub struct IssuedToken {
@@ -31,12 +31,12 @@ pub struct IssuedToken {
 }
 
 impl IssuedToken {
-    /// The answer's bytes, wiped when dropped. Names and tokens have no character that JSON escapes.
+    /// Serializes into a buffer that is wiped on drop. Names and tokens need no JSON escaping.
     #[must_use]
     pub fn to_json(&self) -> Zeroizing<Vec<u8>> {
         let (name, role, token) = (&self.name, &self.role, self.token.expose());
         let parts = [r#"{"name":""#, name, r#"","role":""#, role, r#"","token":""#, token, r#""}"#];
-        // Room for all of it at once: bytes that grew would leave a copy of the token behind, unwiped.
+        // Preallocate, because reallocation would leave an unwiped copy of the token.
         let mut json = Zeroizing::new(Vec::with_capacity(parts.iter().map(|part| part.len()).sum()));
         for part in parts {
             json.extend_from_slice(part.as_bytes());
@@ -45,7 +45,7 @@ impl IssuedToken {
     }
 }
 
-/// A token without what makes it one.
+/// A token's metadata, without its secret.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TokenInfo {
@@ -72,16 +72,16 @@ impl From<&Token> for TokenInfo {
     }
 }
 
-/// A token that a login or another token gave, one of `GET /v1/tokens?given=true`.
+/// A service token, as listed by `GET /v1/tokens?given=true`.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct GivenTokenInfo {
-    /// Names the token without being it: `DELETE /v1/tokens/{name}` takes it.
+    /// A non-secret identifier, accepted by `DELETE /v1/tokens/{name}`.
     pub accessor: String,
-    /// Who has it, as the audit log says it.
+    /// The token's owner, as recorded in the audit log.
     pub identity: String,
-    /// The call that gave it, such as `auth/github/login`.
+    /// The endpoint that issued the token, such as `auth/github/login`.
     pub path: String,
     pub policies: Vec<String>,
     pub roles: Vec<String>,
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_issued_token_is_written_without_growing() {
+    fn serializes_token_without_reallocating() {
         let token = SecretText::new(Zeroizing::new("hvt_0123456789abcdef".to_owned()));
         let json = IssuedToken { name: "deploy".to_owned(), role: "ops".to_owned(), token }.to_json();
         assert_eq!(*json, br#"{"name":"deploy","role":"ops","token":"hvt_0123456789abcdef"}"#);

@@ -1,14 +1,13 @@
-//! Bytes that come in pieces and leave no copy behind.
+//! Buffers chunks without leaving copies in freed memory.
 
 use bytes::Bytes;
 use zeroize::{Zeroize, Zeroizing};
 
-/// Bytes gathered from pieces; wiped when dropped.
+/// A growable buffer that is wiped on drop.
 #[derive(Default)]
 pub struct Wiped(Zeroizing<Vec<u8>>);
 
 impl Wiped {
-    /// With room for so many bytes.
     #[must_use]
     pub fn with_capacity(bytes: usize) -> Wiped {
         Wiped(Zeroizing::new(Vec::with_capacity(bytes)))
@@ -24,17 +23,17 @@ impl Wiped {
         self.0.is_empty()
     }
 
-    /// Adds a piece, and wipes it where nobody else holds it.
-    pub fn take(&mut self, piece: Bytes) {
-        let needed = self.0.len() + piece.len();
+    /// Appends a chunk, then wipes it if it is uniquely owned.
+    pub fn take(&mut self, chunk: Bytes) {
+        let needed = self.0.len() + chunk.len();
         if needed > self.0.capacity() {
-            // A growing `Vec` would free the smaller one as it is.
+            // Grow manually, because `Vec` would free the old allocation without wiping it.
             let mut larger = Zeroizing::new(Vec::with_capacity(needed.max(self.0.capacity() * 2)));
             larger.extend_from_slice(&self.0);
             self.0 = larger;
         }
-        self.0.extend_from_slice(&piece);
-        wipe(piece);
+        self.0.extend_from_slice(&chunk);
+        wipe(chunk);
     }
 
     #[must_use]
@@ -43,9 +42,9 @@ impl Wiped {
     }
 }
 
-/// Wipes bytes that nobody else holds.
+/// Wipes the bytes if they are uniquely owned.
 pub fn wipe(bytes: Bytes) {
-    if let Ok(mut ours) = bytes.try_into_mut() {
-        ours.as_mut().zeroize();
+    if let Ok(mut owned) = bytes.try_into_mut() {
+        owned.as_mut().zeroize();
     }
 }

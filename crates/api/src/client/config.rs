@@ -1,4 +1,4 @@
-//! What a client is told of its cluster.
+//! Client configuration.
 
 use std::time::Duration;
 
@@ -10,39 +10,39 @@ use zeroize::Zeroizing;
 use super::error::describe;
 use crate::text::SecretText;
 
-/// No connection takes longer to come about: less than a node has for its answer, so that it is known which was waited for.
-const CONNECT_WITHIN: Duration = Duration::from_secs(4);
-/// A connection without a word is asked whether it lives: nobody else finds out during a long upload.
-const KEPT_ALIVE_EVERY: Duration = Duration::from_secs(30);
+/// Shorter than the response timeout, so that a connect timeout can be told apart from an unknown outcome.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
+/// TCP keepalive detects dead connections during long uploads.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Where a cluster is, and with which token it is asked.
+/// Addresses, credentials and TLS settings for a cluster.
 pub struct ClientConfig {
-    /// `http://host:port` or `https://host:port`, of one node or of several. The proxy that the environment names is used
-    /// when all of them are `https://`.
+    /// Node addresses, as `http://host:port` or `https://host:port`. Proxy environment variables apply only if all use
+    /// HTTPS.
     pub addresses: Vec<String>,
     pub token: Option<SecretText>,
-    /// Authorities that vouch for the nodes, PEM; absent: those of the machine.
+    /// PEM CA certificates used to verify the server. Defaults to the system's.
     pub authorities: Option<Vec<u8>>,
-    /// Certificate and private key, PEM, for nodes that ask their clients for one.
+    /// PEM client certificate and private key for mutual TLS.
     pub identity: Option<Zeroizing<Vec<u8>>>,
-    /// How long a request is tried in all.
+    /// Total time for which a request is retried.
     pub try_for: Duration,
 }
 
-/// A part of the configuration that can't be used.
+/// An invalid client configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
-    #[error("no address of any node")]
+    #[error("no server address configured")]
     NoAddress,
-    #[error("{0:?} is no address such as https://vault.example:8200")]
+    #[error("invalid address {0:?}; expected a URL such as https://vault.example:8200")]
     Address(String),
-    #[error("the token holds a character that no token has")]
+    #[error("the token contains an invalid character")]
     Token,
-    #[error("the authorities can't be read: {0}")]
+    #[error("invalid CA certificates: {0}")]
     Authorities(String),
-    #[error("the client's certificate and key can't be read: {0}")]
+    #[error("invalid client certificate or key: {0}")]
     Identity(String),
-    #[error("TLS can't be set up: {0}")]
+    #[error("failed to set up TLS: {0}")]
     Tls(String),
 }
 
@@ -55,15 +55,15 @@ impl ClientConfig {
             self.addresses.iter().map(|address| parse_address(address)).collect::<Result<_, _>>()?;
         let authorization = self.token.as_ref().map(authorization).transpose()?;
         let mut http = reqwest::Client::builder()
-            .connect_timeout(CONNECT_WITHIN)
-            .tcp_keepalive(KEPT_ALIVE_EVERY)
-            // A token must not follow to where a redirect leads.
+            .connect_timeout(CONNECT_TIMEOUT)
+            .tcp_keepalive(KEEPALIVE_INTERVAL)
+            // Following a redirect could leak the token.
             .redirect(reqwest::redirect::Policy::none());
-        // A proxy of the environment would read the token. What is under TLS it only passes on.
+        // Without TLS, a proxy could read the token.
         if addresses.iter().any(|address| address.starts_with("http://")) {
             http = http.no_proxy();
         }
-        // Without TLS nobody has to be vouched for. A small system has no authorities, and there TLS can't be set up at all.
+        // Plain HTTP must work on minimal systems, where loading the system CA store fails.
         if addresses.iter().all(|address| address.starts_with("http://")) {
             http = http.tls_certs_only([]);
         }
@@ -73,9 +73,11 @@ impl ClientConfig {
                 .map_err(|error| unreadable(format!("the file {error}")))?;
             let certificates =
                 Certificate::from_pem_bundle(&pem).map_err(|error| unreadable(describe(&error)))?;
-            // No node could be trusted, and each would be blamed for that.
+            // An empty trust store would cause misleading certificate errors later.
             if certificates.is_empty() {
-                return Err(unreadable("there is no certificate in PEM (BEGIN CERTIFICATE)".to_owned()));
+                return Err(unreadable(
+                    "no certificate found (expected a PEM BEGIN CERTIFICATE block)".to_owned(),
+                ));
             }
             http = http.tls_certs_only(certificates);
         }
@@ -94,10 +96,10 @@ impl ClientConfig {
 fn parse_address(text: &str) -> Result<String, ConfigError> {
     let address = text.trim().trim_end_matches('/');
     let host = address.strip_prefix("https://").or(address.strip_prefix("http://"));
-    let is_one = host.is_some_and(|host| {
+    let is_valid = host.is_some_and(|host| {
         !host.is_empty() && host.bytes().all(|byte| byte.is_ascii_graphic() && !b"/?#@\\".contains(&byte))
     });
-    if is_one { Ok(address.to_owned()) } else { Err(ConfigError::Address(text.to_owned())) }
+    if is_valid { Ok(address.to_owned()) } else { Err(ConfigError::Address(text.to_owned())) }
 }
 
 pub(super) fn authorization(token: &SecretText) -> Result<HeaderValue, ConfigError> {
@@ -111,9 +113,8 @@ pub(super) fn authorization(token: &SecretText) -> Result<HeaderValue, ConfigErr
 mod tests {
     use super::*;
 
-    /// Every node was then blamed for an unknown issuer.
     #[test]
-    fn authorities_without_a_certificate_are_refused_by_that() {
+    fn rejects_ca_file_without_certificates() {
         for file in [
             b"".as_slice(),
             b"-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n",
@@ -127,12 +128,15 @@ mod tests {
                 try_for: Duration::ZERO,
             };
             let refused = config.build().map(drop).map_err(|error| error.to_string());
-            assert!(refused.as_ref().is_err_and(|said| said.contains("no certificate")), "{refused:?}");
+            assert!(
+                refused.as_ref().is_err_and(|last_error| last_error.contains("no certificate")),
+                "{refused:?}"
+            );
         }
     }
 
     #[test]
-    fn an_address_is_a_scheme_and_a_host() {
+    fn validates_addresses() {
         for text in ["http://a:1", "https://[::1]:8200/", " https://vault.example "] {
             assert!(parse_address(text).is_ok(), "{text}");
         }

@@ -1,4 +1,4 @@
-//! One method an endpoint.
+//! Client methods for secrets, access control and administration.
 
 use percent_encoding::percent_decode_str;
 use reqwest::Method;
@@ -18,30 +18,30 @@ use crate::secrets::{
 };
 use crate::tokens::{GivenTokenInfo, IssueTokenRequest, IssuedToken, TokenInfo};
 
-/// Where the next page of a list begins: a name, percent-encoded where it has more than ASCII's letters, digits and the like.
+/// Response header with the percent-encoded cursor for the next page.
 const X_NEXT_AFTER: &str = "x-next-after";
 
-/// How many a few tokens are.
-const SOME: &str = "100";
+/// Page size for [`Client::some_given_tokens`].
+const SAMPLE_LIMIT: &str = "100";
 
-/// Secrets. Errors are [`ClientError`]s all.
-#[allow(clippy::missing_errors_doc, reason = "each one's is ClientError")]
+/// Secrets.
+#[allow(clippy::missing_errors_doc, reason = "every method returns ClientError")]
 impl Client {
     /// `POST /v1/secrets`.
     pub async fn create_secret(&self, request: &CreateSecretRequest) -> Result<SecretValue, ClientError> {
         let call =
-            ApiRequest::keyed(Method::POST, Path::of("/v1/secrets")).with(write::create_secret(request));
-        read_json(self.ask(call).await?).await
+            ApiRequest::keyed(Method::POST, Path::new("/v1/secrets")).with(write::create_secret(request));
+        read_json(self.execute(call).await?).await
     }
 
-    /// `GET /v1/secrets/{name}`; `version` for one that is still live.
+    /// `GET /v1/secrets/{name}`. Reads the current version unless `version` is given.
     pub async fn read_secret(&self, name: &str, version: Option<u64>) -> Result<SecretValue, ClientError> {
         let version = version.map(|version| version.to_string());
         let query: Vec<_> = version.iter().map(|version| ("version", version.as_str())).collect();
-        read_json(self.ask(ApiRequest::read(Path::secret(name)?.with(&query))).await?).await
+        read_json(self.execute(ApiRequest::read(Path::secret(name)?.with(&query))).await?).await
     }
 
-    /// `PUT /v1/secrets/{name}`; `is_applied`: the database has the password already (`?apply=false`).
+    /// `PUT /v1/secrets/{name}`. Set `is_applied` if the database already has the password (`?apply=false`).
     pub async fn update_secret(
         &self,
         name: &str,
@@ -50,18 +50,18 @@ impl Client {
     ) -> Result<SecretMetadata, ClientError> {
         let query: &[_] = if is_applied { &[("apply", "false")] } else { &[] };
         let call = ApiRequest::keyed(Method::PUT, Path::secret(name)?.with(query));
-        read_json(self.ask(call.with(write::update_secret(request))).await?).await
+        read_json(self.execute(call.with(write::update_secret(request))).await?).await
     }
 
     /// `DELETE /v1/secrets/{name}`.
     pub async fn delete_secret(&self, name: &str) -> Result<(), ClientError> {
-        self.ask(ApiRequest::keyed(Method::DELETE, Path::secret(name)?)).await.map(drop)
+        self.execute(ApiRequest::keyed(Method::DELETE, Path::secret(name)?)).await.map(drop)
     }
 
     /// `POST /v1/secrets/{name}/rotate`.
     pub async fn rotate_secret(&self, name: &str) -> Result<SecretValue, ClientError> {
         let path = Path::secret(name)?.then("/rotate");
-        read_json(self.ask(ApiRequest::once(Method::POST, path)).await?).await
+        read_json(self.execute(ApiRequest::once(Method::POST, path)).await?).await
     }
 
     /// `POST /v1/secrets/{name}/verify`.
@@ -72,10 +72,10 @@ impl Client {
     ) -> Result<VerifyAnswer, ClientError> {
         let path = Path::secret(name)?.then("/verify");
         let call = ApiRequest { method: Method::POST, ..ApiRequest::read(path) };
-        read_json(self.ask(call.with(write::verify(request))).await?).await
+        read_json(self.execute(call.with(write::verify(request))).await?).await
     }
 
-    /// `GET /v1/secrets`: all whose names begin with `prefix`, page by page.
+    /// `GET /v1/secrets`: lists secrets by prefix, fetching all pages.
     pub async fn list_secrets(&self, prefix: &str) -> Result<Vec<SecretMetadata>, ClientError> {
         self.read_pages("/v1/secrets", &[("prefix", prefix)]).await
     }
@@ -91,7 +91,7 @@ impl Client {
         struct Keys {
             keys: Vec<String>,
         }
-        let response = self.ask(ApiRequest::get(Path::kv_folder(folder)?)).await?;
+        let response = self.execute(ApiRequest::get(Path::kv_folder(folder)?)).await?;
         Ok(read_json::<ListResponse>(response).await?.data.keys)
     }
 
@@ -104,9 +104,9 @@ impl Client {
         loop {
             let mut query = query.to_vec();
             query.extend(after.as_deref().map(|after| ("after", after)));
-            let answer = self.ask(ApiRequest::read(Path::of(path).with(&query))).await?;
-            after = header(&answer, X_NEXT_AFTER).map(decoded);
-            all.append(&mut read_list(answer).await?);
+            let response = self.execute(ApiRequest::read(Path::new(path).with(&query))).await?;
+            after = header(&response, X_NEXT_AFTER).map(decode);
+            all.append(&mut read_list(response).await?);
             if after.is_none() {
                 return Ok(all);
             }
@@ -115,16 +115,16 @@ impl Client {
 
     /// `GET /v1/versions/{name}`.
     pub async fn versions(&self, name: &str) -> Result<Vec<VersionInfo>, ClientError> {
-        read_list(self.ask(ApiRequest::read(Path::versions(name)?)).await?).await
+        read_list(self.execute(ApiRequest::read(Path::versions(name)?)).await?).await
     }
 }
 
-fn decoded(name: &str) -> String {
+fn decode(name: &str) -> String {
     percent_decode_str(name).decode_utf8_lossy().into_owned()
 }
 
 /// Roles and tokens.
-#[allow(clippy::missing_errors_doc, reason = "each one's is ClientError")]
+#[allow(clippy::missing_errors_doc, reason = "every method returns ClientError")]
 impl Client {
     /// `POST /v1/roles`.
     pub async fn create_role(
@@ -135,18 +135,18 @@ impl Client {
         permissions: &[Permission],
     ) -> Result<RoleInfo, ClientError> {
         let body = json!({"name": name, "description": description, "is_admin": is_admin, "permissions": permissions});
-        let call = ApiRequest::once(Method::POST, Path::of("/v1/roles")).with(write::open(&body));
-        read_json(self.ask(call).await?).await
+        let call = ApiRequest::once(Method::POST, Path::new("/v1/roles")).with(write::plain(&body));
+        read_json(self.execute(call).await?).await
     }
 
     /// `GET /v1/roles`.
     pub async fn list_roles(&self) -> Result<Vec<RoleInfo>, ClientError> {
-        read_list(self.ask(ApiRequest::read(Path::of("/v1/roles"))).await?).await
+        read_list(self.execute(ApiRequest::read(Path::new("/v1/roles"))).await?).await
     }
 
     /// `GET /v1/roles/{name}`.
     pub async fn read_role(&self, name: &str) -> Result<RoleInfo, ClientError> {
-        read_json(self.ask(ApiRequest::read(Path::role(name)?)).await?).await
+        read_json(self.execute(ApiRequest::read(Path::role(name)?)).await?).await
     }
 
     /// `PUT /v1/roles/{name}/permissions`.
@@ -156,47 +156,47 @@ impl Client {
         permissions: &[Permission],
     ) -> Result<RoleInfo, ClientError> {
         let path = Path::role(name)?.then("/permissions");
-        let call = ApiRequest { is_repeatable: true, ..ApiRequest::once(Method::PUT, path) };
-        read_json(self.ask(call.with(write::open(&json!({"permissions": permissions})))).await?).await
+        let call = ApiRequest { is_idempotent: true, ..ApiRequest::once(Method::PUT, path) };
+        read_json(self.execute(call.with(write::plain(&json!({"permissions": permissions})))).await?).await
     }
 
     /// `DELETE /v1/roles/{name}`.
     pub async fn delete_role(&self, name: &str) -> Result<(), ClientError> {
-        self.ask(ApiRequest::once(Method::DELETE, Path::role(name)?)).await.map(drop)
+        self.execute(ApiRequest::once(Method::DELETE, Path::role(name)?)).await.map(drop)
     }
 
     /// `POST /v1/tokens`.
     pub async fn issue_token(&self, request: &IssueTokenRequest) -> Result<IssuedToken, ClientError> {
         let body = json!({"name": request.name, "role": request.role,
             "expires_in_secs": request.expires_in_secs, "allowed_ips": request.allowed_ips});
-        let call = ApiRequest::once(Method::POST, Path::of("/v1/tokens")).with(write::open(&body));
-        read_json(self.ask(call).await?).await
+        let call = ApiRequest::once(Method::POST, Path::new("/v1/tokens")).with(write::plain(&body));
+        read_json(self.execute(call).await?).await
     }
 
     /// `GET /v1/tokens`.
     pub async fn list_tokens(&self) -> Result<Vec<TokenInfo>, ClientError> {
-        read_list(self.ask(ApiRequest::read(Path::of("/v1/tokens"))).await?).await
+        read_list(self.execute(ApiRequest::read(Path::new("/v1/tokens"))).await?).await
     }
 
-    /// `GET /v1/tokens?given=true`: those that logins and other tokens gave, page by page.
+    /// `GET /v1/tokens?given=true`: lists service tokens, fetching all pages.
     pub async fn list_given_tokens(&self) -> Result<Vec<GivenTokenInfo>, ClientError> {
         self.read_pages("/v1/tokens", &[("given", "true")]).await
     }
 
-    /// The same, but of a few alone: whether there are any, though there may be thousands.
+    /// Lists up to 100 service tokens, as a cheap check for whether any exist.
     pub async fn some_given_tokens(&self) -> Result<Vec<GivenTokenInfo>, ClientError> {
-        let path = Path::of("/v1/tokens").with(&[("given", "true"), ("limit", SOME)]);
-        read_list(self.ask(ApiRequest::read(path)).await?).await
+        let path = Path::new("/v1/tokens").with(&[("given", "true"), ("limit", SAMPLE_LIMIT)]);
+        read_list(self.execute(ApiRequest::read(path)).await?).await
     }
 
-    /// `DELETE /v1/tokens/{name}`; of a given token by its accessor.
+    /// `DELETE /v1/tokens/{name}`. Service tokens are identified by accessor.
     pub async fn revoke_token(&self, name: &str) -> Result<(), ClientError> {
-        self.ask(ApiRequest::once(Method::DELETE, Path::token(name)?)).await.map(drop)
+        self.execute(ApiRequest::once(Method::DELETE, Path::token(name)?)).await.map(drop)
     }
 }
 
 /// Administration.
-#[allow(clippy::missing_errors_doc, reason = "each one's is ClientError")]
+#[allow(clippy::missing_errors_doc, reason = "every method returns ClientError")]
 impl Client {
     /// `GET /v1/admin/cluster`.
     pub async fn cluster(&self) -> Result<ClusterInfo, ClientError> {
@@ -205,7 +205,7 @@ impl Client {
 
     /// `GET /v1/admin/cluster`, with the warnings about the responding node's configuration.
     pub async fn cluster_with_warnings(&self) -> Result<(ClusterInfo, Vec<String>), ClientError> {
-        let response = self.ask(ApiRequest::get(Path::of("/v1/admin/cluster"))).await?;
+        let response = self.execute(ApiRequest::get(Path::new("/v1/admin/cluster"))).await?;
         let warnings = response
             .headers()
             .get_all(WARNING_HEADER)
@@ -218,68 +218,73 @@ impl Client {
 
     /// `POST /v1/admin/cluster/nodes`.
     pub async fn add_node(&self, id: u64, address: &str) -> Result<MemberAnswer, ClientError> {
-        let body = write::open(&json!({"id": id, "address": address}));
-        let call = ApiRequest::once(Method::POST, Path::of("/v1/admin/cluster/nodes")).with(body);
-        read_json(self.ask(call.allow_long()).await?).await
+        let body = write::plain(&json!({"id": id, "address": address}));
+        let call = ApiRequest::once(Method::POST, Path::new("/v1/admin/cluster/nodes")).with(body);
+        read_json(self.execute(call.allow_long()).await?).await
     }
 
     /// `POST /v1/admin/cluster/nodes/{id}/promote`.
     pub async fn promote_node(&self, id: u64) -> Result<MemberAnswer, ClientError> {
         let path = Path::node(id).then("/promote");
-        let call = ApiRequest { is_repeatable: true, ..ApiRequest::once(Method::POST, path) };
-        read_json(self.ask(call.allow_long()).await?).await
+        let call = ApiRequest { is_idempotent: true, ..ApiRequest::once(Method::POST, path) };
+        read_json(self.execute(call.allow_long()).await?).await
     }
 
-    /// `DELETE /v1/admin/cluster/nodes/{id}`; `force`: also where what is left couldn't go on for now.
+    /// `DELETE /v1/admin/cluster/nodes/{id}`. `force` removes the node even if the remaining nodes lack a quorum.
     pub async fn remove_node(&self, id: u64, force: bool) -> Result<(), ClientError> {
         let query: &[_] = if force { &[("force", "true")] } else { &[] };
-        self.ask(ApiRequest::once(Method::DELETE, Path::node(id).with(query)).allow_long()).await.map(drop)
+        self.execute(ApiRequest::once(Method::DELETE, Path::node(id).with(query)).allow_long())
+            .await
+            .map(drop)
     }
 
     /// `POST /v1/admin/cluster/step-down`.
     pub async fn step_down(&self) -> Result<StepDownAnswer, ClientError> {
-        read_json(self.ask(ApiRequest::once(Method::POST, Path::of("/v1/admin/cluster/step-down"))).await?)
-            .await
+        read_json(
+            self.execute(ApiRequest::once(Method::POST, Path::new("/v1/admin/cluster/step-down"))).await?,
+        )
+        .await
     }
 
     /// `POST /v1/admin/kms/rewrap`.
     pub async fn rewrap(&self) -> Result<RewrapAnswer, ClientError> {
         read_json(
-            self.ask(ApiRequest::once(Method::POST, Path::of("/v1/admin/kms/rewrap")).allow_long()).await?,
+            self.execute(ApiRequest::once(Method::POST, Path::new("/v1/admin/kms/rewrap")).allow_long())
+                .await?,
         )
         .await
     }
 
     /// `GET /v1/admin/kms/rewrap/status`.
     pub async fn rewrap_status(&self) -> Result<RewrapStatus, ClientError> {
-        read_json(self.ask(ApiRequest::get(Path::of("/v1/admin/kms/rewrap/status"))).await?).await
+        read_json(self.execute(ApiRequest::get(Path::new("/v1/admin/kms/rewrap/status"))).await?).await
     }
 
     /// `GET /v1/admin/lockouts`.
     pub async fn list_lockouts(&self) -> Result<Vec<LockoutInfo>, ClientError> {
-        read_list(self.ask(ApiRequest::get(Path::of("/v1/admin/lockouts"))).await?).await
+        read_list(self.execute(ApiRequest::get(Path::new("/v1/admin/lockouts"))).await?).await
     }
 
     /// `DELETE /v1/admin/lockouts/{address}`.
     pub async fn lift_lockout(&self, address: &str) -> Result<(), ClientError> {
-        self.ask(ApiRequest::once(Method::DELETE, Path::lockout(address)?)).await.map(drop)
+        self.execute(ApiRequest::once(Method::DELETE, Path::lockout(address)?)).await.map(drop)
     }
 
-    /// `GET /v1/admin/audit`, of the node that answers; `query` as the endpoint takes it. With the id of the request, by
-    /// which its own record in the trail is known.
+    /// `GET /v1/admin/audit` on the responding node. Also returns the request ID, which identifies this call's own
+    /// audit record.
     pub async fn audit(&self, query: &[(&str, &str)]) -> Result<(AuditPage, Option<String>), ClientError> {
-        let answer = self.ask(ApiRequest::get(Path::of("/v1/admin/audit").with(query))).await?;
-        let request_id = header(&answer, X_REQUEST_ID).map(str::to_owned);
-        Ok((read_json(answer).await?, request_id))
+        let response = self.execute(ApiRequest::get(Path::new("/v1/admin/audit").with(query))).await?;
+        let request_id = header(&response, X_REQUEST_ID).map(str::to_owned);
+        Ok((read_json(response).await?, request_id))
     }
 
     /// `GET /v1/admin/audit/heads`.
     pub async fn audit_heads(&self) -> Result<AuditHeads, ClientError> {
-        read_json(self.ask(ApiRequest::get(Path::of("/v1/admin/audit/heads"))).await?).await
+        read_json(self.execute(ApiRequest::get(Path::new("/v1/admin/audit/heads"))).await?).await
     }
 
-    /// `GET /readyz`: nothing, or the reason why not.
+    /// `GET /readyz`. The error explains why the node is not ready.
     pub async fn ready(&self) -> Result<(), ClientError> {
-        self.ask(ApiRequest::get(Path::of("/readyz"))).await.map(drop)
+        self.execute(ApiRequest::get(Path::new("/readyz"))).await.map(drop)
     }
 }

@@ -1,4 +1,4 @@
-//! Why there is no answer.
+//! Client errors and transport error diagnosis.
 
 use std::error::Error;
 use std::fmt;
@@ -15,42 +15,42 @@ const CERTIFICATE_ALERTS: [AlertDescription; 7] = [
     AlertDescription::CertificateUnknown,
     AlertDescription::UnknownCA,
 ];
-const ASKS_FOR_A_CERTIFICATE: &str = "does it ask its clients for a certificate?";
-const CLOSED_AT_ONCE: &str = "the connection was closed before the request was sent";
-/// What hyper says of an answer that doesn't begin with `HTTP/`; it has no other name for that.
-const NOT_BEGUN_AS_HTTP: &str = "invalid HTTP version parsed";
-const SPEAKS_NO_TLS: &str = "what listens there speaks no TLS; is it http:// in the place of https://?";
-const SPEAKS_NO_HTTP: &str = "what listens there speaks no HTTP; is it https:// in the place of http://?";
+const CLIENT_CERTIFICATE_HINT: &str = "the server may require a valid client certificate";
+const CLOSED_EARLY: &str = "the connection was closed before the request was sent";
+/// hyper exposes this error only through its message.
+const INVALID_HTTP_VERSION: &str = "invalid HTTP version parsed";
+const NOT_TLS: &str = "the server did not respond with TLS; try http:// instead of https://";
+const NOT_HTTP: &str = "the server did not respond with HTTP; try https:// instead of http://";
 
-/// A node that could not be asked.
+/// A node that could not be reached.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unreached {
     pub address: String,
     pub why: String,
 }
 
-/// Why a request has no answer, or not the one that it asked for. Nothing of it is secret.
+/// A failed request. Never contains secret values.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
     #[error("{message} (status {status}{})", RequestIdSuffix(.request_id.as_deref()))]
     Refused {
         status: u16,
         message: String,
-        /// By which the node's log and audit trail name the request.
+        /// Identifies the request in the server log and audit log.
         request_id: Option<String>,
     },
-    #[error("no node could be asked{}", UnreachedList(.0))]
+    #[error("no node could be reached{}", UnreachedList(.0))]
     Unreachable(Vec<Unreached>),
-    #[error("{address}: nobody knows whether the request was carried out; look before you ask again: {why}")]
+    #[error("{address}: the request may or may not have been applied; check before retrying: {why}")]
     Unconfirmed { address: String, why: String },
-    #[error("the answer broke off: {why}")]
+    #[error("the response was interrupted: {why}")]
     BrokeOff { why: String },
-    #[error("the answer is not one of this version's API")]
+    #[error("the response is malformed, too large or from an incompatible server")]
     Unreadable,
 }
 
 impl ClientError {
-    /// The status of a refusal.
+    /// The HTTP status, if the request was rejected.
     #[must_use]
     pub fn status(&self) -> Option<u16> {
         match self {
@@ -79,63 +79,63 @@ impl fmt::Display for UnreachedList<'_> {
     }
 }
 
-/// What went wrong, down to its cause. The outermost words of the HTTP library name the whole URL and no cause.
+/// Describes the root cause. reqwest's own message contains the full URL but not the cause.
 pub(super) fn describe(error: &reqwest::Error) -> String {
     let Some(cause) = causes(error).last() else { return error.to_string() };
     if let Some(alert) = certificate_alert(error) {
-        return format!("{ASKS_FOR_A_CERTIFICATE} ({alert:?})");
+        return format!("{CLIENT_CERTIFICATE_HINT} ({alert:?})");
     }
-    match of_tls(cause) {
-        Some(rustls::Error::InvalidMessage(_)) => SPEAKS_NO_TLS.to_owned(),
-        _ if speaks_no_http(error) => SPEAKS_NO_HTTP.to_owned(),
+    match tls_error(cause) {
+        Some(rustls::Error::InvalidMessage(_)) => NOT_TLS.to_owned(),
+        _ if is_not_http(error) => NOT_HTTP.to_owned(),
         _ if was_never_sent(error) && error.url().is_some_and(|url| url.scheme() == "https") => {
-            format!("{CLOSED_AT_ONCE}; {ASKS_FOR_A_CERTIFICATE}")
+            format!("{CLOSED_EARLY}; {CLIENT_CERTIFICATE_HINT}")
         }
-        _ if was_never_sent(error) => CLOSED_AT_ONCE.to_owned(),
+        _ if was_never_sent(error) => CLOSED_EARLY.to_owned(),
         _ => cause.to_string(),
     }
 }
 
-/// Whether nobody can have read the request, though there was a connection.
+/// Whether the server cannot have read the request, although a connection was established.
 pub(super) fn was_never_read(error: &reqwest::Error) -> bool {
-    speaks_no_http(error) || was_never_sent(error) || certificate_alert(error).is_some()
+    is_not_http(error) || was_never_sent(error) || certificate_alert(error).is_some()
 }
 
-/// The answer doesn't even begin as one of HTTP.
-fn speaks_no_http(error: &reqwest::Error) -> bool {
-    of_http(error).is_some_and(|error| error.to_string() == NOT_BEGUN_AS_HTTP)
+/// Whether the response does not start with an HTTP status line.
+fn is_not_http(error: &reqwest::Error) -> bool {
+    http_error(error).is_some_and(|error| error.to_string() == INVALID_HTTP_VERSION)
 }
 
 fn was_never_sent(error: &reqwest::Error) -> bool {
-    of_http(error).is_some_and(hyper::Error::is_canceled)
+    http_error(error).is_some_and(hyper::Error::is_canceled)
 }
 
-/// What a server says of the client's certificate, once the client takes the connection for made, and before it reads anything
-/// (RFC 8446, section 4.4.2.4).
+/// Finds an alert about the client certificate. In TLS 1.3 it arrives after the client finishes its handshake, but
+/// before the server reads the request (RFC 8446, section 4.4.2.4).
 fn certificate_alert(error: &reqwest::Error) -> Option<AlertDescription> {
     let cause = causes(error).last()?;
-    let is_meant = |alert: &AlertDescription| match of_tls(cause) {
+    let is_match = |alert: &AlertDescription| match tls_error(cause) {
         Some(rustls::Error::AlertReceived(received)) => received == alert,
         Some(_) => false,
-        // HTTP/2 keeps only the words of what it met.
+        // The HTTP/2 layer preserves only the error message.
         None => cause.to_string().ends_with(&rustls::Error::AlertReceived(*alert).to_string()),
     };
-    CERTIFICATE_ALERTS.into_iter().find(is_meant)
+    CERTIFICATE_ALERTS.into_iter().find(is_match)
 }
 
-/// The error, and what it came from, the deepest last.
+/// Iterates over the error chain, ending with the root cause.
 fn causes(error: &reqwest::Error) -> impl Iterator<Item = &(dyn Error + 'static)> {
     std::iter::successors(Some(error as &(dyn Error + 'static)), |&error| error.source())
 }
 
-fn of_http(error: &reqwest::Error) -> Option<&hyper::Error> {
+fn http_error(error: &reqwest::Error) -> Option<&hyper::Error> {
     causes(error).find_map(|cause| cause.downcast_ref())
 }
 
-/// What went wrong with TLS. Errors of reading and writing stand around it, and don't name it as their cause.
-fn of_tls<'a>(cause: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
+/// Unwraps nested I/O errors, whose `source` skips the wrapped TLS error.
+fn tls_error<'a>(cause: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
     match cause.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
-        Some(within) => of_tls(within),
+        Some(inner) => tls_error(inner),
         None => cause.downcast_ref(),
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use reqwest::{Method, Response, StatusCode};
 use tokio::time::Instant;
 
-use super::{AnswerTime, Client, ClientError, Freshness, Path, RetryableRequest, X_VAULT_INDEX, header};
+use super::{Client, ClientError, Freshness, Path, RetryableRequest, TimeoutClass, X_VAULT_INDEX, header};
 
 pub(super) const IDEMPOTENCY_KEY: &str = "idempotency-key";
 const X_VAULT_IDEMPOTENCY: &str = "x-vault-idempotency";
@@ -75,11 +75,11 @@ impl Client {
         if self.shared.key_support.get().is_none() {
             let probe = RetryableRequest {
                 method: Method::GET,
-                path: Path::of("/healthz"),
-                is_repeatable: true,
+                path: Path::new("/healthz"),
+                is_idempotent: true,
                 keyed: None,
                 takes_consistency: false,
-                answer_time: AnswerTime::Read,
+                timeout_class: TimeoutClass::Read,
                 body: &|| None,
             };
             self.round(&probe, Freshness::Seen, &self.retry_policy.begin(), None).await.ok()?;

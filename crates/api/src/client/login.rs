@@ -1,4 +1,4 @@
-//! Logins: a token for who shows something else. Their endpoints are those of HashiCorp Vault's API, on any vault that has it.
+//! Login and token renewal, using the Vault-compatible API.
 
 use percent_encoding::percent_decode_str;
 use reqwest::Method;
@@ -8,24 +8,24 @@ use serde_json::json;
 use super::{ApiRequest, Client, ClientError, Path, read_json, write};
 use crate::text::SecretText;
 
-/// What is shown in place of a token.
+/// Credentials for an auth method.
 pub enum Credentials {
-    /// The id of a role, and a secret id where the role asks for one.
+    /// A role ID, and a secret ID if the role requires one.
     AppRole {
         role_id: String,
         secret_id: Option<SecretText>,
     },
-    /// A token of an issuer that the vault trusts. Without a role it is that of the login method.
+    /// A JWT from a trusted issuer. Without `role`, the auth method's default role is used.
     Jwt {
         role: Option<String>,
         token: SecretText,
     },
-    /// The token of a service account.
+    /// A Kubernetes service account token.
     Kubernetes {
         role: String,
         token: SecretText,
     },
-    /// The certificate that the client shows anyhow.
+    /// The connection's TLS client certificate.
     Certificate {
         role: Option<String>,
     },
@@ -35,33 +35,33 @@ pub enum Credentials {
     },
 }
 
-/// How somebody signs in with a browser that comes back to a program.
+/// Parameters of an OIDC browser login.
 pub struct SignOn<'a> {
-    /// Where the login method stands, such as `oidc`.
+    /// Mount path of the auth method, such as `oidc`.
     pub mount: &'a str,
-    /// Without one it is that of the login method.
+    /// Defaults to the auth method's default role.
     pub role: Option<&'a str>,
-    /// Where the program listens.
+    /// The callback URL on which the caller listens.
     pub redirect_uri: &'a str,
-    /// A text that nobody can guess: who hasn't it can't go on.
+    /// An unguessable value that binds the callback to this client.
     pub client_nonce: &'a str,
 }
 
-/// A token that a login gave.
+/// A token issued by a login.
 pub struct GivenToken {
     pub token: SecretText,
-    /// Names it in the audit log.
+    /// Identifies the token in the audit log.
     pub accessor: String,
     pub policies: Vec<String>,
-    /// How long it counts, unless it is renewed.
+    /// Time until the token expires, unless renewed.
     pub ttl_secs: u64,
 }
 
-/// What is left of a token's life.
+/// A token's remaining lifetime.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[non_exhaustive]
 pub struct TokenLife {
-    /// 0 for one without an end.
+    /// 0 if the token never expires.
     #[serde(rename = "ttl")]
     pub ttl_secs: u64,
     #[serde(rename = "renewable")]
@@ -69,22 +69,22 @@ pub struct TokenLife {
 }
 
 #[derive(Deserialize)]
-struct LookedUp {
+struct LookupResponse {
     data: TokenLife,
 }
 
 #[derive(Deserialize)]
-struct Answer {
+struct LoginResponse {
     auth: Auth,
 }
 
 #[derive(Deserialize)]
-struct Begun {
-    data: Address,
+struct AuthUrlResponse {
+    data: AuthUrl,
 }
 
 #[derive(Deserialize)]
-struct Address {
+struct AuthUrl {
     auth_url: String,
 }
 
@@ -97,60 +97,63 @@ struct Auth {
 }
 
 impl Client {
-    /// `POST /v1/auth/{mount}/login`. `mount`: where the login method stands, such as `jwt`.
+    /// `POST /v1/auth/{mount}/login`, where `mount` is the auth method's path, such as `jwt`.
     ///
     /// # Errors
-    /// [`ClientError`]; what failed is said without what was shown.
+    /// [`ClientError`], which never contains the credentials.
     pub async fn log_in(&self, mount: &str, credentials: &Credentials) -> Result<GivenToken, ClientError> {
         let user = match credentials {
             Credentials::Password { username, .. } => Some(username.as_str()),
             _ => None,
         };
         let call = ApiRequest::once(Method::POST, Path::login(mount, user)?);
-        let answer: Answer = read_json(self.ask(call.with(write::login(credentials))).await?).await?;
-        Ok(answer.given())
+        let response: LoginResponse =
+            read_json(self.execute(call.with(write::login(credentials))).await?).await?;
+        Ok(response.into_token())
     }
 
-    /// `GET /v1/auth/token/lookup-self`, of the client's own token.
+    /// `GET /v1/auth/token/lookup-self`.
     ///
     /// # Errors
     /// [`ClientError`].
     pub async fn token_life(&self) -> Result<TokenLife, ClientError> {
-        let call = ApiRequest::get(Path::of("/v1/auth/token/lookup-self"));
-        Ok(read_json::<LookedUp>(self.ask(call).await?).await?.data)
+        let call = ApiRequest::get(Path::new("/v1/auth/token/lookup-self"));
+        Ok(read_json::<LookupResponse>(self.execute(call).await?).await?.data)
     }
 
-    /// `POST /v1/auth/token/renew-self`: gives the client's token a new end, if a login gave it.
+    /// `POST /v1/auth/token/renew-self`: extends the token's lifetime.
     ///
     /// # Errors
     /// [`ClientError`]; 400 for a token that can't be renewed.
     pub async fn renew_token(&self) -> Result<GivenToken, ClientError> {
-        let call = ApiRequest::once(Method::POST, Path::of("/v1/auth/token/renew-self"));
-        let answer: Answer = read_json(self.ask(call.with(write::open(&json!({})))).await?).await?;
-        Ok(answer.given())
+        let call = ApiRequest::once(Method::POST, Path::new("/v1/auth/token/renew-self"));
+        let response: LoginResponse =
+            read_json(self.execute(call.with(write::plain(&json!({})))).await?).await?;
+        Ok(response.into_token())
     }
 
-    /// `POST /v1/auth/{mount}/oidc/auth_url`: where the browser is to go.
+    /// `POST /v1/auth/{mount}/oidc/auth_url`: returns the URL to open in the browser.
     ///
     /// # Errors
     /// [`ClientError`].
     pub async fn begin_sign_on(&self, sign_on: &SignOn<'_>) -> Result<String, ClientError> {
         let call = ApiRequest::once(Method::POST, Path::sign_on(sign_on.mount, "auth_url")?);
-        let begun: Begun = read_json(self.ask(call.with(write::sign_on(sign_on))).await?).await?;
-        Ok(begun.data.auth_url)
+        let response: AuthUrlResponse =
+            read_json(self.execute(call.with(write::sign_on(sign_on))).await?).await?;
+        Ok(response.data.auth_url)
     }
 
-    /// `GET /v1/auth/{mount}/oidc/callback`. `brought`: the query that the browser came back with.
+    /// `GET /v1/auth/{mount}/oidc/callback`. `callback_query` is the query string of the browser's redirect.
     ///
     /// # Errors
     /// [`ClientError`].
     pub async fn finish_sign_on(
         &self,
         sign_on: &SignOn<'_>,
-        brought: &str,
+        callback_query: &str,
     ) -> Result<GivenToken, ClientError> {
         let value = |name: &str| {
-            let mut pairs = brought.split('&');
+            let mut pairs = callback_query.split('&');
             let value = pairs.find_map(|pair| pair.strip_prefix(name)?.strip_prefix('=')).unwrap_or_default();
             percent_decode_str(&value.replace('+', " ")).decode_utf8_lossy().into_owned()
         };
@@ -159,13 +162,14 @@ impl Client {
             ("code", &value("code")),
             ("client_nonce", sign_on.client_nonce),
         ]);
-        let answer: Answer = read_json(self.ask(ApiRequest::once(Method::GET, path)).await?).await?;
-        Ok(answer.given())
+        let response: LoginResponse =
+            read_json(self.execute(ApiRequest::once(Method::GET, path)).await?).await?;
+        Ok(response.into_token())
     }
 }
 
-impl Answer {
-    fn given(self) -> GivenToken {
+impl LoginResponse {
+    fn into_token(self) -> GivenToken {
         GivenToken {
             token: self.auth.client_token,
             accessor: self.auth.accessor,

@@ -1,5 +1,4 @@
-//! Paths of requests. Only here are they put together, and only of names that are names: `..` in the place of one would lead
-//! to another endpoint.
+//! Builds request paths from validated names, so that `..` cannot reach another endpoint.
 
 use std::fmt::Display;
 use std::net::IpAddr;
@@ -9,44 +8,44 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::ClientError;
 
-/// What the vault answers to a name that is none.
+/// The status that the server returns for an invalid name.
 const INVALID: u16 = 400;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Path(String);
 
 impl Path {
-    pub(super) fn of(path: &'static str) -> Path {
+    pub(super) fn new(path: &'static str) -> Path {
         Path(path.to_owned())
     }
 
     pub(super) fn secret(name: &str) -> Result<Path, ClientError> {
         let name = SecretName::parse(name).map_err(|error| invalid("name", error))?;
-        Ok(Path(format!("/v1/secrets/{}", encoded(name.as_str()))))
+        Ok(Path(format!("/v1/secrets/{}", encode_name(name.as_str()))))
     }
 
     pub(super) fn versions(name: &str) -> Result<Path, ClientError> {
         let name = SecretName::parse(name).map_err(|error| invalid("name", error))?;
-        Ok(Path(format!("/v1/versions/{}", encoded(name.as_str()))))
+        Ok(Path(format!("/v1/versions/{}", encode_name(name.as_str()))))
     }
 
     pub(super) fn kv_folder(folder: &str) -> Result<Path, ClientError> {
         let folder =
             SecretName::parse(folder.trim_end_matches('/')).map_err(|error| invalid("folder", error))?;
-        Ok(Path(format!("/v1/secret/metadata/{}/?list=true", encoded(folder.as_str()))))
+        Ok(Path(format!("/v1/secret/metadata/{}/?list=true", encode_name(folder.as_str()))))
     }
 
     pub(super) fn role(name: &str) -> Result<Path, ClientError> {
         let name = RoleName::parse(name).map_err(|error| invalid("name", error))?;
-        Ok(Path(format!("/v1/roles/{}", encoded(name.as_str()))))
+        Ok(Path(format!("/v1/roles/{}", encode_name(name.as_str()))))
     }
 
     pub(super) fn token(name: &str) -> Result<Path, ClientError> {
         let name = TokenName::parse(name).map_err(|error| invalid("name", error))?;
-        Ok(Path(format!("/v1/tokens/{}", encoded(name.as_str()))))
+        Ok(Path(format!("/v1/tokens/{}", encode_name(name.as_str()))))
     }
 
-    /// Where a login method takes what is shown; `user` where its name stands in the path.
+    /// The login path of an auth method. Userpass includes the username.
     pub(super) fn login(mount: &str, user: Option<&str>) -> Result<Path, ClientError> {
         let mount = RoleName::parse(mount).map_err(|error| invalid("mount", error))?;
         let user = match user {
@@ -54,13 +53,13 @@ impl Path {
             Some(user) if user.contains('/') => return Err(invalid("username", "must not contain '/'")),
             Some(user) => {
                 let name = SecretName::parse(user).map_err(|error| invalid("username", error))?;
-                format!("/{}", encoded(name.as_str()))
+                format!("/{}", encode_name(name.as_str()))
             }
         };
         Ok(Path(format!("/v1/auth/{mount}/login{user}")))
     }
 
-    /// A step of signing in with a browser.
+    /// The path for one step of an OIDC login.
     pub(super) fn sign_on(mount: &str, step: &'static str) -> Result<Path, ClientError> {
         let mount = RoleName::parse(mount).map_err(|error| invalid("mount", error))?;
         Ok(Path(format!("/v1/auth/{mount}/oidc/{step}")))
@@ -76,14 +75,14 @@ impl Path {
         let is_client =
             address.parse::<IpAddr>().is_ok() && bits.is_none_or(|bits| bits.parse::<u8>().is_ok());
         if !is_client {
-            return Err(invalid("address", "must be one as the list of lockouts shows it"));
+            return Err(invalid("address", "must be an IP address or network from the lockout list"));
         }
-        Ok(Path(format!("/v1/admin/lockouts/{}", encoded(client).replace('/', "%2F"))))
+        Ok(Path(format!("/v1/admin/lockouts/{}", encode_name(client).replace('/', "%2F"))))
     }
 
-    /// What is done there, such as `/rotate`.
-    pub(super) fn then(self, verb: &'static str) -> Path {
-        Path(self.0 + verb)
+    /// Appends an action, such as `/rotate`.
+    pub(super) fn then(self, action: &'static str) -> Path {
+        Path(self.0 + action)
     }
 
     pub(super) fn with(self, query: &[(&str, &str)]) -> Path {
@@ -103,15 +102,16 @@ impl Path {
     }
 }
 
-/// The vault's own words, which needn't be asked for.
+/// Builds a validation error locally, in the same form as the server's.
 pub(super) fn invalid(what: &str, error: impl Display) -> ClientError {
     ClientError::Refused { status: INVALID, message: format!("{what} {error}"), request_id: None }
 }
 
-/// A name as a part of a path; its own `/` stay.
-fn encoded(name: &str) -> String {
-    const LEFT: AsciiSet = NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.').remove(b'~');
-    utf8_percent_encode(name, &LEFT).to_string()
+/// Percent-encodes a name, preserving `/`.
+fn encode_name(name: &str) -> String {
+    const ESCAPED: AsciiSet =
+        NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+    utf8_percent_encode(name, &ESCAPED).to_string()
 }
 
 #[cfg(test)]
@@ -119,20 +119,21 @@ fn encoded(name: &str) -> String {
 mod tests {
     use super::*;
 
-    /// `secret delete ../roles/shop` deleted the role.
+    /// Regression test: `secret delete ../roles/shop` deleted the role.
     #[test]
-    fn no_name_leads_to_another_endpoint() {
-        type Made = fn(&str) -> Result<Path, ClientError>;
-        let login: Made = |name| Path::login(name, None);
-        let made: [Made; 6] = [Path::secret, Path::versions, Path::role, Path::token, Path::lockout, login];
+    fn rejects_path_traversal() {
+        type Builder = fn(&str) -> Result<Path, ClientError>;
+        let login: Builder = |name| Path::login(name, None);
+        let build: [Builder; 6] =
+            [Path::secret, Path::versions, Path::role, Path::token, Path::lockout, login];
         for name in ["", ".", "..", "../roles/shop", "a/../../tokens/t", "a/./b", "/a", "a/", "a//b", "a\0b"]
         {
-            for (which, made) in made.iter().enumerate() {
-                let refused = made(name).unwrap_err();
+            for (which, build) in build.iter().enumerate() {
+                let refused = build(name).unwrap_err();
                 assert_eq!(refused.status(), Some(400), "{name:?} {which}");
             }
         }
-        // A name of a secret may have these, and they mean nothing in its path.
+        // These characters are valid in secret names and must be escaped.
         for (name, path) in [("a?b", "a%3Fb"), ("a#b", "a%23b"), ("%2e%2e", "%252e%252e"), ("a\\b", "a%5Cb")]
         {
             assert_eq!(Path::secret(name).unwrap(), Path(format!("/v1/secrets/{path}")));
@@ -144,15 +145,15 @@ mod tests {
     }
 
     #[test]
-    fn a_name_stands_in_its_path_and_a_query_behind_it() {
-        let made = |path: Result<Path, ClientError>| path.unwrap().as_str().to_owned();
+    fn encodes_names_and_queries() {
+        let build = |path: Result<Path, ClientError>| path.unwrap().as_str().to_owned();
         assert_eq!(
-            made(Path::secret("shop/db.v-1_x").map(|path| path.then("/rotate"))),
+            build(Path::secret("shop/db.v-1_x").map(|path| path.then("/rotate"))),
             "/v1/secrets/shop/db.v-1_x/rotate"
         );
-        assert_eq!(made(Path::login("userpass", Some("ada"))), "/v1/auth/userpass/login/ada");
-        assert_eq!(made(Path::lockout("2001:db8::/64")), "/v1/admin/lockouts/2001%3Adb8%3A%3A%2F64");
-        let path = Path::of("/v1/secrets").with(&[("prefix", "a&b")]).with(&[]).with(&[("limit", "1")]);
+        assert_eq!(build(Path::login("userpass", Some("ada"))), "/v1/auth/userpass/login/ada");
+        assert_eq!(build(Path::lockout("2001:db8::/64")), "/v1/admin/lockouts/2001%3Adb8%3A%3A%2F64");
+        let path = Path::new("/v1/secrets").with(&[("prefix", "a&b")]).with(&[]).with(&[("limit", "1")]);
         assert_eq!(path.as_str(), "/v1/secrets?prefix=a%26b&limit=1");
     }
 }

@@ -7,33 +7,33 @@ use super::{ClientError, X_REQUEST_ID, header, read};
 use crate::error::{ErrorBody, ErrorList};
 
 const TEXT_MEDIA_TYPE: &str = "text/plain";
-/// Longest reason that is taken from a plain text, which may be a proxy's.
+/// Limits plain-text error messages, which may come from a proxy.
 const REASON_CHARS_MAX: usize = 1_000;
 
-pub(super) async fn refusal(answer: Response) -> ClientError {
-    let status = answer.status().as_u16();
-    let request_id = header(&answer, X_REQUEST_ID).map(str::to_owned);
+pub(super) async fn refusal(response: Response) -> ClientError {
+    let status = response.status().as_u16();
+    let request_id = header(&response, X_REQUEST_ID).map(str::to_owned);
     let is_text =
-        header(&answer, CONTENT_TYPE.as_str()).is_some_and(|kind| kind.starts_with(TEXT_MEDIA_TYPE));
-    let body = read(answer).await.ok();
+        header(&response, CONTENT_TYPE.as_str()).is_some_and(|kind| kind.starts_with(TEXT_MEDIA_TYPE));
+    let body = read(response).await.ok();
     let message = body.and_then(|bytes| reason(&bytes, is_text));
     let message = message.unwrap_or_else(|| "no reason was given".to_owned());
     ClientError::Refused { status, message, request_id }
 }
 
-/// What a refusal says: as JSON, or as plain text, as `/readyz` does.
+/// Extracts the message from a JSON body, or from plain text as returned by `/readyz`.
 fn reason(body: &[u8], is_text: bool) -> Option<String> {
     if let Ok(body) = serde_json::from_slice::<ErrorBody>(body) {
         return Some(body.error);
     }
-    // As logins say it.
+    // The Vault-compatible API returns a list of errors.
     if let Ok(body) = serde_json::from_slice::<ErrorList>(body) {
         return body.errors.into_iter().next();
     }
     let text = std::str::from_utf8(body).ok().filter(|_| is_text)?;
-    // It may be shown on a terminal.
-    let shown = |character: char| if character.is_control() { ' ' } else { character };
-    let text: String = text.trim().chars().take(REASON_CHARS_MAX).map(shown).collect();
+    // Replace control characters, because the message may be printed to a terminal.
+    let sanitize = |character: char| if character.is_control() { ' ' } else { character };
+    let text: String = text.trim().chars().take(REASON_CHARS_MAX).map(sanitize).collect();
     (!text.is_empty()).then_some(text)
 }
 
@@ -41,9 +41,9 @@ fn reason(body: &[u8], is_text: bool) -> Option<String> {
 mod tests {
     use super::*;
 
-    /// `status` showed of a node that isn't ready that it gave no reason.
+    /// Regression test: `status` omitted the reason why a node was not ready.
     #[test]
-    fn a_refusal_gives_its_reason_as_json_or_as_text() {
+    fn parses_json_and_text_errors() {
         let reason = |body: &str, is_text| reason(body.as_bytes(), is_text);
         assert_eq!(reason(r#"{"error":"no such secret"}"#, false).as_deref(), Some("no such secret"));
         assert_eq!(reason(r#"{"errors":["wrong"]}"#, false).as_deref(), Some("wrong"));

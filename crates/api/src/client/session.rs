@@ -1,4 +1,4 @@
-//! A client that logs in by itself, and again before its token ends.
+//! Automatic login and token refresh.
 
 use std::time::Duration;
 
@@ -10,66 +10,63 @@ use tokio::time::Instant;
 
 use super::{Client, ClientError, Credentials, GivenToken, config, path};
 
-/// Of a token's life, after which there is to be a new one.
-const RENEWED_AFTER_PERCENT: u64 = 66;
+/// The share of the TTL after which the client logs in again.
+const RENEW_AT_PERCENT: u64 = 66;
 
-/// A token whose end isn't known is shown until it is refused: ten years.
-const GIVEN_LASTS: Duration = Duration::from_secs(315_576_000);
+/// Ten years: a token with unknown expiry is used until it is rejected.
+const UNKNOWN_TTL: Duration = Duration::from_secs(315_576_000);
 
-/// Where to log in, and what to show there.
+/// Configuration for automatic login.
 pub struct Login {
-    /// Where the login method stands, such as `jwt`.
+    /// Mount path of the auth method, such as `jwt`.
     pub mount: String,
-    /// Asked for each login: what was shown to the last one may have ended too.
+    /// Called for every login, because credentials can expire too.
     pub credentials: Box<dyn Fn() -> Result<Credentials, String> + Send + Sync>,
 }
 
-/// The token that a client has for now.
+/// Caches the token from the latest login.
 pub(super) struct Session {
     login: Login,
-    current: Mutex<Option<Current>>,
+    current: Mutex<Option<CachedToken>>,
 }
 
-struct Current {
+struct CachedToken {
     authorization: HeaderValue,
-    renewed_at: Instant,
-    ends_at: Instant,
+    renew_at: Instant,
+    expires_at: Instant,
 }
 
 impl Session {
-    /// `given`: a token to begin with, for as long as it is taken.
+    /// An initial token is used until the server rejects it.
     pub(super) fn new(login: Login, given: Option<HeaderValue>) -> Session {
-        let lasts_until = Instant::now() + GIVEN_LASTS;
-        let current = given.map(|authorization| Current {
-            authorization,
-            renewed_at: lasts_until,
-            ends_at: lasts_until,
-        });
+        let expiry = Instant::now() + UNKNOWN_TTL;
+        let current =
+            given.map(|authorization| CachedToken { authorization, renew_at: expiry, expires_at: expiry });
         Session { login, current: Mutex::new(current) }
     }
 
-    /// The token to show, a new one where that is due. Boxed, since logging in is a request too.
+    /// Returns the token, logging in if it is due for refresh. Boxed because logging in recurses into the request path.
     pub(super) fn authorization<'a>(
         &'a self,
         client: &'a Client,
     ) -> BoxFuture<'a, Result<HeaderValue, ClientError>> {
         async move {
             let mut current = self.current.lock().await;
-            if let Some(current) = current.as_ref().filter(|current| Instant::now() < current.renewed_at) {
+            if let Some(current) = current.as_ref().filter(|current| Instant::now() < current.renew_at) {
                 return Ok(current.authorization.clone());
             }
             let given = match (self.login.credentials)() {
                 Ok(credentials) => client.without_token().log_in(&self.login.mount, &credentials).await,
-                Err(message) => Err(path::invalid("what was to be shown at a login:", message)),
+                Err(message) => Err(path::invalid("failed to read login credentials:", message)),
             };
-            match (given.and_then(|given| Current::of(&given)), current.as_ref()) {
+            match (given.and_then(|given| CachedToken::new(&given)), current.as_ref()) {
                 (Ok(new), _) => {
                     let authorization = new.authorization.clone();
                     *current = Some(new);
                     Ok(authorization)
                 }
-                // It counts for a while yet; the next request tries again.
-                (Err(_), Some(old)) if Instant::now() < old.ends_at => Ok(old.authorization.clone()),
+                // The old token is still valid, and the next request retries the login.
+                (Err(_), Some(old)) if Instant::now() < old.expires_at => Ok(old.authorization.clone()),
                 (Err(error), _) => Err(error),
             }
         }
@@ -85,14 +82,13 @@ impl Session {
     }
 }
 
-impl Current {
-    fn of(given: &GivenToken) -> Result<Current, ClientError> {
+impl CachedToken {
+    fn new(given: &GivenToken) -> Result<CachedToken, ClientError> {
         let authorization = config::authorization(&given.token).map_err(|_| ClientError::Unreadable)?;
         let now = Instant::now();
         let life = Duration::from_secs(given.ttl_secs);
-        let renewed =
-            Duration::from_millis(given.ttl_secs.saturating_mul(1_000) / 100 * RENEWED_AFTER_PERCENT);
-        Ok(Current { authorization, renewed_at: now + renewed, ends_at: now + life })
+        let renewed = Duration::from_millis(given.ttl_secs.saturating_mul(1_000) / 100 * RENEW_AT_PERCENT);
+        Ok(CachedToken { authorization, renew_at: now + renewed, expires_at: now + life })
     }
 }
 
@@ -105,11 +101,11 @@ mod tests {
     use crate::text::SecretText;
 
     #[test]
-    fn a_token_is_renewed_before_it_ends() {
+    fn refreshes_token_before_expiry() {
         let token = SecretText::new(Zeroizing::new("hvt_x".to_owned()));
         let given = GivenToken { token, accessor: String::new(), policies: Vec::new(), ttl_secs: 3_600 };
-        let current = Current::of(&given).unwrap();
-        assert_eq!(current.ends_at - current.renewed_at, Duration::from_secs(3_600 * 34 / 100));
+        let current = CachedToken::new(&given).unwrap();
+        assert_eq!(current.expires_at - current.renew_at, Duration::from_secs(3_600 * 34 / 100));
         assert_eq!(current.authorization, "Bearer hvt_x");
     }
 }

@@ -1,4 +1,4 @@
-//! What is too large to be held: backups, down and up.
+//! Streaming backup downloads and uploads.
 
 use std::io;
 use std::pin::Pin;
@@ -12,48 +12,48 @@ use super::error::ClientError;
 use super::next_chunk;
 use crate::backup::{BACKUP_MEDIA_TYPE, KMS_KEY_IDS_HEADER};
 
-/// A backup on its way up, from its first byte.
+/// The byte stream of a backup to upload.
 pub type Upload = Pin<Box<dyn Stream<Item = io::Result<Bytes>> + Send>>;
 
-/// A backup on its way down.
+/// A backup download in progress.
 pub struct Download {
-    answer: Response,
+    response: Response,
 }
 
 impl Download {
-    pub(super) fn new(answer: Response) -> Download {
-        Download { answer }
+    pub(super) fn new(response: Response) -> Download {
+        Download { response }
     }
 
-    /// What the node calls the file; nothing that could lead elsewhere than into a directory.
+    /// The file name suggested by the server, if it is a safe base name.
     #[must_use]
     pub fn file_name(&self) -> Option<&str> {
-        let disposition = self.answer.headers().get(CONTENT_DISPOSITION)?.to_str().ok()?;
+        let disposition = self.response.headers().get(CONTENT_DISPOSITION)?.to_str().ok()?;
         let name = disposition.split_once("filename=\"")?.1.strip_suffix('"')?;
         let is_plain = !name.starts_with('.')
             && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
         is_plain.then_some(name)
     }
 
-    /// The next bytes; none after the last.
+    /// Returns the next chunk, or `None` at the end.
     ///
     /// # Errors
     /// [`ClientError::BrokeOff`].
     pub async fn chunk(&mut self) -> Result<Option<Bytes>, ClientError> {
-        next_chunk(&mut self.answer).await
+        next_chunk(&mut self.response).await
     }
 }
 
-/// How much of a backup is restored.
+/// Options for a restore.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RestoreOptions {
-    /// Only secrets whose names begin so.
+    /// Restores only secrets with this prefix.
     pub prefix: Option<String>,
-    /// Tokens that were revoked since the backup count again.
+    /// Reactivates tokens that were revoked after the backup.
     pub revive_tokens: bool,
-    /// Values are taken too that key management says it can't open.
+    /// Restores values even if the KMS cannot decrypt them.
     pub unreadable: bool,
-    /// A backup of another cluster takes the place of the secrets that are here.
+    /// Allows a backup from another cluster to replace existing secrets.
     pub other_cluster: bool,
 }
 
@@ -69,7 +69,7 @@ impl RestoreOptions {
     }
 }
 
-pub(super) fn body_of<'a>(
+pub(super) fn upload_body<'a>(
     open: &'a (dyn Fn() -> Upload + Send + Sync),
 ) -> impl Fn() -> Option<(&'static str, Body)> + Send + Sync + 'a {
     move || Some((BACKUP_MEDIA_TYPE, Body::wrap_stream(open())))

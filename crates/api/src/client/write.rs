@@ -1,4 +1,4 @@
-//! Requests as the bytes of their bodies. Those that hold secrets are written into room that is made at once, and wiped.
+//! Serializes request bodies. Secrets are written to preallocated buffers that are wiped on drop.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -14,51 +14,51 @@ use crate::secrets::{CreateSecretRequest, Format, Kind, UpdateSecretRequest, Ver
 use crate::text::SecretText;
 use crate::time::rfc3339;
 
-/// Bytes for all of a body but its secrets.
-const OPEN_BYTES: usize = 4_096;
-/// What [`PutOptions`] can say.
+/// Extra capacity for field names and punctuation.
+const OVERHEAD_BYTES: usize = 4_096;
+/// The field names of [`PutOptions`].
 const PUT_OPTIONS: [&str; 3] = ["description", "versions_max", "custom_metadata"];
 
-/// The members of a body.
+/// The fields of a JSON body.
 #[derive(Default)]
-struct Members<'a>(Vec<(&'static str, Member<'a>)>);
+struct Fields<'a>(Vec<(&'static str, Field<'a>)>);
 
-enum Member<'a> {
+enum Field<'a> {
     Secret(&'a SecretText),
-    /// JSON already.
+    /// Already serialized as JSON.
     SecretJson(&'a RawValue),
-    Open(Value),
+    Plain(Value),
 }
 
-impl<'a> Members<'a> {
-    fn open(mut self, name: &'static str, value: Option<impl Into<Value>>) -> Members<'a> {
-        self.0.extend(value.map(|value| (name, Member::Open(value.into()))));
+impl<'a> Fields<'a> {
+    fn plain(mut self, name: &'static str, value: Option<impl Into<Value>>) -> Fields<'a> {
+        self.0.extend(value.map(|value| (name, Field::Plain(value.into()))));
         self
     }
 
-    fn secret(mut self, name: &'static str, value: Option<&'a SecretText>) -> Members<'a> {
-        self.0.extend(value.map(|value| (name, Member::Secret(value))));
+    fn secret(mut self, name: &'static str, value: Option<&'a SecretText>) -> Fields<'a> {
+        self.0.extend(value.map(|value| (name, Field::Secret(value))));
         self
     }
 
-    fn secret_json(mut self, name: &'static str, value: &'a RawValue) -> Members<'a> {
-        self.0.push((name, Member::SecretJson(value)));
+    fn secret_json(mut self, name: &'static str, value: &'a RawValue) -> Fields<'a> {
+        self.0.push((name, Field::SecretJson(value)));
         self
     }
 
-    /// The members of an object without secrets.
-    fn all_open(mut self, object: Value) -> Members<'a> {
-        if let Value::Object(members) = object {
-            self.0.extend(members.into_iter().filter_map(|(name, value)| {
+    /// Adds the fields of serialized [`PutOptions`].
+    fn put_options(mut self, object: Value) -> Fields<'a> {
+        if let Value::Object(fields) = object {
+            self.0.extend(fields.into_iter().filter_map(|(name, value)| {
                 let name = PUT_OPTIONS.iter().find(|known| **known == name)?;
-                Some((*name, Member::Open(value)))
+                Some((*name, Field::Plain(value)))
             }));
         }
         self
     }
 
-    /// Material of any kind.
-    fn material(self, material: &'a Material, base64: &'a SecretText) -> Result<Members<'a>, ClientError> {
+    /// Adds the fields for a secret value.
+    fn material(self, material: &'a Material, base64: &'a SecretText) -> Result<Fields<'a>, ClientError> {
         Ok(match material {
             Material::Text(value) => self.secret("value", Some(value)),
             Material::Bytes(_) => self.secret("value_base64", Some(base64)),
@@ -77,27 +77,27 @@ impl<'a> Members<'a> {
     }
 
     fn into_bytes(self) -> Zeroizing<Vec<u8>> {
-        let secrets = self.0.iter().map(|(_, member)| match member {
-            Member::Secret(text) => escaped_bytes(text),
-            Member::SecretJson(json) => json.get().len(),
-            Member::Open(value) => value.to_string().len(),
+        let secrets = self.0.iter().map(|(_, field)| match field {
+            Field::Secret(text) => escaped_bytes(text),
+            Field::SecretJson(json) => json.get().len(),
+            Field::Plain(value) => value.to_string().len(),
         });
-        let mut bytes = Zeroizing::new(Vec::with_capacity(secrets.sum::<usize>() + OPEN_BYTES));
-        // A map of strings and of values that are JSON already has no way to fail.
+        let mut bytes = Zeroizing::new(Vec::with_capacity(secrets.sum::<usize>() + OVERHEAD_BYTES));
+        // Serializing strings and JSON values into a vector cannot fail.
         let Ok(()) = serde_json::to_writer(&mut *bytes, &self).map_err(|_| ()) else { return bytes };
         bytes
     }
 }
 
-/// Written by hand: what holds plaintext derives nothing that could show it.
-impl Serialize for Members<'_> {
+/// Implemented manually, because types that hold plaintext must not derive traits that expose it.
+impl Serialize for Fields<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(Some(self.0.len()))?;
-        for (name, member) in &self.0 {
-            match member {
-                Member::Secret(text) => map.serialize_entry(name, text.expose())?,
-                Member::SecretJson(json) => map.serialize_entry(name, json)?,
-                Member::Open(value) => map.serialize_entry(name, value)?,
+        for (name, field) in &self.0 {
+            match field {
+                Field::Secret(text) => map.serialize_entry(name, text.expose())?,
+                Field::SecretJson(json) => map.serialize_entry(name, json)?,
+                Field::Plain(value) => map.serialize_entry(name, value)?,
             }
         }
         map.end()
@@ -108,41 +108,41 @@ fn json<T: Serialize>(value: Option<&T>) -> Option<Value> {
     serde_json::to_value(value?).ok()
 }
 
-/// `null` takes away.
+/// `Some(None)` becomes `null`, which clears the setting.
 fn setting<T: Serialize>(value: Option<&Option<T>>) -> Option<Value> {
     serde_json::to_value(value?).ok()
 }
 
 pub(super) fn create_secret(request: &CreateSecretRequest) -> Zeroizing<Vec<u8>> {
-    Members::default()
-        .open("name", Some(request.name.as_str()))
-        .open("kind", json(Some(&request.kind)))
+    Fields::default()
+        .plain("name", Some(request.name.as_str()))
+        .plain("kind", json(Some(&request.kind)))
         .secret("value", request.value.as_ref())
         .secret("username", request.username.as_ref())
         .secret("password", request.password.as_ref())
-        .open("description", request.description.as_deref())
-        .open("rotation_interval_secs", request.rotation_interval_secs)
-        .open("grace_period_secs", request.grace_period_secs)
-        .open("target", json(request.target.as_ref()))
-        .open("generator", json(request.generator.as_ref()))
+        .plain("description", request.description.as_deref())
+        .plain("rotation_interval_secs", request.rotation_interval_secs)
+        .plain("grace_period_secs", request.grace_period_secs)
+        .plain("target", json(request.target.as_ref()))
+        .plain("generator", json(request.generator.as_ref()))
         .into_bytes()
 }
 
 pub(super) fn update_secret(request: &UpdateSecretRequest) -> Zeroizing<Vec<u8>> {
-    Members::default()
+    Fields::default()
         .secret("value", request.value.as_ref())
         .secret("username", request.username.as_ref())
         .secret("password", request.password.as_ref())
-        .open("description", request.description.as_deref())
-        .open("rotation_interval_secs", request.rotation_interval_secs)
-        .open("grace_period_secs", request.grace_period_secs)
-        .open("target", setting(request.target.as_ref()))
-        .open("generator", setting(request.generator.as_ref()))
+        .plain("description", request.description.as_deref())
+        .plain("rotation_interval_secs", request.rotation_interval_secs)
+        .plain("grace_period_secs", request.grace_period_secs)
+        .plain("target", setting(request.target.as_ref()))
+        .plain("generator", setting(request.generator.as_ref()))
         .into_bytes()
 }
 
 pub(super) fn verify(request: &VerifyRequest) -> Zeroizing<Vec<u8>> {
-    Members::default().secret("value", Some(&request.value)).into_bytes()
+    Fields::default().secret("value", Some(&request.value)).into_bytes()
 }
 
 pub(super) fn create_material(
@@ -151,8 +151,8 @@ pub(super) fn create_material(
     options: &PutOptions,
 ) -> Result<Zeroizing<Vec<u8>>, ClientError> {
     let base64 = base64(material);
-    let members = Members::default().open("name", Some(name)).open("kind", json(Some(&Kind::Manual)));
-    Ok(members.material(material, &base64)?.all_open(json!(options)).into_bytes())
+    let fields = Fields::default().plain("name", Some(name)).plain("kind", json(Some(&Kind::Manual)));
+    Ok(fields.material(material, &base64)?.put_options(json!(options)).into_bytes())
 }
 
 pub(super) fn update_material(
@@ -160,43 +160,43 @@ pub(super) fn update_material(
     options: &PutOptions,
 ) -> Result<Zeroizing<Vec<u8>>, ClientError> {
     let base64 = material.map(base64);
-    let members = match material.zip(base64.as_ref()) {
-        Some((material, base64)) => Members::default().material(material, base64)?,
-        None => Members::default(),
+    let fields = match material.zip(base64.as_ref()) {
+        Some((material, base64)) => Fields::default().material(material, base64)?,
+        None => Fields::default(),
     };
-    Ok(members.all_open(json!(options)).into_bytes())
+    Ok(fields.put_options(json!(options)).into_bytes())
 }
 
-/// Material as the API answers with it: a map also as the text in `value`, bytes as base64.
-pub(super) fn material_answer(secret: &SecretMaterial) -> Zeroizing<Vec<u8>> {
+/// Uses the API's response format: maps also appear as text in `value`, and binary data as base64.
+pub(super) fn secret_response(secret: &SecretMaterial) -> Zeroizing<Vec<u8>> {
     let base64 = base64(&secret.material);
     let format = match &secret.material {
         Material::UserPass { .. } => Format::UserPass,
         _ => Format::Opaque,
     };
-    let members = Members::default()
-        .open("name", Some(secret.name.as_str()))
-        .open("kind", json(Some(&secret.kind)))
-        .open("format", json(Some(&format)))
-        .open("version", Some(secret.version));
-    let members = match &secret.material {
-        Material::Text(value) => members.secret("value", Some(value)),
-        Material::Bytes(_) => members.secret("value", Some(&base64)).open("encoding", Some("base64")),
+    let fields = Fields::default()
+        .plain("name", Some(secret.name.as_str()))
+        .plain("kind", json(Some(&secret.kind)))
+        .plain("format", json(Some(&format)))
+        .plain("version", Some(secret.version));
+    let fields = match &secret.material {
+        Material::Text(value) => fields.secret("value", Some(value)),
+        Material::Bytes(_) => fields.secret("value", Some(&base64)).plain("encoding", Some("base64")),
         Material::UserPass { username, password } => {
-            members.secret("username", Some(username)).secret("password", Some(password))
+            fields.secret("username", Some(username)).secret("password", Some(password))
         }
         Material::Map(map) => {
-            let members = members.secret("value", Some(map));
+            let fields = fields.secret("value", Some(map));
             match serde_json::from_str(map.expose()) {
-                Ok(data) => members.secret_json("data", data),
-                Err(_) => members,
+                Ok(data) => fields.secret_json("data", data),
+                Err(_) => fields,
             }
         }
     };
-    members.open("created_at", Some(rfc3339(secret.created_at))).into_bytes()
+    fields.plain("created_at", Some(rfc3339(secret.created_at))).into_bytes()
 }
 
-/// Bytes as base64; nothing for what is text.
+/// Encodes a binary value. Returns an empty string for other formats.
 fn base64(material: &Material) -> SecretText {
     SecretText::new(Zeroizing::new(match material {
         Material::Bytes(bytes) => STANDARD.encode(bytes),
@@ -205,37 +205,37 @@ fn base64(material: &Material) -> SecretText {
 }
 
 pub(super) fn login(credentials: &Credentials) -> Zeroizing<Vec<u8>> {
-    let members = Members::default();
-    let members = match credentials {
+    let fields = Fields::default();
+    let fields = match credentials {
         Credentials::AppRole { role_id, secret_id } => {
-            members.open("role_id", Some(role_id.as_str())).secret("secret_id", secret_id.as_ref())
+            fields.plain("role_id", Some(role_id.as_str())).secret("secret_id", secret_id.as_ref())
         }
-        Credentials::Jwt { role, token } => members.open("role", role.as_deref()).secret("jwt", Some(token)),
+        Credentials::Jwt { role, token } => fields.plain("role", role.as_deref()).secret("jwt", Some(token)),
         Credentials::Kubernetes { role, token } => {
-            members.open("role", Some(role.as_str())).secret("jwt", Some(token))
+            fields.plain("role", Some(role.as_str())).secret("jwt", Some(token))
         }
-        Credentials::Certificate { role } => members.open("name", role.as_deref()),
-        Credentials::Password { password, .. } => members.secret("password", Some(password)),
+        Credentials::Certificate { role } => fields.plain("name", role.as_deref()),
+        Credentials::Password { password, .. } => fields.secret("password", Some(password)),
     };
-    members.into_bytes()
+    fields.into_bytes()
 }
 
-pub(super) fn sign_on(asked: &SignOn<'_>) -> Zeroizing<Vec<u8>> {
-    let SignOn { mount: _, role, redirect_uri, client_nonce } = asked;
-    let members = Members::default().open("role", *role).open("redirect_uri", Some(*redirect_uri));
-    members.open("client_nonce", Some(*client_nonce)).into_bytes()
+pub(super) fn sign_on(request: &SignOn<'_>) -> Zeroizing<Vec<u8>> {
+    let SignOn { mount: _, role, redirect_uri, client_nonce } = request;
+    let fields = Fields::default().plain("role", *role).plain("redirect_uri", Some(*redirect_uri));
+    fields.plain("client_nonce", Some(*client_nonce)).into_bytes()
 }
 
 pub(super) fn share(value: &SecretText, expires_in_secs: Option<u64>) -> Zeroizing<Vec<u8>> {
-    Members::default().secret("value", Some(value)).open("expires_in_secs", expires_in_secs).into_bytes()
+    Fields::default().secret("value", Some(value)).plain("expires_in_secs", expires_in_secs).into_bytes()
 }
 
 pub(super) fn open_share(code: &SecretText) -> Zeroizing<Vec<u8>> {
-    Members::default().secret("code", Some(code)).into_bytes()
+    Fields::default().secret("code", Some(code)).into_bytes()
 }
 
 /// A body without secrets.
-pub(super) fn open(value: &Value) -> Zeroizing<Vec<u8>> {
+pub(super) fn plain(value: &Value) -> Zeroizing<Vec<u8>> {
     Zeroizing::new(value.to_string().into_bytes())
 }
 
@@ -250,9 +250,8 @@ mod tests {
         Some(SecretText::new(Zeroizing::new(text.to_owned())))
     }
 
-    /// What the server reads is what was meant, and no growing buffer left a copy behind.
     #[test]
-    fn what_is_written_is_read_as_what_it_was_written_from() {
+    fn requests_round_trip() {
         let value = "line\n\"quoted\" \u{1} é";
         let written = create_secret(&CreateSecretRequest {
             name: "shop/db".to_owned(),
@@ -283,14 +282,14 @@ mod tests {
         assert_eq!(*update_secret(&request), br#"{"value":"v","grace_period_secs":0,"target":null}"#);
     }
 
-    /// A map was printed without `data`, and bytes without a word that they were in base64.
+    /// Regression test: maps lacked `data`, and binary values lacked `encoding`.
     #[test]
-    fn an_answer_is_written_as_it_was_read() {
+    fn serializes_maps_and_binary_values() {
         let written = |material| {
             let created_at = hyperion_vault_core::time::Timestamp::from_unix_ms(0);
             let name = "a".to_owned();
             let secret = SecretMaterial::new(name, Kind::Manual, 1, material, created_at);
-            serde_json::from_slice::<Value>(&material_answer(&secret)).unwrap()
+            serde_json::from_slice::<Value>(&secret_response(&secret)).unwrap()
         };
         let map = written(Material::Map(secret(r#"{"PORT": 5432}"#).unwrap()));
         assert_eq!((&map["data"]["PORT"], &map["value"]), (&json!(5432), &json!(r#"{"PORT": 5432}"#)));

@@ -1,5 +1,4 @@
-//! Programs that were written against the client of a release compile against today's. `hyperion-vault` runs them too,
-//! against a vault.
+//! Checks that programs written for released clients still compile. The CLI's tests also run them against a server.
 
 #![cfg(feature = "client")]
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
@@ -9,13 +8,12 @@ mod program_of_53bdfd7;
 #[path = "../released/a63a323.rs"]
 mod program_of_a63a323;
 
-/// A vault that isn't there is as far as it comes without one.
 #[tokio::test]
-async fn a_program_of_a63a323_compiles_and_is_told_that_there_is_no_vault() {
+async fn a63a323_program_reports_unreachable_server() {
     program_of_a63a323::expect_nobody().await;
 }
 
 #[tokio::test]
-async fn a_program_of_53bdfd7_compiles_and_reports_an_unreachable_server() {
+async fn release_53bdfd7_program_reports_unreachable_server() {
     program_of_53bdfd7::expect_unreachable().await;
 }
