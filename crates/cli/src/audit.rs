@@ -1,4 +1,4 @@
-//! `hyperion-vault audit`: proving a node's trail, and following it.
+//! `hyperion-vault audit`: verifies and tails a node's audit log.
 
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -13,21 +13,19 @@ use hyperion_vault_audit::{Damage, Hash, Head, VerifyError, verify};
 use hyperion_vault_server::config::audit_path;
 use serde_json::value::RawValue;
 
-use crate::failure::advise;
-use crate::output::{still_read, written};
+use crate::failure::with_hint;
+use crate::output::{ignore_broken_pipe, is_pipe_open};
 use crate::remote::{Remote, block_on};
 use crate::server::environment;
 
-/// The trail is not whole.
-const NOT_WHOLE: u8 = 1;
-/// It could not be checked.
-const NOT_CHECKED: u8 = 2;
-/// How often it is looked for new records.
+/// Exit code for a damaged log.
+const EXIT_DAMAGED: u8 = 1;
+/// Exit code for a verification that could not be completed.
+const EXIT_UNCHECKED: u8 = 2;
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
-/// Records of one page.
 const PAGE_RECORDS: &str = "1000";
 
-/// The audit trail
+/// Verify and read the audit log
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault audit verify")]
@@ -42,58 +40,57 @@ enum AuditCommand {
     Tail(TailArgs),
 }
 
-/// Prove that the audit trail of this node is whole: no record changed, left out, moved or added.
+/// Verify that no record in this node's audit log was changed, removed, reordered or inserted.
 ///
-/// The files alone prove that up to their end, for who can't write them all anew. With --against, they are held against
-/// the heads that were anchored with the cluster, so that a cut end and a trail that was written anew are found too.
-/// Exits with 0 when it is whole, 1 when it isn't, 2 when that could not be checked. Reads the files of this machine,
-/// whether or not the vault runs.
+/// Checks the hash chain of the local files, whether or not the server is running. That alone cannot detect a truncated
+/// or fully rewritten log; use --against to also compare with the hashes anchored in the cluster. Exits with 0 if the
+/// log is intact, 1 if it is damaged, and 2 if it could not be checked.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault audit verify
   hyperion-vault audit verify --path /var/lib/hyperion-vault/audit/audit.jsonl
   VAULT_TOKEN_FILE=admin.token hyperion-vault audit verify --against https://vault-2.example:8200 --node-id 1")]
 struct VerifyArgs {
-    /// The active file [default: where the vault's settings in this environment put it]
+    /// Active audit log file [default: from the server settings in the environment]
     #[arg(long, value_name = "FILE")]
     path: Option<PathBuf>,
-    /// A node to ask for what was anchored; best another one than the one whose files these are
+    /// Node to fetch the anchored hashes from, preferably not the node being verified
     #[arg(long, value_name = "URL")]
     against: Option<String>,
-    /// Whose files these are [default: NODE_ID, or 1]
+    /// ID of the node that wrote the log [default: NODE_ID, or 1]
     #[arg(long, value_name = "ID")]
     node_id: Option<u64>,
-    /// The node lost its disk, and its trail began anew: that is no finding
+    /// Accept a log that started over, for example after a disk replacement
     #[arg(long)]
     accept_new_trail: bool,
     #[command(flatten)]
     remote: Remote,
 }
 
-/// Print the newest records of a node's audit trail, as JSON Lines, the oldest first.
+/// Print a node's most recent audit records as JSON Lines, oldest first.
 ///
-/// Each node has a trail of its own: give one --address. Takes an admin's token.
+/// Each node has its own audit log, so pass a single --address. Requires an admin token.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault audit tail
   hyperion-vault audit tail -f --name shop/db | jq .")]
 struct TailArgs {
-    /// Go on with what comes
+    /// Keep printing new records
     #[arg(short, long)]
     follow: bool,
-    /// How many
+    /// Number of records to print
     #[arg(short = 'n', long, value_name = "COUNT", default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..=1_000))]
     lines: u16,
-    /// Only of this token, or `system:<worker>`
+    /// Filter by actor: a token name or `system:<worker>`
     #[arg(long)]
     actor: Option<String>,
-    /// Only about this secret, role or token
+    /// Filter by secret, role or token name
     #[arg(long)]
     name: Option<String>,
-    /// Only of this action, such as secret.read
+    /// Filter by action, such as secret.read
     #[arg(long)]
     action: Option<String>,
-    /// Only of this outcome, such as denied
+    /// Filter by outcome, such as denied
     #[arg(long)]
     outcome: Option<String>,
     #[command(flatten)]
@@ -103,13 +100,13 @@ struct TailArgs {
 pub(crate) fn run(args: AuditArgs) -> anyhow::Result<ExitCode> {
     match args.command {
         AuditCommand::Verify(args) => {
-            // Printed at the end: whether the trail is whole doesn't depend on who reads that.
+            // Buffer the report so that a closed pipe cannot change the verdict.
             let mut report = Vec::new();
             let verdict = verify_trail(args, &mut report);
-            let printed = written(io::stdout().write_all(&report));
+            let printed = ignore_broken_pipe(io::stdout().write_all(&report));
             Ok(printed.and(verdict).unwrap_or_else(|error| {
-                crate::server::complain(&format!("{error:#}"));
-                ExitCode::from(NOT_CHECKED)
+                crate::server::report_error(&format!("{error:#}"));
+                ExitCode::from(EXIT_UNCHECKED)
             }))
         }
         AuditCommand::Tail(args) => block_on(tail(&args)).map(|()| ExitCode::SUCCESS),
@@ -120,70 +117,80 @@ fn verify_trail(args: VerifyArgs, out: &mut Vec<u8>) -> anyhow::Result<ExitCode>
     let vars: Vec<_> = environment().collect();
     let node_id = match args.node_id {
         Some(node_id) => node_id,
-        None => node_id_of(&vars)?,
+        None => node_id_from_env(&vars)?,
     };
     let path = args.path.unwrap_or_else(|| audit_path(vars.into_iter()));
     let cluster = args.against.as_ref().map(|address| args.remote.at(address).client()).transpose()?;
     let trails = match &cluster {
-        Some(client) => block_on(anchored(client, node_id))?,
+        Some(client) => block_on(fetch_anchors(client, node_id))?,
         None => Vec::new(),
     };
     if args.against.is_some() && trails.is_empty() {
-        bail!("nothing is anchored of node {node_id}");
+        bail!("the cluster has no anchored audit heads for node {node_id}");
     }
-    let heads = trails.first().map(heads_of).transpose()?.unwrap_or_default();
+    let heads = trails.first().map(parse_heads).transpose()?.unwrap_or_default();
     match verify(&path, heads.iter().copied()) {
-        Ok(whole) => {
+        Ok(verified) => {
             if let (Some(client), Some(trail)) = (&cluster, trails.first())
-                && let Some(lost) = block_on(lost_from(client, node_id, trail.kept_from, whole.first_seq))?
+                && let Some(lost) =
+                    block_on(first_missing_record(client, node_id, trail.kept_from, verified.first_seq))?
             {
-                let (path, last) = (path.display(), whole.first_seq - 1);
-                writeln!(out, "NOT WHOLE: {path}: records {lost} to {last} are gone, and not for their age")?;
-                return Ok(ExitCode::from(NOT_WHOLE));
+                let (path, last) = (path.display(), verified.first_seq - 1);
+                writeln!(
+                    out,
+                    "NOT WHOLE: {path}: records {lost} to {last} are missing and were not removed by retention"
+                )?;
+                return Ok(ExitCode::from(EXIT_DAMAGED));
             }
-            writeln!(out, "{}: whole, records {} to {}", path.display(), whole.first_seq, whole.last_seq)?;
-            print_anchored(out, &heads, whole.first_seq, args.against.is_some())?;
+            writeln!(
+                out,
+                "{}: whole, records {} to {}",
+                path.display(),
+                verified.first_seq,
+                verified.last_seq
+            )?;
+            print_anchored(out, &heads, verified.first_seq, args.against.is_some())?;
             let broken = !args.accept_new_trail && print_earlier(out, &trails)?;
-            Ok(if broken { ExitCode::from(NOT_WHOLE) } else { ExitCode::SUCCESS })
+            Ok(if broken { ExitCode::from(EXIT_DAMAGED) } else { ExitCode::SUCCESS })
         }
         Err(VerifyError { what: Damage::Unreadable(error), file, .. }) => {
             Err(anyhow::Error::new(error).context(file.display().to_string()))
         }
         Err(finding) => {
             writeln!(out, "NOT WHOLE: {finding}")?;
-            Ok(ExitCode::from(NOT_WHOLE))
+            Ok(ExitCode::from(EXIT_DAMAGED))
         }
     }
 }
 
-fn node_id_of(vars: &[(std::ffi::OsString, std::ffi::OsString)]) -> anyhow::Result<u64> {
+fn node_id_from_env(vars: &[(std::ffi::OsString, std::ffi::OsString)]) -> anyhow::Result<u64> {
     match vars.iter().find(|(name, _)| name == "NODE_ID") {
-        Some((_, id)) => id.to_str().and_then(|id| id.parse().ok()).context("NODE_ID is no number"),
+        Some((_, id)) => id.to_str().and_then(|id| id.parse().ok()).context("NODE_ID must be a number"),
         None => Ok(1),
     }
 }
 
-/// The record after a head tells its hash too, so that a head right before the first record can be compared.
-fn print_anchored(out: &mut impl Write, heads: &[Head], first_seq: u64, is_asked: bool) -> io::Result<()> {
-    let held = heads.iter().filter(|head| head.seq.saturating_add(1) >= first_seq).count();
+/// Each record contains its predecessor's hash, so a head just before the first record can also be verified.
+fn print_anchored(out: &mut impl Write, heads: &[Head], first_seq: u64, has_cluster: bool) -> io::Result<()> {
+    let matched = heads.iter().filter(|head| head.seq.saturating_add(1) >= first_seq).count();
     match heads.iter().map(|head| head.seq).max() {
-        Some(newest) if held == heads.len() => {
-            writeln!(out, "holds all {held} anchored heads, the newest at record {newest}")
+        Some(newest) if matched == heads.len() => {
+            writeln!(out, "matches all {matched} anchored heads, the newest at record {newest}")
         }
         Some(newest) => writeln!(
             out,
-            "holds {held} of {} anchored heads, the newest at record {newest}; the others are of records that were \
-             removed for their age",
+            "matches {matched} of {} anchored heads, the newest at record {newest}; the other records were removed \
+             by retention",
             heads.len()
         ),
-        None if is_asked => Ok(()),
-        None => writeln!(out, "not held against any anchored head: --against does that"),
+        None if has_cluster => Ok(()),
+        None => writeln!(out, "not compared with anchored heads; use --against to detect truncation"),
     }
 }
 
-/// The first record that is missing at the beginning of a trail, if it begins later than was anchored. What went for its age
-/// while the files were read was anchored before it went, so that is asked once more.
-async fn lost_from(
+/// Returns the first missing record if the log starts later than the cluster expects. Fetches the anchors again,
+/// because retention may have run while the files were being read.
+async fn first_missing_record(
     client: &Client,
     node_id: u64,
     kept_from: u64,
@@ -193,114 +200,114 @@ async fn lost_from(
         return Ok(None);
     }
     tokio::time::sleep(FOLLOW_INTERVAL).await;
-    let kept_from = anchored(client, node_id).await?.first().map_or(kept_from, |trail| trail.kept_from);
+    let kept_from = fetch_anchors(client, node_id).await?.first().map_or(kept_from, |trail| trail.kept_from);
     Ok((first_seq > kept_from).then_some(kept_from))
 }
 
-/// Says that there were earlier trails; whether there were.
+/// Reports earlier logs that were replaced, and returns whether there are any.
 fn print_earlier(out: &mut impl Write, trails: &[AuditTrailHeads]) -> io::Result<bool> {
     let earlier = trails.get(1..).unwrap_or_default();
     for trail in earlier {
         let Some(AuditHead { seq, anchored_at, .. }) = trail.heads.first() else { continue };
         writeln!(
             out,
-            "NOT WHOLE: an earlier trail of this node, which went on to record {seq} ({anchored_at}), was replaced"
+            "NOT WHOLE: an earlier audit log of this node, which reached record {seq} ({anchored_at}), was replaced"
         )?;
     }
-    // Trails are counted from 1, and not of every one a head is kept.
+    // Logs are numbered from 1, and the cluster does not retain heads for all of them.
     let count = trails.first().map_or(0, |newest| newest.trail.saturating_sub(1));
-    let untold = count.saturating_sub(earlier.len() as u64);
-    if untold > 0 {
-        writeln!(out, "NOT WHOLE: {untold} more earlier trails of this node were replaced")?;
+    let unlisted = count.saturating_sub(earlier.len() as u64);
+    if unlisted > 0 {
+        writeln!(out, "NOT WHOLE: {unlisted} more earlier audit logs of this node were replaced")?;
     }
     Ok(count > 0)
 }
 
-/// The trails of a node that heads are kept of, the newest first.
-async fn anchored(client: &Client, node_id: u64) -> anyhow::Result<Vec<AuditTrailHeads>> {
-    let nodes = client.audit_heads().await.map_err(advise)?.nodes;
+/// Fetches a node's anchored heads, grouped by log, newest first.
+async fn fetch_anchors(client: &Client, node_id: u64) -> anyhow::Result<Vec<AuditTrailHeads>> {
+    let nodes = client.audit_heads().await.map_err(with_hint)?.nodes;
     Ok(nodes.into_iter().find(|node| node.node_id == node_id).map_or(Vec::new(), |node| node.trails))
 }
 
-fn heads_of(trail: &AuditTrailHeads) -> anyhow::Result<Vec<Head>> {
+fn parse_heads(trail: &AuditTrailHeads) -> anyhow::Result<Vec<Head>> {
     let head = |head: &AuditHead| {
         let mut hash = [0; 32];
-        hex::decode_to_slice(&head.hash, &mut hash).context("an anchored head can't be read")?;
+        hex::decode_to_slice(&head.hash, &mut hash).context("invalid hash in anchored head")?;
         Ok(Head { seq: head.seq, hash: Hash::from_bytes(hash) })
     };
     trail.heads.iter().map(head).collect()
 }
 
 async fn tail(args: &TailArgs) -> anyhow::Result<()> {
-    let client = if args.follow { args.remote.patient_client()? } else { args.remote.client()? };
-    let (records, mut seen) = newest(&client, args).await?;
-    let mut is_read = print(&records)?;
+    let client = if args.follow { args.remote.service_client()? } else { args.remote.client()? };
+    let (records, mut cursor) = newest(&client, args).await?;
+    let mut is_open = print(&records)?;
     let mut last_time = records.last().map(|record| record.time.clone());
-    while args.follow && is_read {
+    while args.follow && is_open {
         tokio::time::sleep(FOLLOW_INTERVAL).await;
-        let (mut records, mut seen_now) = newer_than(&client, args, &seen, None).await?;
-        if seen_now.newest <= seen.newest {
-            // The last look left a record behind what it saw. Where there is none, the trail began anew, as on an empty disk.
-            seen.own.append(&mut seen_now.own);
-            seen.newest = 0;
-            (records, seen_now) = newer_than(&client, args, &seen, last_time.as_deref()).await?;
+        let (mut records, mut next_cursor) = newer_than(&client, args, &cursor, None).await?;
+        if next_cursor.newest <= cursor.newest {
+            // Every poll is itself audited, so a sequence number that did not advance means the log started over.
+            cursor.own.append(&mut next_cursor.own);
+            cursor.newest = 0;
+            (records, next_cursor) = newer_than(&client, args, &cursor, last_time.as_deref()).await?;
         }
-        is_read = print(&records)?;
+        is_open = print(&records)?;
         last_time = records.last().map(|record| record.time.clone()).or(last_time);
-        seen = seen_now;
+        cursor = next_cursor;
     }
     Ok(())
 }
 
-/// How far the trail was looked through, whatever matched, and by which requests: each left a record after what it saw, and
-/// that isn't news.
+/// The highest sequence number scanned, and the IDs of our own requests, whose records are not printed.
 #[derive(Default)]
-struct Seen {
+struct Cursor {
     newest: u64,
     own: Vec<String>,
 }
 
-impl Seen {
-    fn note(&mut self, page: &mut Page) {
+impl Cursor {
+    fn advance(&mut self, page: &mut Page) {
         self.newest = self.newest.max(page.newest);
         self.own.extend(page.request_id.take());
     }
 }
 
-/// As many of the newest as are asked for, the oldest first. A page may be short, even empty, and not the last.
-async fn newest(client: &Client, args: &TailArgs) -> anyhow::Result<(Vec<Record>, Seen)> {
-    let (mut found, mut before, mut seen) = (Vec::new(), None::<u64>, Seen::default());
+/// Fetches the last `args.lines` records, oldest first. A short or empty page is not necessarily the last.
+async fn newest(client: &Client, args: &TailArgs) -> anyhow::Result<(Vec<Record>, Cursor)> {
+    let (mut found, mut before, mut cursor) = (Vec::new(), None::<u64>, Cursor::default());
     loop {
         let wanted = usize::from(args.lines).saturating_sub(found.len());
-        let mut page = page(client, args, &wanted.to_string(), Part { before, after: 0, from: None }).await?;
-        seen.note(&mut page);
+        let mut page =
+            page(client, args, &wanted.to_string(), PageBounds { before, after: 0, from: None }).await?;
+        cursor.advance(&mut page);
         page.records.append(&mut found);
         found = page.records;
         match page.next_before {
             Some(next) if found.len() < usize::from(args.lines) => before = Some(next),
-            _ => return Ok((found, seen)),
+            _ => return Ok((found, cursor)),
         }
     }
 }
 
-/// The records that came since, the oldest first; only those of `from` on.
+/// Fetches the records after the cursor, oldest first. `from` is an optional lower time bound.
 async fn newer_than(
     client: &Client,
     args: &TailArgs,
-    seen: &Seen,
+    cursor: &Cursor,
     from: Option<&str>,
-) -> anyhow::Result<(Vec<Record>, Seen)> {
-    let (mut found, mut before, mut seen_now) = (Vec::new(), None::<u64>, Seen::default());
+) -> anyhow::Result<(Vec<Record>, Cursor)> {
+    let (mut found, mut before, mut next_cursor) = (Vec::new(), None::<u64>, Cursor::default());
     loop {
-        let part = Part { before, after: seen.newest, from };
-        let mut page = page(client, args, PAGE_RECORDS, part).await?;
-        seen_now.note(&mut page);
-        page.records.retain(|record| !seen.own.contains(&record.request_id));
+        let bounds = PageBounds { before, after: cursor.newest, from };
+        let mut page = page(client, args, PAGE_RECORDS, bounds).await?;
+        next_cursor.advance(&mut page);
+        page.records.retain(|record| !cursor.own.contains(&record.request_id));
         page.records.append(&mut found);
         found = page.records;
         match page.next_before {
             Some(next) => before = Some(next),
-            None => return Ok((found, seen_now)),
+            None => return Ok((found, next_cursor)),
         }
     }
 }
@@ -312,25 +319,24 @@ struct Record {
 }
 
 struct Page {
-    /// The oldest first.
+    /// Sorted oldest first.
     records: Vec<Record>,
-    /// Where the next page begins; none after the last.
+    /// Cursor for the next page, or `None` on the last page.
     next_before: Option<u64>,
-    /// The newest record that was looked at.
+    /// The highest sequence number that the server scanned.
     newest: u64,
-    /// Of the request for it.
     request_id: Option<String>,
 }
 
-/// The part of the trail that is asked for: by the numbers of the records next to it, and by time.
-struct Part<'a> {
+/// Exclusive sequence number bounds and an optional start time.
+struct PageBounds<'a> {
     before: Option<u64>,
     after: u64,
     from: Option<&'a str>,
 }
 
-async fn page(client: &Client, args: &TailArgs, limit: &str, part: Part<'_>) -> anyhow::Result<Page> {
-    let Part { before, after, from } = part;
+async fn page(client: &Client, args: &TailArgs, limit: &str, bounds: PageBounds<'_>) -> anyhow::Result<Page> {
+    let PageBounds { before, after, from } = bounds;
     let (before, after_text) = (before.map(|before| before.to_string()), after.to_string());
     let own =
         [("limit", Some(limit)), ("before", before.as_deref()), ("after", Some(&after_text)), ("from", from)];
@@ -339,25 +345,25 @@ async fn page(client: &Client, args: &TailArgs, limit: &str, part: Part<'_>) -> 
     let filters = filters.iter().filter_map(|(name, value)| Some((*name, value.as_deref()?)));
     let own = own.into_iter().filter_map(|(name, value)| Some((name, value?)));
     let query: Vec<_> = own.chain(filters).collect();
-    let (page, request_id) = client.audit(&query).await.map_err(advise)?;
-    let records = page.records.into_iter().rev().map(read).collect::<anyhow::Result<_>>()?;
+    let (page, request_id) = client.audit(&query).await.map_err(with_hint)?;
+    let records = page.records.into_iter().rev().map(parse_record).collect::<anyhow::Result<_>>()?;
     Ok(Page { records, next_before: page.next_before, newest: page.newest.unwrap_or(after), request_id })
 }
 
-fn read(text: Box<RawValue>) -> anyhow::Result<Record> {
+fn parse_record(text: Box<RawValue>) -> anyhow::Result<Record> {
     #[derive(serde::Deserialize)]
-    struct Identified {
+    struct RecordHeader {
         request_id: String,
         time: String,
     }
-    let Identified { request_id, time } =
-        serde_json::from_str(text.get()).context("a record can't be read")?;
+    let RecordHeader { request_id, time } =
+        serde_json::from_str(text.get()).context("invalid audit record")?;
     Ok(Record { request_id, time, text })
 }
 
-/// Whether anybody reads on.
+/// Returns `false` if stdout was closed.
 fn print(records: &[Record]) -> anyhow::Result<bool> {
     let mut out = io::stdout().lock();
     let printed = records.iter().try_for_each(|record| writeln!(out, "{}", record.text.get()));
-    still_read(printed.and_then(|()| out.flush()))
+    is_pipe_open(printed.and_then(|()| out.flush()))
 }

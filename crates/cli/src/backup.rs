@@ -1,4 +1,4 @@
-//! `hyperion-vault backup`: the content of a cluster, into a file.
+//! `hyperion-vault backup`: downloads and verifies backups.
 
 use std::fs::File;
 use std::io::{self, BufReader, IsTerminal, Write};
@@ -11,19 +11,19 @@ use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::backup::format::{FormatError, Verified, read_all};
 use indicatif::{ProgressBar, ProgressStyle};
 
-use crate::backup_file::{self, PlainLines};
-use crate::failure::advise;
-use crate::output::written;
+use crate::backup_file::{self, StripCarriageReturns};
+use crate::failure::with_hint;
+use crate::output::ignore_broken_pipe;
 use crate::remote::{Remote, block_on};
 
-/// Begins the name of a file that isn't whole yet.
+/// File name prefix for incomplete downloads.
 const PARTIAL_PREFIX: &str = ".hyperion-vault-";
 
 /// Write a backup of the whole vault to a file, or verify one.
 ///
-/// The backup is one consistent point of everything replicated: secrets with their versions, roles, tokens. Values stay
-/// sealed, so that it is of no use without the master key; treat it as sensitive all the same, since it names what there
-/// is. The file is verified after it was written. Takes an admin's token.
+/// A backup is a consistent snapshot of the replicated data, including secrets, versions, roles and tokens. Values stay
+/// encrypted and cannot be read without the master key, but names are visible, so treat the file as sensitive. The file
+/// is verified after it is written. Requires an admin token.
 #[derive(Args)]
 #[command(
     args_conflicts_with_subcommands = true,
@@ -35,10 +35,10 @@ const PARTIAL_PREFIX: &str = ".hyperion-vault-";
 pub(crate) struct BackupArgs {
     #[command(subcommand)]
     command: Option<BackupCommand>,
-    /// Where to; `-` is standard output [default: a name made of the time, in this directory]
+    /// Output file, or `-` for standard output [default: a timestamped file in the current directory]
     #[arg(value_name = "FILE")]
     file: Option<PathBuf>,
-    /// Take what the node has that answers: it may lack what others acknowledged, and it takes no majority of them
+    /// Back up the responding node's local state; works without a quorum, but may miss recent writes
     #[arg(long)]
     local: bool,
     #[command(flatten)]
@@ -50,29 +50,29 @@ enum BackupCommand {
     Verify(VerifyArgs),
 }
 
-/// Verify that a backup is whole, without a vault.
+/// Verify a backup file offline.
 ///
-/// That nothing was damaged, cut off, left out or put in another order.
-/// That a vault wrote it, only a vault can tell: `restore --dry-run` has one look.
+/// Detects corrupt, truncated, missing and reordered records. To also check that the backup is authentic, use `restore
+/// --dry-run`.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault backup verify vault.jsonl")]
 struct VerifyArgs {
-    /// The backup
+    /// Backup file
     #[arg(value_name = "FILE")]
     file: PathBuf,
 }
 
 pub(crate) fn run(args: &BackupArgs) -> anyhow::Result<()> {
     if let Some(BackupCommand::Verify(VerifyArgs { file })) = &args.command {
-        return written(print_verified(file, &verify(file)?));
+        return ignore_broken_pipe(print_verified(file, &verify(file)?));
     }
     let client = args.remote.client()?;
     match args.file.as_deref() {
         Some(file) if file == Path::new("-") => block_on(print(&client, args.local)),
         file => {
             let (file, verified) = block_on(save(&client, args.local, file))?;
-            written(print_verified(&file, &verified))
+            ignore_broken_pipe(print_verified(&file, &verified))
         }
     }
 }
@@ -80,22 +80,22 @@ pub(crate) fn run(args: &BackupArgs) -> anyhow::Result<()> {
 async fn print(client: &Client, local: bool) -> anyhow::Result<()> {
     let mut out = io::stdout().lock();
     if out.is_terminal() {
-        bail!("a backup is too much for a terminal; name a file, or redirect standard output");
+        bail!("refusing to write a backup to a terminal; specify a file or redirect standard output");
     }
-    let mut download = client.backup(local).await.map_err(advise)?;
-    while let Some(chunk) = download.chunk().await.map_err(advise)? {
+    let mut download = client.backup(local).await.map_err(with_hint)?;
+    while let Some(chunk) = download.chunk().await.map_err(with_hint)? {
         out.write_all(&chunk).context("standard output")?;
     }
     out.flush().context("standard output")
 }
 
-/// Downloads to a file that takes its name only when it is whole, on the disk and verified.
+/// Downloads to a temporary file, which is renamed once it is synced and verified.
 async fn save(client: &Client, local: bool, file: Option<&Path>) -> anyhow::Result<(PathBuf, Verified)> {
-    let mut download = client.backup(local).await.map_err(advise)?;
+    let mut download = client.backup(local).await.map_err(with_hint)?;
     let name = download.file_name().unwrap_or("hyperion-vault.jsonl");
     let path = file.map_or_else(|| PathBuf::from(name), Path::to_owned);
     if path.exists() {
-        bail!("{} is there already", path.display());
+        bail!("{} already exists", path.display());
     }
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let partial = tempfile::Builder::new().prefix(PARTIAL_PREFIX).tempfile_in(directory);
@@ -103,7 +103,7 @@ async fn save(client: &Client, local: bool, file: Option<&Path>) -> anyhow::Resu
     write_all(&mut download, partial.as_file_mut()).await?;
     partial.as_file().sync_all().with_context(|| path.display().to_string())?;
     let verified = verify(partial.path())?;
-    // Takes no name away that somebody else gave meanwhile.
+    // Do not overwrite a file that was created during the download.
     partial.persist_noclobber(&path).with_context(|| path.display().to_string())?;
     let synced = File::open(directory).and_then(|directory| directory.sync_all());
     synced.with_context(|| directory.display().to_string())?;
@@ -112,7 +112,7 @@ async fn save(client: &Client, local: bool, file: Option<&Path>) -> anyhow::Resu
 
 async fn write_all(download: &mut Download, file: &mut File) -> anyhow::Result<()> {
     let progress = bytes_bar(None);
-    while let Some(chunk) = download.chunk().await.map_err(advise)? {
+    while let Some(chunk) = download.chunk().await.map_err(with_hint)? {
         file.write_all(&chunk)?;
         progress.inc(chunk.len() as u64);
     }
@@ -120,9 +120,9 @@ async fn write_all(download: &mut Download, file: &mut File) -> anyhow::Result<(
     Ok(())
 }
 
-/// Shows how many bytes went, on a terminal alone.
-pub(crate) fn bytes_bar(of: Option<u64>) -> ProgressBar {
-    let (bar, template) = match of {
+/// Creates a progress bar, which is only drawn on a terminal.
+pub(crate) fn bytes_bar(total_bytes: Option<u64>) -> ProgressBar {
+    let (bar, template) = match total_bytes {
         Some(bytes) => (ProgressBar::new(bytes), "{bar:40} {bytes}/{total_bytes} {bytes_per_sec} {eta}"),
         None => (ProgressBar::new_spinner(), "{spinner} {bytes} {bytes_per_sec}"),
     };
@@ -131,7 +131,7 @@ pub(crate) fn bytes_bar(of: Option<u64>) -> ProgressBar {
 
 fn verify(file: &Path) -> anyhow::Result<Verified> {
     let opened = backup_file::open(file).with_context(|| file.display().to_string())?;
-    let read = read_all(BufReader::new(PlainLines(opened)), |_, _| Ok::<(), FormatError>(()));
+    let read = read_all(BufReader::new(StripCarriageReturns(opened)), |_, _| Ok::<(), FormatError>(()));
     read.with_context(|| file.display().to_string())
 }
 

@@ -1,4 +1,4 @@
-//! `hyperion-vault cluster`: the members, and what is done to the files of a node that isn't running.
+//! `hyperion-vault cluster`: membership changes and offline recovery.
 
 mod check;
 
@@ -12,14 +12,13 @@ use hyperion_vault_server::adapters::entropy::OsEntropy;
 use hyperion_vault_server::config::{settings_table, state_file};
 
 use crate::confirm::confirm;
-use crate::output::written;
+use crate::output::ignore_broken_pipe;
 use crate::server::environment;
 use crate::{members, recover_admin};
 
-/// What has to be typed for yes.
-const YES: &str = "recover";
+const CONFIRMATION_WORD: &str = "recover";
 
-/// The members of the cluster
+/// Manage cluster membership and recovery
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault cluster status")]
@@ -40,19 +39,18 @@ enum ClusterCommand {
     RecoverAdmin(recover_admin::RecoverAdminArgs),
 }
 
-/// Make this node a cluster of one, after the majority of the nodes was lost for good.
+/// Turn this node into a single-node cluster after quorum is permanently lost.
 ///
-/// Everything in this node's log is kept: of the nodes that are left, recover the one that is furthest. What was
-/// acknowledged without it is gone. The others can't come back with what they have: they join again with empty
-/// data directories. Stop this node first.
+/// Stop this node first. Its entire log is kept, so choose the most up-to-date surviving node. Writes that never
+/// reached it are lost. The other nodes must rejoin with empty data directories.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault cluster recover --data-dir /var/lib/hyperion-vault")]
 struct RecoverArgs {
-    /// The node's data directory, as VAULT_DATA_DIR names it; VAULT_DB_PATH counts here too
+    /// The node's data directory (VAULT_DATA_DIR); VAULT_DB_PATH also applies
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
-    /// Don't ask; needed where standard input is no terminal
+    /// Skip the confirmation prompt
     #[arg(long)]
     yes: bool,
 }
@@ -80,33 +78,35 @@ fn state_file_in(data_dir: &Path) -> PathBuf {
 
 fn recover(args: &RecoverArgs) -> anyhow::Result<()> {
     let state_file = state_file_in(&args.data_dir);
-    let what = format!(
-        "The node at {} becomes a cluster of one.\nWhat was acknowledged without this node is lost, and the other \
-         members can't come back with\ntheir data. Do this only when a majority of them is lost for good.",
+    let warning = format!(
+        "The node at {} will become a single-node cluster.\nWrites that never reached it will be lost, and \
+         the other members must rejoin with empty data directories.\nContinue only if quorum is permanently \
+         lost.",
         state_file.display()
     );
-    confirm(args.yes, &what, YES)?;
+    confirm(args.yes, &warning, CONFIRMATION_WORD)?;
     let recovery = recover_node(&state_file, &OsEntropy).context("nothing was changed")?;
-    written(report(&recovery))
+    ignore_broken_pipe(report(&recovery))
 }
 
 fn report(recovery: &Recovery) -> io::Result<()> {
     let mut out = io::stdout().lock();
-    let own = recovery.node_id;
-    writeln!(out, "node {own} is a cluster of one; its log is kept up to entry {}", recovery.last_log_index)?;
-    let former: Vec<_> = recovery.former_members.iter().filter(|id| **id != own).collect();
+    let node_id = recovery.node_id;
+    writeln!(
+        out,
+        "node {node_id} is now a single-node cluster; its log is kept up to entry {}",
+        recovery.last_log_index
+    )?;
+    let former: Vec<_> = recovery.former_members.iter().filter(|id| **id != node_id).collect();
     if let [first, rest @ ..] = former.as_slice() {
         let others = rest.iter().fold(first.to_string(), |text, id| format!("{text}, {id}"));
-        writeln!(out, "1. start node {own} as before")?;
-        writeln!(
-            out,
-            "2. stop the members of before ({others}) where they still run, and move their data away"
-        )?;
+        writeln!(out, "1. start node {node_id} as before")?;
+        writeln!(out, "2. stop the former members ({others}) and move their data directories aside")?;
         writeln!(out, "3. start them with empty data directories, and add each:")?;
         writeln!(out, "   POST /v1/admin/cluster/nodes {{\"id\": …, \"address\": \"host:port\"}}")?;
         writeln!(out, "   POST /v1/admin/cluster/nodes/{{id}}/promote")?;
     } else {
-        writeln!(out, "it was the only member before; start it as before")?;
+        writeln!(out, "it was already the only member; start it as usual")?;
     }
     out.flush()
 }

@@ -1,4 +1,4 @@
-//! `hyperion-vault compose`: a provider of Docker Compose, which gives its services secrets as variables.
+//! `hyperion-vault compose`: a Docker Compose provider that supplies secrets as environment variables.
 
 use std::io::{self, IsTerminal};
 use std::process::ExitCode;
@@ -9,14 +9,14 @@ use hyperion_vault_formats::{OutputFormat, write};
 use serde_json::json;
 use zeroize::Zeroizing;
 
-use crate::collection::{Collection, Environment, Unread};
+use crate::collection::{Collection, Environment, ReadError};
 use crate::output::{self, line};
 use crate::remote::{Remote, block_on};
 
-/// Give the services of Docker Compose secrets as variables; Compose itself calls this.
+/// Provide secrets to Docker Compose services (called by Compose).
 ///
-/// The program has to be in the PATH of Compose 5.2 or later, and its environment says where the vault is. A service whose
-/// provider it is has no container; those that depend on it have the variables of the folder or map that `from` names.
+/// Requires Compose 5.2 or later, with this program in its PATH and the server address in its environment. The provider
+/// service has no container. Services that depend on it receive the folder or map in `from` as environment variables.
 #[derive(Args)]
 #[command(after_help = "Example, in compose.yaml:
   services:
@@ -30,7 +30,7 @@ use crate::remote::{Remote, block_on};
       depends_on: [secrets]
 To try it: hyperion-vault compose up --from app/staging secrets | wc -l")]
 pub(crate) struct ComposeArgs {
-    /// The project, as Compose calls it
+    /// Compose project name
     #[arg(long, value_name = "NAME")]
     project_name: Option<String>,
     #[command(subcommand)]
@@ -45,39 +45,41 @@ enum ComposeCommand {
     Down(DownArgs),
 }
 
-/// Print the variables as messages to Compose.
+/// Print the variables as Compose provider messages.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault compose up --from app/staging secrets | wc -l")]
 struct UpArgs {
-    /// A folder or a map, of which the services have everything
+    /// Folder or map to provide (repeatable)
     #[arg(long, value_name = "FOLDER|MAP", required = true)]
     from: Vec<String>,
-    /// The service, as Compose calls it
+    /// Compose service name
     service: String,
 }
 
-/// Do nothing: no service holds anything that could be given back.
+/// Do nothing; required by the provider protocol.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault compose down secrets")]
 struct DownArgs {
-    /// As for `up`
+    /// Ignored
     #[arg(long, value_name = "FOLDER|MAP")]
     from: Vec<String>,
-    /// The service, as Compose calls it
+    /// Compose service name
     service: String,
 }
 
 pub(crate) fn run(args: &ComposeArgs) -> anyhow::Result<ExitCode> {
     let ComposeCommand::Up(up) = &args.command else { return Ok(ExitCode::SUCCESS) };
     if io::stdout().is_terminal() {
-        bail!("the values would stand on the terminal: this is for Docker Compose");
+        bail!(
+            "refusing to print secret values to a terminal; this command is meant to be called by Docker Compose"
+        );
     }
     match messages(&args.remote, &up.from) {
         Ok(messages) => output::secret(messages.as_bytes()).map(|()| ExitCode::SUCCESS),
         Err(error) => {
-            // Compose shows it as the reason.
+            // Compose displays this message to the user.
             line(&json!({"type": "error", "message": format!("{error:#}")}).to_string())?;
             Err(error)
         }
@@ -89,7 +91,7 @@ fn messages(remote: &Remote, from: &[String]) -> anyhow::Result<Zeroizing<String
     block_on(async {
         let mut environment = Environment::default();
         for name in from {
-            environment.add(&Collection::read(&client, name).await.map_err(Unread::advised)?)?;
+            environment.add(&Collection::read(&client, name).await.map_err(ReadError::hinted)?)?;
         }
         Ok(write(&environment.into_entries()?, OutputFormat::ComposeProvider)?.text)
     })

@@ -1,19 +1,23 @@
-//! Asking before what can't be taken back.
+//! Confirmation prompts for destructive operations.
 
 use std::io::{self, BufRead, IsTerminal, Write};
 
 use anyhow::{Context, bail};
 
-/// Says what will happen and has `word` typed for yes, unless that was answered by an argument.
-pub(crate) fn confirm(is_answered: bool, what: &str, word: &str) -> anyhow::Result<()> {
-    if is_answered {
+/// Prints a warning and requires the user to type `word`, unless `--yes` was passed.
+pub(crate) fn confirm(assume_yes: bool, warning: &str, word: &str) -> anyhow::Result<()> {
+    if assume_yes {
         return Ok(());
     }
     if !io::stdin().is_terminal() {
-        bail!("nothing was changed: there is nobody to ask; --yes answers for a script");
+        bail!(
+            "confirmation required, but standard input is not a terminal; pass --yes to proceed (nothing was changed)"
+        );
     }
-    let (mut out, mut answer) = (io::stderr().lock(), String::new());
-    write!(out, "{what} Type '{word}' to go on: ").and_then(|()| out.flush()).context("standard error")?;
-    io::stdin().lock().read_line(&mut answer).context("standard input")?;
-    if answer.trim() == word { Ok(()) } else { bail!("nothing was changed") }
+    let (mut out, mut response) = (io::stderr().lock(), String::new());
+    write!(out, "{warning} Type '{word}' to continue: ")
+        .and_then(|()| out.flush())
+        .context("standard error")?;
+    io::stdin().lock().read_line(&mut response).context("standard input")?;
+    if response.trim() == word { Ok(()) } else { bail!("nothing was changed") }
 }

@@ -1,9 +1,9 @@
-//! Spans of time as people write them.
+//! Parses and formats human-readable durations.
 
-/// Seconds of a unit.
+/// Unit suffixes and their lengths in seconds.
 const UNITS: [(char, u64); 5] = [('s', 1), ('m', 60), ('h', 3_600), ('d', 86_400), ('w', 604_800)];
 
-/// `90s`, `15m`, `12h`, `30d`, `2w`, and a number of seconds without a unit.
+/// Parses `90s`, `15m`, `12h`, `30d`, `2w` or a bare number of seconds.
 pub(crate) fn parse_secs(text: &str) -> Result<u64, String> {
     let unit = UNITS.iter().find(|(unit, _)| text.ends_with(*unit));
     let (digits, factor) =
@@ -11,11 +11,11 @@ pub(crate) fn parse_secs(text: &str) -> Result<u64, String> {
     let number = digits.parse::<u64>().ok().filter(|_| digits.bytes().all(|byte| byte.is_ascii_digit()));
     number
         .and_then(|number| number.checked_mul(factor))
-        .ok_or_else(|| "must be a time such as 90s, 15m, 12h, 30d or 2w".to_owned())
+        .ok_or_else(|| "must be a duration such as 90s, 15m, 12h, 30d or 2w".to_owned())
 }
 
-/// The largest unit that it is a whole number of.
-pub(crate) fn shown_secs(secs: u64) -> String {
+/// Formats a duration in the largest unit that divides it evenly.
+pub(crate) fn format_secs(secs: u64) -> String {
     let unit = UNITS.iter().rev().find(|(_, unit)| secs > 0 && secs.is_multiple_of(*unit));
     unit.map_or_else(|| format!("{secs}s"), |(unit, factor)| format!("{}{unit}", secs / factor))
 }
@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_is_a_number_and_a_unit() {
+    fn parses_and_formats_durations() {
         for (text, secs) in [
             ("0", 0),
             ("45", 45),
@@ -43,7 +43,7 @@ mod tests {
         for (secs, text) in
             [(0, "0s"), (90, "90s"), (3_600, "1h"), (86_400, "1d"), (90_000, "25h"), (604_800, "1w")]
         {
-            assert_eq!(shown_secs(secs), text);
+            assert_eq!(format_secs(secs), text);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! An editor, on a file in memory that is wiped when it ends.
+//! Runs an editor on a tmpfs file that is wiped afterwards.
 
 use std::fs::{self, OpenOptions, Permissions};
 use std::io::{self, Write};
@@ -18,43 +18,42 @@ use zeroize::Zeroizing;
 use crate::input::variable;
 
 const EDITOR_DEFAULT: &str = "vi";
-/// Where systems keep files in memory.
-const MEMORY: &str = "/dev/shm";
+const SHM_DIR: &str = "/dev/shm";
 /// `TMPFS_MAGIC` of statfs(2).
 const TMPFS: u32 = 0x0102_1994;
-/// What the editor doesn't inherit.
-const OWN_VARIABLES: [&str; 3] = ["VAULT_TOKEN", "VAULT_TOKEN_FILE", "VAULT_JWT_FILE"];
-/// Written over what is wiped, a piece at a time.
+/// Credentials that the editor must not inherit.
+const CREDENTIAL_VARIABLES: [&str; 3] = ["VAULT_TOKEN", "VAULT_TOKEN_FILE", "VAULT_JWT_FILE"];
 const ZEROS: [u8; 4_096] = [0; 4_096];
-/// Vim keeps what was deleted and yanked in a file at home, and beside the text what was typed.
-const OF_VIM: [&str; 5] = ["-n", "-i", "NONE", "--cmd", "set nobackup nowritebackup noundofile"];
+/// Disables Vim's viminfo, swap, backup and undo files, which would contain the secret.
+const VIM_ARGS: [&str; 5] = ["-n", "-i", "NONE", "--cmd", "set nobackup nowritebackup noundofile"];
 
-/// What ends this process while a file is there would leave it behind: signals wait until then.
+/// Ignores termination signals while the temporary file exists, so that it is always wiped.
 pub(crate) struct Editor {
-    may_end: Arc<AtomicBool>,
+    may_terminate: Arc<AtomicBool>,
 }
 
 impl Editor {
     /// # Errors
-    /// The system refuses what protects the text.
+    /// Fails if the process cannot be hardened or the signal handlers cannot be installed.
     pub(crate) fn prepare() -> anyhow::Result<Editor> {
-        // The editor is of the same user, and the token is not for it.
+        // The editor runs as the same user and could otherwise read the token from /proc.
         hide_process()?;
-        let may_end = Arc::new(AtomicBool::new(true));
+        let may_terminate = Arc::new(AtomicBool::new(true));
         for signal in [SIGHUP, SIGINT, SIGQUIT, SIGTERM] {
-            register_conditional_default(signal, Arc::clone(&may_end)).context("signals")?;
+            register_conditional_default(signal, Arc::clone(&may_terminate))
+                .context("failed to install signal handlers")?;
         }
-        Ok(Editor { may_end })
+        Ok(Editor { may_terminate })
     }
 
-    /// The text as the editor left it.
+    /// Returns the edited text.
     ///
     /// # Errors
-    /// There is no memory to keep files in, or the editor can't be started or fails.
+    /// Fails if no tmpfs is available, or the editor cannot start or exits with an error.
     pub(crate) fn edit(&self, text: &str, file_name: &str) -> anyhow::Result<Zeroizing<String>> {
-        self.may_end.store(false, Ordering::SeqCst);
+        self.may_terminate.store(false, Ordering::SeqCst);
         let edited = edit_in_memory(text, file_name);
-        self.may_end.store(true, Ordering::SeqCst);
+        self.may_terminate.store(true, Ordering::SeqCst);
         edited
     }
 }
@@ -64,16 +63,16 @@ fn edit_in_memory(text: &str, file_name: &str) -> anyhow::Result<Zeroizing<Strin
     let path = folder.0.path().join(file_name);
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path);
     file.and_then(|mut file| file.write_all(text.as_bytes())).with_context(|| path.display().to_string())?;
-    let status = command(&path).status().context("the editor")?;
+    let status = command(&path).status().context("failed to start the editor")?;
     if !status.success() {
-        bail!("the editor ended with {status}; nothing was changed");
+        bail!("the editor failed ({status}); nothing was changed");
     }
     let bytes = Zeroizing::new(fs::read(&path).with_context(|| path.display().to_string())?);
-    let text = std::str::from_utf8(&bytes).context("what the editor left is not UTF-8")?;
+    let text = std::str::from_utf8(&bytes).context("the edited file is not valid UTF-8")?;
     Ok(Zeroizing::new(text.to_owned()))
 }
 
-/// Its setting may have arguments, as `code --wait` has, and so it is for a shell.
+/// Uses a shell, because the editor setting may include arguments, as in `code --wait`.
 fn command(path: &Path) -> Command {
     let set = ["VISUAL", "EDITOR"].into_iter().find_map(|name| variable(name).filter(|set| !set.is_empty()));
     let editor = set.unwrap_or_else(|| EDITOR_DEFAULT.into());
@@ -82,21 +81,21 @@ fn command(path: &Path) -> Command {
     let mut script = editor;
     script.push(" \"$@\"");
     let mut command = Command::new("sh");
-    command.arg("-c").arg(script).arg("sh").args(OF_VIM.iter().filter(|_| is_vim)).arg(path);
-    for own in OWN_VARIABLES {
-        command.env_remove(own);
+    command.arg("-c").arg(script).arg("sh").args(VIM_ARGS.iter().filter(|_| is_vim)).arg(path);
+    for name in CREDENTIAL_VARIABLES {
+        command.env_remove(name);
     }
     command
 }
 
-/// A folder in memory, for its owner alone. What an editor puts beside the file is wiped with it.
+/// A private tmpfs directory. Its files, including any that the editor creates, are wiped on drop.
 struct WipedFolder(TempDir);
 
 impl WipedFolder {
     fn create() -> anyhow::Result<WipedFolder> {
-        let candidates = variable("XDG_RUNTIME_DIR").map(PathBuf::from).into_iter().chain([MEMORY.into()]);
+        let candidates = variable("XDG_RUNTIME_DIR").map(PathBuf::from).into_iter().chain([SHM_DIR.into()]);
         let Some(memory) = candidates.into_iter().find(|folder| is_in_memory(folder)) else {
-            bail!("there is no folder in memory, neither at XDG_RUNTIME_DIR nor at {MEMORY}");
+            bail!("cannot create an in-memory file: neither XDG_RUNTIME_DIR nor {SHM_DIR} is a tmpfs");
         };
         let mut folder = tempfile::Builder::new();
         folder.prefix("hyperion-vault-").permissions(Permissions::from_mode(0o700));
@@ -111,23 +110,23 @@ fn is_in_memory(folder: &Path) -> bool {
 impl Drop for WipedFolder {
     fn drop(&mut self) {
         for file in fs::read_dir(self.0.path()).into_iter().flatten().flatten() {
-            // It is removed all the same.
+            // The file is removed even if wiping fails.
             let _ = wipe(&file.path());
         }
     }
 }
 
 fn wipe(path: &Path) -> io::Result<()> {
-    let about = fs::symlink_metadata(path)?;
-    if !about.is_file() {
+    let metadata = fs::symlink_metadata(path)?;
+    if !metadata.is_file() {
         return Ok(());
     }
-    let (mut file, mut left) = (OpenOptions::new().write(true).open(path)?, about.len());
-    while left > 0 {
-        let piece =
-            ZEROS.get(..usize::try_from(left).unwrap_or(usize::MAX).min(ZEROS.len())).unwrap_or(&ZEROS);
-        file.write_all(piece)?;
-        left -= piece.len() as u64;
+    let (mut file, mut remaining) = (OpenOptions::new().write(true).open(path)?, metadata.len());
+    while remaining > 0 {
+        let chunk =
+            ZEROS.get(..usize::try_from(remaining).unwrap_or(usize::MAX).min(ZEROS.len())).unwrap_or(&ZEROS);
+        file.write_all(chunk)?;
+        remaining -= chunk.len() as u64;
     }
     file.sync_all()
 }

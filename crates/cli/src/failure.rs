@@ -1,4 +1,4 @@
-//! Why a command failed, with what to do about it, and the exit code that says so to a script.
+//! Adds hints to errors and maps them to exit codes.
 
 use std::fmt;
 use std::io;
@@ -6,29 +6,27 @@ use std::process::ExitCode;
 
 use hyperion_vault_api::client::{ClientError, Unreached};
 
-use crate::duration::shown_secs;
-use crate::kept_token;
-use crate::remote::kept_token_goes_to;
+use crate::duration::format_secs;
+use crate::remote::saved_token_addresses;
+use crate::saved_token;
 
-/// It failed, for a reason that no other code stands for.
+/// Any failure without a more specific code.
 const FAILED: u8 = 1;
-/// There is no such thing. (2 is what a wrong use of the command exits with.)
+/// Code 2 is skipped because clap uses it for usage errors.
 const NOT_FOUND: u8 = 3;
-/// The status of what the API can't take.
 const INVALID: u16 = 400;
-/// The status of what doesn't go with what is there.
 const CONFLICT: u16 = 409;
 pub(crate) const PRECONDITION_FAILED: u16 = 412;
-/// The token doesn't count, or doesn't allow it.
+/// The token is invalid or lacks permission, or the client is locked out.
 const DENIED: u8 = 4;
-/// No node could be asked, or none can do it now: the same command may do later.
+/// The cluster is unreachable or temporarily unavailable.
 const UNAVAILABLE: u8 = 5;
-/// What shells say of a program that can't be started, and of one that isn't there.
+/// Shells use 126 for a program that cannot be executed and 127 for one that is not found.
 const NOT_STARTED: u8 = 126;
 const NO_PROGRAM: u8 = 127;
 
-/// What the API calls a thing, and the argument that was typed for it.
-const ARGUMENTS: [(&str, &str); 12] = [
+/// API terms in server errors, and their CLI equivalents.
+const FLAG_NAMES: [(&str, &str); 12] = [
     ("If-Match", "--if-version"),
     ("rotation_interval_secs", "--rotate-every"),
     ("grace_period_secs", "--grace"),
@@ -39,150 +37,148 @@ const ARGUMENTS: [(&str, &str); 12] = [
     ("?apply=false", "--applied"),
     ("other_cluster=true", "--other-cluster"),
     ("?force=true", "--force"),
-    ("undelete it first", "`secret undelete --version` brings it back first"),
-    ("it takes data", "--field changes one member, and `secret edit` all of them"),
+    ("undelete it first", "restore it first with `secret undelete --version`"),
+    ("it takes data", "use --field to change one key, or `secret edit`"),
 ];
-/// What the API takes in seconds, and the command line as a time with a unit.
-const TIMES: [&str; 3] = ["rotation_interval_secs", "grace_period_secs", "expires_in_secs"];
+/// Fields that the API takes in seconds and the CLI takes with a unit.
+const DURATION_FIELDS: [&str; 3] = ["rotation_interval_secs", "grace_period_secs", "expires_in_secs"];
 const DAY_SECS: u64 = 86_400;
 
-/// How the TLS library begins what is wrong with a node's certificate.
+/// The prefix of rustls certificate errors.
 const BAD_CERTIFICATE: &str = "invalid peer certificate: ";
-/// How it goes on, and what to do.
-const CERTIFICATES: [(&str, &str); 4] = [
-    ("UnknownIssuer", UNTRUSTED),
-    ("BadSignature", UNTRUSTED),
-    ("certificate not valid for name", OTHER_NAME),
-    ("NotValidForName", OTHER_NAME),
+/// Certificate errors and their hints.
+const CERTIFICATE_HINTS: [(&str, &str); 4] = [
+    ("UnknownIssuer", UNTRUSTED_HINT),
+    ("BadSignature", UNTRUSTED_HINT),
+    ("certificate not valid for name", NAME_MISMATCH_HINT),
+    ("NotValidForName", NAME_MISMATCH_HINT),
 ];
-const UNTRUSTED: &str =
-    "set VAULT_CACERT, or --ca-file, to the certificate of the authority that vouches for the nodes";
-const OTHER_NAME: &str =
-    "the node's certificate is for another name: set VAULT_ADDR, or --address, to a name that it is for";
+const UNTRUSTED_HINT: &str =
+    "set VAULT_CACERT or --ca-file to the CA certificate that signed the server's certificate";
+const NAME_MISMATCH_HINT: &str =
+    "set VAULT_ADDR or --address to a host name that the server's certificate covers";
 
-/// For the help.
-pub(crate) const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed, 2 wrong use, 3 not found, 4 not allowed, 5 unavailable now; `run` exits as its program does.";
+pub(crate) const EXIT_CODES: &str = "Exit codes: 0 success, 1 failure, 2 usage error, 3 not found, 4 permission denied, 5 unavailable. \
+ `run` exits with its program's status.";
 
-/// What a vault, or none, said, and what to do.
+/// A client error with an optional hint for the user.
 #[derive(Debug)]
-struct Advised {
+struct HintedError {
     error: ClientError,
-    advice: Option<String>,
+    hint: Option<String>,
 }
 
-impl fmt::Display for Advised {
+impl fmt::Display for HintedError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.advice {
-            Some(advice) => write!(f, "{}\n{advice}", self.error),
+        match &self.hint {
+            Some(hint) => write!(f, "{}\n{hint}", self.error),
             None => self.error.fmt(f),
         }
     }
 }
 
-impl std::error::Error for Advised {}
+impl std::error::Error for HintedError {}
 
-/// Says what to do, where that isn't plain from what the vault said.
-pub(crate) fn advise(error: ClientError) -> anyhow::Error {
-    let advice = match (&error, error.status()) {
-        (_, Some(401)) => return advised(error, Some(where_from_a_token_comes())),
-        (_, Some(403)) => Some("the token's role, or this machine's address, doesn't allow it"),
-        (_, Some(429)) => Some("wait, or have an admin lift the lockout of this address"),
-        (ClientError::Unreachable(tried), _) => how_to_reach(tried),
+/// Adds a hint if the server's message does not make the fix obvious.
+pub(crate) fn with_hint(error: ClientError) -> anyhow::Error {
+    let hint = match (&error, error.status()) {
+        (_, Some(401)) => return hinted(error, Some(token_source_hint())),
+        (_, Some(403)) => {
+            Some("check the token's role or policies, and that this machine's IP address is allowed")
+        }
+        (_, Some(429)) => Some("try again later, or ask an admin to lift the lockout for this address"),
+        (ClientError::Unreachable(tried), _) => connection_hint(tried),
         _ => None,
     };
-    advised(error, advice.map(str::to_owned))
+    hinted(error, hint.map(str::to_owned))
 }
 
-/// The same of a login, which shows no token.
-pub(crate) fn advise_login(error: ClientError, mount: &str) -> anyhow::Error {
-    let advice = match error.status() {
-        Some(401 | 403) => format!(
-            "is a login method enabled at auth/{mount}? --mount names another; if it is, it doesn't let this in"
-        ),
-        Some(404) => {
-            "logins need the API of Vault's clients, which VAULT_API_COMPAT=false turns off".to_owned()
+/// Like [`with_hint`], for login requests, which carry no token.
+pub(crate) fn with_login_hint(error: ClientError, mount: &str) -> anyhow::Error {
+    let hint = match error.status() {
+        Some(401 | 403) => {
+            format!("check the credentials, and that an auth method is enabled at auth/{mount} (see --mount)")
         }
-        _ => return advise(error),
+        Some(404) => "logging in requires the Vault-compatible API; check that VAULT_API_COMPAT is not false"
+            .to_owned(),
+        _ => return with_hint(error),
     };
-    advised(error, Some(advice))
+    hinted(error, Some(hint))
 }
 
-/// A node with a certificate that doesn't count is where it was looked for.
-fn how_to_reach(tried: &[Unreached]) -> Option<&'static str> {
+/// A certificate error means that the server was reached, so it needs a different hint.
+fn connection_hint(tried: &[Unreached]) -> Option<&'static str> {
     match tried.iter().find_map(|one| one.why.split_once(BAD_CERTIFICATE)) {
         Some((_, fault)) => {
-            CERTIFICATES.iter().find(|(begin, _)| fault.starts_with(begin)).map(|(_, advice)| *advice)
+            CERTIFICATE_HINTS.iter().find(|(prefix, _)| fault.starts_with(prefix)).map(|(_, hint)| *hint)
         }
-        None => Some("set VAULT_ADDR, or --address, to where the nodes listen"),
+        None => Some("check that the server is running and that VAULT_ADDR or --address is correct"),
     }
 }
 
-fn advised(error: ClientError, advice: Option<String>) -> anyhow::Error {
-    anyhow::Error::new(Advised { error: as_typed(error), advice })
+fn hinted(error: ClientError, hint: Option<String>) -> anyhow::Error {
+    anyhow::Error::new(HintedError { error: translate_error(error), hint })
 }
 
-fn where_from_a_token_comes() -> String {
-    let mut known =
-        "set VAULT_TOKEN or VAULT_TOKEN_FILE to a live token of this cluster, or `hyperion-vault login`"
-            .to_owned();
-    if kept_token::names().iter().any(|name| name != kept_token::DEFAULT) {
-        known += " (--as NAME for one of --vault)";
+fn token_source_hint() -> String {
+    let mut hint =
+        "set VAULT_TOKEN or VAULT_TOKEN_FILE to a valid token, or run `hyperion-vault login`".to_owned();
+    if saved_token::names().iter().any(|name| name != saved_token::DEFAULT) {
+        hint += " (with --as NAME if you use --vault)";
     }
-    match kept_token_goes_to() {
-        Some(addresses) => format!("{known}; the token that it kept is for {addresses} alone"),
-        None => known,
+    match saved_token_addresses() {
+        Some(addresses) => format!("{hint}; the saved token is only sent to {addresses}"),
+        None => hint,
     }
 }
 
-/// A refusal of what was asked for, in the words that it was typed in.
-fn as_typed(error: ClientError) -> ClientError {
+/// Rewrites validation and conflict errors to use CLI terms.
+fn translate_error(error: ClientError) -> ClientError {
     match error {
         ClientError::Refused {
             status: status @ (INVALID | CONFLICT | PRECONDITION_FAILED),
             message,
             request_id,
-        } => ClientError::Refused { status, message: in_typed_words(&message), request_id },
+        } => ClientError::Refused { status, message: use_flag_names(&message), request_id },
         error => error,
     }
 }
 
-/// What the API says of its fields and parameters, said of the arguments.
-pub(crate) fn in_typed_words(message: &str) -> String {
-    let is_of_a_time = TIMES.iter().any(|field| message.starts_with(field));
-    let message = if is_of_a_time { with_units(message) } else { message.to_owned() };
-    ARGUMENTS.iter().fold(message, |text, (field, typed)| text.replace(field, typed))
+/// Replaces API field and parameter names with the corresponding flags.
+pub(crate) fn use_flag_names(message: &str) -> String {
+    let is_duration = DURATION_FIELDS.iter().any(|field| message.starts_with(field));
+    let message = if is_duration { with_units(message) } else { message.to_owned() };
+    FLAG_NAMES.iter().fold(message, |text, (field, flag)| text.replace(field, flag))
 }
 
-/// Its numbers are limits in seconds. Long ones are shown in whole days, of which the limit may be a part more.
+/// Formats the numbers in `message` as durations. Those above one day are rounded down to whole days.
 fn with_units(message: &str) -> String {
-    let shown = |word: &str| match word.parse::<u64>() {
-        Ok(secs) if secs > DAY_SECS => shown_secs(secs - secs % DAY_SECS),
-        Ok(secs) => shown_secs(secs),
+    let format_word = |word: &str| match word.parse::<u64>() {
+        Ok(secs) if secs > DAY_SECS => format_secs(secs - secs % DAY_SECS),
+        Ok(secs) => format_secs(secs),
         Err(_) => word.to_owned(),
     };
-    message.split(' ').map(shown).collect::<Vec<_>>().join(" ")
+    message.split(' ').map(format_word).collect::<Vec<_>>().join(" ")
 }
 
-/// A program that could not be started.
 #[derive(Debug)]
-pub(crate) struct NotStarted(pub(crate) io::Error);
+pub(crate) struct SpawnError(pub(crate) io::Error);
 
-impl fmt::Display for NotStarted {
+impl fmt::Display for SpawnError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
     }
 }
 
-impl std::error::Error for NotStarted {}
+impl std::error::Error for SpawnError {}
 
-/// The exit code of a failure.
 pub(crate) fn exit_code(error: &anyhow::Error) -> ExitCode {
-    if let Some(NotStarted(error)) = error.downcast_ref() {
+    if let Some(SpawnError(error)) = error.downcast_ref() {
         let is_missing = error.kind() == io::ErrorKind::NotFound;
         return ExitCode::from(if is_missing { NO_PROGRAM } else { NOT_STARTED });
     }
-    let advised = error.downcast_ref::<Advised>().map(|advised| &advised.error);
-    let code = match advised {
+    let hinted = error.downcast_ref::<HintedError>().map(|hinted| &hinted.error);
+    let code = match hinted {
         Some(
             ClientError::Unreachable(_) | ClientError::Unconfirmed { .. } | ClientError::BrokeOff { .. },
         ) => UNAVAILABLE,
@@ -201,42 +197,41 @@ pub(crate) fn exit_code(error: &anyhow::Error) -> ExitCode {
 mod tests {
     use super::*;
 
-    /// Who had typed `--rotate-every` read of `rotation_interval_secs`.
     #[test]
-    fn a_refusal_names_what_was_typed() {
-        let refused = |status, message: &str| {
+    fn errors_name_cli_flags() {
+        let rejection = |status, message: &str| {
             let message = message.to_owned();
-            advise(ClientError::Refused { status, message, request_id: None }).to_string()
+            with_hint(ClientError::Refused { status, message, request_id: None }).to_string()
         };
-        let said = refused(400, "rotation_interval_secs is required for an automatic secret");
-        assert!(said.starts_with("--rotate-every is required"), "{said}");
-        let said = refused(400, "allowed_ips[0] must be an address or a CIDR");
-        assert!(said.starts_with("--allow-ip[0] must"), "{said}");
-        assert!(refused(404, "no such secret").starts_with("no such secret"));
-        let said = refused(409, "give the one it has with ?apply=false");
-        assert!(said.starts_with("give the one it has with --applied"), "{said}");
-        let said = refused(400, "restore with other_cluster=true to put");
-        assert!(said.starts_with("restore with --other-cluster to put"), "{said}");
-        let said = refused(400, "the secret's format is map: it takes data");
-        assert!(said.contains("map: --field changes one member"), "{said}");
-        let said = refused(400, "grace_period_secs must be at most 315576000");
-        assert!(said.starts_with("--grace must be at most 3652d"), "{said}");
-        let said = refused(400, "expires_in_secs must be from 1 to 315576000");
-        assert!(said.starts_with("--expires-in must be from 1s to 3652d"), "{said}");
+        let output_text = rejection(400, "rotation_interval_secs is required for an automatic secret");
+        assert!(output_text.starts_with("--rotate-every is required"), "{output_text}");
+        let output_text = rejection(400, "allowed_ips[0] must be an address or a CIDR");
+        assert!(output_text.starts_with("--allow-ip[0] must"), "{output_text}");
+        assert!(rejection(404, "no such secret").starts_with("no such secret"));
+        let output_text = rejection(409, "give the one it has with ?apply=false");
+        assert!(output_text.starts_with("give the one it has with --applied"), "{output_text}");
+        let output_text = rejection(400, "restore with other_cluster=true to put");
+        assert!(output_text.starts_with("restore with --other-cluster to put"), "{output_text}");
+        let output_text = rejection(400, "the secret's format is map: it takes data");
+        assert!(output_text.contains("map: use --field to change one key"), "{output_text}");
+        let output_text = rejection(400, "grace_period_secs must be at most 315576000");
+        assert!(output_text.starts_with("--grace must be at most 3652d"), "{output_text}");
+        let output_text = rejection(400, "expires_in_secs must be from 1 to 315576000");
+        assert!(output_text.starts_with("--expires-in must be from 1s to 3652d"), "{output_text}");
     }
 
-    /// Of a certificate that isn't trusted it said to look for the nodes elsewhere.
+    /// Regression test: an untrusted certificate produced the hint for a wrong address.
     #[test]
-    fn what_is_wrong_with_a_certificate_is_not_mended_by_another_address() {
-        let advice = |why: &str| {
+    fn certificate_errors_get_specific_hints() {
+        let hint = |why: &str| {
             let (address, why) = ("https://vault-1:8200".to_owned(), why.to_owned());
-            advise(ClientError::Unreachable(vec![Unreached { address, why }])).to_string()
+            with_hint(ClientError::Unreachable(vec![Unreached { address, why }])).to_string()
         };
-        assert!(advice("invalid peer certificate: UnknownIssuer").ends_with(UNTRUSTED));
+        assert!(hint("invalid peer certificate: UnknownIssuer").ends_with(UNTRUSTED_HINT));
         let other_name =
             "invalid peer certificate: certificate not valid for name \"localhost\"; certificate is …";
-        assert!(advice(other_name).ends_with(OTHER_NAME));
-        assert!(!advice("invalid peer certificate: Revoked").contains("VAULT_ADDR"));
-        assert!(advice("Connection refused (os error 111)").ends_with("where the nodes listen"));
+        assert!(hint(other_name).ends_with(NAME_MISMATCH_HINT));
+        assert!(!hint("invalid peer certificate: Revoked").contains("VAULT_ADDR"));
+        assert!(hint("Connection refused (os error 111)").ends_with("--address is correct"));
     }
 }

@@ -1,4 +1,4 @@
-//! The parts of a secret: its value, a username and a password, or the members of a map.
+//! Field access for secrets: a single value, a username and password, or the keys of a map.
 
 use anyhow::Context;
 use hyperion_vault_api::history::{Material, SecretMaterial};
@@ -6,25 +6,25 @@ use hyperion_vault_api::text::SecretText;
 use hyperion_vault_formats::read_map;
 use zeroize::Zeroizing;
 
-/// What the value of a secret is called, where that is all it has.
+/// The field name of a single-value secret.
 pub(crate) const VALUE: &str = "value";
 const USERNAME: &str = "username";
 const PASSWORD: &str = "password";
 
-/// One part, by its name.
-pub(crate) type Part = (String, Zeroizing<Vec<u8>>);
+/// A field's name and value.
+pub(crate) type Field = (String, Zeroizing<Vec<u8>>);
 
-/// All parts, in their order.
+/// Returns all fields in order.
 ///
 /// # Errors
-/// A map that can't be read as entries.
-pub(crate) fn parts_of(secret: &SecretMaterial) -> anyhow::Result<Vec<Part>> {
-    let part = |name: &str, text: &SecretText| (name.to_owned(), bytes(text.expose()));
+/// Fails if a map cannot be parsed.
+pub(crate) fn all_fields(secret: &SecretMaterial) -> anyhow::Result<Vec<Field>> {
+    let field = |name: &str, text: &SecretText| (name.to_owned(), bytes(text.expose()));
     Ok(match &secret.material {
-        Material::Text(value) => vec![part(VALUE, value)],
+        Material::Text(value) => vec![field(VALUE, value)],
         Material::Bytes(value) => vec![(VALUE.to_owned(), value.clone())],
         Material::UserPass { username, password } => {
-            vec![part(USERNAME, username), part(PASSWORD, password)]
+            vec![field(USERNAME, username), field(PASSWORD, password)]
         }
         Material::Map(json) => {
             let entries = read_map(json.expose()).with_context(|| secret.name.clone())?;
@@ -34,21 +34,20 @@ pub(crate) fn parts_of(secret: &SecretMaterial) -> anyhow::Result<Vec<Part>> {
     })
 }
 
-/// The part of this name, if the secret has it. The `value` of a map without such a member is all of it, as it is to older
-/// clients.
+/// Returns the named field. For a map without a `value` key, `value` is the whole map, as older clients expect.
 ///
 /// # Errors
-/// As above.
-pub(crate) fn part_of(secret: &SecretMaterial, name: &str) -> anyhow::Result<Option<Zeroizing<Vec<u8>>>> {
-    let found = parts_of(secret)?.into_iter().find(|(known, _)| known == name).map(|(_, part)| part);
+/// Fails if a map cannot be parsed.
+pub(crate) fn find_field(secret: &SecretMaterial, name: &str) -> anyhow::Result<Option<Zeroizing<Vec<u8>>>> {
+    let found = all_fields(secret)?.into_iter().find(|(key, _)| key == name).map(|(_, field)| field);
     Ok(match (&secret.material, found) {
         (Material::Map(json), None) if name == VALUE => Some(bytes(json.expose())),
         (_, found) => found,
     })
 }
 
-/// What a program wants of it: the value, the password, or all of a map in JSON.
-pub(crate) fn main_part(secret: &SecretMaterial) -> Zeroizing<Vec<u8>> {
+/// Returns the value, the password, or the whole map as JSON.
+pub(crate) fn primary_value(secret: &SecretMaterial) -> Zeroizing<Vec<u8>> {
     match &secret.material {
         Material::Text(text) | Material::Map(text) | Material::UserPass { password: text, .. } => {
             bytes(text.expose())

@@ -1,4 +1,4 @@
-//! `hyperion-vault completions` and `man`: made from the commands themselves.
+//! `hyperion-vault completions` and `man`, generated from the command definitions.
 
 use std::fs;
 use std::io::{self, Write};
@@ -8,17 +8,16 @@ use anyhow::Context;
 use clap::{Args, Command};
 use clap_complete::Shell;
 
-use crate::output::written;
+use crate::output::ignore_broken_pipe;
 
-/// How the script for bash names the state that it is in, and how it asks for it: of a program with a `-` in its name these are
-/// two (clap-rs/clap#6421).
+/// The generated bash script sets and tests different state names if the program name contains `-` (clap-rs/clap#6421).
 const STATE_SET: &str = "hyperion__vault";
 const STATE_TESTED: &str = "hyperion__subcmd__vault";
 
-/// What the script for bash calls its function, and how it has it called.
+/// The line that registers the generated bash function.
 const BASH_FUNCTION: &str = "complete -F _hyperion__vault ";
 const BASH_FUNCTION_WITH_NAMES: &str = "complete -F _hyperion__vault_with_names ";
-/// The names of secrets come from the vault, where nothing else could be meant.
+/// A wrapper that fetches secret names from the server when one is expected.
 const BASH_NAMES: &str = r#"_hyperion__vault_with_names() {
     local cur="${COMP_WORDS[COMP_CWORD]}" prev="${COMP_WORDS[COMP_CWORD-1]}" words=" ${COMP_WORDS[*]:1:COMP_CWORD-1} "
     local vault=() names=() deleted=()
@@ -42,7 +41,7 @@ const BASH_NAMES: &str = r#"_hyperion__vault_with_names() {
 }
 
 "#;
-/// How the script for zsh ends what it says of an argument, and how where that is the name of a secret or of a vault.
+/// Line endings in the zsh script that select an argument's completer.
 const ZSH_DEFAULT: &str = ":_default' \\";
 const ZSH_NAME: &str = ":_hyperion-vault_names' \\";
 const ZSH_VAULT: &str = ":_hyperion-vault_vaults' \\";
@@ -58,10 +57,10 @@ _hyperion-vault_vaults() {
     compadd -- ${${(f)"$(hyperion-vault vaults 2>/dev/null)"}[2,-1]%% *}
 }
 "#;
-/// How the help of such an argument begins.
-const OF_SECRETS: [&str; 4] =
-    [" -- Its name, such as shop/db", " -- A secret or a folder", "--all=[", "--into=["];
-const OF_VAULTS: &str = "--vault=[";
+/// Help text fragments that identify arguments taking a secret name.
+const SECRET_ARG_MARKERS: [&str; 4] =
+    [" -- Secret name, such as shop/db", " -- A secret or a folder", "--all=[", "--into=["];
+const VAULT_ARG_MARKER: &str = "--vault=[";
 const FISH_NAMES: &str = r#"
 function __hyperion_vault_names
     hyperion-vault secret list --complete -- (commandline -ct) 2>/dev/null
@@ -73,36 +72,36 @@ complete -c hyperion-vault -n "__fish_seen_subcommand_from import" -l into -x -a
 complete -c hyperion-vault -l vault -x -a "(hyperion-vault vaults 2>/dev/null | tail -n +2 | string replace -r ' .*' '')"
 "#;
 
-/// Print the completions of a shell.
+/// Print a shell completion script.
 ///
-/// In bash, zsh and fish they know the names of secrets too, as far as the token may see them.
+/// The bash, zsh and fish scripts also complete the names of secrets that your token can list.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault completions bash > /etc/bash_completion.d/hyperion-vault")]
 pub(crate) struct CompletionsArgs {
-    /// Whose
+    /// Shell to generate completions for
     shell: Shell,
 }
 
-/// Write manual pages, one for each command.
+/// Generate a man page for each command.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault man /usr/local/share/man/man1")]
 pub(crate) struct ManArgs {
-    /// Where to; it is made if it isn't there
+    /// Output directory, created if missing
     #[arg(value_name = "DIR")]
     directory: PathBuf,
 }
 
 pub(crate) fn completions(args: &CompletionsArgs, mut command: Command) -> anyhow::Result<()> {
-    // Into memory, since it panics where it can't write.
+    // clap_complete panics on write errors, so generate into a buffer.
     let mut text = Vec::new();
     clap_complete::generate(args.shell, &mut command, "hyperion-vault", &mut text);
     let text = with_names(args.shell, &String::from_utf8(text)?);
-    written(io::stdout().write_all(text.as_bytes()))
+    ignore_broken_pipe(io::stdout().write_all(text.as_bytes()))
 }
 
-/// The script, with the names of secrets in it.
+/// Adds secret name completion to a generated script.
 fn with_names(shell: Shell, script: &str) -> String {
     match shell {
         Shell::Bash => {
@@ -110,13 +109,13 @@ fn with_names(shell: Shell, script: &str) -> String {
             BASH_NAMES.to_owned() + &script.replace(BASH_FUNCTION, BASH_FUNCTION_WITH_NAMES)
         }
         Shell::Zsh => {
-            let is_name = |line: &str| OF_SECRETS.iter().any(|help| line.contains(help));
+            let is_name = |line: &str| SECRET_ARG_MARKERS.iter().any(|help| line.contains(help));
             let lines = script.lines().map(|line| match line.strip_suffix(ZSH_DEFAULT) {
                 Some(argument) if is_name(line) => format!("{argument}{ZSH_NAME}\n"),
-                Some(argument) if line.contains(OF_VAULTS) => format!("{argument}{ZSH_VAULT}\n"),
+                Some(argument) if line.contains(VAULT_ARG_MARKER) => format!("{argument}{ZSH_VAULT}\n"),
                 _ => format!("{line}\n"),
             });
-            // What the file begins and ends with is for zsh itself.
+            // zsh requires `#compdef` to remain the first line.
             lines.collect::<String>().replacen("\nautoload", &format!("{ZSH_NAMES}\nautoload"), 1)
         }
         Shell::Fish => script.to_owned() + FISH_NAMES,
@@ -131,7 +130,7 @@ pub(crate) fn man(args: &ManArgs, command: Command) -> anyhow::Result<()> {
     page(&args.directory, &command).with_context(|| args.directory.display().to_string())
 }
 
-/// The page of a command, and those of its subcommands.
+/// Writes the man pages for a command and its subcommands.
 fn page(directory: &Path, command: &Command) -> io::Result<()> {
     let name = command.get_display_name().unwrap_or_else(|| command.get_name()).to_owned();
     let mut text = Vec::new();
@@ -146,9 +145,9 @@ mod tests {
 
     use super::*;
 
-    /// What is replaced in a script has to be in it.
+    /// Fails if clap's output no longer contains the patterns that are replaced.
     #[test]
-    fn the_scripts_ask_for_the_names_of_secrets() {
+    fn scripts_complete_secret_names() {
         let script = |shell| {
             let mut text = Vec::new();
             clap_complete::generate(shell, &mut crate::Cli::command(), "hyperion-vault", &mut text);

@@ -1,4 +1,4 @@
-//! `hyperion-vault role` and `token`: who may do what.
+//! `hyperion-vault role` and `token`: access management.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IsTerminal, Write};
@@ -17,18 +17,15 @@ use hyperion_vault_server::adapters::clock::SystemClock;
 
 use crate::confirm::confirm;
 use crate::duration::parse_secs;
-use crate::failure::advise;
+use crate::failure::with_hint;
 use crate::output::{self, Format, line, or_dash, secret_line, table, whole_secs};
 use crate::remote::{Remote, block_on};
-use crate::server::complain;
+use crate::server::report_error;
 
-/// Only its owner reads a file with a token.
 const TOKEN_FILE_MODE: u32 = 0o600;
-/// How there is an admin token again.
-const NEXT_ADMIN: &str =
-    "to have one again, restart a node with a VAULT_BOOTSTRAP_TOKEN that was never used here";
+const ADMIN_RECOVERY_HINT: &str = "to regain admin access, restart a node with a new VAULT_BOOTSTRAP_TOKEN";
 
-/// Roles: what may be done on which secrets
+/// Manage roles and their permissions
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault role create shop --allow 'read:shop/*'")]
@@ -54,22 +51,23 @@ enum RoleCommand {
   hyperion-vault role create shop --allow 'read:shop/*' --allow rotate:shop/db
   hyperion-vault role create operators --admin")]
 struct CreateRole {
-    /// Its name
+    /// Role name
     name: String,
-    /// What it allows: create, update, delete, rotate, read or *, on a name, on a prefix and a `*`, or on `*`
+    /// Permission to grant (repeatable). ACTION is create, update, delete, rotate, read or `*`; PATH is a secret name,
+    /// a prefix followed by `*`, or `*`
     #[arg(long, value_name = "ACTION:PATH", value_parser = parse_permission)]
     allow: Vec<Permission>,
-    /// Everything
+    /// Grant full administrative access
     #[arg(long, conflicts_with = "allow")]
     admin: bool,
-    /// What it is for, for people
+    /// Description of the role
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
     #[command(flatten)]
     format: Format,
 }
 
-/// List the roles.
+/// List roles.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault role list --json")]
@@ -83,38 +81,38 @@ struct ListRoles {
 #[command(after_help = "Example:
   hyperion-vault role show shop")]
 struct ShowRole {
-    /// Its name
+    /// Role name
     name: String,
     #[command(flatten)]
     format: Format,
 }
 
-/// Replace what a role allows: what isn't given again is taken away.
+/// Replace all permissions of a role.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault role set shop --allow 'read:shop/*'
   hyperion-vault role set shop --nothing")]
 struct SetRole {
-    /// Its name
+    /// Role name
     name: String,
-    /// As for `role create`
+    /// Permission to grant (repeatable); see `role create --help`
     #[arg(long, value_name = "ACTION:PATH", value_parser = parse_permission, required_unless_present = "nothing")]
     allow: Vec<Permission>,
-    /// Take every rule away
+    /// Remove all permissions
     #[arg(long, conflicts_with = "allow")]
     nothing: bool,
     #[command(flatten)]
     format: Format,
 }
 
-/// Delete a role that no live token has.
+/// Delete a role that no active token uses.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault role delete shop --yes")]
 struct DeleteRole {
-    /// Its name
+    /// Role name
     name: String,
-    /// Don't ask
+    /// Skip the confirmation prompt
     #[arg(long)]
     yes: bool,
 }
@@ -130,25 +128,25 @@ pub(crate) fn run_role(args: &RoleArgs) -> anyhow::Result<()> {
         match &args.command {
             RoleCommand::Create(CreateRole { name, allow, admin, description, format }) => {
                 let created = client.create_role(name, description.as_deref(), *admin, allow).await;
-                output::print(format, &created.map_err(advise)?, |role| {
+                output::print(format, &created.map_err(with_hint)?, |role| {
                     format!("role {} is created", role.name)
                 })
             }
             RoleCommand::List(ListRoles { format }) => {
-                let roles = client.list_roles().await.map_err(advise)?;
+                let roles = client.list_roles().await.map_err(with_hint)?;
                 output::print(format, &roles, |roles| roles_table(roles))
             }
             RoleCommand::Show(ShowRole { name, format }) => {
-                let role = client.read_role(name).await.map_err(advise)?;
+                let role = client.read_role(name).await.map_err(with_hint)?;
                 output::print(format, &role, |role| roles_table(std::slice::from_ref(role)))
             }
             RoleCommand::Set(SetRole { name, allow, nothing: _, format }) => {
-                let changed = client.set_permissions(name, allow).await.map_err(advise)?;
+                let changed = client.set_permissions(name, allow).await.map_err(with_hint)?;
                 output::print(format, &changed, |role| format!("role {} is changed", role.name))
             }
             RoleCommand::Delete(DeleteRole { name, yes }) => {
-                confirm(*yes, &format!("The role {name} will be gone."), name)?;
-                client.delete_role(name).await.map_err(advise)?;
+                confirm(*yes, &format!("Role {name} will be deleted."), name)?;
+                client.delete_role(name).await.map_err(with_hint)?;
                 line(&format!("role {name} is deleted"))
             }
         }
@@ -169,7 +167,7 @@ fn roles_table(roles: &[RoleInfo]) -> String {
     table(["NAME", "ALLOWS", "DESCRIPTION"], rows)
 }
 
-/// Tokens: who has which role
+/// Create, list and revoke tokens
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault token create shop-1 --role shop --expires-in 30d --out shop-1.token")]
@@ -187,53 +185,53 @@ enum TokenCommand {
     Revoke(RevokeToken),
 }
 
-/// Issue a token, which is shown this once.
+/// Create a token. It is shown only once.
 ///
-/// Into a pipe goes the token and nothing else.
+/// If output is redirected, only the token is printed.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault token create shop-1 --role shop --expires-in 30d --out shop-1.token
   hyperion-vault token create deploy --role deploy --allow-ip 10.0.0.0/8")]
 struct CreateToken {
-    /// Its name
+    /// Token name
     name: String,
-    /// The role that it has
+    /// Role to assign
     #[arg(long)]
     role: String,
-    /// Such as 12h or 30d
+    /// Token lifetime, such as 12h or 30d
     #[arg(long, value_name = "TIME", value_parser = parse_secs)]
     expires_in: Option<u64>,
-    /// An address or network that it may be used from; several are allowed
+    /// IP address or CIDR range that the token may be used from (repeatable)
     #[arg(long, value_name = "ADDRESS")]
     allow_ip: Vec<String>,
-    /// A new file for it, which only its owner can read
+    /// Write the token to a new file with mode 0600
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     #[command(flatten)]
     format: Format,
 }
 
-/// List the tokens, without what makes them one.
+/// List token metadata.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault token list
   hyperion-vault token list --given")]
 struct ListTokens {
-    /// Those that logins gave, and other tokens by Vault's API, each by its accessor
+    /// List service tokens (from logins and the Vault-compatible API) by accessor
     #[arg(long)]
     given: bool,
     #[command(flatten)]
     format: Format,
 }
 
-/// Revoke a token, at once and on all nodes.
+/// Revoke a token on all nodes.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault token revoke shop-1 --yes")]
 struct RevokeToken {
-    /// Its name, or its accessor as `token list --given` and the audit log show it
+    /// Token name, or an accessor from `token list --given` or the audit log
     name: String,
-    /// Don't ask
+    /// Skip the confirmation prompt
     #[arg(long)]
     yes: bool,
 }
@@ -246,18 +244,18 @@ pub(crate) fn run_token(args: &TokenArgs) -> anyhow::Result<()> {
             TokenCommand::List(args) => list(&client, args).await,
             TokenCommand::Revoke(RevokeToken { name, yes }) => {
                 if is_last_admin(&client.linearizable(), name).await {
-                    complain(&format!("no admin token is left after {name}: {NEXT_ADMIN}"));
+                    report_error(&format!("warning: {name} is the last admin token; {ADMIN_RECOVERY_HINT}"));
                 }
-                confirm(*yes, &format!("Whoever uses the token {name} will be refused."), name)?;
-                client.revoke_token(name).await.map_err(advise)?;
+                confirm(*yes, &format!("Token {name} will be revoked."), name)?;
+                client.revoke_token(name).await.map_err(with_hint)?;
                 line(&format!("token {name} is revoked"))
             }
         }
     })
 }
 
-/// Whether the vault would have no admin token that counts without this one. Where that can't be told, it is revoked all the
-/// same: a stolen token can't wait.
+/// Whether `name` is the only active admin token. Returns `false` on errors, which must not block revoking a stolen
+/// token.
 async fn is_last_admin(client: &Client, name: &str) -> bool {
     let (Ok(tokens), Ok(roles)) = (client.list_tokens().await, client.list_roles().await) else {
         return false;
@@ -265,7 +263,7 @@ async fn is_last_admin(client: &Client, name: &str) -> bool {
     only_admin(&tokens, &roles, SystemClock.now()) == Some(name)
 }
 
-/// The admin token that counts, where there is just one.
+/// Returns the active admin token if there is exactly one.
 fn only_admin<'a>(tokens: &'a [TokenInfo], roles: &[RoleInfo], now: Timestamp) -> Option<&'a str> {
     let is_admin = |token: &&TokenInfo| roles.iter().any(|role| role.is_admin && role.name == token.role);
     let is_live = |token: &&TokenInfo| token.revoked_at.is_none() && !has_expired(token, now);
@@ -279,20 +277,21 @@ fn has_expired(token: &TokenInfo, now: Timestamp) -> bool {
 
 async fn list(client: &Client, args: &ListTokens) -> anyhow::Result<()> {
     if args.given {
-        let tokens = client.list_given_tokens().await.map_err(advise)?;
-        return output::print(&args.format, &tokens, |tokens| given_table(tokens));
+        let tokens = client.list_given_tokens().await.map_err(with_hint)?;
+        return output::print(&args.format, &tokens, |tokens| service_tokens_table(tokens));
     }
-    let tokens = client.list_tokens().await.map_err(advise)?;
+    let tokens = client.list_tokens().await.map_err(with_hint)?;
     output::print(&args.format, &tokens, |tokens| tokens_table(tokens, SystemClock.now()))?;
-    // A vault of an earlier version doesn't tell.
-    let has_given = !args.format.json && client.some_given_tokens().await.is_ok_and(|some| !some.is_empty());
-    if has_given {
-        complain("logins gave tokens too: `token list --given` shows them");
+    // Older servers reject this query, so errors are ignored.
+    let has_service_tokens =
+        !args.format.json && client.some_given_tokens().await.is_ok_and(|some| !some.is_empty());
+    if has_service_tokens {
+        report_error("service tokens are not shown; list them with `token list --given`");
     }
     Ok(())
 }
 
-fn given_table(tokens: &[GivenTokenInfo]) -> String {
+fn service_tokens_table(tokens: &[GivenTokenInfo]) -> String {
     let rows = tokens.iter().map(|token| {
         let grants: Vec<_> = token.policies.iter().chain(&token.roles).map(String::as_str).collect();
         [
@@ -310,15 +309,15 @@ async fn issue(client: &Client, args: &CreateToken) -> anyhow::Result<()> {
     let allowed_ips = (!args.allow_ip.is_empty()).then(|| args.allow_ip.clone());
     let (name, role, expires_in_secs) = (args.name.clone(), args.role.clone(), args.expires_in);
     let request = IssueTokenRequest { name, role, expires_in_secs, allowed_ips };
-    // Before there is a token that could not be kept.
+    // Create the file first, to avoid issuing a token that cannot be saved.
     let file = args.out.as_deref().map(create_token_file).transpose()?;
     let issued = client.issue_token(&request).await;
     if let (Some(path), Err(ClientError::Refused { .. } | ClientError::Unreachable(_))) = (&args.out, &issued)
     {
-        // There is none to come: the next attempt makes the file anew.
+        // No token was issued. Remove the empty file so that a retry can create it.
         fs::remove_file(path).with_context(|| path.display().to_string())?;
     }
-    keep(&issued.map_err(advise)?, file, &args.format)
+    output_token(&issued.map_err(with_hint)?, file, &args.format)
 }
 
 fn create_token_file(path: &Path) -> anyhow::Result<File> {
@@ -326,16 +325,16 @@ fn create_token_file(path: &Path) -> anyhow::Result<File> {
     file.with_context(|| path.display().to_string())
 }
 
-fn keep(issued: &IssuedToken, file: Option<File>, format: &Format) -> anyhow::Result<()> {
+fn output_token(issued: &IssuedToken, file: Option<File>, format: &Format) -> anyhow::Result<()> {
     let json = format.json.then(|| issued.to_json());
     let text = json.as_ref().map_or(issued.token.expose().as_bytes(), |json| json.as_slice());
     if let Some(mut file) = file {
         let written = file.write_all(text).and_then(|()| file.write_all(b"\n"));
-        written.and_then(|()| file.sync_all()).context("the token's file")?;
+        written.and_then(|()| file.sync_all()).context("failed to write the token file")?;
         return line(&format!("token {} is issued", issued.name));
     }
     if io::stdout().is_terminal() && !format.json {
-        line(&format!("token {} is issued; it is not shown again:", issued.name))?;
+        line(&format!("token {} is issued; it will not be shown again:", issued.name))?;
     }
     secret_line(text)
 }
@@ -378,17 +377,16 @@ mod tests {
         }
     }
 
-    /// One that had expired was shown as live until then.
     #[test]
-    fn a_token_is_shown_as_expired_from_then_on() {
+    fn shows_expired_tokens() {
         let token = TokenInfo { expires_at: Some(AT.to_owned()), ..token("shop-1", "shop") };
-        let shown = |ms| tokens_table(std::slice::from_ref(&token), Timestamp::from_unix_ms(ms));
-        assert!(shown(AT_MS - 1).contains("until 2026-01-02T03:04:05Z"));
-        assert!(shown(AT_MS).contains("expired 2026-01-02T03:04:05Z"));
+        let render = |ms| tokens_table(std::slice::from_ref(&token), Timestamp::from_unix_ms(ms));
+        assert!(render(AT_MS - 1).contains("until 2026-01-02T03:04:05Z"));
+        assert!(render(AT_MS).contains("expired 2026-01-02T03:04:05Z"));
     }
 
     #[test]
-    fn the_last_admin_token_is_known_among_those_that_count_no_longer() {
+    fn last_admin_ignores_inactive_tokens() {
         let role = |name: &str, is_admin| RoleInfo {
             name: name.to_owned(),
             description: None,

@@ -1,18 +1,18 @@
-//! The help is what a newcomer has: every command says what it does and shows how it is used.
+//! Checks that every command has help text and an example.
 
 use clap::{Command, CommandFactory};
 
 use super::Cli;
 
-/// All commands, by the words that lead to them.
-fn collect(command: &Command, words: &str, found: &mut Vec<(String, Command)>) {
-    found.push((words.to_owned(), command.clone()));
+/// Collects all commands with their full paths.
+fn collect(command: &Command, path: &str, found: &mut Vec<(String, Command)>) {
+    found.push((path.to_owned(), command.clone()));
     for subcommand in command.get_subcommands().filter(|subcommand| subcommand.get_name() != "help") {
-        collect(subcommand, &format!("{words} {}", subcommand.get_name()), found);
+        collect(subcommand, &format!("{path} {}", subcommand.get_name()), found);
     }
 }
 
-/// All but the program itself.
+/// Returns every subcommand, excluding the root.
 fn all() -> Vec<(String, Command)> {
     let mut found = Vec::new();
     let mut command = Cli::command();
@@ -22,50 +22,50 @@ fn all() -> Vec<(String, Command)> {
 }
 
 #[test]
-fn every_command_shows_an_example_of_itself() {
+fn every_command_has_example() {
     assert!(all().len() > 35);
-    for (words, command) in all() {
+    for (path, command) in all() {
         let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
-        assert!(help.contains("Example") && help.contains(&words), "{words}: {help}");
+        assert!(help.contains("Example") && help.contains(&path), "{path}: {help}");
     }
 }
 
 #[test]
-fn every_command_and_every_argument_says_what_it_is() {
-    for (words, command) in all() {
-        assert!(command.get_about().is_some(), "{words}");
+fn every_command_and_argument_has_help() {
+    for (path, command) in all() {
+        assert!(command.get_about().is_some(), "{path}");
         for argument in command.get_arguments() {
-            assert!(argument.get_help().is_some(), "{words} {}", argument.get_id());
+            assert!(argument.get_help().is_some(), "{path} {}", argument.get_id());
         }
     }
 }
 
-/// A line on the variant of a command took the place of all that its arguments' type says.
+/// A doc comment on an enum variant would override the long help of its argument struct.
 #[test]
-fn what_is_said_at_length_of_a_command_is_in_its_help() {
+fn long_help_is_preserved() {
     let all = all();
-    for (words, said) in [
-        ("server", "the environment alone"),
+    for (path, expected) in [
+        ("server", "environment variables"),
         ("secret put", "never from an argument"),
         ("secret get", "scrollback"),
         ("secret verify", "Exits with 0"),
-        ("run", "Signals are passed on"),
+        ("run", "Signals are forwarded"),
         ("login", "VAULT_TOKEN_FILE"),
-        ("status", "takes an admin's token"),
+        ("status", "requires an admin token"),
         ("cluster recover", "Stop this node first"),
-        ("kms check", "Changes and stores nothing"),
+        ("kms check", "Nothing is changed or stored"),
         ("backup", "without the master key"),
-        ("restore", "checked whole"),
+        ("restore", "fully verified"),
         ("audit verify", "--against"),
-        ("audit tail", "a trail of its own"),
+        ("audit tail", "its own audit log"),
     ] {
-        let (_, command) = all.iter().find(|(found, _)| *found == format!("hyperion-vault {words}")).unwrap();
+        let (_, command) = all.iter().find(|(found, _)| *found == format!("hyperion-vault {path}")).unwrap();
         let help = command.get_long_about().map(ToString::to_string).unwrap_or_default().replace('\n', " ");
-        assert!(help.contains(said), "{words}: {help}");
+        assert!(help.contains(expected), "{path}: {help}");
     }
 }
 
 #[test]
-fn the_command_line_is_one_that_clap_takes() {
+fn clap_definition_is_valid() {
     Cli::command().debug_assert();
 }

@@ -1,4 +1,4 @@
-//! What people set, save and type, as the text that they meant.
+//! Reads files and environment variables, handling text encodings and size limits.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -11,32 +11,31 @@ use zeroize::Zeroizing;
 
 use crate::server::environment;
 
-/// Longest file of a token, in bytes.
 pub(crate) const TOKEN_FILE_BYTES_MAX: u64 = 4_096;
-/// Begins what was copied out of a file that begins with it, as by `$(cat FILE)`.
+/// `$(cat FILE)` copies a file's byte-order mark into the variable.
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
-/// The text of a file that is no larger.
+/// Reads a text file of at most `bytes_max` bytes.
 ///
 /// # Errors
-/// Which file can't be read, is larger, or is no text.
+/// Fails if the file is unreadable, too large or not text.
 pub(crate) fn read_text(path: &Path, bytes_max: u64) -> anyhow::Result<Zeroizing<String>> {
     text_file::decode(&read(path, bytes_max)?).with_context(|| path.display().to_string())
 }
 
-/// The bytes of a file of certificates or keys.
+/// Reads a PEM file of certificates or keys.
 ///
 /// # Errors
-/// Which file can't be read, is larger, or is no PEM.
+/// Fails if the file is unreadable, too large or cannot be decoded.
 pub(crate) fn read_pem(path: &Path, bytes_max: u64) -> anyhow::Result<Zeroizing<Vec<u8>>> {
     text_file::decode_pem(&read(path, bytes_max)?).with_context(|| path.display().to_string())
 }
 
-/// The whole of a file that is no larger; `-` is standard input.
+/// Reads a binary file, or standard input for `-`.
 ///
 /// # Errors
-/// Which file can't be read or is larger.
-pub(crate) fn read_whole(path: &Path, bytes_max: u64) -> anyhow::Result<Zeroizing<Vec<u8>>> {
+/// Fails if the file is unreadable or too large.
+pub(crate) fn read_bytes(path: &Path, bytes_max: u64) -> anyhow::Result<Zeroizing<Vec<u8>>> {
     match path == Path::new("-") {
         true => read_from(io::stdin().lock(), path, bytes_max),
         false => read(path, bytes_max),
@@ -48,29 +47,28 @@ fn read(path: &Path, bytes_max: u64) -> anyhow::Result<Zeroizing<Vec<u8>>> {
     read_from(file, path, bytes_max)
 }
 
-/// What a file is called in a message.
-pub(crate) fn shown(path: &Path) -> String {
+/// Names a file for use in messages.
+pub(crate) fn display_name(path: &Path) -> String {
     if path == Path::new("-") { "standard input".to_owned() } else { path.display().to_string() }
 }
 
-/// Room is made at once, so that no growing buffer leaves a copy behind.
+/// Preallocates the buffer, because reallocation would leave unwiped copies.
 fn read_from(file: impl Read, path: &Path, bytes_max: u64) -> anyhow::Result<Zeroizing<Vec<u8>>> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(usize::try_from(bytes_max + 1).unwrap_or(usize::MAX)));
-    file.take(bytes_max + 1).read_to_end(&mut bytes).with_context(|| shown(path))?;
+    file.take(bytes_max + 1).read_to_end(&mut bytes).with_context(|| display_name(path))?;
     if bytes.len() as u64 > bytes_max {
-        bail!("{} is larger than {bytes_max} bytes", shown(path));
+        bail!("{} is larger than {bytes_max} bytes", display_name(path));
     }
     Ok(bytes)
 }
 
-/// The text of a variable of the environment; none when it is empty.
-pub(crate) fn text_of(name: &str) -> Option<Zeroizing<String>> {
+/// Returns `None` if the variable is unset, empty or not UTF-8.
+pub(crate) fn env_text(name: &str) -> Option<Zeroizing<String>> {
     let text = Zeroizing::new(variable(name)?.into_string().ok()?);
     let text = text.trim_start_matches(BYTE_ORDER_MARK);
     Some(Zeroizing::new(text.to_owned())).filter(|text| !text.is_empty())
 }
 
-/// A variable of the environment.
 pub(crate) fn variable(name: &str) -> Option<OsString> {
-    environment().find(|(known, _)| known == name).map(|(_, value)| value)
+    environment().find(|(key, _)| key == name).map(|(_, value)| value)
 }

@@ -1,4 +1,4 @@
-//! `hyperion-vault kms`: what a vault has of its key management.
+//! `hyperion-vault kms`: KMS checks and rewrapping.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -7,12 +7,12 @@ use clap::{Args, Subcommand};
 use hyperion_vault_server::hardening::harden_process;
 use hyperion_vault_server::server::{CheckStep, check_keys};
 
-use crate::failure::advise;
-use crate::output::{self, Format, written};
+use crate::failure::with_hint;
+use crate::output::{self, Format, ignore_broken_pipe};
 use crate::remote::{Remote, block_on};
 use crate::server::read_settings;
 
-/// Key management
+/// Check the KMS and rewrap data keys
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault kms check")]
@@ -28,17 +28,17 @@ enum KmsCommand {
     Check(CheckArgs),
 }
 
-/// Try everything that a vault with these settings asks of its key management.
+/// Test the KMS configuration and permissions.
 ///
-/// Takes the settings that `server` takes, from the environment. Makes a data key, unwraps it, makes sure that it isn't
-/// unwrapped for another place, and tries what re-wrapping needs. Changes and stores nothing. Exits with 0 when a vault
-/// can work; what only re-wrapping lacks is a remark.
+/// Reads the server settings from the environment. Generates and unwraps a data key, checks that unwrapping fails with
+/// the wrong context, and tests rewrapping. Nothing is changed or stored. Exits with 0 if the server can run, even if
+/// rewrapping is unavailable.
 #[derive(Args)]
 #[command(after_help = "Example:
   VAULT_KMS_KEY_ID=alias/hyperion-vault hyperion-vault kms check")]
 struct CheckArgs {}
 
-/// Wrap all data keys anew, onto the newest material of the master key, and wait until that is done.
+/// Rewrap data keys with the latest master key version and wait for completion.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault kms rewrap")]
@@ -49,7 +49,7 @@ struct RewrapArgs {
     remote: Remote,
 }
 
-/// Show how far re-wrapping is.
+/// Show rewrap progress.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault kms rewrap-status --json")]
@@ -70,30 +70,30 @@ pub(crate) fn run(args: &KmsArgs) -> anyhow::Result<ExitCode> {
 
 fn rewrap(RewrapArgs { format, remote }: &RewrapArgs) -> anyhow::Result<()> {
     let client = remote.client()?;
-    let answer = block_on(async { client.rewrap().await.map_err(advise) })?;
-    output::print(format, &answer, |answer| {
-        format!("{} looked at, {} wrapped anew, {} failed", answer.scanned, answer.rewrapped, answer.failed)
+    let response = block_on(async { client.rewrap().await.map_err(with_hint) })?;
+    output::print(format, &response, |response| {
+        format!("{} scanned, {} rewrapped, {} failed", response.scanned, response.rewrapped, response.failed)
     })
 }
 
 fn rewrap_status(RewrapStatusArgs { format, remote }: &RewrapStatusArgs) -> anyhow::Result<()> {
     let client = remote.client()?;
-    let status = block_on(async { client.rewrap_status().await.map_err(advise) })?;
+    let status = block_on(async { client.rewrap_status().await.map_err(with_hint) })?;
     output::print(format, &status, |status| {
         let (state, pending) =
             (if status.busy { "a pass is running" } else { "no pass is running" }, status.pending_versions);
-        format!("{state}; {pending} of {} versions are to be wrapped anew", status.total_versions)
+        format!("{state}; {pending} of {} versions need rewrapping", status.total_versions)
     })
 }
 
 fn check() -> anyhow::Result<ExitCode> {
-    // Before anything secret is in memory.
+    // Harden the process before loading any secret.
     harden_process()?;
     let (settings, _) = read_settings(None)?;
     let steps = block_on(async { Ok(check_keys(settings.keys).await) })?;
-    written(report(&steps))?;
-    let (lacks, _) = failed(&steps);
-    Ok(if lacks { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+    ignore_broken_pipe(report(&steps))?;
+    let (required_failed, _) = failed(&steps);
+    Ok(if required_failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
 fn report(steps: &[CheckStep]) -> std::io::Result<()> {
@@ -116,15 +116,15 @@ fn report(steps: &[CheckStep]) -> std::io::Result<()> {
             Err(error) => writeln!(out, "         {error}")?,
         }
     }
-    let (lacks, optional) = failed(steps);
-    match (lacks, optional) {
-        (true, _) => writeln!(out, "A vault with these settings can't work."),
-        (false, true) => writeln!(out, "A vault with these settings can work, but not re-wrap."),
-        (false, false) => writeln!(out, "A vault with these settings can work, and re-wrap."),
+    let (required_failed, optional_failed) = failed(steps);
+    match (required_failed, optional_failed) {
+        (true, _) => writeln!(out, "The server cannot run with these settings."),
+        (false, true) => writeln!(out, "The server can run with these settings, but cannot rewrap."),
+        (false, false) => writeln!(out, "The server can run and rewrap with these settings."),
     }
 }
 
-/// Whether anything failed that a vault can't do without, and anything else.
+/// Returns whether any required step failed, and whether any optional step did.
 fn failed(steps: &[CheckStep]) -> (bool, bool) {
     let any = |required| steps.iter().any(|step| step.required == required && step.result.is_err());
     (any(true), any(false))

@@ -1,14 +1,14 @@
-//! `hyperion-vault lockout`: addresses that failed too often, at the node that answers.
+//! `hyperion-vault lockout`: lists and lifts a node's lockouts.
 
 use clap::{Args, Subcommand};
 
-use crate::failure::advise;
+use crate::failure::with_hint;
 use crate::output::{self, Format, line, table};
 use crate::remote::{Remote, block_on};
 
-/// Addresses that failed too often.
+/// Manage addresses locked out after repeated authentication failures.
 ///
-/// Each node has its own: give one --address.
+/// Lockouts are per node, so pass a single --address.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault lockout list")]
@@ -34,12 +34,12 @@ struct ListArgs {
     format: Format,
 }
 
-/// Let an address in again.
+/// Lift the lockout for an address.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault lockout lift 203.0.113.7")]
 struct LiftArgs {
-    /// As the list shows it
+    /// Address as shown by `lockout list`
     locked_out: String,
 }
 
@@ -48,15 +48,15 @@ pub(crate) fn run(args: &LockoutArgs) -> anyhow::Result<()> {
     block_on(async {
         match &args.command {
             LockoutCommand::List(ListArgs { format }) => {
-                let lockouts = client.list_lockouts().await.map_err(advise)?;
+                let lockouts = client.list_lockouts().await.map_err(with_hint)?;
                 output::print(format, &lockouts, |lockouts| {
                     let rows = lockouts.iter().map(|one| [one.address.clone(), one.locked_until.clone()]);
                     table(["ADDRESS", "UNTIL"], rows)
                 })
             }
             LockoutCommand::Lift(LiftArgs { locked_out }) => {
-                client.lift_lockout(locked_out).await.map_err(advise)?;
-                line(&format!("{locked_out} is let in again"))
+                client.lift_lockout(locked_out).await.map_err(with_hint)?;
+                line(&format!("lockout lifted for {locked_out}"))
             }
         }
     })

@@ -1,4 +1,4 @@
-//! `hyperion-vault login`: keeping a token for the commands of this user.
+//! `hyperion-vault login`: obtains and saves a token.
 
 mod browser;
 mod method;
@@ -10,24 +10,23 @@ use clap::Args;
 use hyperion_vault_api::text::SecretText;
 use method::{Method, MethodArgs};
 
-use crate::duration::shown_secs;
-use crate::failure::{advise, advise_login};
-use crate::kept_token::{self, parse_name};
-use crate::material::{self, Extent};
+use crate::duration::format_secs;
+use crate::failure::{with_hint, with_login_hint};
 use crate::output::line;
 use crate::remote::{Remote, block_on, is_token_set};
-use crate::server::complain;
+use crate::saved_token::{self, parse_name};
+use crate::server::report_error;
+use crate::value_input::{self, InputMode};
 
-const IF_EMPTY: &str =
-    "the token comes from a file, as by `< admin.token`, from a pipe, or from the prompt on a terminal";
+const EMPTY_INPUT_HINT: &str =
+    "provide the token on standard input (`< admin.token`) or at the terminal prompt";
 
-/// Keep a token for the commands of this user.
+/// Log in and save a token for later commands.
 ///
-/// Reads it from a pipe or a prompt without echo, makes sure that the vault takes it, and writes it to
-/// $XDG_CONFIG_HOME/hyperion-vault/token (~/.config/…), which only its owner can read, with the addresses of the nodes: they
-/// are asked from then on where no others are given, and the token is shown to them alone. VAULT_TOKEN and VAULT_TOKEN_FILE
-/// come before the token that is kept. With --method the vault gives the token: to a job of GitHub or GitLab, a pod, a server with
-/// a certificate, or somebody with a password or a browser. With --as the vault gets a name, and `--vault NAME` behind any command speaks to it.
+/// Reads a token from standard input or a hidden prompt and validates it, or obtains one from an auth method with
+/// --method. The token is saved in $XDG_CONFIG_HOME/hyperion-vault/token (default: under ~/.config) with mode 0600. The
+/// server addresses are saved as the default, and the token is only sent to them. VAULT_TOKEN and VAULT_TOKEN_FILE take
+/// precedence over the saved token. To use several vaults, name each with --as and select one with --vault.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault login
@@ -38,12 +37,12 @@ const IF_EMPTY: &str =
   hyperion-vault login --as staging --address https://staging.example:8200
   hyperion-vault login --forget")]
 pub(crate) struct LoginArgs {
-    /// Forget the token that is kept
+    /// Delete the saved token without revoking it
     #[arg(long)]
     forget: bool,
-    /// What the vault is called from then on, beside others; see `vaults`
+    /// Save the login under this name, for use with --vault
     #[arg(long = "as", value_name = "NAME", value_parser = parse_name)]
-    called: Option<String>,
+    alias: Option<String>,
     #[command(flatten)]
     method: MethodArgs,
     #[command(flatten)]
@@ -51,47 +50,51 @@ pub(crate) struct LoginArgs {
 }
 
 pub(crate) fn run(args: &LoginArgs) -> anyhow::Result<()> {
-    let remote = args.remote.of_vault(args.called.as_deref());
-    let path = kept_token::path_of(remote.vault()).context("neither XDG_CONFIG_HOME nor HOME is set")?;
+    let remote = args.remote.with_vault(args.alias.as_deref());
+    let path = saved_token::file_path(remote.vault()).context("neither XDG_CONFIG_HOME nor HOME is set")?;
     if args.forget {
         return match fs::remove_file(&path) {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => line("no token is kept"),
-            removed => removed
-                .with_context(|| path.display().to_string())
-                .and_then(|()| line("the token is forgotten")),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => line("no saved token"),
+            removed => {
+                removed.with_context(|| path.display().to_string()).and_then(|()| line("saved token removed"))
+            }
         };
     }
     let token = token(args, &remote)?;
-    // From whatever folder the vault is asked next.
+    // Save an absolute path, because later commands may run in another directory.
     let ca_file =
         remote.ca_file().map(|file| file.canonicalize().with_context(|| file.display().to_string()));
-    kept_token::keep(&path, &token, &remote.addresses(), ca_file.transpose()?.as_deref())?;
-    line(&format!("the token is kept in {}", path.display()))?;
+    saved_token::save(&path, &token, &remote.addresses(), ca_file.transpose()?.as_deref())?;
+    line(&format!("token saved to {}", path.display()))?;
     if remote.vault().is_none() && is_token_set() {
-        complain("VAULT_TOKEN or VAULT_TOKEN_FILE is set, and comes before the token that is kept: unset it");
+        report_error("warning: VAULT_TOKEN or VAULT_TOKEN_FILE is set and overrides the saved token");
     }
     Ok(())
 }
 
-/// One that counts.
+/// Returns a token that the server has issued or accepted.
 fn token(args: &LoginArgs, remote: &Remote) -> anyhow::Result<SecretText> {
     if let Some(method) = args.method.method {
         let client = remote.client_with(None)?;
-        let given = if method == Method::Oidc {
+        let issued = if method == Method::Oidc {
             let (mount, role, port) = args.method.for_browser();
             block_on(browser::log_in(&client, &mount, role, port))?
         } else {
             let (mount, credentials) = args.method.credentials(method)?;
             block_on(async {
-                client.log_in(&mount, &credentials).await.map_err(|error| advise_login(error, &mount))
+                client.log_in(&mount, &credentials).await.map_err(|error| with_login_hint(error, &mount))
             })?
         };
-        line(&format!("logged in for {}, with {}", shown_secs(given.ttl_secs), given.policies.join(", ")))?;
-        return Ok(given.token);
+        line(&format!(
+            "logged in for {}, with {}",
+            format_secs(issued.ttl_secs),
+            issued.policies.join(", ")
+        ))?;
+        return Ok(issued.token);
     }
-    let token = material::read("Token", None, Extent::Text, false, IF_EMPTY)?;
+    let token = value_input::read("Token", None, InputMode::Text, false, EMPTY_INPUT_HINT)?;
     let client = remote.client_with(Some(&token))?;
-    // What any live token may do.
-    block_on(async { client.list_secrets("\u{7f}").await.map(drop).map_err(advise) })?;
+    // Any valid token may list secrets.
+    block_on(async { client.list_secrets("\u{7f}").await.map(drop).map_err(with_hint) })?;
     Ok(token)
 }

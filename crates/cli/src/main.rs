@@ -1,4 +1,4 @@
-//! `hyperion-vault`: the words on the terminal.
+//! The `hyperion-vault` command-line interface.
 
 mod audit;
 mod backup;
@@ -11,24 +11,24 @@ mod credential;
 mod duration;
 mod editor;
 mod failure;
+mod field;
 mod generate;
 mod grants;
 mod input;
-mod kept_token;
 mod kms;
 mod lockout;
 mod login;
-mod material;
 mod members;
 mod output;
-mod part;
 mod recover_admin;
 mod remote;
 mod restore;
 mod run;
+mod saved_token;
 mod secret;
 mod server;
 mod signals;
+mod value_input;
 mod vaults;
 
 use std::process::ExitCode;
@@ -36,11 +36,11 @@ use std::process::ExitCode;
 use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory, Parser, Subcommand};
 
-/// What one thread allocates, another frees here: an audit record, an answer. The C library's own takes locks for that.
+/// Audit records and responses are often freed on another thread, which takes a lock in the system allocator.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// In the usage where the first word is none that there is.
+/// Identifies errors about the top-level command.
 const USAGE: &str = "hyperion-vault [OPTIONS] <COMMAND>";
 
 /// A self-contained, replicated secrets vault in one binary.
@@ -48,7 +48,7 @@ const USAGE: &str = "hyperion-vault [OPTIONS] <COMMAND>";
 #[command(version, about, after_help = failure::EXIT_CODES)]
 struct Cli {
     #[command(flatten)]
-    remote: remote::RemoteAhead,
+    remote: remote::RootRemoteArgs,
     #[command(subcommand)]
     command: Command,
 }
@@ -76,31 +76,32 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let Cli { remote, command } = Cli::try_parse().unwrap_or_else(|error| with_whole_words(error).exit());
+    let Cli { remote, command } =
+        Cli::try_parse().unwrap_or_else(|error| suggest_nested_command(error).exit());
     run(&remote, command).unwrap_or_else(|error| {
-        server::complain(&format!("{error:#}"));
+        server::report_error(&format!("{error:#}"));
         failure::exit_code(&error)
     })
 }
 
-/// Who typed `get` is told of `secret get`.
-fn with_whole_words(mut error: clap::Error) -> clap::Error {
+/// Suggests nested commands, such as `secret get` for `get`.
+fn suggest_nested_command(mut error: clap::Error) -> clap::Error {
     let is_first = error.get(ContextKind::Usage).is_some_and(|usage| usage.to_string().contains(USAGE));
     if let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand).filter(|_| is_first) {
-        let meant: Vec<_> = Cli::command()
+        let suggestions: Vec<_> = Cli::command()
             .get_subcommands()
             .filter_map(|group| {
                 Some(format!("{} {}", group.get_name(), group.find_subcommand(word)?.get_name()))
             })
             .collect();
-        if !meant.is_empty() {
-            error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(meant));
+        if !suggestions.is_empty() {
+            error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(suggestions));
         }
     }
     error
 }
 
-fn run(remote: &remote::RemoteAhead, command: Command) -> anyhow::Result<ExitCode> {
+fn run(remote: &remote::RootRemoteArgs, command: Command) -> anyhow::Result<ExitCode> {
     if matches!(command, Command::Server(_) | Command::Completions(_) | Command::Man(_)) {
         remote.expect_none()?;
     }

@@ -1,4 +1,4 @@
-//! `hyperion-vault cluster` and `status`: the members, asked over the API.
+//! `hyperion-vault status` and the `cluster` commands that use the API.
 
 use clap::Args;
 use hyperion_vault_api::client::ClientError;
@@ -6,11 +6,11 @@ use hyperion_vault_api::cluster::{ClusterInfo, NodeRole};
 use serde::Serialize;
 
 use crate::confirm::confirm;
-use crate::failure::advise;
+use crate::failure::with_hint;
 use crate::output::{self, Format, line, or_dash, table};
 use crate::remote::{Remote, block_on};
 
-/// Show the members and who leads.
+/// Show the cluster members and the leader.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault cluster status")]
@@ -21,16 +21,16 @@ pub(crate) struct StatusArgs {
     remote: Remote,
 }
 
-/// Add a node, which follows without a vote.
+/// Add a node as a non-voting learner.
 ///
-/// Start it first, on an empty data directory.
+/// Start the node first, with an empty data directory.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault cluster add 4 vault-4.example:8300")]
 pub(crate) struct AddArgs {
-    /// Its number, as its NODE_ID says
+    /// Node ID (NODE_ID)
     id: u64,
-    /// Where the other nodes reach it
+    /// Address at which the other nodes reach it
     #[arg(value_name = "HOST:PORT")]
     node: String,
     #[command(flatten)]
@@ -39,12 +39,12 @@ pub(crate) struct AddArgs {
     remote: Remote,
 }
 
-/// Give a node that has caught up a vote.
+/// Promote a learner that has caught up to a voter.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault cluster promote 4")]
 pub(crate) struct PromoteArgs {
-    /// Its number
+    /// Node ID
     id: u64,
     #[command(flatten)]
     format: Format,
@@ -57,19 +57,19 @@ pub(crate) struct PromoteArgs {
 #[command(after_help = "Example:
   hyperion-vault cluster remove 2 --yes")]
 pub(crate) struct RemoveArgs {
-    /// Its number
+    /// Node ID
     id: u64,
-    /// Also where what is left couldn't go on for now
+    /// Remove the node even if the remaining nodes lack a quorum
     #[arg(long)]
     force: bool,
-    /// Don't ask
+    /// Skip the confirmation prompt
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
     remote: Remote,
 }
 
-/// Have another node lead.
+/// Transfer leadership to another node.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault cluster step-down")]
@@ -82,7 +82,7 @@ pub(crate) struct StepDownArgs {
 
 pub(crate) fn status(args: &StatusArgs) -> anyhow::Result<()> {
     let client = args.remote.client()?;
-    let cluster = block_on(async { client.cluster().await.map_err(advise) })?;
+    let cluster = block_on(async { client.cluster().await.map_err(with_hint) })?;
     output::print(&args.format, &cluster, members_table)
 }
 
@@ -100,42 +100,44 @@ fn members_table(cluster: &ClusterInfo) -> String {
         ]
     });
     let members = table(["ID", "ADDRESS", "ROLE", "VOTES", "LAG", "HEARD", "VERSION"], rows);
-    let quorum = if cluster.quorum { "a majority is there" } else { "NO MAJORITY" };
+    let quorum = if cluster.quorum { "quorum available" } else { "NO MAJORITY" };
     format!("{members}\ncluster {}, term {}, {quorum}", or_dash(cluster.cluster_id.as_ref()), cluster.term)
 }
 
 pub(crate) fn add(args: &AddArgs) -> anyhow::Result<()> {
     let client = args.remote.client()?;
-    let added = block_on(async { client.add_node(args.id, &args.node).await.map_err(advise) })?;
+    let added = block_on(async { client.add_node(args.id, &args.node).await.map_err(with_hint) })?;
     output::print(&args.format, &added, |added| {
-        format!("node {} is added, without a vote; `cluster promote` gives it one", added.id)
+        format!("node {} is added as a learner; use `cluster promote` to make it a voter", added.id)
     })
 }
 
 pub(crate) fn promote(args: &PromoteArgs) -> anyhow::Result<()> {
     let client = args.remote.client()?;
-    let promoted = block_on(async { client.promote_node(args.id).await.map_err(advise) })?;
-    output::print(&args.format, &promoted, |promoted| format!("node {} votes", promoted.id))
+    let promoted = block_on(async { client.promote_node(args.id).await.map_err(with_hint) })?;
+    output::print(&args.format, &promoted, |promoted| format!("node {} is now a voter", promoted.id))
 }
 
 pub(crate) fn remove(args: &RemoveArgs) -> anyhow::Result<()> {
     let client = args.remote.client()?;
-    confirm(args.yes, &format!("Node {} will be no member any more.", args.id), "remove")?;
-    block_on(async { client.remove_node(args.id, args.force).await.map_err(advise) })?;
+    confirm(args.yes, &format!("Node {} will be removed from the cluster.", args.id), "remove")?;
+    block_on(async { client.remove_node(args.id, args.force).await.map_err(with_hint) })?;
     line(&format!("node {} is removed", args.id))
 }
 
 pub(crate) fn step_down(args: &StepDownArgs) -> anyhow::Result<()> {
     let client = args.remote.client()?;
-    let answer = block_on(async { client.step_down().await.map_err(advise) })?;
-    output::print(&args.format, &answer, |answer| {
-        answer.leader.map_or("another node will lead".to_owned(), |leader| format!("node {leader} leads"))
+    let response = block_on(async { client.step_down().await.map_err(with_hint) })?;
+    output::print(&args.format, &response, |response| {
+        response.leader.map_or("leadership transfer started".to_owned(), |leader| {
+            format!("node {leader} is now the leader")
+        })
     })
 }
 
-/// Ask each node whether it is ready, and who leads.
+/// Show each node's readiness and leader.
 ///
-/// Whether a node is ready it tells everybody; the rest takes an admin's token. Exits with 0 when all of them are ready.
+/// Readiness is public; showing the leader requires an admin token. Exits with 0 if all nodes are ready.
 #[derive(Args)]
 #[command(after_help = "Example:
   VAULT_ADDR=https://vault-1:8200,https://vault-2:8200 hyperion-vault status")]
@@ -146,37 +148,37 @@ pub(crate) struct NodesArgs {
     remote: Remote,
 }
 
-/// A node as `status` shows it.
+/// One row of `status` output.
 #[derive(Serialize)]
 struct NodeState {
     address: String,
     ready: bool,
-    /// In words.
+    /// `ready`, or the reason why the node is not.
     state: String,
-    /// Who leads as this node sees it: absent when it didn't say.
+    /// The leader according to this node. Absent if the request failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     leader: Option<Option<u64>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
 }
 
-/// Whether all nodes are ready.
+/// Prints the status and returns whether all nodes are ready.
 pub(crate) fn nodes(args: &NodesArgs) -> anyhow::Result<bool> {
     let mut nodes = Vec::new();
     for address in args.remote.addresses() {
-        let client = args.remote.client_of_one(&address)?;
-        // At once: one that hangs is waited for once.
+        let client = args.remote.single_node_client(&address)?;
+        // Send both requests concurrently, so that a hung node costs only one timeout.
         let (ready, cluster) =
             block_on(async { Ok(tokio::join!(client.ready(), client.cluster_with_warnings())) })?;
         let (leader, warnings) =
-            cluster.map(|(cluster, warnings)| (Some(leader_of(&cluster)), warnings)).unwrap_or_default();
+            cluster.map(|(cluster, warnings)| (Some(find_leader(&cluster)), warnings)).unwrap_or_default();
         nodes.push(NodeState { address, ready: ready.is_ok(), state: state(ready), leader, warnings });
     }
     output::print(&args.format, &nodes, |nodes| nodes_table(nodes))?;
     Ok(nodes.iter().all(|node| node.ready))
 }
 
-fn leader_of(cluster: &ClusterInfo) -> Option<u64> {
+fn find_leader(cluster: &ClusterInfo) -> Option<u64> {
     cluster.nodes.iter().find(|node| node.role == NodeRole::Leader).map(|leader| leader.id)
 }
 

@@ -1,5 +1,5 @@
-//! What scripts were written against: the commands of every release, their arguments, and the codes they exit with. Each
-//! release has its list in `tests/released/<release>/commands.json`; the README there says how it is made.
+//! Checks that released commands, arguments and exit codes still work. Each release is recorded in
+//! `tests/released/<release>/commands.json`; see the README there.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -11,25 +11,25 @@ use hyperion_vault_api::client::ClientError;
 use serde::{Deserialize, Serialize};
 
 use super::Cli;
-use crate::failure::{NotStarted, advise, exit_code};
+use crate::failure::{SpawnError, exit_code, with_hint};
 
-/// All commands, by the words that lead to them.
+/// Keyed by full command path.
 type Commands = BTreeMap<String, Arguments>;
-/// By the flag, or by the place of one without.
+/// Keyed by flag or position.
 type Arguments = BTreeMap<String, Argument>;
 
-/// What a script relies on of one argument.
+/// The properties of an argument that scripts depend on.
 #[derive(Clone, Serialize, Deserialize)]
 struct Argument {
     is_required: bool,
-    /// Fewest and most values; none for a flag that is just there.
+    /// Minimum and maximum number of values; zero for a boolean flag.
     values: (usize, usize),
     defaults: Vec<String>,
-    /// The only ones that it takes; none where it takes others too.
+    /// The allowed values, or empty if unrestricted.
     words: Vec<String>,
 }
 
-fn of_today() -> Commands {
+fn current_commands() -> Commands {
     let (mut found, mut command) = (Commands::new(), Cli::command());
     command.build();
     collect(&command, "hyperion-vault", &mut found);
@@ -38,8 +38,8 @@ fn of_today() -> Commands {
 
 fn collect(command: &Command, words: &str, found: &mut Commands) {
     let arguments = command.get_arguments();
-    let arguments =
-        arguments.flat_map(|argument| ways(argument).into_iter().map(|way| (way, known(argument))));
+    let arguments = arguments
+        .flat_map(|argument| spellings(argument).into_iter().map(|spelling| (spelling, known(argument))));
     found.insert(words.to_owned(), arguments.collect());
     for subcommand in command.get_subcommands().filter(|subcommand| subcommand.get_name() != "help") {
         for name in std::iter::once(subcommand.get_name()).chain(subcommand.get_all_aliases()) {
@@ -48,8 +48,8 @@ fn collect(command: &Command, words: &str, found: &mut Commands) {
     }
 }
 
-/// Every way to give it.
-fn ways(argument: &Arg) -> Vec<String> {
+/// Returns the argument's flags, aliases and position.
+fn spellings(argument: &Arg) -> Vec<String> {
     let long = argument.get_long().into_iter().chain(argument.get_all_aliases().unwrap_or_default());
     let short = argument.get_short().into_iter().chain(argument.get_all_short_aliases().unwrap_or_default());
     let place = argument.get_index().map(|index| format!("<{index}>"));
@@ -73,16 +73,16 @@ fn broken(before: &Commands, now: &Commands) -> Vec<String> {
     let mut found = Vec::new();
     for (words, arguments) in before {
         let Some(arguments_now) = now.get(words) else {
-            found.push(format!("`{words}` is gone"));
+            found.push(format!("`{words}` was removed"));
             continue;
         };
         for (name, argument) in arguments {
-            let change = arguments_now.get(name).map_or(Some("is gone"), |now| changed(argument, now));
+            let change = arguments_now.get(name).map_or(Some("was removed"), |now| changed(argument, now));
             found.extend(change.map(|change| format!("`{words}`: {name} {change}")));
         }
         let new = arguments_now.iter().filter(|(name, _)| !arguments.contains_key(*name));
-        let asked = new.filter(|(_, argument)| argument.is_required);
-        found.extend(asked.map(|(name, _)| format!("`{words}`: {name} must be given, which is new")));
+        let requested = new.filter(|(_, argument)| argument.is_required);
+        found.extend(requested.map(|(name, _)| format!("`{words}`: {name} is new and required")));
     }
     found
 }
@@ -92,12 +92,12 @@ fn changed(before: &Argument, now: &Argument) -> Option<&'static str> {
         || !before.words.is_empty() && before.words.iter().all(|word| now.words.contains(word));
     let takes_as_many = now.values.0 <= before.values.0 && before.values.1 <= now.values.1;
     let changes = [
-        (now.is_required && !before.is_required, "must be given, which it needn't"),
-        (!takes_all, "takes fewer words"),
-        (!takes_as_many, "takes another number of values"),
-        (now.defaults != before.defaults, "is something else by default"),
+        (now.is_required && !before.is_required, "is now required"),
+        (!takes_all, "accepts fewer values"),
+        (!takes_as_many, "takes a different number of values"),
+        (now.defaults != before.defaults, "has a different default"),
     ];
-    changes.into_iter().find(|(is_so, _)| *is_so).map(|(_, change)| change)
+    changes.into_iter().find(|(applies, _)| *applies).map(|(_, change)| change)
 }
 
 fn folder() -> PathBuf {
@@ -105,32 +105,32 @@ fn folder() -> PathBuf {
 }
 
 #[test]
-fn every_command_of_a_release_is_there_and_takes_what_it_took() {
+fn released_commands_remain_compatible() {
     let releases = fs::read_dir(folder()).unwrap().map(|entry| entry.unwrap().path());
     let lists: Vec<_> =
         releases.map(|path| path.join("commands.json")).filter(|path| path.exists()).collect();
     assert!(!lists.is_empty());
     for list in lists {
         let known: Commands = serde_json::from_slice(&fs::read(&list).unwrap()).unwrap();
-        let broken = broken(&known, &of_today());
-        let promise = "what was written against a release goes on working. Not so for";
-        assert!(broken.is_empty(), "{promise} {}:\n  {}", list.display(), broken.join("\n  "));
+        let broken = broken(&known, &current_commands());
+        let heading = "breaking changes compared with";
+        assert!(broken.is_empty(), "{heading} {}:\n  {}", list.display(), broken.join("\n  "));
     }
 }
 
 #[test]
-#[ignore = "writes what the test above reads: see tests/released/README.md"]
-#[expect(clippy::disallowed_methods, reason = "what a test is told, not a setting of the vault")]
+#[ignore = "records a release; see tests/released/README.md"]
+#[expect(clippy::disallowed_methods, reason = "a test parameter, not a server setting")]
 fn write_the_release() {
     let Ok(name) = std::env::var("VAULT_RELEASED_NAME") else { return };
     fs::create_dir_all(folder().join(&name)).unwrap();
-    let commands = serde_json::to_string_pretty(&of_today()).unwrap();
+    let commands = serde_json::to_string_pretty(&current_commands()).unwrap();
     fs::write(folder().join(name).join("commands.json"), commands + "\n").unwrap();
 }
 
 #[test]
-fn a_command_or_an_argument_that_is_gone_or_otherwise_is_told() {
-    let known = of_today();
+fn detects_breaking_changes() {
+    let known = current_commands();
     let put = "hyperion-vault server";
     let without = |change: &dyn Fn(&mut Arguments)| {
         let mut now = known.clone();
@@ -138,45 +138,45 @@ fn a_command_or_an_argument_that_is_gone_or_otherwise_is_told() {
         broken(&known, &now)
     };
     let port = |change: &dyn Fn(&mut Argument)| without(&|all| change(all.get_mut("--port").unwrap()));
-    for (broken, told) in [
-        (broken(&known, &Commands::new()), "`hyperion-vault server` is gone"),
-        (without(&|all| drop(all.remove("--port"))), "--port is gone"),
-        (port(&|port| port.is_required = true), "must be given"),
-        (port(&|port| port.defaults = vec!["1".to_owned()]), "by default"),
+    for (broken, notice) in [
+        (broken(&known, &Commands::new()), "`hyperion-vault server` was removed"),
+        (without(&|all| drop(all.remove("--port"))), "--port was removed"),
+        (port(&|port| port.is_required = true), "is now required"),
+        (port(&|port| port.defaults = vec!["1".to_owned()]), "different default"),
         (port(&|port| port.values = (0, 0)), "number of values"),
-        (port(&|port| port.words = vec!["8200".to_owned()]), "fewer words"),
+        (port(&|port| port.words = vec!["8200".to_owned()]), "fewer values"),
     ] {
-        assert!(broken.iter().any(|broken| broken.contains(told)), "{told}: {broken:?}");
+        assert!(broken.iter().any(|broken| broken.contains(notice)), "{notice}: {broken:?}");
     }
     assert!(broken(&known, &known).is_empty());
 }
 
-/// The codes of a63a323, which scripts ask for.
+/// Scripts depend on the exit codes of release a63a323.
 #[test]
-fn a_failure_exits_with_the_code_that_it_always_had() {
-    let refused = |status| ClientError::Refused { status, message: String::new(), request_id: None };
+fn exit_codes_are_stable() {
+    let rejection = |status| ClientError::Refused { status, message: String::new(), request_id: None };
     let lost = || ClientError::Unconfirmed { address: String::new(), why: String::new() };
-    let not_started = |kind: std::io::ErrorKind| anyhow::Error::new(NotStarted(kind.into()));
+    let not_started = |kind: std::io::ErrorKind| anyhow::Error::new(SpawnError(kind.into()));
     for (error, code) in [
-        (advise(refused(400)), 1),
-        (advise(refused(401)), 4),
-        (advise(refused(403)), 4),
-        (advise(refused(404)), 3),
-        (advise(refused(409)), 1),
-        (advise(refused(429)), 4),
-        (advise(refused(500)), 1),
-        (advise(refused(503)), 5),
-        (advise(ClientError::Unreachable(Vec::new())), 5),
-        (advise(lost()), 5),
-        (advise(ClientError::BrokeOff { why: String::new() }), 5),
-        (advise(ClientError::Unreadable), 1),
+        (with_hint(rejection(400)), 1),
+        (with_hint(rejection(401)), 4),
+        (with_hint(rejection(403)), 4),
+        (with_hint(rejection(404)), 3),
+        (with_hint(rejection(409)), 1),
+        (with_hint(rejection(429)), 4),
+        (with_hint(rejection(500)), 1),
+        (with_hint(rejection(503)), 5),
+        (with_hint(ClientError::Unreachable(Vec::new())), 5),
+        (with_hint(lost()), 5),
+        (with_hint(ClientError::BrokeOff { why: String::new() }), 5),
+        (with_hint(ClientError::Unreadable), 1),
         (anyhow::anyhow!("anything else"), 1),
         (not_started(std::io::ErrorKind::PermissionDenied), 126),
         (not_started(std::io::ErrorKind::NotFound), 127),
     ] {
-        // A code can't be compared, but shown.
+        // Compare the codes by their debug output.
         assert_eq!(format!("{:?}", exit_code(&error)), format!("{:?}", ExitCode::from(code)), "{error:#}");
     }
-    let wrong_use = Cli::try_parse_from(["hyperion-vault", "secret", "--no-such-flag"]).map(drop);
-    assert_eq!(wrong_use.unwrap_err().exit_code(), 2);
+    let usage_error = Cli::try_parse_from(["hyperion-vault", "secret", "--no-such-flag"]).map(drop);
+    assert_eq!(usage_error.unwrap_err().exit_code(), 2);
 }

@@ -1,4 +1,4 @@
-//! `hyperion-vault restore`: a backup back into a cluster.
+//! `hyperion-vault restore`: restores a cluster from a backup.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -14,46 +14,44 @@ use tokio_util::io::ReaderStream;
 use crate::backup::bytes_bar;
 use crate::backup_file;
 use crate::confirm::confirm;
-use crate::failure::advise;
-use crate::output::written;
+use crate::failure::with_hint;
+use crate::output::ignore_broken_pipe;
 use crate::remote::{Remote, block_on};
 
-/// What has to be typed for yes.
-const YES: &str = "restore";
-/// Names of each difference that are printed.
+const CONFIRMATION_WORD: &str = "restore";
+/// Maximum number of names printed for each kind of change.
 const NAMES_SHOWN: usize = 20;
 
-/// Replace the content of the whole cluster by that of a backup.
+/// Replace the cluster's data with a backup.
 ///
-/// The backup is checked whole before anything changes, and switched in on all nodes at once or not at all. Members,
-/// the cluster's identity and your own token stay; tokens that were revoked since the backup stay revoked, and tokens
-/// of logins end. What was written since the backup is gone. Shows what will change and asks, unless --yes is given.
-/// Takes an admin's token.
+/// The backup is fully verified and then applied atomically. Changes made since the backup are lost. Cluster
+/// membership, the cluster ID and your own token are kept. Revoked tokens stay revoked, and tokens from logins are
+/// invalidated. Shows a preview and asks for confirmation unless --yes is given. Requires an admin token.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault restore vault.jsonl --dry-run
   hyperion-vault restore vault.jsonl
   hyperion-vault restore vault.jsonl --prefix shop/ --yes")]
 pub(crate) struct RestoreArgs {
-    /// The backup
+    /// Backup file
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Restore only the secrets whose names begin so; roles and tokens stay as they are
+    /// Restore only secrets with this prefix; leave roles and tokens unchanged
     #[arg(long, value_name = "PREFIX")]
     prefix: Option<String>,
-    /// Let tokens count again that were revoked since the backup
+    /// Reactivate tokens that were revoked after the backup
     #[arg(long)]
     revive_tokens: bool,
-    /// Take values too whose master keys can't be used here
+    /// Restore values even if their master key is unavailable
     #[arg(long)]
     unreadable: bool,
-    /// Put another cluster's secrets in the place of those that are here
+    /// Allow a backup from another cluster to replace existing secrets
     #[arg(long)]
     other_cluster: bool,
-    /// Say what would change, and change nothing
+    /// Show what would change without restoring
     #[arg(long)]
     dry_run: bool,
-    /// Don't ask
+    /// Skip the confirmation prompt
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
@@ -69,11 +67,11 @@ pub(crate) fn run(args: &RestoreArgs) -> anyhow::Result<()> {
         if !args.yes || args.dry_run {
             let effects = client.effects_of_restore(&options, &|| file.upload()).await;
             file.progress.finish_and_clear();
-            written(print_effects(&effects.map_err(advise)?))?;
+            ignore_broken_pipe(print_effects(&effects.map_err(with_hint)?))?;
             if args.dry_run {
                 return Ok(());
             }
-            confirm(args.yes, "What was written since the backup will be gone.", YES)?;
+            confirm(args.yes, "Changes made since the backup will be lost.", CONFIRMATION_WORD)?;
         }
         restore(&client, &options, &file).await
     })
@@ -82,7 +80,7 @@ pub(crate) fn run(args: &RestoreArgs) -> anyhow::Result<()> {
 async fn restore(client: &Client, options: &RestoreOptions, file: &UploadedFile) -> anyhow::Result<()> {
     let restored = client.restore(options, &|| file.upload()).await;
     file.progress.finish_and_clear();
-    written(print_restored(&file.path, &restored.map_err(advise)?))
+    ignore_broken_pipe(print_restored(&file.path, &restored.map_err(with_hint)?))
 }
 
 fn print_restored(path: &Path, key_ids: &[String]) -> io::Result<()> {
@@ -122,11 +120,11 @@ fn print_rotations(out: &mut impl Write, rotations: &RestoredRotations) -> io::R
     if let Some(first_at) = &rotations.first_at {
         writeln!(
             out,
-            "rotations: {secrets} schedules begin anew, {overdue} of them overdue; the first is at {first_at}"
+            "rotations: {secrets} schedules restart, {overdue} of them overdue; the first is at {first_at}"
         )?;
     }
-    let typed = |warning: &String| warning.replace("?apply=false", "`secret put --applied`");
-    rotations.warnings.iter().map(typed).try_for_each(|warning| writeln!(out, "WARNING: {warning}"))
+    let use_flags = |warning: &String| warning.replace("?apply=false", "`secret put --applied`");
+    rotations.warnings.iter().map(use_flags).try_for_each(|warning| writeln!(out, "WARNING: {warning}"))
 }
 
 fn print_difference(out: &mut impl Write, kind: &str, difference: &Difference) -> io::Result<()> {
@@ -145,7 +143,7 @@ fn print_difference(out: &mut impl Write, kind: &str, difference: &Difference) -
     Ok(())
 }
 
-/// A file on its way up, as often as it is asked for.
+/// A backup file that is reopened for each upload attempt.
 struct UploadedFile {
     path: PathBuf,
     progress: ProgressBar,
@@ -163,6 +161,10 @@ impl UploadedFile {
         let (path, progress) = (self.path.clone(), self.progress.clone());
         let opened = async move { backup_file::open(&path).map(tokio::fs::File::from_std) };
         let chunks = futures::stream::once(opened).map_ok(ReaderStream::new).try_flatten();
-        Box::pin(chunks.inspect_ok(move |chunk| progress.inc(chunk.len() as u64)).map_ok(backup_file::plain))
+        Box::pin(
+            chunks
+                .inspect_ok(move |chunk| progress.inc(chunk.len() as u64))
+                .map_ok(backup_file::strip_carriage_returns),
+        )
     }
 }

@@ -1,11 +1,11 @@
-//! `hyperion-vault run`: a program with secrets in its environment.
+//! `hyperion-vault run`: runs a program with secrets in its environment.
 
-mod ending;
 mod forwarded_signals;
-mod own_token;
 mod program;
 mod secrets;
 mod terminal;
+mod termination;
+mod token_renewer;
 
 use std::ffi::{OsStr, OsString};
 use std::future::pending;
@@ -15,42 +15,41 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::Args;
-use ending::Ending;
 use forwarded_signals::ForwardedSignals;
 use hyperion_vault_api::client::Client;
 use hyperion_vault_backoff::Backoff;
 use hyperion_vault_server::hardening::hide_process;
 use nix::sys::signal::Signal;
-use own_token::OwnToken;
-use program::{ENDING, Program};
+use program::{Program, TERMINATION_SIGNALS};
 use rustix::process::Signal as SignalNumber;
 use secrets::{Secrets, Sources, Variable, Versions};
+use termination::Termination;
+use token_renewer::TokenRenewer;
 use tokio::process::Command;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 use zeroize::Zeroizing;
 
-use crate::collection::Unread;
+use crate::collection::ReadError;
 use crate::duration::parse_secs;
-use crate::failure::NotStarted;
+use crate::failure::SpawnError;
 use crate::remote::{Remote, block_on};
-use crate::server::complain;
+use crate::server::report_error;
 use crate::signals;
 
-/// After the vault refused to be asked. Refusals are counted by address, and
-/// five within five minutes lock all out who share it.
-const REFUSED_PAUSES: Backoff = Backoff::new(Duration::from_secs(120), Duration::from_secs(1_800));
-/// What the program doesn't inherit: it is this command's.
-const OWN_VARIABLES: [&str; 3] = ["VAULT_TOKEN", "VAULT_TOKEN_FILE", "VAULT_JWT_FILE"];
+/// Backoff after a denied poll. Repeated authentication failures would lock out every client at this address.
+const DENIAL_BACKOFF: Backoff = Backoff::new(Duration::from_secs(120), Duration::from_secs(1_800));
+/// Credentials that the child must not inherit.
+const CREDENTIAL_VARIABLES: [&str; 3] = ["VAULT_TOKEN", "VAULT_TOKEN_FILE", "VAULT_JWT_FILE"];
 
-/// Start a program with secrets in its environment.
+/// Run a program with secrets in its environment.
 ///
-/// Each --env names a variable and a secret: its value, or its password; `#username`, `#password`, `#value` or a member of a
-/// map behind the name says which. With --all it has all of a folder or a map: DB_PASSWORD is app/staging/db-password. The program inherits the rest of the environment, but for the vault's token. Signals are passed on,
-/// those that ask it to end to all that it started too. This command exits as the program does: with its code, with 128 and
-/// the signal's number when one ended it, with 127 when there is no such program and 126 when it can't be started; Ctrl-C ends
-/// the script around it too. With --on-rotate it is told of new versions; that the vault can't be reached meanwhile doesn't
-/// concern the program.
+/// Each --env sets a variable to a secret's value or password. Append `#username`, `#password`, `#value` or `#KEY` to
+/// select a field. --all exports a whole folder or map: app/staging/db-password becomes DB_PASSWORD. The program
+/// inherits the rest of the environment, except the vault token. Signals are forwarded, and termination signals reach
+/// its whole process group. Exits with the program's status, 128 plus the signal number if it was killed, 127 if it was
+/// not found, or 126 if it could not be executed. Ctrl-C also stops a calling script. Once started, the program keeps
+/// running if the server is unreachable.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault run --env DB_PASSWORD=shop/db -- ./shop
@@ -59,19 +58,19 @@ const OWN_VARIABLES: [&str; 3] = ["VAULT_TOKEN", "VAULT_TOKEN_FILE", "VAULT_JWT_
   hyperion-vault run --env DB_USER=shop/db#username --env DB_PASSWORD=shop/db --on-rotate restart -- ./shop --port 80
   hyperion-vault run --env API_KEY=shop/api-key --on-rotate signal:HUP --poll 5s -- ./shop")]
 pub(crate) struct RunArgs {
-    /// A variable and where its value comes from
+    /// Set an environment variable from a secret (repeatable)
     #[arg(long, value_name = "NAME=SECRET", value_parser = Variable::parse, required_unless_present = "all")]
     env: Vec<Variable>,
-    /// A folder or a map of which the program has everything; --env comes before it
+    /// Export all values in a folder or map (repeatable); --env takes precedence
     #[arg(long, value_name = "FOLDER|MAP")]
     all: Vec<String>,
-    /// What to do when one of the secrets has a new version
+    /// Action to take when a secret changes
     #[arg(long, value_name = "restart|signal:NAME|ignore", value_parser = OnRotate::parse, default_value = "ignore")]
     on_rotate: OnRotate,
-    /// How often to look for new versions
+    /// Interval between checks for new versions
     #[arg(long, value_name = "TIME", value_parser = parse_secs, default_value = "15s")]
     poll: u64,
-    /// How long a program that is restarted gets to end
+    /// Time to wait between SIGTERM and SIGKILL on a restart
     #[arg(long, value_name = "TIME", value_parser = parse_secs, default_value = "10s")]
     stop_timeout: u64,
     #[command(flatten)]
@@ -90,8 +89,12 @@ enum OnRotate {
 
 impl OnRotate {
     fn parse(text: &str) -> Result<OnRotate, String> {
-        let unknown =
-            || format!("must be restart, ignore, or signal: and one of {}", forwarded_signals::names());
+        let unknown = || {
+            format!(
+                "must be restart, ignore or signal:NAME, where NAME is one of {}",
+                forwarded_signals::names()
+            )
+        };
         match text.split_once(':') {
             None if text == "ignore" => Ok(OnRotate::Ignore),
             None if text == "restart" => Ok(OnRotate::Restart),
@@ -104,52 +107,51 @@ impl OnRotate {
 }
 
 pub(crate) fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
-    // The program is of the same user, and the token is not for it.
+    // The child runs as the same user and could otherwise read the token from /proc.
     hide_process()?;
-    // It may be started together with the vault.
-    let client = args.remote.patient_client()?;
+    // The server may still be starting.
+    let client = args.remote.service_client()?;
     let sources = Sources::new(&args.env, &args.all);
-    let ending = block_on(async {
-        // First of all: process 1 of a container is sent no signal that it doesn't listen for, and one that ended this
-        // process would leave the program alone.
+    let termination = block_on(async {
+        // Install handlers first: PID 1 only receives signals that it handles, and an unhandled signal would orphan the
+        // child.
         let mut signals = ForwardedSignals::listen()?;
         let secrets = tokio::select! {
             secrets = sources.clone().read(client.clone()) => secrets,
-            number = signals.next_that_ends() => {
-                return Ok(Ending::Signalled { number: number.as_raw(), had_terminal: false });
+            number = signals.next_terminating() => {
+                return Ok(Termination::Signalled { number: number.as_raw(), had_terminal: false });
             }
         };
-        let secrets = secrets.map_err(Unread::advised)?;
-        Runner::start(args, sources.settled(&secrets), client, &secrets)?.until_the_end(signals).await
+        let secrets = secrets.map_err(ReadError::hinted)?;
+        Runner::start(args, sources.resolved(&secrets), client, &secrets)?.supervise(signals).await
     });
-    ending.map(|ending| ending.follow())
+    termination.map(|termination| termination.propagate())
 }
 
-/// Names and what is in them.
+/// Environment variable names and values.
 type Variables = [(String, Zeroizing<Vec<u8>>)];
 
 struct Runner<'a> {
     args: &'a RunArgs,
     sources: Sources,
-    /// None when nothing is looked for: its connection's memory may still hold the values.
-    client: Option<(Client, OwnToken)>,
+    /// Dropped if polling is disabled, because connection buffers may still contain secrets.
+    client: Option<(Client, TokenRenewer)>,
     program: Program,
-    /// What the program knows of.
+    /// The most recently observed versions.
     versions: Versions,
-    next_look: Instant,
-    /// A look that is under way: the program and its signals don't wait for it.
-    looking: Option<JoinHandle<Result<Secrets, Unread>>>,
-    refusals: u32,
-    /// No look before, unless there is another token.
-    refused_until: Option<Instant>,
+    next_poll: Instant,
+    /// The poll in progress. It runs as a task so that it cannot delay signal handling.
+    poll_task: Option<JoinHandle<Result<Secrets, ReadError>>>,
+    denials: u32,
+    /// Polling is suspended until this time, unless the token changes.
+    paused_until: Option<Instant>,
 }
 
-/// What happened next.
 enum Event {
-    Ended(ExitStatus),
+    Exited(ExitStatus),
     Signalled(SignalNumber),
-    TimeToLook,
-    Looked(Result<Secrets, Unread>),
+    PollDue,
+    PollFinished(Result<Secrets, ReadError>),
 }
 
 impl<'a> Runner<'a> {
@@ -162,81 +164,81 @@ impl<'a> Runner<'a> {
         let (program, versions) = (spawn(args, &sources.environment(secrets)?)?, secrets.versions());
         let client = Some(client).filter(|_| !matches!(args.on_rotate, OnRotate::Ignore));
         let client = client.map(|client| {
-            let token = OwnToken::of(&args.remote, &client);
+            let token = TokenRenewer::start(&args.remote, &client);
             (client, token)
         });
-        let (next_look, looking, refusals, refused_until) = (next_look(args.poll), None, 0, None);
-        Ok(Runner { args, sources, client, program, versions, next_look, looking, refusals, refused_until })
+        let (next_poll, poll_task, denials, paused_until) = (next_poll(args.poll), None, 0, None);
+        Ok(Runner { args, sources, client, program, versions, next_poll, poll_task, denials, paused_until })
     }
 
-    async fn until_the_end(mut self, mut signals: ForwardedSignals) -> anyhow::Result<Ending> {
+    async fn supervise(mut self, mut signals: ForwardedSignals) -> anyhow::Result<Termination> {
         loop {
             let ended = match self.next(&mut signals).await? {
-                Event::Ended(status) => Some(status),
+                Event::Exited(status) => Some(status),
                 Event::Signalled(number) => {
                     self.send(number)?;
                     None
                 }
-                Event::TimeToLook => {
-                    self.look();
+                Event::PollDue => {
+                    self.start_poll();
                     None
                 }
-                Event::Looked(looked) => self.looked(looked, &mut signals).await?,
+                Event::PollFinished(poll_result) => self.handle_poll(poll_result, &mut signals).await?,
             };
             if let Some(status) = ended {
-                return Ok(Ending::of(status, self.program.had_terminal()));
+                return Ok(Termination::from_status(status, self.program.had_terminal()));
             }
         }
     }
 
-    /// Begins a look for new versions. After a refusal that is done once there is another token, as after a new `login`, or
-    /// once it has been waited for long enough.
-    fn look(&mut self) {
-        self.next_look = next_look(self.args.poll);
+    /// Starts a poll. After a denial, it waits for a new token or for the backoff to expire.
+    fn start_poll(&mut self) {
+        self.next_poll = next_poll(self.args.poll);
         let remote = &self.args.remote;
         if let Some((client, token)) = &mut self.client
-            && self.refusals > 0
+            && self.denials > 0
             && token.was_replaced(remote)
-            && let Ok(new) = remote.patient_client()
+            && let Ok(new) = remote.service_client()
         {
-            (*token, *client) = (OwnToken::of(remote, &new), new);
-            (self.refusals, self.refused_until) = (0, None);
+            (*token, *client) = (TokenRenewer::start(remote, &new), new);
+            (self.denials, self.paused_until) = (0, None);
         }
-        if self.refused_until.is_none_or(|until| until <= Instant::now()) {
-            let look = |(client, _): &(Client, _)| tokio::spawn(self.sources.clone().read(client.clone()));
-            self.looking = self.client.as_ref().map(look);
+        if self.paused_until.is_none_or(|until| until <= Instant::now()) {
+            let start_poll =
+                |(client, _): &(Client, _)| tokio::spawn(self.sources.clone().read(client.clone()));
+            self.poll_task = self.client.as_ref().map(start_poll);
         }
     }
 
     async fn next(&mut self, signals: &mut ForwardedSignals) -> anyhow::Result<Event> {
-        let looks = self.client.is_some() && self.looking.is_none();
+        let can_poll = self.client.is_some() && self.poll_task.is_none();
         let event = tokio::select! {
             biased;
-            status = self.program.ended() => Event::Ended(status.context("the program")?),
+            status = self.program.ended() => Event::Exited(status.context("failed to wait for the program")?),
             number = signals.next() => Event::Signalled(number),
-            looked = end_of(&mut self.looking) => Event::Looked(looked.context("looking for new versions")?),
-            () = sleep_until(self.next_look), if looks => Event::TimeToLook,
+            poll_result = join_or_pending(&mut self.poll_task) => Event::PollFinished(poll_result.context("the polling task failed")?),
+            () = sleep_until(self.next_poll), if can_poll => Event::PollDue,
         };
-        if matches!(event, Event::Looked(_)) {
-            self.looking = None;
+        if matches!(event, Event::PollFinished(_)) {
+            self.poll_task = None;
         }
         Ok(event)
     }
 
-    /// Tells the program of new versions. That the vault can't be asked is no reason to disturb it.
-    async fn looked(
+    /// Applies `--on-rotate` if a version changed. A failed poll does not affect the child.
+    async fn handle_poll(
         &mut self,
-        looked: Result<Secrets, Unread>,
+        poll_result: Result<Secrets, ReadError>,
         signals: &mut ForwardedSignals,
     ) -> anyhow::Result<Option<ExitStatus>> {
-        let secrets = match looked {
+        let secrets = match poll_result {
             Ok(secrets) => secrets,
-            Err(unread) => {
-                self.put_off(&unread);
+            Err(read_error) => {
+                self.back_off(&read_error);
                 return Ok(None);
             }
         };
-        (self.next_look, self.refusals, self.refused_until) = (next_look(self.args.poll), 0, None);
+        (self.next_poll, self.denials, self.paused_until) = (next_poll(self.args.poll), 0, None);
         let found = secrets.versions();
         if found == self.versions {
             return Ok(None);
@@ -245,8 +247,8 @@ impl<'a> Runner<'a> {
         let environment = match self.sources.environment(&secrets) {
             Ok(environment) => environment,
             Err(problem) => {
-                // The program goes on with what it has, rather than not at all.
-                say_beside_program(&format!("the new versions are left out: {problem:#}"));
+                // Keep the child running with its old values.
+                report_from_background(&format!("ignoring the new versions: {problem:#}"));
                 return Ok(None);
             }
         };
@@ -257,43 +259,45 @@ impl<'a> Runner<'a> {
         }
     }
 
-    fn put_off(&mut self, unread: &Unread) {
-        say_beside_program(&format!("no look for new versions: {}: {}", unread.secret, unread.error));
-        self.next_look = next_look(self.args.poll);
-        if matches!(unread.error.status(), Some(401 | 403 | 429)) {
-            self.refusals = self.refusals.saturating_add(1);
-            self.refused_until = Some(Instant::now() + REFUSED_PAUSES.pause(self.refusals));
+    fn back_off(&mut self, read_error: &ReadError) {
+        report_from_background(&format!(
+            "failed to check for new versions: {}: {}",
+            read_error.secret, read_error.error
+        ));
+        self.next_poll = next_poll(self.args.poll);
+        if matches!(read_error.error.status(), Some(401 | 403 | 429)) {
+            self.denials = self.denials.saturating_add(1);
+            self.paused_until = Some(Instant::now() + DENIAL_BACKOFF.pause(self.denials));
         }
     }
 
-    /// Has the program end, and starts it with what there is now: unless it ended by itself before, or was told to by
-    /// somebody else meanwhile.
+    /// Restarts the child with a new environment, unless it already exited or a termination signal arrives meanwhile.
     async fn restart(
         &mut self,
         environment: &Variables,
         signals: &mut ForwardedSignals,
     ) -> anyhow::Result<Option<ExitStatus>> {
-        if self.program.has_ended().context("the program")? {
+        if self.program.has_exited().context("failed to wait for the program")? {
             return Ok(None);
         }
         self.send(SignalNumber::TERM)?;
-        let mut is_to_end = false;
-        let mut patience = std::pin::pin!(sleep(Duration::from_secs(self.args.stop_timeout)));
+        let mut is_terminating = false;
+        let mut stop_timeout = std::pin::pin!(sleep(Duration::from_secs(self.args.stop_timeout)));
         let status = loop {
             tokio::select! {
                 biased;
-                status = self.program.all_ended() => break status.context("the program")?,
+                status = self.program.wait_for_group() => break status.context("failed to wait for the program")?,
                 number = signals.next() => {
-                    is_to_end |= ENDING.contains(&number);
+                    is_terminating |= TERMINATION_SIGNALS.contains(&number);
                     self.send(number)?;
                 }
-                () = &mut patience => {
+                () = &mut stop_timeout => {
                     self.send(SignalNumber::KILL)?;
-                    break self.program.ended().await.context("the program")?;
+                    break self.program.ended().await.context("failed to wait for the program")?;
                 }
             }
         };
-        if is_to_end {
+        if is_terminating {
             return Ok(Some(status));
         }
         self.program = spawn(self.args, environment)?;
@@ -301,17 +305,17 @@ impl<'a> Runner<'a> {
     }
 
     fn send(&self, number: SignalNumber) -> anyhow::Result<()> {
-        self.program.signal(number).context("signalling the program")
+        self.program.signal(number).context("failed to signal the program")
     }
 }
 
-/// The terminal is the program's, and who writes to it all the same may be stopped for that.
-fn say_beside_program(what: &str) {
-    signals::without(Signal::SIGTTOU, || complain(what));
+/// Blocks SIGTTOU while writing, because the child may own the terminal.
+fn report_from_background(message: &str) {
+    signals::with_blocked(Signal::SIGTTOU, || report_error(message));
 }
 
-/// The end of what is under way; never, while there is nothing.
-async fn end_of<T>(task: &mut Option<JoinHandle<T>>) -> Result<T, tokio::task::JoinError> {
+/// Waits for the task, or forever if there is none.
+async fn join_or_pending<T>(task: &mut Option<JoinHandle<T>>) -> Result<T, tokio::task::JoinError> {
     match task {
         Some(task) => task.await,
         None => pending().await,
@@ -319,20 +323,20 @@ async fn end_of<T>(task: &mut Option<JoinHandle<T>>) -> Result<T, tokio::task::J
 }
 
 fn spawn(args: &RunArgs, environment: &Variables) -> anyhow::Result<Program> {
-    let (program, rest) = args.program.split_first().context("no program")?;
+    let (program, rest) = args.program.split_first().context("no program specified")?;
     let mut command = Command::new(program);
     command.args(rest);
-    for own in OWN_VARIABLES {
-        command.env_remove(own);
+    for name in CREDENTIAL_VARIABLES {
+        command.env_remove(name);
     }
     for (name, bytes) in environment {
         command.env(name, OsStr::from_bytes(bytes));
     }
-    Program::spawn(&mut command).map_err(NotStarted).with_context(|| program.to_string_lossy().into_owned())
+    Program::spawn(&mut command).map_err(SpawnError).with_context(|| program.to_string_lossy().into_owned())
 }
 
-/// A tenth more or less, so that many programs don't ask in the same instant.
-fn next_look(poll_secs: u64) -> Instant {
+/// Adds ±10% jitter so that many instances do not poll at once.
+fn next_poll(poll_secs: u64) -> Instant {
     let millis = poll_secs.max(1).saturating_mul(1_000);
     Instant::now() + Duration::from_millis(millis - millis / 10 + fastrand::u64(..=millis / 5))
 }

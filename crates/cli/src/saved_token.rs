@@ -1,4 +1,4 @@
-//! The token that `login` keeps, and the vault that it is for: it goes nowhere else.
+//! Tokens saved by `login`. Each is only sent to the addresses saved with it.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
@@ -12,44 +12,44 @@ use zeroize::Zeroizing;
 
 use crate::input;
 
-/// What the vault is called that is spoken to where none is named.
+/// The vault that is used without `--vault`.
 pub(crate) const DEFAULT: &str = "default";
-/// The folder of the others.
-const NAMED: &str = "vaults";
+/// The subdirectory for named vaults.
+const NAMED_DIR: &str = "vaults";
 const NAME_BYTES_MAX: usize = 64;
-/// Ports that an address needn't name.
-const PORTS: [(&str, &str); 2] = [("http://", ":80"), ("https://", ":443")];
+/// The default port for each scheme.
+const DEFAULT_PORTS: [(&str, &str); 2] = [("http://", ":80"), ("https://", ":443")];
 
-pub(crate) struct KeptToken {
+pub(crate) struct SavedToken {
     pub(crate) token: SecretText,
-    /// None in a file that `login` didn't write.
+    /// `None` in a hand-written file that contains only a token.
     pub(crate) addresses: Option<Vec<String>>,
-    /// The authorities that vouched for the nodes, where they were named.
+    /// The CA file that was used at login.
     pub(crate) ca_file: Option<PathBuf>,
 }
 
-impl KeptToken {
+impl SavedToken {
     /// # Errors
-    /// There is a file, and it can't be read or holds no token.
-    pub(crate) fn read(path: &Path) -> anyhow::Result<Option<KeptToken>> {
+    /// Fails if the file exists but is unreadable or empty.
+    pub(crate) fn read(path: &Path) -> anyhow::Result<Option<SavedToken>> {
         if !path.exists() {
             return Ok(None);
         }
         let text = input::read_text(path, input::TOKEN_FILE_BYTES_MAX)?;
         let mut lines = text.trim().lines().map(str::trim);
-        let token = lines.next().with_context(|| format!("{} holds no token", path.display()))?;
+        let token = lines.next().with_context(|| format!("token file {} is empty", path.display()))?;
         let token = SecretText::new(Zeroizing::new(token.to_owned()));
         let addresses = lines.next().filter(|line| !line.is_empty());
         let ca_file = lines.next().filter(|line| !line.is_empty());
-        Ok(Some(KeptToken { token, addresses: addresses.map(split), ca_file: ca_file.map(PathBuf::from) }))
+        Ok(Some(SavedToken { token, addresses: addresses.map(split), ca_file: ca_file.map(PathBuf::from) }))
     }
 }
 
-/// Writes it for its owner alone.
+/// Saves the token atomically, with mode 0600.
 ///
 /// # Errors
-/// Which file can't be written.
-pub(crate) fn keep(
+/// Fails if the directory or file cannot be written.
+pub(crate) fn save(
     path: &Path,
     token: &SecretText,
     addresses: &[String],
@@ -58,14 +58,14 @@ pub(crate) fn keep(
     let ca_file = ca_file.map(|file| file.as_os_str().as_bytes()).unwrap_or_default();
     let addresses = addresses.join(",");
     if let Some(directory) = path.parent() {
-        let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(directory);
-        made.with_context(|| directory.display().to_string())?;
+        let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(directory);
+        created.with_context(|| directory.display().to_string())?;
     }
-    let written = || -> io::Result<()> {
+    let write_file = || -> io::Result<()> {
         let partial = path.with_extension("new");
         let mut file =
             OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&partial)?;
-        // One file, so that no token can come to lie beside another one's addresses.
+        // A single file ensures that a token is never paired with another vault's addresses.
         let lines = [token.expose().trim().as_bytes(), addresses.as_bytes(), ca_file];
         for line in lines.into_iter().filter(|line| !line.is_empty()) {
             file.write_all(line)?;
@@ -74,14 +74,14 @@ pub(crate) fn keep(
         file.sync_all()?;
         fs::rename(partial, path)
     };
-    written().with_context(|| path.display().to_string())
+    write_file().with_context(|| path.display().to_string())
 }
 
-/// Where the token of a vault is kept; without a name that of the default one.
-pub(crate) fn path_of(vault: Option<&str>) -> Option<PathBuf> {
+/// Returns the token file for a named vault, or for the default vault.
+pub(crate) fn file_path(vault: Option<&str>) -> Option<PathBuf> {
     let folder = folder()?;
     Some(match vault.filter(|name| *name != DEFAULT) {
-        Some(name) => folder.join(NAMED).join(name),
+        Some(name) => folder.join(NAMED_DIR).join(name),
         None => folder.join("token"),
     })
 }
@@ -92,10 +92,10 @@ fn folder() -> Option<PathBuf> {
     Some(config.join("hyperion-vault"))
 }
 
-/// All vaults that a token is kept for.
+/// Lists the vaults that have a saved token.
 pub(crate) fn names() -> Vec<String> {
-    let default = path_of(None).filter(|path| path.exists()).map(|_| DEFAULT.to_owned());
-    let files = folder().and_then(|folder| fs::read_dir(folder.join(NAMED)).ok());
+    let default = file_path(None).filter(|path| path.exists()).map(|_| DEFAULT.to_owned());
+    let files = folder().and_then(|folder| fs::read_dir(folder.join(NAMED_DIR)).ok());
     let named = files.into_iter().flatten().flatten();
     let named = named.filter_map(|file| parse_name(file.file_name().to_str()?).ok());
     let mut named: Vec<_> = named.collect();
@@ -103,32 +103,29 @@ pub(crate) fn names() -> Vec<String> {
     default.into_iter().chain(named).collect()
 }
 
-/// The name of a vault, which is one of a file too.
-///
-/// # Errors
-/// What a name is made of.
+/// Validates a vault name, which is also used as a file name.
 pub(crate) fn parse_name(text: &str) -> Result<String, String> {
     let is_name = (1..=NAME_BYTES_MAX).contains(&text.len())
         && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
-    let rule = || format!("must be 1 to {NAME_BYTES_MAX} letters of A-Z, digits, - and _");
+    let rule = || format!("must be 1 to {NAME_BYTES_MAX} ASCII letters, digits, - or _");
     if is_name { Ok(text.to_owned()) } else { Err(rule()) }
 }
 
-/// Addresses as a setting, an argument or the file has them.
+/// Splits a comma-separated address list.
 pub(crate) fn split(addresses: &str) -> Vec<String> {
     addresses.split(',').map(str::to_owned).collect()
 }
 
-/// Whether all that are asked are among those that a token is for.
-pub(crate) fn are_among(asked: &[String], known: &[String]) -> bool {
-    let known: Vec<_> = known.iter().map(|address| normal(address)).collect();
-    asked.iter().all(|address| known.contains(&normal(address)))
+/// Whether every requested address is in `known`.
+pub(crate) fn all_known(requested: &[String], known: &[String]) -> bool {
+    let known: Vec<_> = known.iter().map(|address| normalize(address)).collect();
+    requested.iter().all(|address| known.contains(&normalize(address)))
 }
 
-/// One spelling for each address.
-fn normal(address: &str) -> String {
+/// Normalizes case, trailing slashes and default ports.
+fn normalize(address: &str) -> String {
     let address = address.trim().trim_end_matches('/').to_lowercase();
-    let port = PORTS.iter().find(|(scheme, _)| address.starts_with(scheme)).map(|(_, port)| *port);
+    let port = DEFAULT_PORTS.iter().find(|(scheme, _)| address.starts_with(scheme)).map(|(_, port)| *port);
     port.and_then(|port| address.strip_suffix(port)).map_or(address.clone(), str::to_owned)
 }
 
@@ -137,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_name_of_a_vault_leads_to_no_other_folder() {
+    fn vault_name_rejects_path_traversal() {
         for name in ["staging", "eu-1", "DEFAULT"] {
             assert_eq!(parse_name(name), Ok(name.to_owned()));
         }
@@ -147,10 +144,10 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_the_same_however_it_is_spelled_and_no_other_is() {
+    fn compares_normalized_addresses() {
         let known = split("https://Vault-1.example:443/, http://10.0.0.1:8200");
         for same in ["https://vault-1.example", "HTTPS://VAULT-1.EXAMPLE:443", "http://10.0.0.1:8200/"] {
-            assert!(are_among(&split(same), &known), "{same}");
+            assert!(all_known(&split(same), &known), "{same}");
         }
         for other in [
             "http://vault-1.example:443",
@@ -160,7 +157,7 @@ mod tests {
             "http://10.0.0.1",
             "https://vault-1.example,https://vault-2.example",
         ] {
-            assert!(!are_among(&split(other), &known), "{other}");
+            assert!(!all_known(&split(other), &known), "{other}");
         }
     }
 }

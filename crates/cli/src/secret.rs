@@ -1,4 +1,4 @@
-//! `hyperion-vault secret`: secrets, as somebody with a token has them.
+//! `hyperion-vault secret` and its smaller subcommands.
 
 mod compare;
 mod diff;
@@ -25,18 +25,17 @@ use hyperion_vault_api::secrets::{Kind, SecretMetadata, VerifyRequest, VersionIn
 
 use self::precondition::Precondition;
 use crate::confirm::confirm;
-use crate::duration::shown_secs;
-use crate::failure::advise;
-use crate::material::{self, Extent};
+use crate::duration::format_secs;
+use crate::failure::with_hint;
 use crate::output::{self, Format, line, or_dash, table, whole_secs};
 use crate::remote::{Remote, block_on};
+use crate::value_input::{self, InputMode};
 
-/// What to do where the pipe holds nothing.
-const IF_EMPTY_VERIFY: &str = "for an empty value give --value-file /dev/null";
-/// The value is not valid.
+const EMPTY_INPUT_HINT: &str = "to verify an empty value, pass --value-file /dev/null";
+/// Exit code of `secret verify` for an invalid value.
 const NOT_VALID: u8 = 1;
 
-/// Secrets
+/// Read, write and manage secrets
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault secret put shop/api-key
@@ -74,19 +73,19 @@ enum SecretCommand {
     Receive(share::ReceiveArgs),
 }
 
-/// List secrets, without their values: those that the token's role has rules about.
+/// List the secrets visible to your token, without their values.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault secret list
   hyperion-vault secret list shop/")]
 struct ListArgs {
-    /// Only names that begin so
+    /// List only names with this prefix
     #[arg(value_name = "PREFIX", default_value = "", hide_default_value = true)]
     prefix: String,
-    /// Those that were deleted and can be brought back
+    /// List deleted secrets that can be restored
     #[arg(long)]
     deleted: bool,
-    /// Only how the names go on up to the next /, one a line, for the completions of a shell
+    /// Print names up to the next /, one per line, for shell completion
     #[arg(long, hide = true)]
     complete: bool,
     #[command(flatten)]
@@ -100,7 +99,7 @@ struct ListArgs {
 #[command(after_help = "Example:
   hyperion-vault secret rotate shop/queue")]
 struct RotateArgs {
-    /// Its name, such as shop/db
+    /// Secret name, such as shop/db
     name: String,
     #[command(flatten)]
     format: Format,
@@ -108,39 +107,40 @@ struct RotateArgs {
     precondition: Precondition,
 }
 
-/// Ask whether a value is valid: the current one, or one in its grace period.
+/// Check whether a value matches the current version or one in its grace period.
 ///
-/// Exits with 0 when it is and 1 when it isn't.
+/// Exits with 0 if it matches and 1 if it does not.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault secret verify shop/api-key < presented.key")]
 struct VerifyArgs {
-    /// Its name, such as shop/db
+    /// Secret name, such as shop/db
     name: String,
-    /// Where the value is read from; `-` is standard input
+    /// Read the value from this file, or `-` for standard input
     #[arg(long, value_name = "FILE")]
     value_file: Option<PathBuf>,
-    /// Take it byte for byte: a line's end at its end and a byte-order mark before it too
+    /// Keep a trailing newline and a byte-order mark in the value
     #[arg(long)]
     exact: bool,
     #[command(flatten)]
     format: Format,
 }
 
-/// List the live versions of a secret: the current one, and those in their grace period.
+/// List a secret's valid versions: the current one and those in their grace period.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault secret versions shop/db")]
 struct VersionsArgs {
-    /// Its name, such as shop/db
+    /// Secret name, such as shop/db
     name: String,
     #[command(flatten)]
     format: Format,
 }
 
-/// Delete a secret or a folder with all versions, or one old version.
+/// Delete a secret, a folder or one old version.
 ///
-/// A name that ends in / is that of a folder. `secret undelete` brings it back for as long as the vault keeps what was deleted: 30 days, unless it is set otherwise.
+/// A name that ends in / is a folder. Use `secret undelete` to restore a secret within the retention period (30 days by
+/// default).
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault secret delete shop/old --yes
@@ -148,15 +148,15 @@ struct VersionsArgs {
   hyperion-vault secret delete shop/db --version 3
   hyperion-vault secret delete app/test/")]
 struct DeleteArgs {
-    /// Its name, such as shop/db
+    /// Secret name, such as shop/db
     name: String,
-    /// Keep nothing of it
+    /// Delete permanently
     #[arg(long)]
     forever: bool,
-    /// Remove only this old version, for ever: a value that should never have been there
+    /// Permanently destroy only this old version
     #[arg(long, value_name = "NUMBER", conflicts_with_all = ["forever", "if_version"])]
     version: Option<u64>,
-    /// Don't ask
+    /// Skip the confirmation prompt
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
@@ -189,12 +189,12 @@ pub(crate) fn run(args: &SecretArgs) -> anyhow::Result<ExitCode> {
             SecretCommand::Get(args) => get::get(&client, args).await?,
             SecretCommand::List(args) => list(&client, args).await?,
             SecretCommand::Rotate(RotateArgs { name, format, precondition }) => {
-                let rotated = precondition.apply(&client).rotate_secret(name).await.map_err(advise)?;
+                let rotated = precondition.apply(&client).rotate_secret(name).await.map_err(with_hint)?;
                 print_change(&client, name, format, &format!("is at version {}", rotated.version)).await?;
             }
             SecretCommand::Verify(args) => return verify(&client, args).await,
             SecretCommand::Versions(VersionsArgs { name, format }) => {
-                let versions = client.versions(name).await.map_err(advise)?;
+                let versions = client.versions(name).await.map_err(with_hint)?;
                 output::print(format, &versions, |versions| versions_table(versions))?;
             }
             SecretCommand::Delete(args) => delete(&client, args).await?,
@@ -217,67 +217,74 @@ pub(crate) fn run(args: &SecretArgs) -> anyhow::Result<ExitCode> {
 }
 
 async fn metadata(client: &Client, name: &str) -> anyhow::Result<Option<SecretMetadata>> {
-    Ok(described(client, name).await?.map(|secret| secret.metadata))
+    Ok(find_secret(client, name).await?.map(|secret| secret.metadata))
 }
 
-async fn described(client: &Client, name: &str) -> anyhow::Result<Option<DescribedSecret>> {
-    let listed = client.describe_secrets(name, "").await.map_err(advise)?;
+async fn find_secret(client: &Client, name: &str) -> anyhow::Result<Option<DescribedSecret>> {
+    let listed = client.describe_secrets(name, "").await.map_err(with_hint)?;
     Ok(listed.into_iter().find(|secret| secret.metadata.name == name))
 }
 
-/// Says what became of a secret: as JSON with all that its owner says of it, if the token may see that.
+/// Prints the result of an update. JSON output includes custom metadata if the token can read it.
 async fn print_changed(
     client: &Client,
     changed: &SecretMetadata,
     format: &Format,
-    what: String,
+    message: String,
 ) -> anyhow::Result<()> {
     if !format.json {
-        return line(&what);
+        return line(&message);
     }
-    let known = described(client, &changed.name).await.ok().flatten();
-    match known.filter(|known| known.metadata.version == changed.version) {
-        Some(known) => output::print(format, &known, |_| String::new()),
+    let details = find_secret(client, &changed.name).await.ok().flatten();
+    match details.filter(|details| details.metadata.version == changed.version) {
+        Some(details) => output::print(format, &details, |_| String::new()),
         None => output::print(format, changed, |_| String::new()),
     }
 }
 
-/// Says what became of a secret whose new value the vault answered, without that.
-async fn print_change(client: &Client, name: &str, format: &Format, what: &str) -> anyhow::Result<()> {
+/// Prints the result of a create or rotation. Fetches metadata for JSON output, because the response contains the
+/// value.
+async fn print_change(client: &Client, name: &str, format: &Format, message: &str) -> anyhow::Result<()> {
     if !format.json {
-        return line(&format!("{name} {what}"));
+        return line(&format!("{name} {message}"));
     }
-    output::print(format, &described(client, name).await?, |_| String::new())
+    output::print(format, &find_secret(client, name).await?, |_| String::new())
 }
 
-fn extent(is_exact: bool) -> Extent {
-    if is_exact { Extent::Whole } else { Extent::Text }
+fn input_mode(is_exact: bool) -> InputMode {
+    if is_exact { InputMode::Exact } else { InputMode::Text }
 }
 
 async fn delete(client: &Client, args: &DeleteArgs) -> anyhow::Result<()> {
     let DeleteArgs { name, forever, version, yes, precondition } = args;
     let client = precondition.apply(client);
     if let Some(version) = version {
-        let what = format!("version {version} of {name}");
-        confirm(*yes, &format!("The value of {what} will be gone for ever."), name)?;
-        client.delete_version(name, *version).await.map_err(advise)?;
-        return line(&format!("{what} is deleted"));
+        let message = format!("version {version} of {name}");
+        confirm(*yes, &format!("The value of {message} will be permanently destroyed."), name)?;
+        client.delete_version(name, *version).await.map_err(with_hint)?;
+        return line(&format!("{message} is deleted"));
     }
     let is_folder = name.ends_with('/');
     let names = match is_folder {
         true => {
             precondition.reject_for_folder()?;
-            client.list_secrets(name).await.map_err(advise)?.into_iter().map(|secret| secret.name).collect()
+            client
+                .list_secrets(name)
+                .await
+                .map_err(with_hint)?
+                .into_iter()
+                .map(|secret| secret.name)
+                .collect()
         }
         false => vec![name.clone()],
     };
     if names.is_empty() {
-        bail!("{name} is an empty folder");
+        bail!("no secrets found in {name}");
     }
-    let what = if is_folder { format!("{name}, which has {},", count(names.len())) } else { name.clone() };
+    let message = if is_folder { format!("{name} ({})", count(names.len())) } else { name.clone() };
     let warning = match forever {
-        true => format!("{what} will be gone for ever, with all versions."),
-        false => format!("{what} will be gone with all versions; `secret undelete` can bring it back."),
+        true => format!("{message} will be permanently deleted, including all versions."),
+        false => format!("{message} will be deleted. You can restore it with `secret undelete`."),
     };
     confirm(*yes, &warning, name)?;
     for name in &names {
@@ -285,8 +292,9 @@ async fn delete(client: &Client, args: &DeleteArgs) -> anyhow::Result<()> {
             true => client.delete_secret(name).await,
             false => client.delete_recoverably(name).await,
         };
-        deleted
-            .map_err(|error| if is_folder { advise(error).context(name.clone()) } else { advise(error) })?;
+        deleted.map_err(
+            |error| if is_folder { with_hint(error).context(name.clone()) } else { with_hint(error) },
+        )?;
         line(&format!("{name} is deleted"))?;
     }
     Ok(())
@@ -299,26 +307,26 @@ fn count(secrets: usize) -> String {
 async fn list(client: &Client, args: &ListArgs) -> anyhow::Result<()> {
     let complete = |names: Vec<&str>| line(&up_to_next_folder(names.into_iter(), &args.prefix).join("\n"));
     if args.deleted {
-        let deleted = client.deleted_secrets(&args.prefix).await.map_err(advise)?;
+        let deleted = client.deleted_secrets(&args.prefix).await.map_err(with_hint)?;
         return match args.complete {
             true => complete(deleted.iter().map(|secret| secret.name.as_str()).collect()),
             false => output::print(&args.format, &deleted, |deleted| history::deleted_table(deleted)),
         };
     }
-    let secrets = client.describe_secrets(&args.prefix, "").await.map_err(advise)?;
+    let secrets = client.describe_secrets(&args.prefix, "").await.map_err(with_hint)?;
     match args.complete {
         true => complete(secrets.iter().map(|secret| secret.metadata.name.as_str()).collect()),
         false => output::print(&args.format, &secrets, |secrets| secrets_table(secrets)),
     }
 }
 
-/// What a shell offers behind `prefix`: names, and folders with their `/`, each once.
+/// Returns the distinct completions for `prefix`. Folders end in `/`.
 fn up_to_next_folder<'a>(names: impl Iterator<Item = &'a str>, prefix: &str) -> Vec<&'a str> {
-    let offered = names.filter_map(|name| match name.get(prefix.len()..)?.find('/') {
+    let completions = names.filter_map(|name| match name.get(prefix.len()..)?.find('/') {
         Some(at) => name.get(..=prefix.len() + at),
         None => Some(name),
     });
-    offered.collect::<BTreeSet<_>>().into_iter().collect()
+    completions.collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 fn secrets_table(secrets: &[DescribedSecret]) -> String {
@@ -329,7 +337,7 @@ fn secrets_table(secrets: &[DescribedSecret]) -> String {
             secret.name.clone(),
             kind_name(secret.kind).to_owned(),
             format!("{}{no_value}", secret.version),
-            or_dash(secret.rotation_interval_secs.map(shown_secs)),
+            or_dash(secret.rotation_interval_secs.map(format_secs)),
             or_dash(secret.next_rotation_at.as_deref().map(whole_secs)),
             or_dash(secret.rotation.as_ref().map(|rotation| &rotation.state)),
             or_dash(secret.description.as_ref()),
@@ -341,7 +349,7 @@ fn secrets_table(secrets: &[DescribedSecret]) -> String {
     if !secrets.iter().any(has_settings) {
         return table(header, rows);
     }
-    // What `secret set` sets is seldom there.
+    // These columns are rarely used, so they only appear when needed.
     let rows =
         rows.zip(secrets).map(|([name, kind, version, every, next, rotation, description], secret)| {
             let texts: Vec<_> =
@@ -375,9 +383,14 @@ fn versions_table(versions: &[VersionInfo]) -> String {
 }
 
 async fn verify(client: &Client, args: &VerifyArgs) -> anyhow::Result<ExitCode> {
-    let value =
-        material::read("Value", args.value_file.as_deref(), extent(args.exact), false, IF_EMPTY_VERIFY)?;
-    let verdict = client.verify_secret(&args.name, &VerifyRequest { value }).await.map_err(advise)?;
+    let value = value_input::read(
+        "Value",
+        args.value_file.as_deref(),
+        input_mode(args.exact),
+        false,
+        EMPTY_INPUT_HINT,
+    )?;
+    let verdict = client.verify_secret(&args.name, &VerifyRequest { value }).await.map_err(with_hint)?;
     output::print(&args.format, &verdict, |verdict| match verdict.version {
         Some(version) => format!("valid, as version {version}"),
         None => "not valid".to_owned(),
@@ -390,13 +403,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_shell_is_offered_one_folder_at_a_time() {
+    fn completes_one_folder_level() {
         let names = ["app/production/db", "app/staging/api", "app/staging/db", "apple"];
-        let offered = |prefix: &str| {
+        let completions = |prefix: &str| {
             up_to_next_folder(names.into_iter().filter(|name| name.starts_with(prefix)), prefix)
         };
-        assert_eq!(offered("a"), ["app/", "apple"]);
-        assert_eq!(offered("app/s"), ["app/staging/"]);
-        assert_eq!(offered("app/staging/"), ["app/staging/api", "app/staging/db"]);
+        assert_eq!(completions("a"), ["app/", "apple"]);
+        assert_eq!(completions("app/s"), ["app/staging/"]);
+        assert_eq!(completions("app/staging/"), ["app/staging/api", "app/staging/db"]);
     }
 }

@@ -1,4 +1,4 @@
-//! `hyperion-vault server`: runs a vault until it is told to stop.
+//! `hyperion-vault server`: runs a node until it receives a termination signal.
 
 use std::ffi::OsString;
 use std::io::{IsTerminal, Write};
@@ -27,42 +27,43 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer};
 use zeroize::Zeroizing;
 
-use crate::output::written;
+use crate::output::ignore_broken_pipe;
 
-/// Exit status when the storage failed and the process had to go (`EX_SOFTWARE` of sysexits.h).
+/// Exit status after a storage failure (`EX_SOFTWARE` in sysexits.h).
 const EXIT_FAULT: i32 = 70;
-/// How long the end waits for work that can't be cut short: by now all that matters is closed.
-const LEFT_BEHIND_AFTER: Duration = Duration::from_secs(1);
-/// What a development vault logs: it prints what to paste and nothing more.
+/// How long shutdown waits for blocking tasks. Storage is already closed by then.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
+/// Keeps the development server quiet so that its connection details stay visible.
 const DEV_LOG: &str = "error";
 
-/// For how long the link that signs in waits to be opened.
+/// Lifetime of the one-time sign-in link.
 const DEV_LINK_SECS: u64 = 3_600;
 
-/// Run a vault.
+/// Run the server.
 ///
-/// Without --dev it is configured by the environment alone; see docs/settings.md. With --dev only VAULT_LOG counts of that.
+/// The server is configured with environment variables; see docs/settings.md. With --dev, all but VAULT_LOG are
+/// ignored.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault server --dev
   VAULT_KMS_MODE=local VAULT_LOCAL_MASTER_KEY_FILE=key VAULT_DATA_DIR=data hyperion-vault server")]
 pub(crate) struct ServerArgs {
-    /// Start on an embedded default: own data directory and key, loopback only, an admin token
+    /// Run a development server on loopback, with a generated key and admin token
     #[arg(long)]
     dev: bool,
-    /// Where a development vault keeps its data
+    /// Data directory for --dev
     #[arg(long, value_name = "DIR", default_value = "vault-dev", requires = "dev")]
     data_dir: PathBuf,
-    /// The port of a development vault
+    /// Port for --dev
     #[arg(long, default_value_t = 8200, requires = "dev")]
     port: u16,
 }
 
 /// Runs until SIGTERM or SIGINT.
 pub(crate) fn run(args: &ServerArgs) -> anyhow::Result<()> {
-    // Before anything secret is in memory.
+    // Harden the process before loading any secret.
     harden_process()?;
-    let _last_lines = StderrThread::start()?;
+    let _log_guard = StderrThread::start()?;
     std::panic::set_hook(Box::new(report_panic));
     let dev = if args.dev { Some(prepare_dev(args)?) } else { None };
     let (settings, warnings) = read_settings(dev.as_ref())?;
@@ -72,8 +73,8 @@ pub(crate) fn run(args: &ServerArgs) -> anyhow::Result<()> {
     }
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let served = runtime.block_on(serve(settings, dev.as_ref().map(|dev| &dev.token)));
-    // Dropped, it would wait for the look-up of an address, or for a disk that hangs.
-    runtime.shutdown_timeout(LEFT_BEHIND_AFTER);
+    // Dropping the runtime would wait indefinitely for a DNS lookup or a hung disk.
+    runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     if let Some(traces) = traces {
         traces.stop();
     }
@@ -97,21 +98,21 @@ pub(crate) fn read_settings(dev: Option<&DevVault>) -> anyhow::Result<(Settings,
 
 pub(crate) fn invalid_settings(errors: &[SettingError]) -> anyhow::Error {
     let lines: Vec<_> = errors.iter().map(ToString::to_string).collect();
-    anyhow::anyhow!("the settings are not valid:\n  {}", lines.join("\n  "))
+    anyhow::anyhow!("invalid settings:\n  {}", lines.join("\n  "))
 }
 
-#[expect(clippy::disallowed_methods, reason = "the one place from which the environment is handed on")]
+#[expect(clippy::disallowed_methods, reason = "the only place that reads the environment")]
 pub(crate) fn environment() -> impl Iterator<Item = (OsString, OsString)> {
     std::env::vars_os()
 }
 
-/// Logs to standard error, and exports traces where that is wanted.
+/// Sets up logging to standard error and optional trace export.
 fn start_log(settings: &Log) -> anyhow::Result<Option<Traces>> {
     let filter: EnvFilter = settings.filter.parse()?;
     let is_coloured = std::io::stderr().is_terminal();
     let log = tracing_subscriber::fmt::layer()
         .with_writer(|| LogWriter)
-        // It would be reported on the very stream that failed, by a panic.
+        // Reporting a write error on the same failed stream would panic.
         .log_internal_errors(false);
     let log = match settings.format {
         LogFormat::Text => log
@@ -123,38 +124,38 @@ fn start_log(settings: &Log) -> anyhow::Result<Option<Traces>> {
         }
     };
     let traces = settings.otlp_endpoint.as_deref().map(Traces::start).transpose()?;
-    // Without the hint, every line that isn't logged would be made up first.
-    let is_for_the_log = filter_fn(is_for_the_log).with_max_level_hint(LevelFilter::TRACE);
+    // Without the hint, disabled events would still be constructed.
+    let is_loggable = filter_fn(is_loggable).with_max_level_hint(LevelFilter::TRACE);
     tracing_subscriber::registry()
-        .with(log.with_filter(filter.and(is_for_the_log)))
+        .with(log.with_filter(filter.and(is_loggable)))
         .with(traces.as_ref().map(Traces::layer))
         .try_init()
-        .map_err(|error| anyhow::anyhow!("log: {error}"))?;
+        .map_err(|error| anyhow::anyhow!("failed to initialize logging: {error}"))?;
     Ok(traces)
 }
 
-/// Whoever exports traces logs at these levels what a collector answered, which may be what it was sent to let us in.
-fn is_for_the_log(event: &tracing::Metadata<'_>) -> bool {
+/// Drops verbose OpenTelemetry events, which include collector responses that may echo credentials.
+fn is_loggable(event: &tracing::Metadata<'_>) -> bool {
     *event.level() <= tracing::Level::WARN || !event.target().starts_with("opentelemetry")
 }
 
 async fn serve(settings: Settings, dev_token: Option<&SecretText>) -> anyhow::Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
-    // From the start on: left to itself it would end the process.
+    // Handle SIGHUP from the start, because its default action terminates the process.
     let mut hangup = signal(SignalKind::hangup())?;
     let scheme = if settings.tls.is_some() { "https" } else { "http" };
-    let starting = Server::start(settings, Arc::new(|fault| end_process(fault)));
+    let starting = Server::start(settings, Arc::new(|fault| exit_on_fault(fault)));
     let server = tokio::select! {
         started = starting => started?,
-        _ = terminate.recv() => bail!("told to stop while starting"),
-        _ = interrupt.recv() => bail!("told to stop while starting"),
+        _ = terminate.recv() => bail!("received SIGTERM during startup"),
+        _ = interrupt.recv() => bail!("received SIGINT during startup"),
     };
     tracing::info!(address = %server.address(), scheme, "serving");
     if let Some(token) = dev_token {
         let url = format!("{scheme}://{}", server.address());
         let link = sign_in_link(&url, token).await?;
-        written(print_dev(&url, token, &link))?;
+        ignore_broken_pipe(print_dev(&url, token, &link))?;
     }
     loop {
         tokio::select! {
@@ -172,15 +173,14 @@ async fn serve(settings: Settings, dev_token: Option<&SecretText>) -> anyhow::Re
     Ok(())
 }
 
-/// What the storage couldn't do it must not be asked again: the process goes, and the log is replayed by
-/// the next.
-#[expect(clippy::disallowed_methods, reason = "a failed sync must end the process, and at once")]
-fn end_process(fault: &dyn std::fmt::Display) {
-    complain(&format!("the storage failed, so this process ends: {fault}"));
+/// Failed storage operations are not safe to retry. Exit, so that the next start replays the log.
+#[expect(clippy::disallowed_methods, reason = "a failed sync must terminate the process immediately")]
+fn exit_on_fault(fault: &dyn std::fmt::Display) {
+    report_error(&format!("exiting because storage failed: {fault}"));
     std::process::exit(EXIT_FAULT);
 }
 
-/// Signs in on the page, once: what stands behind the `#` is the code of a share that holds the token.
+/// Creates a one-time web UI sign-in link. Its fragment is the code of a share that contains the token.
 async fn sign_in_link(url: &str, token: &SecretText) -> anyhow::Result<Zeroizing<String>> {
     let client = Client::new(ClientConfig {
         addresses: vec![url.to_owned()],
@@ -212,15 +212,15 @@ fn print_dev(url: &str, token: &SecretText, link: &str) -> std::io::Result<()> {
     out.flush()
 }
 
-/// Says where, and not what: the message of a panic could hold a value.
+/// Reports only the location, because a panic message could contain a secret.
 fn report_panic(panic: &std::panic::PanicHookInfo<'_>) {
-    let place = panic.location().map_or_else(|| "an unknown place".to_owned(), ToString::to_string);
-    // Not waited for: the process may well go on.
-    say(&format!("hyperion-vault: a defect of this program: panic at {place}"));
+    let location = panic.location().map_or_else(|| "an unknown location".to_owned(), ToString::to_string);
+    // Do not block on a flush, because the process may keep running.
+    say(&format!("hyperion-vault: internal error: panic at {location}"));
 }
 
-/// Says on standard error why the process ends.
-pub(crate) fn complain(what: &str) {
-    say(&format!("hyperion-vault: {what}"));
+/// Prints an error or warning to standard error and flushes it.
+pub(crate) fn report_error(message: &str) {
+    say(&format!("hyperion-vault: {message}"));
     flush_log();
 }

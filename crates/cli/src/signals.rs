@@ -1,9 +1,9 @@
-//! Signals that have to wait while something is done.
+//! Temporary signal blocking.
 
 use nix::sys::signal::{SigSet, Signal};
 
-/// Does something that this signal must not interrupt; it comes afterwards.
-pub(crate) fn without<T>(signal: Signal, work: impl FnOnce() -> T) -> T {
+/// Runs `work` with `signal` blocked. A pending signal is delivered afterwards.
+pub(crate) fn with_blocked<T>(signal: Signal, work: impl FnOnce() -> T) -> T {
     let signals = SigSet::from(signal);
     let is_blocked = signals.thread_block().is_ok();
     let done = work();

@@ -1,5 +1,5 @@
-//! Secrets on their way in: from a prompt without an echo, a pipe or a file. Never from an argument, which every user of
-//! the machine can read and the shell keeps.
+//! Reads secret values from a hidden prompt, a pipe or a file. Arguments are never used, because they appear in process
+//! listings and shell history.
 
 use std::fs::File;
 use std::io::{self, BufRead, IsTerminal, Read};
@@ -15,108 +15,108 @@ use zeroize::Zeroizing;
 
 use crate::signals;
 
-/// Longest value, in bytes: what the vault takes, and a line's end.
+/// The server's limit plus a trailing CRLF.
 const VALUE_BYTES_MAX: usize = limits::VALUE_BYTES_MAX + 2;
-/// Longest input that may be one: UTF-16 takes up to twice the bytes, and a byte-order mark.
+/// UTF-16 input can be twice as large, plus a byte-order mark.
 const INPUT_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX + 2;
-const TOO_LARGE: &str = "is larger than a value may be";
-/// How long a pipe that nobody may ever write to is looked at, in milliseconds.
-const WRITER_WITHIN_MS: u16 = 1_000;
+const TOO_LARGE: &str = "the value is larger than the maximum size";
+/// How long to wait for data on a pipe that may never be written to.
+const STDIN_TIMEOUT_MS: u16 = 1_000;
 
-/// What of a file or a pipe is the value.
+/// How input is converted to a value.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Extent {
-    /// The text that somebody saved or typed: neither the byte-order mark before it nor one line's end behind it.
+pub(crate) enum InputMode {
+    /// Strips a byte-order mark and one trailing newline.
     Text,
-    /// Every byte.
-    Whole,
+    /// Preserves every byte.
+    Exact,
 }
 
-/// Reads a value: from the file (`-` is standard input), else from a pipe, else from the terminal, `twice` to be sure.
-/// `if_empty` says what to do where the pipe holds nothing.
+/// Reads a value from `file` (`-` is standard input), a pipe or a prompt. `twice` repeats the prompt for confirmation.
+/// `empty_hint` is the hint for an empty pipe.
 pub(crate) fn read(
-    what: &str,
+    label: &str,
     file: Option<&Path>,
-    extent: Extent,
+    input_mode: InputMode,
     twice: bool,
-    if_empty: &str,
+    empty_hint: &str,
 ) -> anyhow::Result<SecretText> {
     let text = match file {
         Some(path) if path != Path::new("-") => {
             let file = File::open(path).with_context(|| path.display().to_string())?;
-            read_value(file, extent).with_context(|| path.display().to_string())?
+            read_value(file, input_mode).with_context(|| path.display().to_string())?
         }
-        None if io::stdin().is_terminal() => prompt(what, twice)?,
+        None if io::stdin().is_terminal() => prompt(label, twice)?,
         None => {
-            let text = read_value(io::stdin().lock(), extent).context("standard input")?;
-            // As when the program before the pipe failed, or there is no terminal.
+            let text = read_value(io::stdin().lock(), input_mode).context("standard input")?;
+            // An empty pipe usually means that the producing command failed.
             if text.is_empty() {
-                bail!("standard input holds nothing, and nothing was changed; {if_empty}");
+                bail!("standard input is empty, so nothing was changed; {empty_hint}");
             }
             text
         }
-        Some(_) => read_value(io::stdin().lock(), extent).context("standard input")?,
+        Some(_) => read_value(io::stdin().lock(), input_mode).context("standard input")?,
     };
     Ok(SecretText::new(text))
 }
 
-/// Refuses what comes by a pipe or a file to a command that has no use for it: nobody would hear that it was dropped.
+/// Rejects piped input that the command would silently ignore.
 pub(crate) fn expect_none() -> anyhow::Result<()> {
     let input = io::stdin();
     if input.is_terminal() {
         return Ok(());
     }
     let mut polled = [PollFd::new(input.as_fd(), PollFlags::POLLIN)];
-    let is_ready = poll(&mut polled, PollTimeout::from(WRITER_WITHIN_MS)).context("standard input")? > 0;
+    let is_ready = poll(&mut polled, PollTimeout::from(STDIN_TIMEOUT_MS)).context("standard input")? > 0;
     if is_ready && !input.lock().fill_buf().context("standard input")?.is_empty() {
         bail!(
-            "standard input holds something that would be dropped, and nothing was changed; to take it as the value give \
-             --value-file -, and to leave it </dev/null"
+            "standard input would be ignored, so nothing was changed; pass --value-file - to use it as the \
+             value, or redirect from /dev/null"
         );
     }
     Ok(())
 }
 
-fn prompt(what: &str, twice: bool) -> anyhow::Result<Zeroizing<String>> {
-    let first = typed(&format!("{what}: "))?;
+fn prompt(label: &str, twice: bool) -> anyhow::Result<Zeroizing<String>> {
+    let first = read_hidden(&format!("{label}: "))?;
     if twice {
-        let again = typed(&format!("{what}, once more: "))?;
+        let again = read_hidden(&format!("{label} (again): "))?;
         if *first != *again {
-            bail!("the two are not the same; nothing was changed");
+            bail!("the values do not match; nothing was changed");
         }
     }
     Ok(first)
 }
 
-/// Ctrl-C ends this process once the terminal is as it was: some shells don't bring the echo back.
-fn typed(prompt: &str) -> anyhow::Result<Zeroizing<String>> {
-    let typed = signals::without(Signal::SIGINT, || rpassword::prompt_password(prompt));
-    let typed = typed.map(Zeroizing::new).context("the terminal")?;
-    // What is pasted may begin with a byte-order mark, too.
-    text_file::decode(typed.as_bytes()).context("what was typed")
+/// Defers SIGINT until echo is restored, because not every shell restores it.
+fn read_hidden(prompt: &str) -> anyhow::Result<Zeroizing<String>> {
+    let entry = signals::with_blocked(Signal::SIGINT, || rpassword::prompt_password(prompt));
+    let entry = entry.map(Zeroizing::new).context("failed to read from the terminal")?;
+    // Pasted text may also start with a byte-order mark.
+    text_file::decode(entry.as_bytes()).context("terminal input")
 }
 
-/// Room is made at once, so that no growing buffer leaves a copy behind.
-fn read_value(from: impl Read, extent: Extent) -> anyhow::Result<Zeroizing<String>> {
+/// Preallocates the buffer, because reallocation would leave unwiped copies.
+fn read_value(from: impl Read, input_mode: InputMode) -> anyhow::Result<Zeroizing<String>> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(INPUT_BYTES_MAX + 1));
     from.take(INPUT_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
     if bytes.len() > INPUT_BYTES_MAX {
         bail!(TOO_LARGE);
     }
-    let text = match extent {
-        Extent::Text => text_file::decode(&bytes)?,
-        Extent::Whole => Zeroizing::new(std::str::from_utf8(&bytes).context("is not UTF-8")?.to_owned()),
+    let text = match input_mode {
+        InputMode::Text => text_file::decode(&bytes)?,
+        InputMode::Exact => Zeroizing::new(std::str::from_utf8(&bytes).context("is not UTF-8")?.to_owned()),
     };
     if text.len() > VALUE_BYTES_MAX {
         bail!(TOO_LARGE);
     }
-    match extent {
-        Extent::Whole => Ok(text),
-        Extent::Text => Ok(Zeroizing::new(without_line_end(&text).to_owned())),
+    match input_mode {
+        InputMode::Exact => Ok(text),
+        InputMode::Text => Ok(Zeroizing::new(strip_newline(&text).to_owned())),
     }
 }
 
-fn without_line_end(text: &str) -> &str {
+fn strip_newline(text: &str) -> &str {
     text.strip_suffix('\n').map_or(text, |text| text.strip_suffix('\r').unwrap_or(text))
 }
 
@@ -125,33 +125,33 @@ fn without_line_end(text: &str) -> &str {
 mod tests {
     use super::*;
 
-    fn value(bytes: &[u8], extent: Extent) -> String {
-        read_value(bytes, extent).unwrap().to_string()
+    fn value(bytes: &[u8], input_mode: InputMode) -> String {
+        read_value(bytes, input_mode).unwrap().to_string()
     }
 
-    /// A password that Notepad had saved was stored with U+FEFF before it.
+    /// Regression test: a password saved by Notepad was stored with a leading U+FEFF.
     #[test]
-    fn a_value_is_the_text_that_was_typed_or_every_byte() {
+    fn strips_bom_and_newline_unless_exact() {
         let utf_16: Vec<u8> = "\u{feff}hunter2\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
         for saved in
             [b"hunter2".as_slice(), b"hunter2\n", b"hunter2\r\n", b"\xef\xbb\xbfhunter2\r\n", &utf_16]
         {
-            assert_eq!(value(saved, Extent::Text), "hunter2");
+            assert_eq!(value(saved, InputMode::Text), "hunter2");
         }
-        assert_eq!(value(b"two\r\nlines\n\n", Extent::Text), "two\r\nlines\n");
-        assert_eq!(value(b"\xef\xbb\xbfhunter2\r\n", Extent::Whole), "\u{feff}hunter2\r\n");
+        assert_eq!(value(b"two\r\nlines\n\n", InputMode::Text), "two\r\nlines\n");
+        assert_eq!(value(b"\xef\xbb\xbfhunter2\r\n", InputMode::Exact), "\u{feff}hunter2\r\n");
     }
 
     #[test]
-    fn what_is_no_value_is_refused_by_its_cause() {
+    fn rejects_invalid_or_oversized_input() {
         let refusal =
-            |bytes: &[u8], extent| format!("{:#}", read_value(bytes, extent).map(drop).unwrap_err());
-        assert!(refusal(b"h\0u\0", Extent::Text).contains("byte-order mark"));
-        assert!(refusal(b"Gr\xfc\xdfe", Extent::Text).contains("is not UTF-8"));
-        assert!(refusal(b"Gr\xfc\xdfe", Extent::Whole).contains("is not UTF-8"));
+            |bytes: &[u8], input_mode| format!("{:#}", read_value(bytes, input_mode).map(drop).unwrap_err());
+        assert!(refusal(b"h\0u\0", InputMode::Text).contains("byte-order mark"));
+        assert!(refusal(b"Gr\xfc\xdfe", InputMode::Text).contains("is not UTF-8"));
+        assert!(refusal(b"Gr\xfc\xdfe", InputMode::Exact).contains("is not UTF-8"));
         for length in [VALUE_BYTES_MAX + 1, INPUT_BYTES_MAX + 9] {
-            for extent in [Extent::Text, Extent::Whole] {
-                assert!(refusal(&vec![b'a'; length], extent).contains("larger"), "{length}");
+            for input_mode in [InputMode::Text, InputMode::Exact] {
+                assert!(refusal(&vec![b'a'; length], input_mode).contains("larger"), "{length}");
             }
         }
     }

@@ -1,14 +1,14 @@
-//! `hyperion-vault vaults`: those that `login` keeps tokens for.
+//! `hyperion-vault vaults`: lists saved logins.
 
 use clap::Args;
 use serde::Serialize;
 
-use crate::kept_token::{self, KeptToken};
 use crate::output::{self, Format, or_dash, table};
+use crate::saved_token::{self, SavedToken};
 
-/// List the vaults that `login` keeps tokens for.
+/// List the vaults that have a saved login.
 ///
-/// `--vault NAME` behind any command speaks to one of them. The one called default is spoken to without it.
+/// Select one with `--vault NAME`. Without that flag, the vault named default is used.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault vaults
@@ -22,15 +22,16 @@ pub(crate) struct VaultsArgs {
 #[derive(Serialize)]
 struct VaultInfo {
     name: String,
-    /// None where the file names none.
+    /// `None` if the token file has no addresses.
     addresses: Option<Vec<String>>,
 }
 
 pub(crate) fn run(args: &VaultsArgs) -> anyhow::Result<()> {
     let mut vaults = Vec::new();
-    for name in kept_token::names() {
-        let kept = kept_token::path_of(Some(&name)).map(|path| KeptToken::read(&path)).transpose()?.flatten();
-        vaults.extend(kept.map(|kept| VaultInfo { name, addresses: kept.addresses }));
+    for name in saved_token::names() {
+        let saved =
+            saved_token::file_path(Some(&name)).map(|path| SavedToken::read(&path)).transpose()?.flatten();
+        vaults.extend(saved.map(|saved| VaultInfo { name, addresses: saved.addresses }));
     }
     output::print(&args.format, &vaults, |vaults| {
         let rows = vaults.iter().map(|vault| {

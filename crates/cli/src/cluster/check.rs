@@ -8,7 +8,7 @@ use clap::Args;
 use hyperion_vault_app::recovery::{CheckReport, check_node};
 
 use super::state_file_in;
-use crate::output::written;
+use crate::output::ignore_broken_pipe;
 
 /// Verify the data directory of a stopped node.
 ///
@@ -25,7 +25,7 @@ pub(super) struct CheckArgs {
 
 pub(super) fn run(args: &CheckArgs) -> anyhow::Result<()> {
     let report = check_node(&state_file_in(&args.data_dir))?;
-    written(print(&report))?;
+    ignore_broken_pipe(print(&report))?;
     match (report.damage.is_empty(), report.is_complete) {
         (true, _) => Ok(()),
         (false, true) => bail!("found damage, but no data is lost: start the node and it repairs itself"),

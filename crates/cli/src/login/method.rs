@@ -1,4 +1,4 @@
-//! What is shown to a login method, and where it comes from: never from an argument, but for what is no secret.
+//! Collects credentials for auth methods. Secrets are never taken from arguments.
 
 use std::path::{Path, PathBuf};
 
@@ -9,32 +9,32 @@ use hyperion_vault_api::text::SecretText;
 
 use super::browser;
 use crate::input::variable;
-use crate::material::{self, Extent};
-use crate::remote::login_place;
+use crate::remote::login_mount_and_role;
+use crate::value_input::{self, InputMode};
 
 /// Where Kubernetes puts the token of a pod's service account.
 const POD_TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
-const IF_EMPTY: &str = "what is shown to the vault comes from a file, a pipe, or the prompt on a terminal";
+const EMPTY_INPUT_HINT: &str =
+    "provide the credential with --from, on standard input or at the terminal prompt";
 
-/// How somebody shows who it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum Method {
-    /// A role id and a secret id
+    /// Role ID and secret ID
     Approle,
-    /// The certificate that VAULT_CLIENT_CERT names
+    /// TLS client certificate from VAULT_CLIENT_CERT
     Cert,
-    /// A token of GitHub, GitLab, or any other issuer that the vault trusts
+    /// JWT from GitHub, GitLab or another trusted issuer
     Jwt,
-    /// The token of a pod's service account
+    /// Kubernetes service account token
     Kubernetes,
-    /// A browser, in which you sign in
+    /// Single sign-on in a browser
     Oidc,
-    /// A name and a password
+    /// Username and password
     Userpass,
 }
 
 impl Method {
-    /// Where it stands unless it was enabled elsewhere.
+    /// The default mount path.
     fn mount(self) -> &'static str {
         match self {
             Method::Approle => "approle",
@@ -51,79 +51,80 @@ impl Method {
     }
 }
 
-/// How to log in, where no token is given.
 #[derive(Args)]
 pub(super) struct MethodArgs {
-    /// Log in by this method, in place of a token
+    /// Auth method to use instead of an existing token
     #[arg(long, value_enum)]
     pub(super) method: Option<Method>,
-    /// Where the method was enabled [default: its own name; for jwt and kubernetes VAULT_LOGIN_MOUNT]
+    /// Mount path of the auth method [default: VAULT_LOGIN_MOUNT for jwt and kubernetes, else the method name]
     #[arg(long, value_name = "PATH", requires = "method")]
     mount: Option<String>,
-    /// The role, or for approle the role id [default: for jwt and kubernetes VAULT_LOGIN_ROLE]
+    /// Role name, or the role ID for approle [default: VAULT_LOGIN_ROLE for jwt and kubernetes]
     #[arg(long, value_name = "NAME", requires = "method")]
     role: Option<String>,
-    /// Who logs in by userpass
+    /// Username for userpass
     #[arg(long, value_name = "NAME", requires = "method")]
     username: Option<String>,
-    /// The port that the browser comes back to, by oidc
+    /// Local callback port for oidc
     #[arg(long, value_name = "PORT", requires = "method", default_value_t = browser::PORT)]
     port: u16,
-    /// The file with the token, secret id or password [default: VAULT_JWT_FILE, the pod's own, a pipe or a prompt]
+    /// File containing the JWT, secret ID or password [default: VAULT_JWT_FILE or the pod's token for JWTs, else
+    /// standard input or a prompt]
     #[arg(long, value_name = "FILE", requires = "method")]
     from: Option<PathBuf>,
 }
 
 impl MethodArgs {
-    /// Where somebody logs in with a browser, by which role, and the port that it comes back to.
+    /// Returns the mount, role and callback port for an OIDC login.
     pub(super) fn for_browser(&self) -> (String, Option<&str>, u16) {
         (self.mount(Method::Oidc), self.role.as_deref(), self.port)
     }
 
-    /// What the environment says of the login by VAULT_JWT_FILE holds for that by the same kind of token.
+    /// `VAULT_LOGIN_MOUNT` only applies to methods that take a JWT.
     fn mount(&self, method: Method) -> String {
-        let of_environment = if method.takes_jwt() { login_place().0 } else { None };
-        self.mount.clone().or(of_environment).unwrap_or_else(|| method.mount().to_owned())
+        let from_env = if method.takes_jwt() { login_mount_and_role().0 } else { None };
+        self.mount.clone().or(from_env).unwrap_or_else(|| method.mount().to_owned())
     }
 
     fn role(&self, method: Method) -> Option<String> {
-        let of_environment = || if method.takes_jwt() { login_place().1 } else { None };
-        self.role.clone().or_else(of_environment)
+        let from_env = || if method.takes_jwt() { login_mount_and_role().1 } else { None };
+        self.role.clone().or_else(from_env)
     }
 
-    /// Where to log in, and with what.
+    /// Returns the mount path and the credentials.
     pub(super) fn credentials(&self, method: Method) -> anyhow::Result<(String, Credentials)> {
-        let role = || self.role(method).context("--role is missing");
+        let role = || self.role(method).context("--role is required for this auth method");
         let credentials = match method {
-            Method::Approle => {
-                Credentials::AppRole { role_id: role()?, secret_id: Some(self.shown("Secret id", None)?) }
-            }
+            Method::Approle => Credentials::AppRole {
+                role_id: role()?,
+                secret_id: Some(self.read_credential("Secret ID", None)?),
+            },
             Method::Cert => {
-                variable("VAULT_CLIENT_CERT").context(
-                    "VAULT_CLIENT_CERT and VAULT_CLIENT_KEY name the certificate and its key: set both",
-                )?;
+                variable("VAULT_CLIENT_CERT")
+                    .context("--method cert requires VAULT_CLIENT_CERT and VAULT_CLIENT_KEY")?;
                 Credentials::Certificate { role: self.role.clone() }
             }
-            Method::Jwt => {
-                Credentials::Jwt { role: self.role(method), token: self.shown("Token", jwt_file())? }
-            }
+            Method::Jwt => Credentials::Jwt {
+                role: self.role(method),
+                token: self.read_credential("Token", jwt_file())?,
+            },
             Method::Kubernetes => {
-                let of_pod = || Some(PathBuf::from(POD_TOKEN)).filter(|file| file.exists());
-                let file = jwt_file().or_else(of_pod);
-                Credentials::Kubernetes { role: role()?, token: self.shown("Token", file)? }
+                let pod_token = || Some(PathBuf::from(POD_TOKEN)).filter(|file| file.exists());
+                let file = jwt_file().or_else(pod_token);
+                Credentials::Kubernetes { role: role()?, token: self.read_credential("Token", file)? }
             }
-            Method::Oidc => bail!("a browser shows who you are"),
+            Method::Oidc => bail!("OIDC login requires a browser"),
             Method::Userpass => {
-                let username = self.username.clone().context("--username is missing")?;
-                Credentials::Password { username, password: self.shown("Password", None)? }
+                let username = self.username.clone().context("--username is required for userpass")?;
+                Credentials::Password { username, password: self.read_credential("Password", None)? }
             }
         };
         Ok((self.mount(method), credentials))
     }
 
-    fn shown(&self, what: &str, usual: Option<PathBuf>) -> anyhow::Result<SecretText> {
-        let file: Option<&Path> = self.from.as_deref().or(usual.as_deref());
-        material::read(what, file, Extent::Text, false, IF_EMPTY)
+    fn read_credential(&self, label: &str, default_file: Option<PathBuf>) -> anyhow::Result<SecretText> {
+        let file: Option<&Path> = self.from.as_deref().or(default_file.as_deref());
+        value_input::read(label, file, InputMode::Text, false, EMPTY_INPUT_HINT)
     }
 }
 

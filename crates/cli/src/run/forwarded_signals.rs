@@ -1,4 +1,4 @@
-//! Signals that are for the program: whoever sends one knows this process alone.
+//! Receives signals that must be forwarded to the child.
 
 use std::future::poll_fn;
 use std::io;
@@ -9,8 +9,8 @@ use rustix::process::Signal;
 use rustix_libc_wrappers::process::SignalExt;
 use tokio::signal::unix::{self, SignalKind, signal};
 
-/// Those with a name, and whether they end a program that doesn't expect them. Left out is what tells a process of its own
-/// faults and limits, what stops it so that the shell can let it go on, and SIGPIPE: this process may write to a closed pipe.
+/// Each signal, its name, and whether it terminates by default. Excludes fault and resource limit signals, SIGTSTP and
+/// SIGPIPE, which concern this process.
 const NAMED: [(Signal, &str, bool); 17] = [
     (Signal::TERM, "TERM", true),
     (Signal::INT, "INT", true),
@@ -31,27 +31,29 @@ const NAMED: [(Signal, &str, bool); 17] = [
     (Signal::TTOU, "TTOU", false),
 ];
 
-/// The signal of this name.
 pub(super) fn named(name: &str) -> Option<Signal> {
     NAMED.iter().find(|(_, known, _)| *known == name).map(|(number, _, _)| *number)
 }
 
-/// For people.
+/// Lists the signal names for error messages.
 pub(super) fn names() -> String {
     NAMED.map(|(_, name, _)| name).join(", ")
 }
 
-/// All of them, as this process receives them.
+/// A listener for each forwarded signal.
 pub(super) struct ForwardedSignals(Vec<(unix::Signal, Signal)>);
 
 impl ForwardedSignals {
-    /// What this command was started to ignore, as by `nohup`, the program is to ignore too: listening would undo that.
+    /// Skips signals that were ignored at startup, as under `nohup`, so that the child ignores them too.
     pub(super) fn listen() -> anyhow::Result<ForwardedSignals> {
         let ignored = ignored_signals();
         let known = NAMED.into_iter().map(|(number, _, _)| number).chain((0..).map_while(Signal::rt));
-        let heard = known.filter(|number| ignored >> (number.as_raw() - 1) & 1 == 0);
-        let listening = heard.map(|number| Ok((signal(SignalKind::from_raw(number.as_raw()))?, number)));
-        listening.collect::<io::Result<_>>().map(ForwardedSignals).context("signals")
+        let handled = known.filter(|number| ignored >> (number.as_raw() - 1) & 1 == 0);
+        let listening = handled.map(|number| Ok((signal(SignalKind::from_raw(number.as_raw()))?, number)));
+        listening
+            .collect::<io::Result<_>>()
+            .map(ForwardedSignals)
+            .context("failed to install signal handlers")
     }
 
     pub(super) async fn next(&mut self) -> Signal {
@@ -63,8 +65,8 @@ impl ForwardedSignals {
         .await
     }
 
-    /// The next that would end a program which doesn't expect it.
-    pub(super) async fn next_that_ends(&mut self) -> Signal {
+    /// Waits for a signal whose default action is termination.
+    pub(super) async fn next_terminating(&mut self) -> Signal {
         loop {
             let number = self.next().await;
             if !NAMED.iter().any(|(known, _, ends)| *known == number && !ends) {
@@ -74,7 +76,7 @@ impl ForwardedSignals {
     }
 }
 
-/// One bit a signal, the first lowest; none where the system doesn't say (proc(5)).
+/// Reads the `SigIgn` mask (proc(5)), where bit 0 is signal 1. Returns 0 if it is unavailable.
 fn ignored_signals() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));

@@ -1,4 +1,4 @@
-//! A program in a process group of its own: all that it starts is told to end with it.
+//! Runs the child in its own process group, so that its descendants can be terminated with it.
 
 use std::io;
 use std::process::ExitStatus;
@@ -15,47 +15,47 @@ use tokio::time::sleep;
 
 use super::terminal::Terminal;
 
-/// Signals that ask a program to end. The others would end whoever of its group doesn't expect them.
-pub(super) const ENDING: [Signal; 4] = [Signal::TERM, Signal::INT, Signal::QUIT, Signal::KILL];
-/// How often it is looked whether anybody of a group is left.
-const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+/// Signals sent to the whole group. Others go only to the child, because they could kill descendants that do not handle
+/// them.
+pub(super) const TERMINATION_SIGNALS: [Signal; 4] = [Signal::TERM, Signal::INT, Signal::QUIT, Signal::KILL];
+/// Interval between checks for remaining processes in the group.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(super) struct Program {
     child: Child,
-    /// Its number, and that of the group that it leads.
+    /// The child's PID, which is also its process group ID.
     id: Pid,
     terminal: Option<Terminal>,
-    /// It had the terminal's keys when it ended.
+    /// Whether the child was in the foreground when it exited.
     had_terminal: bool,
-    /// Something became of a child of this process.
-    news: unix::Signal,
+    sigchld: unix::Signal,
 }
 
 impl Program {
     pub(super) fn spawn(command: &mut Command) -> io::Result<Program> {
-        let news = unix::signal(SignalKind::child())?;
+        let sigchld = unix::signal(SignalKind::child())?;
         let child = command.process_group(0).spawn()?;
         let id = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
-        let id = id.ok_or_else(|| io::Error::other("a program without a number"))?;
-        let mut terminal = Terminal::of_this_process();
-        if let Some(terminal) = terminal.as_mut().filter(|terminal| terminal.is_for_the_program()) {
+        let id = id.ok_or_else(|| io::Error::other("the child process has no PID"))?;
+        let mut terminal = Terminal::controlling();
+        if let Some(terminal) = terminal.as_mut().filter(|terminal| terminal.is_interactive()) {
             terminal.lend(id);
         }
-        Ok(Program { child, id, terminal, had_terminal: false, news })
+        Ok(Program { child, id, terminal, had_terminal: false, sigchld })
     }
 
-    /// Waits until the program has ended. Nothing is lost when that is given up.
+    /// Waits for the child to exit. Cancel-safe.
     pub(super) async fn ended(&mut self) -> io::Result<ExitStatus> {
         loop {
             tokio::select! {
                 biased;
                 status = self.child.wait() => {
-                    self.had_terminal |= self.terminal.as_mut().is_some_and(Terminal::take_back);
+                    self.had_terminal |= self.terminal.as_mut().is_some_and(Terminal::reclaim);
                     return status;
                 }
-                _ = self.news.recv() => {
-                    self.follow_a_stop();
-                    self.bury_others();
+                _ = self.sigchld.recv() => {
+                    self.propagate_stop();
+                    self.reap_orphans();
                 }
             }
         }
@@ -65,29 +65,29 @@ impl Program {
         self.had_terminal
     }
 
-    /// The same, until nobody of its group is left either.
-    pub(super) async fn all_ended(&mut self) -> io::Result<ExitStatus> {
+    /// Waits for the child and the rest of its process group to exit.
+    pub(super) async fn wait_for_group(&mut self) -> io::Result<ExitStatus> {
         let status = self.ended().await?;
-        while self.leaves_others() {
-            sleep(LOOK_INTERVAL).await;
+        while self.group_is_alive() {
+            sleep(POLL_INTERVAL).await;
         }
         Ok(status)
     }
 
-    /// Whether it ended by itself, which [`Program::ended`] then tells.
-    pub(super) fn has_ended(&mut self) -> io::Result<bool> {
+    /// Checks without blocking whether the child has exited.
+    pub(super) fn has_exited(&mut self) -> io::Result<bool> {
         Ok(self.child.try_wait()?.is_some())
     }
 
-    fn leaves_others(&self) -> bool {
-        // As process 1 of a container this one inherits them, and they are there until it has taken note of their end.
+    fn group_is_alive(&self) -> bool {
+        // As PID 1 we inherit orphans, which remain in the group until reaped.
         while matches!(waitpgid(self.id, WaitOptions::NOHANG), Ok(Some(_))) {}
         test_kill_process_group(self.id).is_ok()
     }
 
-    /// A program that has ended takes no signal any more.
+    /// Sends a signal. It is not an error if the child has already exited.
     pub(super) fn signal(&self, number: Signal) -> io::Result<()> {
-        let sent = match ENDING.contains(&number) {
+        let sent = match TERMINATION_SIGNALS.contains(&number) {
             true => kill_process_group(self.id, number),
             false if self.child.id().is_some() => kill_process(self.id, number),
             false => Ok(()),
@@ -98,16 +98,15 @@ impl Program {
         }
     }
 
-    /// Process 1 of a container inherits processes that lost their parent; their entries would stay in the process table until it
-    /// is full.
-    fn bury_others(&self) {
+    /// As PID 1 we must reap orphans, or zombies would fill the process table.
+    fn reap_orphans(&self) {
         for child in children().into_iter().filter(|child| *child != self.id) {
             let _ = waitpid(Some(child), WaitOptions::NOHANG);
         }
     }
 
-    /// Ctrl-Z stops the program's group alone, and the shell waits for this process.
-    fn follow_a_stop(&mut self) {
+    /// Ctrl-Z stops only the child's group, but the shell waits for this process, so it must stop too.
+    fn propagate_stop(&mut self) {
         let Some(terminal) = &mut self.terminal else { return };
         let options = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG;
         if matches!(waitid(WaitId::Pid(self.id), options), Ok(Some(_))) {
@@ -116,7 +115,7 @@ impl Program {
     }
 }
 
-/// Of this process, dead or alive (proc(5)); none where the system doesn't say.
+/// Lists child processes, including zombies (proc(5)). Empty if /proc is unavailable.
 fn children() -> Vec<Pid> {
     let threads = std::fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
     let lists = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("children")).ok());

@@ -1,4 +1,4 @@
-//! Which secrets a program has in its environment, and under which names.
+//! Resolves `--env` and `--all` to environment variables.
 
 use std::collections::BTreeMap;
 
@@ -7,8 +7,8 @@ use hyperion_vault_api::client::Client;
 use hyperion_vault_api::history::SecretMaterial;
 use zeroize::Zeroizing;
 
-use crate::collection::{Collection, Environment, Unread, read_secret};
-use crate::part::{main_part, part_of};
+use crate::collection::{Collection, Environment, ReadError, read_secret};
+use crate::field::{find_field, primary_value};
 
 const DENIED: u16 = 403;
 const NOT_FOUND: u16 = 404;
@@ -18,68 +18,71 @@ const NOT_FOUND: u16 = 404;
 pub(super) struct Variable {
     name: String,
     secret: String,
-    part: Option<String>,
+    field: Option<String>,
 }
 
 impl Variable {
     pub(super) fn parse(text: &str) -> Result<Variable, String> {
         let (name, source) =
-            text.split_once('=').ok_or("must be a variable and a secret, such as DB_PASSWORD=shop/db")?;
+            text.split_once('=').ok_or("must be NAME=SECRET, such as DB_PASSWORD=shop/db")?;
         let is_name = !name.is_empty()
             && !name.starts_with(|first: char| first.is_ascii_digit())
             && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
         if !is_name {
-            return Err("the variable must be of letters, digits and _".to_owned());
+            return Err(
+                "variable names may contain only letters, digits and _, and must not start with a digit"
+                    .to_owned(),
+            );
         }
-        let (secret, part) = match source.split_once('#') {
+        let (secret, field) = match source.split_once('#') {
             None => (source, None),
             Some((_, "")) => {
-                return Err("behind # must stand value, username, password or a member of a map".to_owned());
+                return Err("# must be followed by value, username, password or a map key".to_owned());
             }
-            Some((secret, part)) => (secret, Some(part.to_owned())),
+            Some((secret, field)) => (secret, Some(field.to_owned())),
         };
-        Ok(Variable { name: name.to_owned(), secret: secret.to_owned(), part })
+        Ok(Variable { name: name.to_owned(), secret: secret.to_owned(), field })
     }
 
-    /// What was given, as the name of a secret that has a `#` itself.
-    fn whole_name(&self) -> Option<String> {
-        Some(format!("{}#{}", self.secret, self.part.as_ref()?))
+    /// Interprets `SECRET#PART` as a secret name that contains `#`.
+    fn literal_name(&self) -> Option<String> {
+        Some(format!("{}#{}", self.secret, self.field.as_ref()?))
     }
 
-    /// What it holds. The secret that is called all of what was given comes last.
-    fn value_in(&self, secrets: &Secrets) -> anyhow::Result<Zeroizing<Vec<u8>>> {
+    /// Resolves the value. A field takes precedence over a secret with `#` in its name.
+    fn resolve(&self, secrets: &Secrets) -> anyhow::Result<Zeroizing<Vec<u8>>> {
         let secret = secrets.named.get(&self.secret);
-        let found = match (secret, &self.part) {
-            (Some(secret), None) => Some(main_part(secret)),
-            (Some(secret), Some(part)) => part_of(secret, part)?,
+        let found = match (secret, &self.field) {
+            (Some(secret), None) => Some(primary_value(secret)),
+            (Some(secret), Some(field)) => find_field(secret, field)?,
             (None, _) => None,
         };
-        let of_whole = || Some(main_part(secrets.named.get(&self.whole_name()?)?));
-        let Some(value) = found.or_else(of_whole) else { bail!("{} has no such part", self.secret) };
+        let from_literal = || Some(primary_value(secrets.named.get(&self.literal_name()?)?));
+        let Some(value) = found.or_else(from_literal) else { bail!("{} has no such field", self.secret) };
         if value.contains(&0) {
-            bail!("{} holds a zero byte, which {} can't", self.secret, self.name);
+            bail!("{} contains a NUL byte and cannot be assigned to {}", self.secret, self.name);
         }
         Ok(value)
     }
 }
 
-/// What is read for a program.
+/// The secrets to fetch for the child.
 #[derive(Clone)]
 pub(super) struct Sources {
-    /// One for each variable.
+    /// The `--env` arguments.
     variables: Vec<Variable>,
-    /// Folders and maps, of which it has all.
+    /// The `--all` arguments.
     all: Vec<String>,
 }
 
-/// The secrets as they were read last.
+/// The result of one fetch.
 pub(super) struct Secrets {
     named: BTreeMap<String, SecretMaterial>,
     all: Vec<Collection>,
 }
 
-/// What tells one version of a secret from another: its number, and when it was made, in milliseconds of Unix time. A secret
-/// that was deleted begins its numbers anew.
+/// Each secret's version number and creation time in Unix milliseconds. The time is needed because a recreated secret
+/// starts at version 1 again.
 pub(super) type Versions = BTreeMap<String, (u64, u64)>;
 
 impl Sources {
@@ -87,7 +90,7 @@ impl Sources {
         Sources { variables: variables.to_vec(), all: all.to_vec() }
     }
 
-    pub(super) async fn read(self, client: Client) -> Result<Secrets, Unread> {
+    pub(super) async fn read(self, client: Client) -> Result<Secrets, ReadError> {
         let mut secrets = Secrets { named: BTreeMap::new(), all: Vec::new() };
         for variable in &self.variables {
             secrets.read_for(&client, variable).await?;
@@ -98,52 +101,55 @@ impl Sources {
         Ok(secrets)
     }
 
-    /// The same, once it is known which of them are folders.
-    pub(super) fn settled(self, secrets: &Secrets) -> Sources {
+    /// Records which names are folders, to avoid resolving them on every poll.
+    pub(super) fn resolved(self, secrets: &Secrets) -> Sources {
         let all = secrets.all.iter().map(|collection| collection.name().to_owned()).collect();
         Sources { all, ..self }
     }
 
-    /// The variables of the program.
+    /// Builds the child's variables.
     ///
     /// # Errors
-    /// What clashes, can't be a variable, or isn't a part of its secret.
+    /// Fails on name conflicts, invalid names or values, and missing fields.
     pub(super) fn environment(&self, secrets: &Secrets) -> anyhow::Result<Vec<(String, Zeroizing<Vec<u8>>)>> {
         let given = self.variables.iter().map(|variable| variable.name.clone()).collect();
-        let mut collected = Environment::beside(given);
+        let mut collected = Environment::with_overrides(given);
         secrets.all.iter().try_for_each(|collection| collected.add(collection))?;
         let bytes = |text: Zeroizing<String>| Zeroizing::new(text.as_bytes().to_vec());
         let mut all: Vec<_> =
             collected.finish()?.into_iter().map(|(name, text)| (name, bytes(text))).collect();
         for variable in &self.variables {
-            all.push((variable.name.clone(), variable.value_in(secrets)?));
+            all.push((variable.name.clone(), variable.resolve(secrets)?));
         }
         Ok(all)
     }
 }
 
 impl Secrets {
-    /// Reads the secret that a variable names. Its name may have a `#` itself, and all of what was given is it then.
-    async fn read_for(&mut self, client: &Client, variable: &Variable) -> Result<(), Unread> {
-        let unread = match self.read(client, &variable.secret).await {
+    /// Reads a variable's secret, falling back to treating `#` as part of the name.
+    async fn read_for(&mut self, client: &Client, variable: &Variable) -> Result<(), ReadError> {
+        let read_error = match self.read(client, &variable.secret).await {
             Ok(()) => None,
-            Err(unread) if matches!(unread.error.status(), Some(DENIED | NOT_FOUND)) => Some(unread),
-            Err(unread) => return Err(unread),
+            Err(read_error) if matches!(read_error.error.status(), Some(DENIED | NOT_FOUND)) => {
+                Some(read_error)
+            }
+            Err(read_error) => return Err(read_error),
         };
         let known = self.named.get(&variable.secret);
-        let has_part = |part: &String| known.is_some_and(|known| !matches!(part_of(known, part), Ok(None)));
-        let whole = match &variable.part {
-            Some(part) if !has_part(part) => variable.whole_name(),
+        let has_field =
+            |field: &String| known.is_some_and(|known| !matches!(find_field(known, field), Ok(None)));
+        let literal = match &variable.field {
+            Some(field) if !has_field(field) => variable.literal_name(),
             _ => None,
         };
-        let is_whole = match &whole {
-            Some(whole) => self.read(client, whole).await.is_ok(),
+        let found_literal = match &literal {
+            Some(literal) => self.read(client, literal).await.is_ok(),
             None => false,
         };
-        unread.filter(|_| !is_whole).map_or(Ok(()), Err)
+        read_error.filter(|_| !found_literal).map_or(Ok(()), Err)
     }
 
-    async fn read(&mut self, client: &Client, name: &str) -> Result<(), Unread> {
+    async fn read(&mut self, client: &Client, name: &str) -> Result<(), ReadError> {
         if !self.named.contains_key(name) {
             let secret = read_secret(client.clone(), name.to_owned()).await?;
             self.named.insert(name.to_owned(), secret);

@@ -1,4 +1,4 @@
-//! The terminal, whose keys are for the program: Ctrl-C reaches its group, and not this process as well.
+//! Job control: moves the child to the foreground so that only it receives Ctrl-C.
 
 use std::fs::File;
 use std::io::{IsTerminal, stdin, stdout};
@@ -15,49 +15,49 @@ pub(super) struct Terminal {
 }
 
 impl Terminal {
-    /// None for a service, and in most containers.
-    pub(super) fn of_this_process() -> Option<Terminal> {
+    /// Returns `None` if there is no controlling terminal.
+    pub(super) fn controlling() -> Option<Terminal> {
         let device = File::open("/dev/tty").ok()?;
         Some(Terminal { device, is_lent: false })
     }
 
-    /// Of `run … | less` the terminal is the pager's.
-    pub(super) fn is_for_the_program(&self) -> bool {
-        stdin().is_terminal() && stdout().is_terminal() && self.is_ours()
+    /// In a pipeline such as `run … | less`, the pager needs the terminal.
+    pub(super) fn is_interactive(&self) -> bool {
+        stdin().is_terminal() && stdout().is_terminal() && self.is_foreground()
     }
 
-    fn is_ours(&self) -> bool {
+    fn is_foreground(&self) -> bool {
         tcgetpgrp(&self.device) == Ok(getpgrp())
     }
 
-    /// Lets a group have the keys, and go on if it was stopped for want of them.
+    /// Moves a group to the foreground, and resumes it in case terminal access stopped it.
     pub(super) fn lend(&mut self, group: Pid) {
-        self.is_lent = self.give_to(group);
+        self.is_lent = self.set_foreground(group);
         let _ = kill_process_group(group, Signal::CONT);
     }
 
-    /// Whether it was lent.
-    pub(super) fn take_back(&mut self) -> bool {
+    /// Reclaims the foreground and returns whether the child had it.
+    pub(super) fn reclaim(&mut self) -> bool {
         let was_lent = std::mem::take(&mut self.is_lent);
         if was_lent {
-            self.give_to(getpgrp());
+            self.set_foreground(getpgrp());
         }
         was_lent
     }
 
-    /// Who isn't in the foreground is stopped for this, unless the signal has to wait.
-    fn give_to(&self, group: Pid) -> bool {
-        signals::without(signal::Signal::SIGTTOU, || tcsetpgrp(&self.device, group)).is_ok()
+    /// Blocks SIGTTOU, which would stop a background process that calls `tcsetpgrp`.
+    fn set_foreground(&self, group: Pid) -> bool {
+        signals::with_blocked(signal::Signal::SIGTTOU, || tcsetpgrp(&self.device, group)).is_ok()
     }
 
-    /// Stops this process as the program was stopped, until the shell lets both go on. A program that only lacked the
-    /// terminal gets it instead.
+    /// Suspends this process along with the child until the shell resumes it. A child that only stopped for terminal
+    /// access is moved to the foreground instead.
     pub(super) fn stop_with(&mut self, group: Pid) {
-        if self.is_lent || !self.is_ours() {
-            self.take_back();
+        if self.is_lent || !self.is_foreground() {
+            self.reclaim();
             let _ = kill_current_process_group(Signal::TSTP);
         }
-        match self.is_ours() {
+        match self.is_foreground() {
             true => self.lend(group),
             false => drop(kill_process_group(group, Signal::CONT)),
         }

@@ -1,4 +1,4 @@
-//! How `run` ends: as its program did.
+//! Propagates the child's exit status.
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::{ExitCode, ExitStatus};
@@ -6,44 +6,44 @@ use std::process::{ExitCode, ExitStatus};
 use rustix::process::{Signal, kill_current_process_group};
 use signal_hook::low_level::emulate_default_handler;
 
-/// What a shell adds to the number of the signal that ended a program.
-const SIGNALLED: i32 = 128;
-/// Signals of the terminal's keys. A shell that runs a script ends with it only if the command ended by the very signal.
-const OF_KEYS: [Signal; 2] = [Signal::INT, Signal::QUIT];
-/// The first process of a container, which no signal ends that it doesn't listen for.
-const PROCESS_1: u32 = 1;
+/// Shells report death by a signal as 128 plus the signal number.
+const SIGNAL_EXIT_BASE: i32 = 128;
+/// A shell only aborts a script on these signals if the command itself died from them.
+const KEYBOARD_SIGNALS: [Signal; 2] = [Signal::INT, Signal::QUIT];
+/// PID 1 cannot be terminated by a signal's default action.
+const INIT_PID: u32 = 1;
 
-pub(super) enum Ending {
+pub(super) enum Termination {
     Exited(u8),
     Signalled {
         number: i32,
-        /// The program had the terminal, so that the keys were pressed for it alone.
+        /// The child was in the foreground, so only its group received keyboard signals.
         had_terminal: bool,
     },
 }
 
-impl Ending {
-    pub(super) fn of(status: ExitStatus, had_terminal: bool) -> Ending {
+impl Termination {
+    pub(super) fn from_status(status: ExitStatus, had_terminal: bool) -> Termination {
         match (status.code(), status.signal()) {
-            (None, Some(number)) => Ending::Signalled { number, had_terminal },
-            (code, _) => Ending::Exited(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1)),
+            (None, Some(number)) => Termination::Signalled { number, had_terminal },
+            (code, _) => Termination::Exited(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1)),
         }
     }
 
-    /// Ends this process by the signal if it was one of the keys', and says else what to exit with.
-    pub(super) fn follow(&self) -> ExitCode {
+    /// Re-raises SIGINT or SIGQUIT, and otherwise returns the exit code.
+    pub(super) fn propagate(&self) -> ExitCode {
         let (number, had_terminal) = match *self {
-            Ending::Exited(code) => return ExitCode::from(code),
-            Ending::Signalled { number, had_terminal } => (number, had_terminal),
+            Termination::Exited(code) => return ExitCode::from(code),
+            Termination::Signalled { number, had_terminal } => (number, had_terminal),
         };
-        let of_keys = OF_KEYS.into_iter().find(|signal| signal.as_raw() == number);
-        if let Some(signal) = of_keys.filter(|_| std::process::id() != PROCESS_1) {
+        let keyboard_signal = KEYBOARD_SIGNALS.into_iter().find(|signal| signal.as_raw() == number);
+        if let Some(signal) = keyboard_signal.filter(|_| std::process::id() != INIT_PID) {
             if had_terminal {
-                // The script that this command stands in would have had it too.
+                // Pass the signal to the calling script, which would normally have received it too.
                 let _ = kill_current_process_group(signal);
             }
             let _ = emulate_default_handler(number);
         }
-        ExitCode::from(u8::try_from(SIGNALLED + number).unwrap_or(1))
+        ExitCode::from(u8::try_from(SIGNAL_EXIT_BASE + number).unwrap_or(1))
     }
 }

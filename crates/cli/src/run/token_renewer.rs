@@ -1,4 +1,4 @@
-//! The token of a command that goes on for as long as its program does.
+//! Keeps the token valid while the child runs.
 
 use std::time::Duration;
 
@@ -9,64 +9,63 @@ use tokio::time::sleep;
 
 use crate::remote::Remote;
 
-/// Of a token's life, after which it is renewed.
-const RENEWED_AFTER_PERCENT: u64 = 66;
-/// Between two renewals at least: one that nears its last end is renewed for less and less.
-const RENEWED_AFTER_SECS_MIN: u64 = 1;
-/// After the vault couldn't be asked.
-const TRIED_AGAIN_AFTER: Duration = Duration::from_secs(10);
+/// The share of the TTL after which the token is renewed.
+const RENEW_AT_PERCENT: u64 = 66;
+/// Limits the renewal rate, because the TTL shrinks as the token nears its maximum.
+const RENEW_INTERVAL_SECS_MIN: u64 = 1;
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// The token that the vault is asked with, renewed for as long as that can be.
-pub(super) struct OwnToken {
-    /// Absent where there is none, or where the client logs in by itself.
-    shown: Option<SecretText>,
+/// Renews a token in the background until dropped.
+pub(super) struct TokenRenewer {
+    /// `None` if no token is configured, as with automatic login.
+    token: Option<SecretText>,
     renewals: JoinHandle<()>,
 }
 
-impl OwnToken {
-    pub(super) fn of(remote: &Remote, client: &Client) -> OwnToken {
-        let shown = remote.token().ok().flatten();
+impl TokenRenewer {
+    pub(super) fn start(remote: &Remote, client: &Client) -> TokenRenewer {
+        let token = remote.token().ok().flatten();
         let client = client.clone();
-        let has_token = shown.is_some();
+        let has_token = token.is_some();
         let renewals = tokio::spawn(async move {
             if has_token {
                 keep_alive(client).await;
             }
         });
-        OwnToken { shown, renewals }
+        TokenRenewer { token, renewals }
     }
 
-    /// Whether another one is there by now, as after a new `login`.
+    /// Whether the configured token has changed, for example after another `login`.
     pub(super) fn was_replaced(&self, remote: &Remote) -> bool {
-        let shown = self.shown.as_ref().map(SecretText::expose);
-        remote.token().is_ok_and(|now| now.is_some_and(|now| Some(now.expose()) != shown))
+        let token = self.token.as_ref().map(SecretText::expose);
+        remote.token().is_ok_and(|now| now.is_some_and(|now| Some(now.expose()) != token))
     }
 }
 
-impl Drop for OwnToken {
+impl Drop for TokenRenewer {
     fn drop(&mut self) {
         self.renewals.abort();
     }
 }
 
-/// Until the token has an end that nothing can put off, or counts no longer.
+/// Runs until the token is not renewable or the server rejects it.
 async fn keep_alive(client: Client) {
     loop {
         match client.token_life().await {
             Ok(life) if life.is_renewable => break,
             Ok(_) => return,
             Err(error) if is_refusal(&error) => return,
-            Err(_) => sleep(TRIED_AGAIN_AFTER).await,
+            Err(_) => sleep(RETRY_DELAY).await,
         }
     }
     loop {
         match client.renew_token().await {
             Ok(given) => {
-                let secs = given.ttl_secs.saturating_mul(RENEWED_AFTER_PERCENT) / 100;
-                sleep(Duration::from_secs(secs.max(RENEWED_AFTER_SECS_MIN))).await;
+                let secs = given.ttl_secs.saturating_mul(RENEW_AT_PERCENT) / 100;
+                sleep(Duration::from_secs(secs.max(RENEW_INTERVAL_SECS_MIN))).await;
             }
             Err(error) if is_refusal(&error) => return,
-            Err(_) => sleep(TRIED_AGAIN_AFTER).await,
+            Err(_) => sleep(RETRY_DELAY).await,
         }
     }
 }

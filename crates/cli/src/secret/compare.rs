@@ -1,11 +1,11 @@
-//! What differs between the parts of two secrets, or of two folders.
+//! Compares the fields of two secrets or folders.
 
 use std::collections::BTreeMap;
 
 use zeroize::Zeroizing;
 
-/// Parts by their names.
-pub(super) type Parts = BTreeMap<String, Zeroizing<Vec<u8>>>;
+/// Field values by name.
+pub(super) type Fields = BTreeMap<String, Zeroizing<Vec<u8>>>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Change {
@@ -16,21 +16,20 @@ pub(super) enum Change {
 }
 
 impl Change {
-    /// For people.
     pub(super) fn as_str(self) -> &'static str {
         match self {
             Change::New => "new",
             Change::Changed => "changed",
-            Change::Same => "the same",
+            Change::Same => "unchanged",
             Change::Removed => "removed",
         }
     }
 }
 
-/// Every name that one of them has, and what became of it.
-pub(super) fn compare<'a>(before: &'a Parts, after: &'a Parts) -> BTreeMap<&'a str, Change> {
+/// Classifies every field that appears on either side.
+pub(super) fn compare<'a>(before: &'a Fields, after: &'a Fields) -> BTreeMap<&'a str, Change> {
     let removed = before.keys().map(|name| (name.as_str(), Change::Removed));
-    let there = after.iter().map(|(name, part)| {
+    let existing = after.iter().map(|(name, part)| {
         let change = match before.get(name) {
             None => Change::New,
             Some(known) if known == part => Change::Same,
@@ -38,7 +37,7 @@ pub(super) fn compare<'a>(before: &'a Parts, after: &'a Parts) -> BTreeMap<&'a s
         };
         (name.as_str(), change)
     });
-    removed.chain(there).collect()
+    removed.chain(existing).collect()
 }
 
 #[cfg(test)]
@@ -46,8 +45,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_became_of_each_part_is_told() {
-        let parts = |all: &[(&str, &str)]| -> Parts {
+    fn classifies_changes() {
+        let parts = |all: &[(&str, &str)]| -> Fields {
             let part = |(name, text): &(&str, &str)| ((*name).to_owned(), Zeroizing::new((*text).into()));
             all.iter().map(part).collect()
         };

@@ -1,4 +1,4 @@
-//! `secret diff`: what is different between two versions, two secrets or two folders.
+//! `secret diff`: compares versions, secrets or folders.
 
 use std::io::{self, Write};
 
@@ -7,19 +7,18 @@ use clap::Args;
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::history::VersionState;
 
-use super::compare::{Change, Parts, compare};
-use crate::collection::{Collection, Unread};
-use crate::failure::advise;
-use crate::output::{Colour, coloured, line, printable, secret_line, written};
-use crate::part::parts_of;
+use super::compare::{Change, Fields, compare};
+use crate::collection::{Collection, ReadError};
+use crate::failure::with_hint;
+use crate::field::all_fields;
+use crate::output::{Colour, coloured, ignore_broken_pipe, line, printable, secret_line};
 
-/// Versions that can be compared.
 const VERSIONS_MAX: usize = 2;
 
-/// Show what is different between two versions, two secrets or two folders.
+/// Compare two versions, secrets or folders.
 ///
-/// Names what was added (+), removed (-) and changed (~) from the first to the second; the values are shown only with
-/// --reveal. Without a second name and --version the current version is compared with the one before.
+/// Lists added (+), removed (-) and changed (~) fields. Values are shown only with --reveal. By default, compares a
+/// secret's previous version with the current one.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault secret diff app/staging app/production
@@ -32,7 +31,7 @@ pub(super) struct DiffArgs {
     /// A secret or a folder to compare it with
     #[arg(value_name = "B", conflicts_with = "version")]
     second: Option<String>,
-    /// A version of A, to compare with the current one, or with another that is given behind it
+    /// Version of A to compare with the current one; pass twice to compare two versions
     #[arg(long, value_name = "NUMBER")]
     version: Vec<u64>,
     /// Show the values
@@ -42,42 +41,44 @@ pub(super) struct DiffArgs {
 
 pub(super) async fn diff(client: &Client, args: &DiffArgs) -> anyhow::Result<()> {
     if args.version.len() > VERSIONS_MAX {
-        bail!("--version is given at most twice");
+        bail!("--version can be given at most twice");
     }
     let (before, after) = match &args.second {
-        Some(second) => (collected(client, &args.first).await?, collected(client, second).await?),
+        Some(second) => {
+            (collection_fields(client, &args.first).await?, collection_fields(client, second).await?)
+        }
         None => {
             let earlier = match args.version.first() {
                 Some(version) => *version,
-                None => version_before(client, &args.first).await?,
+                None => previous_version(client, &args.first).await?,
             };
             let later = args.version.get(1).copied();
             (
-                version_of(client, &args.first, Some(earlier)).await?,
-                version_of(client, &args.first, later).await?,
+                version_fields(client, &args.first, Some(earlier)).await?,
+                version_fields(client, &args.first, later).await?,
             )
         }
     };
     print(&before, &after, args.reveal)
 }
 
-async fn collected(client: &Client, name: &str) -> anyhow::Result<Parts> {
-    Ok(Collection::read(client, name).await.map_err(Unread::advised)?.parts()?.into_iter().collect())
+async fn collection_fields(client: &Client, name: &str) -> anyhow::Result<Fields> {
+    Ok(Collection::read(client, name).await.map_err(ReadError::hinted)?.parts()?.into_iter().collect())
 }
 
-async fn version_of(client: &Client, name: &str, version: Option<u64>) -> anyhow::Result<Parts> {
-    let secret = client.read_material(name, version).await.map_err(advise)?;
-    Ok(parts_of(&secret)?.into_iter().collect())
+async fn version_fields(client: &Client, name: &str, version: Option<u64>) -> anyhow::Result<Fields> {
+    let secret = client.read_material(name, version).await.map_err(with_hint)?;
+    Ok(all_fields(&secret)?.into_iter().collect())
 }
 
-async fn version_before(client: &Client, name: &str) -> anyhow::Result<u64> {
-    let versions = client.history(name).await.map_err(advise)?;
+async fn previous_version(client: &Client, name: &str) -> anyhow::Result<u64> {
+    let versions = client.history(name).await.map_err(with_hint)?;
     let older =
         versions.iter().filter(|version| matches!(version.state, VersionState::Grace | VersionState::Past));
     older.map(|version| version.version).max().with_context(|| format!("{name} has no older version"))
 }
 
-fn print(before: &Parts, after: &Parts, reveal: bool) -> anyhow::Result<()> {
+fn print(before: &Fields, after: &Fields, reveal: bool) -> anyhow::Result<()> {
     let mut is_same = true;
     for (name, change) in compare(before, after) {
         let (sign, colour) = match change {
@@ -99,13 +100,13 @@ fn print(before: &Parts, after: &Parts, reveal: bool) -> anyhow::Result<()> {
     if is_same { line("no difference") } else { Ok(()) }
 }
 
-/// With the sign before each of its lines.
+/// Prefixes each line of the value with `sign`.
 fn print_value(sign: &str, value: &[u8]) -> anyhow::Result<()> {
     if std::str::from_utf8(value).is_err() {
-        return line(&format!("{sign}({} bytes that are no text)", value.len()));
+        return line(&format!("{sign}({} bytes of binary data)", value.len()));
     }
     value.split(|byte| *byte == b'\n').try_for_each(|text| {
-        written(io::stdout().write_all(sign.as_bytes()))?;
+        ignore_broken_pipe(io::stdout().write_all(sign.as_bytes()))?;
         secret_line(text)
     })
 }

@@ -1,4 +1,4 @@
-//! `secret edit`: a secret in an editor.
+//! `secret edit`: opens a secret in an editor.
 
 use std::io::{self, BufRead, IsTerminal, Write};
 
@@ -10,42 +10,42 @@ use hyperion_vault_api::text::SecretText;
 use hyperion_vault_formats::{Entries, OutputFormat, read_map, read_yaml_map, write};
 use zeroize::Zeroizing;
 
-use super::history::unless_deleted;
+use super::history::with_undelete_hint;
 use crate::editor::Editor;
-use crate::failure::{PRECONDITION_FAILED, advise};
+use crate::failure::{PRECONDITION_FAILED, with_hint};
 use crate::output::line;
-use crate::server::complain;
+use crate::server::report_error;
 
 const USERNAME: &str = "username";
 const PASSWORD: &str = "password";
-/// What to do where nothing was left on purpose.
-const IF_EMPTY: &str = "`secret put --value-file /dev/null` gives an empty value";
+const EMPTY_INPUT_HINT: &str = "to store an empty value, use `secret put --value-file /dev/null`";
 
-/// Change a secret in an editor: $VISUAL, $EDITOR or vi.
+/// Edit a secret with $VISUAL, $EDITOR or vi.
 ///
-/// A map, and a username with its password, stand there as YAML. The file is in memory, in a folder that only its owner can
-/// open, and is wiped when the editor ends. An empty file changes nothing, and a value that isn't taken can be edited again.
+/// Maps and username/password secrets are shown as YAML. The temporary file is kept in a private in-memory directory
+/// and wiped afterwards. An empty file cancels the edit. If the value is rejected or the secret changed in the
+/// meantime, you can reopen the editor.
 #[derive(Args)]
 #[command(after_help = "Example:
   EDITOR=nano hyperion-vault secret edit app/staging")]
 pub(super) struct EditArgs {
-    /// Its name, such as shop/db
+    /// Secret name, such as shop/db
     name: String,
 }
 
-/// A secret as an editor shows it.
+/// The editable text form of a secret.
 struct Document {
     text: Zeroizing<String>,
-    /// Editors add one that wasn't there.
-    has_added_line_end: bool,
+    /// Whether a trailing newline was added for the editor and must be stripped on save.
+    added_newline: bool,
 }
 
 pub(super) async fn edit(client: &Client, args: &EditArgs) -> anyhow::Result<()> {
     let secret = match client.read_material(&args.name, None).await {
         Ok(secret) => secret,
-        Err(error) => return Err(unless_deleted(client, &args.name, error).await),
+        Err(error) => return Err(with_undelete_hint(client, &args.name, error).await),
     };
-    let document = Document::of(&secret)?;
+    let document = Document::new(&secret)?;
     let file_name = if matches!(secret.material, Material::Text(_)) { "value.txt" } else { "secret.yaml" };
     let (editor, mut text, mut conditional) =
         (Editor::prepare()?, document.text.clone(), client.if_unchanged(&secret));
@@ -55,7 +55,7 @@ pub(super) async fn edit(client: &Client, args: &EditArgs) -> anyhow::Result<()>
             return line("nothing was changed");
         }
         if text.trim().is_empty() {
-            bail!("the editor left nothing, and so nothing was changed; {IF_EMPTY}");
+            bail!("the edited file is empty, so nothing was changed; {EMPTY_INPUT_HINT}");
         }
         let error = match save(&mut conditional, &secret, &document, &text).await {
             Ok(version) => return line(&format!("{} is at version {version}", secret.name)),
@@ -64,23 +64,24 @@ pub(super) async fn edit(client: &Client, args: &EditArgs) -> anyhow::Result<()>
         if !io::stdin().is_terminal() {
             return Err(error);
         }
-        complain(&format!("{error:#}"));
+        report_error(&format!("{error:#}"));
         wait_for_enter()?;
     }
 }
 
 fn wait_for_enter() -> anyhow::Result<()> {
-    let (mut out, mut answer) = (io::stderr().lock(), String::new());
-    let asked =
-        write!(out, "Enter opens it again as you left it, Ctrl-C gives up: ").and_then(|()| out.flush());
-    asked.context("standard error")?;
-    match io::stdin().lock().read_line(&mut answer).context("standard input")? {
+    let (mut out, mut response) = (io::stderr().lock(), String::new());
+    let prompted =
+        write!(out, "Press Enter to reopen the editor, or Ctrl-C to cancel: ").and_then(|()| out.flush());
+    prompted.context("standard error")?;
+    match io::stdin().lock().read_line(&mut response).context("standard input")? {
         0 => bail!("nothing was changed"),
         _ => Ok(()),
     }
 }
 
-/// The number of the version that it makes. Another one than was seen is told of once, and then replaced.
+/// Returns the new version. On a conflict, updates the client's precondition so that the next save can overwrite the
+/// change.
 async fn save(
     client: &mut Client,
     secret: &SecretMaterial,
@@ -90,7 +91,7 @@ async fn save(
     let material = document.material(&secret.material, text)?;
     let changed = client.update_material(&secret.name, Some(&material), &PutOptions::default()).await;
     if changed.as_ref().is_err_and(|error| error.status() == Some(PRECONDITION_FAILED)) {
-        let current = client.read_material(&secret.name, None).await.map_err(advise)?;
+        let current = client.read_material(&secret.name, None).await.map_err(with_hint)?;
         *client = client.if_unchanged(&current);
         bail!(
             "{} changed while you were editing and is now at version {} (see `secret diff`); saving again overwrites that change",
@@ -98,17 +99,17 @@ async fn save(
             current.version
         );
     }
-    Ok(changed.map_err(advise)?.version)
+    Ok(changed.map_err(with_hint)?.version)
 }
 
 impl Document {
-    fn of(secret: &SecretMaterial) -> anyhow::Result<Document> {
+    fn new(secret: &SecretMaterial) -> anyhow::Result<Document> {
         let entries = match &secret.material {
             Material::Text(value) => {
-                let has_added_line_end = !value.expose().ends_with('\n');
-                let end = if has_added_line_end { "\n" } else { "" };
+                let added_newline = !value.expose().ends_with('\n');
+                let end = if added_newline { "\n" } else { "" };
                 let text = Zeroizing::new([value.expose(), end].concat());
-                return Ok(Document { text, has_added_line_end });
+                return Ok(Document { text, added_newline });
             }
             Material::Map(json) => read_map(json.expose()).with_context(|| secret.name.clone())?,
             Material::UserPass { username, password } => {
@@ -118,19 +119,19 @@ impl Document {
                 }
                 entries
             }
-            _ => bail!("{} holds bytes that are no text", secret.name),
+            _ => bail!("{} contains binary data and cannot be edited", secret.name),
         };
-        Ok(Document { text: write(&entries, OutputFormat::Yaml)?.text, has_added_line_end: false })
+        Ok(Document { text: write(&entries, OutputFormat::Yaml)?.text, added_newline: false })
     }
 
-    /// Back from what the editor left.
-    fn material(&self, known: &Material, text: &str) -> anyhow::Result<Material> {
-        if let Material::Text(_) = known {
-            let text = if self.has_added_line_end { text.strip_suffix('\n').unwrap_or(text) } else { text };
+    /// Parses the edited text in the secret's format.
+    fn material(&self, original: &Material, text: &str) -> anyhow::Result<Material> {
+        if let Material::Text(_) = original {
+            let text = if self.added_newline { text.strip_suffix('\n').unwrap_or(text) } else { text };
             return Ok(Material::Text(secret_text(text)));
         }
         let entries = read_yaml_map(text)?;
-        if let Material::Map(_) = known {
+        if let Material::Map(_) = original {
             return Ok(Material::Map(SecretText::new(write(&entries, OutputFormat::Json)?.text)));
         }
         match (entries.get(USERNAME), entries.get(PASSWORD), entries.iter().len()) {
@@ -138,7 +139,7 @@ impl Document {
                 username: secret_text(username.text()),
                 password: secret_text(password.text()),
             }),
-            _ => bail!("it has a {USERNAME} and a {PASSWORD}, and nothing else"),
+            _ => bail!("expected exactly the keys {USERNAME} and {PASSWORD}"),
         }
     }
 }
@@ -157,13 +158,13 @@ mod tests {
     fn round_trip(material: Material, change: (&str, &str)) -> Material {
         let secret =
             SecretMaterial::new("a".to_owned(), Kind::Manual, 1, material, Timestamp::from_unix_ms(0));
-        let document = Document::of(&secret).unwrap();
+        let document = Document::new(&secret).unwrap();
         let edited = document.text.replace(change.0, change.1);
         document.material(&secret.material, &edited).unwrap()
     }
 
     #[test]
-    fn a_value_gets_no_line_end_from_its_editor() {
+    fn preserves_trailing_newlines() {
         for (value, edited) in [("old", "new"), ("old\n", "new\n"), ("old\r\n\n", "new\r\n\n")] {
             let material = round_trip(Material::Text(secret_text(value)), ("old", "new"));
             assert!(matches!(material, Material::Text(value) if value.expose() == edited), "{value:?}");
@@ -171,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_map_and_a_username_stay_what_they_are() {
+    fn preserves_map_and_userpass_formats() {
         let map = r#"{"apiVersion": "v1", "kind": "Secret", "PORT": 5432, "HOST": "old"}"#;
         let Material::Map(json) = round_trip(Material::Map(secret_text(map)), ("old", "new")) else {
             panic!()

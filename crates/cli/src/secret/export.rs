@@ -1,4 +1,4 @@
-//! `secret export`: secrets as the files that programs and clusters take.
+//! `secret export`: prints secrets in configuration file formats.
 
 use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};
@@ -8,15 +8,15 @@ use clap::{Args, ValueEnum};
 use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_formats::{Entries, OutputFormat, write};
 
-use crate::collection::{Collection, Environment, Unread};
+use crate::collection::{Collection, Environment, ReadError};
 use crate::output;
-use crate::server::complain;
+use crate::server::report_error;
 
-/// Print all of a folder or a map as a file for a program or a cluster.
+/// Export a folder or map as a configuration file.
 ///
-/// In a .env the names are those of variables: DB_PASSWORD for app/staging/db-password. What some program would read
-/// differently there is said on standard error. `app/staging` is the secret that is called so, and without one the folder;
-/// `app/staging/` is the folder.
+/// The env formats use variable names: app/staging/db-password becomes DB_PASSWORD. Warnings about inaccessible
+/// secrets, and about values that some parsers would misread, go to standard error. `app/staging` is the secret if it
+/// exists and otherwise the folder; `app/staging/` is always the folder.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault secret export app/staging > .env
@@ -25,57 +25,57 @@ pub(super) struct ExportArgs {
     /// A secret or a folder
     #[arg(value_name = "FOLDER|SECRET")]
     name: String,
-    /// What takes it
+    /// Output format
     #[arg(long, value_enum, default_value = "env")]
     format: FormatArg,
-    /// What the Secret is called in Kubernetes [default: app-staging for app/staging]
+    /// Name of the Kubernetes Secret [default: app-staging for app/staging]
     #[arg(long = "as", value_name = "NAME")]
-    called: Option<String>,
-    /// Show the values on a terminal too
+    manifest_name: Option<String>,
+    /// Allow printing values to a terminal
     #[arg(long)]
     reveal: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum FormatArg {
-    /// A .env, for shells, Docker Compose and libraries
+    /// .env file for shells, Docker Compose and dotenv libraries
     Env,
     /// For `docker run --env-file`
     DockerEnv,
     Json,
     Yaml,
-    /// For Java
+    /// Java properties
     Properties,
-    /// The manifest of a Secret, for `kubectl apply`
+    /// Kubernetes Secret manifest for `kubectl apply`
     K8sSecret,
 }
 
 pub(super) async fn export(client: &Client, args: &ExportArgs) -> anyhow::Result<()> {
     if io::stdout().is_terminal() && !args.reveal {
-        bail!("the values would stand on the terminal; give --reveal, or redirect standard output");
+        bail!("refusing to print secret values to a terminal; pass --reveal or redirect standard output");
     }
-    let collection = Collection::read(client, &args.name).await.map_err(Unread::advised)?;
+    let collection = Collection::read(client, &args.name).await.map_err(ReadError::hinted)?;
     if collection.name().ends_with('/')
         && let Err(error) = warn_about_omissions(client, collection.name()).await
     {
-        complain(&format!("warning: could not check that the export is complete: {error}"));
+        report_error(&format!("warning: could not check that the export is complete: {error}"));
     }
     let entries = match args.format {
         FormatArg::Env | FormatArg::DockerEnv => variables(&collection)?,
         _ => collection.entries()?,
     };
-    let called = args.called.clone().unwrap_or_else(|| kubernetes_name(&args.name));
+    let manifest_name = args.manifest_name.clone().unwrap_or_else(|| kubernetes_name(&args.name));
     let format = match args.format {
         FormatArg::Env => OutputFormat::Env,
         FormatArg::DockerEnv => OutputFormat::DockerEnv,
         FormatArg::Json => OutputFormat::Json,
         FormatArg::Yaml => OutputFormat::Yaml,
         FormatArg::Properties => OutputFormat::Properties,
-        FormatArg::K8sSecret => OutputFormat::KubernetesSecret { name: &called },
+        FormatArg::K8sSecret => OutputFormat::KubernetesSecret { name: &manifest_name },
     };
     let written = write(&entries, format)?;
     for misread in &written.misread {
-        complain(&format!("{} is read differently by {}", misread.key, misread.by.as_str()));
+        report_error(&format!("{} is read differently by {}", misread.key, misread.by.as_str()));
     }
     output::secret(written.text.as_bytes())
 }
@@ -89,7 +89,7 @@ async fn warn_about_omissions(client: &Client, root: &str) -> Result<(), ClientE
         let children = match client.list_folder(&folder).await {
             Ok(children) => children,
             Err(error) if error.status() == Some(403) => {
-                complain(&format!(
+                report_error(&format!(
                     "warning: the export may be incomplete: this token cannot list all of {folder}"
                 ));
                 continue;
@@ -104,7 +104,7 @@ async fn warn_about_omissions(client: &Client, root: &str) -> Result<(), ClientE
             if path.ends_with('/') && next_visible.is_some_and(|name| name.starts_with(&path)) {
                 folders.push(path);
             } else if next_visible != Some(&path) {
-                complain(&format!("warning: {path} was not exported: this token cannot list or read it"));
+                report_error(&format!("warning: {path} was not exported: this token cannot list or read it"));
             }
         }
     }
@@ -117,7 +117,7 @@ fn variables(collection: &Collection) -> anyhow::Result<Entries> {
     environment.into_entries()
 }
 
-/// Small letters, digits and `-` between them.
+/// Converts a name to lowercase letters, digits and inner hyphens.
 fn kubernetes_name(name: &str) -> String {
     let letter =
         |letter: char| if letter.is_ascii_alphanumeric() { letter.to_ascii_lowercase() } else { '-' };
@@ -130,9 +130,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_of_kubernetes_is_called_like_what_is_in_it() {
-        for (name, called) in [("app/staging", "app-staging"), ("App/eu_1/", "app-eu-1")] {
-            assert_eq!(kubernetes_name(name), called);
+    fn derives_kubernetes_name() {
+        for (name, manifest_name) in [("app/staging", "app-staging"), ("App/eu_1/", "app-eu-1")] {
+            assert_eq!(kubernetes_name(name), manifest_name);
         }
     }
 }

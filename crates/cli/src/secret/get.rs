@@ -1,4 +1,4 @@
-//! `secret get`: a secret with its value.
+//! `secret get`: reads a secret.
 
 use std::io::{self, IsTerminal, Write};
 
@@ -8,37 +8,37 @@ use hyperion_vault_api::client::Client;
 use hyperion_vault_api::history::{Material, SecretMaterial};
 use hyperion_vault_api::time::rfc3339;
 
-use super::history::unless_deleted;
-use crate::output::{self, Format, line, printable, secret_line, written};
-use crate::part::{main_part, part_of, parts_of};
+use super::history::with_undelete_hint;
+use crate::field::{all_fields, find_field, primary_value};
+use crate::output::{self, Format, ignore_broken_pipe, line, printable, secret_line};
 
-/// In the place of a value on a terminal.
+/// Placeholder for a value on a terminal.
 const HIDDEN: &[u8] = b"(hidden; --reveal shows it)";
-const NO_TEXT: &[u8] = b"(bytes that are no text; redirect standard output)";
-/// What every secret has beside its parts.
+const BINARY_PLACEHOLDER: &[u8] = b"(binary data; redirect standard output)";
+/// A pseudo-field that every secret has.
 const VERSION: &str = "version";
 
 /// Read a secret.
 ///
-/// On a terminal its value is shown only with --reveal or --field, so that it doesn't stay in the scrollback by accident.
-/// Into a pipe or a file goes the value, the password or the JSON of a map, and nothing else.
+/// On a terminal, the value is hidden unless you pass --reveal or --field, to keep it out of the scrollback. If output
+/// is redirected, only the value, the password or the map's JSON is printed.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault secret get shop/db
   hyperion-vault secret get shop/db --field password
   hyperion-vault secret get app/staging --field DB_PASSWORD
   hyperion-vault secret get shop/cert > cert.pem
-To give one to a program: hyperion-vault run --env PGPASSWORD=shop/db -- psql")]
+To pass a secret to a program: hyperion-vault run --env PGPASSWORD=shop/db -- psql")]
 pub(super) struct GetArgs {
-    /// Its name, such as shop/db
+    /// Secret name, such as shop/db
     name: String,
-    /// An older version, see `secret history`
+    /// Version to read; see `secret history`
     #[arg(long, value_name = "NUMBER")]
     version: Option<u64>,
-    /// Print this alone, byte for byte: value, username, password, version, or a member of a map
+    /// Print only this field: value, username, password, version or a map key
     #[arg(long, value_name = "NAME", conflicts_with = "json")]
     field: Option<String>,
-    /// Show the value on a terminal too
+    /// Allow printing the value to a terminal
     #[arg(long)]
     reveal: bool,
     #[command(flatten)]
@@ -48,58 +48,62 @@ pub(super) struct GetArgs {
 pub(super) async fn get(client: &Client, args: &GetArgs) -> anyhow::Result<()> {
     let secret = match client.read_material(&args.name, args.version).await {
         Ok(secret) => secret,
-        Err(error) => return Err(unless_deleted(client, &args.name, error).await),
+        Err(error) => return Err(with_undelete_hint(client, &args.name, error).await),
     };
     let is_terminal = io::stdout().is_terminal();
     if args.format.json {
         if is_terminal && !args.reveal {
-            bail!("the value would stand on the terminal; give --reveal, or redirect standard output");
+            bail!(
+                "refusing to print the secret value to a terminal; pass --reveal or redirect standard output"
+            );
         }
         return secret_line(&secret.to_json());
     }
     match &args.field {
         Some(field) => print_field(&secret, field),
         None if is_terminal => describe(&secret, args.reveal),
-        None => output::secret(&main_part(&secret)),
+        None => output::secret(&primary_value(&secret)),
     }
 }
 
 fn print_field(secret: &SecretMaterial, field: &str) -> anyhow::Result<()> {
-    if let Some(part) = part_of(secret, field)? {
-        return output::secret(&part);
+    if let Some(value) = find_field(secret, field)? {
+        return output::secret(&value);
     }
     if field == VERSION {
         return line(&secret.version.to_string());
     }
     let name = &secret.name;
     match &secret.material {
-        Material::UserPass { .. } => bail!("{name} has a username and a password, and no {field}"),
-        Material::Map(_) => bail!("{name} has no member {field}"),
-        _ => bail!("{name} has a value, and no {field}"),
+        Material::UserPass { .. } => {
+            bail!("{name} has no field {field}; its fields are username and password")
+        }
+        Material::Map(_) => bail!("{name} has no key {field}"),
+        _ => bail!("{name} is a single value and has no field {field}"),
     }
 }
 
-/// For people, who see the value if they asked for it.
+/// Prints a human-readable summary.
 fn describe(secret: &SecretMaterial, reveal: bool) -> anyhow::Result<()> {
     line(&format!("name      {}", secret.name))?;
-    line(&format!("version   {}, of {}", secret.version, rfc3339(secret.created_at)))?;
-    let what = match &secret.material {
+    line(&format!("version   {}, created {}", secret.version, rfc3339(secret.created_at)))?;
+    let label = match &secret.material {
         Material::UserPass { username, .. } => {
             line(&format!("username  {}", printable(username.expose())))?;
             "password  "
         }
         Material::Map(_) => {
-            for (member, _) in parts_of(secret)? {
-                line(&format!("member    {}", printable(&member)))?;
+            for (key, _) in all_fields(secret)? {
+                line(&format!("key       {}", printable(&key)))?;
             }
             "value     "
         }
         _ => "value     ",
     };
-    written(io::stdout().write_all(what.as_bytes()))?;
+    ignore_broken_pipe(io::stdout().write_all(label.as_bytes()))?;
     match &secret.material {
-        Material::Bytes(_) => secret_line(NO_TEXT),
-        _ if reveal => secret_line(&main_part(secret)),
+        Material::Bytes(_) => secret_line(BINARY_PLACEHOLDER),
+        _ if reveal => secret_line(&primary_value(secret)),
         _ => secret_line(HIDDEN),
     }
 }

@@ -1,4 +1,4 @@
-//! What became of a secret, and the way back: `secret history`, `rollback`, `undelete`, and `list --deleted`.
+//! `secret history`, `rollback`, `undelete` and `list --deleted`.
 
 use std::collections::BTreeSet;
 
@@ -10,34 +10,34 @@ use hyperion_vault_api::secrets::SecretMetadata;
 
 use super::precondition::Precondition;
 use super::print_changed;
-use crate::failure::advise;
+use crate::failure::with_hint;
 use crate::output::{self, Format, line, or_dash, table, whole_secs};
 
 const NOT_FOUND: u16 = 404;
 const CONFLICT: u16 = 409;
 
-/// Show all versions of a secret that are known, with who made them and when.
+/// Show a secret's version history, with authors and times.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault secret history shop/db
   hyperion-vault secret get shop/db --version 3")]
 pub(super) struct HistoryArgs {
-    /// Its name, such as shop/db
+    /// Secret name, such as shop/db
     name: String,
     #[command(flatten)]
     format: Format,
 }
 
-/// Make the value of an older version the current one again.
+/// Roll back to the value of an earlier version.
 ///
-/// It becomes a new version, so that this can be taken back too.
+/// This creates a new version, so it can be undone.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault secret rollback shop/db --to 3")]
 pub(super) struct RollbackArgs {
-    /// Its name, such as shop/db
+    /// Secret name, such as shop/db
     name: String,
-    /// The version, as `secret history` shows it
+    /// Version to restore; see `secret history`
     #[arg(long, value_name = "NUMBER")]
     to: u64,
     #[command(flatten)]
@@ -46,22 +46,21 @@ pub(super) struct RollbackArgs {
     precondition: Precondition,
 }
 
-/// Bring back a deleted secret or folder, with all versions, or one deleted version.
+/// Restore a deleted secret, folder or version.
 ///
-/// A name that ends in / is that of a folder. Where there is another secret of the name by now, give that another one first,
-/// by `secret mv`.
+/// A name that ends in / is a folder. If the name has been reused, first rename the new secret with `secret mv`.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault secret undelete shop/db
   hyperion-vault secret undelete shop/db --version 3
   hyperion-vault secret list --deleted")]
 pub(super) struct UndeleteArgs {
-    /// Its name, such as shop/db
+    /// Secret name, such as shop/db
     name: String,
-    /// Which, of several that had the name: see `secret list --deleted` [default: the one that was deleted last]
+    /// ID from `secret list --deleted`, if several secrets had this name [default: the most recently deleted]
     #[arg(long)]
     id: Option<String>,
-    /// Only this version, which a client of Vault's API deleted
+    /// Restore only this deleted version
     #[arg(long, value_name = "NUMBER", conflicts_with = "id")]
     version: Option<u64>,
     #[command(flatten)]
@@ -71,83 +70,79 @@ pub(super) struct UndeleteArgs {
 pub(super) async fn history(client: &Client, args: &HistoryArgs) -> anyhow::Result<()> {
     let versions = match client.history(&args.name).await {
         Ok(versions) => versions,
-        Err(error) => return Err(unless_deleted(client, &args.name, error).await),
+        Err(error) => return Err(with_undelete_hint(client, &args.name, error).await),
     };
     output::print(&args.format, &versions, |versions| versions_table(versions))
 }
 
 pub(super) async fn roll_back(client: &Client, args: &RollbackArgs) -> anyhow::Result<()> {
-    let changed = args.precondition.apply(client).roll_back(&args.name, args.to).await.map_err(advise)?;
-    let what =
+    let changed = args.precondition.apply(client).roll_back(&args.name, args.to).await.map_err(with_hint)?;
+    let message =
         format!("{} is at version {}, with the value of version {}", changed.name, changed.version, args.to);
-    print_changed(client, &changed, &args.format, what).await
+    print_changed(client, &changed, &args.format, message).await
 }
 
 pub(super) async fn undelete(client: &Client, args: &UndeleteArgs) -> anyhow::Result<()> {
     if let Some(version) = args.version {
-        let back = client.undelete_version(&args.name, version).await.map_err(advise)?;
+        let restored = client.undelete_version(&args.name, version).await.map_err(with_hint)?;
         return print_changed(
             client,
-            &back,
+            &restored,
             &args.format,
-            format!("version {version} of {} is back", back.name),
+            format!("version {version} of {} is restored", restored.name),
         )
         .await;
     }
     if args.name.ends_with('/') && args.id.is_none() {
         return undelete_folder(client, args).await;
     }
-    let back = client.undelete(&args.name, args.id.as_deref()).await;
-    if back.as_ref().is_err_and(|error| error.status() == Some(CONFLICT)) {
-        bail!(
-            "there is another {0} by now: `secret mv {0}` gives it another name, and this one can come back",
-            args.name
-        );
+    let restored = client.undelete(&args.name, args.id.as_deref()).await;
+    if restored.as_ref().is_err_and(|error| error.status() == Some(CONFLICT)) {
+        bail!("another secret named {0} exists; rename it with `secret mv {0}` first", args.name);
     }
-    let back = back.map_err(advise)?;
-    print_changed(client, &back, &args.format, shown_back(&back)).await
+    let restored = restored.map_err(with_hint)?;
+    print_changed(client, &restored, &args.format, restored_message(&restored)).await
 }
 
-/// All of it but what there is again.
+/// Restores the secrets in a folder, skipping names that have been reused.
 async fn undelete_folder(client: &Client, args: &UndeleteArgs) -> anyhow::Result<()> {
-    let deleted = client.deleted_secrets(&args.name).await.map_err(advise)?;
+    let deleted = client.deleted_secrets(&args.name).await.map_err(with_hint)?;
     let names: BTreeSet<_> = deleted.into_iter().map(|secret| secret.name).collect();
     if names.is_empty() {
-        bail!("no deleted secret of {} is kept", args.name);
+        bail!("no recoverable secrets found in {}", args.name);
     }
     for name in names {
         match client.undelete(&name, None).await {
-            Err(error) if error.status() == Some(CONFLICT) => line(&format!("{name} is there already"))?,
-            back => {
-                let back = back.map_err(|error| advise(error).context(name))?;
-                output::print(&args.format, &back, shown_back)?;
+            Err(error) if error.status() == Some(CONFLICT) => line(&format!("{name} already exists"))?,
+            restored => {
+                let restored = restored.map_err(|error| with_hint(error).context(name))?;
+                output::print(&args.format, &restored, restored_message)?;
             }
         }
     }
     Ok(())
 }
 
-fn shown_back(back: &SecretMetadata) -> String {
-    format!("{} is back, at version {}", back.name, back.version)
+fn restored_message(restored: &SecretMetadata) -> String {
+    format!("{} is restored at version {}", restored.name, restored.version)
 }
 
-/// Why a secret can't be read, and the way back where it was deleted.
-pub(super) async fn unless_deleted(client: &Client, name: &str, error: ClientError) -> anyhow::Error {
+/// Adds an undelete hint to a read error if the secret is recoverable.
+pub(super) async fn with_undelete_hint(client: &Client, name: &str, error: ClientError) -> anyhow::Error {
     let is_missing = error.status() == Some(NOT_FOUND);
-    let error = advise(error);
+    let error = with_hint(error);
     if !is_missing {
         return error;
     }
-    // Who may not ask is told what there is to tell.
+    // If these lookups fail, report the original error.
     let deleted = client.deleted_secrets(name).await.unwrap_or_default();
-    let as_whole = deleted.into_iter().filter(|secret| secret.name == name).map(|secret| secret.deleted_at);
-    // Of one that has kept its name, as Vault's clients delete it, the last version says so.
+    let deletion_times =
+        deleted.into_iter().filter(|secret| secret.name == name).map(|secret| secret.deleted_at);
+    // A KV delete keeps the secret and marks its latest version as deleted.
     let last = client.history(name).await.ok().and_then(|mut versions| versions.pop());
     let last = last.filter(|version| version.state == VersionState::Deleted);
-    match as_whole.max().or(last.and_then(|version| version.deleted_at)) {
-        Some(at) => {
-            error.context(format!("{name} was deleted at {at}, and `secret undelete` brings it back"))
-        }
+    match deletion_times.max().or(last.and_then(|version| version.deleted_at)) {
+        Some(at) => error.context(format!("{name} was deleted at {at} (restore it with `secret undelete`)")),
         None => error,
     }
 }
@@ -186,9 +181,9 @@ fn day(time: &str) -> String {
 }
 
 pub(super) fn deleted_table(deleted: &[DeletedSecret]) -> String {
-    // A single one is brought back by its name.
+    // IDs are only needed when a name is ambiguous.
     let mut names = BTreeSet::new();
-    let several: BTreeSet<_> =
+    let ambiguous: BTreeSet<_> =
         deleted.iter().map(|secret| &secret.name).filter(|name| !names.insert(*name)).collect();
     let rows = deleted.iter().map(|secret| {
         [
@@ -197,7 +192,7 @@ pub(super) fn deleted_table(deleted: &[DeletedSecret]) -> String {
             whole_secs(&secret.deleted_at),
             or_dash(secret.deleted_by.as_ref()),
             day(&secret.kept_until),
-            or_dash(several.contains(&secret.name).then_some(&secret.id)),
+            or_dash(ambiguous.contains(&secret.name).then_some(&secret.id)),
         ]
     });
     table(["NAME", "VERSION", "DELETED", "BY", "KEPT UNTIL", "ID"], rows)

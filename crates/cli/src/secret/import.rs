@@ -1,4 +1,4 @@
-//! `secret import`: secrets out of the files that people keep them in, and out of what other tools export.
+//! `secret import`: imports configuration files and exports from other tools.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -18,24 +18,24 @@ use hyperion_vault_formats::{
 use hyperion_vault_formats::{read, write};
 use zeroize::Zeroizing;
 
-use super::compare::{Change, Parts, compare};
+use super::compare::{Change, Fields, compare};
 use crate::confirm::confirm;
-use crate::failure::{PRECONDITION_FAILED, advise};
-use crate::input::{read_whole, shown};
+use crate::failure::{PRECONDITION_FAILED, with_hint};
+use crate::field::{VALUE, all_fields};
+use crate::input::{display_name, read_bytes};
 use crate::output::{line, or_dash, table};
-use crate::part::{VALUE, parts_of};
 
 const DENIED: u16 = 403;
 const NOT_FOUND: u16 = 404;
-/// What nobody's own file has beside each other, and the tool that exports it.
-const OF_TOOLS: [([&str; 2], &str); 2] =
+/// Pairs of top-level keys that identify another tool's export.
+const TOOL_SIGNATURES: [([&str; 2], &str); 2] =
     [(["lease_id", "data"], "vault"), (["encrypted", "items"], "bitwarden")];
 
-/// Take over secrets from a file: a .env, JSON, YAML, properties of Java, or what another tool exported.
+/// Import secrets from .env, JSON, YAML or Java properties files, or from another tool's export.
 ///
-/// Shows first what would change, without any value, and asks. All entries of a file become one map, or with --each a secret
-/// each. Variables such as $HOME are never expanded. What a map has already and the file hasn't is removed from it; `secret
-/// history` has the version before.
+/// Shows a preview without values and asks for confirmation. The file becomes one map, or one secret per entry with
+/// --each. Variables such as $HOME are not expanded. An existing map is replaced, so keys missing from the file are
+/// removed. The import stops at a secret that changed after the preview.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault secret import .env --into app/staging
@@ -43,24 +43,24 @@ const OF_TOOLS: [([&str; 2], &str); 2] =
   vault kv get -format=json secret/shop | hyperion-vault secret import - --from vault --into shop --yes
   hyperion-vault secret import bitwarden_export.json --from bitwarden --into team")]
 pub(super) struct ImportArgs {
-    /// The file; `-` is standard input
+    /// File to import, or `-` for standard input
     file: PathBuf,
-    /// The map that it becomes, or the folder that its secrets are put in
+    /// Destination map or folder
     #[arg(long, value_name = "NAME", required_unless_present = "from")]
     into: Option<String>,
-    /// Make each entry a secret of its own
+    /// Store each entry as a separate secret
     #[arg(long)]
     each: bool,
-    /// What it is written in [default: as its name and its content say]
+    /// Input format [default: detected from the file name and content]
     #[arg(long, value_enum, conflicts_with = "from")]
     format: Option<FormatArg>,
-    /// The tool that exported it, unencrypted
+    /// Tool that produced the unencrypted export
     #[arg(long, value_enum, value_name = "TOOL")]
     from: Option<ToolArg>,
-    /// Show what would change, and change nothing
+    /// Show what would change without importing
     #[arg(long)]
     dry_run: bool,
-    /// Don't ask
+    /// Skip the confirmation prompt
     #[arg(long)]
     yes: bool,
 }
@@ -85,61 +85,61 @@ enum ToolArg {
     Bitwarden,
     /// `pass show NAME`
     Pass,
-    /// export.data out of a .1pux, or .csv
+    /// export.data from a .1pux archive, or .csv
     #[value(name = "1password")]
     OnePassword,
 }
 
-/// A secret that is to be.
-struct Planned {
+/// A secret parsed from the input.
+struct PlannedSecret {
     secret: SecretMaterial,
-    /// What a preview says of its parts, by their names.
+    /// Preview notes by field name.
     remarks: Vec<(String, String)>,
 }
 
-/// The same beside what there is.
+/// A planned secret and how it differs from the stored one.
 struct Step {
-    planned: Planned,
+    planned: PlannedSecret,
     /// A client conditional on the previewed version, or `None` if the secret is new.
     updater: Option<Client>,
-    /// By the name of the part; none where what is there can't be read.
+    /// Changes by field name, or `None` if the token cannot read the stored secret.
     changes: Option<Vec<(String, Change)>>,
 }
 
 pub(super) async fn import(client: &Client, args: &ImportArgs) -> anyhow::Result<()> {
-    let file = || shown(&args.file);
-    let bytes = read_whole(&args.file, FILE_BYTES_MAX as u64)?;
+    let file = || display_name(&args.file);
+    let bytes = read_bytes(&args.file, FILE_BYTES_MAX as u64)?;
     let (planned, left_out) = plan(args, &bytes).with_context(file)?;
     if planned.is_empty() {
-        bail!("{} holds no secret", file());
+        bail!("no secrets found in {}", file());
     }
     let steps = compare_with_vault(client, args.into.as_deref().unwrap_or_default(), planned).await?;
     line(&preview(&steps))?;
     for left in left_out {
         let field = left.field.map(|field| format!("#{field}")).unwrap_or_default();
-        line(&format!("left out: {}{field}: {}", left.path, left.reason.as_str()))?;
+        line(&format!("skipped: {}{field}: {}", left.path, left.reason.as_str()))?;
     }
-    let steps: Vec<_> = steps.into_iter().filter(Step::changes_something).collect();
+    let steps: Vec<_> = steps.into_iter().filter(Step::has_changes).collect();
     if steps.is_empty() {
-        return line("all of it is there already");
+        return line("already up to date");
     }
     if args.dry_run {
         return line("nothing was changed");
     }
     let count = steps.len();
     let secrets = if count == 1 { "1 secret is".to_owned() } else { format!("{count} secrets are") };
-    confirm(args.yes, &format!("{secrets} to be written."), "yes")?;
+    confirm(args.yes, &format!("{secrets} about to be written."), "yes")?;
     for (number, step) in steps.iter().enumerate() {
         let name = &step.planned.secret.name;
-        let so_far =
-            || format!("{name}; {number} of {count} are written, and the same command goes on from there");
-        step.carry_out(client).await.with_context(so_far)?;
+        let progress =
+            || format!("failed to import {name} ({number} of {count} written; rerun the command to resume)");
+        step.apply(client).await.with_context(progress)?;
     }
     line(&format!("{secrets} written"))
 }
 
-/// All secrets that a file makes, and what it has beside them.
-fn plan(args: &ImportArgs, bytes: &[u8]) -> anyhow::Result<(Vec<Planned>, Vec<LeftOut>)> {
+/// Parses the input into secrets and skipped items.
+fn plan(args: &ImportArgs, bytes: &[u8]) -> anyhow::Result<(Vec<PlannedSecret>, Vec<LeftOut>)> {
     let into = args.into.as_deref().unwrap_or_default().trim_end_matches('/');
     let (found, left_out) = match args.from {
         Some(tool) => {
@@ -147,37 +147,40 @@ fn plan(args: &ImportArgs, bytes: &[u8]) -> anyhow::Result<(Vec<Planned>, Vec<Le
             (export.secrets.into_iter().map(|secret| (secret.path, secret.fields)).collect(), export.left_out)
         }
         None => {
-            let of_name = InputFormat::of_file(&args.file.to_string_lossy());
-            let format = args.format.map(InputFormat::from).or(of_name);
+            let from_name = InputFormat::of_file(&args.file.to_string_lossy());
+            let format = args.format.map(InputFormat::from).or(from_name);
             let entries = read(bytes, format)?;
-            let of_tool = OF_TOOLS.iter().find(|(keys, _)| keys.iter().all(|key| entries.get(key).is_some()));
-            if let Some((_, tool)) = of_tool.filter(|_| args.format.is_none()) {
-                bail!("is an export, which --from {tool} takes apart; --format json takes it as it is");
+            let detected =
+                TOOL_SIGNATURES.iter().find(|(keys, _)| keys.iter().all(|key| entries.get(key).is_some()));
+            if let Some((_, tool)) = detected.filter(|_| args.format.is_none()) {
+                bail!(
+                    "this looks like another tool's export; pass --from {tool}, or --format json to import it as plain JSON"
+                );
             }
             (vec![(String::new(), entries)], Vec::new())
         }
     };
     let mut planned = Vec::new();
     for (path, entries) in found.iter().filter(|(_, entries)| !entries.is_empty()) {
-        let name = joined(into, path);
+        let name = join_path(into, path);
         if args.each {
             for (key, entry) in entries.iter() {
-                planned.push(of_entry(joined(&name, key), entry)?);
+                planned.push(plan_value(join_path(&name, key), entry)?);
             }
         } else if name.is_empty() {
-            bail!("the export doesn't say what its secret is called: give --into");
+            bail!("the export does not include a secret name; pass --into");
         } else {
-            planned.push(of_entries(name, entries)?);
+            planned.push(plan_map(name, entries)?);
         }
     }
     let mut names = BTreeSet::new();
-    if let Some(twice) = planned.iter().find(|planned| !names.insert(planned.secret.name.as_str())) {
-        bail!("{} would be written twice", twice.secret.name);
+    if let Some(duplicate) = planned.iter().find(|planned| !names.insert(planned.secret.name.as_str())) {
+        bail!("{} would be written twice", duplicate.secret.name);
     }
     Ok((planned, left_out))
 }
 
-fn joined(folder: &str, name: &str) -> String {
+fn join_path(folder: &str, name: &str) -> String {
     match (folder, name) {
         ("", name) => name.to_owned(),
         (folder, "") => folder.to_owned(),
@@ -185,15 +188,15 @@ fn joined(folder: &str, name: &str) -> String {
     }
 }
 
-fn of_entries(name: String, entries: &Entries) -> anyhow::Result<Planned> {
+fn plan_map(name: String, entries: &Entries) -> anyhow::Result<PlannedSecret> {
     let json = write(entries, OutputFormat::Json)?.text;
     let remarks = entries.iter().map(|(key, entry)| (key.to_owned(), remarks(entry)));
-    Planned::new(name, Material::Map(SecretText::new(json)), remarks.collect())
+    PlannedSecret::new(name, Material::Map(SecretText::new(json)), remarks.collect())
 }
 
-fn of_entry(name: String, entry: &Entry) -> anyhow::Result<Planned> {
+fn plan_value(name: String, entry: &Entry) -> anyhow::Result<PlannedSecret> {
     let text = SecretText::new(Zeroizing::new(entry.text().to_owned()));
-    Planned::new(name, Material::Text(text), vec![(VALUE.to_owned(), remarks(entry))])
+    PlannedSecret::new(name, Material::Text(text), vec![(VALUE.to_owned(), remarks(entry))])
 }
 
 fn remarks(entry: &Entry) -> String {
@@ -204,56 +207,65 @@ fn remarks(entry: &Entry) -> String {
     }
 }
 
-impl Planned {
-    fn new(name: String, material: Material, remarks: Vec<(String, String)>) -> anyhow::Result<Planned> {
-        SecretName::parse(&name).with_context(|| format!("{name:?} is no name of a secret"))?;
+impl PlannedSecret {
+    fn new(
+        name: String,
+        material: Material,
+        remarks: Vec<(String, String)>,
+    ) -> anyhow::Result<PlannedSecret> {
+        SecretName::parse(&name).with_context(|| format!("invalid secret name {name:?}"))?;
         let secret = SecretMaterial::new(name, Kind::Manual, 0, material, Timestamp::from_unix_ms(0));
-        Ok(Planned { secret, remarks })
+        Ok(PlannedSecret { secret, remarks })
     }
 }
 
-/// Only what is there is read.
-async fn compare_with_vault(client: &Client, into: &str, planned: Vec<Planned>) -> anyhow::Result<Vec<Step>> {
-    let there = client.list_secrets(into.trim_end_matches('/')).await.map_err(advise)?;
-    let there: BTreeMap<_, _> = there.into_iter().map(|secret| (secret.name, secret.version)).collect();
+/// Lists the destination first, so that only existing secrets are read.
+async fn compare_with_vault(
+    client: &Client,
+    into: &str,
+    planned: Vec<PlannedSecret>,
+) -> anyhow::Result<Vec<Step>> {
+    let existing = client.list_secrets(into.trim_end_matches('/')).await.map_err(with_hint)?;
+    let existing: BTreeMap<_, _> = existing.into_iter().map(|secret| (secret.name, secret.version)).collect();
     let mut steps = Vec::new();
     for planned in planned {
-        let mut updater = there.get(&planned.secret.name).map(|version| client.if_version(*version));
-        let known = match &mut updater {
-            Some(updater) => known_parts(updater, &planned.secret).await?,
-            None => Some(Parts::new()),
+        let mut updater = existing.get(&planned.secret.name).map(|version| client.if_version(*version));
+        let stored = match &mut updater {
+            Some(updater) => stored_fields(updater, &planned.secret).await?,
+            None => Some(Fields::new()),
         };
-        let parts: Parts = parts_of(&planned.secret)?.into_iter().collect();
+        let parts: Fields = all_fields(&planned.secret)?.into_iter().collect();
         let owned = |(name, change): (&str, Change)| (name.to_owned(), change);
-        let changes = known.map(|known| compare(&known, &parts).into_iter().map(owned).collect());
+        let changes = stored.map(|stored| compare(&stored, &parts).into_iter().map(owned).collect());
         steps.push(Step { planned, updater, changes });
     }
     Ok(steps)
 }
 
-/// None where the token may write and not read.
-async fn known_parts(client: &mut Client, planned: &SecretMaterial) -> anyhow::Result<Option<Parts>> {
+/// Reads the stored fields and makes `client` conditional on that version. Returns `None` if the token cannot read
+/// them.
+async fn stored_fields(client: &mut Client, planned: &SecretMaterial) -> anyhow::Result<Option<Fields>> {
     let name = &planned.name;
     match client.read_material(name, None).await {
-        Ok(known) if what_it_is(&known.material) != what_it_is(&planned.material) => bail!(
-            "{name} is {} and stays so, and the file has {} for it: give another name, or move it by `secret mv`; nothing \
-             was changed",
-            what_it_is(&known.material),
-            what_it_is(&planned.material)
+        Ok(stored) if format_name(&stored.material) != format_name(&planned.material) => bail!(
+            "{name} is {} and cannot be replaced by {}; choose another name or rename it with `secret mv` \
+             (nothing was changed)",
+            format_name(&stored.material),
+            format_name(&planned.material)
         ),
-        Ok(known) => {
-            *client = client.if_unchanged(&known);
-            Ok(Some(parts_of(&known)?.into_iter().collect()))
+        Ok(stored) => {
+            *client = client.if_unchanged(&stored);
+            Ok(Some(all_fields(&stored)?.into_iter().collect()))
         }
         Err(error) if error.status() == Some(DENIED) => Ok(None),
-        // Its value was deleted and the name kept, as Vault's clients delete it.
-        Err(error) if error.status() == Some(NOT_FOUND) => Ok(Some(Parts::new())),
-        Err(error) => Err(advise(error).context(name.to_owned())),
+        // The secret exists, but its current version is deleted.
+        Err(error) if error.status() == Some(NOT_FOUND) => Ok(Some(Fields::new())),
+        Err(error) => Err(with_hint(error).context(name.to_owned())),
     }
 }
 
-/// What a secret stays for as long as it is there.
-fn what_it_is(material: &Material) -> &'static str {
+/// Describes the secret's format, which cannot change after creation.
+fn format_name(material: &Material) -> &'static str {
     match material {
         Material::Map(_) => "a map",
         Material::UserPass { .. } => "a username with a password",
@@ -262,13 +274,13 @@ fn what_it_is(material: &Material) -> &'static str {
 }
 
 impl Step {
-    fn changes_something(&self) -> bool {
+    fn has_changes(&self) -> bool {
         let all_same =
             |changes: &Vec<(String, Change)>| changes.iter().all(|(_, change)| *change == Change::Same);
         self.updater.is_none() || !self.changes.as_ref().is_some_and(all_same)
     }
 
-    async fn carry_out(&self, client: &Client) -> anyhow::Result<()> {
+    async fn apply(&self, client: &Client) -> anyhow::Result<()> {
         let SecretMaterial { name, material, .. } = &self.planned.secret;
         let options = PutOptions::default();
         let result = match &self.updater {
@@ -278,7 +290,7 @@ impl Step {
         if result.as_ref().is_err_and(|error| error.status() == Some(PRECONDITION_FAILED)) {
             bail!("the secret changed after the preview and was not overwritten");
         }
-        result.map_err(advise)
+        result.map_err(with_hint)
     }
 }
 
@@ -286,7 +298,7 @@ fn preview(steps: &[Step]) -> String {
     let rows = steps.iter().flat_map(|step| {
         let (name, remarks) = (&step.planned.secret.name, &step.planned.remarks);
         let remark = move |part: &str| {
-            let remark = remarks.iter().find(|(known, _)| known == part).map(|(_, remark)| remark);
+            let remark = remarks.iter().find(|(stored, _)| stored == part).map(|(_, remark)| remark);
             or_dash(remark.filter(|remark| !remark.is_empty()))
         };
         let row =
@@ -298,7 +310,7 @@ fn preview(steps: &[Step]) -> String {
             None => remarks.iter().map(|(part, _)| row(part, "replaced")).collect(),
         }
     });
-    table(["SECRET", "PART", "IS", "REMARK"], rows)
+    table(["SECRET", "FIELD", "CHANGE", "NOTE"], rows)
 }
 
 impl From<FormatArg> for InputFormat {

@@ -1,4 +1,4 @@
-//! `secret put`: a value for a secret, and the secret if there is none.
+//! `secret put`: creates or updates a secret.
 
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
@@ -17,27 +17,26 @@ use hyperion_vault_formats::{Entries, OutputFormat, write};
 use zeroize::Zeroizing;
 
 use super::precondition::Precondition;
-use super::{described, extent, kind_name, metadata, print_change, print_changed};
+use super::{find_secret, input_mode, kind_name, metadata, print_change, print_changed};
 use crate::duration::parse_secs;
-use crate::failure::{advise, in_typed_words};
-use crate::input::{read_text, read_whole};
-use crate::material;
+use crate::failure::{use_flag_names, with_hint};
+use crate::input::{read_bytes, read_text};
 use crate::output::Format;
+use crate::value_input;
 
-/// A target names a few hosts and roles.
 const TARGET_FILE_BYTES_MAX: u64 = 1 << 16;
-/// What the vault answers to a value for a secret that has a username and a password.
+/// The status for invalid input, including `value` sent to a username/password secret.
 const INVALID: u16 = 400;
 const NOT_FOUND: u16 = 404;
 const CONFLICT: u16 = 409;
-/// What to do where the pipe holds nothing.
-const IF_EMPTY: &str = "for an empty value give --value-file /dev/null, and to keep the value --keep-value";
+const EMPTY_INPUT_HINT: &str =
+    "pass --value-file /dev/null for an empty value, or --keep-value to keep the current one";
 
-/// Create a secret, or give it a new value.
+/// Create or update a secret.
 ///
-/// The value comes from a pipe, a file or a prompt without echo, never from an argument. One line's end at its end is left
-/// off. With --username it is a password, and so it is for a secret that has a username. An automatic secret makes its own
-/// unless --value-file is given.
+/// The value is read from a pipe, a file or a hidden prompt, never from an argument. One trailing newline is removed.
+/// If the secret has a username, the value is its password. With --kind automatic the value is generated, unless
+/// --value-file, --target or --applied is given. Use --if-version 0 to avoid overwriting an existing secret.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault secret put shop/api-key
@@ -48,50 +47,50 @@ const IF_EMPTY: &str = "for an empty value give --value-file /dev/null, and to k
   hyperion-vault secret put shop/queue --kind automatic --rotate-every 30d --grace 1d
   hyperion-vault secret put shop/db --kind automatic --rotate-every 1d --username shop --target target.json")]
 pub(super) struct PutArgs {
-    /// Its name, such as shop/db
+    /// Secret name, such as shop/db
     name: String,
-    /// Who changes it: people, or the vault on a schedule. A secret that is there stays of its kind
+    /// Whether the secret is updated manually or rotated on a schedule; fixed at creation
     #[arg(long, value_enum)]
     kind: Option<KindArg>,
-    /// A username, to which the value is the password
+    /// Username to store; the value becomes the password
     #[arg(long)]
     username: Option<String>,
-    /// Where the value is read from; `-` is standard input
+    /// Read the value from this file, or `-` for standard input
     #[arg(long, value_name = "FILE")]
     value_file: Option<PathBuf>,
-    /// Take it byte for byte: a line's end at its end and a byte-order mark before it too
+    /// Keep a trailing newline and a byte-order mark in the value
     #[arg(long)]
     exact: bool,
-    /// Give this member of a map another value, and leave the others as they are
+    /// Set this key of a map and leave the other keys unchanged
     #[arg(long, value_name = "NAME", conflicts_with_all = ["binary", "keep_value", "username", "kind", "description", "rotate_every", "grace", "target", "generator", "applied"])]
     field: Option<String>,
-    /// Take bytes that are no text, such as a keystore
+    /// Store binary data, such as a keystore
     #[arg(long, conflicts_with_all = ["exact", "keep_value", "username", "kind", "rotate_every", "grace", "target", "generator", "applied"])]
     binary: bool,
-    /// What it is, for people
+    /// Description of the secret
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
-    /// How often the vault changes it, such as 12h or 30d
+    /// Rotation interval, such as 12h or 30d
     #[arg(long, value_name = "TIME", value_parser = parse_secs)]
     rotate_every: Option<u64>,
     /// How long the superseded version stays valid, such as 15m or 1h
     #[arg(long, value_name = "TIME", value_parser = parse_secs)]
     grace: Option<u64>,
-    /// Where rotations apply the new password: a file with the target as JSON, see docs/rotation.md. The value is the
-    /// password that the database has
+    /// JSON file describing the database to update on rotation (see docs/rotation.md); the value must be its current
+    /// password
     #[arg(long, value_name = "FILE")]
     target: Option<PathBuf>,
-    /// How a value is generated, such as 24 characters, or 24 out of some: 24:abcdef0123456789
+    /// Length and optional alphabet of generated values, such as 24 or 24:abcdef0123456789
     #[arg(long, value_name = "LENGTH[:ALPHABET]", value_parser = parse_generator)]
     generator: Option<GeneratorInfo>,
-    /// Characters of which every generated value has at least one, such as 0123456789; several are allowed, and '' is none
-    /// [default: what the secret's generator requires already]
+    /// Require at least one of these characters in generated values (repeatable; '' clears) [default: the current
+    /// requirements]
     #[arg(long, value_name = "CHARACTERS", requires = "generator", allow_hyphen_values = true)]
     require: Vec<String>,
-    /// Tell the vault a password that the target has already
+    /// Store a password that is already set on the target, without applying it
     #[arg(long)]
     applied: bool,
-    /// Change what is given, and keep the value of a secret that is there
+    /// Update only the settings of an existing secret
     #[arg(long, conflicts_with_all = ["value_file", "exact", "username"])]
     keep_value: bool,
     #[command(flatten)]
@@ -106,17 +105,17 @@ enum KindArg {
     Automatic,
 }
 
-/// Gives a secret that is there a new value, and creates one that isn't.
+/// Tries an update first and falls back to creating the secret.
 pub(super) async fn put(client: &Client, args: &PutArgs) -> anyhow::Result<()> {
     let client = &args.precondition.apply(client);
     if args.binary {
         return put_bytes(client, args).await;
     }
     if let Some(field) = &args.field {
-        return put_member(client, args, field).await;
+        return put_field(client, args, field).await;
     }
-    // Before somebody types a value for nothing.
-    let generator = generator_of(client, args).await?;
+    // Validate the generator before prompting for a value.
+    let generator = resolve_generator(client, args).await?;
     let value = read_value(args)?;
     let (value, password) = if args.username.is_some() { (None, value) } else { (value, None) };
     let mut request = UpdateSecretRequest {
@@ -131,52 +130,60 @@ pub(super) async fn put(client: &Client, args: &PutArgs) -> anyhow::Result<()> {
     };
     let may_create = !args.keep_value && args.precondition.allows_create();
     let is_new = match args.kind {
-        Some(kind) => !is_there(client, &args.name, kind.into()).await? && may_create,
+        Some(kind) => !exists(client, &args.name, kind.into()).await? && may_create,
         None => false,
     };
-    let refused = match is_new {
+    let rejection = match is_new {
         true => None,
         false => match update(client, args, &mut request).await {
             Ok(changed) => return print_update(client, &args.format, &changed).await,
-            // Who may only create is refused whether or not it is there.
-            Err(refused) if matches!(refused.status(), Some(403 | 404)) && may_create => Some(refused),
-            Err(refused) => return Err(advise(refused)),
+            // A create-only token gets 403 whether or not the secret exists.
+            Err(rejection) if matches!(rejection.status(), Some(403 | 404)) && may_create => Some(rejection),
+            Err(rejection) => return Err(with_hint(rejection)),
         },
     };
-    match (client.create_secret(&creation(args, request)).await, refused) {
+    match (client.create_secret(&create_request(args, request)).await, rejection) {
         (Ok(_), _) => print_change(client, &args.name, &args.format, "is created").await,
-        (Err(error), Some(refused)) if error.status() == Some(CONFLICT) => Err(advise(refused)),
-        (Err(error), _) => Err(advise(error)),
+        (Err(error), Some(rejection)) if error.status() == Some(CONFLICT) => Err(with_hint(rejection)),
+        (Err(error), _) => Err(with_hint(error)),
     }
 }
 
-/// A map of this one member where there is none.
-async fn put_member(client: &Client, args: &PutArgs, field: &str) -> anyhow::Result<()> {
-    let value = material::read("Value", args.value_file.as_deref(), extent(args.exact), true, IF_EMPTY)?;
+/// Sets one key, creating the map if necessary.
+async fn put_field(client: &Client, args: &PutArgs, field: &str) -> anyhow::Result<()> {
+    let value = value_input::read(
+        "Value",
+        args.value_file.as_deref(),
+        input_mode(args.exact),
+        true,
+        EMPTY_INPUT_HINT,
+    )?;
     let mut entries = Entries::default();
     entries.insert(field, Zeroizing::new(value.expose().to_owned())).with_context(|| format!("{field:?}"))?;
-    let member = SecretText::new(write(&entries, OutputFormat::Json)?.text);
-    let refused = match patch(client, &args.name, &member).await {
+    let patch_body = SecretText::new(write(&entries, OutputFormat::Json)?.text);
+    let rejection = match patch(client, &args.name, &patch_body).await {
         Ok(changed) => return print_update(client, &args.format, &changed).await,
-        Err(refused) if refused.status() == Some(CONFLICT) => refused,
-        Err(refused) if refused.status() == Some(NOT_FOUND) && args.precondition.allows_create() => refused,
-        Err(refused) => return Err(advise(refused)),
+        Err(rejection) if rejection.status() == Some(CONFLICT) => rejection,
+        Err(rejection) if rejection.status() == Some(NOT_FOUND) && args.precondition.allows_create() => {
+            rejection
+        }
+        Err(rejection) => return Err(with_hint(rejection)),
     };
-    let (material, options) = (Material::Map(member), PutOptions::default());
-    if refused.status() == Some(CONFLICT) {
-        // Its value was deleted and the name kept, as Vault's clients delete it: there is nothing that the member could join.
-        let Some(deleted) = described(client, &args.name).await?.filter(|secret| !secret.is_readable())
+    let (material, options) = (Material::Map(patch_body), PutOptions::default());
+    if rejection.status() == Some(CONFLICT) {
+        // If the current version is deleted there is nothing to patch, so write a new map.
+        let Some(deleted) = find_secret(client, &args.name).await?.filter(|secret| !secret.is_readable())
         else {
-            return Err(advise(refused));
+            return Err(with_hint(rejection));
         };
         let version = args.precondition.or_version(deleted.metadata.version);
         let changed = client.if_version(version).update_material(&args.name, Some(&material), &options).await;
-        return print_update(client, &args.format, &changed.map_err(advise)?).await;
+        return print_update(client, &args.format, &changed.map_err(with_hint)?).await;
     }
     match client.create_material(&args.name, &material, &options).await {
         Ok(_) => print_change(client, &args.name, &args.format, "is created").await,
-        Err(error) if error.status() == Some(CONFLICT) => Err(advise(refused)),
-        Err(error) => Err(advise(error)),
+        Err(error) if error.status() == Some(CONFLICT) => Err(with_hint(rejection)),
+        Err(error) => Err(with_hint(error)),
     }
 }
 
@@ -205,30 +212,32 @@ fn requires_version(error: &ClientError) -> bool {
 
 async fn put_bytes(client: &Client, args: &PutArgs) -> anyhow::Result<()> {
     if args.value_file.is_none() && io::stdin().is_terminal() {
-        bail!("bytes come from a pipe or from --value-file");
+        bail!("--binary requires piped input or --value-file");
     }
-    let bytes = read_whole(args.value_file.as_deref().unwrap_or(Path::new("-")), VALUE_BYTES_MAX as u64)?;
+    let bytes = read_bytes(args.value_file.as_deref().unwrap_or(Path::new("-")), VALUE_BYTES_MAX as u64)?;
     if args.value_file.is_none() && bytes.is_empty() {
-        bail!("standard input holds nothing, and nothing was changed; {IF_EMPTY}");
+        bail!("standard input is empty, so nothing was changed; {EMPTY_INPUT_HINT}");
     }
     let options = PutOptions::default();
     let options = args.description.iter().fold(options, |options, text| options.description(text));
     let material = Material::Bytes(bytes);
-    let refused = match client.update_material(&args.name, Some(&material), &options).await {
+    let rejection = match client.update_material(&args.name, Some(&material), &options).await {
         Ok(changed) => return print_update(client, &args.format, &changed).await,
-        Err(refused) if matches!(refused.status(), Some(403 | 404)) && args.precondition.allows_create() => {
-            refused
+        Err(rejection)
+            if matches!(rejection.status(), Some(403 | 404)) && args.precondition.allows_create() =>
+        {
+            rejection
         }
-        Err(refused) => return Err(advise(refused)),
+        Err(rejection) => return Err(with_hint(rejection)),
     };
     match client.create_material(&args.name, &material, &options).await {
         Ok(_) => print_change(client, &args.name, &args.format, "is created").await,
-        Err(error) if error.status() == Some(CONFLICT) => Err(advise(refused)),
-        Err(error) => Err(advise(error)),
+        Err(error) if error.status() == Some(CONFLICT) => Err(with_hint(rejection)),
+        Err(error) => Err(with_hint(error)),
     }
 }
 
-/// A value for a secret that has a username is its new password.
+/// Updates the secret, resending the value as a password if the secret has a username.
 async fn update(
     client: &Client,
     args: &PutArgs,
@@ -236,7 +245,7 @@ async fn update(
 ) -> Result<SecretMetadata, ClientError> {
     let changed = client.update_secret(&args.name, request, args.applied).await;
     match &changed {
-        Err(refused) if refused.status() == Some(INVALID) && request.value.is_some() => {}
+        Err(rejection) if rejection.status() == Some(INVALID) && request.value.is_some() => {}
         _ => return changed,
     }
     let is_userpass = metadata(client, &args.name)
@@ -250,20 +259,20 @@ async fn update(
 }
 
 async fn print_update(client: &Client, format: &Format, changed: &SecretMetadata) -> anyhow::Result<()> {
-    let what = format!("{} is at version {}", changed.name, changed.version);
-    print_changed(client, changed, format, what).await
+    let label = format!("{} is at version {}", changed.name, changed.version);
+    print_changed(client, changed, format, label).await
 }
 
-/// Whether there is such a secret; one of another kind is refused, since it would stay as it is.
-async fn is_there(client: &Client, name: &str, kind: Kind) -> anyhow::Result<bool> {
+/// Returns whether the secret exists. Fails if its kind differs, because the kind is immutable.
+async fn exists(client: &Client, name: &str, kind: Kind) -> anyhow::Result<bool> {
     let Some(secret) = metadata(client, name).await? else { return Ok(false) };
     if secret.kind != kind {
-        bail!("{name} is {} and stays so; nothing was changed", kind_name(secret.kind));
+        bail!("{name} is {} and its kind cannot be changed", kind_name(secret.kind));
     }
     Ok(true)
 }
 
-fn creation(args: &PutArgs, request: UpdateSecretRequest) -> CreateSecretRequest {
+fn create_request(args: &PutArgs, request: UpdateSecretRequest) -> CreateSecretRequest {
     let UpdateSecretRequest { value, username, password, description, target, generator, .. } = request;
     CreateSecretRequest {
         name: args.name.clone(),
@@ -280,54 +289,55 @@ fn creation(args: &PutArgs, request: UpdateSecretRequest) -> CreateSecretRequest
 }
 
 fn read_value(args: &PutArgs) -> anyhow::Result<Option<SecretText>> {
-    // What a target has, the vault can't make up.
+    // A target's existing password cannot be generated.
     let is_given = args.value_file.is_some() || args.target.is_some() || args.applied;
     let is_generated = matches!(args.kind, Some(KindArg::Automatic)) && !is_given;
     if is_generated || args.keep_value {
-        return material::expect_none().map(|()| None);
+        return value_input::expect_none().map(|()| None);
     }
-    let what = if args.username.is_some() { "Password" } else { "Value" };
-    material::read(what, args.value_file.as_deref(), extent(args.exact), true, IF_EMPTY).map(Some)
+    let label = if args.username.is_some() { "Password" } else { "Value" };
+    value_input::read(label, args.value_file.as_deref(), input_mode(args.exact), true, EMPTY_INPUT_HINT)
+        .map(Some)
 }
 
 fn read_target(path: &Path) -> anyhow::Result<TargetInfo> {
     let text = read_text(path, TARGET_FILE_BYTES_MAX)?;
-    serde_json::from_str(&text).with_context(|| format!("{}: no target", path.display()))
+    serde_json::from_str(&text).with_context(|| format!("{}: invalid rotation target", path.display()))
 }
 
 fn parse_generator(text: &str) -> Result<GeneratorInfo, String> {
     let (length, alphabet) = text.split_once(':').map_or((text, None), |(length, rest)| (length, Some(rest)));
-    let length = length.parse().map_err(|_| "must begin with a number of characters")?;
+    let length = length.parse().map_err(|_| "must start with a length, such as 24")?;
     let generator = GeneratorInfo::new(length, alphabet.map(str::to_owned));
     generator.parse().map_err(|error| error.to_string())?;
     Ok(generator)
 }
 
-/// The generator that is asked for. What the secret's own requires of every value stays, unless it is given anew.
-async fn generator_of(client: &Client, args: &PutArgs) -> anyhow::Result<Option<GeneratorInfo>> {
+/// Builds the requested generator, keeping the existing character requirements unless `--require` is given.
+async fn resolve_generator(client: &Client, args: &PutArgs) -> anyhow::Result<Option<GeneratorInfo>> {
     let Some(generator) = args.generator.clone() else { return Ok(None) };
     if !args.require.is_empty() {
         let sets = args.require.iter().map(String::as_str).filter(|set| !set.is_empty());
         let generator = generator.requiring(sets);
         if let Err(error) = generator.parse() {
-            bail!("{}; nothing was changed", in_typed_words(&error.to_string()));
+            bail!("{}; nothing was changed", use_flag_names(&error.to_string()));
         }
         return Ok(Some(generator));
     }
     match metadata(client, &args.name).await?.and_then(|secret| secret.generator) {
-        Some(known) => requiring_as(&known, generator).map(Some),
+        Some(current) => inherit_requirements(&current, generator).map(Some),
         None => Ok(Some(generator)),
     }
 }
 
-fn requiring_as(known: &GeneratorInfo, generator: GeneratorInfo) -> anyhow::Result<GeneratorInfo> {
-    let known = known.parse().context("the generator that the secret has")?;
-    let generator = generator.requiring(known.required());
+fn inherit_requirements(current: &GeneratorInfo, generator: GeneratorInfo) -> anyhow::Result<GeneratorInfo> {
+    let current = current.parse().context("the secret's current generator is invalid")?;
+    let generator = generator.requiring(current.required());
     if generator.parse().is_err() {
-        let sets = known.required().collect::<Vec<_>>().join(" and of ");
+        let sets = current.required().collect::<Vec<_>>().join(", ");
         bail!(
-            "every value of the secret has at least one character of {sets}, and --generator leaves no room for that; \
-             nothing was changed; give the alphabet too, or what is required from now on by --require, with '' for nothing"
+            "--generator cannot satisfy the secret's required character sets ({sets}); include them in the \
+             alphabet or replace them with --require ('' clears them)"
         );
     }
     Ok(generator)
@@ -346,16 +356,16 @@ impl From<KindArg> for Kind {
 mod tests {
     use super::*;
 
-    /// `--generator 24` dropped without a word what the secret's generator required.
+    /// Regression test: `--generator 24` silently dropped the character requirements.
     #[test]
-    fn another_length_keeps_what_a_generator_requires_or_is_refused() {
+    fn new_generator_keeps_requirements() {
         let (alphabet, sets) = ("abcdefghijkmnpqrstuvwxyz23456789!#%", ["23456789", "!#%"]);
-        let of_length = |length| GeneratorInfo::new(length, Some(alphabet.to_owned()));
-        let known = of_length(20).requiring(sets);
-        assert_eq!(requiring_as(&known, of_length(24)).unwrap(), of_length(24).requiring(sets));
-        // The alphabet of every value has no `!`.
-        let refusal = requiring_as(&known, GeneratorInfo::new(24, None)).unwrap_err().to_string();
-        assert!(refusal.contains("of 23456789 and of !#%") && refusal.contains("--require"), "{refusal}");
-        assert_eq!(requiring_as(&of_length(20), of_length(24)).unwrap(), of_length(24));
+        let with_length = |length| GeneratorInfo::new(length, Some(alphabet.to_owned()));
+        let current = with_length(20).requiring(sets);
+        assert_eq!(inherit_requirements(&current, with_length(24)).unwrap(), with_length(24).requiring(sets));
+        // The default alphabet has no `!`.
+        let refusal = inherit_requirements(&current, GeneratorInfo::new(24, None)).unwrap_err().to_string();
+        assert!(refusal.contains("(23456789, !#%)") && refusal.contains("--require"), "{refusal}");
+        assert_eq!(inherit_requirements(&with_length(20), with_length(24)).unwrap(), with_length(24));
     }
 }

@@ -1,4 +1,4 @@
-//! Finding secrets by a part of their names, and giving them other names: `secret find`, `cp` and `mv`.
+//! `secret find`, `cp` and `mv`.
 
 use std::collections::BTreeSet;
 
@@ -8,16 +8,16 @@ use hyperion_vault_api::client::Client;
 
 use super::precondition::Precondition;
 use super::secrets_table;
-use crate::failure::advise;
+use crate::failure::with_hint;
 use crate::output::{self, Format, line};
-use crate::server::complain;
+use crate::server::report_error;
 
-/// Find secrets by a part of their names. Neither values nor the keys of maps are searched.
+/// Search secret names. Values and map keys are not searched.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault secret find password")]
 pub(super) struct FindArgs {
-    /// What the name has anywhere, in capitals or not
+    /// Case-insensitive substring to search for
     part: String,
     #[command(flatten)]
     format: Format,
@@ -25,8 +25,7 @@ pub(super) struct FindArgs {
 
 /// Copy a secret or a folder, with all versions.
 ///
-/// Nobody sees a value: the vault seals it anew. What is there already is never overwritten. A name that ends in / is that of
-/// a folder.
+/// Values are re-encrypted on the server. Existing secrets are never overwritten. A name that ends in / is a folder.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault secret cp shop/db shop/db-2
@@ -35,18 +34,18 @@ pub(super) struct FindArgs {
 pub(super) struct CopyArgs {
     /// A secret or a folder
     from: String,
-    /// The new name, or the folder to copy it to
+    /// Destination name or folder
     to: String,
-    /// Leave out what is there already, as to go on with a copy that was interrupted
+    /// Skip existing secrets, for example to resume an interrupted copy
     #[arg(long, short = 'n')]
     no_clobber: bool,
     #[command(flatten)]
     precondition: Precondition,
 }
 
-/// Give a secret or a folder another name; its versions go with it.
+/// Move or rename a secret or folder, with all versions.
 ///
-/// What is there already is never overwritten. A name that ends in / is that of a folder.
+/// Existing secrets are never overwritten. A name that ends in / is a folder.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault secret mv shop/db shop/database
@@ -54,97 +53,97 @@ pub(super) struct CopyArgs {
 pub(super) struct MoveArgs {
     /// A secret or a folder
     from: String,
-    /// The new name, or the folder to move it to
+    /// Destination name or folder
     to: String,
     #[command(flatten)]
     precondition: Precondition,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Verb {
+enum Operation {
     Copy,
     Move,
 }
 
-/// Names now, and names to be.
+/// Source and destination names.
 type Pairs = Vec<(String, String)>;
 
 pub(super) async fn find(client: &Client, args: &FindArgs) -> anyhow::Result<()> {
-    let found = client.describe_secrets("", &args.part).await.map_err(advise)?;
+    let found = client.describe_secrets("", &args.part).await.map_err(with_hint)?;
     if found.is_empty() && !args.format.json {
-        complain("no secret has that in its name; values and the keys of maps aren't searched");
+        report_error("no matching secret names; values and map keys are not searched");
         return Ok(());
     }
     output::print(&args.format, &found, |found| secrets_table(found))
 }
 
 pub(super) async fn copy(client: &Client, args: &CopyArgs) -> anyhow::Result<()> {
-    relocate(client, &args.from, &args.to, Verb::Copy, args.no_clobber, &args.precondition).await
+    relocate(client, &args.from, &args.to, Operation::Copy, args.no_clobber, &args.precondition).await
 }
 
 pub(super) async fn move_to(client: &Client, args: &MoveArgs) -> anyhow::Result<()> {
-    relocate(client, &args.from, &args.to, Verb::Move, false, &args.precondition).await
+    relocate(client, &args.from, &args.to, Operation::Move, false, &args.precondition).await
 }
 
-/// `leaves_out`: what is there already, rather than stopping at it.
 async fn relocate(
     client: &Client,
     from: &str,
     to: &str,
-    verb: Verb,
-    leaves_out: bool,
+    operation: Operation,
+    skip_existing: bool,
     precondition: &Precondition,
 ) -> anyhow::Result<()> {
     let listed = names(client, from.trim_end_matches('/')).await?;
-    let Some(pairs) = pairs_of_folder(&listed, from, to) else {
-        let to = name_in(from, to);
-        if leaves_out && names(client, &to).await?.contains(&to) {
-            return line(&format!("{to} is there already"));
+    let Some(pairs) = folder_pairs(&listed, from, to) else {
+        let to = destination_name(from, to);
+        if skip_existing && names(client, &to).await?.contains(&to) {
+            return line(&format!("{to} already exists"));
         }
-        one(&precondition.apply(client), from, &to, verb).await?;
-        return line(&match verb {
-            Verb::Copy => format!("{from} is copied to {to}"),
-            Verb::Move => format!("{from} is now {to}"),
+        relocate_one(&precondition.apply(client), from, &to, operation).await?;
+        return line(&match operation {
+            Operation::Copy => format!("{from} is copied to {to}"),
+            Operation::Move => format!("{from} is now {to}"),
         });
     };
     precondition.reject_for_folder()?;
     if pairs.is_empty() {
-        bail!("{from} is an empty folder");
+        bail!("no secrets found in {from}");
     }
-    // Found before the first is moved, rather than in the middle.
-    let there = names(client, to.trim_end_matches('/')).await?;
-    let (taken, pairs): (Pairs, Pairs) = pairs.into_iter().partition(|(_, to)| there.contains(to));
-    let goes_on = if verb == Verb::Copy { "; --no-clobber leaves out what is there" } else { "" };
+    // Check for conflicts before changing anything.
+    let existing = names(client, to.trim_end_matches('/')).await?;
+    let (taken, pairs): (Pairs, Pairs) = pairs.into_iter().partition(|(_, to)| existing.contains(to));
+    let hint = if operation == Operation::Copy { "; use --no-clobber to skip existing secrets" } else { "" };
     match taken.first() {
-        Some(_) if leaves_out => line(&format!("{} of them are there already", taken.len()))?,
-        Some((_, taken)) => bail!("{taken} is there already; nothing was changed{goes_on}"),
+        Some(_) if skip_existing => line(&format!("skipped {} existing", taken.len()))?,
+        Some((_, taken)) => bail!("{taken} already exists; nothing was changed{hint}"),
         None => {}
     }
     for (number, (from, to)) in pairs.iter().enumerate() {
-        let so_far = || format!("{from}; {number} of {} were done before it{goes_on}", pairs.len());
-        one(client, from, to, verb).await.with_context(so_far)?;
+        let progress = || format!("failed at {from} ({number} of {} done{hint})", pairs.len());
+        relocate_one(client, from, to, operation).await.with_context(progress)?;
     }
     let secrets =
         if pairs.len() == 1 { "1 secret is".to_owned() } else { format!("{} secrets are", pairs.len()) };
-    line(&format!("{secrets} {}", if verb == Verb::Copy { "copied" } else { "moved" }))
+    line(&format!("{secrets} {}", if operation == Operation::Copy { "copied" } else { "moved" }))
 }
 
 async fn names(client: &Client, prefix: &str) -> anyhow::Result<BTreeSet<String>> {
-    let listed = client.list_secrets(prefix).await.map_err(advise)?;
+    let listed = client.list_secrets(prefix).await.map_err(with_hint)?;
     Ok(listed.into_iter().map(|secret| secret.name).collect())
 }
 
-async fn one(client: &Client, from: &str, to: &str, verb: Verb) -> anyhow::Result<()> {
-    match verb {
-        Verb::Copy => client.copy_secret(from, to).await,
-        Verb::Move => client.move_secret(from, to).await,
+async fn relocate_one(client: &Client, from: &str, to: &str, operation: Operation) -> anyhow::Result<()> {
+    match operation {
+        Operation::Copy => client.copy_secret(from, to).await,
+        Operation::Move => client.move_secret(from, to).await,
     }
     .map(drop)
-    .map_err(advise)
+    .map_err(with_hint)
 }
 
-/// All that is in the folder `from`; none where that is a secret, or may be one that the token can't list.
-fn pairs_of_folder(names: &BTreeSet<String>, from: &str, to: &str) -> Option<Pairs> {
+/// Maps a folder's secrets to their destinations. Returns `None` if `from` is a secret, or may be one that the token
+/// cannot list.
+fn folder_pairs(names: &BTreeSet<String>, from: &str, to: &str) -> Option<Pairs> {
     let is_folder = from.ends_with('/');
     if !is_folder && names.contains(from) {
         return None;
@@ -155,8 +154,8 @@ fn pairs_of_folder(names: &BTreeSet<String>, from: &str, to: &str) -> Option<Pai
     (is_folder || !pairs.is_empty()).then_some(pairs)
 }
 
-/// In a folder, a secret keeps the last part of its name.
-fn name_in(from: &str, to: &str) -> String {
+/// Appends the secret's base name if the destination is a folder.
+fn destination_name(from: &str, to: &str) -> String {
     match to.ends_with('/') {
         true => format!("{to}{}", from.rsplit('/').next().unwrap_or(from)),
         false => to.to_owned(),
@@ -169,13 +168,13 @@ mod tests {
 
     fn pairs(from: &str, to: &str) -> Option<Vec<(String, String)>> {
         let names = ["a", "a/b", "a/c/d", "ab/e", "f/g"].map(str::to_owned).into();
-        pairs_of_folder(&names, from, to)
+        folder_pairs(&names, from, to)
     }
 
     #[test]
-    fn a_folder_is_all_that_is_in_it_and_a_secret_comes_before_it() {
-        let owned = |of: &[(&str, &str)]| {
-            Some(of.iter().map(|(from, to)| ((*from).to_owned(), (*to).to_owned())).collect::<Vec<_>>())
+    fn secret_takes_precedence_over_folder() {
+        let owned = |items: &[(&str, &str)]| {
+            Some(items.iter().map(|(from, to)| ((*from).to_owned(), (*to).to_owned())).collect::<Vec<_>>())
         };
         let all = owned(&[("a/b", "z/b"), ("a/c/d", "z/c/d")]);
         assert_eq!((pairs("a/", "z"), pairs("a/", "z/")), (all.clone(), all));
@@ -184,7 +183,10 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_keeps_its_name_in_another_folder() {
-        assert_eq!((name_in("a/b", "c/"), name_in("a/b", "c")), ("c/b".to_owned(), "c".to_owned()));
+    fn keeps_base_name_in_destination_folder() {
+        assert_eq!(
+            (destination_name("a/b", "c/"), destination_name("a/b", "c")),
+            ("c/b".to_owned(), "c".to_owned())
+        );
     }
 }

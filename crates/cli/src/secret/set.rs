@@ -1,4 +1,4 @@
-//! `secret set`: what is kept of a secret and said of it. Its value stays.
+//! `secret set`: updates retention and metadata.
 
 use std::collections::BTreeMap;
 
@@ -9,24 +9,24 @@ use hyperion_vault_api::history::PutOptions;
 
 use super::precondition::Precondition;
 use super::print_changed;
-use crate::failure::advise;
+use crate::failure::with_hint;
 use crate::output::Format;
 
-/// Change what is kept of a secret and said of it, and leave its value. `secret list` shows it.
+/// Change a secret's version retention, metadata or description.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault secret set shop/db --keep 50
   hyperion-vault secret set shop/db --metadata owner=team-a --metadata ticket=OPS-12")]
 pub(super) struct SetArgs {
-    /// Its name, such as shop/db
+    /// Secret name, such as shop/db
     name: String,
-    /// How many old versions are kept, 0 to 100. Those that are too many go with the next new value
+    /// Number of old versions to keep, 0 to 100; excess versions are removed on the next write
     #[arg(long, value_name = "NUMBER")]
     keep: Option<u64>,
-    /// A short text that anybody may read who sees the name; several are allowed, and take the place of all that there are
+    /// Unencrypted custom metadata (repeatable); replaces all existing entries
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_pair)]
     metadata: Vec<(String, String)>,
-    /// What it is, for people
+    /// Description of the secret
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
     #[command(flatten)]
@@ -44,11 +44,12 @@ pub(super) async fn set(client: &Client, args: &SetArgs) -> anyhow::Result<()> {
         options.custom_metadata = Some(metadata.iter().cloned().collect::<BTreeMap<_, _>>());
     }
     if options == PutOptions::default() {
-        bail!("say what to change: --keep, --metadata or --description");
+        bail!("specify at least one of --keep, --metadata or --description");
     }
-    let changed = precondition.apply(client).update_material(name, None, &options).await.map_err(advise)?;
-    let when = if keep.is_some() { ", and old ones that are too many until there is a new one" } else { "" };
-    print_changed(client, &changed, format, format!("{name} is changed; its value stays{when}")).await
+    let changed =
+        precondition.apply(client).update_material(name, None, &options).await.map_err(with_hint)?;
+    let when = if keep.is_some() { "; excess versions will be removed on the next write" } else { "" };
+    print_changed(client, &changed, format, format!("updated the settings of {name}{when}")).await
 }
 
 fn parse_pair(text: &str) -> Result<(String, String), String> {

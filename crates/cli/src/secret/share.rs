@@ -1,4 +1,4 @@
-//! A value that is handed over once: `secret share` and `secret receive`.
+//! `secret share` and `secret receive`: one-time sharing.
 
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
@@ -9,89 +9,96 @@ use hyperion_vault_api::client::Client;
 use hyperion_vault_api::text::SecretText;
 use zeroize::Zeroizing;
 
-use super::extent;
+use super::input_mode;
 use crate::duration::parse_secs;
-use crate::failure::advise;
-use crate::material::{self, Extent};
+use crate::failure::with_hint;
+use crate::field::{find_field, primary_value};
 use crate::output::{self, Format, line, secret_line};
-use crate::part::{main_part, part_of};
+use crate::value_input::{self, InputMode};
 
-const IF_EMPTY: &str = "the value comes from a pipe, --value-file, or the prompt on a terminal";
-const IF_EMPTY_CODE: &str = "the code comes from a pipe, --code-file, or the prompt on a terminal";
+const EMPTY_INPUT_HINT: &str =
+    "provide the value on standard input, with --value-file or at the terminal prompt";
+const EMPTY_CODE_HINT: &str =
+    "provide the code on standard input, with --code-file or at the terminal prompt";
 
-/// Get a code that shows a value once, to hand it over by chat or mail.
+/// Create a one-time code for sharing a value.
 ///
-/// The value is typed at a prompt, comes from a pipe or a file, or is that of a secret. Whoever shows the code first, by `secret
-/// receive`, gets it; then it is gone, and so it is when the time is over. Into a pipe goes the code and nothing else.
+/// The value comes from a secret, a pipe, a file or a prompt. Anyone with the code can retrieve it once with `secret
+/// receive`, until it expires. If output is redirected, only the code is printed.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault secret share --expires-in 1h
   hyperion-vault secret share shop/db --field password")]
 pub(super) struct ShareArgs {
-    /// A secret whose value is shared
+    /// Secret to share
     #[arg(conflicts_with_all = ["value_file", "exact"])]
     name: Option<String>,
-    /// This part of it alone: username, password, or a member of a map
+    /// Share only this field: username, password or a map key
     #[arg(long, value_name = "NAME", requires = "name")]
     field: Option<String>,
-    /// How long the code counts, such as 15m or 1h [default: a day]
+    /// Lifetime of the code, such as 15m or 1h [default: 1d]
     #[arg(long, value_name = "TIME", value_parser = parse_secs)]
     expires_in: Option<u64>,
-    /// Where the value is read from; `-` is standard input
+    /// Read the value from this file, or `-` for standard input
     #[arg(long, value_name = "FILE")]
     value_file: Option<PathBuf>,
-    /// Take it byte for byte: a line's end at its end and a byte-order mark before it too
+    /// Keep a trailing newline and a byte-order mark in the value
     #[arg(long)]
     exact: bool,
     #[command(flatten)]
     format: Format,
 }
 
-/// Open the code of `secret share`, which works once.
+/// Redeem a one-time code from `secret share`.
 ///
-/// The code comes from a pipe, a file or a prompt without echo. The value is printed on a terminal too, since it is gone with
-/// the answer.
+/// The code is read from a pipe, a file or a hidden prompt. The value is printed even on a terminal, because it cannot
+/// be retrieved again.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault secret receive > value")]
 pub(super) struct ReceiveArgs {
-    /// Where the code is read from; `-` is standard input
+    /// Read the code from this file, or `-` for standard input
     #[arg(long, value_name = "FILE")]
     code_file: Option<PathBuf>,
 }
 
 pub(super) async fn share(client: &Client, args: &ShareArgs) -> anyhow::Result<()> {
     let value = match &args.name {
-        Some(name) => value_of(client, name, args.field.as_deref()).await?,
-        None => material::read("Value", args.value_file.as_deref(), extent(args.exact), true, IF_EMPTY)?,
+        Some(name) => read_value(client, name, args.field.as_deref()).await?,
+        None => value_input::read(
+            "Value",
+            args.value_file.as_deref(),
+            input_mode(args.exact),
+            true,
+            EMPTY_INPUT_HINT,
+        )?,
     };
-    let share = client.share(&value, args.expires_in).await.map_err(advise)?;
+    let share = client.share(&value, args.expires_in).await.map_err(with_hint)?;
     if args.format.json {
         return output::print(&args.format, &share, |_| String::new());
     }
     if io::stdout().is_terminal() {
-        line(&format!(
-            "whoever gives this code to `secret receive` first sees the value, until {}:",
-            share.expires_at
-        ))?;
+        line(&format!("this code can be redeemed once with `secret receive` until {}:", share.expires_at))?;
     }
     secret_line(share.code.as_bytes())
 }
 
-async fn value_of(client: &Client, name: &str, field: Option<&str>) -> anyhow::Result<SecretText> {
-    let secret = client.read_material(name, None).await.map_err(advise)?;
+async fn read_value(client: &Client, name: &str, field: Option<&str>) -> anyhow::Result<SecretText> {
+    let secret = client.read_material(name, None).await.map_err(with_hint)?;
     let part = match field {
-        Some(field) => part_of(&secret, field)?.with_context(|| format!("{name} has no {field}"))?,
-        None => main_part(&secret),
+        Some(field) => find_field(&secret, field)?.with_context(|| format!("{name} has no field {field}"))?,
+        None => primary_value(&secret),
     };
-    let Ok(text) = std::str::from_utf8(&part) else { bail!("{name} holds bytes that are no text") };
+    let Ok(text) = std::str::from_utf8(&part) else {
+        bail!("{name} contains binary data and cannot be shared")
+    };
     Ok(SecretText::new(Zeroizing::new(text.to_owned())))
 }
 
 pub(super) async fn receive(client: &Client, args: &ReceiveArgs) -> anyhow::Result<()> {
-    let code = material::read("Code", args.code_file.as_deref(), Extent::Text, false, IF_EMPTY_CODE)?;
-    // Chats and mails put blanks around it.
+    let code = value_input::read("Code", args.code_file.as_deref(), InputMode::Text, false, EMPTY_CODE_HINT)?;
+    // Pasted codes often have surrounding whitespace.
     let code = SecretText::new(Zeroizing::new(code.expose().trim().to_owned()));
-    let value = client.open_share(&code).await.map_err(advise)?;
+    let value = client.open_share(&code).await.map_err(with_hint)?;
     output::secret(value.expose().as_bytes())
 }

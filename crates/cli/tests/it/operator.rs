@@ -49,14 +49,14 @@ async fn a_backup_is_written_verified_planned_and_restored() {
     put(&vault, "shop/db").await;
     expect_code(&run(&vault, &["backup", "b.jsonl"]), 0, "b.jsonl: whole");
     expect_code(&run(&vault, &["backup", "verify", "b.jsonl"]), 0, "1 secrets, 1 versions");
-    expect_code(&run(&vault, &["backup", "b.jsonl"]), 1, "is there already");
+    expect_code(&run(&vault, &["backup", "b.jsonl"]), 1, "already exists");
     put(&vault, "shop/new").await;
     expect_code(
         &run(&vault, &["restore", "b.jsonl", "--dry-run"]),
         0,
         "secrets: 0 added, 0 changed, 1 removed\n  - shop/new",
     );
-    expect_code(&run(&vault, &["restore", "b.jsonl"]), 1, "nothing was changed: there is nobody to ask");
+    expect_code(&run(&vault, &["restore", "b.jsonl"]), 1, "pass --yes to proceed (nothing was changed)");
     expect(vault.request(Method::GET, "/v1/secrets/shop/new"), 200).await;
     expect_code(&run(&vault, &["restore", "b.jsonl", "--yes"]), 0, "its values need the master key local:");
     expect(vault.request(Method::GET, "/v1/secrets/shop/new"), 404).await;
@@ -80,7 +80,7 @@ async fn a_damaged_file_and_a_vault_that_says_no_are_told_with_what_to_do() {
     let mut stranger = program(&vault, &["backup", "c.jsonl"]);
     expect_code(&stranger.env("VAULT_TOKEN", "hvt_wrong").output().unwrap(), 4, "set VAULT_TOKEN");
     let mut nobody = program(&vault, &["backup", "c.jsonl"]);
-    expect_code(&nobody.env("VAULT_ADDR", "not an address").output().unwrap(), 1, "is no address");
+    expect_code(&nobody.env("VAULT_ADDR", "not an address").output().unwrap(), 1, "invalid address");
     assert!(!vault.home().join("c.jsonl").exists());
     let left: Vec<_> = fs::read_dir(vault.home()).unwrap().map(|file| file.unwrap().file_name()).collect();
     assert!(left.iter().all(|name| !name.to_string_lossy().starts_with(".hyperion")), "{left:?}");
@@ -157,8 +157,8 @@ fn segments(directory: &Path) -> Vec<std::path::PathBuf> {
 async fn an_untouched_trail_is_whole_and_holds_all_that_was_anchored() {
     let untouched = Tampered::with(|_| ()).await;
     assert!(segments(untouched.copy.parent().unwrap()).len() >= 3, "it has several files");
-    expect_code(&untouched.offline(), 0, "not held against any anchored head");
-    expect_code(&untouched.against_the_heads(), 0, "holds all");
+    expect_code(&untouched.offline(), 0, "not compared with anchored heads");
+    expect_code(&untouched.against_the_heads(), 0, "matches all");
 }
 
 #[tokio::test]
@@ -171,10 +171,13 @@ async fn what_is_changed_left_out_or_moved_is_found_in_the_files_alone_and_named
         ),
         (
             |copy| edit(&segments(copy)[0], |lines| drop(lines.remove(9))),
-            ":10: record 10: records up to 10 are gone",
+            ":10: record 10: records up to 10 are missing",
         ),
-        (|copy| edit(&segments(copy)[0], |lines| lines.swap(9, 12)), ":10: record 10: record 13 stands here"),
-        (|copy| fs::remove_file(&segments(copy)[1]).unwrap(), "a segment is gone"),
+        (
+            |copy| edit(&segments(copy)[0], |lines| lines.swap(9, 12)),
+            ":10: record 10: found record 13 instead",
+        ),
+        (|copy| fs::remove_file(&segments(copy)[1]).unwrap(), "a segment was deleted"),
         (
             |copy| fs::copy(&segments(copy)[0], &segments(copy)[1]).map(|_| ()).unwrap(),
             "the segment was replaced",
@@ -192,7 +195,7 @@ async fn what_is_changed_left_out_or_moved_is_found_in_the_files_alone_and_named
 async fn a_cut_tail_and_a_trail_written_anew_are_found_against_the_anchored_heads_alone() {
     let cut = Tampered::with(|copy| edit(&copy.join("audit.jsonl"), |lines| drop(lines.pop()))).await;
     expect_code(&cut.offline(), 0, "whole");
-    expect_code(&cut.against_the_heads(), 1, "the end of the log is cut off");
+    expect_code(&cut.against_the_heads(), 1, "the log is truncated");
 
     let rewritten = Tampered::with(|copy| {
         for file in fs::read_dir(copy).unwrap() {
@@ -231,7 +234,7 @@ fn chain_anew(copy: &Path) {
 async fn a_trail_whose_chain_was_computed_anew_is_found_against_the_anchored_heads() {
     let forged = Tampered::with(chain_anew).await;
     expect_code(&forged.offline(), 0, "whole");
-    expect_code(&forged.against_the_heads(), 1, "the log was written anew");
+    expect_code(&forged.against_the_heads(), 1, "the log was rewritten");
 }
 
 /// Regression test: missing leading records used to be attributed to retention.
@@ -241,7 +244,7 @@ async fn a_deleted_beginning_is_found_against_the_anchored_heads() {
         segments(copy).iter().take(2).for_each(|segment| fs::remove_file(segment).unwrap());
     })
     .await;
-    expect_code(&beheaded.offline(), 0, "not held against any anchored head");
+    expect_code(&beheaded.offline(), 0, "not compared with anchored heads");
     expect_code(&beheaded.against_the_heads(), 1, "records 1 to ");
 }
 
@@ -253,8 +256,8 @@ async fn a_trail_that_was_cut_before_a_restart_is_told_for_ever() {
     tokio::time::sleep(Duration::from_secs(2)).await;
     let (url, path) = (format!("http://{}", vault.address()), vault.audit_path());
     let words = ["audit", "verify", "--path", path.to_str().unwrap(), "--against", &url];
-    expect_code(&run(&vault, &words), 1, "an earlier trail of this node");
-    expect_code(&run(&vault, &[&words[..], &["--accept-new-trail"]].concat()), 0, "holds all");
+    expect_code(&run(&vault, &words), 1, "an earlier audit log of this node");
+    expect_code(&run(&vault, &[&words[..], &["--accept-new-trail"]].concat()), 0, "matches all");
 }
 
 #[tokio::test]
@@ -263,7 +266,7 @@ async fn what_can_not_be_checked_is_another_exit_code() {
     expect_code(&run(&vault, &["audit", "verify", "--path", "/nowhere/audit.jsonl"]), 2, "/nowhere");
     let path = vault.audit_path();
     let words = ["audit", "verify", "--path", path.to_str().unwrap(), "--against", "http://127.0.0.1:1"];
-    expect_code(&run(&vault, &words), 2, "no node could be asked");
+    expect_code(&run(&vault, &words), 2, "no node could be reached");
 }
 
 #[tokio::test]

@@ -43,7 +43,7 @@ async fn a_recovered_node_has_what_it_had_and_is_another_cluster() {
     let output = recover(&vault.data_dir(), &["--yes"]);
     assert!(output.status.success(), "{output:?}");
     let said = String::from_utf8(output.stdout).unwrap();
-    assert!(said.starts_with("node 1 is a cluster of one; its log is kept up to entry "), "{said}");
+    assert!(said.starts_with("node 1 is now a single-node cluster; its log is kept up to entry "), "{said}");
     vault.resume();
     assert_eq!(expect(vault.request(Method::GET, "/v1/secrets/a"), 200).await["value"], "x");
     assert_ne!(cluster_id(&vault).await, formed);
@@ -60,7 +60,7 @@ async fn nothing_is_done_unasked_or_to_a_node_that_runs() {
     );
     vault.terminate();
     let unasked = complaint(&recover(&vault.data_dir(), &[]));
-    assert!(unasked.contains("--yes answers for a script"), "{unasked}");
+    assert!(unasked.contains("pass --yes to proceed"), "{unasked}");
     vault.resume();
     assert_eq!(cluster_id(&vault).await, formed);
 }

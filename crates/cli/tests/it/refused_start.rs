@@ -101,7 +101,7 @@ fn every_bad_setting_is_named_on_a_line_of_its_own_and_no_secret_is_shown() {
         ],
         "{said}"
     );
-    assert_eq!(said.lines().next(), Some("hyperion-vault: the settings are not valid:"));
+    assert_eq!(said.lines().next(), Some("hyperion-vault: invalid settings:"));
     let mut secrets = Canaries::default();
     secrets.add("key", &key);
     secrets.add("token", &token);
@@ -114,11 +114,11 @@ fn every_bad_setting_is_named_on_a_line_of_its_own_and_no_secret_is_shown() {
 fn a_master_key_that_is_none_is_refused_without_being_shown() {
     for (key, reason) in [
         ("not base64, but secret all the same", "is not base64"),
-        ("c2hvcnQ=", "must be the base64 of 32 bytes, but is that of 5"),
+        ("c2hvcnQ=", "must decode to 32 bytes, but decodes to 5"),
         ("", "is empty; give it a value or unset it"),
     ] {
         let vault = Vault::prepare(&[("VAULT_LOCAL_MASTER_KEY", key)]);
-        let expected = "hyperion-vault: the settings are not valid:\n  VAULT_LOCAL_MASTER_KEY: ".to_owned();
+        let expected = "hyperion-vault: invalid settings:\n  VAULT_LOCAL_MASTER_KEY: ".to_owned();
         assert_eq!(start_in_vain(&vault), expected + reason);
     }
 }
@@ -165,7 +165,7 @@ fn a_file_of_a_secret_that_can_not_be_used_is_named() {
 #[test]
 fn an_unknown_name_is_warned_of_with_the_nearest_one() {
     let vault = Vault::start(&[("VAULT_ALOWED_IPS", "10.0.0.0/8")]);
-    let warning = "VAULT_ALOWED_IPS: not a setting of this version, ignored; the nearest known one is VAULT_ALLOWED_IPS";
+    let warning = "VAULT_ALOWED_IPS: unknown setting, ignored; did you mean VAULT_ALLOWED_IPS?";
     assert!(vault.log().contains(warning), "{}", vault.log());
 }
 

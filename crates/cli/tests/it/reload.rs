@@ -87,7 +87,7 @@ fn the_command_line_shows_a_certificate_to_a_vault_that_asks_for_one() {
     list.args(["secret", "list"]).env_clear().env("VAULT_ADDR", format!("https://localhost:{port}"));
     list.env("VAULT_TOKEN", ADMIN).env("VAULT_CACERT", path("tls.crt"));
     let refused = String::from_utf8(list.output().unwrap().stderr).unwrap();
-    assert!(refused.contains("ask its clients for a certificate"), "{refused}");
+    assert!(refused.contains("require a valid client certificate"), "{refused}");
     list.env("VAULT_CLIENT_CERT", path("tls.crt")).env("VAULT_CLIENT_KEY", path("tls.key"));
     let output = list.output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -109,7 +109,7 @@ fn the_command_line_shows_a_certificate_to_a_vault_that_asks_for_one() {
         String::from_utf8(output.stderr).unwrap()
     };
     let plain = said("VAULT_ADDR", &format!("http://localhost:{port}"));
-    assert!(plain.contains("no node could be asked") && plain.contains("is it https://"), "{plain}");
+    assert!(plain.contains("no node could be reached") && plain.contains("try https://"), "{plain}");
     // A write fails with the same error, not with an unknown outcome.
     let mut change = Command::new(env!("CARGO_BIN_EXE_hyperion-vault"));
     change.args(["role", "create", "r"]).env_clear().env("VAULT_ADDR", format!("http://localhost:{port}"));

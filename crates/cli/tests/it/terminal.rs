@@ -11,10 +11,10 @@ mod import;
 mod login;
 mod output;
 mod program;
-mod program_of_all;
 mod put;
 mod relocate;
 mod restart;
+mod run_all;
 mod share;
 mod shell;
 mod typo;
@@ -54,12 +54,12 @@ fn run(vault: &Vault, words: &[&str]) -> Output {
 }
 
 /// Runs the CLI with `input` on stdin.
-fn piped(vault: &Vault, words: &[&str], input: impl AsRef<[u8]>) -> Output {
-    fed(&mut command(vault, words), input.as_ref())
+fn run_piped(vault: &Vault, words: &[&str], input: impl AsRef<[u8]>) -> Output {
+    run_with_input(&mut command(vault, words), input.as_ref())
 }
 
 /// Runs `command` with `input` on stdin.
-fn fed(command: &mut Command, input: &[u8]) -> Output {
+fn run_with_input(command: &mut Command, input: &[u8]) -> Output {
     let mut child =
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     child.stdin.take().unwrap().write_all(input).unwrap();
@@ -67,18 +67,18 @@ fn fed(command: &mut Command, input: &[u8]) -> Output {
 }
 
 /// Formats a shell command line. Arguments must not contain `'`.
-fn line_of(words: &[&str]) -> String {
+fn shell_line(words: &[&str]) -> String {
     let words: Vec<_> = words.iter().map(|word| format!("'{word}'")).collect();
     format!("{} {}", env!("CARGO_BIN_EXE_hyperion-vault"), words.join(" "))
 }
 
 /// Runs the CLI on a pseudo-terminal, typing each line once its prompt appears. Returns the exit code and the output.
-fn typed(vault: &Vault, words: &[&str], answers: &[(&str, &str)]) -> (Option<i32>, String) {
-    typed_line(vault, &line_of(words), answers)
+fn run_in_pty(vault: &Vault, words: &[&str], replies: &[(&str, &str)]) -> (Option<i32>, String) {
+    shell_in_pty(vault, &shell_line(words), replies)
 }
 
-/// The same for a line of shell.
-fn typed_line(vault: &Vault, line: &str, answers: &[(&str, &str)]) -> (Option<i32>, String) {
+/// Runs a shell command line on a pseudo-terminal.
+fn shell_in_pty(vault: &Vault, line: &str, replies: &[(&str, &str)]) -> (Option<i32>, String) {
     let mut script = command(vault, &[]);
     let environment: Vec<_> =
         script.get_envs().map(|(name, value)| (name.to_owned(), value.unwrap().to_owned())).collect();
@@ -90,36 +90,36 @@ fn typed_line(vault: &Vault, line: &str, answers: &[(&str, &str)]) -> (Option<i3
     script.current_dir(vault.home()).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
     let mut child = script.spawn().unwrap();
     let (mut keys, mut screen) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
-    let mut shown = Vec::new();
-    for (prompt, line) in answers {
-        read_until(&mut screen, prompt, &mut shown);
+    let mut transcript = Vec::new();
+    for (prompt, line) in replies {
+        read_until(&mut screen, prompt, &mut transcript);
         // A password prompt discards input typed before it disables echo.
-        #[expect(clippy::disallowed_methods, reason = "somebody who types takes a while")]
+        #[expect(clippy::disallowed_methods, reason = "simulates typing delay")]
         std::thread::sleep(Duration::from_millis(200));
         let _ = keys.write_all(format!("{line}\n").as_bytes());
     }
-    screen.read_to_end(&mut shown).unwrap();
+    screen.read_to_end(&mut transcript).unwrap();
     let code = child.wait().unwrap().code();
     drop(keys);
-    (code, String::from_utf8_lossy(&shown).into_owned())
+    (code, String::from_utf8_lossy(&transcript).into_owned())
 }
 
-/// Appends to `shown` until what is new in it holds `prompt`, or nothing more comes.
-fn read_until(screen: &mut impl Read, prompt: &str, shown: &mut Vec<u8>) {
-    let (begin, mut chunk) = (shown.len(), [0; 1_024]);
-    while !String::from_utf8_lossy(&shown[begin..]).contains(prompt) {
+/// Reads until the new output contains `prompt`, or until EOF.
+fn read_until(screen: &mut impl Read, prompt: &str, transcript: &mut Vec<u8>) {
+    let (begin, mut chunk) = (transcript.len(), [0; 1_024]);
+    while !String::from_utf8_lossy(&transcript[begin..]).contains(prompt) {
         match screen.read(&mut chunk).unwrap() {
             0 => return,
-            count => shown.extend_from_slice(&chunk[..count]),
+            count => transcript.extend_from_slice(&chunk[..count]),
         }
     }
 }
 
 #[track_caller]
 fn expect_code(output: &Output, code: i32, words: &str) {
-    let said =
+    let printed =
         format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert!(output.status.code() == Some(code) && said.contains(words), "{:?}: {said}", output.status);
+    assert!(output.status.code() == Some(code) && printed.contains(words), "{:?}: {printed}", output.status);
 }
 
 /// Creates a token that is governed by `policy`. The server must require tokens for reads.
@@ -130,44 +130,50 @@ async fn policy_token(vault: &Vault, policy: &str) -> String {
     response["auth"]["client_token"].as_str().unwrap().to_owned()
 }
 
-async fn value_of(vault: &Vault, name: &str) -> Value {
+async fn read_value(vault: &Vault, name: &str) -> Value {
     expect(vault.request(Method::GET, &format!("/v1/secrets/{name}")), 200).await["value"].clone()
 }
 
 #[tokio::test]
-async fn a_value_is_put_from_a_pipe_a_file_and_a_prompt() {
+async fn put_reads_pipe_file_and_prompt() {
     let vault = Vault::start(&[]);
-    expect_code(&piped(&vault, &["secret", "put", "a"], "from a pipe\n"), 0, "a is created");
-    assert_eq!(value_of(&vault, "a").await, "from a pipe");
+    expect_code(&run_piped(&vault, &["secret", "put", "a"], "from a pipe\n"), 0, "a is created");
+    assert_eq!(read_value(&vault, "a").await, "from a pipe");
     fs::write(vault.home().join("value"), "two\nlines\n").unwrap();
     expect_code(&run(&vault, &["secret", "put", "a", "--value-file", "value"]), 0, "version 2");
-    assert_eq!(value_of(&vault, "a").await, "two\nlines");
-    expect_code(&piped(&vault, &["secret", "put", "a", "--value-file", "-"], "windows\r\n"), 0, "version 3");
-    assert_eq!(value_of(&vault, "a").await, "windows");
+    assert_eq!(read_value(&vault, "a").await, "two\nlines");
+    expect_code(
+        &run_piped(&vault, &["secret", "put", "a", "--value-file", "-"], "windows\r\n"),
+        0,
+        "version 3",
+    );
+    assert_eq!(read_value(&vault, "a").await, "windows");
 
-    let (code, shown) = typed(&vault, &["secret", "put", "a"], &[(": ", VALUE), ("once more: ", VALUE)]);
-    assert_eq!((code, shown.contains(VALUE)), (Some(0), false), "{shown}");
-    assert_eq!(value_of(&vault, "a").await, VALUE);
-    let (code, shown) = typed(&vault, &["secret", "put", "a"], &[(": ", "one"), ("once more: ", "another")]);
-    assert!(code == Some(1) && shown.contains("not the same"), "{shown}");
-    assert_eq!(value_of(&vault, "a").await, VALUE);
+    let (code, transcript) =
+        run_in_pty(&vault, &["secret", "put", "a"], &[(": ", VALUE), ("(again): ", VALUE)]);
+    assert_eq!((code, transcript.contains(VALUE)), (Some(0), false), "{transcript}");
+    assert_eq!(read_value(&vault, "a").await, VALUE);
+    let (code, transcript) =
+        run_in_pty(&vault, &["secret", "put", "a"], &[(": ", "one"), ("(again): ", "another")]);
+    assert!(code == Some(1) && transcript.contains("do not match"), "{transcript}");
+    assert_eq!(read_value(&vault, "a").await, VALUE);
 }
 
 #[tokio::test]
-async fn on_a_terminal_a_value_is_shown_only_when_it_is_asked_for() {
+async fn get_hides_value_on_terminal() {
     let vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "a"], VALUE);
-    let (code, shown) = typed(&vault, &["secret", "get", "a"], &[]);
+    run_piped(&vault, &["secret", "put", "a"], VALUE);
+    let (code, transcript) = run_in_pty(&vault, &["secret", "get", "a"], &[]);
     assert!(
-        code == Some(0) && shown.contains("(hidden; --reveal shows it)") && !shown.contains(VALUE),
-        "{shown}"
+        code == Some(0) && transcript.contains("(hidden; --reveal shows it)") && !transcript.contains(VALUE),
+        "{transcript}"
     );
-    let (code, shown) = typed(&vault, &["secret", "get", "a", "--json"], &[]);
-    assert!(code == Some(1) && !shown.contains(VALUE), "{shown}");
+    let (code, transcript) = run_in_pty(&vault, &["secret", "get", "a", "--json"], &[]);
+    assert!(code == Some(1) && !transcript.contains(VALUE), "{transcript}");
     for words in [["secret", "get", "a", "--reveal"].as_slice(), &["secret", "get", "a", "--field", "value"]]
     {
-        let (code, shown) = typed(&vault, words, &[]);
-        assert!(code == Some(0) && shown.contains(VALUE), "{shown}");
+        let (code, transcript) = run_in_pty(&vault, words, &[]);
+        assert!(code == Some(0) && transcript.contains(VALUE), "{transcript}");
     }
     // Piped output has no trailing newline, which would become part of the value.
     for words in [["secret", "get", "a"].as_slice(), &["secret", "get", "a", "--field", "value"]] {
@@ -178,14 +184,14 @@ async fn on_a_terminal_a_value_is_shown_only_when_it_is_asked_for() {
 }
 
 #[tokio::test]
-async fn what_can_not_be_taken_back_is_asked_about() {
+async fn destructive_commands_require_confirmation() {
     let vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "a"], VALUE);
-    expect_code(&run(&vault, &["secret", "delete", "a"]), 1, "nobody to ask");
-    let (code, shown) = typed(&vault, &["secret", "delete", "a"], &[("to go on: ", "no")]);
-    assert!(code == Some(1) && shown.contains("nothing was changed"), "{shown}");
-    assert_eq!(value_of(&vault, "a").await, VALUE);
-    let (code, _) = typed(&vault, &["secret", "delete", "a"], &[("to go on: ", "a")]);
+    run_piped(&vault, &["secret", "put", "a"], VALUE);
+    expect_code(&run(&vault, &["secret", "delete", "a"]), 1, "confirmation required");
+    let (code, transcript) = run_in_pty(&vault, &["secret", "delete", "a"], &[("to continue: ", "no")]);
+    assert!(code == Some(1) && transcript.contains("nothing was changed"), "{transcript}");
+    assert_eq!(read_value(&vault, "a").await, VALUE);
+    let (code, _) = run_in_pty(&vault, &["secret", "delete", "a"], &[("to continue: ", "a")]);
     assert_eq!(code, Some(0));
     expect(vault.request(Method::GET, "/v1/secrets/a"), 404).await;
 
@@ -198,37 +204,40 @@ async fn what_can_not_be_taken_back_is_asked_about() {
     expect_code(&run(&vault, &["role", "show", "shop"]), 0, "read:shop/*");
     expect_code(&run(&vault, &["role", "set", "shop", "--nothing"]), 0, "changed");
     expect_code(&run(&vault, &["token", "create", "t", "--role", "shop"]), 0, "hvt_");
-    expect_code(&run(&vault, &["token", "revoke", "t"]), 1, "nobody to ask");
+    expect_code(&run(&vault, &["token", "revoke", "t"]), 1, "confirmation required");
     expect_code(&run(&vault, &["token", "revoke", "t", "--yes"]), 0, "revoked");
 }
 
 /// Minimal systems have no CA certificates, and plain HTTP must work without them.
 #[test]
-fn a_system_without_authorities_reaches_a_vault_without_tls() {
+fn plain_http_works_without_ca_store() {
     let vault = Vault::start(&[]);
     let (name, folder) = NO_AUTHORITIES;
     let output = command(&vault, &["status"]).env(name, folder).output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
     let with_tls = format!("https://{}", vault.address());
     let output = command(&vault, &["status"]).env(name, folder).env("VAULT_ADDR", with_tls).output().unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success() && said.contains("No CA certificates"), "{said}");
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && printed.contains("No CA certificates"), "{printed}");
 }
 
 #[tokio::test]
-async fn whoever_revokes_the_last_admin_token_is_told_how_to_have_one_again() {
+async fn warns_before_revoking_last_admin_token() {
     let vault = Vault::start(&[]);
     let (revoke, warning) =
-        (["token", "revoke", "bootstrap-admin"], "no admin token is left after bootstrap-admin");
-    let (code, shown) = typed(&vault, &revoke, &[("to go on: ", "no")]);
-    assert!(code == Some(1) && shown.contains(warning) && shown.contains("VAULT_BOOTSTRAP_TOKEN"), "{shown}");
+        (["token", "revoke", "bootstrap-admin"], "bootstrap-admin is the last admin token");
+    let (code, transcript) = run_in_pty(&vault, &revoke, &[("to continue: ", "no")]);
+    assert!(
+        code == Some(1) && transcript.contains(warning) && transcript.contains("VAULT_BOOTSTRAP_TOKEN"),
+        "{transcript}"
+    );
     expect_code(&run(&vault, &["token", "create", "other", "--role", "admin"]), 0, "hvt_");
-    let (code, shown) = typed(&vault, &revoke, &[("to go on: ", "no")]);
-    assert!(code == Some(1) && !shown.contains(warning), "{shown}");
+    let (code, transcript) = run_in_pty(&vault, &revoke, &[("to continue: ", "no")]);
+    assert!(code == Some(1) && !transcript.contains(warning), "{transcript}");
 }
 
 #[tokio::test]
-async fn a_token_is_kept_by_a_login_that_the_vault_takes_and_forgotten() {
+async fn login_saves_and_removes_token() {
     let vault = Vault::start(&[]);
     let without = |words: &[&str]| {
         let mut command = command(&vault, words);
@@ -236,40 +245,40 @@ async fn a_token_is_kept_by_a_login_that_the_vault_takes_and_forgotten() {
         command
     };
     expect_code(&without(&["secret", "list"]).output().unwrap(), 4, "hyperion-vault login");
-    expect_code(&piped(&vault, &["login"], "hvt_wrong\n"), 4, "authentication required");
-    let (code, shown) = typed(&vault, &["login"], &[(": ", ADMIN)]);
-    assert_eq!((code, shown.contains(ADMIN)), (Some(0), false), "{shown}");
-    let kept = vault.home().join("config/hyperion-vault/token");
-    let mode = std::os::unix::fs::PermissionsExt::mode(&fs::metadata(&kept).unwrap().permissions());
+    expect_code(&run_piped(&vault, &["login"], "hvt_wrong\n"), 4, "authentication required");
+    let (code, transcript) = run_in_pty(&vault, &["login"], &[(": ", ADMIN)]);
+    assert_eq!((code, transcript.contains(ADMIN)), (Some(0), false), "{transcript}");
+    let saved = vault.home().join("config/hyperion-vault/token");
+    let mode = std::os::unix::fs::PermissionsExt::mode(&fs::metadata(&saved).unwrap().permissions());
     assert_eq!(mode & 0o777, 0o600);
     expect_code(&without(&["secret", "list"]).output().unwrap(), 0, "NAME");
     // Without `VAULT_ADDR`, the saved address is used instead of the default.
     let mut no_address = without(&["secret", "list"]);
     expect_code(&no_address.env_remove("VAULT_ADDR").output().unwrap(), 0, "NAME");
-    expect_code(&run(&vault, &["login", "--forget"]), 0, "forgotten");
+    expect_code(&run(&vault, &["login", "--forget"]), 0, "saved token removed");
     expect_code(&without(&["secret", "list"]).output().unwrap(), 4, "");
 }
 
 #[tokio::test]
-async fn exit_codes_tell_a_script_why() {
+async fn exit_codes_identify_failure() {
     let mut vault = Vault::start(&[]);
     expect_code(&run(&vault, &["secret", "get", "no/such"]), 3, "no such secret");
-    expect_code(&run(&vault, &["secret", "put", "a", "--grace", "soon"]), 2, "must be a time");
+    expect_code(&run(&vault, &["secret", "put", "a", "--grace", "soon"]), 2, "must be a duration");
     expect_code(&run(&vault, &["role", "create", "r", "--allow", "read"]), 2, "an action and a path");
-    let mut stranger = command(&vault, &["role", "list"]);
-    expect_code(&stranger.env("VAULT_TOKEN", "hvt_wrong").output().unwrap(), 4, "set VAULT_TOKEN");
+    let mut unauthenticated = command(&vault, &["role", "list"]);
+    expect_code(&unauthenticated.env("VAULT_TOKEN", "hvt_wrong").output().unwrap(), 4, "set VAULT_TOKEN");
     let mut gone = command(&vault, &["role", "list"]);
     vault.kill();
-    let begun = Instant::now();
-    expect_code(&gone.output().unwrap(), 5, "no node could be asked");
+    let started = Instant::now();
+    expect_code(&gone.output().unwrap(), 5, "no node could be reached");
     // An unreachable address must fail quickly.
-    assert!(begun.elapsed() < Duration::from_secs(6), "{:?}", begun.elapsed());
+    assert!(started.elapsed() < Duration::from_secs(6), "{:?}", started.elapsed());
 }
 
 #[tokio::test]
-async fn json_is_what_the_api_answers() {
+async fn json_output_matches_api() {
     let vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "a", "--grace", "1h"], "v");
+    run_piped(&vault, &["secret", "put", "a", "--grace", "1h"], "v");
     for (words, path) in [
         (["secret", "list", "--json"].as_slice(), "/v1/secrets"),
         (&["secret", "versions", "a", "--json"], "/v1/versions/a"),
@@ -279,14 +288,14 @@ async fn json_is_what_the_api_answers() {
         (&["role", "create", "r", "--json"], "/v1/roles/r"),
         (&["role", "set", "r", "--allow", "read:x", "--json"], "/v1/roles/r"),
     ] {
-        let said: Value = serde_json::from_slice(&run(&vault, words).stdout).unwrap();
-        assert_eq!(said, vault.expect(Method::GET, path, Value::Null, 200).await, "{words:?}");
+        let printed: Value = serde_json::from_slice(&run(&vault, words).stdout).unwrap();
+        assert_eq!(printed, vault.expect(Method::GET, path, Value::Null, 200).await, "{words:?}");
     }
-    let said: Value =
-        serde_json::from_slice(&piped(&vault, &["secret", "put", "b", "--json"], "v").stdout).unwrap();
-    assert_eq!((&said["name"], &said["version"]), (&json!("b"), &json!(1)));
+    let printed: Value =
+        serde_json::from_slice(&run_piped(&vault, &["secret", "put", "b", "--json"], "v").stdout).unwrap();
+    assert_eq!((&printed["name"], &printed["version"]), (&json!("b"), &json!(1)));
     let json = |output: Output| serde_json::from_slice::<Value>(&output.stdout).unwrap();
-    let verdict = json(piped(&vault, &["secret", "verify", "b", "--json"], "v"));
+    let verdict = json(run_piped(&vault, &["secret", "verify", "b", "--json"], "v"));
     assert_eq!(verdict, json!({"valid": true, "version": 1}));
     let token = json(run(&vault, &["token", "create", "t", "--role", "r", "--json"]));
     assert!(token["token"].as_str().unwrap().starts_with("hvt_"));
@@ -299,7 +308,7 @@ async fn json_is_what_the_api_answers() {
 
 /// Man pages and completions are generated from the command definitions.
 #[tokio::test]
-async fn manual_pages_and_completions_know_every_command() {
+async fn generates_man_pages_and_completions() {
     let vault = Vault::start(&[]);
     assert!(run(&vault, &["man", "pages"]).status.success());
     let pages: Vec<_> =

@@ -47,7 +47,7 @@ async fn commands_survive_leader_crash() {
         // A member is considered reachable for one second after its last heartbeat.
         until("the killed node is reported as unreachable", async || {
             let (code, text) = run(&cluster, &["cluster", "status"]);
-            let is_shown = text.contains("unreachable") && text.contains("a majority is there");
+            let is_shown = text.contains("unreachable") && text.contains("quorum available");
             (code == Some(0) && is_shown).then_some(())
         })
         .await;
@@ -93,7 +93,7 @@ async fn writes_report_outcome_during_leader_crash() {
     for (name, code, text) in &results {
         // A write that was in flight during the crash may or may not have been applied.
         assert!(
-            *code == Some(0) || (*code == Some(5) && text.contains("nobody knows")),
+            *code == Some(0) || (*code == Some(5) && text.contains("may or may not have been applied")),
             "{name} {code:?}: {text}"
         );
         if *code == Some(0) {

@@ -25,7 +25,7 @@ fn a_key_that_all_is_permitted_with_is_found_well() {
     let output = check(&settings_of(&emulator, &key));
     let said = said(&output);
     assert_eq!(output.status.code(), Some(0), "{said}");
-    assert!(said.contains(&key) && said.contains("can work, and re-wrap"), "{said}");
+    assert!(said.contains(&key) && said.contains("can run and rewrap"), "{said}");
     assert!(!said.contains("FAILED") && !said.contains("missing"), "{said}");
 }
 

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use reqwest::Method;
 use serde_json::json;
 
-use super::{command, expect_code, line_of, piped, policy_token, read_until, run, value_of};
+use super::{command, expect_code, policy_token, read_until, read_value, run, run_piped, shell_line};
 use crate::vault::{ADMIN, Vault};
 
 #[tokio::test]
@@ -37,9 +37,9 @@ async fn policy_token_writes_cas_required_secret() {
 #[tokio::test]
 async fn wrong_version_changes_nothing() {
     let vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "f/a"], "first");
-    piped(&vault, &["secret", "put", "f/a"], "second");
-    piped(&vault, &["secret", "put", "map", "--field", "A"], "first");
+    run_piped(&vault, &["secret", "put", "f/a"], "first");
+    run_piped(&vault, &["secret", "put", "f/a"], "second");
+    run_piped(&vault, &["secret", "put", "map", "--field", "A"], "first");
     run(&vault, &["secret", "put", "auto", "--kind", "automatic", "--rotate-every", "1d"]);
     fs::write(vault.home().join("v"), "third").unwrap();
     let before = run(&vault, &["secret", "list", "--json"]).stdout;
@@ -69,20 +69,20 @@ async fn wrong_version_changes_nothing() {
 #[tokio::test]
 async fn edit_detects_recreated_secret() {
     let vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "a"], "old");
-    let cli = format!("VAULT_TOKEN={ADMIN} {}", line_of(&["secret"]));
+    run_piped(&vault, &["secret", "put", "a"], "old");
+    let cli = format!("VAULT_TOKEN={ADMIN} {}", shell_line(&["secret"]));
     let editor = format!("{cli} delete a --yes; echo recreated | {cli} put a; echo mine >");
     let output = command(&vault, &["secret", "edit", "a"]).env("EDITOR", editor).output().unwrap();
     expect_code(&output, 1, "changed while you were editing");
-    assert_eq!(value_of(&vault, "a").await, "recreated");
+    assert_eq!(read_value(&vault, "a").await, "recreated");
 }
 
 #[tokio::test]
 async fn import_keeps_change_made_after_preview() {
     let vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "app/KEY"], "old");
+    run_piped(&vault, &["secret", "put", "app/KEY"], "old");
     fs::write(vault.home().join(".env"), "KEY=imported").unwrap();
-    let import = line_of(&["secret", "import", ".env", "--into", "app", "--each"]);
+    let import = shell_line(&["secret", "import", ".env", "--into", "app", "--each"]);
     let mut child = Command::new("script")
         .args(["--quiet", "--return", "--flush", "--command", &import, "/dev/null"])
         .env_clear()
@@ -93,9 +93,9 @@ async fn import_keeps_change_made_after_preview() {
         .spawn()
         .unwrap();
     read_until(child.stdout.as_mut().unwrap(), "Type 'yes'", &mut Vec::new());
-    piped(&vault, &["secret", "put", "app/KEY"], "concurrent");
+    run_piped(&vault, &["secret", "put", "app/KEY"], "concurrent");
     let mut stdin = child.stdin.take().unwrap();
     stdin.write_all(b"yes\n").unwrap();
     expect_code(&child.wait_with_output().unwrap(), 1, "changed after the preview");
-    assert_eq!(value_of(&vault, "app/KEY").await, "concurrent");
+    assert_eq!(read_value(&vault, "app/KEY").await, "concurrent");
 }

@@ -1,7 +1,7 @@
 //! Reads that decide a change must be linearizable. Other reads must keep working without a quorum.
 
 use super::command;
-use super::login::stranger;
+use super::login::mock_server;
 use crate::vault::Vault;
 
 #[tokio::test]
@@ -24,7 +24,7 @@ async fn only_writing_commands_request_linearizable_reads() {
         ("secret list", false),
         ("secret export a", false),
     ] {
-        let (address, server) = stranger();
+        let (address, server) = mock_server();
         let output = command(&vault, &["--address", &address]).args(line.split(' ')).output().unwrap();
         assert!(matches!(output.status.code(), Some(1 | 4)), "{line}: {output:?}");
         let request = server.join().unwrap();

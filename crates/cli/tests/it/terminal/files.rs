@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::{command, expect_code, fed, piped, run, value_of};
+use super::{command, expect_code, read_value, run, run_piped, run_with_input};
 use crate::vault::{ADMIN, Vault};
 
 /// Encodes `text` as Notepad (UTF-8) and PowerShell (UTF-16) do, with a BOM and CRLF.
@@ -13,15 +13,15 @@ fn saved(text: &str) -> [Vec<u8>; 2] {
 
 /// A BOM must not become part of a value, or invalidate a token, target or backup.
 #[tokio::test]
-async fn what_was_saved_on_windows_is_taken_as_it_was_meant() {
+async fn accepts_windows_encodings() {
     let vault = Vault::start(&[]);
     let keep = |name: &str, bytes: &[u8]| fs::write(vault.home().join(name), bytes).unwrap();
     for (number, bytes) in saved("hunter2\n").iter().enumerate() {
         let name = format!("value/{number}");
         keep("value", bytes);
         expect_code(&run(&vault, &["secret", "put", &name, "--value-file", "value"]), 0, "is created");
-        assert_eq!(value_of(&vault, &name).await, "hunter2");
-        expect_code(&piped(&vault, &["secret", "verify", &name], bytes), 0, "valid");
+        assert_eq!(read_value(&vault, &name).await, "hunter2");
+        expect_code(&run_piped(&vault, &["secret", "verify", &name], bytes), 0, "valid");
     }
     for bytes in saved(&format!("{ADMIN}\n")) {
         keep("token", &bytes);
@@ -29,7 +29,7 @@ async fn what_was_saved_on_windows_is_taken_as_it_was_meant() {
         list.env_remove("VAULT_TOKEN").env("VAULT_TOKEN_FILE", "token");
         expect_code(&list.output().unwrap(), 0, "admin");
         let mut login = command(&vault, &["login"]);
-        expect_code(&fed(login.env_remove("VAULT_TOKEN"), &bytes), 0, "is kept");
+        expect_code(&run_with_input(login.env_remove("VAULT_TOKEN"), &bytes), 0, "token saved");
     }
     let mut copied = command(&vault, &["role", "list"]);
     expect_code(&copied.env("VAULT_TOKEN", format!("\u{feff}{ADMIN}")).output().unwrap(), 0, "admin");
@@ -38,7 +38,11 @@ async fn what_was_saved_on_windows_is_taken_as_it_was_meant() {
         keep("target", bytes);
         let name = format!("target/{number}");
         let put = ["secret", "put", &name, "--kind", "automatic", "--rotate-every", "30d", "--username", "a"];
-        expect_code(&piped(&vault, &[&put[..], &["--target", "target"]].concat(), "first"), 0, "is created");
+        expect_code(
+            &run_piped(&vault, &[&put[..], &["--target", "target"]].concat(), "first"),
+            0,
+            "is created",
+        );
     }
     assert!(run(&vault, &["backup", "backup"]).status.success());
     let [utf_8, utf_16] = saved(&fs::read_to_string(vault.home().join("backup")).unwrap());
@@ -46,15 +50,15 @@ async fn what_was_saved_on_windows_is_taken_as_it_was_meant() {
     expect_code(&run(&vault, &["backup", "verify", "backup.txt"]), 0, "whole");
     expect_code(&run(&vault, &["restore", "backup.txt", "--yes"]), 0, "restored");
     keep("backup.txt", &utf_16);
-    expect_code(&run(&vault, &["restore", "backup.txt", "--yes"]), 1, "byte-order mark of UTF-16");
+    expect_code(&run(&vault, &["restore", "backup.txt", "--yes"]), 1, "UTF-16 byte-order mark");
 }
 
 #[tokio::test]
-async fn an_exact_value_is_kept_and_given_back_byte_for_byte() {
+async fn exact_preserves_every_byte() {
     let vault = Vault::start(&[]);
     let exact = "\u{feff}two\r\nlines\r\n";
-    expect_code(&piped(&vault, &["secret", "put", "a", "--exact"], exact), 0, "is created");
+    expect_code(&run_piped(&vault, &["secret", "put", "a", "--exact"], exact), 0, "is created");
     assert_eq!(run(&vault, &["secret", "get", "a"]).stdout, exact.as_bytes());
-    expect_code(&piped(&vault, &["secret", "verify", "a", "--exact"], exact), 0, "valid");
-    expect_code(&piped(&vault, &["secret", "verify", "a"], exact), 1, "not valid");
+    expect_code(&run_piped(&vault, &["secret", "verify", "a", "--exact"], exact), 0, "valid");
+    expect_code(&run_piped(&vault, &["secret", "verify", "a"], exact), 1, "not valid");
 }

@@ -5,14 +5,14 @@ use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::thread;
 
-use super::{command, expect_code, fed};
+use super::{command, expect_code, run_with_input};
 use crate::vault::{ADMIN, Vault};
 
 /// Starts a mock server for one request. Returns its address and a thread that yields the request head.
-pub(super) fn stranger() -> (String, thread::JoinHandle<String>) {
+pub(super) fn mock_server() -> (String, thread::JoinHandle<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://{}", listener.local_addr().unwrap());
-    let asked = thread::Builder::new().name("another vault".to_owned()).spawn(move || {
+    let request = thread::Builder::new().name("another vault".to_owned()).spawn(move || {
         let (mut connection, _) = listener.accept().unwrap();
         let (mut head, mut chunk) = (Vec::new(), [0; 1_024]);
         while !head.ends_with(b"\r\n\r\n") {
@@ -22,34 +22,34 @@ pub(super) fn stranger() -> (String, thread::JoinHandle<String>) {
         connection.write_all(b"HTTP/1.1 401 Unauthorized\r\nContent-Length: 2\r\n\r\n{}").unwrap();
         String::from_utf8(head).unwrap().to_lowercase()
     });
-    (address, asked.unwrap())
+    (address, request.unwrap())
 }
 
 /// Regression test: the token used to be sent to any `--address`.
 #[tokio::test]
-async fn a_kept_token_goes_to_no_other_vault() {
+async fn saved_token_is_not_sent_elsewhere() {
     let vault = Vault::start(&[]);
     let without = |words: &[&str]| {
         let mut command = command(&vault, words);
         command.env_remove("VAULT_TOKEN");
         command
     };
-    expect_code(&fed(&mut without(&["login"]), ADMIN.as_bytes()), 0, "is kept");
+    expect_code(&run_with_input(&mut without(&["login"]), ADMIN.as_bytes()), 0, "token saved");
     let file = vault.home().join("config/hyperion-vault/token");
     let own = format!("http://{}", vault.address());
     // Test the format written by `login` and a hand-written file without an address.
-    for kept in [fs::read_to_string(&file).unwrap(), format!("{ADMIN}\n")] {
-        fs::write(&file, kept).unwrap();
+    for saved in [fs::read_to_string(&file).unwrap(), format!("{ADMIN}\n")] {
+        fs::write(&file, saved).unwrap();
         expect_code(&without(&["role", "list"]).output().unwrap(), 0, "admin");
         expect_code(
             &without(&["--address", &format!("{own}/"), "role", "list"]).output().unwrap(),
             0,
             "admin",
         );
-        let (address, asked) = stranger();
+        let (address, request) = mock_server();
         let refused = without(&["--address", &address, "role", "list"]).output().unwrap();
-        expect_code(&refused, 4, &format!("is for {own} alone"));
-        let asked = asked.join().unwrap();
-        assert!(asked.starts_with("get /v1/roles") && !asked.contains("authorization"), "{asked}");
+        expect_code(&refused, 4, &format!("is only sent to {own}"));
+        let request = request.join().unwrap();
+        assert!(request.starts_with("get /v1/roles") && !request.contains("authorization"), "{request}");
     }
 }

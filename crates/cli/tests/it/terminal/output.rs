@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{VALUE, command, expect_code, line_of, piped, run, typed, typed_line};
+use super::{VALUE, command, expect_code, run, run_in_pty, run_piped, shell_in_pty, shell_line};
 use crate::vault::Vault;
 
 /// Regression test: `completions bash | head -1` panicked and `secret list | true` failed.
 #[tokio::test]
-async fn a_reader_who_has_had_enough_is_no_failure() {
+async fn ignores_broken_pipe() {
     let vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "a"], VALUE);
+    run_piped(&vault, &["secret", "put", "a"], VALUE);
     let commands = [["completions", "bash"], ["secret", "list"], ["audit", "tail"], ["role", "list"]];
     for words in commands.iter().map(<[&str; 2]>::as_slice).chain([["secret", "get", "a"].as_slice()]) {
         let (reader, writer) = std::io::pipe().unwrap();
@@ -24,9 +24,9 @@ async fn a_reader_who_has_had_enough_is_no_failure() {
 
 /// Regression test: a successful restore exited with 1, and a failed verification with 0.
 #[tokio::test]
-async fn a_reader_who_has_had_enough_changes_no_exit_code() {
+async fn broken_pipe_preserves_exit_code() {
     let vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "a"], VALUE);
+    run_piped(&vault, &["secret", "put", "a"], VALUE);
     expect_code(&run(&vault, &["backup", "backup"]), 0, "whole");
     std::fs::write(vault.home().join("guess"), "a guess").unwrap();
     for (words, code) in [
@@ -44,32 +44,36 @@ async fn a_reader_who_has_had_enough_changes_no_exit_code() {
 
 /// The underlying TLS error, "corrupt message", does not explain the mistake.
 #[tokio::test]
-async fn https_in_the_place_of_http_is_said_to_be_that() {
+async fn explains_wrong_scheme() {
     let vault = Vault::start(&[]);
     let address = format!("https://{}", vault.address());
-    expect_code(&run(&vault, &["--address", &address, "secret", "list"]), 5, "speaks no TLS; is it http://");
+    expect_code(
+        &run(&vault, &["--address", &address, "secret", "list"]),
+        5,
+        "did not respond with TLS; try http://",
+    );
 }
 
 /// Echo must be restored on exit, because not every shell does so.
 #[tokio::test]
-async fn ctrl_c_at_a_prompt_leaves_the_terminal_as_it_was() {
+async fn ctrl_c_restores_echo() {
     let vault = Vault::start(&[]);
-    let line = format!("trap : INT; {}; echo \"code $?\"; stty -a", line_of(&["secret", "put", "a"]));
-    let (_, shown) = typed_line(&vault, &line, &[(": ", "\u{3}")]);
-    assert!(shown.contains("code 130") && shown.contains(" echo "), "{shown}");
+    let line = format!("trap : INT; {}; echo \"code $?\"; stty -a", shell_line(&["secret", "put", "a"]));
+    let (_, transcript) = shell_in_pty(&vault, &line, &[(": ", "\u{3}")]);
+    assert!(transcript.contains("code 130") && transcript.contains(" echo "), "{transcript}");
 }
 
 #[tokio::test]
-async fn a_username_moves_no_cursor() {
+async fn escapes_control_characters_in_username() {
     let vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "a", "--username", "root\u{1b}[2J"], VALUE);
-    let (code, shown) = typed(&vault, &["secret", "get", "a"], &[]);
-    assert!(code == Some(0) && shown.contains("root\\u{1b}[2J"), "{shown}");
+    run_piped(&vault, &["secret", "put", "a", "--username", "root\u{1b}[2J"], VALUE);
+    let (code, transcript) = run_in_pty(&vault, &["secret", "get", "a"], &[]);
+    assert!(code == Some(0) && transcript.contains("root\\u{1b}[2J"), "{transcript}");
 }
 
 /// An HTTP proxy would see the token in plaintext.
 #[tokio::test]
-async fn what_is_in_clear_goes_through_no_proxy() {
+async fn plain_http_bypasses_proxy() {
     let vault = Vault::start(&[]);
     let mut listed = command(&vault, &["secret", "list"]);
     listed.env("http_proxy", "http://127.0.0.1:9").env("ALL_PROXY", "http://127.0.0.1:9");
@@ -78,20 +82,20 @@ async fn what_is_in_clear_goes_through_no_proxy() {
 
 /// Regression test: the CLI used to wait two minutes.
 #[tokio::test]
-async fn a_node_that_hangs_is_passed_over() {
+async fn skips_hung_node() {
     let vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "a"], VALUE);
+    run_piped(&vault, &["secret", "put", "a"], VALUE);
     // The kernel accepts the connection, but nothing responds.
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let addresses = format!("http://{},http://{}", silent.local_addr().unwrap(), vault.address());
-    let begun = Instant::now();
+    let started = Instant::now();
     let got = command(&vault, &["--address", &addresses, "secret", "get", "a"]).output().unwrap();
     expect_code(&got, 0, VALUE);
-    assert!(begun.elapsed() < Duration::from_secs(9), "{:?}", begun.elapsed());
+    assert!(started.elapsed() < Duration::from_secs(9), "{:?}", started.elapsed());
 }
 
 #[tokio::test]
-async fn an_address_counts_wherever_it_stands() {
+async fn accepts_address_in_any_position() {
     let vault = Vault::start(&[]);
     let address = format!("http://{}", vault.address());
     for words in [
@@ -103,12 +107,16 @@ async fn an_address_counts_wherever_it_stands() {
         let mut command = command(&vault, &words);
         expect_code(&command.env("VAULT_ADDR", "http://127.0.0.1:9").output().unwrap(), 0, "");
     }
-    expect_code(&run(&vault, &["--address", &address, "completions", "bash"]), 1, "speaks to no cluster");
+    expect_code(
+        &run(&vault, &["--address", &address, "completions", "bash"]),
+        1,
+        "does not connect to a server",
+    );
 }
 
 /// A leftover empty file would make the next attempt fail.
 #[tokio::test]
-async fn a_token_that_was_not_issued_leaves_no_file() {
+async fn failed_token_create_leaves_no_file() {
     let vault = Vault::start(&[]);
     let create = ["token", "create", "t", "--role", "shop", "--out", "t.token"];
     expect_code(&run(&vault, &create), 1, "no role");

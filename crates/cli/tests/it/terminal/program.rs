@@ -10,19 +10,19 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::{VALUE, command, expect_code, line_of, piped, run, typed, typed_line};
+use super::{VALUE, command, expect_code, run, run_in_pty, run_piped, shell_in_pty, shell_line};
 use crate::vault::{ADMIN, Vault};
 
-/// Waits until a file has these words.
-pub(super) async fn until_said(path: &Path, words: &str) -> String {
+/// Waits until the file contains the given text.
+pub(super) async fn wait_for_text(path: &Path, words: &str) -> String {
     for _ in 0..400 {
-        let said = fs::read_to_string(path).unwrap_or_default();
-        if said.contains(words) {
-            return said;
+        let printed = fs::read_to_string(path).unwrap_or_default();
+        if printed.contains(words) {
+            return printed;
         }
         sleep(Duration::from_millis(25)).await;
     }
-    panic!("never {words:?}: {:?}", fs::read_to_string(path));
+    panic!("timed out waiting for {words:?}: {:?}", fs::read_to_string(path));
 }
 
 /// Starts a shell script under `run`, with stdout redirected to the file `out`.
@@ -38,10 +38,10 @@ pub(super) fn signal(child: &Child, name: &str) {
 }
 
 #[tokio::test]
-async fn the_program_has_the_secrets_and_nothing_else_has_them() {
+async fn passes_secrets_only_in_environment() {
     let vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "a"], VALUE);
-    piped(&vault, &["secret", "put", "db", "--username", "app"], "of the app");
+    run_piped(&vault, &["secret", "put", "a"], VALUE);
+    run_piped(&vault, &["secret", "put", "db", "--username", "app"], "of the app");
     let script = r#"echo "$KEY|$USERNAME|$PASSWORD|$VAULT_TOKEN|$OTHER"; tr '\0' ' ' < /proc/$PPID/cmdline; tr '\0' ' ' < /proc/$$/cmdline"#;
     let words = [
         "run",
@@ -57,21 +57,21 @@ async fn the_program_has_the_secrets_and_nothing_else_has_them() {
         script,
     ];
     let output = command(&vault, &words).env("OTHER", "inherited").output().unwrap();
-    let said = String::from_utf8(output.stdout).unwrap();
-    let (first, lines) = said.split_once('\n').unwrap();
+    let printed = String::from_utf8(output.stdout).unwrap();
+    let (first, lines) = printed.split_once('\n').unwrap();
     assert_eq!(first, format!("{VALUE}|app|of the app||inherited"));
     assert!(!lines.contains(VALUE) && !lines.contains("of the app") && !lines.contains(ADMIN), "{lines}");
     expect_code(&run(&vault, &["run", "--env", "KEY=no/such", "--", "true"]), 3, "no such secret");
-    expect_code(&run(&vault, &["run", "--env", "KEY=a#username", "--", "true"]), 1, "no such part");
+    expect_code(&run(&vault, &["run", "--env", "KEY=a#username", "--", "true"]), 1, "no such field");
     expect_code(&run(&vault, &["run", "--env", "1=a", "--", "true"]), 2, "letters, digits");
     expect_code(&run(&vault, &["run", "--env", "KEY=a", "--", "/no/program"]), 127, "/no/program");
     expect_code(&run(&vault, &["run", "--env", "KEY=a", "--", "/etc/passwd"]), 126, "/etc/passwd");
 }
 
 #[tokio::test]
-async fn it_exits_as_the_program_does_and_passes_signals_on() {
+async fn propagates_exit_status_and_signals() {
     let vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "a"], VALUE);
+    run_piped(&vault, &["secret", "put", "a"], VALUE);
     let out = vault.home().join("out");
     assert_eq!(start(&vault, &[], "exit 42").wait().unwrap().code(), Some(42));
     assert_eq!(start(&vault, &[], "kill -9 $$").wait().unwrap().code(), Some(137));
@@ -81,7 +81,7 @@ async fn it_exits_as_the_program_does_and_passes_signals_on() {
             &[],
             &format!("trap 'echo got {name}; exit {code}' {name}; echo begun; while :; do sleep 0.05; done"),
         );
-        until_said(&out, "begun").await;
+        wait_for_text(&out, "begun").await;
         signal(&child, name);
         assert_eq!(child.wait().unwrap().code(), Some(code), "{name}");
         assert!(fs::read_to_string(&out).unwrap().contains(&format!("got {name}")));
@@ -90,9 +90,9 @@ async fn it_exits_as_the_program_does_and_passes_signals_on() {
 
 /// Unless forwarded, these signals would terminate or stop `run` itself, or be lost.
 #[tokio::test]
-async fn every_signal_that_is_meant_for_a_program_reaches_it() {
+async fn forwards_uncommon_signals() {
     let vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "a"], VALUE);
+    run_piped(&vault, &["secret", "put", "a"], VALUE);
     let names = ["WINCH", "ALRM", "IO", "TTIN", "TTOU", "CONT", "RTMIN", "RTMIN+3"];
     let traps: String = names.iter().map(|name| format!("trap 'echo \"got {name}.\"' {name}; ")).collect();
     let words = ["run", "--env", "KEY=a", "--", "bash", "-c"];
@@ -100,10 +100,10 @@ async fn every_signal_that_is_meant_for_a_program_reaches_it() {
     let out = vault.home().join("out");
     let mut run = command(&vault, &[&words[..], &[&script]].concat());
     let mut child = run.stdout(fs::File::create(&out).unwrap()).spawn().unwrap();
-    until_said(&out, "begun").await;
+    wait_for_text(&out, "begun").await;
     for name in names {
         signal(&child, name);
-        until_said(&out, &format!("got {name}.")).await;
+        wait_for_text(&out, &format!("got {name}.")).await;
     }
     signal(&child, "TERM");
     assert_eq!(child.wait().unwrap().code(), Some(0));
@@ -111,21 +111,21 @@ async fn every_signal_that_is_meant_for_a_program_reaches_it() {
 
 /// `run` must die from SIGINT. If it exits with 130 instead, the shell continues with the next command.
 #[tokio::test]
-async fn ctrl_c_ends_the_script_around_it() {
+async fn ctrl_c_stops_calling_script() {
     let vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "a"], VALUE);
-    let run = line_of(&["run", "--env", "KEY=a", "--", "sh", "-c", "echo migrating; exec sleep 20"]);
+    run_piped(&vault, &["secret", "put", "a"], VALUE);
+    let run = shell_line(&["run", "--env", "KEY=a", "--", "sh", "-c", "echo migrating; exec sleep 20"]);
     // On a terminal, only the child receives Ctrl-C. In a pipeline, the script and `run` receive it.
     for (name, line) in [("plain", run.clone()), ("piped", format!("{run} | cat"))] {
         fs::write(vault.home().join(name), format!("{line}\necho DEPLOYING\n")).unwrap();
-        let (_, shown) =
-            typed_line(&vault, &format!("bash {name}; echo \"the script: $?\""), &[("migrating", "\u{3}")]);
-        assert!(!shown.contains("DEPLOYING"), "{name}: {shown}");
+        let (_, transcript) =
+            shell_in_pty(&vault, &format!("bash {name}; echo \"the script: $?\""), &[("migrating", "\u{3}")]);
+        assert!(!transcript.contains("DEPLOYING"), "{name}: {transcript}");
     }
 }
 
 #[tokio::test]
-async fn a_rotation_restarts_it_with_the_new_value_or_signals_it_and_an_outage_does_not() {
+async fn reacts_to_rotation_and_survives_outage() {
     let mut vault = Vault::start(&[]);
     let made = json!({"name": "a", "kind": "automatic", "rotation_interval_secs": 86_400});
     let first = vault.expect(Method::POST, "/v1/secrets", made, 201).await;
@@ -133,91 +133,94 @@ async fn a_rotation_restarts_it_with_the_new_value_or_signals_it_and_an_outage_d
     let script = "trap 'echo told' HUP; echo \"begun with $KEY\"; while :; do sleep 0.05; done";
     let options = ["--on-rotate", "restart", "--poll", "1s", "--stop-timeout", "2s"];
     let mut child = start(&vault, &options, script);
-    until_said(&out, &format!("begun with {}", first["value"].as_str().unwrap())).await;
+    wait_for_text(&out, &format!("begun with {}", first["value"].as_str().unwrap())).await;
     let second = vault.expect(Method::POST, "/v1/secrets/a/rotate", Value::Null, 200).await;
-    until_said(&out, &format!("begun with {}", second["value"].as_str().unwrap())).await;
+    wait_for_text(&out, &format!("begun with {}", second["value"].as_str().unwrap())).await;
     vault.kill();
     sleep(Duration::from_secs(3)).await;
-    assert!(child.try_wait().unwrap().is_none(), "it goes on without the vault");
+    assert!(child.try_wait().unwrap().is_none(), "the child must survive a server outage");
     assert_eq!(fs::read_to_string(&out).unwrap().matches("begun").count(), 2);
     signal(&child, "TERM");
     child.wait().unwrap();
 
     vault.resume();
     let mut child = start(&vault, &["--on-rotate", "signal:HUP", "--poll", "1s"], script);
-    until_said(&out, "begun").await;
+    wait_for_text(&out, "begun").await;
     vault.expect(Method::POST, "/v1/secrets/a/rotate", Value::Null, 200).await;
-    let said = until_said(&out, "told").await;
-    assert_eq!(said.matches("begun").count(), 1);
+    let printed = wait_for_text(&out, "told").await;
+    assert_eq!(printed.matches("begun").count(), 1);
     signal(&child, "TERM");
     child.wait().unwrap();
 }
 
 /// Signaling only the direct child would leave its descendants running next to the new process.
 #[tokio::test]
-async fn a_restart_ends_all_that_the_program_started() {
+async fn restart_terminates_descendants() {
     let vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "a"], VALUE);
+    run_piped(&vault, &["secret", "put", "a"], VALUE);
     let script = r#"sh -c 'echo "service $$ has $KEY"; while :; do sleep 0.05; done' | cat"#;
     let mut child = start(&vault, &["--on-rotate", "restart", "--poll", "1s"], script);
     let out = vault.home().join("out");
-    let said = until_said(&out, VALUE).await;
-    let first = said.split(' ').nth(1).unwrap();
-    piped(&vault, &["secret", "put", "a"], "the second value");
-    until_said(&out, "has the second value").await;
-    assert!(!Path::new("/proc").join(first).exists(), "{said}");
+    let printed = wait_for_text(&out, VALUE).await;
+    let first = printed.split(' ').nth(1).unwrap();
+    run_piped(&vault, &["secret", "put", "a"], "the second value");
+    wait_for_text(&out, "has the second value").await;
+    assert!(!Path::new("/proc").join(first).exists(), "{printed}");
     signal(&child, "TERM");
     assert_eq!(child.wait().unwrap().code(), Some(143));
 }
 
 /// SIGINT must arrive only once, because a second one could abort the child's graceful shutdown.
 #[tokio::test]
-async fn at_a_terminal_the_keys_are_the_programs_and_afterwards_the_shells_again() {
+async fn hands_terminal_to_child_and_back() {
     let vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "a"], VALUE);
+    run_piped(&vault, &["secret", "put", "a"], VALUE);
     let words = |script| ["run", "--env", "KEY=a", "--", "sh", "-c", script];
     let counts = "trap \"echo interrupted\" INT; echo ready; for i in $(seq 50); do sleep 0.05; done; exit 3";
-    let (code, shown) = typed(&vault, &words(counts), &[("ready", "\u{3}")]);
-    assert_eq!((code, shown.matches("interrupted").count()), (Some(3), 1), "{shown}");
+    let (code, transcript) = run_in_pty(&vault, &words(counts), &[("ready", "\u{3}")]);
+    assert_eq!((code, transcript.matches("interrupted").count()), (Some(3), 1), "{transcript}");
 
     let line = format!(
         "{}; read last; echo \"the shell has $last\"",
-        line_of(&words("echo ready; read key; echo \"has $key\""))
+        shell_line(&words("echo ready; read key; echo \"has $key\""))
     );
-    let (code, shown) = typed_line(&vault, &line, &[("ready", "one"), ("has one", "two")]);
-    assert!(code == Some(0) && shown.contains("has one") && shown.contains("the shell has two"), "{shown}");
+    let (code, transcript) = shell_in_pty(&vault, &line, &[("ready", "one"), ("has one", "two")]);
+    assert!(
+        code == Some(0) && transcript.contains("has one") && transcript.contains("the shell has two"),
+        "{transcript}"
+    );
 }
 
 /// Installing a handler in `run` would reset an ignored signal to its default action in the child.
 #[tokio::test]
-async fn what_it_was_started_to_ignore_the_program_ignores_too() {
+async fn child_inherits_ignored_signals() {
     let vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "a"], VALUE);
+    run_piped(&vault, &["secret", "put", "a"], VALUE);
     let line = format!(
         "trap '' HUP; {}",
-        line_of(&["run", "--env", "KEY=a", "--", "grep", "SigIgn", "/proc/self/status"])
+        shell_line(&["run", "--env", "KEY=a", "--", "grep", "SigIgn", "/proc/self/status"])
     );
     let mut shell = std::process::Command::new("sh");
     let environment = command(&vault, &[]);
     let environment = environment.get_envs().map(|(name, value)| (name, value.unwrap()));
     let output = shell.args(["-c", &line]).env_clear().envs(environment).output().unwrap();
-    let said = String::from_utf8(output.stdout).unwrap();
-    let ignored = u64::from_str_radix(said.trim().rsplit('\t').next().unwrap(), 16).unwrap();
-    assert_eq!(ignored & 1, 1, "{said}");
+    let printed = String::from_utf8(output.stdout).unwrap();
+    let ignored = u64::from_str_radix(printed.trim().rsplit('\t').next().unwrap(), 16).unwrap();
+    assert_eq!(ignored & 1, 1, "{printed}");
 }
 
 /// A recreated secret starts at version 1 again, so comparing version numbers is not enough.
 #[tokio::test]
-async fn a_secret_that_was_made_anew_is_new_at_the_same_number() {
+async fn detects_recreated_secret() {
     let vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "a"], VALUE);
+    run_piped(&vault, &["secret", "put", "a"], VALUE);
     let script = "trap 'exit 0' TERM; echo \"has $KEY\"; while :; do sleep 0.05; done";
     let child = start(&vault, &["--on-rotate", "restart", "--poll", "1s"], script);
     let out = vault.home().join("out");
-    until_said(&out, &format!("has {VALUE}")).await;
+    wait_for_text(&out, &format!("has {VALUE}")).await;
     vault.expect(Method::DELETE, "/v1/secrets/a", Value::Null, 204).await;
-    piped(&vault, &["secret", "put", "a"], "made anew");
-    until_said(&out, "has made anew").await;
+    run_piped(&vault, &["secret", "put", "a"], "recreated");
+    wait_for_text(&out, "has recreated").await;
     signal(&child, "TERM");
     let mut child = child;
     assert_eq!(child.wait().unwrap().code(), Some(0));
@@ -225,25 +228,25 @@ async fn a_secret_that_was_made_anew_is_new_at_the_same_number() {
 
 /// A stalled poll must not delay signal forwarding or exit.
 #[tokio::test]
-async fn a_vault_that_hangs_holds_up_no_signal_and_no_end() {
+async fn hung_server_does_not_delay_exit() {
     let mut vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "a"], VALUE);
+    run_piped(&vault, &["secret", "put", "a"], VALUE);
     let out = vault.home().join("out");
     for (script, ends) in [
         ("trap 'exit 7' TERM; echo begun; while :; do sleep 0.05; done", false),
         ("echo begun; sleep 3; exit 7", true),
     ] {
         let mut child = start(&vault, &["--on-rotate", "restart", "--poll", "1s"], script);
-        until_said(&out, "begun").await;
+        wait_for_text(&out, "begun").await;
         vault.signal("STOP");
         // Wait for a poll to start.
         sleep(Duration::from_millis(1_500)).await;
         if !ends {
             signal(&child, "TERM");
         }
-        let begun = tokio::time::Instant::now();
+        let started = tokio::time::Instant::now();
         assert_eq!(child.wait().unwrap().code(), Some(7));
-        assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
+        assert!(started.elapsed() < Duration::from_secs(5), "{:?}", started.elapsed());
         vault.signal("CONT");
     }
     vault.kill();
@@ -266,14 +269,14 @@ async fn start_as_process_1(vault: &Vault, script: &str) -> Option<(Child, Strin
     let out = fs::File::create(vault.home().join("out")).unwrap();
     let outside = container.stdin(Stdio::null()).stdout(out).spawn().unwrap();
     let children = format!("/proc/{0}/task/{0}/children", outside.id());
-    let run = until_said(Path::new(&children), " ").await;
-    until_said(&Path::new("/proc").join(run.trim()).join("comm"), "hyperion-vault").await;
+    let run = wait_for_text(Path::new(&children), " ").await;
+    wait_for_text(&Path::new("/proc").join(run.trim()).join("comm"), "hyperion-vault").await;
     Some((outside, run.trim().to_owned()))
 }
 
 /// PID 1 only receives signals that it handles, so `run` must install its handlers before it fetches secrets.
 #[tokio::test]
-async fn as_process_1_it_ends_when_it_is_told_to_before_there_is_a_program() {
+async fn pid_1_handles_sigterm_before_spawn() {
     let mut vault = Vault::start(&[]);
     vault.signal("STOP");
     if let Some((mut outside, run)) = start_as_process_1(&vault, "true").await {
@@ -295,13 +298,13 @@ async fn as_process_1_it_ends_when_it_is_told_to_before_there_is_a_program() {
 
 /// Unreaped orphans would fill the process table.
 #[tokio::test]
-async fn as_process_1_it_buries_whom_the_program_left_behind() {
+async fn pid_1_reaps_orphans() {
     let vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "a"], VALUE);
+    run_piped(&vault, &["secret", "put", "a"], VALUE);
     let script = "for i in 1 2 3; do (sleep 0.1 &); done; sleep 0.5
         while cat /proc/[0-9]*/status | grep -q '^State:.*zombie'; do sleep 0.05; done; echo buried";
     if let Some((mut outside, _)) = start_as_process_1(&vault, script).await {
-        until_said(&vault.home().join("out"), "buried").await;
+        wait_for_text(&vault.home().join("out"), "buried").await;
         assert!(outside.wait().unwrap().success());
     }
 }

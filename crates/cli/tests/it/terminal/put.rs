@@ -3,41 +3,41 @@
 use std::fs;
 use std::process::Stdio;
 
-use super::{VALUE, command, expect_code, piped, run, typed, value_of};
+use super::{VALUE, command, expect_code, read_value, run, run_in_pty, run_piped};
 use crate::vault::Vault;
 
 #[tokio::test]
-async fn a_pipe_that_holds_nothing_changes_nothing() {
+async fn rejects_empty_pipe() {
     let vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "a"], VALUE);
+    run_piped(&vault, &["secret", "put", "a"], VALUE);
     let empty = command(&vault, &["secret", "put", "a"]).stdin(Stdio::null()).output().unwrap();
-    let said = String::from_utf8_lossy(&empty.stderr).into_owned();
-    assert!(!empty.status.success() && said.contains("holds nothing"), "{said}");
+    let printed = String::from_utf8_lossy(&empty.stderr).into_owned();
+    assert!(!empty.status.success() && printed.contains("standard input is empty"), "{printed}");
     assert!(run(&vault, &["secret", "put", "b", "--value-file", "/dev/null"]).status.success());
 }
 
 /// Regression test: the command used to ignore the value and report success.
 #[tokio::test]
-async fn a_value_is_never_dropped_without_a_word() {
+async fn rejects_unused_input() {
     let vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "a"], VALUE);
+    run_piped(&vault, &["secret", "put", "a"], VALUE);
     let automatic = ["secret", "put", "a", "--kind", "automatic", "--rotate-every", "1d"];
-    expect_code(&run(&vault, &automatic), 1, "is manual and stays so");
-    expect_code(&piped(&vault, &automatic, "new"), 1, "would be dropped");
+    expect_code(&run(&vault, &automatic), 1, "is manual and its kind cannot be changed");
+    expect_code(&run_piped(&vault, &automatic, "new"), 1, "would be ignored");
     expect_code(
-        &piped(&vault, &["secret", "put", "a", "--keep-value", "--grace", "1h"], "new"),
+        &run_piped(&vault, &["secret", "put", "a", "--keep-value", "--grace", "1h"], "new"),
         1,
-        "would be dropped",
+        "would be ignored",
     );
-    assert_eq!(value_of(&vault, "a").await, VALUE);
+    assert_eq!(read_value(&vault, "a").await, VALUE);
     let taken = ["secret", "put", "b", "--kind", "automatic", "--rotate-every", "1d", "--value-file", "-"];
-    expect_code(&piped(&vault, &taken, "the first"), 0, "b is created");
-    assert_eq!(value_of(&vault, "b").await, "the first");
+    expect_code(&run_piped(&vault, &taken, "the first"), 0, "b is created");
+    assert_eq!(read_value(&vault, "b").await, "the first");
 }
 
 /// `put` may try both an update and a create, and must report the error of the relevant one.
 #[tokio::test]
-async fn the_answer_is_that_to_what_was_meant() {
+async fn reports_relevant_error() {
     let vault = Vault::start(&[]);
     expect_code(
         &run(&vault, &["secret", "put", "new", "--kind", "automatic"]),
@@ -58,22 +58,22 @@ async fn the_answer_is_that_to_what_was_meant() {
 
 /// The username does not have to be repeated.
 #[tokio::test]
-async fn a_value_for_a_secret_with_a_username_is_its_password() {
+async fn value_updates_password() {
     let vault = Vault::start(&[]);
-    expect_code(&piped(&vault, &["secret", "put", "db", "--username", "app"], "one"), 0, "db is created");
-    expect_code(&piped(&vault, &["secret", "put", "db"], "two"), 0, "db is at version 2");
+    expect_code(&run_piped(&vault, &["secret", "put", "db", "--username", "app"], "one"), 0, "db is created");
+    expect_code(&run_piped(&vault, &["secret", "put", "db"], "two"), 0, "db is at version 2");
     let read = run(&vault, &["secret", "get", "db", "--json"]);
     let read: serde_json::Value = serde_json::from_slice(&read.stdout).unwrap();
     assert_eq!((&read["username"], &read["password"]), (&"app".into(), &"two".into()));
 }
 
 #[tokio::test]
-async fn bytes_that_are_no_text_are_given_back_as_they_were() {
+async fn binary_value_round_trips() {
     let vault = Vault::start(&[]);
     let bytes = [0, 0xff, b'\n', 0xfe];
-    expect_code(&piped(&vault, &["secret", "put", "a", "--binary"], bytes), 0, "a is created");
+    expect_code(&run_piped(&vault, &["secret", "put", "a", "--binary"], bytes), 0, "a is created");
     assert_eq!(run(&vault, &["secret", "get", "a"]).stdout, bytes);
-    expect_code(&piped(&vault, &["secret", "put", "a", "--binary"], [0xff]), 0, "a is at version 2");
-    let (code, shown) = typed(&vault, &["secret", "get", "a", "--reveal"], &[]);
-    assert!(code == Some(0) && shown.contains("redirect standard output"), "{shown}");
+    expect_code(&run_piped(&vault, &["secret", "put", "a", "--binary"], [0xff]), 0, "a is at version 2");
+    let (code, transcript) = run_in_pty(&vault, &["secret", "get", "a", "--reveal"], &[]);
+    assert!(code == Some(0) && transcript.contains("redirect standard output"), "{transcript}");
 }

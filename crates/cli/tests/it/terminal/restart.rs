@@ -6,26 +6,26 @@ use std::process::Stdio;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::program::{signal, start, until_said};
-use super::{VALUE, command, piped};
+use super::program::{signal, start, wait_for_text};
+use super::{VALUE, command, run_piped};
 use crate::vault::Vault;
 
 /// The log index and audit sequence start over, so `run` and `audit tail -f` must reset their cursors.
 #[tokio::test]
-async fn they_hear_of_what_happens_in_a_vault_that_began_anew() {
+async fn polling_resumes_after_cluster_reset() {
     let mut vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "a"], VALUE);
+    run_piped(&vault, &["secret", "put", "a"], VALUE);
     for number in 0..20 {
         let body = json!({"name": format!("b/{number}"), "kind": "manual", "value": "v"});
         vault.expect(Method::POST, "/v1/secrets", body, 201).await;
     }
     let script = "trap 'exit 0' TERM; echo \"has $KEY\"; while :; do sleep 0.05; done";
     let mut program = start(&vault, &["--on-rotate", "restart", "--poll", "1s"], script);
-    let (said, trail) = (vault.home().join("out"), vault.home().join("trail"));
+    let (stdout_path, trail) = (vault.home().join("out"), vault.home().join("trail"));
     let mut tail = command(&vault, &["audit", "tail", "-f", "--action", "secret.create"]);
     let mut tail = tail.stdout(fs::File::create(&trail).unwrap()).stderr(Stdio::null()).spawn().unwrap();
-    until_said(&said, VALUE).await;
-    until_said(&trail, "b/19").await;
+    wait_for_text(&stdout_path, VALUE).await;
+    wait_for_text(&trail, "b/19").await;
 
     let address = vault.address().to_owned();
     vault.kill();
@@ -34,12 +34,12 @@ async fn they_hear_of_what_happens_in_a_vault_that_began_anew() {
     vault.resume();
     // Drop pooled connections to the killed process.
     vault.http = reqwest::Client::new();
-    let body = json!({"name": "a", "kind": "manual", "value": "made anew"});
+    let body = json!({"name": "a", "kind": "manual", "value": "recreated"});
     vault.expect(Method::POST, "/v1/secrets", body, 201).await;
-    until_said(&said, "has made anew").await;
+    wait_for_text(&stdout_path, "has recreated").await;
     let body = json!({"name": "the/last", "kind": "manual", "value": "v"});
     vault.expect(Method::POST, "/v1/secrets", body, 201).await;
-    let records = until_said(&trail, "the/last").await;
+    let records = wait_for_text(&trail, "the/last").await;
     let names: Vec<_> = records
         .lines()
         .map(|record| serde_json::from_str::<Value>(record).unwrap()["name"].as_str().unwrap().to_owned())

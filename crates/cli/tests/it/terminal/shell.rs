@@ -3,12 +3,12 @@
 use std::fs;
 use std::path::Path;
 
-use super::{piped, run, typed_line};
+use super::{run, run_piped, shell_in_pty};
 use crate::vault::Vault;
 
 /// Regression test: mismatched state names in the script made bash complete file names instead.
 #[tokio::test]
-async fn bash_completes_what_stands_behind_a_command() {
+async fn bash_completes_subcommands() {
     let vault = Vault::start(&[]);
     fs::write(vault.home().join("completions"), run(&vault, &["completions", "bash"]).stdout).unwrap();
     let start = "PS1='ready> '\nsource completions\nbind 'set show-all-if-ambiguous on'\n";
@@ -18,31 +18,31 @@ async fn bash_completes_what_stands_behind_a_command() {
         ("ready> ", "hyperion-vault cluster step\t"),
         ("ready> ", "exit 0"),
     ];
-    let (_, shown) = typed_line(&vault, "exec bash --rcfile start -i", &keys);
+    let (_, transcript) = shell_in_pty(&vault, "exec bash --rcfile start -i", &keys);
     for word in ["put", "get", "rotate", "versions"] {
-        assert!(shown.split_whitespace().any(|shown| shown == word), "{word}: {shown}");
+        assert!(transcript.split_whitespace().any(|transcript| transcript == word), "{word}: {transcript}");
     }
-    assert!(shown.contains("hyperion-vault cluster step-down"), "{shown}");
+    assert!(transcript.contains("hyperion-vault cluster step-down"), "{transcript}");
 }
 
 #[tokio::test]
-async fn bash_completes_the_names_of_secrets() {
+async fn bash_completes_secret_names() {
     let vault = Vault::start(&[]);
     for name in ["app/staging/db", "app/staging/api-key"] {
-        piped(&vault, &["secret", "put", name], "v");
+        run_piped(&vault, &["secret", "put", name], "v");
     }
     fs::write(vault.home().join("completions"), run(&vault, &["completions", "bash"]).stdout).unwrap();
     let programs = Path::new(env!("CARGO_BIN_EXE_hyperion-vault")).parent().unwrap().display();
     let start = format!("PS1='ready> '\nPATH={programs}:$PATH\nsource completions\n");
     fs::write(vault.home().join("start"), start).unwrap();
-    piped(&vault, &["secret", "put", "old/one"], "v");
+    run_piped(&vault, &["secret", "put", "old/one"], "v");
     run(&vault, &["secret", "rm", "old/one", "--yes"]);
     let keys = [
         ("ready> ", "hyperion-vault secret get a\ts\ta\t --reveal"),
         ("ready> ", "hyperion-vault secret undelete o\to\t"),
         ("ready> ", "exit 0"),
     ];
-    let (_, shown) = typed_line(&vault, "exec bash --rcfile start -i", &keys);
-    assert!(shown.contains("name      app/staging/api-key"), "{shown}");
-    assert!(shown.contains("old/one is back"), "{shown}");
+    let (_, transcript) = shell_in_pty(&vault, "exec bash --rcfile start -i", &keys);
+    assert!(transcript.contains("name      app/staging/api-key"), "{transcript}");
+    assert!(transcript.contains("old/one is restored"), "{transcript}");
 }

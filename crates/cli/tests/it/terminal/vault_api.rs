@@ -9,8 +9,8 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::program::{signal, until_said};
-use super::{command, expect_code, fed, piped, run, value_of};
+use super::program::{signal, wait_for_text};
+use super::{command, expect_code, read_value, run, run_piped, run_with_input};
 use crate::vault::{Vault, expect};
 
 const POLICY: &str = r#"path "secret/*" { capabilities = ["read", "list"] }"#;
@@ -23,13 +23,13 @@ async fn kv_delete(vault: &Vault, name: &str) {
     vault.expect(Method::DELETE, &format!("/v1/secret/data/{name}"), Value::Null, 204).await;
 }
 
-async fn map_of(vault: &Vault, name: &str) -> Value {
+async fn read_map(vault: &Vault, name: &str) -> Value {
     vault.expect(Method::GET, &format!("/v1/secrets/{name}"), Value::Null, 200).await["data"].clone()
 }
 
 /// A secret whose current version is deleted is still listed, and must not make its folder unreadable.
 #[tokio::test]
-async fn a_folder_is_had_without_what_a_client_of_vaults_api_deleted() {
+async fn folder_read_skips_deleted_versions() {
     let vault = Vault::start(&[]);
     for (name, key) in [("fold/a", "A"), ("fold/b", "B"), ("fold/c", "C")] {
         kv_put(&vault, name, json!({key: "1"})).await;
@@ -54,38 +54,42 @@ async fn a_folder_is_had_without_what_a_client_of_vaults_api_deleted() {
 
 /// Regression test: `undelete` did not find versions deleted through the KV API.
 #[tokio::test]
-async fn what_a_client_of_vaults_api_deleted_is_brought_back_or_written_anew() {
+async fn undeletes_or_overwrites_kv_deletion() {
     let vault = Vault::start(&[]);
     for value in ["1", "2"] {
         kv_put(&vault, "a", json!({"V": value})).await;
     }
     kv_delete(&vault, "a").await;
     for words in [["secret", "get", "a"], ["secret", "edit", "a"]] {
-        expect_code(&run(&vault, &words), 3, "`secret undelete` brings it back");
+        expect_code(&run(&vault, &words), 3, "restore it with `secret undelete`");
     }
-    expect_code(&run(&vault, &["secret", "undelete", "a"]), 0, "a is back, at version 2");
-    assert_eq!(map_of(&vault, "a").await, json!({"V":"2"}));
+    expect_code(&run(&vault, &["secret", "undelete", "a"]), 0, "a is restored at version 2");
+    assert_eq!(read_map(&vault, "a").await, json!({"V":"2"}));
     expect_code(&run(&vault, &["secret", "undelete", "a"]), 3, "is kept");
 
     vault.expect(Method::POST, "/v1/secret/delete/a", json!({"versions": [1]}), 204).await;
     expect_code(&run(&vault, &["secret", "rollback", "a", "--to", "1"]), 1, "`secret undelete --version`");
     let first = ["secret", "undelete", "a", "--version", "1"];
-    expect_code(&run(&vault, &first), 0, "version 1 of a is back");
+    expect_code(&run(&vault, &first), 0, "version 1 of a is restored");
     expect_code(&run(&vault, &first), 1, "isn't deleted");
     expect_code(&run(&vault, &["secret", "undelete", "a", "--version", "9"]), 3, "no such version");
     expect_code(&run(&vault, &["secret", "rollback", "a", "--to", "1"]), 0, "at version 3");
 
     kv_delete(&vault, "a").await;
-    expect_code(&piped(&vault, &["secret", "put", "a", "--field", "W"], "new"), 0, "a is at version 4");
-    assert_eq!(map_of(&vault, "a").await, json!({"W":"new"}));
+    expect_code(&run_piped(&vault, &["secret", "put", "a", "--field", "W"], "new"), 0, "a is at version 4");
+    assert_eq!(read_map(&vault, "a").await, json!({"W":"new"}));
     kv_delete(&vault, "a").await;
-    expect_code(&piped(&vault, &["secret", "import", "-", "--into", "a", "--yes"], "X=1\n"), 0, "written");
-    assert_eq!(map_of(&vault, "a").await, json!({"X":"1"}));
+    expect_code(
+        &run_piped(&vault, &["secret", "import", "-", "--into", "a", "--yes"], "X=1\n"),
+        0,
+        "written",
+    );
+    assert_eq!(read_map(&vault, "a").await, json!({"X":"1"}));
 }
 
 /// Regression test: `bao kv undelete` reported success without restoring the secret.
 #[tokio::test]
-async fn a_client_of_vaults_api_brings_back_what_was_deleted_as_a_whole() {
+async fn kv_undelete_restores_deleted_secret() {
     let vault = Vault::start(&[]);
     for value in ["1", "2"] {
         kv_put(&vault, "a", json!({"V": value})).await;
@@ -95,47 +99,47 @@ async fn a_client_of_vaults_api_brings_back_what_was_deleted_as_a_whole() {
     vault.expect(Method::POST, "/v1/secret/undelete/a", undelete(9), 204).await;
     vault.expect(Method::GET, "/v1/secrets/a", Value::Null, 404).await;
     vault.expect(Method::POST, "/v1/secret/undelete/a", undelete(2), 204).await;
-    assert_eq!(map_of(&vault, "a").await, json!({"V":"2"}));
+    assert_eq!(read_map(&vault, "a").await, json!({"V":"2"}));
     vault.expect(Method::POST, "/v1/secret/undelete/never", undelete(1), 204).await;
 }
 
 #[tokio::test]
-async fn a_client_of_vaults_api_patches_a_value_and_a_password() {
+async fn kv_patch_updates_value_and_password() {
     let vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "value"], "old");
-    piped(&vault, &["secret", "put", "login", "--username", "app"], "old");
+    run_piped(&vault, &["secret", "put", "value"], "old");
+    run_piped(&vault, &["secret", "put", "login", "--username", "app"], "old");
     let patch = async |name: &str, data: Value, status: u16| {
         let request = vault.admin(Method::PATCH, &format!("/v1/secret/data/{name}"));
         let request = request.header("Content-Type", "application/merge-patch+json");
         expect(request.body(json!({"data": data}).to_string()), status).await
     };
     patch("value", json!({"value": "new"}), 200).await;
-    assert_eq!(value_of(&vault, "value").await, "new");
+    assert_eq!(read_value(&vault, "value").await, "new");
     patch("login", json!({"password": "new"}), 200).await;
     let login = vault.expect(Method::GET, "/v1/secrets/login", Value::Null, 200).await;
     assert_eq!((&login["username"], &login["password"]), (&json!("app"), &json!("new")));
     patch("value", json!({"other": "x"}), 400).await;
 }
 
-async fn with_userpass(settings: &[(&str, &str)], life: Value) -> Vault {
+async fn with_userpass(settings: &[(&str, &str)], ttl_settings: Value) -> Vault {
     let vault = Vault::start(settings);
     vault.expect(Method::POST, "/v1/sys/auth/userpass", json!({"type": "userpass"}), 204).await;
     // With tokenless reads, the response carries a warning.
     let status = if settings.contains(&("VAULT_READ_AUTH", "token")) { 204 } else { 200 };
     vault.expect(Method::POST, "/v1/sys/policies/acl/reader", json!({"policy": POLICY}), status).await;
     let mut user = json!({"password": "of eve, secret", "token_policies": "reader"});
-    user.as_object_mut().unwrap().extend(life.as_object().unwrap().clone());
+    user.as_object_mut().unwrap().extend(ttl_settings.as_object().unwrap().clone());
     vault.expect(Method::POST, "/v1/auth/userpass/users/eve", user, 204).await;
     vault
 }
 
 fn log_in(vault: &Vault) -> Output {
     let mut login = command(vault, &["login", "--method", "userpass", "--username", "eve"]);
-    fed(login.env_remove("VAULT_TOKEN"), b"of eve, secret")
+    run_with_input(login.env_remove("VAULT_TOKEN"), b"of eve, secret")
 }
 
 #[tokio::test]
-async fn tokens_that_logins_gave_are_listed_and_revoked() {
+async fn lists_and_revokes_service_tokens() {
     let vault = with_userpass(&[], json!({})).await;
     expect_code(&log_in(&vault), 0, "logged in");
     expect_code(&run(&vault, &["token", "list"]), 0, "`token list --given`");
@@ -158,23 +162,23 @@ async fn tokens_that_logins_gave_are_listed_and_revoked() {
 /// `run` must keep polling after the saved token expires. The test lasts for the token's TTL, which has to exceed
 /// process startup time on a loaded machine.
 #[tokio::test]
-async fn run_renews_its_token_and_takes_the_one_of_a_new_login() {
+async fn run_renews_and_reloads_token() {
     let settings = [("VAULT_READ_AUTH", "token")];
     let vault = with_userpass(&settings, json!({"token_ttl": "10s", "token_max_ttl": "12s"})).await;
-    piped(&vault, &["secret", "put", "a"], "first");
+    run_piped(&vault, &["secret", "put", "a"], "first");
     expect_code(&log_in(&vault), 0, "logged in");
     let script = "trap 'exit 0' TERM; echo \"has $KEY\"; while :; do sleep 0.05; done";
     let words = ["run", "--env", "KEY=a", "--on-rotate", "restart", "--poll", "1s", "--", "sh", "-c", script];
-    let (said, complaints) = (vault.home().join("out"), vault.home().join("complaints"));
+    let (out, stderr_path) = (vault.home().join("out"), vault.home().join("complaints"));
     let mut program = command(&vault, &words);
-    program.env_remove("VAULT_TOKEN").stdout(fs::File::create(&said).unwrap());
+    program.env_remove("VAULT_TOKEN").stdout(fs::File::create(&out).unwrap());
     let mut program =
-        program.stdin(Stdio::null()).stderr(fs::File::create(&complaints).unwrap()).spawn().unwrap();
-    until_said(&said, "has first").await;
-    until_refused(&complaints).await;
-    piped(&vault, &["secret", "put", "a"], "second");
+        program.stdin(Stdio::null()).stderr(fs::File::create(&stderr_path).unwrap()).spawn().unwrap();
+    wait_for_text(&out, "has first").await;
+    wait_for_poll_error(&stderr_path).await;
+    run_piped(&vault, &["secret", "put", "a"], "second");
     expect_code(&log_in(&vault), 0, "logged in");
-    until_said(&said, "has second").await;
+    wait_for_text(&out, "has second").await;
     signal(&program, "TERM");
     assert_eq!(program.wait().unwrap().code(), Some(0));
     let renewed = vault.expect(Method::GET, "/v1/admin/audit?action=token.renew", Value::Null, 200).await;
@@ -182,27 +186,27 @@ async fn run_renews_its_token_and_takes_the_one_of_a_new_login() {
 }
 
 /// Waits until `run` reports a polling failure, which takes up to the token's maximum TTL.
-async fn until_refused(complaints: &Path) {
+async fn wait_for_poll_error(stderr_path: &Path) {
     for _ in 0..2_000 {
-        if fs::read_to_string(complaints).is_ok_and(|said| said.contains("no look for new versions")) {
+        if fs::read_to_string(stderr_path).is_ok_and(|out| out.contains("failed to check for new versions")) {
             return;
         }
         sleep(Duration::from_millis(25)).await;
     }
-    panic!("its token never ended");
+    panic!("the token never expired");
 }
 
 #[tokio::test]
-async fn what_is_set_of_a_secret_is_shown() {
+async fn shows_retention_and_metadata() {
     let vault = Vault::start(&[]);
-    piped(&vault, &["secret", "put", "a"], "v");
+    run_piped(&vault, &["secret", "put", "a"], "v");
     let set = run(&vault, &["secret", "set", "a", "--keep", "50", "--metadata", "owner=team-a", "--json"]);
     let set: Value = serde_json::from_slice(&set.stdout).unwrap();
     let found = run(&vault, &["secret", "find", "a", "--json"]);
     let found: Value = serde_json::from_slice(&found.stdout).unwrap();
-    for shown in [&set, &found[0]] {
+    for transcript in [&set, &found[0]] {
         assert_eq!(
-            (&shown["versions_max"], &shown["custom_metadata"]["owner"]),
+            (&transcript["versions_max"], &transcript["custom_metadata"]["owner"]),
             (&json!(50), &json!("team-a"))
         );
     }
@@ -211,13 +215,13 @@ async fn what_is_set_of_a_secret_is_shown() {
 
 /// An expired saved token must not take precedence over `VAULT_JWT_FILE`.
 #[tokio::test]
-async fn a_login_by_the_environment_takes_the_place_of_a_kept_token_that_ended() {
+async fn jwt_login_replaces_expired_saved_token() {
     let vault = with_userpass(&[], json!({"token_max_ttl": "1s"})).await;
     expect_code(&log_in(&vault), 0, "logged in");
     sleep(Duration::from_millis(1_200)).await;
     let mut list = command(&vault, &["secret", "list"]);
     let list = list.env_remove("VAULT_TOKEN").env("VAULT_JWT_FILE", "no-file").output().unwrap();
-    expect_code(&list, 1, "what was to be shown at a login");
+    expect_code(&list, 1, "failed to read login credentials");
 
     fs::write(vault.home().join("jwt"), "no.real.token").unwrap();
     let mut login = command(&vault, &["login", "--method", "jwt", "--role", "a"]);
