@@ -14,8 +14,11 @@ use crate::ports::{MembershipError, ProposeError};
 
 /// A caller told to come back may do so after this long.
 pub const RETRY_AFTER: Seconds = Seconds::new(1);
-/// The one failure after which the change may come to be made after all.
-const CHANGE_UNCONFIRMED: &str = "the cluster can't take a change now";
+const CHANGE_UNCONFIRMED: &str = "the outcome is unknown: the cluster did not confirm the write, but may still apply \
+    it; check the result before retrying, or retry with the same Idempotency-Key if you sent one";
+const NO_LEADER: &str = "the write was not applied: no leader is reachable; retry later or at another node";
+const DISK_FULL: &str = "the write was not applied: the leader's disk is nearly full; add disk space or permanently \
+    delete secrets";
 
 /// All that a caller learns of key management.
 const KEYS_UNAVAILABLE: &str = "key management unavailable";
@@ -157,9 +160,8 @@ impl From<ProposeError> for AppError {
             ProposeError::NoQuorum | ProposeError::Halted => {
                 AppError::Unconfirmed { detail: error.to_string() }
             }
-            ProposeError::NoLeader | ProposeError::DiskFull => {
-                AppError::unavailable(CHANGE_UNCONFIRMED, error)
-            }
+            ProposeError::NoLeader => AppError::unavailable(NO_LEADER, error),
+            ProposeError::DiskFull => AppError::unavailable(DISK_FULL, error),
         }
     }
 }

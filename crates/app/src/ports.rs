@@ -43,6 +43,11 @@ pub trait Consensus: Send + Sync + 'static {
         tokio::time::timeout(limit, self.barrier()).await.ok()?.ok().map(|()| self.applied_index())
     }
 
+    /// Whether a leader has reported changes that this node has not applied. Losing the leader does not reset this.
+    fn is_known_behind(&self) -> bool {
+        false
+    }
+
     /// Whether this node is the only member, so that its state is always current.
     fn is_alone(&self) -> bool {
         false

@@ -33,6 +33,7 @@ const LEVEL_LOOK_INTERVAL: Duration = Duration::from_millis(50);
 const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(3);
 /// Shorter waits for a lock are not counted against a request's deadline.
 const LOCK_WAIT_IGNORED: Duration = Duration::from_millis(100);
+const BEHIND_LEADER: &str = "this node is behind the leader; try another node";
 
 /// This node's replica.
 pub struct Replica {
@@ -165,16 +166,17 @@ impl Replica {
     /// A barrier for reads, which continue without a leader. Returns `false` if there is none.
     ///
     /// # Errors
-    /// [`AppError::Unavailable`] if the leader has changes that this node does not apply in time.
+    /// [`AppError::Unavailable`] if a leader has reported changes that this node does not apply in time.
     pub async fn catch_up(&self) -> Result<bool, AppError> {
         let (started, limit) = (Instant::now(), request::wait_left().min(CATCH_UP_WAIT_MAX));
         let Some(index) = request::charged(self.consensus.try_read_index(limit)).await else {
+            if self.consensus.is_known_behind() {
+                return Err(AppError::unavailable(BEHIND_LEADER, "lost the leader before catching up"));
+            }
             return Ok(false);
         };
         let applied = self.wait_applied(index, limit.saturating_sub(started.elapsed())).await;
-        applied.map_err(|error| {
-            AppError::unavailable("this node is behind the leader; try another node", error)
-        })?;
+        applied.map_err(|error| AppError::unavailable(BEHIND_LEADER, error))?;
         Ok(true)
     }
 

@@ -21,10 +21,10 @@ use crate::{HandlerResult, if_match};
 pub(crate) async fn delete(secrets: &Secrets, call: &mut Call) -> HandlerResult {
     let principal = call.principal()?;
     let [recoverable, version] = call.query(["recoverable", "version"])?;
-    if let Some(version) = &version {
-        return remove_version(secrets, &principal, version, call).await;
-    }
     let is_recoverable = parse_flag("recoverable", recoverable.as_deref())?;
+    if let Some(version) = &version {
+        return delete_version(secrets, &principal, version, is_recoverable, call).await;
+    }
     let name = request::parse_parameter(call)?;
     let permit = if is_recoverable {
         principal.authorize_recoverable_delete(&name)?
@@ -42,18 +42,29 @@ pub(crate) async fn delete(secrets: &Secrets, call: &mut Call) -> HandlerResult 
     Ok(answer::no_content())
 }
 
-async fn remove_version(
+async fn delete_version(
     secrets: &Secrets,
     principal: &Principal,
     version: &str,
+    is_recoverable: bool,
     call: &mut Call,
 ) -> HandlerResult {
-    call.audit.asks(AuditAction::SecretDestroyVersions, StatusCode::NO_CONTENT.as_u16());
+    let (action, operation) = if is_recoverable {
+        (AuditAction::SecretDeleteVersions, Operation::DeleteVersions)
+    } else {
+        (AuditAction::SecretDestroyVersions, Operation::DestroyVersions)
+    };
+    call.audit.asks(action, StatusCode::NO_CONTENT.as_u16());
     let name = request::parse_parameter(call)?;
-    let permit = principal.authorize(Operation::DestroyVersions, &name)?;
+    let permit = principal.authorize(operation, &name)?;
     let number = parse_version(version)?;
     call.audit.version(number.get());
-    secrets.destroy_version(permit, number, &mut call.audit).await?;
+    let expected = if_match::parse(&call.headers)?;
+    if is_recoverable {
+        secrets.soft_delete_version(permit, number, expected.as_ref(), &mut call.audit).await?;
+    } else {
+        secrets.destroy_version(permit, number, expected.as_ref(), &mut call.audit).await?;
+    }
     Ok(answer::no_content())
 }
 

@@ -13,11 +13,12 @@ use crate::secrets::{request, response};
 use crate::{HandlerResult, NativeApi};
 
 /// The endpoints that honour the header.
-pub(crate) const ENDPOINTS: [Endpoint; 8] = [
+pub(crate) const ENDPOINTS: [Endpoint; 9] = [
     Endpoint::CreateSecret,
     Endpoint::UpdateSecret,
     Endpoint::PatchSecret,
     Endpoint::DeleteSecret,
+    Endpoint::RotateSecret,
     Endpoint::RollBackSecret,
     Endpoint::UndeleteSecret,
     Endpoint::MoveSecret,
@@ -51,6 +52,11 @@ async fn replay(secrets: &Secrets, endpoint: Endpoint, receipt: Receipt, call: &
         Endpoint::CreateSecret => {
             let permit = principal.authorize(Action::Create, &name)?;
             return response::value(StatusCode::CREATED, secrets.replay_create(permit, receipt).await?);
+        }
+        Endpoint::RotateSecret => {
+            let rotated = secrets.replay_rotate(principal.authorize(Action::Rotate, &name)?, receipt).await?;
+            call.audit.version(rotated.version.get());
+            return response::value(StatusCode::OK, rotated);
         }
         Endpoint::UpdateSecret => {
             let is_applied = request::parse_is_applied(call)?;

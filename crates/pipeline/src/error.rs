@@ -140,6 +140,7 @@ fn http_status(error: &AppError) -> StatusCode {
 mod tests {
     use axum::http::Uri;
     use futures::future::BoxFuture;
+    use hyperion_vault_app::ports::ProposeError;
     use hyperion_vault_kms::{KmsError, Outage};
 
     use super::*;
@@ -169,6 +170,24 @@ mod tests {
         let (head, body) = error_response(&Plain, &AppError::from(error).into()).into_parts();
         let body = axum::body::to_bytes(body, 1_024).await.unwrap();
         (head.status, head.headers.get(RETRY_AFTER).cloned(), String::from_utf8(body.to_vec()).unwrap())
+    }
+
+    #[test]
+    fn only_unconfirmed_writes_report_unknown_outcome() {
+        for (cause, is_unknown) in [
+            (ProposeError::NoQuorum, true),
+            (ProposeError::Halted, true),
+            (ProposeError::NoLeader, false),
+            (ProposeError::DiskFull, false),
+        ] {
+            let error = RequestError::App(cause.into());
+            let prefix = if is_unknown { "the outcome is unknown" } else { "the write was not applied" };
+            assert!(error.to_string().starts_with(prefix), "{error}");
+            assert_eq!(
+                error_response(&Plain, &error).headers().contains_key(X_VAULT_UNCONFIRMED),
+                is_unknown
+            );
+        }
     }
 
     #[tokio::test]

@@ -92,7 +92,7 @@ pub(super) fn add_conditions(command: Command) -> Result<Command, AppError> {
     if settings_revision.is_none() && key.is_none() {
         return Ok(command);
     }
-    Ok(Command::Conditional(Conditional { command: Box::new(command), settings_revision, key }))
+    Ok(Command::Conditional(Conditional { settings_revision, key, ..command.into() }))
 }
 
 /// Takes note of a committed command.

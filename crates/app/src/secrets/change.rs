@@ -177,16 +177,10 @@ impl Secrets {
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let name = permit.name_for(Action::Delete)?;
-        let _lock = self.replica.lock_name(name).await;
-        if let Some(expected) = expected_version {
-            // The command carries no version for the state machine to check, so check against an up-to-date view.
-            self.replica.barrier().await?;
-            let secret = secrets::get(&*self.replica.view(), name)?.ok_or(Refusal::SecretNotFound)?;
-            expected.check(&secret)?;
-        }
-        let command = Command::DeleteSecret(DeleteSecret { name: name.clone() });
-        self.replica.change(command, audit).await?;
-        Ok(())
+        self.delete_with(name, expected_version, audit, |_, _, _| {
+            Ok(Command::DeleteSecret(DeleteSecret { name: name.clone() }))
+        })
+        .await
     }
 
     async fn seal_as(

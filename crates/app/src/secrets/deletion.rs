@@ -11,7 +11,7 @@ use hyperion_vault_core::limits::PAGE_ITEMS_MAX;
 use hyperion_vault_core::name::{Author, SecretName};
 use hyperion_vault_core::policy::{Operation, Principal, SecretPermit};
 use hyperion_vault_core::secret::{Secret, SecretId, VersionNumber};
-use hyperion_vault_core::state::command::{ChangeVersions, HideSecret, UndeleteSecret};
+use hyperion_vault_core::state::command::{ChangeVersions, Conditional, HideSecret, UndeleteSecret};
 use hyperion_vault_core::state::table::{secrets, versions};
 use hyperion_vault_core::state::{Command, HISTORY_SINCE, Outcome, Refusal};
 use hyperion_vault_core::time::Timestamp;
@@ -22,6 +22,7 @@ use super::{CHANGE_RETRIED_FOR, ExpectedVersion, NO_SUCH_VERSION, Secrets};
 use crate::error::AppError;
 use crate::ports::View;
 use crate::replica::ChangeError;
+use crate::replica::request::{self, Basis};
 
 /// Maximum deleted secrets scanned per request. A caller with access to few of them may get a short page.
 const LIST_SCANNED_MAX: usize = 200_000;
@@ -99,43 +100,60 @@ impl Secrets {
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         if let Ok(name) = permit.name_for(Operation::DeleteCurrent) {
-            return self.delete_expected_version(name, expected, audit).await;
+            let command = |_: &View, secret: &Secret, audit: &mut AuditContext| {
+                audit.version(secret.current.get());
+                audit.detail("current version only");
+                let change = self.change_of_versions(secret, audit)?;
+                Ok(Command::ChangeVersions(ChangeVersions { delete: vec![secret.current], ..change }))
+            };
+            return self.delete_with(name, expected, audit, command).await;
         }
         let name = permit.name_for(Operation::Hide)?;
         self.replica.require_level(HISTORY_SINCE).await?;
-        let _lock = self.replica.lock_name(name).await;
-        let give_up_at = Instant::now() + CHANGE_RETRIED_FOR;
-        loop {
-            let secret = self.replica.consult(|view| expected_secret(view, name, expected)).await?;
-            let command = HideSecret {
+        self.delete_with(name, expected, audit, |_, secret, _| {
+            Ok(Command::HideSecret(HideSecret {
                 name: name.clone(),
                 id: Some(secret.id),
                 expected: expected.map(|_| secret.current),
                 keep_for: self.keeps_deleted_for,
                 author: author.clone(),
-            };
-            match self.replica.change(Command::HideSecret(command), audit).await {
+            }))
+        })
+        .await
+    }
+
+    /// Proposes the deletion that `build` returns. The state machine checks the expected version again, so that a
+    /// concurrent write at another node is not deleted.
+    pub(super) async fn delete_with(
+        &self,
+        name: &SecretName,
+        expected: Option<&ExpectedVersion>,
+        audit: &mut AuditContext,
+        build: impl Fn(&View, &Secret, &mut AuditContext) -> Result<Command, AppError>,
+    ) -> Result<(), AppError> {
+        let _lock = self.replica.lock_name(name).await;
+        let give_up_at = Instant::now() + CHANGE_RETRIED_FOR;
+        if request::basis() != Some(Basis::Current)
+            || (expected.is_some() && !self.replica.supports_conditions()?)
+        {
+            // The state machine can't repeat all the checks below, so they need the latest state.
+            self.replica.barrier().await?;
+        }
+        loop {
+            let view = self.replica.view();
+            let secret = expected_secret(&view, name, expected)?;
+            let mut command = build(&view, &secret, audit)?;
+            drop(view);
+            if expected.is_some() && self.replica.supports_conditions()? {
+                command =
+                    Command::Conditional(Conditional { expected: Some((&secret).into()), ..command.into() });
+            }
+            match self.replica.change(command, audit).await {
                 Ok(_) => return Ok(()),
                 Err(error) if error.is_race() && Instant::now() < give_up_at => {}
                 Err(other) => return Err(other.into()),
             }
         }
-    }
-
-    async fn delete_expected_version(
-        &self,
-        name: &SecretName,
-        expected: Option<&ExpectedVersion>,
-        audit: &mut AuditContext,
-    ) -> Result<(), AppError> {
-        let _lock = self.replica.lock_name(name).await;
-        let secret = self.replica.consult(|view| expected_secret(view, name, expected)).await?;
-        audit.version(secret.current.get());
-        audit.detail("current version only");
-        let change =
-            ChangeVersions { delete: vec![secret.current], ..self.change_of_versions(&secret, audit)? };
-        self.replica.change(Command::ChangeVersions(change), audit).await?;
-        Ok(())
     }
 
     /// Undeletes the secret with `id`, or by default the most recently deleted one. If only the current version was
@@ -198,27 +216,52 @@ impl Secrets {
         &self,
         permit: SecretPermit,
         number: VersionNumber,
+        expected: Option<&ExpectedVersion>,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let name = permit.name_for(Operation::DestroyVersions)?;
-        let _lock = self.replica.lock_name(name).await;
-        let found = |view: &View| {
-            let secret = secrets::get(&**view, name)?.ok_or(Refusal::SecretNotFound)?;
-            match self.state_of_version(view, &secret, number)? {
-                Some(VersionState::Current) => {
-                    let message =
-                        "this version is the current one: write a new value first, or delete the secret";
-                    Err(AppError::Conflict(message.to_owned()).into())
-                }
-                None | Some(VersionState::Destroyed | VersionState::Pending) => Err(NO_SUCH_VERSION.into()),
-                Some(_) => Ok(secret),
+        self.delete_with(name, expected, audit, |view, secret, audit| {
+            if self.stored_version_state(view, secret, number)? == VersionState::Current {
+                let message =
+                    "this version is the current one: write a new value first, or delete the secret";
+                return Err(AppError::Conflict(message.to_owned()));
             }
-        };
-        let secret = self.replica.consult(found).await?;
-        let change = self.change_of_versions(&secret, audit)?;
-        let command = Command::ChangeVersions(ChangeVersions { destroy: vec![number], ..change });
-        self.replica.change(command, audit).await?;
-        Ok(())
+            let change = self.change_of_versions(secret, audit)?;
+            Ok(Command::ChangeVersions(ChangeVersions { destroy: vec![number], ..change }))
+        })
+        .await
+    }
+
+    /// Soft-deletes one version.
+    ///
+    /// # Errors
+    /// [`AppError::NotFound`] if the version is no longer stored, or [`AppError::Conflict`] if a rotation target uses it.
+    pub async fn soft_delete_version(
+        &self,
+        permit: SecretPermit,
+        number: VersionNumber,
+        expected: Option<&ExpectedVersion>,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        let name = permit.name_for(Operation::DeleteVersions)?;
+        self.delete_with(name, expected, audit, |view, secret, audit| {
+            self.stored_version_state(view, secret, number)?;
+            let change = self.change_of_versions(secret, audit)?;
+            Ok(Command::ChangeVersions(ChangeVersions { delete: vec![number], ..change }))
+        })
+        .await
+    }
+
+    fn stored_version_state(
+        &self,
+        view: &View,
+        secret: &Secret,
+        number: VersionNumber,
+    ) -> Result<VersionState, AppError> {
+        let state = self.state_of_version(view, secret, number)?;
+        state
+            .filter(|state| !matches!(state, VersionState::Destroyed | VersionState::Pending))
+            .ok_or(NO_SUCH_VERSION)
     }
 
     /// Undeletes a soft-deleted secret if it has any of the given versions. Otherwise does nothing.

@@ -271,7 +271,8 @@ async fn destroys_remotely_superseded_version() {
     let name = SecretName::parse(NAME).unwrap();
     let permit = principal().authorize(Operation::DestroyVersions, &name).unwrap();
     let mut audit_context = local.audit_context();
-    let destroyed = local.secrets.destroy_version(permit, VersionNumber::new(1), &mut audit_context).await;
+    let destroyed =
+        local.secrets.destroy_version(permit, VersionNumber::new(1), None, &mut audit_context).await;
     assert_eq!(local.finish(audit_context, destroyed).await, Ok(()));
     let states: Vec<_> = local.secrets.versions(&name).unwrap().iter().map(|version| version.state).collect();
     assert_eq!(states, [VersionState::Destroyed, VersionState::Current]);

@@ -105,6 +105,15 @@ impl Secrets {
         Ok(Prepared { secret, nonce })
     }
 
+    /// Waits for a rotation that an earlier attempt of the same request started.
+    pub(in crate::secrets) async fn resume_rotation_wait(
+        &self,
+        secret: Secret,
+        nonce: [u8; 24],
+    ) -> Result<OpenedSecret, AppError> {
+        self.outcome_of(&Prepared { secret, nonce }).await
+    }
+
     /// Polls the local state until the pending version is promoted or another attempt fails.
     async fn outcome_of(&self, prepared: &Prepared) -> Result<OpenedSecret, AppError> {
         let pending = &prepared.secret;

@@ -3,6 +3,7 @@
 use std::process::{Command, Output, Stdio};
 
 use futures::future::join_all;
+use hyperion_vault_api::backup::BACKUP_MEDIA_TYPE;
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -28,6 +29,7 @@ async fn concurrent_attempts_at_all_nodes_get_one_result() {
         ("POST secrets/b/move", json!({"to": "c"}), 200),
         ("DELETE secrets/c?recoverable=true", Value::Null, 204),
         ("POST secrets/c/undelete", json!({}), 200),
+        ("POST secrets/a/rotate", Value::Null, 200),
         ("DELETE secrets/a", Value::Null, 204),
     ];
     for (line, body, status) in writes {
@@ -72,6 +74,28 @@ async fn a_retry_at_a_lagging_follower_neither_overwrites_nor_reveals_later_writ
     assert_eq!(pair.at_leader("GET secrets/a", Value::Null).await["value"], "third");
     pair.policy("writer", &["update"]).await;
     expect(create(pair.follower), 403).await;
+}
+
+#[tokio::test]
+async fn retry_after_restore_is_a_conflict() {
+    let vault = Vault::start(&[]);
+    vault
+        .expect(Method::POST, "/v1/secrets", json!({"name": "a", "kind": "manual", "value": "1"}), 201)
+        .await;
+    let backup = vault.admin(Method::GET, "/v1/backup").send().await.unwrap().bytes().await.unwrap();
+    let update =
+        |key: &str| vault.admin(Method::PUT, "/v1/secrets/a").json(&json!({"value": "2"})).header(KEY, key);
+    let delete = || vault.admin(Method::DELETE, "/v1/secrets/a").header(KEY, "delete");
+    expect(update("before"), 200).await;
+    expect(delete(), 204).await;
+    let restore = vault.admin(Method::POST, "/v1/restore").header("content-type", BACKUP_MEDIA_TYPE);
+    expect(restore.body(backup), 204).await;
+    for retry in [update("before"), delete()] {
+        assert!(expect(retry, 409).await["error"].as_str().unwrap().contains("a later restore"));
+    }
+    for _ in 0..2 {
+        assert_eq!(expect(update("after"), 200).await["version"], 2);
+    }
 }
 
 /// Forwards a connection, and closes it instead of delivering the response to a PUT.

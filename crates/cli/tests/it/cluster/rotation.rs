@@ -94,3 +94,16 @@ async fn rotation_at_follower_returns_working_password() {
         old = new.to_owned();
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rotation_with_idempotency_key_applies_once() {
+    let fixture = RotationFixture::start().await;
+    let rotate = |id| {
+        let request = fixture.cluster.admin(id, Method::POST, &format!("{SECRET}/rotate"));
+        expect(request.header("idempotency-key", "once"), 200)
+    };
+    let (first, concurrent) = tokio::join!(rotate(1), rotate(2));
+    assert_eq!(concurrent, first);
+    assert_eq!(rotate(3).await, first);
+    fixture.expect_done(2).await;
+}

@@ -109,7 +109,7 @@ async fn retries_unconfirmed_write_idempotently() {
     others.iter().for_each(|id| cluster.kill(*id));
     let restore_quorum = async {
         until("an attempt fails", async || {
-            cluster.nodes[&leader].log().contains("take a change now").then_some(())
+            cluster.nodes[&leader].log().contains("request failed").then_some(())
         })
         .await;
         cluster.start_node(others[0]).await;

@@ -4,9 +4,11 @@ use minicbor::decode::Error;
 use minicbor::{Decode, Decoder, Encode};
 
 use super::Command;
+use crate::name::SecretName;
+use crate::secret::{Secret, SecretId, VersionNumber};
 use crate::state::apply::dispatch;
-use crate::state::table::meta;
 use crate::state::table::receipts::{self, IdempotencyKey, Receipt};
+use crate::state::table::{meta, restore, secrets, versions};
 use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
 use crate::time::Timestamp;
 
@@ -24,6 +26,37 @@ pub struct Conditional {
     /// Must not have a receipt yet. One is stored if the command is applied.
     #[n(2)]
     pub key: Option<IdempotencyKey>,
+    #[n(3)]
+    pub expected: Option<ExpectedSecret>,
+}
+
+/// A version check for commands that don't have their own.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct ExpectedSecret {
+    #[n(0)]
+    name: SecretName,
+    #[n(1)]
+    id: SecretId,
+    #[n(2)]
+    current: VersionNumber,
+}
+
+impl From<&Secret> for ExpectedSecret {
+    fn from(secret: &Secret) -> ExpectedSecret {
+        ExpectedSecret { name: secret.name.clone(), id: secret.id, current: secret.current }
+    }
+}
+
+impl From<Command> for Conditional {
+    /// Keeps any conditions that the command already has.
+    fn from(command: Command) -> Conditional {
+        match command {
+            Command::Conditional(conditional) => conditional,
+            other => {
+                Conditional { command: Box::new(other), settings_revision: None, key: None, expected: None }
+            }
+        }
+    }
 }
 
 /// Rejects nesting before descending, so that no input can overflow the stack.
@@ -47,7 +80,7 @@ impl Conditional {
         {
             return Ok(Refusal::SettingsChanged.outcome());
         }
-        let Some(key) = self.key else { return dispatch(&self.command, now, rows) };
+        let Some(key) = self.key else { return self.apply_if_unchanged(now, rows) };
         let has_custom_metadata = matches!(*self.command, Command::SetHistory(_));
         if let Some(earlier) = receipts::get(rows, &key, now)? {
             let is_second_step = earlier.key == key && has_custom_metadata && !earlier.has_custom_metadata;
@@ -55,13 +88,38 @@ impl Conditional {
                 return Ok(Refusal::IdempotencyKeyUsed.outcome());
             }
         }
-        let outcome = dispatch(&self.command, now, rows)?;
-        if let Outcome::Applied(Effect::Secret(secret) | Effect::Versions(secret)) = &outcome {
-            let (expires_at, secret) = (now.plus(receipts::KEPT_FOR), (**secret).clone());
-            receipts::sweep(rows, now)?;
-            receipts::put(rows, &Receipt { key, expires_at, secret, has_custom_metadata })?;
-        }
+        let outcome = self.apply_if_unchanged(now, rows)?;
+        let (secret, pending) = match &outcome {
+            Outcome::Applied(Effect::Secret(secret) | Effect::Versions(secret)) => (secret, None),
+            Outcome::Applied(Effect::Pending(secret)) => {
+                (secret, versions::get(rows, &secret.name, secret.current.next())?)
+            }
+            _ => return Ok(outcome),
+        };
+        let receipt = Receipt {
+            key,
+            expires_at: now.plus(receipts::KEPT_FOR),
+            secret: (**secret).clone(),
+            has_custom_metadata,
+            last_restore: restore::get(rows)?.last.map(|last| last.id),
+            pending_nonce: pending.map(|version| version.sealed.nonce),
+        };
+        receipts::sweep(rows, now)?;
+        receipts::put(rows, &receipt)?;
         Ok(outcome)
+    }
+
+    fn apply_if_unchanged(&self, now: Timestamp, rows: &mut dyn RowsMut) -> Result<Outcome, StateFault> {
+        if let Some(expected) = &self.expected {
+            let Some(secret) = secrets::get(rows, &expected.name)?.filter(|secret| secret.id == expected.id)
+            else {
+                return Ok(Refusal::SecretNotFound.outcome());
+            };
+            if secret.current != expected.current {
+                return Ok(Refusal::VersionConflict { current: secret.current }.outcome());
+            }
+        }
+        dispatch(&self.command, now, rows)
     }
 }
 

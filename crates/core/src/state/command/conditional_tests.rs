@@ -5,8 +5,6 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::name::SecretName;
-use crate::secret::SecretId;
 use crate::state::command::{DeleteSecret, InitializeCluster, RaiseFeatureLevel, SetHistory};
 use crate::state::table::Tag;
 use crate::state::{CONDITIONS_SINCE, Proposal, apply};
@@ -46,7 +44,7 @@ fn delete(name: &str) -> Command {
 
 fn conditional(command: Command, settings_revision: Option<u64>, id: Option<u8>) -> Command {
     let key = id.map(|id| IdempotencyKey { id: [id; 32], request: [9; 32] });
-    Command::Conditional(Conditional { command: Box::new(command), settings_revision, key })
+    Command::Conditional(Conditional { command: Box::new(command), settings_revision, key, expected: None })
 }
 
 #[test]
@@ -89,4 +87,27 @@ fn the_encoding_is_stable_and_does_not_nest() {
     assert_eq!(minicbor::decode::<Command>(&bytes).unwrap(), command);
     let nested = minicbor::to_vec(conditional(command, None, None)).unwrap();
     assert!(minicbor::decode::<Command>(&nested).is_err());
+}
+
+#[test]
+fn rejects_delete_of_changed_secret() {
+    let mut rows = at_level(CONDITIONS_SINCE);
+    run(&mut rows, 0, create_metadata("a")).unwrap();
+    let actual =
+        ExpectedSecret::from(&secrets::get(&rows, &SecretName::parse("a").unwrap()).unwrap().unwrap());
+    let current = actual.current;
+    for (expected, result) in [
+        (
+            ExpectedSecret { current: current.next(), ..actual.clone() },
+            Err(Refusal::VersionConflict { current }),
+        ),
+        (
+            ExpectedSecret { id: SecretId::from_bytes([3; 16]), ..actual.clone() },
+            Err(Refusal::SecretNotFound),
+        ),
+        (actual, Ok(())),
+    ] {
+        let command = Command::Conditional(Conditional { expected: Some(expected), ..delete("a").into() });
+        assert_eq!(run(&mut rows, 0, command), result);
+    }
 }

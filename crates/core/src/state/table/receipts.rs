@@ -4,6 +4,7 @@
 
 use minicbor::{Decode, Encode};
 
+use super::restore::RestoreId;
 use super::{Keyed, Tag, key, record};
 use crate::secret::Secret;
 use crate::state::{Rows, RowsMut, StateFault, row};
@@ -40,6 +41,12 @@ pub struct Receipt {
     /// Whether custom metadata was written. An update does that with a second command.
     #[n(3)]
     pub has_custom_metadata: bool,
+    /// The last restore before the write. A later one may have undone it.
+    #[n(4)]
+    pub last_restore: Option<RestoreId>,
+    /// Identifies the pending version, if the write started a rotation with a target.
+    #[n(5)]
+    pub pending_nonce: Option<[u8; 24]>,
 }
 
 impl Keyed for Receipt {
