@@ -129,6 +129,12 @@ impl Node {
             && self.is_leader()
     }
 
+    /// Whether a leader has reported changes that this node has not applied.
+    #[must_use]
+    pub fn is_known_behind(&self) -> bool {
+        self.consensus.progress.highest_read_index() > self.applied_index()
+    }
+
     /// Time since this node last confirmed that it had applied every acknowledged change.
     #[must_use]
     pub fn staleness(&self) -> Duration {
@@ -141,6 +147,9 @@ impl Node {
     /// A message for operators.
     pub fn check_progress(&self) -> Result<(), &'static str> {
         self.consensus.progress.check_disk()?;
+        if self.peer_service.peers.is_unreachable_by_quorum() {
+            return Err("a majority of the members can't connect to this node: check its Raft port");
+        }
         if self.is_alone() { Ok(()) } else { self.consensus.progress.check_replication() }
     }
 

@@ -1,5 +1,6 @@
 //! Evidence that this node keeps applying the leader's commits.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ const STALL_MAX: Duration = Duration::from_secs(3);
 #[derive(Default)]
 pub(crate) struct Progress {
     times: Mutex<Times>,
+    highest_read_index: AtomicU64,
     /// Whether repeated probes obtained no read index.
     pub(crate) is_cut_off: watch::Sender<bool>,
 }
@@ -25,6 +27,14 @@ struct Times {
 }
 
 impl Progress {
+    pub(crate) fn note_read_index(&self, index: u64) {
+        self.highest_read_index.fetch_max(index, Ordering::Relaxed);
+    }
+
+    pub(crate) fn highest_read_index(&self) -> u64 {
+        self.highest_read_index.load(Ordering::Relaxed)
+    }
+
     /// Every change that was acknowledged before `at` is applied here.
     pub(crate) fn note_current(&self, at: Instant) {
         let mut times = self.times();

@@ -159,15 +159,11 @@ impl Disk for DataDir {
 
     fn presence_check(&self) -> io::Result<Option<PresenceCheck>> {
         let (log, state) = (self.file(DatabaseFile::Log), self.file(DatabaseFile::State));
-        let files = [(inode(&log)?, log), (inode(&state)?, state)];
-        Ok(Some(Box::new(move || {
-            for (opened, path) in &files {
-                if inode(path)? != *opened {
-                    let message = format!("{} was deleted or replaced while in use", path.display());
-                    return Err(io::Error::other(message));
-                }
-            }
-            Ok(())
+        let (opened_log, opened_state) = (stat(&log)?, stat(&state)?);
+        Ok(Some(Box::new(move |log_bytes| {
+            check_file(&log, opened_log, log_bytes)?;
+            // A flush may resize the state file at any time. If it is truncated, the snapshot and the log rebuild it.
+            check_file(&state, opened_state, 0)
         })))
     }
 
@@ -249,17 +245,36 @@ fn open_read_only(path: &Path) -> io::Result<Option<Box<dyn StorageBackend>>> {
     Ok(Some(Box::new(OverlayBackend::new(Arc::new(backend))?)))
 }
 
-/// The file's device and inode numbers.
-fn inode(path: &Path) -> io::Result<Option<(u64, u64)>> {
+#[derive(Clone, Copy)]
+struct FileStatus {
+    /// The device and inode numbers.
+    id: (u64, u64),
+    bytes: u64,
+}
+
+fn check_file(path: &Path, opened: Option<FileStatus>, bytes_min: u64) -> io::Result<()> {
+    let damage = match stat(path)? {
+        found if found.map(|file| file.id) != opened.map(|file| file.id) => "deleted or replaced",
+        Some(found) if found.bytes < bytes_min => "truncated",
+        _ => return Ok(()),
+    };
+    Err(io::Error::other(format!("{} was {damage} while in use", path.display())))
+}
+
+fn stat(path: &Path) -> io::Result<Option<FileStatus>> {
     // Once a file's timestamps have been read, Linux updates them on its next write, which slows the following sync.
     #[cfg(target_os = "linux")]
     {
         use rustix::fs::{AtFlags, CWD, StatxFlags, makedev, statx};
-        if let Ok(file) = statx(CWD, path, AtFlags::empty(), StatxFlags::INO) {
-            return Ok(Some((makedev(file.stx_dev_major, file.stx_dev_minor), file.stx_ino)));
+        if let Ok(file) = statx(CWD, path, AtFlags::empty(), StatxFlags::INO | StatxFlags::SIZE) {
+            return Ok(Some(FileStatus {
+                id: (makedev(file.stx_dev_major, file.stx_dev_minor), file.stx_ino),
+                bytes: file.stx_size,
+            }));
         }
     }
-    Ok(if_found(fs::metadata(path))?.map(|metadata| (metadata.dev(), metadata.ino())))
+    Ok(if_found(fs::metadata(path))?
+        .map(|file| FileStatus { id: (file.dev(), file.ino()), bytes: file.len() }))
 }
 
 /// Maps "not found" to `None`.

@@ -54,8 +54,8 @@ pub enum Quarantine {
     All,
 }
 
-/// Fails once a data file has been deleted or replaced.
-pub type PresenceCheck = Box<dyn Fn() -> io::Result<()> + Send + Sync>;
+/// Fails once a data file has been deleted or replaced, or the log file is shorter than the given length.
+pub type PresenceCheck = Box<dyn Fn(u64) -> io::Result<()> + Send + Sync>;
 
 /// Where a node's files lie. [`DataDir`] in production; tests bring one that records what is written.
 pub trait Disk: Send + Sync {

@@ -229,6 +229,11 @@ impl LogFile {
         self.entries.storage.set_len(length).map_err(io_fault)
     }
 
+    fn check_presence(&self) -> Result<(), Fault> {
+        let bytes = self.entries.layout().segments.file_bytes();
+        self.presence.as_ref().map_or(Ok(()), |check| check(bytes).map_err(io_fault))
+    }
+
     fn write_group(&mut self, group: NewGroup<'_>) -> Result<(), Fault> {
         if let Some(gap) = self.damage.gap {
             return Err(Fault::Log(gap.to_string()));
@@ -238,6 +243,10 @@ impl LogFile {
         let oldest_segment = segment_of(needed.unwrap_or(position));
         let (bytes, written) = group.encode(oldest_segment, position, self.seed)?;
         let end = position.saturating_add(written.bytes);
+        // A write that reaches a segment boundary could restore the length of a truncated file.
+        if segment_of(position.saturating_sub(1)) != segment_of(end) {
+            self.check_presence()?;
+        }
 
         let (entered, pieces) = {
             let mut layout = self.entries.layout_mut();
@@ -252,9 +261,7 @@ impl LogFile {
             storage.write(piece.file_offset, bytes.get(piece.bytes).unwrap_or_default()).map_err(io_fault)?;
         }
         storage.sync_data().map_err(io_fault)?;
-        if let Some(presence) = &self.presence {
-            presence().map_err(io_fault)?;
-        }
+        self.check_presence()?;
 
         let mut layout = self.entries.layout_mut();
         layout.index.add(position, &written)?;

@@ -135,6 +135,11 @@ impl Segments {
         Ok((segments, first_groups))
     }
 
+    /// The expected length of the file.
+    pub(super) fn file_bytes(&self) -> u64 {
+        self.short_length.unwrap_or(offset_of(self.slot_count))
+    }
+
     pub(super) fn free_slots(&self) -> &BTreeSet<u64> {
         &self.free
     }

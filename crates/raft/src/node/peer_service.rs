@@ -110,6 +110,7 @@ impl LocalPeerService {
 impl PeerService for LocalPeerService {
     async fn heartbeat(&self, caller: Caller) -> Result<HeartbeatResponse, Rejection> {
         self.admit(&caller, Call::Heartbeat).await?;
+        self.peers.note_heartbeat_request(caller.from);
         Ok(self.own_heartbeat())
     }
 

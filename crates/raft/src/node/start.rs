@@ -151,6 +151,7 @@ impl Core {
         let compaction = Compaction {
             raft: consensus.raft.clone(),
             log: entries,
+            state: state.clone(),
             snapshots: Arc::clone(&snapshots),
             free_space: Arc::clone(&free_space),
             stats: Arc::clone(stats),

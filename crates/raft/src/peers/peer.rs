@@ -14,6 +14,8 @@ use crate::types::{LogId, MemberNode, Vote};
 
 /// A peer that answered no longer ago than this is reachable: four heartbeats.
 pub(crate) const REACHABLE_WITHIN: Duration = Duration::from_secs(1);
+/// A peer can't reach this node if it responds to heartbeats for this long without sending any.
+const ONE_WAY_AFTER: Duration = Duration::from_secs(2);
 
 /// The way to a peer.
 #[derive(Clone)]
@@ -47,12 +49,21 @@ pub(super) struct Peer {
     pub(super) link: PeerLink,
     observation: Option<Observation>,
     history: PeerHistory,
+    /// The start of an unbroken series of heartbeat responses during which the peer sent no heartbeat request.
+    pub(super) one_way_since: Option<Instant>,
 }
 
 impl Peer {
     pub(super) fn new(address: String, connection: Connection) -> Peer {
         let link = PeerLink { connection: Arc::new(connection), wake: Arc::default() };
-        Peer { address, link, observation: None, history: PeerHistory::default() }
+        Peer { address, link, observation: None, history: PeerHistory::default(), one_way_since: None }
+    }
+
+    /// Whether this node can reach the peer, but not the reverse.
+    pub(super) fn is_one_way(&self, now: Instant) -> bool {
+        self.observed_within(REACHABLE_WITHIN, now).zip(self.one_way_since).is_some_and(|(last, since)| {
+            last.identity.is_verified() && last.received_at.saturating_duration_since(since) >= ONE_WAY_AFTER
+        })
     }
 
     pub(super) fn observation(&self) -> Option<&Observation> {
@@ -74,6 +85,9 @@ impl Peer {
     ) -> PeerIdentity {
         let identity = identify(record, &self.history, own_lineage_id, &heartbeat);
         self.history.update(identity, &heartbeat);
+        // A gap in the responses, such as a pause of this process, says nothing about the other direction.
+        let is_unbroken = self.observed_within(REACHABLE_WITHIN, received_at).is_some();
+        self.one_way_since = self.one_way_since.filter(|_| is_unbroken).or(Some(received_at));
         let before = self.observation.take();
         if before.as_ref().is_none_or(|before| before.identity != identity) {
             tracing::info!(peer = heartbeat.node_id, ?identity, boot = ?heartbeat.boot, "a peer answers");

@@ -18,7 +18,7 @@ use super::stale_address::warn_of_stale_address;
 use crate::identity::{Boot, LineageId};
 use crate::log_store::LineageStore;
 use crate::message::{Call, Caller, HeartbeatResponse, Rejection};
-use crate::quorum::is_voter;
+use crate::quorum::{has_quorum, is_voter};
 use crate::transport::connection::Connector;
 use crate::transport::network::{PeerRoutes, Route, RouteError};
 use crate::types::{LogId, MemberNode, StoredMembership, Vote};
@@ -173,6 +173,19 @@ impl PeerTable {
         };
         let verified = table.peers.iter().filter(|(_, peer)| is_verified(peer)).map(|(id, _)| *id);
         verified.chain([self.local.node_id]).collect()
+    }
+
+    pub(crate) fn note_heartbeat_request(&self, from: u64) {
+        if let Some(peer) = self.table().peers.get_mut(&from) {
+            peer.one_way_since = None;
+        }
+    }
+
+    /// Whether the running peers that can't connect to this node form a quorum on their own.
+    pub(crate) fn is_unreachable_by_quorum(&self) -> bool {
+        let (now, table) = (Instant::now(), self.table());
+        let one_way = table.peers.iter().filter(|(_, peer)| peer.is_one_way(now)).map(|(id, _)| *id);
+        has_quorum(table.membership.membership(), &one_way.collect())
     }
 
     /// Of the other voters that are reachable and fit, the one that has most of the log.

@@ -183,12 +183,12 @@ impl Proposer {
         };
         if !self.free_space.take(encoded.len()) {
             // The reconciler is about to hand over to a node that has space.
-            let hands_over = self.successor_with_free_space().is_some();
-            return if hands_over {
-                WriteResult::NotLeader
-            } else {
-                WriteResult::Failed(ProposeError::DiskFull)
-            };
+            if self.successor_with_free_space().is_some() {
+                return WriteResult::NotLeader;
+            }
+            if !self.take_reserve(&proposal) {
+                return WriteResult::Failed(ProposeError::DiskFull);
+            }
         }
         match self.consensus.raft.client_write(EncodedProposal(encoded.into())).await {
             Ok(written) => WriteResult::Committed(written.log_id.index),
@@ -197,6 +197,16 @@ impl Proposer {
             Err(RaftError::APIError(_)) => WriteResult::Unknown,
             Err(RaftError::Fatal(_)) => WriteResult::Failed(ProposeError::Halted),
         }
+    }
+
+    /// Admits a deletion on a nearly full disk if its changes fit into the reserve.
+    fn take_reserve(&self, proposal: &Proposal) -> bool {
+        proposal.command.is_removal()
+            && self
+                .state
+                .view()
+                .flush_bytes(proposal)
+                .is_ok_and(|bytes| self.free_space.take_for_removal(bytes))
     }
 
     async fn forward(&self, leader: u64, forwarded: ForwardedCommand) -> WriteResult {

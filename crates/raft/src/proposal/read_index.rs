@@ -85,7 +85,10 @@ async fn next_index(consensus: &Consensus, peers: &PeerTable) -> IndexResult {
             _ = leadership.wait_for(|later| *later != now) => None,
         };
         match index {
-            Some(index) => return Ok(index),
+            Some(index) => {
+                consensus.progress.note_read_index(index);
+                return Ok(index);
+            }
             None if Instant::now() >= deadline => return Err(ProposeError::NoQuorum),
             None => sleep(RETRY_PAUSE).await,
         }

@@ -38,6 +38,8 @@ pub(crate) struct SnapshotDir {
     required_end: AtomicU64,
     /// The log is large enough that the next snapshot must not be postponed.
     is_due: AtomicBool,
+    /// The space that the next snapshot needs if it was measured, or 0.
+    measured_bytes: AtomicU64,
 }
 
 impl SnapshotDir {
@@ -61,6 +63,7 @@ impl SnapshotDir {
             incoming: AtomicU64::new(0),
             required_end: AtomicU64::new(0),
             is_due: AtomicBool::new(false),
+            measured_bytes: AtomicU64::new(0),
         }
     }
 
@@ -76,6 +79,14 @@ impl SnapshotDir {
 
     pub(crate) fn set_due(&self) {
         self.is_due.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn set_measured_bytes(&self, bytes: u64) {
+        self.measured_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    pub(crate) fn measured_bytes(&self) -> Option<u64> {
+        Some(self.measured_bytes.load(Ordering::Relaxed)).filter(|bytes| *bytes > 0)
     }
 
     pub(crate) fn take_due(&self) -> bool {
@@ -174,9 +185,17 @@ impl SnapshotDir {
     /// Removes every snapshot but that of `meta`.
     pub(crate) fn remove_all_but(&self, meta: &SnapshotMeta) -> Result<(), Fault> {
         self.require(meta.last_log_id);
-        let kept = self.file(meta);
+        self.remove_except(Some(&self.file(meta)))
+    }
+
+    /// Removes all snapshots to make room for the next one. If that is not written, it is rebuilt on demand.
+    pub(crate) fn remove_all(&self) -> Result<(), Fault> {
+        self.remove_except(None)
+    }
+
+    fn remove_except(&self, kept: Option<&Path>) -> Result<(), Fault> {
         for path in self.files(EXTENSION).map_err(failed)? {
-            if path != kept {
+            if Some(path.as_path()) != kept {
                 if_found(self.file_system.remove(&path)).map_err(failed)?;
             }
         }

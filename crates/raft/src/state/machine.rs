@@ -73,7 +73,7 @@ impl StateMachine {
 
     /// Whether a snapshot will fit on the disk. One that doesn't would end the node, while the log can go on.
     fn has_space(&mut self) -> bool {
-        let needed = space_needed(&self.stats);
+        let needed = self.snapshots.measured_bytes().unwrap_or_else(|| space_needed(&self.stats));
         let lacks_space = !self.snapshots.has_space(needed);
         if lacks_space && !self.lacks_space {
             tracing::warn!(needed_bytes = needed, "no room for a snapshot: it is put off, and the log grows");

@@ -9,6 +9,7 @@ mod changes;
 mod file;
 mod file_rows;
 mod flushes;
+mod footprint;
 mod health;
 mod live;
 mod machine;

@@ -2,6 +2,7 @@
 //!
 //! A write that finds no space ends the node, and so does each start after it: reads would be gone with the writes.
 //! So proposals end earlier, and a reserve is left for what is under way, for checkpoints and for a restart.
+//! Deletions and compaction may use the reserve, because they are the way to free space.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,6 +18,8 @@ use crate::stats::StorageStats;
 /// Left free beside what a flush of the state takes: the proposals that were taken but not yet written, the
 /// pages around them, and the terms of a few restarts.
 const DISK_RESERVE_BYTES: u64 = 32 * 1024 * 1024;
+/// Deletions leave this much for a new log segment and a checkpoint.
+const REMOVAL_RESERVE_BYTES: u64 = 2 * 1024 * 1024;
 /// The disk is measured this often.
 const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
 /// What a proposal takes on disk for each of its bytes until the next measurement: it is written to the log and to the
@@ -27,6 +30,10 @@ const DISK_BYTES_PER_BYTE: u64 = 4;
 pub(crate) struct FreeSpace {
     stats: Arc<StorageStats>,
     left_bytes: AtomicU64,
+    /// The part of the reserve that deletions may use until the next measurement.
+    removal_bytes: AtomicU64,
+    free_bytes: AtomicU64,
+    is_frozen: AtomicBool,
     is_full: AtomicBool,
     is_low: AtomicBool,
 }
@@ -37,6 +44,9 @@ impl FreeSpace {
         FreeSpace {
             stats,
             left_bytes: AtomicU64::new(0),
+            removal_bytes: AtomicU64::new(0),
+            free_bytes: AtomicU64::new(0),
+            is_frozen: AtomicBool::new(false),
             is_full: AtomicBool::new(false),
             is_low: AtomicBool::new(false),
         }
@@ -44,12 +54,30 @@ impl FreeSpace {
 
     /// Takes the space for a proposal of this many bytes; `false` when there is none.
     pub(crate) fn take(&self, proposal_bytes: usize) -> bool {
-        let needed = (proposal_bytes as u64).saturating_mul(DISK_BYTES_PER_BYTE);
-        let left = |left: u64| left.checked_sub(needed);
-        self.left_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, left).is_ok()
+        deduct(&self.left_bytes, (proposal_bytes as u64).saturating_mul(DISK_BYTES_PER_BYTE))
     }
 
-    /// Whether the last measurement found less than the reserve: no change is taken.
+    /// Takes space for a deletion from the reserve. Returns `false` if too little is left.
+    pub(crate) fn take_for_removal(&self, disk_bytes: u64) -> bool {
+        deduct(&self.removal_bytes, disk_bytes)
+    }
+
+    /// The result of the last measurement.
+    pub(crate) fn free_bytes(&self) -> u64 {
+        self.free_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Runs `work` while proposals are limited to `spare_bytes` in total, so that they can't use the space that it needs.
+    pub(crate) async fn freeze_during<T>(&self, spare_bytes: u64, work: impl Future<Output = T>) -> T {
+        self.is_frozen.store(true, Ordering::Relaxed);
+        self.left_bytes.fetch_min(spare_bytes / 2, Ordering::Relaxed);
+        self.removal_bytes.fetch_min(spare_bytes / 2, Ordering::Relaxed);
+        let result = work.await;
+        self.is_frozen.store(false, Ordering::Relaxed);
+        result
+    }
+
+    /// Whether the last measurement found less than the reserve: only deletions are accepted.
     pub(crate) fn is_full(&self) -> bool {
         self.is_full.load(Ordering::Relaxed)
     }
@@ -62,6 +90,12 @@ impl FreeSpace {
     /// Asks the disk. One that can't tell counts as empty: writing will tell.
     pub(crate) fn measure(&self, disk: &dyn Disk) {
         let free = disk.free_bytes().unwrap_or(u64::MAX);
+        if self.is_frozen.load(Ordering::Relaxed) {
+            return;
+        }
+        self.free_bytes.store(free, Ordering::Relaxed);
+        // Only half, because the deletions since the previous measurement may not be flushed yet.
+        self.removal_bytes.store(free.saturating_sub(REMOVAL_RESERVE_BYTES) / 2, Ordering::Relaxed);
         let state_bytes = self.stats.state_file_bytes.get();
         let reserve = DISK_RESERVE_BYTES.saturating_add(flush_bytes_max(state_bytes));
         self.left_bytes.store(free.saturating_sub(reserve), Ordering::Relaxed);
@@ -84,10 +118,18 @@ impl FreeSpace {
         let is_full = free_bytes <= reserve_bytes;
         match (self.is_full.swap(is_full, Ordering::Relaxed), is_full) {
             (false, true) => {
-                tracing::error!(free_bytes, reserve_bytes, "the disk is nearly full: changes are refused");
+                tracing::error!(
+                    free_bytes,
+                    reserve_bytes,
+                    "the disk is nearly full: only deletions are accepted"
+                );
             }
             (true, false) => tracing::info!(free_bytes, "the disk has room again: changes are taken"),
             _ => {}
         }
     }
+}
+
+fn deduct(budget: &AtomicU64, bytes: u64) -> bool {
+    budget.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(bytes)).is_ok()
 }

@@ -1,7 +1,7 @@
 //! The log is compacted by size, however few entries it has.
 
 use hyperion_vault_fixtures::wait::until;
-use hyperion_vault_raft::{Node, NodeConfig};
+use hyperion_vault_raft::{Node, NodeConfig, ProposeError};
 
 use crate::files::filler;
 use crate::fixture::*;
@@ -48,5 +48,27 @@ async fn the_log_returns_its_space_when_the_disk_is_nearly_full() {
     node.shutdown().await.unwrap();
     let node = disk.start(config()).await;
     assert_eq!(rows(&node.view()), expected);
+    node.shutdown().await.unwrap();
+}
+
+#[tokio::test]
+async fn full_disk_accepts_deletes_and_replaces_snapshot_in_place() {
+    let disk = RecordingDisk::new();
+    let node = disk.start(config()).await;
+    for number in 0..100 {
+        node.propose(create(number, 60_000)).await.unwrap();
+    }
+    // The first snapshot fits into the free space. The second fits only in place of the first.
+    for (number, free) in [(0, 16 * MIB), (1, 4 * MIB)] {
+        disk.set_free_bytes(free);
+        until("the disk is full", async || node.is_full().then_some(())).await;
+        assert_eq!(node.propose(create(100, 10)).await.unwrap_err(), ProposeError::DiskFull);
+        let deleted = Some(node.propose(delete(number)).await.unwrap().log_index);
+        until("the log is purged", async || (node.status().purged_index >= deleted).then_some(())).await;
+    }
+    until("the log shrinks", async || (node.stats().log_file_bytes.get() < 2 * MIB).then_some(())).await;
+    disk.set_free_bytes(MIB);
+    let refusal = until("deletes are refused", async || node.propose(delete(0)).await.err()).await;
+    assert_eq!(refusal, ProposeError::DiskFull);
     node.shutdown().await.unwrap();
 }

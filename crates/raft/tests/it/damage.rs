@@ -125,3 +125,21 @@ async fn no_write_is_acknowledged_after_a_data_file_is_deleted_or_replaced() {
         assert!(fault_of(&node).await.contains(&format!("{name} was deleted or replaced")));
     }
 }
+
+/// Regression: the next write extended the file again and was acknowledged.
+#[tokio::test]
+async fn rejects_writes_after_log_is_truncated() {
+    // After 17 large entries, the next one adds a segment, which restores the file's length.
+    for (length, entries) in [(0, 1), (SEGMENTS[1] - 1, 1), (0, 17)] {
+        let directory = tempfile::tempdir().unwrap();
+        let node = start(config(), directory.path()).await;
+        for number in 0..entries {
+            node.propose(create(number, 60_000)).await.unwrap();
+        }
+        let log = fs::File::options().write(true).open(directory.path().join(LOG)).unwrap();
+        assert_eq!(log.metadata().unwrap().len(), SEGMENTS[1] as u64);
+        log.set_len(length as u64).unwrap();
+        assert!(node.propose(create(entries, 60_000)).await.is_err());
+        assert!(fault_of(&node).await.contains("was truncated"));
+    }
+}

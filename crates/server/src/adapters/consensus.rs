@@ -41,6 +41,10 @@ impl Consensus for RaftConsensus {
         self.0.try_read_index(limit).instrument(tracing::debug_span!("barrier")).await
     }
 
+    fn is_known_behind(&self) -> bool {
+        self.0.is_known_behind()
+    }
+
     fn is_alone(&self) -> bool {
         self.0.is_alone()
     }

@@ -53,6 +53,43 @@ async fn removed_node_is_not_ready_and_enforces_staleness_bound() {
     assert!(cluster.status(removed).await.is_some(), "diagnostics remain available");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_with_blocked_raft_port_hands_over() {
+    let Some(pair) = Pair::start().await else { return };
+    let (cluster, followers) = (&pair.cluster, pair.cluster.others(&[pair.leader]));
+    cluster.network.block_raft_port(pair.leader);
+    expect_unready_in_time(cluster, pair.leader).await;
+    cluster.leader_among(&followers).await;
+    for id in followers {
+        cluster.wait_ready(id).await;
+        expect(pair.request(id, ADMIN, "POST secret/data/app", json!({"data": {}})), 200).await;
+        expect(pair.request(id, ADMIN, "GET secrets/app?consistency=linearizable", Value::Null), 200).await;
+    }
+    assert!(!cluster.is_ready(pair.leader).await);
+    cluster.network.unblock_raft_port(pair.leader);
+    cluster.wait_ready(pair.leader).await;
+    assert_eq!(pair.at_leader("GET secrets/app?consistency=linearizable", Value::Null).await["version"], 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_remembers_lag_after_losing_leader() {
+    let Some(pair) = Pair::start().await else { return };
+    pair.stop_replication().await;
+    pair.at_leader("POST secret/data/new", json!({"data": {}})).await;
+    let read = || pair.at_follower(ADMIN, "GET secret/data/new", Value::Null);
+    expect(read(), 503).await;
+    pair.cluster.cut(pair.follower);
+    // The first read waits until the node detects the partition.
+    for _ in 0..2 {
+        expect(read(), 503).await;
+        assert!(!pair.cluster.is_ready(pair.follower).await);
+    }
+    pair.cluster.network.unblock_raft_port(pair.follower);
+    pair.cluster.heal();
+    pair.cluster.wait_ready(pair.follower).await;
+    expect(read(), 200).await;
+}
+
 /// Delays the syncs of a node's Raft log until it is dropped.
 struct HungDisk(Child);
 

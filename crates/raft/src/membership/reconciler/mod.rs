@@ -13,7 +13,7 @@ use std::time::Duration;
 use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::Precondition;
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use super::change::{COMMIT_TIMEOUT, MembershipChanger};
 use super::eligibility::update_eligibility;
@@ -29,6 +29,8 @@ use plan::{ClusterView, Step, next_step};
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// A step that keeps failing is logged no more often.
 const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(10);
+/// Time between attempts of an unreachable leader to hand over. A failed attempt interrupts writes.
+const HAND_OVER_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Keeps the membership in step, while this node leads. Ends when it is dropped.
 pub(crate) async fn run(
@@ -38,8 +40,15 @@ pub(crate) async fn run(
     changer: Arc<MembershipChanger>,
 ) {
     let failures = LogThrottle::new(FAILURE_LOG_INTERVAL);
-    let mut reconciler =
-        Reconciler { consensus, peers, proposer, changer, previous_log_index: u64::MAX, failures };
+    let mut reconciler = Reconciler {
+        consensus,
+        peers,
+        proposer,
+        changer,
+        previous_log_index: u64::MAX,
+        failures,
+        next_hand_over: Instant::now(),
+    };
     let mut checks = interval(CHECK_INTERVAL);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -57,6 +66,7 @@ struct Reconciler {
     /// The last entry at the last check.
     previous_log_index: u64,
     failures: LogThrottle,
+    next_hand_over: Instant,
 }
 
 impl Reconciler {
@@ -68,6 +78,13 @@ impl Reconciler {
         }
         if let Some(successor) = self.proposer.successor_with_free_space() {
             return self.changer.hand_over_for_space(successor).await;
+        }
+        // Replication uses outbound connections, so followers that can't forward requests would never call an election.
+        if Instant::now() >= self.next_hand_over && self.peers.is_unreachable_by_quorum() {
+            tracing::warn!("followers can't connect to this node's Raft port; transferring leadership");
+            self.changer.hand_over(COMMIT_TIMEOUT).await;
+            self.next_hand_over = Instant::now() + HAND_OVER_INTERVAL;
+            return;
         }
         // While an operator's change is under way there is nothing to do; there will be another check.
         let Some(_lock) = self.changer.try_lock() else { return };
