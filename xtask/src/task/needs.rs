@@ -242,6 +242,9 @@ macro_rules! cargo_tool {
 }
 
 const CARGO_DENY: Need = cargo_tool!("cargo-deny", "0.19.0", "conda-forge", "the dependency check");
+pub(crate) const CARGO_FUZZ: Need = cargo_tool!("cargo-fuzz", "0.13.2", "crates.io", "fuzzing");
+pub(crate) const CXX: Need =
+    package("the build of libFuzzer", "c++", &["--version"], &["-c", apt_get!("g++")]);
 pub(crate) const CARGO_MUTANTS: Need =
     cargo_tool!("cargo-mutants", "27.1.0", "crates.io", "mutation testing");
 pub(crate) const CARGO_SEMVER_CHECKS: Need =

@@ -169,6 +169,13 @@ const SOAKS: &[Soak] = &[
         args: &["--package", "hyperion-vault", "agreement::canary::a_denied_value"],
     },
     Soak {
+        name: "fuzz",
+        shows: "eight parsers keep their invariants through five minutes of fuzzing each",
+        needs: &[needs::CARGO_FUZZ, needs::CXX],
+        step: Step::new("sh", &["fuzz/run.sh"]),
+        args: &["300"],
+    },
+    Soak {
         name: "semver",
         shows: "the Rust client has no breaking change since the latest release",
         needs: &[needs::CARGO_SEMVER_CHECKS],

@@ -80,7 +80,9 @@ fn is_root(before: &[TokenTree], after: &[TokenTree]) -> bool {
             false
         }
         (_, [colon, second, ..]) if is_punct(colon, ':') && is_punct(second, ':') => true,
-        ([.., TokenTree::Ident(word)], [end, ..]) => word == "use" && is_punct(end, ';'),
+        ([.., TokenTree::Ident(word)], [end, ..]) => {
+            word == "use" && (is_punct(end, ';') || matches!(end, TokenTree::Ident(end) if end == "as"))
+        }
         _ => false,
     }
 }

@@ -1,0 +1,83 @@
+//! Backup files and their records.
+
+use hyperion_vault_core::grant::GrantMac;
+use hyperion_vault_core::state::content::ContentRecord;
+use sha2::{Digest, Sha256};
+
+use crate::backup::format::{BackupWriter, Counts, FormatError, Header, read_all};
+
+const RELEASED: [&[u8]; 2] = [
+    include_bytes!("../../crates/cli/tests/released/a63a323/backup.jsonl"),
+    include_bytes!("../../crates/cli/tests/released/53bdfd7/backup.jsonl"),
+];
+
+/// Also decodes `input` as a bare record, because base64 hides the records of a file from the fuzzer's mutations.
+pub fn check(input: &[u8]) -> bool {
+    if let Ok(record) = ContentRecord::decode(input) {
+        assert_eq!(ContentRecord::decode(&record.encode().unwrap()).unwrap(), record);
+        return true;
+    }
+    let Ok((header, records)) = read(&with_checksum(input)) else { return false };
+    assert_eq!(header.counts, count(&records));
+    let mut file = write(&header, &records);
+    assert_eq!(read(&file).unwrap(), (header, records));
+
+    let bit = usize::from_le_bytes(*Sha256::digest(input).first_chunk().unwrap()) % (file.len() * 8);
+    assert!(read(&file[..bit / 8]).is_err(), "accepted a truncated file");
+    file[bit / 8] ^= 1 << (bit % 8);
+    assert!(read(&file).is_err(), "accepted a flipped bit");
+    true
+}
+
+/// Splits the released backups into bare records, and into files of one secret or one other record.
+pub fn seeds() -> Vec<Vec<u8>> {
+    let mut seeds = Vec::new();
+    for file in RELEASED {
+        let (header, records) = read(file).unwrap();
+        seeds.extend(records.iter().map(|record| record.encode().unwrap()));
+        let parts =
+            records.chunk_by(|_, next| matches!(next, ContentRecord::History(_) | ContentRecord::Version(_)));
+        seeds.extend(parts.map(|part| write(&Header { counts: count(part), ..header.clone() }, part)));
+    }
+    seeds
+}
+
+fn with_checksum(input: &[u8]) -> Vec<u8> {
+    const FIELD: &str = ",\"sha256\":\"";
+    let Some((body, rest)) = str::from_utf8(input).ok().and_then(|text| text.rsplit_once(FIELD)) else {
+        return input.to_vec();
+    };
+    let digest = hex::encode(Sha256::digest(body));
+    [body, FIELD, &digest, rest.get(digest.len()..).unwrap_or_default()].concat().into()
+}
+
+fn count(records: &[ContentRecord]) -> Counts {
+    let mut counts = Counts::default();
+    for record in records {
+        match record {
+            ContentRecord::Secret(_) => counts.secrets += 1,
+            ContentRecord::Version(_) => counts.versions += 1,
+            ContentRecord::Role(_) => counts.roles += 1,
+            ContentRecord::Token(_) => counts.tokens += 1,
+            _ => {}
+        }
+    }
+    counts
+}
+
+fn read(file: &[u8]) -> Result<(Header, Vec<ContentRecord>), FormatError> {
+    let mut records = Vec::new();
+    let verified = read_all::<FormatError>(file, |_, record| {
+        records.push(record);
+        Ok(())
+    })?;
+    Ok((verified.header, records))
+}
+
+fn write(header: &Header, records: &[ContentRecord]) -> Vec<u8> {
+    let mut writer = BackupWriter::begin(Vec::new(), header).unwrap();
+    for record in records {
+        writer.record(record).unwrap();
+    }
+    writer.finish(|_| Ok(GrantMac::from_bytes([0; 32]))).unwrap()
+}

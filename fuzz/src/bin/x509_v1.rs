@@ -1,0 +1,3 @@
+#![cfg_attr(fuzzing, no_main)]
+
+hyperion_vault_fuzz::target!(x509_v1);

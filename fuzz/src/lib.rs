@@ -1,0 +1,83 @@
+//! Fuzz targets for the vault's own parsers. Run them with `cargo xtask soak fuzz`.
+//!
+//! Each target is a module with two functions. `check` panics if an input violates an invariant, and returns whether
+//! the parser accepted it. `seeds` returns valid inputs for the fuzzer to start from.
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::indexing_slicing,
+    reason = "a panic reports a finding"
+)]
+
+pub mod backups;
+pub mod corpus;
+pub mod dotenv;
+mod key_value;
+pub mod peer_frames;
+pub mod policy;
+pub mod properties;
+pub mod snapshots;
+pub mod x509_v1;
+
+pub use hyperion_vault_raft::fuzzing::log_segments;
+
+// These two parsers are compiled from source, because their crates depend on the AWS SDK and the PostgreSQL client.
+#[path = "../../crates/app/src/backup"]
+#[allow(dead_code, unreachable_pub, unused_imports)]
+mod backup {
+    use hyperion_vault_api as _;
+    use serde as _;
+    use serde_json as _;
+    use thiserror as _;
+
+    pub(crate) mod format;
+}
+#[path = "../../crates/target/src/postgres/certificate.rs"]
+#[allow(dead_code)]
+mod certificate;
+
+/// Defines a target's executable. Built without cargo-fuzz, it checks the files named on its command line.
+#[macro_export]
+macro_rules! target {
+    ($name:ident) => {
+        // Catches allocations sized by an unverified length. libFuzzer's own limit requires a sanitizer.
+        #[cfg(fuzzing)]
+        #[global_allocator]
+        static ALLOCATOR: cap::Cap<std::alloc::System> = cap::Cap::new(std::alloc::System, 32 * 1024 * 1024);
+
+        #[cfg(fuzzing)]
+        libfuzzer_sys::fuzz_target!(
+            init: $crate::corpus::write_seeds(stringify!($name), &$crate::$name::seeds()),
+            |input: &[u8]| {
+                $crate::$name::check(input);
+            }
+        );
+
+        #[cfg(not(fuzzing))]
+        fn main() -> std::io::Result<()> {
+            for path in std::env::args_os().skip(1) {
+                $crate::$name::check(&std::fs::read(path)?);
+            }
+            Ok(())
+        }
+    };
+}
+
+/// A rejected seed would leave the code after the parser's first checks unfuzzed.
+#[cfg(test)]
+mod seeds_are_accepted {
+    macro_rules! tests {
+        ($($name:ident),+) => {$(
+            #[test]
+            fn $name() {
+                let seeds = crate::$name::seeds();
+                assert!(!seeds.is_empty());
+                for seed in seeds {
+                    assert!(crate::$name::check(&seed), "rejected {}", seed.escape_ascii());
+                }
+            }
+        )+};
+    }
+
+    tests!(backups, dotenv, log_segments, peer_frames, policy, properties, snapshots, x509_v1);
+}
