@@ -121,6 +121,9 @@ impl LogFile {
     }
 
     fn recover_from_disk(&mut self, identity: &DiskIdentity) -> Result<(), DataDirError> {
+        // After a process crash, the last group may exist only in the page cache. A power loss must not tear it once
+        // another group follows, because that looks like damage.
+        self.entries.storage.sync_data().map_err(io_fault)?;
         let seed = ChecksumSeed::of(identity);
         let mark = self.mark.as_deref().map(|file| SyncMark::read(file, seed)).transpose()?.flatten();
         let found = recovery::read_log(&*self.entries.storage, seed, mark).map_err(|fault| match fault {

@@ -290,3 +290,19 @@ fn a_sync_mark_is_these_bytes() {
     let written = disk.mark().unwrap().hex_without_zeros();
     assert_eq!(written, include_str!("../../tests/vectors/log_mark_1.hex"), "the file is now\n{written}");
 }
+
+#[test]
+fn a_power_loss_during_the_start_after_a_crash_is_not_damage() {
+    for changes in 0..4 {
+        let disk = CrashingDisk::with_mark();
+        let mut log = open(&disk);
+        // The group is written, but not synced.
+        disk.fail_after(1);
+        log.commit([LogWrite::Append(&[entry(1, 0, 2_000)])].into_iter()).unwrap_err();
+        disk.fail_after(changes);
+        let _interrupted = try_open(&disk).map(|(mut log, _)| log.count_start());
+        let mut is_first_sector = true;
+        let disk = disk.after_power_cut(|| std::mem::take(&mut is_first_sector));
+        assert_eq!(try_open(&disk).err().map(|error| error.to_string()), None, "after {changes} changes");
+    }
+}

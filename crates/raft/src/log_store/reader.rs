@@ -10,7 +10,7 @@ use openraft::OptionalSend;
 use openraft::storage::RaftLogReader;
 
 use super::file::StoredEntries;
-use super::tail::LogMemory;
+use super::tail::{LogMemory, after};
 use crate::executor::blocking;
 use crate::fault::{Fault, FaultLatch};
 use crate::types::{Entry, TypeConfig, Vote, entry_bytes};
@@ -85,19 +85,24 @@ impl RaftLogReader<TypeConfig> for LogReader {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        let end = end.min(start.saturating_add(STREAM_ENTRIES_MAX));
-        self.read(start..end, Some(STREAM_BYTES_MAX)).await
+        let read = self.try_read(first_chunk(start..end), Some(STREAM_BYTES_MAX)).await;
+        // A purge can overtake a replication stream, even during the read. Later entries would reach the follower with a
+        // gap before them, whereas an empty result is sent as a heartbeat.
+        if start < after(self.memory.log_state().last_purged_log_id) {
+            return Ok(Vec::new());
+        }
+        read.map_err(|fault| self.latch.raise(fault).into_io())
     }
 
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<Entry>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        let chunks = stream::unfold((self.clone(), half_open(&range)), |(mut reader, range)| async move {
+        let chunks = stream::unfold((self.clone(), half_open(&range)), |(reader, range)| async move {
             if range.is_empty() {
                 return None;
             }
-            let (chunk, rest) = match reader.limited_get_log_entries(range.start, range.end).await {
+            let (chunk, rest) = match reader.read(first_chunk(range.clone()), Some(STREAM_BYTES_MAX)).await {
                 Ok(entries) if entries.is_empty() => return None,
                 Ok(entries) => {
                     let read = entries.len() as u64;
@@ -115,6 +120,10 @@ impl RaftLogReader<TypeConfig> for LogReader {
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
         Ok(self.memory.vote())
     }
+}
+
+fn first_chunk(range: Range<u64>) -> Range<u64> {
+    range.start..range.end.min(range.start.saturating_add(STREAM_ENTRIES_MAX))
 }
 
 fn half_open(range: &impl RangeBounds<u64>) -> Range<u64> {

@@ -315,3 +315,14 @@ async fn entries_with_a_gap_are_refused() {
     let (flushed, _waiting) = TypeConfig::oneshot();
     assert!(log.store.append([entry(3, 10)], IOFlushed::signal(flushed)).await.is_err());
 }
+
+#[tokio::test]
+async fn replication_from_a_purged_index_gets_no_entries() {
+    let mut log = open(5);
+    log.append((1..=9).map(|index| entry(index, 10))).await.await.unwrap().unwrap();
+    log.store.purge(log_id(5)).await.unwrap();
+    let mut reader = log.store.reader.clone();
+    assert!(reader.limited_get_log_entries(5, 8).await.unwrap().is_empty());
+    assert_eq!(indices(&reader.limited_get_log_entries(6, 8).await.unwrap()), [6, 7]);
+    assert!(!log.halted.load(Ordering::SeqCst));
+}
