@@ -114,7 +114,7 @@ impl AuditTrails {
         let answers = join_all(others.iter().map(|node| self.ask(*node, query, cursor.before(*node), depth)));
         let (own, answers) =
             tokio::join!(self.own.page(query.clone(), cursor.before(self.node_id), depth), answers);
-        let own = own.map_err(|error| AppError::unavailable("the audit log can't be read", error))?;
+        let own = own.map_err(|error| AppError::unavailable("failed to read the audit log", error))?;
         let (mut pages, mut silent) = (vec![(self.node_id, own)], Vec::new());
         for (node, answer) in others.into_iter().zip(answers) {
             match answer {
@@ -135,7 +135,7 @@ impl AuditTrails {
         match self.peers.ask(node, question, ANSWERED_WITHIN).await {
             Ok(answer) => serde_json::from_slice(&answer).ok(),
             Err(reason) => {
-                tracing::debug!(node, reason, "a node doesn't answer for its audit trail");
+                tracing::debug!(node, reason, "audit query to peer failed");
                 None
             }
         }

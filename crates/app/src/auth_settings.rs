@@ -108,10 +108,10 @@ impl AuthSettings {
         Ok(mounts)
     }
 
-    /// Writes what `make` makes of the setting that there is, if there is one.
+    /// Stores the result of `make`, which receives the existing setting, if any.
     ///
     /// # Errors
-    /// What `make` refuses; [`AppError::Conflict`] when there are too many settings.
+    /// The error from `make`, or [`AppError::Conflict`] if the limit on settings is reached.
     pub(crate) async fn put(
         &self,
         mount: &AuthName,
@@ -136,7 +136,10 @@ impl AuthSettings {
                 Err(other) => return Err(other.into()),
             }
         }
-        Err(AppError::unavailable("the setting is being changed by many at once", "settings conflict"))
+        Err(AppError::unavailable(
+            "too many concurrent changes to this setting; try again",
+            "settings conflict",
+        ))
     }
 
     /// Deletes a setting if it exists.

@@ -1,8 +1,7 @@
-//! The use cases of backup and restore: the content of the whole vault, out as a stream of one consistent point, and
-//! back in through consensus. Values stay sealed on both ways; nothing here can open one.
+//! Backup and restore. Secret values stay encrypted in both directions.
 //!
-//! A backup is read from a view of the state, so it holds up no write. A restore is received whole and checked whole
-//! before anything changes, then staged beside the content and switched in (`core`'s `bank.rs`).
+//! A backup streams from a consistent view, so it does not block writes. A restore verifies the entire upload, stages
+//! it in the inactive storage slot, and then switches slots.
 
 mod check;
 mod directory;
@@ -91,7 +90,8 @@ impl RestoreRequest {
         if let Some(prefix) = &prefix {
             if revive_tokens {
                 return Err(AppError::Invalid(
-                    "revive_tokens can't go with prefix: tokens stay as they are".to_owned(),
+                    "revive_tokens cannot be combined with prefix: a prefix restore does not change tokens"
+                        .to_owned(),
                 ));
             }
             // A prefix is valid if appending a letter gives a valid name.
@@ -99,7 +99,7 @@ impl RestoreRequest {
                 .map_err(|error| AppError::Invalid(format!("prefix {error}")))?;
             if prefix.is_empty() {
                 return Err(AppError::Invalid(
-                    "prefix must not be empty; leave it out to restore all".to_owned(),
+                    "prefix must not be empty; omit it to restore everything".to_owned(),
                 ));
             }
         }
@@ -149,5 +149,5 @@ impl Backups {
 }
 
 fn not_prepared() -> AppError {
-    AppError::unavailable("the cluster is being prepared", "no identity or integrity key")
+    AppError::unavailable("the cluster is still initializing", "missing cluster ID or integrity key")
 }

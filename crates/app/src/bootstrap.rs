@@ -54,21 +54,21 @@ pub struct ClusterBootstrap {
 /// An initialization failure. The messages are shown to operators.
 #[derive(Debug, thiserror::Error)]
 pub enum BootstrapError {
-    #[error("the cluster's integrity key can't be made: {0}")]
+    #[error("failed to generate the cluster's integrity key: {0}")]
     KeyNotMade(KmsError),
-    #[error("the cluster's integrity key can't be opened: {0}")]
+    #[error("failed to unwrap the cluster's integrity key: {0}")]
     KeyNotOpened(KmsError),
     #[error(
-        "the cluster's integrity key can't be opened: the master key is a random one, made at this start; set \
-         VAULT_LOCAL_MASTER_KEY and begin with an empty data directory"
+        "failed to unwrap the cluster's integrity key: the master key was randomly generated at startup; set \
+         VAULT_LOCAL_MASTER_KEY and start with an empty data directory"
     )]
     KeyOfEarlierRun,
     #[error(
-        "the cluster's integrity key is missing from a state that holds secrets or grants: the data directory was \
-         altered, or is that of a build without integrity keys; roles and tokens can't be checked"
+        "cannot verify roles and tokens: the cluster's integrity key is missing although the vault contains data; \
+         the data directory was altered or predates integrity keys"
     )]
     KeyMissing,
-    #[error("first start: {0}")]
+    #[error("initialization failed: {0}")]
     Failed(#[from] AppError),
 }
 
@@ -145,30 +145,37 @@ impl ClusterBootstrap {
             Ok(None) => return Ok(()),
             Ok(Some(order)) => order,
             Err(error) => {
-                tracing::error!(file = %self.admin_order.display(), "not an order for an admin token: {error}");
+                tracing::error!(file = %self.admin_order.display(), "failed to read the admin recovery file: {error}");
                 return Ok(());
             }
         };
-        let granted = order.granted().ok_or_else(|| AppError::internal("a recovered admin has no name"))?;
+        let granted = order
+            .granted()
+            .ok_or_else(|| AppError::internal("invalid built-in name for the recovery token"))?;
         if order.mac != Some(self.grants.mac(&granted)?) {
             let file = self.admin_order.display();
-            tracing::error!(%file, "an order for an admin token is none of this vault's, and not followed");
+            tracing::error!(%file, "ignoring an admin recovery file that is not signed with this cluster's key");
             return Ok(());
         }
         let command = Command::RecoverAdmin(order);
         match self.ensure(command, Action::TokenRecover, &Refusal::BootstrapTaken).await {
-            Ok(Ensured::Changed) => tracing::warn!("an admin token was ordered offline: recovered-admin"),
+            Ok(Ensured::Changed) => {
+                tracing::warn!("issued the admin token recovered-admin from the recovery file")
+            }
             Ok(Ensured::AlreadyDone) => {}
-            Ok(Ensured::Refused(refusal)) => tracing::error!("no admin token was recovered: {refusal}"),
+            Ok(Ensured::Refused(refusal)) => tracing::error!("admin recovery was rejected: {refusal}"),
             Err(error) if error.is_unavailability() => return Err(error.into()),
             // For example, some members run an older version. The next start retries.
             Err(error) => {
-                tracing::error!(detail = error.detail(), "no admin token is recovered yet: {error}");
+                tracing::error!(
+                    detail = error.detail(),
+                    "admin recovery failed and will be retried at the next start: {error}"
+                );
                 return Ok(());
             }
         }
         if let Err(error) = admin_order::remove(&self.admin_order) {
-            tracing::warn!("an order that was followed can't be removed, and counts no more: {error}");
+            tracing::warn!("failed to remove the processed admin recovery file: {error}");
         }
         Ok(())
     }
@@ -233,12 +240,13 @@ impl ClusterBootstrap {
     /// Installs the bootstrap token. A rejection is logged and does not stop startup.
     async fn take_bootstrap_token(&self, fingerprint: TokenFingerprint) -> Result<(), BootstrapError> {
         if self.was_revoked(&fingerprint)? {
-            tracing::warn!("VAULT_BOOTSTRAP_TOKEN was not taken: {}", Refusal::TokenKnown);
+            tracing::warn!("VAULT_BOOTSTRAP_TOKEN was ignored: {}", Refusal::TokenKnown);
             return Ok(());
         }
         let mut bootstrap = Bootstrap { fingerprint, mac: None };
-        let granted =
-            bootstrap.granted().ok_or_else(|| AppError::internal("the bootstrap token has no name"))?;
+        let granted = bootstrap
+            .granted()
+            .ok_or_else(|| AppError::internal("invalid built-in name for the bootstrap token"))?;
         bootstrap.mac = Some(self.grants.mac(&granted)?);
         let command = Command::Bootstrap(bootstrap);
         match self.ensure(command, Action::TokenBootstrap, &Refusal::BootstrapTaken).await? {
@@ -247,7 +255,7 @@ impl ClusterBootstrap {
                 "VAULT_BOOTSTRAP_TOKEN was revoked, and no admin token is left: start with a new one"
             ),
             Ensured::AlreadyDone => {}
-            Ensured::Refused(refusal) => tracing::warn!("VAULT_BOOTSTRAP_TOKEN was not taken: {refusal}"),
+            Ensured::Refused(refusal) => tracing::warn!("VAULT_BOOTSTRAP_TOKEN was ignored: {refusal}"),
         }
         Ok(())
     }
@@ -267,7 +275,7 @@ impl ClusterBootstrap {
         Ok(was_revoked && !live_admin_exists(&*view, self.replica.now(&view)?)?)
     }
 
-    /// Makes a change, unless `before` says that it was made before.
+    /// Applies a command, treating the refusal `before` as already done.
     async fn ensure(&self, command: Command, action: Action, before: &Refusal) -> Result<Ensured, AppError> {
         let mut audit =
             AuditContext::of_worker(Arc::clone(&self.audit_log), self.request_ids.next(), START, action);

@@ -42,11 +42,7 @@ pub struct NodeId(u64);
 
 impl NodeId {
     pub fn new(id: u64) -> Result<NodeId, AppError> {
-        if id == 0 {
-            Err(AppError::Invalid("the id of a node is at least 1".to_owned()))
-        } else {
-            Ok(NodeId(id))
-        }
+        if id == 0 { Err(AppError::Invalid("node ID must be at least 1".to_owned())) } else { Ok(NodeId(id)) }
     }
 
     #[must_use]
@@ -69,7 +65,7 @@ impl NewNode {
         let address =
             address.parse::<HostPort>().map_err(|error| AppError::Invalid(format!("address {error}")))?;
         if address.port == 0 {
-            return Err(AppError::Invalid("address has port 0, at which nobody can be reached".to_owned()));
+            return Err(AppError::Invalid("address must not use port 0".to_owned()));
         }
         Ok(NewNode { id: NodeId::new(id)?, address })
     }
@@ -98,7 +94,7 @@ impl Cluster {
     pub async fn add(&self, _: AdminPermit, new: NewNode, audit: &mut AuditContext) -> Result<(), AppError> {
         self.foresee(|status| match member(status, new.id) {
             None => Ok(()),
-            Some(_) => Err(AppError::Conflict("a node of this id is a member already".to_owned())),
+            Some(_) => Err(AppError::Conflict("a node with this ID is already a member".to_owned())),
         })
         .await?;
         let change = MemberChange::Add { node_id: new.id.get(), address: new.address.to_string() };
@@ -185,5 +181,5 @@ fn has_successor(status: &ClusterStatus) -> Result<(), AppError> {
     if status.members.iter().any(|member| member.voter && Some(member.node_id) != status.leader) {
         return Ok(());
     }
-    Err(AppError::Conflict("no other voter is there to lead".to_owned()))
+    Err(AppError::Conflict("cannot transfer leadership: there is no other voter".to_owned()))
 }

@@ -1,5 +1,4 @@
-//! Why an operation didn't do what was asked, by what the caller can do about it. `hyperion-vault-pipeline` says what status
-//! that is, and each frontend in which form it is told.
+//! Use case errors, grouped by how the caller can respond. `hyperion-vault-pipeline` maps them to HTTP statuses.
 
 use std::borrow::Cow;
 
@@ -12,7 +11,7 @@ use hyperion_vault_kms::KmsError;
 
 use crate::ports::{MembershipError, ProposeError};
 
-/// A caller told to come back may do so after this long.
+/// The retry delay suggested to clients.
 pub const RETRY_AFTER: Seconds = Seconds::new(1);
 const CHANGE_UNCONFIRMED: &str = "the outcome is unknown: the cluster did not confirm the write, but may still apply \
     it; check the result before retrying, or retry with the same Idempotency-Key if you sent one";
@@ -20,11 +19,10 @@ const NO_LEADER: &str = "the write was not applied: no leader is reachable; retr
 const DISK_FULL: &str = "the write was not applied: the leader's disk is nearly full; add disk space or permanently \
     delete secrets";
 
-/// All that a caller learns of key management.
+/// The message for KMS failures. It is part of the API contract and reveals no details.
 const KEYS_UNAVAILABLE: &str = "key management unavailable";
 
-/// Why an operation didn't do what was asked. Messages are for the caller and never hold what was submitted;
-/// what only the log may say stands in `detail`.
+/// A failed operation. Messages are sent to the client and never contain secrets. `detail` is only logged.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AppError {
     #[error("{0}")]
@@ -41,23 +39,23 @@ pub enum AppError {
     NotFound(&'static str),
     #[error("{0}")]
     Conflict(String),
-    /// A change that is made all the same when it is forced.
+    /// The change is unsafe, but can be forced.
     #[error("{0}")]
     NotForced(String),
-    #[error("the secret is at version {current}, not at an expected one")]
+    #[error("version mismatch: the secret is at version {current}")]
     OtherVersion { current: u64 },
-    #[error("the expected secret was deleted; this is another one of its name")]
+    #[error("the expected secret was deleted and its name has been reused")]
     Replaced,
-    #[error("no version could be what was expected")]
+    #[error("the precondition cannot match any version")]
     NoVersionExpected,
-    #[error("this node has applied the log up to {applied} only; ask again, or ask another node")]
+    #[error("this node has only applied the log up to index {applied}; retry or use another node")]
     Behind { applied: u64 },
     #[error("{message}")]
     Unavailable { message: Cow<'static, str>, retry_after: Seconds, detail: String },
-    /// A change that may still be made.
+    /// The change was not confirmed, but may still be applied.
     #[error("{CHANGE_UNCONFIRMED}")]
     Unconfirmed { detail: String },
-    /// Key management says no, and will until its operator mends that.
+    /// The KMS rejects requests until an operator fixes its configuration.
     #[error("{KEYS_UNAVAILABLE}")]
     Misconfigured { detail: String },
     #[error("internal error")]
@@ -65,7 +63,7 @@ pub enum AppError {
 }
 
 impl AppError {
-    /// Something this node can't do now and the caller may try again.
+    /// Creates a transient error that the client may retry.
     #[must_use]
     pub fn unavailable(message: impl Into<Cow<'static, str>>, detail: impl ToString) -> AppError {
         AppError::Unavailable {
@@ -75,13 +73,13 @@ impl AppError {
         }
     }
 
-    /// Something that must not happen; the caller learns no more than that it did.
+    /// Creates an internal error. The detail is hidden from the client.
     #[must_use]
     pub fn internal(detail: impl ToString) -> AppError {
         AppError::Internal { detail: detail.to_string() }
     }
 
-    /// Whether it is this node or what it relies on that can't do it now, and no word about what was asked.
+    /// Returns whether this node or a dependency is unavailable, regardless of the request.
     #[must_use]
     pub fn is_unavailability(&self) -> bool {
         matches!(
@@ -90,14 +88,14 @@ impl AppError {
         )
     }
 
-    /// Whether a wrong guess would get this error. A client that fails for another reason must not be locked out, and all
-    /// others at its address with it.
+    /// Returns whether this error counts towards a lockout. Only possible guesses do, because a lockout affects every
+    /// client at the address.
     #[must_use]
     pub fn may_be_guess(&self) -> bool {
         matches!(self, AppError::Unauthenticated { may_be_guess: true, .. } | AppError::ReaderDenied)
     }
 
-    /// What only the log may say.
+    /// Returns details for the log, which must not be sent to the client.
     #[must_use]
     pub fn detail(&self) -> Option<&str> {
         match self {
@@ -117,7 +115,7 @@ impl From<Refusal> for AppError {
             Refusal::SecretNotFound => AppError::NotFound("no such secret"),
             Refusal::RoleNotFound => AppError::NotFound("no such role"),
             Refusal::TokenNotFound => AppError::NotFound("no such token"),
-            // Its outcome was that of the first time, which this node doesn't know.
+            // This node does not know the outcome of the original proposal.
             Refusal::AppliedBefore => AppError::Unconfirmed { detail: refusal.to_string() },
             Refusal::NotAutomatic => AppError::Invalid(refusal.to_string()),
             other => AppError::Conflict(other.to_string()),
@@ -192,7 +190,7 @@ impl From<MembershipError> for AppError {
 
 impl From<AuditError> for AppError {
     fn from(unavailable: AuditError) -> AppError {
-        AppError::unavailable("the audit log can't be written; nothing was done", unavailable)
+        AppError::unavailable("request rejected: the audit log cannot be written", unavailable)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Failpoints that pause a debug build so that a test can kill it at a known step. Disabled in release builds.
 
-/// Goes on at once, but for a debug build whose environment names this step of the operation: that one never does.
-#[expect(clippy::disallowed_methods, reason = "no setting: a release build doesn't look")]
+/// Blocks forever if this is a debug build and the environment selects this step.
+#[expect(clippy::disallowed_methods, reason = "debug-only failpoint, not a setting")]
 pub(crate) async fn reached(operation: &str, step: &str) {
     if !cfg!(debug_assertions) {
         return;

@@ -27,7 +27,7 @@ use crate::error::AppError;
 use crate::ports::View;
 
 /// The error shown to clients until tokens can be verified.
-const CLOSED: &str = "key management unavailable: roles and tokens can't be checked yet";
+const CLOSED: &str = "KMS unavailable: roles and tokens cannot be verified yet";
 
 /// Signs and verifies grants on this node. Unavailable until it receives the integrity key.
 #[derive(Default)]
@@ -170,10 +170,8 @@ impl GrantVerifier {
         }
     }
 
-    /// All rows that were altered. Blocking: it reads every role, token, policy and setting of a login method.
-    ///
-    /// # Errors
-    /// [`AppError`] before the integrity key is open, or when the state can't be read. The latter counts as one row.
+    /// Scans all signed rows and returns those that fail verification. Blocks the calling thread. A failed scan is
+    /// counted as one altered row.
     pub(crate) fn find_altered(&self, view: &View) -> Result<Vec<AlteredRow>, AppError> {
         let altered = signed_row::altered_rows(self.key()?, &**view);
         self.altered.store(altered.as_ref().map_or(1, |rows| rows.len() as u64), Ordering::Relaxed);
@@ -191,7 +189,9 @@ impl GrantVerifier {
     }
 
     fn closed(&self) -> AppError {
-        let reason = self.fault().unwrap_or_else(|| "the cluster's integrity key is not open yet".to_owned());
+        let reason = self
+            .fault()
+            .unwrap_or_else(|| "the cluster's integrity key has not been unwrapped yet".to_owned());
         AppError::unavailable(CLOSED, reason)
     }
 
@@ -199,7 +199,7 @@ impl GrantVerifier {
     fn alarm(&self, row: &AlteredRow) {
         let (name, what) = (row.name(), row.detail());
         if self.throttle.allows(&format!("{what} {name}")) {
-            tracing::error!(name, "{what}: somebody else than the vault wrote it, and it grants nothing");
+            tracing::error!(name, "{what}: integrity check failed, so the row grants no access");
         }
     }
 }

@@ -59,7 +59,7 @@ pub struct Logins {
     provider: Arc<dyn IdentityProvider>,
     issuer_keys: IssuerKeys,
     passwords: Passwords,
-    /// Turns to ask Kubernetes.
+    /// Limits concurrent `TokenReview` requests.
     reviews: Semaphore,
     refusals: LogThrottle,
 }

@@ -119,10 +119,10 @@ impl Mounts {
         }
     }
 
-    /// Enables a login method. `is_oidc`: `jwt` by its other name.
+    /// Enables an auth method. `is_oidc` mounts the JWT method under its alias `oidc`.
     ///
     /// # Errors
-    /// [`AppError::Invalid`] when there is one at the mount.
+    /// [`AppError::Invalid`] if the path is in use.
     pub async fn enable(
         &self,
         permit: &Permit<call::EnableAuthMethod>,

@@ -188,12 +188,7 @@ pub fn parse_code(text: &str) -> Result<OneTimeCode, AppError> {
     digits.extend(text.bytes().filter(|byte| !byte.is_ascii_whitespace()));
     let mut bytes = Zeroizing::new([0; KEY_BYTES]);
     let decoded = hex::decode_to_slice(&*digits, bytes.as_mut_slice());
-    decoded.map_err(|_| {
-        AppError::Invalid(format!(
-            "code must be the {} hexadecimal digits that were handed over",
-            2 * KEY_BYTES
-        ))
-    })?;
+    decoded.map_err(|_| AppError::Invalid(format!("code must be {} hexadecimal digits", 2 * KEY_BYTES)))?;
     Ok(OneTimeCode::filled_by(|code| code.copy_from_slice(bytes.as_slice())))
 }
 
@@ -213,7 +208,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_code_is_read_as_it_is_shown_however_it_was_pasted() {
+    fn parses_pasted_code() {
         let bytes: Vec<u8> = (0..=248).step_by(8).collect();
         let code = OneTimeCode::filled_by(|code| code.copy_from_slice(&bytes));
         let text = shown(&code);

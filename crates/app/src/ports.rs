@@ -1,5 +1,4 @@
-//! What the use cases need of the world, whatever does it. How the cluster stands is told in the words of
-//! `hyperion-vault-raft`.
+//! Interfaces through which the use cases reach the cluster.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,16 +10,16 @@ pub use hyperion_vault_raft::{
     ClusterStatus, MemberChange, MemberStatus, MembershipError, ProposeError, Role,
 };
 
-/// One consistent view of the replicated state. Holding it keeps the view, not the state, from changing.
+/// An immutable snapshot of the replicated state. Holding it does not block writes.
 pub type View = Arc<dyn Rows + Send + Sync>;
 
-/// The replicated state of the cluster, as this node has it.
+/// This node's access to the replicated state.
 #[async_trait]
 pub trait Consensus: Send + Sync + 'static {
     /// The state as of the latest applied command. Costs no disk access and opens no transaction.
     fn view(&self) -> View;
 
-    /// The same, and the index of the last entry that it shows.
+    /// Returns the current view and its applied index.
     fn view_at(&self) -> (View, u64);
 
     /// Proposes a command and waits until a quorum has it and this node has applied it; bounded in time.
@@ -58,65 +57,46 @@ pub trait Consensus: Send + Sync + 'static {
         Duration::MAX
     }
 
-    /// Waits until the view of this node shows everything that was acknowledged anywhere before the call; bounded
-    /// in time.
-    ///
-    /// # Errors
-    /// [`ProposeError`].
+    /// Waits, with a timeout, until this node has applied every change that was acknowledged before the call.
     async fn barrier(&self) -> Result<(), ProposeError>;
 
-    /// Waits until this node has applied the entry at `index`; says whether it did so within `limit`.
+    /// Waits until this node has applied the entry at `index`. Returns `false` on timeout.
     async fn wait_applied(&self, index: u64, limit: Duration) -> bool;
 
-    /// The last entry that the view of this node shows; 0 before any.
+    /// Returns the index of the last applied entry, or 0 if there is none.
     fn applied_index(&self) -> u64;
 
-    /// Whether this node leads, and so runs the workers.
+    /// Returns whether this node is the leader.
     fn is_leader(&self) -> bool;
 
-    /// Whether this node has a state to answer from. Reads of it need no more.
-    ///
-    /// # Errors
-    /// The reason why not, for people.
+    /// Checks that this node has caught up enough to serve reads.
     fn check_caught_up(&self) -> Result<(), String>;
 
-    /// Whether this node can answer for the cluster's state, and have it changed.
-    ///
-    /// # Errors
-    /// The reason why not, for people.
+    /// Checks that this node can serve both reads and writes.
     fn check_ready(&self) -> Result<(), String>;
 
-    /// Whether clients are as well off here as at another node, as far as the disks go.
-    ///
-    /// # Errors
-    /// The reason why not, for people.
+    /// Fails if low disk space means that clients should use another node.
     fn check_disk_room(&self) -> Result<(), String> {
         Ok(())
     }
 }
 
-/// The other nodes, as far as the vault itself asks them something.
+/// Application-level requests to other nodes.
 #[async_trait]
 pub trait Peers: Send + Sync + 'static {
-    /// The other members.
+    /// Returns the IDs of the other members.
     fn others(&self) -> Vec<u64>;
 
-    /// Asks one of them; bounded in time.
-    ///
-    /// # Errors
-    /// Why there is no answer, for people.
+    /// Sends a request to `node` and waits at most `limit` for the response.
     async fn ask(&self, node: u64, question: Vec<u8>, limit: Duration) -> Result<Vec<u8>, String>;
 }
 
-/// The members of the cluster, and how they are changed.
+/// Reads and changes cluster membership.
 #[async_trait]
 pub trait Membership: Send + Sync + 'static {
     /// The members as this node sees them.
     fn status(&self) -> ClusterStatus;
 
-    /// Has the leader make the change, and waits for it; bounded in time.
-    ///
-    /// # Errors
-    /// [`MembershipError`].
+    /// Submits a change to the leader and waits for it, with a timeout.
     async fn change(&self, change: MemberChange) -> Result<(), MembershipError>;
 }

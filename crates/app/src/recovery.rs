@@ -1,5 +1,4 @@
-//! What is done to the files of a node that isn't running: it becomes a cluster of one, after the majority was lost for good;
-//! or it is left an order for a new admin token, after the last one was lost.
+//! Offline recovery of a stopped node after the loss of quorum or of the last admin token.
 
 pub(crate) mod admin_order;
 
@@ -21,33 +20,30 @@ pub use hyperion_vault_raft::{CheckReport, Recovery};
 use crate::grants::open_integrity_key;
 use crate::tokens::new_token;
 
-/// Why nothing was changed.
+/// A failed recovery operation.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
-    /// Recovering makes nothing out of nothing, not even the directory.
+    /// Recovery never creates a data directory.
     #[error("there is no vault at {0}")]
     Missing(String),
     #[error(transparent)]
     Files(#[from] DataDirError),
     #[error(transparent)]
     Recover(#[from] RecoverError),
-    #[error("the state can't be read: {0}")]
+    #[error("failed to read the state: {0}")]
     State(#[from] StateFault),
     #[error("the vault has no integrity key yet; start the node, wait until it is ready, and stop it")]
     NotPrepared,
     #[error(
-        "the cluster's integrity key can't be opened, with the settings of VAULT_KMS_MODE and those beside it: {0}"
+        "failed to unwrap the cluster's integrity key; check VAULT_KMS_MODE and the related settings: {0}"
     )]
     KeyNotOpened(#[from] KmsError),
-    #[error("the order can't be written beside the state: {0}")]
+    #[error("failed to write the admin recovery file: {0}")]
     OrderNotWritten(#[from] std::io::Error),
 }
 
-/// Makes the node with this state file, which isn't running, the only member of its cluster, and the cluster one
-/// that the other members of before can't speak to. Blocks.
-///
-/// # Errors
-/// [`RecoveryError`].
+/// Turns a stopped node into a single-member cluster with a new lineage, which its former peers cannot join. Blocks the
+/// calling thread.
 pub fn recover_node(state_file: &Path, entropy: &dyn Entropy) -> Result<Recovery, RecoveryError> {
     if !state_file.is_file() {
         return Err(RecoveryError::Missing(state_file.display().to_string()));
@@ -77,11 +73,8 @@ pub fn check_node(state_file: &Path) -> Result<CheckReport, RecoveryError> {
     Ok(report)
 }
 
-/// Makes a new admin token for the cluster of the node with this state file, which isn't running. It counts once the node was
-/// started and the cluster has agreed. It takes the files, and `keys` that open the integrity key.
-///
-/// # Errors
-/// [`RecoveryError`].
+/// Generates an admin token and writes a recovery file for a stopped node. The token becomes valid once the node starts
+/// and the cluster commits it. `keys` must be able to unwrap the integrity key.
 pub async fn order_admin(
     state_file: &Path,
     keys: &dyn KeyProvider,
@@ -90,7 +83,7 @@ pub async fn order_admin(
     if !state_file.is_file() {
         return Err(RecoveryError::Missing(state_file.display().to_string()));
     }
-    // Held to the end, so that no start comes in between.
+    // Holds the directory lock, so that the node cannot start concurrently.
     let files = DataDir::beside(state_file)?;
     let (cluster, wrapped) = inspect_offline(&files, |rows| {
         Ok::<_, RecoveryError>((meta::cluster(rows)?, meta::integrity_key(rows)?))

@@ -1,5 +1,4 @@
-//! This node's replica of the state: views of it, the time that it is judged by, and the one way to change
-//! it.
+//! This node's replica of the state. All reads and changes by use cases go through it.
 
 pub mod request;
 
@@ -23,11 +22,10 @@ use self::request::Basis;
 use crate::error::AppError;
 use crate::ports::{Consensus, ProposeError, View};
 
-/// Locks that the names of secrets share. Two names that fall on one lock wait for each other, no more.
+/// Number of lock stripes for secret names. A collision only causes a wait.
 const NAME_LOCKS: usize = 1_024;
-/// How long a change that is asked for right after a start or an upgrade waits until the cluster knows of such changes.
+/// How long a change waits for the feature level to be raised after a start or an upgrade.
 const LEVEL_WAIT_MAX: Duration = Duration::from_secs(3);
-/// How often it looks.
 const LEVEL_LOOK_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a read waits for this node to catch up. Below the 5 s after which clients try another node.
 const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(3);
@@ -41,18 +39,18 @@ pub struct Replica {
     clock: Arc<dyn Clock>,
     name_locks: Vec<Mutex<()>>,
     grants_lock: Mutex<()>,
-    /// Counts the changes after which something may be due earlier than it was.
+    /// Incremented by changes that may make scheduled work due earlier.
     schedule_changes: watch::Sender<u64>,
     prepared: OnceLock<()>,
     conditions_supported: OnceLock<()>,
 }
 
-/// Why a change was not made.
+/// A failed state change.
 #[derive(Debug)]
 pub enum ChangeError {
-    /// The state says no.
+    /// The state machine rejected the command.
     Refused(Refusal),
-    /// It could not be tried, or nobody knows how it ended.
+    /// The command could not be proposed, or its outcome is unknown.
     Failed(AppError),
 }
 
@@ -66,11 +64,10 @@ impl From<ChangeError> for AppError {
 }
 
 impl ChangeError {
-    /// Whether another node changed the secret after this one looked at it: trying again, with what is there now,
-    /// may do.
+    /// Returns whether the secret was changed concurrently, so that a retry may succeed.
     #[must_use]
     pub(crate) fn is_race(&self) -> bool {
-        // A secret that was deleted and made anew is another one, and not found as the old.
+        // A recreated secret has a new ID, so it is reported as not found.
         matches!(self, ChangeError::Refused(Refusal::VersionConflict { .. } | Refusal::SecretNotFound))
     }
 }
@@ -125,7 +122,7 @@ impl Replica {
         self.consensus.view()
     }
 
-    /// The same, and the index of the last entry that it shows.
+    /// Returns the current view and its applied index.
     #[must_use]
     pub fn view_at(&self) -> (View, u64) {
         self.consensus.view_at()
@@ -136,7 +133,7 @@ impl Replica {
         self.consensus.is_leader()
     }
 
-    /// The last entry that a view taken now shows.
+    /// Returns the index of the last applied entry.
     #[must_use]
     pub fn applied_index(&self) -> u64 {
         self.consensus.applied_index()
@@ -152,15 +149,16 @@ impl Replica {
         if applied { Ok(()) } else { Err(AppError::Behind { applied: self.applied_index() }) }
     }
 
-    /// Makes sure that a view taken from now on shows everything that was acknowledged before this call, on any
-    /// node.
+    /// Waits until this node has applied every change that any node acknowledged before the call.
     ///
     /// # Errors
-    /// [`AppError::Unavailable`] when no leader and quorum say so in time.
+    /// [`AppError::Unavailable`] if a quorum does not respond in time.
     pub async fn barrier(&self) -> Result<(), AppError> {
         let passed = request::charged(timeout(request::wait_left(), self.consensus.barrier())).await;
         let passed = passed.unwrap_or(Err(ProposeError::NoQuorum));
-        passed.map_err(|error| AppError::unavailable("no quorum to ask for the latest state now", error))
+        passed.map_err(|error| {
+            AppError::unavailable("cannot confirm the latest state: no quorum is reachable", error)
+        })
     }
 
     /// A barrier for reads, which continue without a leader. Returns `false` if there is none.
@@ -213,18 +211,14 @@ impl Replica {
         Ok(self.conditions_supported.get().is_some())
     }
 
-    /// Looks at the state for what a change rests on. A no of this node's view is only believed when it still is
-    /// one with everything applied that was acknowledged by now: it may be another node's change that is missing.
-    ///
-    /// # Errors
-    /// The no; [`ChangeError::Failed`] also when the state can't be read, or when the no can't be made sure of.
+    /// Evaluates a precondition. A failure is rechecked after a read barrier, because the local state may be stale.
     pub(crate) async fn consult<T>(
         &self,
         look: impl Fn(&View) -> Result<T, ChangeError>,
     ) -> Result<T, ChangeError> {
-        // The view must not be kept while waiting: it would keep the state's old pages.
+        // Drop the view before waiting, because it pins old database pages.
         let found = look(&self.view());
-        // Damage doesn't go away by waiting.
+        // A barrier cannot fix an internal error.
         if matches!(found, Ok(_) | Err(ChangeError::Failed(AppError::Internal { .. })))
             || request::basis() == Some(Basis::Current)
         {
@@ -234,17 +228,13 @@ impl Replica {
         look(&self.view())
     }
 
-    /// The time by which expiry and rotation are judged in `view`: the cluster's clock, but never earlier
-    /// than a change that has been made.
-    ///
-    /// # Errors
-    /// [`StateFault`].
+    /// Returns the cluster time used for expiry and rotation. It is never earlier than the last change in `view`.
     pub fn now(&self, view: &View) -> Result<Timestamp, StateFault> {
         Ok(self.clock.now().max(meta::clock(&**view)?))
     }
 
-    /// Keeps this node's other changes of the secret away, so that a version is sealed for the number it
-    /// will have. Across nodes the state machine's own check of the version decides.
+    /// Serializes this node's changes to a secret, so that a value is encrypted for the right version number. The state
+    /// machine's version check handles races between nodes.
     pub(crate) async fn lock_name(&self, name: &SecretName) -> Option<MutexGuard<'_, ()>> {
         // The hash only spreads names over locks: no result depends on it.
         let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(name);
@@ -252,7 +242,7 @@ impl Replica {
         Some(self.lock(self.name_locks.get(index)?).await)
     }
 
-    /// Keeps this node's other changes of roles and tokens away.
+    /// Serializes this node's changes to roles, tokens, policies and auth settings.
     pub(crate) async fn lock_grants(&self) -> MutexGuard<'_, ()> {
         self.lock(&self.grants_lock).await
     }
@@ -267,11 +257,8 @@ impl Replica {
         guard
     }
 
-    /// Makes one change: sees what would come of it, records it, proposes it. Another node's change can come first, and the
-    /// outcome be another than was foreseen and recorded: the caller that ends the audit context says how it ended.
-    ///
-    /// # Errors
-    /// [`ChangeError`]. A refusal, foreseen or not, changed nothing.
+    /// Previews, audits and proposes a command. A concurrent change can make the outcome differ from the preview, so
+    /// the caller must finish the audit context with the actual result. A refused command changes nothing.
     pub async fn change(&self, command: Command, audit: &mut AuditContext) -> Result<Effect, ChangeError> {
         let command = request::add_conditions(command)?;
         self.reach_level(command.level()).await?;
@@ -292,11 +279,8 @@ impl Replica {
         }
     }
 
-    /// Waits a little until the cluster has a feature level. One that was formed just now is about to raise it; one of
-    /// mixed versions stays below it, and the proposal is refused for it.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Waits briefly for a feature level, which a new cluster is about to reach. A timeout is not an error: the later
+    /// proposal is rejected instead.
     pub(crate) async fn reach_level(&self, needed: u32) -> Result<(), AppError> {
         if needed <= FIRST_FEATURE_LEVEL {
             return Ok(());
@@ -308,10 +292,7 @@ impl Replica {
         Ok(())
     }
 
-    /// That the cluster has a feature level by now, where work would be done in vain before the proposal is refused for it.
-    ///
-    /// # Errors
-    /// [`AppError::Conflict`] when it hasn't.
+    /// Fails with [`AppError::Conflict`] unless the cluster reaches the feature level. Use it before expensive work.
     pub(crate) async fn require_level(&self, needed: u32) -> Result<(), AppError> {
         self.reach_level(needed).await?;
         let level = meta::feature_level(&*self.view())?;
@@ -319,7 +300,8 @@ impl Replica {
             return Ok(());
         }
         Err(AppError::Conflict(format!(
-            "all nodes must run this version first: the cluster is at feature level {level}, and this needs {needed}"
+            "all nodes must run this version first: the cluster is at feature level {level}, but this operation \
+             requires {needed}"
         )))
     }
 
@@ -330,15 +312,11 @@ impl Replica {
         }
     }
 
-    /// Proposes what the vault does of itself and what its worker has recorded, or what is bookkeeping and
-    /// leaves no record.
-    ///
-    /// # Errors
-    /// [`AppError`].
+    /// Proposes a command that has already been audited or needs no audit record.
     pub(crate) async fn propose_recorded(&self, command: Command) -> Result<Outcome, AppError> {
         let command = request::add_conditions(command)?;
         self.reach_level(command.level()).await?;
-        // What meets damage is refused here: in the log it would halt every node that applies it.
+        // Detect corrupt rows now, because hitting one during apply would halt the node.
         preview(&command, self.clock.now(), &*self.view())?;
         self.propose(command).await
     }
@@ -351,57 +329,42 @@ impl Replica {
         request::committed(request::charged(self.consensus.propose_within(command, limit)).await?)
     }
 
-    /// Wakes when something may have become due earlier than it was.
+    /// Subscribes to changes that may make scheduled work due earlier.
     #[must_use]
     pub(crate) fn schedule_changes(&self) -> watch::Receiver<u64> {
         self.schedule_changes.subscribe()
     }
 
-    /// Whether this node has a state to answer from. One that is not yet prepared is of no cluster, or of one
-    /// that can't vouch for anything.
-    ///
-    /// # Errors
-    /// The reason why not.
+    /// Checks that this node has caught up and that the cluster is initialized.
     pub fn check_prepared(&self) -> Result<(), String> {
         self.consensus.check_caught_up()?;
-        self.prepared
-            .get()
-            .ok_or_else(|| "making sure of the cluster's identity and its integrity key".to_owned())?;
+        self.prepared.get().ok_or_else(|| "waiting for the cluster ID and integrity key".to_owned())?;
         Ok(())
     }
 
-    /// Whether this node can answer for the cluster's state, and have it changed.
-    ///
-    /// # Errors
-    /// The reason why not.
+    /// Checks that this node can serve both reads and writes.
     pub fn check_ready(&self) -> Result<(), String> {
         self.check_prepared()?;
         self.consensus.check_ready()
     }
 
-    /// As [`Consensus::check_disk_room`].
-    ///
-    /// # Errors
-    /// The reason why not.
+    /// See [`Consensus::check_disk_room`].
     pub fn check_disk_room(&self) -> Result<(), String> {
         self.consensus.check_disk_room()
     }
 
-    /// Whether the first work of a start can be done.
-    ///
-    /// # Errors
-    /// The reason why not.
+    /// Checks that startup initialization can run.
     pub(crate) fn can_be_prepared(&self) -> Result<(), String> {
         self.consensus.check_ready()
     }
 
-    /// Requests may be let in: this node sees the cluster's identity and its integrity key.
+    /// Marks the cluster as initialized, so that this node accepts requests.
     pub(crate) fn note_prepared(&self) {
         self.prepared.get_or_init(|| ());
     }
 }
 
-/// What the record says of an effect. Versions that the command named stand in the record already.
+/// Adds the version or pass number from an effect to the audit record.
 fn note(effect: &Effect, audit: &mut AuditContext) {
     match effect {
         Effect::Secret(secret) => audit.version(secret.current.get()),

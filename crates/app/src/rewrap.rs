@@ -25,12 +25,11 @@ use crate::replica::{ChangeError, Replica};
 
 /// How long a request waits for its pass to finish.
 const PASS_WAIT_MAX: Duration = Duration::from_secs(600);
-/// How often it is looked for.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
-/// How long a report waits for the KMS to name its key and the newest rotation of that.
+/// Timeout for the KMS calls of a progress report.
 const LATEST_WAIT_MAX: Duration = Duration::from_secs(2);
-/// Where to look for the end of a pass that nobody waits for any more.
-const GOES_ON: &str = "the pass goes on; GET /v1/admin/kms/rewrap/status tells how it ends";
+/// The error returned if a request stops waiting before its pass finishes.
+const GOES_ON: &str = "the rewrap pass is still running; check GET /v1/admin/kms/rewrap/status";
 
 /// Starts rewrap passes and reports their progress.
 pub struct RewrapPasses {
@@ -83,10 +82,11 @@ impl RewrapPasses {
         let target = WrapEpoch { kms_key_id: current.key_id, rotation_at };
         match self.replica.change(Command::BeginRewrap(BeginRewrap { target }), audit).await {
             Ok(Effect::RewrapBegun { number }) => self.end_of(number, audit).await,
-            Ok(_) => Err(AppError::internal("a command on re-wrapping had another effect")),
-            Err(ChangeError::Refused(refusal @ Refusal::RotationPassed)) => {
-                Err(AppError::unavailable("key management doesn't show its newest rotation yet", refusal))
-            }
+            Ok(_) => Err(AppError::internal("unexpected result from rewrap command")),
+            Err(ChangeError::Refused(refusal @ Refusal::RotationPassed)) => Err(AppError::unavailable(
+                "the KMS does not report the latest key rotation yet; try again",
+                refusal,
+            )),
             Err(other) => Err(other.into()),
         }
     }
@@ -99,11 +99,14 @@ impl RewrapPasses {
             match last {
                 Some(ended) if ended.pass.number == number => return Ok(ended),
                 Some(later) if later.pass.number > number => {
-                    return Err(AppError::unavailable("the pass has ended, and others since", "overtaken"));
+                    return Err(AppError::unavailable(
+                        "the rewrap pass finished, but a later pass has replaced its result",
+                        "overtaken",
+                    ));
                 }
                 _ if self.stop.is_cancelled() || Instant::now() >= until => {
                     audit.detail("the pass goes on");
-                    return Err(AppError::unavailable(GOES_ON, "nobody waits for the pass any longer"));
+                    return Err(AppError::unavailable(GOES_ON, "stopped waiting for the rewrap pass"));
                 }
                 _ => sleep(LOOK_INTERVAL).await,
             }
@@ -116,7 +119,7 @@ impl RewrapPasses {
         let (key_id, rotated_at) = match asked {
             Ok(Ok(CurrentKey { key_id, rotated_at })) => (Some(key_id), rotated_at.ok()),
             Ok(Err(error)) => {
-                tracing::warn!(%error, "the newest rotation of the master key can't be asked for");
+                tracing::warn!(%error, "failed to query the latest master key rotation");
                 (self.sealing_key_id().await, None)
             }
             Err(_) => (None, None),

@@ -94,7 +94,7 @@ impl Roles {
                 other => return changed_role(other?),
             }
         }
-        Err(AppError::unavailable("the role is being replaced by many at once", "role conflicts"))
+        Err(AppError::unavailable("too many concurrent changes to this role; try again", "role conflicts"))
     }
 
     /// # Errors
@@ -141,13 +141,13 @@ fn found(view: &View, name: &RoleName) -> Result<Role, ChangeError> {
 fn changed_role(effect: Effect) -> Result<Role, AppError> {
     match effect {
         Effect::Role(role) => Ok(*role),
-        _ => Err(AppError::internal("a command on a role had another effect")),
+        _ => Err(AppError::internal("unexpected result from role command")),
     }
 }
 
 fn limited(rules: Vec<Rule>) -> Result<Vec<Rule>, AppError> {
     if rules.len() > ROLE_RULES_MAX {
-        return Err(AppError::Invalid(format!("a role has at most {ROLE_RULES_MAX} permissions")));
+        return Err(AppError::Invalid(format!("a role can have at most {ROLE_RULES_MAX} permissions")));
     }
     Ok(rules)
 }

@@ -62,11 +62,7 @@ impl Sealing {
         }
     }
 
-    /// Seals `material` for `place`, under a data key of its own. `view` tells which rotation of the master key is
-    /// known.
-    ///
-    /// # Errors
-    /// [`AppError`] when key management can't make a data key.
+    /// Encrypts a value under a new data key. `view` supplies the latest known master key rotation.
     pub async fn seal(
         &self,
         view: &View,
@@ -104,7 +100,7 @@ impl Sealing {
         let plaintext = open(&data_key, sealed, &place).map_err(|error| altered(secret, version, error))?;
         let material = Material::decode(&plaintext).map_err(|error| altered(secret, version, error))?;
         if material.format() != secret.format {
-            return Err(altered(secret, version, "the material is of another format than the secret"));
+            return Err(altered(secret, version, "the decrypted value does not match the secret's format"));
         }
         Ok(material)
     }

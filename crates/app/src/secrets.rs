@@ -1,4 +1,4 @@
-//! The use cases of secrets. Each takes the permit that the step before it was given.
+//! Use cases for reading and changing secrets.
 
 mod change;
 mod deletion;
@@ -38,17 +38,15 @@ use crate::error::AppError;
 use crate::replica::Replica;
 use crate::sealing::Sealing;
 
-/// How long a change is sealed and proposed anew because another node's came first. As long as a proposal may take:
-/// a node far from the leader can lose many times in a row to those near it.
+/// How long to retry a change that conflicts with other nodes. A node far from the leader can lose many races in a row.
 const CHANGE_RETRIED_FOR: Duration = Duration::from_secs(5);
 
-/// How long a secret can be had back where nothing else is set.
+/// Default retention period for soft-deleted secrets.
 const DELETED_KEPT_FOR: Seconds = Seconds::new(30 * 86_400);
 
-/// What a version is answered with that was asked for by its number and isn't there.
-const NO_SUCH_VERSION: AppError = AppError::NotFound("no such version, or it is kept no longer");
+const NO_SUCH_VERSION: AppError = AppError::NotFound("no such version, or it is no longer retained");
 
-/// A version of a secret, opened.
+/// A decrypted version of a secret.
 pub struct OpenedSecret {
     pub secret: Secret,
     pub version: VersionNumber,
@@ -56,26 +54,26 @@ pub struct OpenedSecret {
     pub material: Material,
 }
 
-/// What can be done with secrets.
+/// Reads, writes, rotates and deletes secrets.
 pub struct Secrets {
     replica: Arc<Replica>,
     sealing: Arc<Sealing>,
-    /// Whether this vault may change what its secrets' targets have; a copy of another vault may not.
+    /// Whether this vault may change passwords on rotation targets. A copy of another vault must not.
     changes_targets: bool,
-    /// How long a secret can be had back that was deleted so.
+    /// Retention period for soft-deleted secrets.
     keeps_deleted_for: Seconds,
 }
 
 impl OpenedSecret {
-    /// One member of a map in place of the whole.
+    /// Replaces a map with the value of one of its keys.
     ///
     /// # Errors
-    /// [`AppError::NotFound`] when it has no such member, [`AppError::Invalid`] when it is no map.
+    /// [`AppError::NotFound`] if the key is missing, or [`AppError::Invalid`] if the secret is not a map.
     pub fn member(self, name: &str) -> Result<OpenedSecret, AppError> {
         let Material::Map(map) = &self.material else {
-            return Err(AppError::Invalid("field is for secrets of format map".to_owned()));
+            return Err(AppError::Invalid("field is only supported for map secrets".to_owned()));
         };
-        let value = map::member(map, name)?.ok_or(AppError::NotFound("the map has no such member"))?;
+        let value = map::member(map, name)?.ok_or(AppError::NotFound("the map has no such key"))?;
         Ok(OpenedSecret { material: Material::Opaque(value), ..self })
     }
 }
@@ -86,14 +84,13 @@ impl Secrets {
         Secrets { replica, sealing, changes_targets, keeps_deleted_for: DELETED_KEPT_FOR }
     }
 
-    /// With another time than 30 days for which a secret can be had back.
+    /// Overrides the default 30-day retention of soft-deleted secrets.
     #[must_use]
     pub fn keeping_deleted_for(self, keeps_deleted_for: Seconds) -> Secrets {
         Secrets { keeps_deleted_for, ..self }
     }
 
-    /// Whom the history of a secret is to name for a change. Nobody before all members know authors: changes go on during an
-    /// upgrade.
+    /// Returns the author to record, or `None` until all members support authors.
     fn author(&self, audit: &AuditContext) -> Result<Option<Author>, AppError> {
         let are_known = meta::feature_level(&*self.replica.view())? >= HISTORY_SINCE;
         Ok(audit.author().filter(|_| are_known))

@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_share_has_a_value_and_lives_a_week_at_most() {
+    fn validates_size_and_lifetime() {
         let parse = |bytes: usize, secs: Option<u64>| {
             NewShare::parse(Plaintext::from(vec![7; bytes]), secs.map(Seconds::new))
                 .map(|new| new.lifetime.get())

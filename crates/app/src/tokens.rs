@@ -62,7 +62,7 @@ impl NewToken {
 fn check_allowed_ips(entries: &[String]) -> Result<(), AppError> {
     if entries.is_empty() || entries.len() > TOKEN_ALLOWED_IPS_MAX {
         return Err(AppError::Invalid(format!(
-            "allowed_ips takes 1 to {TOKEN_ALLOWED_IPS_MAX} entries; leave it out to allow every address"
+            "allowed_ips must contain 1 to {TOKEN_ALLOWED_IPS_MAX} entries; omit it to allow every address"
         )));
     }
     for (index, entry) in entries.iter().enumerate() {
@@ -119,7 +119,7 @@ impl Tokens {
         match issued {
             Ok(_) => Ok(token),
             Err(ChangeError::Refused(Refusal::RoleNotFound)) => {
-                Err(AppError::Invalid("there is no role of this name".to_owned()))
+                Err(AppError::Invalid("the role does not exist".to_owned()))
             }
             Err(other) => Err(other.into()),
         }
@@ -155,7 +155,7 @@ impl Tokens {
         let _lock = self.replica.lock_grants().await;
         match self.replica.change(Command::RevokeToken(RevokeToken { name }), audit).await? {
             Effect::Token(_) => Ok(()),
-            _ => Err(AppError::internal("a command on a token had another effect")),
+            _ => Err(AppError::internal("unexpected result from token command")),
         }
     }
 }
@@ -184,7 +184,7 @@ pub(crate) fn marked_token(
 ) -> Result<Zeroizing<String>, AppError> {
     let mut bytes = Zeroizing::new([0; TOKEN_BYTES]);
     let decoded = URL_SAFE_NO_PAD.decode_slice(random.expose(), bytes.as_mut_slice());
-    decoded.map_err(|_| AppError::internal("a generated value is no base64url"))?;
+    decoded.map_err(|_| AppError::internal("generated value is not valid base64url"))?;
     grants.mark(&mut bytes)?;
     Ok(prefixed(&generated_value(&bytes)))
 }

@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn page_after_page_has_each_record_once_and_in_the_order_of_time() {
+    fn paginates_in_time_order() {
         let trails: [(u64, &[u64]); 3] = [(1, &[90, 70, 50, 30, 10]), (2, &[85, 84, 83, 82]), (3, &[])];
         for limit in 1..6 {
             let (mut cursor, mut times) = (Cursor::default(), Vec::new());
@@ -106,14 +106,14 @@ mod tests {
                 times.extend(records.iter().map(|record| record.time.as_unix_ms()));
                 let Some(next) = next else { break };
                 cursor = Cursor::parse(&next.to_string());
-                assert_eq!(cursor, next, "it is the same as a text");
+                assert_eq!(cursor, next, "the cursor must round-trip");
             }
-            assert_eq!(times, [90, 85, 84, 83, 82, 70, 50, 30, 10], "{limit} at once");
+            assert_eq!(times, [90, 85, 84, 83, 82, 70, 50, 30, 10], "page size {limit}");
         }
     }
 
     #[test]
-    fn what_is_no_cursor_begins_anew() {
+    fn ignores_malformed_cursor() {
         for text in ["", "17", "a.b-", "1.-2"] {
             assert_eq!(Cursor::parse(text), Cursor::default(), "{text}");
         }

@@ -110,6 +110,6 @@ impl Authenticator {
             return Ok(());
         }
         audit.detail(ADDRESS_NOT_ALLOWED);
-        Err(AppError::Denied { message: "metrics are not for this address" })
+        Err(AppError::Denied { message: "metrics are not allowed from this address" })
     }
 }

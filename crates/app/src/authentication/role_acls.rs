@@ -49,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn a_role_is_compiled_once_and_anew_when_it_changed() {
+    fn recompiles_only_changed_roles() {
         let roles = RoleAcls::default();
         let first = roles.of(&role(Action::Read));
         assert!(Arc::ptr_eq(&first, &roles.of(&role(Action::Read))));

@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_replicated_at_most_once_a_minute_with_its_latest_use() {
+    fn throttles_last_use_updates() {
         let uses = TokenUses::default();
         let at = Timestamp::from_unix_ms;
         uses.note(&token("t", Some(0)), at(59_999));

@@ -60,7 +60,7 @@ pub(super) async fn check(
     let integrity_key = opened.map_err(|error| not_opened(&header.integrity_key.kms_key_id, error))?;
     if !integrity_key.verify(&authenticated(&verified.trailer.digest), &verified.trailer.mac) {
         return Err(AppError::Invalid(
-            "the backup was changed since it was taken, or made by somebody else".to_owned(),
+            "backup authentication failed: the file was modified or forged".to_owned(),
         ));
     }
     Ok(CheckedBackup { file, verified, integrity_key, rotations, samples })
@@ -111,19 +111,19 @@ fn scan(input: impl BufRead, request: &RestoreRequest, now: Timestamp) -> Result
 /// Rejects a prefix that matches nothing, because a typo would delete secrets. Also limits the size, because a single
 /// command activates a prefix restore and blocks other requests meanwhile.
 fn check_prefix(covered: &RestoreSize) -> Result<(), AppError> {
-    let longer = "restore a longer prefix at a time";
+    let longer = "use a longer prefix to restore in smaller batches";
     if covered.secrets == 0 {
         return Err(AppError::Invalid("the backup has no secret under this prefix".to_owned()));
     }
     if covered.secrets > PREFIX_RESTORE_SECRETS_MAX {
         return Err(AppError::Invalid(format!(
-            "more than {PREFIX_RESTORE_SECRETS_MAX} secrets of the backup have this prefix; {longer}"
+            "the backup has more than {PREFIX_RESTORE_SECRETS_MAX} secrets under this prefix; {longer}"
         )));
     }
     if covered.bytes > PREFIX_RESTORE_BYTES_MAX {
         let mib = PREFIX_RESTORE_BYTES_MAX / (1024 * 1024);
         return Err(AppError::Invalid(format!(
-            "the secrets of the backup with this prefix have more than {mib} MiB; {longer}"
+            "the backup has more than {mib} MiB of secrets under this prefix; {longer}"
         )));
     }
     Ok(())
@@ -141,8 +141,8 @@ fn not_opened(key_id: &str, error: KmsError) -> AppError {
         KmsError::Unavailable { .. } => error.into(),
         // The caller is an admin and has the backup: the reason reveals nothing.
         KmsError::Misconfigured { .. } | KmsError::Tampered { .. } => AppError::Invalid(format!(
-            "the backup can't be authenticated: key management doesn't open its integrity key, which {key_id} wrapped; \
-             let this vault use that key, or say it is the wrong backup: {error}"
+            "cannot authenticate the backup: failed to unwrap its integrity key with master key {key_id}; check that \
+             this is the right backup and that this vault can use that key: {error}"
         )),
     }
 }
@@ -176,7 +176,7 @@ mod tests {
 
     /// Regression test: without a byte limit, restoring 180 MB under one prefix blocked all requests for seconds.
     #[test]
-    fn a_prefix_is_restored_if_one_command_can_carry_it_and_has_something() {
+    fn rejects_empty_or_oversized_prefix() {
         let is_taken = |secrets, bytes| check_prefix(&RestoreSize { secrets, bytes }).is_ok();
         assert!(is_taken(PREFIX_RESTORE_SECRETS_MAX, PREFIX_RESTORE_BYTES_MAX));
         assert!(!is_taken(0, 0));

@@ -1,4 +1,4 @@
-//! The bytes of a backup, format 1: JSON Lines, so that `jq` reads it, each ended by a newline.
+//! Backup format 1: JSON Lines, so that tools such as `jq` can inspect it.
 //!
 //! ```text
 //! header   {"hyperion_vault_backup":1, "cluster_id", "log_index", "time", "feature_level", "counts", "integrity_key"}
@@ -6,12 +6,11 @@
 //! trailer  {"type":"end", "records", "kms_keys", "mac", "sha256"}
 //! ```
 //!
-//! Records stand in one order: roles, tokens and the bootstrap tokens that were taken, then each secret with its
-//! versions after it; all by name or number. `record` is base64 of what the state machine stores; the other members
-//! say for people what it is, and must agree with it.
+//! Records are sorted: roles, tokens, used bootstrap tokens, access records, then each secret followed by its history
+//! and versions. `record` is the stored record in base64. The other fields describe it and must match it.
 //!
-//! `sha256` is over all bytes before `,"sha256"`, and shows damage. `mac` is over the SHA-256 of all bytes before
-//! `,"mac"`, under the cluster's integrity key: only a vault that key management lets use that key could write it.
+//! `sha256` covers all bytes before `,"sha256"` and detects corruption. `mac` authenticates the SHA-256 of all bytes
+//! before `,"mac"` with the cluster's integrity key, so forging it requires KMS access.
 
 mod lines;
 mod order;
@@ -87,21 +86,21 @@ pub fn authenticated(digest: &[u8; 32]) -> Vec<u8> {
 /// An error reading or validating a backup file.
 #[derive(Debug, thiserror::Error)]
 pub enum FormatError {
-    #[error("the backup can't be read: {0}")]
+    #[error("failed to read the backup: {0}")]
     Io(#[from] std::io::Error),
-    #[error("not a backup of this vault")]
+    #[error("not a backup file in hyperion-vault format")]
     Foreign,
     #[error(
-        "the backup was turned into UTF-16, as `>` does in Windows PowerShell: save it as UTF-8, or have the command \
-         write the file"
+        "the backup is encoded as UTF-16, possibly by `>` in Windows PowerShell; convert it to UTF-8, or let the \
+         backup command write the file"
     )]
     Utf16,
     #[error(
-        "the backup has format {found}, and this version reads up to {BACKUP_FORMAT}; use a newer version"
+        "the backup has format {found}, but this version supports up to {BACKUP_FORMAT}; use a newer version"
     )]
     Newer { found: u32 },
     #[error(
-        "the backup is of feature level {found}, and this version knows up to {known}; use a newer version"
+        "the backup requires feature level {found}, but this version supports up to {known}; use a newer version"
     )]
     NewerLevel { found: u32, known: u32 },
     #[error("damaged backup, line {line}: {what}")]

@@ -8,8 +8,7 @@ use crate::error::AppError;
 use crate::grants::{GrantVerifier, SignedRow};
 use crate::logins::adopt_sealed_text;
 
-/// The record with a MAC of this cluster, where `theirs` shows that the other one made it. What it doesn't vouch for is
-/// left as it is, and grants nothing here either.
+/// Re-signs a record if its MAC is valid under `theirs`. An invalid record is left unchanged and grants nothing.
 pub(super) fn adopt(
     record: ContentRecord,
     theirs: &IntegrityKey,

@@ -30,8 +30,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 const WAITING_CHUNKS_MAX: usize = 2;
 
 /// Warning shown when restoring another cluster's secrets that have rotation targets.
-pub const TAKES_DATABASES: &str = "this vault will rotate the passwords of databases that the other one looks after, unless \
-                                   all its nodes have VAULT_ROTATION_ENABLED=false";
+pub const TAKES_DATABASES: &str = "this vault will rotate database passwords that the source cluster manages, unless all its nodes have \
+    VAULT_ROTATION_ENABLED=false";
 
 /// The result of a dry run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,13 +43,12 @@ pub struct Preview {
 }
 
 impl Backups {
-    /// Receives nothing more: checks, stages and switches in what was received. Answers which master keys its values
-    /// need.
+    /// Verifies, stages and activates an uploaded backup. Returns the master keys that its values require.
     ///
     /// # Errors
-    /// [`AppError::Invalid`] for a backup that is damaged or of nobody known; [`AppError::Conflict`] while another restore
-    /// is under way; [`AppError::Unavailable`] when the cluster or key management can't be asked. Nothing was changed,
-    /// unless the last step was not confirmed, which the message says.
+    /// [`AppError::Invalid`] if verification fails, [`AppError::Conflict`] if another restore is running, or
+    /// [`AppError::Unavailable`] if the cluster or KMS is unreachable. The data is unchanged unless the error is
+    /// [`AppError::Unconfirmed`].
     pub async fn restore(
         &self,
         caller: &Principal,
@@ -120,8 +119,8 @@ impl Backups {
             return Ok(());
         }
         Err(AppError::Invalid(format!(
-            "the backup is of another cluster, {}, and this one has secrets; restore with other_cluster=true to put the \
-             backup's in their place",
+            "the backup is from another cluster ({}) and this cluster already has secrets; restore with \
+             other_cluster=true to replace them",
             hex::encode(origin)
         )))
     }
@@ -147,7 +146,7 @@ impl Backups {
         let RestoreRequest { prefix, revive_tokens, .. } = request.clone();
         self.step(Command::BeginRestore(BeginRestore { id, prefix, revive_tokens })).await?;
         let log_index = verified.header.log_index;
-        tracing::warn!(log_index, "a restore begins");
+        tracing::warn!(log_index, "restore started");
         reached("restore", "begun").await;
         Ok(())
     }
@@ -164,14 +163,14 @@ impl Backups {
         let switch = SwitchRestore { id, chunks, caller: caller.fingerprint };
         let switched = self.step(Command::SwitchRestore(switch)).await;
         if switched.is_ok() {
-            tracing::warn!(chunks, "a restore is switched in");
+            tracing::warn!(chunks, "restore activated");
         }
         reached("restore", "switched").await;
         match switched {
             // The client must not retry on another node: a second restore would undo writes made since the first.
-            Err(error) if error.is_unavailability() && !self.is_switched(id)? => {
-                Err(AppError::Unconfirmed { detail: format!("the switch of a restore: {error}") })
-            }
+            Err(error) if error.is_unavailability() && !self.is_switched(id)? => Err(AppError::Unconfirmed {
+                detail: format!("failed to confirm restore activation: {error}"),
+            }),
             Err(error) if !error.is_unavailability() => Err(error),
             _ => Ok(()),
         }
@@ -208,17 +207,17 @@ impl Backups {
         let read_again = reading.await.map_err(AppError::internal)?.map_err(refused)?;
         match read_again {
             Some(again) if again == verified => Ok(count),
-            _ => Err(AppError::internal("the received backup changed on the disk while it was staged")),
+            _ => Err(AppError::internal("the uploaded backup changed on disk during staging")),
         }
     }
 
-    /// Proposes a step that can be proposed again, until the cluster takes it or it has not for too long.
+    /// Proposes an idempotent command, retrying transient failures until the step times out.
     async fn step(&self, command: Command) -> Result<(), AppError> {
         let until = Instant::now() + STEP_WITHIN;
         loop {
             let (error, passes) = match self.dependencies.replica.propose_recorded(command.clone()).await {
                 Ok(Outcome::Applied(_)) => return Ok(()),
-                // The leader removes what an earlier one left over.
+                // The leader may still be cleaning up after an earlier restore.
                 Ok(Outcome::Refused(refusal)) => {
                     (refusal.clone().into(), refusal == Refusal::RestoreSweeping)
                 }
@@ -238,7 +237,7 @@ impl Backups {
     async fn abandon(&self, id: RestoreId) {
         let command = Command::AbandonRestore(AbandonRestore { id });
         if let Err(error) = self.dependencies.replica.propose_recorded(command).await {
-            tracing::warn!(detail = error.detail(), "a failed restore is not given up yet: {error}");
+            tracing::warn!(detail = error.detail(), "failed to abort the restore: {error}");
         }
     }
 }
@@ -251,8 +250,8 @@ fn refuse_unreadable(needs: &[KmsKeyNeed]) -> Result<(), AppError> {
         return Ok(());
     }
     Err(AppError::Invalid(format!(
-        "values of the backup are sealed under master keys that can't be used here: {}; give this vault access to \
-         them, or restore with unreadable=true",
+        "the backup contains values encrypted under master keys that this vault cannot use: {}; grant access to \
+         those keys, or restore with unreadable=true",
         unusable.join(", ")
     )))
 }

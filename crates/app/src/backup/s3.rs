@@ -95,10 +95,10 @@ impl S3Backups {
 
     /// Downloads the object and checks that it matches `file`.
     async fn prove(&self, path: &Path, file: &SpooledBackup) -> Result<(), StoreError> {
-        let unreadable = |error| StoreError(format!("it can't be read back: {error}"));
+        let unreadable = |error| StoreError(format!("failed to read back the uploaded backup: {error}"));
         let mut stored = self.store().await?.s3.get(path).await.map_err(unreadable)?.into_stream();
         let mut file = file.reader().map_err(StoreError::of)?;
-        let other = || StoreError("what was read back is not what was written".to_owned());
+        let other = || StoreError("the stored backup differs from the uploaded data".to_owned());
         while let Some(piece) = stored.try_next().await.map_err(unreadable)? {
             let mut own = vec![0; piece.len()];
             if file.read_exact(&mut own).is_err() || own != piece {
@@ -277,7 +277,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_location_is_a_bucket_and_a_prefix_or_none() {
+    fn parses_s3_location() {
         let parsed = S3Location::parse("s3://bucket/vault/prod/");
         assert_eq!(parsed, Some(S3Location { bucket: "bucket".to_owned(), prefix: "vault/prod".to_owned() }));
         assert!(S3Location::parse("s3://bucket").is_some_and(|location| location.prefix.is_empty()));

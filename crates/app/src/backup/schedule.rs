@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_says_whose_it_is_and_when_it_was_taken() {
+    fn backup_name_round_trips() {
         let name = name(0xab, 20_000);
         assert_eq!(name.to_string(), "hyperion-vault-abababab-20241004T000000Z-00000000000000020000.jsonl");
         assert_eq!(BackupName::parse(&name.to_string()), Some(name));
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn the_next_is_due_an_interval_after_the_newest_of_the_same_cluster() {
+    fn schedules_from_latest_own_backup() {
         let names = |days: &[(u8, u64)]| -> Vec<String> {
             days.iter().map(|(cluster, day)| name(*cluster, *day).to_string()).collect()
         };
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_of_the_same_cluster_are_too_many_and_never_the_one_that_was_taken() {
+    fn prunes_oldest_own_backups() {
         let files: Vec<_> = [(1, 3), (2, 1), (1, 1), (1, 2)]
             .into_iter()
             .map(|(cluster, day)| name(cluster, day).to_string())
@@ -179,8 +179,8 @@ mod tests {
         let of_days = |days: &[u64]| -> Vec<_> { days.iter().map(|day| name(1, *day).to_string()).collect() };
         assert_eq!(surplus(2, 3), of_days(&[1]));
         assert_eq!(surplus(1, 3), of_days(&[1, 2]));
-        assert_eq!(surplus(1, 1), of_days(&[2, 3]), "whatever the others are called");
-        assert_eq!(surplus(2, 4), of_days(&[1, 2]), "a store may list it later");
+        assert_eq!(surplus(1, 1), of_days(&[2, 3]), "the new backup is kept even if others sort after it");
+        assert_eq!(surplus(2, 4), of_days(&[1, 2]), "the new backup may not be listed yet");
         assert_eq!(surplus(0, 3), of_days(&[]));
         assert_eq!(surplus(7, 3), of_days(&[]));
     }

@@ -43,8 +43,8 @@ impl SpooledBackup {
         let (sender, writing) = write_file(directory);
         let received = receive(upload, sender).await;
         let written = writing.await.map_err(AppError::internal)?;
-        let file =
-            written.map_err(|error| AppError::unavailable("the disk doesn't take the backup", error))?;
+        let file = written
+            .map_err(|error| AppError::unavailable("failed to write the uploaded backup to disk", error))?;
         received?;
         Ok(SpooledBackup { file })
     }
@@ -83,9 +83,9 @@ async fn receive<E>(
     let broken = |what: &str| AppError::Invalid(format!("the backup {what}; nothing was changed"));
     let mut upload = pin!(upload);
     loop {
-        let next = timeout(SPOOL_IDLE_MAX, upload.next()).await.map_err(|_| broken("came too slowly"))?;
+        let next = timeout(SPOOL_IDLE_MAX, upload.next()).await.map_err(|_| broken("upload timed out"))?;
         let Some(chunk) = next else { return Ok(()) };
-        let chunk = chunk.map_err(|_| broken("broke off"))?;
+        let chunk = chunk.map_err(|_| broken("upload was interrupted"))?;
         // If the writer has stopped, it reports its own error.
         if sender.send(chunk).await.is_err() {
             return Ok(());
@@ -143,7 +143,7 @@ impl SpaceGuard {
             let disk = statvfs(directory)?;
             let free = disk.f_bavail.saturating_mul(disk.f_frsize);
             if disk.f_blocks > 0 && free < FREE_BYTES_MIN + LOOK_BYTES {
-                return Err(io::Error::new(io::ErrorKind::StorageFull, "the disk would be nearly full"));
+                return Err(io::Error::new(io::ErrorKind::StorageFull, "not enough free disk space"));
             }
             self.bytes = LOOK_BYTES.max(bytes);
         }

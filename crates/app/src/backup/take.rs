@@ -50,7 +50,7 @@ impl Backups {
             let out = BufWriter::with_capacity(CHUNK_BYTES, ChunkSender(sender.clone()));
             if let Err(error) = snapshot.write(out) {
                 if error.kind() != io::ErrorKind::BrokenPipe {
-                    tracing::error!(%error, "a backup broke off");
+                    tracing::error!(%error, "failed to stream the backup");
                 }
                 // The client receives a truncated stream without a trailer.
                 let _gone = sender.blocking_send(Err(error));
@@ -62,7 +62,7 @@ impl Backups {
     /// Captures this node's current state for [`BackupSnapshot::write`].
     pub(crate) fn snapshot(&self) -> Result<BackupSnapshot, AppError> {
         let slot = Arc::clone(&self.taking).try_acquire_owned().map_err(|error| {
-            AppError::unavailable("other backups are being taken from this node; ask again later", error)
+            AppError::unavailable("too many backups are running on this node; try again later", error)
         })?;
         self.dependencies.grants.check_in_force()?;
         let (view, log_index) = self.dependencies.replica.view_at();

@@ -13,9 +13,9 @@ pub struct HostPort {
 /// An error parsing `host:port`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum HostPortError {
-    #[error("has no port; write host:port")]
+    #[error("has no port; expected host:port")]
     NoPort,
-    #[error("has no host; write host:port")]
+    #[error("has no valid host; expected host:port")]
     NoHost,
     #[error("has a port that is not a number from 0 to 65535")]
     BadPort,
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn takes_names_and_addresses() {
+    fn parses_hosts_and_addresses() {
         for (text, host, port) in [
             ("vault.example:8200", "vault.example", 8200),
             ("127.0.0.1:0", "127.0.0.1", 0),
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn says_what_is_wrong() {
+    fn reports_parse_errors() {
         for (text, error) in [
             ("8200", HostPortError::NoPort),
             (":8200", HostPortError::NoHost),

@@ -5,10 +5,7 @@ use hyperion_vault_core::wrap::WrapEpoch;
 use hyperion_vault_crypto::{EncryptionContext, IntegrityKey};
 use hyperion_vault_kms::{KeyProvider, KmsError, WrappedDataKey};
 
-/// A new integrity key for a cluster that has none. `known`: the newest rotation of a master key that the state tells of.
-///
-/// # Errors
-/// [`KmsError`].
+/// Generates a wrapped integrity key. `known` is the latest master key rotation recorded in the state.
 pub(crate) async fn make_integrity_key(
     keys: &dyn KeyProvider,
     known: Option<WrapEpoch>,

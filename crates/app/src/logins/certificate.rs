@@ -59,7 +59,7 @@ impl SettingInput for CertificateRoleInput {
         let old = old.unwrap_or_default();
         let list = |what: &str, said: &Option<Vec<String>>, old| match said {
             Some(said) if said.len() > PATTERNS_MAX => {
-                Err(invalid(what, format_args!("takes at most {PATTERNS_MAX} names")))
+                Err(invalid(what, format_args!("must contain at most {PATTERNS_MAX} names")))
             }
             Some(said) => Ok(said.iter().filter(|name| !name.is_empty()).cloned().collect()),
             None => Ok(old),
@@ -105,25 +105,24 @@ fn admit(
     now: Timestamp,
 ) -> Result<CertificateNames, LoginError> {
     let refused = |detail, reason: &str| LoginError::not_admitted(detail, reason);
-    let (own, intermediates) = shown
-        .split_first()
-        .filter(|_| shown.len() <= CHAIN_MAX)
-        .ok_or_else(|| refused("no client certificate", "the connection shows no client certificate"))?;
+    let (own, intermediates) = shown.split_first().filter(|_| shown.len() <= CHAIN_MAX).ok_or_else(|| {
+        refused("no client certificate", "no client certificate was presented, or its chain is too long")
+    })?;
     let names = CertificateNames::read(own);
-    let names =
-        names.ok_or_else(|| refused("malformed client certificate", "the certificate can't be read"))?;
+    let names = names
+        .ok_or_else(|| refused("malformed client certificate", "failed to parse the client certificate"))?;
     let vouching = certificates_of(role).unwrap_or_default();
     if !names.is_valid_at(now) {
         return Err(refused("expired client certificate", "the certificate is expired or not valid yet"));
     }
     if !vouching.contains(own) && !is_issued_by(&vouching, own, intermediates, now) {
-        let reason = "the certificate isn't issued by the role's authority for clients";
+        let reason = "the certificate is not a valid client certificate from a CA that the role trusts";
         return Err(refused("client certificate of another authority", reason));
     }
     match names.missing_in(role) {
         None => Ok(names),
         Some(what) => {
-            let reason = format!("the certificate has no {what} that the role takes");
+            let reason = format!("the certificate has no {what} that the role allows");
             Err(refused("name in the client certificate", &reason))
         }
     }
@@ -203,7 +202,7 @@ impl Logins {
         role: &str,
         shown: &PresentedCertificates,
     ) -> Result<Tried, LoginError> {
-        let unknown = || LoginError::UnknownRole("no role takes this certificate");
+        let unknown = || LoginError::UnknownRole("no matching role for this certificate");
         let now = self.replica.now(&self.replica.view())?;
         if !role.is_empty() {
             let name = AuthName::parse(role).map_err(|_| unknown())?;
@@ -214,7 +213,7 @@ impl Logins {
         if shown.is_empty() {
             return Err(LoginError::not_admitted(
                 "no client certificate",
-                "the connection shows no client certificate",
+                "no client certificate was presented, or its chain is too long",
             ));
         }
         for name in self.settings.names(mounted.name(), CertificateRole::KIND)?.iter().take(ROLES_TRIED_MAX) {

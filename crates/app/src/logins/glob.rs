@@ -29,7 +29,7 @@ mod tests {
     }
 
     #[test]
-    fn a_star_stands_for_any_letters() {
+    fn matches_wildcards() {
         for (pattern, text, fits) in [
             ("", "", true),
             ("", "a", false),
@@ -47,7 +47,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_quick_way_finds_what_trying_all_finds(pattern in "[ab*]{0,8}", text in "[ab]{0,10}") {
+        fn matches_reference_implementation(pattern in "[ab*]{0,8}", text in "[ab]{0,10}") {
             prop_assert_eq!(matches(&pattern, &text), matches_slowly(pattern.as_bytes(), text.as_bytes()));
         }
     }

@@ -29,7 +29,7 @@ pub trait IdentityProvider: Send + Sync + 'static {
 pub struct ProviderQuestion<'a> {
     pub url: &'a str,
     pub ca_pem: Option<&'a str>,
-    /// The header of this name, where there is one.
+    /// The value of the `Authorization` header.
     pub authorization: Option<Zeroizing<String>>,
     /// The form body of a `POST`. `None` sends a `GET`.
     pub form: Option<Zeroizing<String>>,
@@ -53,7 +53,7 @@ pub struct KubernetesApi<'a> {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProviderError {
     /// The provider rejected the credentials.
-    #[error("the service refuses the vault's question")]
+    #[error("the identity provider rejected the request")]
     Refused,
     #[error("{0}")]
     Unavailable(String),

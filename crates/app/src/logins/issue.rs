@@ -56,7 +56,7 @@ impl Logins {
     ) -> Result<MadeToken, LoginError> {
         let settings = admitted.settings;
         if !allows(settings.allowed_ips.as_deref(), origin.client) {
-            let reason = "the role's tokens aren't for this address";
+            let reason = "login is not allowed from this address (token_bound_cidrs)";
             return Err(LoginError::not_admitted("login not allowed from this address", reason));
         }
         let now = self.replica.now(&self.replica.view())?;
@@ -69,7 +69,7 @@ impl Logins {
         let issue = signed_issue(&self.replica, &self.grants, grant)?;
         match self.replica.change(command(issue), audit).await {
             Ok(Effect::ServiceToken(row)) => Ok(MadeToken { token, row: *row, warnings: Vec::new() }),
-            Ok(_) => Err(AppError::internal("a login had another effect").into()),
+            Ok(_) => Err(AppError::internal("unexpected result from login command").into()),
             Err(ChangeError::Refused(refusal @ Refusal::TokenTooLarge)) => {
                 Err(AppError::Invalid(refusal.to_string()).into())
             }
@@ -129,7 +129,7 @@ fn grant(
         // Token names cannot contain a slash, so this identity cannot be confused with a named token.
         identity: clipped(&format!("{}/{}", mounted.name(), admitted.subject)),
         display_name: clipped(&admitted.display_name),
-        metadata: metadata.map_err(|error| AppError::Invalid(format!("the token's metadata: {error}")))?,
+        metadata: metadata.map_err(|error| AppError::Invalid(format!("invalid token metadata: {error}")))?,
         is_login: true,
         is_renewable: origin.session_max.is_none(),
         groups: admitted.groups.as_ref().map(|groups| groups.mapped.clone()),
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_lives_an_hour_unless_something_else_is_said() {
+    fn resolves_login_ttl() {
         let ttl = |settings: &TokenSettings, mount: &AuthMount, session_max| {
             let limits = login_limits(settings, mount, session_max, Timestamp::EPOCH).unwrap();
             limits.expires_at.unwrap().since(Timestamp::EPOCH).get()
@@ -222,7 +222,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_is_clipped_to_one_that_goes_with_a_token(text in ".{0,300}") {
+        fn truncates_token_text(text in ".{0,300}") {
             let clipped = clipped(&text);
             prop_assert!(clipped.as_str().len() <= TOKEN_TEXT_BYTES_MAX);
             prop_assert_eq!(clipped.as_str().is_empty(), text.is_empty());

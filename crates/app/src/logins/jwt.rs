@@ -134,7 +134,7 @@ fn algorithms(config: &JwtConfig) -> Result<Vec<Algorithm>, AppError> {
     let found: Option<Vec<_>> = config.algorithms.iter().map(known).collect();
     found.ok_or_else(|| {
         let names = ALGORITHMS.map(|algorithm| format!("{algorithm:?}")).join(", ");
-        invalid("jwt_supported_algs", format_args!("takes {names}"))
+        invalid("jwt_supported_algs", format_args!("must contain only {names}"))
     })
 }
 
@@ -153,8 +153,9 @@ impl Logins {
             None => drop(public_keys(&config)?),
             Some(source) => {
                 let asked = self.issuer_keys.ask(&source).await;
-                asked
-                    .map_err(|error| AppError::Invalid(format!("the issuer's keys can't be had: {error}")))?;
+                asked.map_err(|error| {
+                    AppError::Invalid(format!("failed to fetch the issuer's keys: {error}"))
+                })?;
             }
         }
         self.settings.write(permit, audit, |_| Ok(config.clone())).await
@@ -194,7 +195,7 @@ impl Logins {
         self.issue(mounted, origin, admitted, audit, Command::IssueServiceToken).await
     }
 
-    /// `is_interactive`: for people at a browser. Roles for them aren't for machines, nor the other way round.
+    /// Looks up an OIDC role if `is_interactive`, otherwise a JWT role. The types are not interchangeable.
     fn jwt_role(
         &self,
         mounted: &Mounted,
@@ -245,7 +246,7 @@ impl Logins {
         claims: &claims::Claims,
     ) -> Result<claims::Subject, LoginError> {
         let now = self.replica.now(&self.replica.view())?;
-        // An issuer that was found by its address signs for itself alone.
+        // With discovery, `iss` must match the discovered issuer unless another is configured.
         let issuer = config.bound_issuer.as_deref().or(issuer);
         claims::admit(role, issuer, claims, now)
             .map_err(|refusal| LoginError::not_admitted(refusal.detail(), refusal.to_string()))
@@ -254,10 +255,13 @@ impl Logins {
 
 fn public_keys(config: &JwtConfig) -> Result<KeySet, AppError> {
     let JwtKeys::Public(pems) = &config.keys else {
-        return Err(AppError::internal("keys that are published elsewhere"));
+        return Err(AppError::internal("the auth method has no static public keys"));
     };
     if pems.is_empty() || pems.len() > PUBLIC_KEYS_MAX {
-        return Err(invalid("jwt_validation_pubkeys", format_args!("takes 1 to {PUBLIC_KEYS_MAX} keys")));
+        return Err(invalid(
+            "jwt_validation_pubkeys",
+            format_args!("must contain 1 to {PUBLIC_KEYS_MAX} keys"),
+        ));
     }
     KeySet::of_pem(pems).ok_or_else(|| {
         invalid(
@@ -272,5 +276,5 @@ fn no_token(error: KeyError) -> LoginError {
 }
 
 fn no_keys(error: ProviderError) -> LoginError {
-    AppError::unavailable("the issuer's keys can't be had now", error).into()
+    AppError::unavailable("failed to fetch the issuer's keys", error).into()
 }

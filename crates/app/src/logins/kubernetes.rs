@@ -63,13 +63,15 @@ impl SettingInput for KubernetesRoleInput {
             ("bound_service_account_namespaces", &role.namespaces),
         ] {
             if names.is_empty() || names.len() > NAMES_MAX || names.iter().any(String::is_empty) {
-                return Err(invalid(what, format_args!("needs 1 to {NAMES_MAX} names; * stands for any")));
+                return Err(invalid(
+                    what,
+                    format_args!("must contain 1 to {NAMES_MAX} non-empty names; use * to match any"),
+                ));
             }
         }
         let are_all = |names: &[String]| names.iter().any(|name| name.chars().all(|letter| letter == '*'));
         if are_all(&role.service_accounts) && are_all(&role.namespaces) && role.audience.is_none() {
-            let message =
-                "a role for any account of any namespace needs an audience: else every pod could log in";
+            let message = "a role that allows all service accounts in all namespaces requires an audience";
             return Err(AppError::Invalid(message.to_owned()));
         }
         Ok(role)
@@ -204,8 +206,8 @@ impl Logins {
         audit: &mut AuditContext,
     ) -> Result<MadeToken, LoginError> {
         let account = Account::parse(&user.username);
-        let account =
-            account.ok_or_else(|| refused("no service account", "the token is no service account's"))?;
+        let account = account
+            .ok_or_else(|| refused("no service account", "the token does not belong to a service account"))?;
         account.check(role)?;
         let metadata = [
             ("role", role_name.as_str()),
@@ -232,11 +234,11 @@ impl Logins {
         jwt: &str,
     ) -> Result<User, LoginError> {
         let wrong =
-            || refused("no token of a service account", "the token is not valid, or for another audience");
+            || refused("no token of a service account", "the token is invalid or has the wrong audience");
         // Input from a file or pipe often ends in a newline.
         let jwt = jwt.trim_ascii();
         if jwt.len() > JWT_BYTES_MAX {
-            return Err(refused("no token of a service account", "the token is too long for one"));
+            return Err(refused("no token of a service account", "the service account token is too long"));
         }
         // Check the role first, to limit the load that unauthenticated clients can put on the API server.
         let claimed: Claimed = insecure_decode_claims(jwt).map_err(|_| wrong())?;
@@ -263,18 +265,19 @@ impl Logins {
             Err(ProviderError::Refused) => {
                 tracing::warn!(
                     method = mounted.name().as_str(),
-                    "Kubernetes refuses the token that asks for a review"
+                    "Kubernetes rejected the credentials for the TokenReview request"
                 );
                 return Err(wrong());
             }
             Err(error) => {
-                return Err(
-                    AppError::unavailable("Kubernetes can't be asked about the token now", error).into()
-                );
+                return Err(AppError::unavailable("the Kubernetes TokenReview request failed", error).into());
             }
         };
         let reviewed: Reviewed = serde_json::from_slice(&answer).map_err(|_| {
-            AppError::unavailable("Kubernetes gives no review of the token", "no TokenReview")
+            AppError::unavailable(
+                "Kubernetes returned an invalid TokenReview response",
+                "malformed TokenReview",
+            )
         })?;
         let Status { authenticated, user, audiences } = reviewed.status;
         // An API server without audience support returns none, so check that it confirmed ours.
@@ -298,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn a_role_names_accounts_and_namespaces() {
+    fn requires_accounts_and_namespaces() {
         assert!(input(&["app"], &["*"]).apply(None).is_ok());
         for bad in
             [input(&["app"], &[]), input(&[], &["prod"]), input(&["*"], &["a", "**"]), input(&[""], &["a"])]
@@ -315,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn an_account_is_let_in_by_both_of_its_names() {
+    fn matches_account_and_namespace() {
         let role = input(&["app", "ci-*"], &["prod"]).apply(None).unwrap();
         for (user, is_let_in) in [
             ("system:serviceaccount:prod:app", true),

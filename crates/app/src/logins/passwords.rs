@@ -57,8 +57,8 @@ impl Passwords {
     ) -> Result<bool, AppError> {
         let verified = self.in_turn(move || {
             let stored = hash.as_ref().map_or(HASH_OF_NOBODY.as_bytes(), GuardedBytes::as_bytes);
-            let stored = std::str::from_utf8(stored).map_err(|_| "no text")?;
-            let stored = PasswordHash::new(stored).map_err(|_| "no hash of a password")?;
+            let stored = std::str::from_utf8(stored).map_err(|_| "not valid UTF-8")?;
+            let stored = PasswordHash::new(stored).map_err(|_| "not a valid PHC string")?;
             let is_right = Argon2::default().verify_password(password.as_bytes(), &stored).is_ok();
             Ok::<_, &str>(is_right && hash.is_some())
         });
@@ -71,10 +71,12 @@ impl Passwords {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, AppError> {
-        let busy = |detail| AppError::unavailable("too many logins by password at once", detail);
+        let busy =
+            |detail| AppError::unavailable("too many concurrent password operations; try again", detail);
         let turn = timeout(TURN_WITHIN, Arc::clone(&self.turns).acquire_owned()).await;
-        let turn: OwnedSemaphorePermit =
-            turn.map_err(|_| busy("no turn in time"))?.map_err(|_| busy("no turns any more"))?;
+        let turn: OwnedSemaphorePermit = turn
+            .map_err(|_| busy("timed out waiting for a hashing slot"))?
+            .map_err(|_| busy("the hashing semaphore is closed"))?;
         let work = tokio::task::spawn_blocking(move || {
             let _turn = turn;
             work()
@@ -89,7 +91,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_password_is_known_by_its_hash_alone() {
+    async fn verifies_password_hash() {
         let passwords = Passwords::default();
         let text = |text: &str| Zeroizing::new(text.to_owned());
         let hash = passwords.hash(text("right"), [7; SALT_BYTES]).await.unwrap();
@@ -100,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_s_password_costs_what_everybody_s_does() {
+    fn dummy_hash_has_real_parameters() {
         let hash = PasswordHash::new(HASH_OF_NOBODY).unwrap();
         let real = Argon2::default().hash_password_with_salt(b"any", &[7; SALT_BYTES]).unwrap();
         assert_eq!(

@@ -41,7 +41,7 @@ impl Logins {
         Ok(None)
     }
 
-    /// The mounts of a method by name, the `usual` one before all others.
+    /// Returns a method's mounts sorted by name, with `usual` first.
     fn of_method(&self, method: AuthMethod, usual: &str) -> Result<Vec<Mounted>, AppError> {
         let mounts = self.settings.mounts()?;
         let found = mounts.iter().map(|found| self.mounted(found.mount.as_str()));
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn people_come_back_to_the_host_that_they_left() {
+    fn prefers_redirect_to_request_host() {
         let uris = [
             "http://localhost:8250/oidc/callback",
             "https://vault.example/ui/signed-in",

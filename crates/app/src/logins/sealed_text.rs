@@ -29,8 +29,8 @@ impl Logins {
         sealed: &GuardedBytes,
     ) -> Result<Zeroizing<String>, AppError> {
         let opened = self.grants.code_for(&place(mount))?.open(sealed.as_bytes());
-        let opened =
-            opened.map_err(|_| AppError::internal(format!("a secret of auth/{mount} can't be opened")))?;
+        let opened = opened
+            .map_err(|_| AppError::internal(format!("failed to decrypt the credentials of auth/{mount}")))?;
         Ok(Zeroizing::new(String::from_utf8_lossy(opened.expose()).into_owned()))
     }
 }
@@ -62,7 +62,7 @@ fn sealed_anew(
     let Ok(plaintext) = old.open(sealed.as_bytes()) else { return Ok(sealed.clone()) };
     // The nonce follows the format byte. Reusing it under a different key is safe.
     let nonce = sealed.as_bytes().get(1..).and_then(|rest| rest.first_chunk::<NONCE_BYTES>());
-    let nonce = *nonce.ok_or_else(|| AppError::internal("a sealed text without a nonce"))?;
+    let nonce = *nonce.ok_or_else(|| AppError::internal("encrypted credential has no nonce"))?;
     Ok(GuardedBytes::new(new.seal(nonce, &plaintext).map_err(AppError::internal)?))
 }
 
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_one_cluster_sealed_another_can_open_once_it_took_it_over() {
+    fn reencrypts_for_new_cluster() {
         let [old, new] = [1, 2].map(|seed| OneTimeCode::filled_by(|bytes| bytes.fill(seed)));
         let sealed = old.seal([3; NONCE_BYTES], &Plaintext::from("eyJ".as_bytes())).unwrap();
         let adopted = sealed_anew(&GuardedBytes::new(sealed), &old, &new).unwrap();

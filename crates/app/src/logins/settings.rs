@@ -71,7 +71,7 @@ impl Logins {
     /// Returns the auth method's configuration.
     pub(super) fn config<S: MethodSetting>(&self, mounted: &Mounted) -> Result<S, LoginError> {
         let config = self.setting(mounted, &AuthName::default())?;
-        config.ok_or(LoginError::UnknownRole("the login method isn't configured yet"))
+        config.ok_or(LoginError::UnknownRole("the auth method is not configured"))
     }
 }
 

@@ -1,4 +1,4 @@
-//! What tokens a role gives, as somebody asks for it: the same fields for every method.
+//! Validates the token settings shared by the roles of all auth methods.
 
 use hyperion_vault_core::allowlist::Allowlist;
 use hyperion_vault_core::auth::TokenSettings;
@@ -11,29 +11,29 @@ use hyperion_vault_core::time::Seconds;
 use super::settings::invalid;
 use crate::error::AppError;
 
-/// What clients ask for that mean a service token, the only kind there is.
+/// The `token_type` values that select a service token, the only supported type.
 const TOKEN_TYPES: [&str; 4] = ["", "default", "service", "default-service"];
 
-/// What is asked for. What isn't said stays as it was.
+/// An update to token settings. `None` leaves a field unchanged.
 #[derive(Debug, Clone, Default)]
 pub struct TokenSettingsInput {
     pub policies: Option<Vec<String>>,
-    /// Roles of the vault's own API.
+    /// Native API roles.
     pub roles: Option<Vec<String>>,
     pub no_default_policy: Option<bool>,
-    /// Of a life 0 means: none of its own.
+    /// For all durations, 0 clears the setting.
     pub ttl: Option<Seconds>,
     pub max_ttl: Option<Seconds>,
     pub explicit_max_ttl: Option<Seconds>,
     pub period: Option<Seconds>,
-    /// 0: as many as there are.
+    /// 0 means unlimited.
     pub uses_max: Option<u64>,
     pub allowed_ips: Option<Vec<String>>,
     pub token_type: Option<String>,
 }
 
 impl TokenSettingsInput {
-    /// What was asked for in place of what was.
+    /// Applies the update to `old` and validates the result.
     pub(super) fn apply(&self, old: TokenSettings) -> Result<TokenSettings, AppError> {
         let uses_max = self.uses_max.map_or(old.uses_max, |uses| Some(uses).filter(|uses| *uses > 0));
         let settings = TokenSettings {
@@ -66,18 +66,20 @@ impl TokenSettingsInput {
 pub(super) fn policies(names: &[String]) -> Result<PolicyNames, AppError> {
     let names = names
         .iter()
-        .map(|name| PolicyName::parse(name.trim()).map_err(|error| invalid("a policy's name", error)));
+        .map(|name| PolicyName::parse(name.trim()).map_err(|error| invalid("policy name", error)));
     let names = PolicyNames::new(names.collect::<Result<Vec<_>, _>>()?);
     let names = names.map_err(|error| invalid("token_policies", error))?;
     if names.are_root() {
-        return Err(invalid("token_policies", "must not name root: no login gives a root token"));
+        return Err(invalid(
+            "token_policies",
+            "must not include root: auth methods cannot issue root tokens",
+        ));
     }
     Ok(names)
 }
 
 pub(super) fn roles(names: &[String]) -> Result<Vec<RoleName>, AppError> {
-    let names =
-        names.iter().map(|name| RoleName::parse(name).map_err(|error| invalid("a role's name", error)));
+    let names = names.iter().map(|name| RoleName::parse(name).map_err(|error| invalid("role name", error)));
     let mut names = names.collect::<Result<Vec<_>, _>>()?;
     names.sort_unstable();
     names.dedup();
@@ -87,7 +89,7 @@ pub(super) fn roles(names: &[String]) -> Result<Vec<RoleName>, AppError> {
     Ok(names)
 }
 
-/// A length of time: 0 is none.
+/// Updates an optional duration. Zero clears it.
 pub(super) fn life(
     what: &str,
     asked: Option<Seconds>,
@@ -102,17 +104,19 @@ pub(super) fn life(
     }
 }
 
-/// Addresses and networks; none of them is no limit.
+/// Validates IP addresses and CIDR blocks. An empty list means no restriction.
 pub(super) fn addresses(what: &str, entries: &[String]) -> Result<Option<Vec<String>>, AppError> {
     let is_one =
         |entry: &String| !entry.contains(',') && Allowlist::parse(entry).is_ok_and(|list| !list.is_empty());
     if entries.len() > TOKEN_ALLOWED_IPS_MAX {
-        let rule = format_args!("takes at most {TOKEN_ALLOWED_IPS_MAX} addresses or networks (CIDR)");
+        let rule = format_args!("must contain at most {TOKEN_ALLOWED_IPS_MAX} addresses or CIDR blocks");
         return Err(invalid(what, rule));
     }
     if let Some(at) = entries.iter().position(|entry| !is_one(entry)) {
-        let rule =
-            format_args!("needs addresses or networks such as 192.0.2.0/24; entry {} is neither", at + 1);
+        let rule = format_args!(
+            "must contain addresses or CIDR blocks such as 192.0.2.0/24; entry {} is invalid",
+            at + 1
+        );
         return Err(invalid(what, rule));
     }
     Ok((!entries.is_empty()).then(|| entries.to_vec()))
@@ -120,7 +124,7 @@ pub(super) fn addresses(what: &str, entries: &[String]) -> Result<Option<Vec<Str
 
 fn token_type(asked: &str) -> Result<TokenText, AppError> {
     if !TOKEN_TYPES.contains(&asked) {
-        return Err(invalid("token_type", "must be service: there are no other tokens"));
+        return Err(invalid("token_type", "must be service; other token types are not supported"));
     }
     TokenText::parse(asked).map_err(|error| invalid("token_type", error))
 }
@@ -135,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_said_stays() {
+    fn preserves_unset_fields() {
         let hour = Some(Seconds::new(3_600));
         let first = TokenSettingsInput { policies: texts(&["app"]), ttl: hour, ..Default::default() };
         let first = first.apply(TokenSettings::default()).unwrap();
@@ -149,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_login_gives_is_refused_when_it_is_asked_for() {
+    fn rejects_invalid_token_settings() {
         let second = |secs| Some(Seconds::new(secs));
         for bad in [
             TokenSettingsInput { policies: texts(&["app", "Root"]), ..Default::default() },
@@ -163,9 +167,9 @@ mod tests {
         }
     }
 
-    /// A wrong one was told that there were too many.
+    /// Regression test: an invalid CIDR was reported as too many entries.
     #[test]
-    fn a_wrong_network_is_told_from_too_many() {
+    fn distinguishes_invalid_cidr_from_limit() {
         let refusal = |entries: &[String]| addresses("token_bound_cidrs", entries).unwrap_err().to_string();
         let wrong = refusal(&texts(&["10.0.0.0/8", "10.0.0.0/64"]).unwrap());
         assert!(wrong.contains("entry 2") && !wrong.contains("at most"), "{wrong}");

@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_order_goes_to_whoever_has_the_directory() {
+    fn inherits_directory_owner() {
         let home = tempfile::TempDir::new().unwrap();
         let other = 65_534;
         if std::os::unix::fs::chown(home.path(), Some(other), Some(other)).is_err() {
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn an_order_of_format_1_is_this_line() {
+    fn format_1_is_stable() {
         let order = RecoverAdmin {
             fingerprint: TokenFingerprint::from_bytes([0xab; 32]),
             mac: Some(GrantMac::from_bytes([0xcd; 32])),

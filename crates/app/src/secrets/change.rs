@@ -163,7 +163,10 @@ impl Secrets {
                 Err(other) => return Err(other.into()),
             }
         }
-        Err(AppError::unavailable("the secret is being changed by many at once", "version conflicts"))
+        Err(AppError::unavailable(
+            "too many concurrent changes to this secret; try again",
+            "version conflicts",
+        ))
     }
 
     /// Permanently deletes a secret and all its versions.
@@ -241,6 +244,6 @@ fn update_command(secret: &Secret, change: &SecretChange, sealed: Option<SealedV
 pub(super) fn changed_secret(effect: Effect) -> Result<Secret, AppError> {
     match effect {
         Effect::Secret(secret) | Effect::Versions(secret) => Ok(*secret),
-        _ => Err(AppError::internal("a command on a secret had another effect")),
+        _ => Err(AppError::internal("unexpected result from secret command")),
     }
 }

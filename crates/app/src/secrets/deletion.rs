@@ -31,7 +31,7 @@ const LIST_CHUNK: usize = 1_000;
 const ID_BYTES: usize = 16;
 
 /// Returned when there is nothing to undelete.
-const NOT_KEPT: AppError = AppError::NotFound("no deleted secret of this name is kept");
+const NOT_KEPT: AppError = AppError::NotFound("no recoverable deleted secret has this name");
 
 /// Selects the deleted secrets to list.
 #[derive(Debug, Clone)]
@@ -223,7 +223,7 @@ impl Secrets {
         self.delete_with(name, expected, audit, |view, secret, audit| {
             if self.stored_version_state(view, secret, number)? == VersionState::Current {
                 let message =
-                    "this version is the current one: write a new value first, or delete the secret";
+                    "cannot destroy the current version; write a new value first, or delete the secret";
                 return Err(AppError::Conflict(message.to_owned()));
             }
             let change = self.change_of_versions(secret, audit)?;
@@ -306,7 +306,7 @@ impl Secrets {
         Ok(Command::ChangeVersions(ChangeVersions { undelete, ..change }))
     }
 
-    /// A change of a secret's versions that names none yet.
+    /// Returns a command with empty version lists for the caller to fill in.
     pub(super) fn change_of_versions(
         &self,
         secret: &Secret,
@@ -409,7 +409,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cursor_is_read_as_it_is_written_and_fits_in_a_header() {
+    fn cursor_round_trips() {
         for name in ["db/password", "Schlüssel/für alle"] {
             let name = SecretName::parse(name).unwrap();
             let cursor = DeletedCursor { name: name.clone(), id: SecretId::from_bytes([0xab; 16]) };

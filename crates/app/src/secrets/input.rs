@@ -42,7 +42,7 @@ impl NewMaterial {
         }
         match (value, username, password) {
             (Some(_), Some(_), _) | (Some(_), _, Some(_)) => {
-                Err(AppError::Invalid("give either value, or username and password".to_owned()))
+                Err(AppError::Invalid("specify either value, or username and password".to_owned()))
             }
             (Some(value), None, None) => Ok(Some(NewMaterial::Opaque(Some(value)))),
             (None, None, None) => Ok(None),
@@ -84,7 +84,7 @@ impl NewMaterial {
 
     /// Builds the next version's value, copying omitted parts from `current`.
     pub(super) fn carry_over(&self, current: Option<&Material>) -> Result<Material, AppError> {
-        let missing = || AppError::internal("the current version was not opened");
+        let missing = || AppError::internal("the current version was not decrypted");
         match (self, current) {
             (NewMaterial::Opaque(Some(value)), _) => Ok(Material::Opaque(copy(value))),
             (NewMaterial::Map(map), _) => Ok(Material::Map(copy(map.json()))),
@@ -228,7 +228,7 @@ fn check_generated(kind: SecretKind) -> Result<(), AppError> {
 /// Checks the initial credentials, which must be the ones that the database already has.
 fn check_login(target: &Target, material: &NewMaterial) -> Result<(), AppError> {
     let NewMaterial::UserPass { username: Some(username), password: Some(_) } = material else {
-        let message = "with a target, username and password are required: those that the database has";
+        let message = "a target requires the database's current username and password";
         return Err(AppError::Invalid(message.to_owned()));
     };
     let name = std::str::from_utf8(username.expose()).map_err(|_| invalid("username must be UTF-8"))?;
@@ -290,12 +290,12 @@ impl SecretChange {
         expected_version: Option<ExpectedVersion>,
     ) -> Result<SecretChange, AppError> {
         if !patch.has_members() {
-            return Err(invalid("give at least one member to change"));
+            return Err(invalid("specify at least one key to change"));
         }
         Ok(SecretChange::merge(patch, expected_version))
     }
 
-    /// The same, of no member too: the value stays, and is a new version.
+    /// Like [`SecretChange::patch`], but an empty patch creates a new version with the same value.
     #[must_use]
     pub fn merge(patch: SecretMap, expected_version: Option<ExpectedVersion>) -> SecretChange {
         let material = Some(NextMaterial::Patch(patch));
@@ -370,7 +370,7 @@ impl SecretChange {
     /// Rejects an update that changes no fields.
     pub fn not_empty(self) -> Result<SecretChange, AppError> {
         let is_empty = !self.is_of_secret() && self.custom_metadata.is_none();
-        if is_empty { Err(invalid("give at least one field to change")) } else { Ok(self) }
+        if is_empty { Err(invalid("specify at least one field to change")) } else { Ok(self) }
     }
 
     /// Returns whether anything changes besides custom metadata, which uses a separate command.
@@ -427,7 +427,8 @@ impl SecretChange {
         }
         if self.names_another_role(secret) {
             return Err(invalid(
-                "the target's login_secret changes the password of this username: give target too",
+                "changing username requires specifying target again, because its login_secret would manage another \
+                 database role",
             ));
         }
         // The target may already have the pending password, so the current one cannot be carried over.

@@ -45,12 +45,15 @@ impl KeyTimeout {
     ) -> Result<Option<MutexGuard<'a, ()>>, AppError> {
         let locked = timeout_at(self.until, replica.lock_name(name)).await;
         locked.map_err(|_| {
-            AppError::unavailable("the secret is being changed by many at once", "its lock is held")
+            AppError::unavailable(
+                "too many concurrent changes to this secret; try again",
+                "timed out waiting for the secret's lock",
+            )
         })
     }
 }
 
 fn out_of_time(limit: Duration) -> KmsError {
-    let detail = format!("one request took more than {} s of it", limit.as_secs());
+    let detail = format!("the request's KMS calls took more than {} s", limit.as_secs());
     KmsError::Unavailable { outage: Outage::TimedOut, detail }
 }

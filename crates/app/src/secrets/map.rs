@@ -19,9 +19,9 @@ pub enum MapError {
     NotAnObject,
     #[error("must be at most {VALUE_BYTES_MAX} bytes")]
     TooLong,
-    #[error("has a key twice in one object")]
+    #[error("contains a duplicate key")]
     DuplicateKey,
-    #[error("is malformed JSON, too deep, or has a number or an escape that stands for nothing")]
+    #[error("is malformed JSON, is nested too deeply, or contains an invalid number or escape")]
     Malformed,
 }
 
@@ -86,7 +86,7 @@ fn text_of(map: &Plaintext) -> Result<&str, AppError> {
 }
 
 fn no_map() -> AppError {
-    AppError::internal("a stored map is no JSON object")
+    AppError::internal("the stored map is not a JSON object")
 }
 
 fn is_object(json: &str) -> bool {
@@ -216,7 +216,7 @@ impl<'de> Visitor<'de> for CheckedVisitor {
         keys.sort_unstable_by(|one, other| one.as_str().cmp(other.as_str()));
         let is_twice = |pair: &[Zeroizing<String>]| matches!(pair, [one, other] if **one == **other);
         if keys.windows(2).any(is_twice) {
-            return Err(A::Error::custom("a key stands twice"));
+            return Err(A::Error::custom("duplicate key"));
         }
         Ok(Checked)
     }
@@ -237,13 +237,13 @@ mod tests {
     }
 
     #[test]
-    fn a_map_is_kept_as_it_was_written() {
+    fn preserves_json_text() {
         let written = r#"{ "big": 12345678901234567890123, "e": 1.50E+2, "a": [null, {"x": "\u00e4"}] }"#;
         assert_eq!(text(SecretMap::parse(&format!("\n{written} ")).unwrap().json()), written);
     }
 
     #[test]
-    fn what_is_no_map_is_refused_by_its_cause() {
+    fn rejects_invalid_maps() {
         let deep = format!("{{\"a\":{}1{}}}", "[".repeat(200), "]".repeat(200));
         let long = format!("{{\"a\":\"{}\"}}", "x".repeat(VALUE_BYTES_MAX));
         for (json, error) in [
@@ -264,7 +264,7 @@ mod tests {
 
     /// The examples from RFC 7396, appendix A, in which both inputs are objects.
     #[test]
-    fn a_patch_is_merged_as_the_standard_says() {
+    fn follows_rfc_7396() {
         for (target, patch, result) in [
             (r#"{"a":"b"}"#, r#"{"a":"c"}"#, r#"{"a":"c"}"#),
             (r#"{"a":"b"}"#, r#"{"b":"c"}"#, r#"{"a":"b","b":"c"}"#),
@@ -282,14 +282,14 @@ mod tests {
     }
 
     #[test]
-    fn what_a_patch_leaves_alone_stays_as_it_was_written() {
+    fn patch_preserves_untouched_values() {
         let target = r#"{"n": 1.0e1, "s": "\u00e4", "o": { "x": 100000000000000000000 }}"#;
         let patched = r#"{"n":1.0e1,"s":"\u00e4","o":{"x":100000000000000000000,"y":2.50}}"#;
         assert_eq!(merged(target, r#"{"o": {"y": 2.50}}"#), patched);
     }
 
     #[test]
-    fn a_member_is_its_text_or_its_json() {
+    fn extracts_string_or_raw_json() {
         let map = SecretMap::parse(r#"{"s": "a\n\"b\"", "n": 1.50, "o": {"x": [1, 2]}, "": null}"#).unwrap();
         for (name, value) in [("s", "a\n\"b\""), ("n", "1.50"), ("o", r#"{"x": [1, 2]}"#), ("", "null")] {
             assert_eq!(text(&member(map.json(), name).unwrap().unwrap()), value);

@@ -101,7 +101,7 @@ impl Secrets {
         let to = permits.create.name_for(Action::Create)?;
         let deleted = permits.delete.as_ref().map(|delete| delete.name_for(Action::Delete)).transpose()?;
         if deleted.is_some_and(|deleted| deleted != from) {
-            return Err(AppError::internal("a move with the leave to delete another secret"));
+            return Err(AppError::internal("the delete permit does not match the source of the move"));
         }
         self.replica.require_level(HISTORY_SINCE).await?;
         // Lock only the source. Locking both names could deadlock with a request in the opposite direction.
@@ -183,7 +183,7 @@ impl Secrets {
         number: VersionNumber,
     ) -> Result<CopiedVersion, AppError> {
         let version = versions::get(&**view, copying.from, number)?.ok_or_else(|| {
-            AppError::internal(format!("secret {} lacks its version {}", copying.from, number.get()))
+            AppError::internal(format!("secret {} is missing version {}", copying.from, number.get()))
         })?;
         let material = self.sealing.open(source, number, &version.sealed).await?;
         let place = AssociatedData { secret_id: &copying.id, name: copying.to, version: number };

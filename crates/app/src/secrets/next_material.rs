@@ -50,7 +50,9 @@ pub(super) fn check_earlier(
     let history = versions::history(&**view, secret, now)?;
     match history.version(number).map(|version| version.state(secret, now)) {
         Some(VersionState::InGrace | VersionState::Past) => Ok(()),
-        Some(VersionState::Current) => Err(AppError::Conflict("this version is the current one".to_owned())),
+        Some(VersionState::Current) => {
+            Err(AppError::Conflict("this is already the current version".to_owned()))
+        }
         Some(VersionState::Deleted) => {
             Err(AppError::Conflict("this version is deleted: undelete it first".to_owned()))
         }
@@ -73,11 +75,11 @@ impl Secrets {
             NextMaterial::Given(material) => material.carry_over(None),
             NextMaterial::Patch(patch) => match self.open_current(view, secret.clone()).await?.material {
                 Material::Map(map) => Ok(Material::Map(patch.merged_into(&map)?)),
-                _ => Err(AppError::internal("a map of another format")),
+                _ => Err(AppError::internal("cannot patch a value that is not a map")),
             },
             NextMaterial::Earlier(number) => {
                 let earlier = versions::get(&**view, &secret.name, *number)?
-                    .ok_or_else(|| AppError::internal("a version that is kept is missing"))?;
+                    .ok_or_else(|| AppError::internal("a retained version is missing from storage"))?;
                 self.sealing.open(secret, *number, &earlier.sealed).await
             }
         }

@@ -16,20 +16,21 @@ use super::{OpenedSecret, Secrets};
 use crate::error::AppError;
 use crate::ports::View;
 
-/// Secrets looked at for one page: a role that sees few of very many gets its page in several requests.
+/// Maximum secrets scanned per request. A caller with access to few of them may get a short page.
 const LIST_SCANNED_MAX: usize = 200_000;
-/// Secrets read from the state at once.
+/// Page size for scanning the state.
 const LIST_CHUNK: usize = 1_000;
 
 const NO_SUCH_VERSION: AppError = AppError::NotFound(
-    "no such version, or its grace period is over; a past one takes a token whose role may read the secret",
+    "no such version, or its grace period is over; reading a past version requires a token with read \
+     permission",
 );
 
-/// Which secrets a list is of.
+/// Selects the secrets to list.
 #[derive(Debug, Clone)]
 pub struct ListQuery {
     pub prefix: String,
-    /// Only names that have this in them, in capitals or not.
+    /// A case-insensitive substring filter on names.
     pub contains: String,
     /// Only names after this one.
     pub after: Option<String>,
@@ -41,11 +42,11 @@ pub struct ListQuery {
 #[derive(Debug, Clone)]
 pub struct Page {
     pub secrets: Vec<DescribedSecret>,
-    /// Where the next page begins; absent when there is none.
+    /// Cursor for the next page, or `None` on the last page.
     pub next_after: Option<String>,
 }
 
-/// A secret, and what its owner says of its history.
+/// A secret with its history settings.
 #[derive(Debug, Clone)]
 pub struct DescribedSecret {
     pub secret: Secret,
@@ -54,26 +55,26 @@ pub struct DescribedSecret {
     pub is_readable: bool,
 }
 
-/// One version, as it was found at some moment.
+/// A version and its state at the time of listing.
 #[derive(Debug, Clone)]
 pub struct ListedVersion {
     pub metadata: VersionMetadata,
     pub state: VersionState,
 }
 
-/// What a value was found to be.
+/// The result of comparing a value with a secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum VerifyOutcome {
-    /// That of this version, current or in grace.
+    /// The value matches this version, which is current or in its grace period.
     Valid(VersionNumber),
     Invalid,
 }
 
 impl Secrets {
-    /// Opens the current version, or another that has not expired.
+    /// Decrypts the current version, or a version in its grace period.
     ///
     /// # Errors
-    /// [`AppError::NotFound`] also for a version that has expired, removed or not.
+    /// [`AppError::NotFound`] if the version is missing or expired.
     pub async fn read(
         &self,
         permit: SecretPermit,
@@ -95,10 +96,7 @@ impl Secrets {
         self.open_version(secret, number, &version).await
     }
 
-    /// Whether the version is past: kept, and not to be read for an address alone.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Returns whether the version is retained beyond its grace period. Reading it requires a token.
     pub fn is_past(&self, name: &SecretName, number: VersionNumber) -> Result<bool, AppError> {
         let view = self.replica.view();
         let Some(secret) = secrets::get(&*view, name)? else { return Ok(false) };
@@ -107,11 +105,7 @@ impl Secrets {
         Ok(history.version(number).is_some_and(|version| version.state(&secret, now) == VersionState::Past))
     }
 
-    /// Opens a past version for the holder of a token that may read it. Everybody else is told what those were told who asked for
-    /// a version that had expired, when none was kept.
-    ///
-    /// # Errors
-    /// [`AppError::NotFound`].
+    /// Decrypts a past version. An unauthorized caller gets [`AppError::NotFound`], as for a missing version.
     pub async fn read_past(
         &self,
         reader: Option<&Principal>,
@@ -127,10 +121,8 @@ impl Secrets {
         self.open_version(secret, number, &version).await
     }
 
-    /// Opens the named secrets: one for each permit, in their order, and none for a name that doesn't exist.
-    ///
-    /// # Errors
-    /// [`AppError`] when one that exists can't be opened: a part of the answer would look like the whole.
+    /// Decrypts one secret per permit, in order, with `None` for missing secrets. Any decryption error fails the whole
+    /// batch, so that a partial result cannot be mistaken for a complete one.
     pub async fn read_batch(
         &self,
         permits: Vec<SecretPermit>,
@@ -170,11 +162,8 @@ impl Secrets {
         Ok(KeyTimeout::begin().of(opened).await?.0)
     }
 
-    /// Whether `value` is the value (of a userpass: the password, of a map: its JSON as a read answers it) of a version that is
-    /// current or in grace. Every such version is compared, each in constant time; an unknown name is invalid.
-    ///
-    /// # Errors
-    /// [`AppError`] when a version can't be opened.
+    /// Compares `value` in constant time with every version that is current or in its grace period. Uses the password
+    /// of a userpass secret and the JSON text of a map. A missing secret never matches.
     pub async fn verify(&self, permit: SecretPermit, value: &Plaintext) -> Result<VerifyOutcome, AppError> {
         match self.verify_locally(&permit, value).await? {
             VerifyOutcome::Invalid if self.replica.catch_up_after_miss().await? => {
@@ -204,10 +193,7 @@ impl Secrets {
         KeyTimeout::begin().of(outcome).await
     }
 
-    /// All that is known of the versions that there are or were, oldest first. One that isn't current yet is nobody's business.
-    ///
-    /// # Errors
-    /// [`AppError::NotFound`].
+    /// Returns the metadata of all versions except a pending one, oldest first.
     pub fn versions(&self, name: &SecretName) -> Result<Vec<ListedVersion>, AppError> {
         let view = self.replica.view();
         let secret = secrets::get(&*view, name)?.ok_or(Refusal::SecretNotFound)?;
@@ -217,10 +203,7 @@ impl Secrets {
         Ok(listed.filter(|version| version.state != VersionState::Pending).collect())
     }
 
-    /// With what its owner says of its history.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Loads a secret's history settings and readability.
     pub fn describe(&self, secret: Secret) -> Result<DescribedSecret, AppError> {
         self.described(&self.replica.view(), secret)
     }
@@ -231,10 +214,7 @@ impl Secrets {
         Ok(DescribedSecret { secret, settings: settings.unwrap_or_default(), is_readable })
     }
 
-    /// The secrets that the principal may list. Blocking: it may read much.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Returns a page of the secrets that `principal` may list. May block on a long scan.
     pub fn list(&self, principal: &Principal, query: &ListQuery) -> Result<Page, AppError> {
         let view = self.replica.view();
         let mut page = Page { secrets: Vec::new(), next_after: None };
@@ -263,13 +243,13 @@ impl Secrets {
         Ok(page)
     }
 
-    /// Whether there is a current version to read. Of most secrets that is told without a look at the clock.
+    /// Returns whether the current version is readable. Reads the clock only if necessary.
     pub(super) fn is_readable(&self, view: &View, secret: &Secret) -> Result<bool, AppError> {
         let is_limited = secret.unreadable_from.is_some();
         Ok(if is_limited { secret.is_readable(self.replica.now(view)?) } else { secret.hidden.is_none() })
     }
 
-    /// Fails with [`Refusal::VersionDeleted`] where there is none to read.
+    /// Fails with [`Refusal::VersionDeleted`] if the current version is not readable.
     pub(super) async fn open_current(&self, view: &View, secret: Secret) -> Result<OpenedSecret, AppError> {
         if !self.is_readable(view, &secret)? {
             return Err(Refusal::VersionDeleted.into());
@@ -278,7 +258,7 @@ impl Secrets {
         self.open_version(secret, current, &version).await
     }
 
-    /// One of a batch. Boxed, because what is opened at once is moved about.
+    /// Loads one entry of a batch. It is boxed to keep the buffered futures cheap to move.
     fn stored_current(
         &self,
         view: &View,
@@ -300,7 +280,7 @@ impl Secrets {
         Ok(OpenedSecret { version: secret.current, created_at: version.created_at, secret, material })
     }
 
-    /// `None`: it doesn't.
+    /// Returns `None` if the value does not match this version.
     async fn matches(
         &self,
         view: &View,
@@ -324,24 +304,22 @@ impl Secrets {
     }
 }
 
-/// The stored current version of a secret that has one to read.
+/// Loads the current version of a readable secret.
 fn current_version(view: &View, secret: &Secret) -> Result<Version, AppError> {
-    let version = versions::current(&**view, secret)?
-        .ok_or_else(|| AppError::internal(format!("secret {} lacks its current version", secret.name)))?;
-    // The number of the current version is not sealed. A superseded one in its place was put there by somebody else than the
-    // vault.
+    let version = versions::current(&**view, secret)?.ok_or_else(|| {
+        AppError::internal(format!("secret {} is missing its current version", secret.name))
+    })?;
+    // The current version number is not authenticated. If it points to a superseded version, it was tampered with.
     if version.expires_at.is_some() {
         return Err(AppError::internal(format!("secret {}: current version is superseded", secret.name)));
     }
     Ok(version)
 }
 
-/// What a batch comes to that asks for too much.
+/// The error for a batch response that exceeds the size limit.
 #[must_use]
 pub fn batch_too_large() -> AppError {
-    AppError::Invalid(format!(
-        "the answer is larger than {BATCH_ANSWER_BYTES_MAX} bytes; ask for fewer names"
-    ))
+    AppError::Invalid(format!("the response exceeds {BATCH_ANSWER_BYTES_MAX} bytes; request fewer names"))
 }
 
 fn matches(material: &Material, value: &Plaintext) -> Choice {

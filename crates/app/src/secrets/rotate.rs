@@ -53,7 +53,10 @@ impl Secrets {
                 return Ok(rotated);
             }
         }
-        Err(AppError::unavailable("the secret is being changed by many at once", "version conflicts"))
+        Err(AppError::unavailable(
+            "too many concurrent changes to this secret; try again",
+            "version conflicts",
+        ))
     }
 
     /// Rotates the secret if it is still due at `due_at`. It may have been rescheduled or rotated since the scan.
@@ -140,10 +143,10 @@ impl Secrets {
                     Ok(Material::UserPass { username: next_username(secret, username), password: generated })
                 }
                 Material::Opaque(_) | Material::Map(_) => {
-                    Err(AppError::internal("a userpass secret without a username"))
+                    Err(AppError::internal("userpass secret has no username"))
                 }
             },
-            SecretFormat::Map => Err(AppError::internal("an automatic secret of format map")),
+            SecretFormat::Map => Err(AppError::internal("cannot rotate a map secret")),
         }
     }
 }

@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_tag_is_read_as_it_is_written_and_a_number_alone_is_one_too() {
+    fn version_tag_round_trips() {
         let tag = VersionTag::of(&SecretId::from_bytes([0xab; 16]), VersionNumber::new(7));
         assert_eq!(tag.to_string(), "7-abababababababab");
         assert_eq!(VersionTag::parse(&tag.to_string()), Some(tag));

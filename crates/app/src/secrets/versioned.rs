@@ -1,4 +1,4 @@
-//! Secrets as Vault's KV v2 has them: versions that are read, deleted and brought back by their number, whatever became of them.
+//! KV v2 operations, which read, delete, undelete and destroy versions by number.
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::SecretsMount;
@@ -19,32 +19,32 @@ use crate::error::AppError;
 use crate::ports::View;
 use crate::replica::ChangeError;
 
-/// Versions that a secret shows where neither it nor the mount says how many.
+/// Number of versions listed if neither the secret nor the mount sets a limit.
 const SHOWN_DEFAULT: u64 = 10;
-/// Names that one folder's list has at most.
+/// Maximum entries in a folder listing.
 const FOLDER_NAMES_MAX: usize = 100_000;
-/// Secrets read from the state at once.
+/// Page size for scanning the state.
 const LIST_CHUNK: usize = 500;
 
-/// A secret with what is known of its versions.
+/// A secret with its version metadata.
 pub struct VersionedSecret {
     pub secret: Secret,
     pub settings: HistorySettings,
-    /// Those that a client is told of, oldest first.
+    /// The versions visible to clients, oldest first.
     pub versions: Vec<VersionMetadata>,
-    /// When it was looked at.
+    /// The time of the lookup.
     pub now: Timestamp,
 }
 
-/// One version as it was asked for.
+/// The result of looking up a version.
 pub struct FoundVersion {
     pub metadata: VersionMetadata,
     pub settings: HistorySettings,
-    /// Absent when it is deleted or destroyed.
+    /// `None` if the version is deleted or destroyed, or only metadata was requested.
     pub material: Option<Material>,
 }
 
-/// What a caller has to know of a secret to change it.
+/// The properties of a secret that determine how it can be updated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SecretState {
     pub format: SecretFormat,
@@ -52,7 +52,7 @@ pub struct SecretState {
     pub is_readable: bool,
 }
 
-/// What becomes of versions that are named.
+/// An operation on specific versions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum VersionsChange {
     Delete,
@@ -60,7 +60,7 @@ pub enum VersionsChange {
     Destroy,
 }
 
-/// What becomes of a secret's settings; absent fields stay as they are.
+/// An update to a secret's history settings. `None` leaves a field unchanged.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HistoryChange {
     pub versions_max: Option<Setting<VersionsMax>>,
@@ -70,10 +70,7 @@ pub struct HistoryChange {
 }
 
 impl Secrets {
-    /// What there is of this name, as far as this node has seen.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Looks up a secret's format and readability in the local state.
     pub fn state_of(&self, name: &SecretName) -> Result<Option<SecretState>, AppError> {
         let view = self.replica.view();
         let Some(secret) = secrets::get(&*view, name)? else { return Ok(None) };
@@ -81,11 +78,7 @@ impl Secrets {
         Ok(Some(SecretState { format: secret.format, is_readable }))
     }
 
-    /// Whether new material of a secret is taken only from those who say which version it follows. Without a name: of a secret
-    /// that isn't there yet.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Returns whether writes must specify the version that they replace. Without a name, checks only the mount.
     pub fn requires_check_and_set(&self, name: Option<&SecretName>) -> Result<bool, AppError> {
         let view = self.replica.view();
         if secrets_mount(&*view)?.requires_check_and_set {
@@ -96,10 +89,7 @@ impl Secrets {
         Ok(versions::history(&*view, &secret, self.replica.now(&view)?)?.settings.requires_check_and_set)
     }
 
-    /// A version, the current one where none is named. Absent when there is no such secret, or no such version any more.
-    ///
-    /// # Errors
-    /// [`AppError`] when it can't be opened.
+    /// Reads a version, by default the current one. Returns `None` if the secret or version does not exist.
     pub async fn read_version(
         &self,
         permit: SecretPermit,
@@ -110,7 +100,7 @@ impl Secrets {
         let now = self.replica.now(&view)?;
         let History { settings, versions, .. } = versions::history(&*view, &secret, now)?;
         let number = number.unwrap_or(secret.current);
-        // Of the current one it needn't be asked: most reads are of that.
+        // Skip the mount lookup for the current version, which most reads request.
         let is_shown = number == secret.current
             || is_shown(number, &secret, shown_versions(&settings, &secrets_mount(&*view)?));
         let found = versions.into_iter().find(|version| is_shown && version.number == number);
@@ -123,19 +113,12 @@ impl Secrets {
         Ok(Some(FoundVersion { metadata, settings, material }))
     }
 
-    /// What is known of a secret and its versions.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Returns a secret's metadata and version history.
     pub fn read_history(&self, permit: &SecretPermit) -> Result<Option<VersionedSecret>, AppError> {
         self.versioned(&self.replica.view(), permit.name_for(Operation::ReadMetadata)?)
     }
 
-    /// The current version of a secret, as a change has left it: what the answer to the change tells. Absent when others have
-    /// changed the secret since, until this version was dropped.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Returns the metadata of the version that a write just created, or `None` if later writes have pruned it.
     pub fn describe_version(&self, secret: &Secret) -> Result<Option<FoundVersion>, AppError> {
         let view = self.replica.view();
         let History { settings, versions, .. } = versions::history(&*view, secret, self.replica.now(&view)?)?;
@@ -143,10 +126,10 @@ impl Secrets {
         Ok(metadata.map(|metadata| FoundVersion { metadata, settings, material: None }))
     }
 
-    /// Deletes the current version, so that it can be had back. Where there is none, there is nothing to do.
+    /// Soft-deletes the current version, if there is one.
     ///
     /// # Errors
-    /// [`AppError::Conflict`] for one that a database has.
+    /// [`AppError::Conflict`] if a rotation target may be using the version.
     pub async fn delete_current(
         &self,
         permit: SecretPermit,
@@ -156,11 +139,11 @@ impl Secrets {
         self.change_versions_of(name, VersionsChange::Delete, None, audit).await
     }
 
-    /// Deletes, brings back or destroys versions. Those that aren't there are passed over. Where the secret was deleted as a
-    /// whole, to bring one back brings it back.
+    /// Deletes, undeletes or destroys versions, skipping missing ones. Undeleting a version of a soft-deleted secret
+    /// also undeletes the secret.
     ///
     /// # Errors
-    /// [`AppError::Conflict`] for one that a database has.
+    /// [`AppError::Conflict`] if a rotation target may be using one of the versions.
     pub async fn change_versions(
         &self,
         permit: SecretPermit,
@@ -169,7 +152,7 @@ impl Secrets {
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         if numbers.len() > COMMAND_ITEMS_MAX {
-            return Err(AppError::Invalid(format!("name at most {COMMAND_ITEMS_MAX} versions")));
+            return Err(AppError::Invalid(format!("specify at most {COMMAND_ITEMS_MAX} versions")));
         }
         let name = permit.name_for(match change {
             VersionsChange::Delete => Operation::DeleteVersions,
@@ -179,7 +162,7 @@ impl Secrets {
         self.change_versions_of(name, change, Some(numbers), audit).await
     }
 
-    /// `named`: absent for the current one.
+    /// Defaults to the current version if `named` is `None`.
     async fn change_versions_of(
         &self,
         name: &SecretName,
@@ -213,10 +196,10 @@ impl Secrets {
         }
     }
 
-    /// Changes what a secret says of its versions, or makes one that has none yet, as the permit is for.
+    /// Updates a secret's history settings, or creates a secret without versions, depending on the permit.
     ///
     /// # Errors
-    /// [`AppError::NotFound`] and [`AppError::Conflict`] when there is no secret to change, or one already.
+    /// [`AppError::NotFound`] when updating a missing secret, or [`AppError::Conflict`] when creating an existing one.
     pub async fn set_history(
         &self,
         permit: SecretPermit,
@@ -251,11 +234,11 @@ impl Secrets {
         Ok(())
     }
 
-    /// The names below a folder (`db/`, or nothing for the topmost), folders among them with a slash, in the order of their
-    /// bytes. Blocking: it may read much.
+    /// Lists a folder such as `db/` in byte order, with a trailing slash on subfolders. An empty string selects the
+    /// root. May block on a long scan.
     ///
     /// # Errors
-    /// [`AppError::Denied`]; [`AppError::Invalid`] for a folder of too many names.
+    /// [`AppError::Denied`] without list permission, or [`AppError::Invalid`] if the folder has too many entries.
     pub fn list_folder(&self, principal: &Principal, folder: &str) -> Result<Vec<String>, AppError> {
         if !principal.lists(folder) {
             return Err(hyperion_vault_core::policy::Denied.into());
@@ -298,7 +281,7 @@ impl Secrets {
     ) -> Result<OpenedSecret, AppError> {
         let stored = versions::get(&**view, &secret.name, number)?;
         let stored = stored.ok_or_else(|| {
-            AppError::internal(format!("secret {} lacks a version it knows of", secret.name))
+            AppError::internal(format!("secret {} is missing a version listed in its history", secret.name))
         })?;
         self.open_version(secret, number, &stored).await
     }
@@ -309,19 +292,19 @@ fn shown_versions(settings: &HistorySettings, mount: &SecretsMount) -> u64 {
     if settings.versions_max.or(mount.versions_max).is_some() { u64::MAX } else { SHOWN_DEFAULT }
 }
 
-/// Whether a version is one of the last `shown`, and no pending one.
+/// Returns whether a version is among the latest `shown` and is not pending.
 fn is_shown(number: VersionNumber, secret: &Secret, shown: u64) -> bool {
     let current = secret.current.get();
     number.get() <= current && number.get().saturating_add(shown) > current
 }
 
-/// A secret's name below a folder: what follows, up to and with the first slash.
+/// Returns the first path segment after `folder`, including any trailing slash.
 fn below<'a>(folder: &str, name: &'a str) -> &'a str {
     let rest = name.strip_prefix(folder).unwrap_or(name);
     rest.split_inclusive('/').next().unwrap_or(rest)
 }
 
-/// The first text after all names that have the same place below `folder` as `name`.
+/// Returns the scan position that skips the folder entry containing `name`.
 fn after(folder: &str, name: &str) -> String {
     match below(folder, name).strip_suffix('/') {
         // `0` follows the slash.
@@ -335,7 +318,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_is_passed_over_at_once_and_nothing_with_it() {
+    fn scan_skips_subfolder_contents() {
         assert_eq!(below("", "db/main/password"), "db/");
         assert_eq!(below("db/", "db/main/password"), "main/");
         assert_eq!(below("db/", "db/password"), "password");

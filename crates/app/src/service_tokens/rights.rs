@@ -107,7 +107,7 @@ fn matches(names: &PolicyNames, patterns: &PolicyNames, name: &PolicyName) -> bo
 }
 
 fn policy_name(text: &str) -> Result<PolicyName, AppError> {
-    PolicyName::parse(text.trim()).map_err(|error| AppError::Invalid(format!("a policy's name {error}")))
+    PolicyName::parse(text.trim()).map_err(|error| AppError::Invalid(format!("policy name {error}")))
 }
 
 #[cfg(test)]

@@ -33,7 +33,7 @@ impl Job for AccessSweep {
 
     async fn round(&self) -> Duration {
         self.sweep().await.unwrap_or_else(|error| {
-            tracing::error!(detail = error.detail(), "what has expired is not removed yet: {error}");
+            tracing::error!(detail = error.detail(), "failed to remove expired credentials: {error}");
             NOTHING_DUE
         })
     }

@@ -95,7 +95,7 @@ impl AuditAnchor {
     }
 
     async fn alarm(&self) -> Result<(), AppError> {
-        tracing::error!("audit log: {BROKEN}; it is anchored as another trail, which all nodes show");
+        tracing::error!("audit log: {BROKEN}; anchoring a new trail, which is visible on all nodes");
         self.audit_log.note_break();
         let audit_log = Arc::clone(&self.audit_log);
         let mut audit =
@@ -113,13 +113,13 @@ impl AuditAnchor {
                 return self.due.due_after(CLOSED_INTERVAL);
             }
             Err(error) => {
-                tracing::warn!(detail = error.detail(), "the feature level can't be read: {error}")
+                tracing::warn!(detail = error.detail(), "failed to read the feature level: {error}")
             }
         }
         match self.anchor().await {
             Ok(()) => self.due.succeeded(),
             Err(error) => {
-                tracing::warn!(detail = error.detail(), "the audit log's head is not anchored: {error}");
+                tracing::warn!(detail = error.detail(), "failed to anchor the audit log: {error}");
                 self.due.failed();
             }
         }

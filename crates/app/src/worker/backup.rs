@@ -64,7 +64,7 @@ impl Job for ScheduledBackup {
                 tracing::error!(
                     detail = error.detail(),
                     place = self.store.place(),
-                    "no backup was taken: {error}"
+                    "scheduled backup failed: {error}"
                 );
             }
         }
@@ -89,9 +89,9 @@ impl ScheduledBackup {
         audit.finish(Completion { status: None, outcome }).await?;
         let name = taken?;
         self.metrics.backup_ended(true);
-        tracing::info!(place = self.store.place(), %name, "a backup was taken");
+        tracing::info!(place = self.store.place(), %name, "scheduled backup completed");
         if let Err(error) = self.remove_surplus(&name).await {
-            tracing::warn!(place = self.store.place(), "older backups than are to be kept stay: {error}");
+            tracing::warn!(place = self.store.place(), "failed to remove old backups: {error}");
         }
         Ok(Duration::from_secs(self.schedule.interval.get()))
     }

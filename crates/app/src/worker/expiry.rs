@@ -108,7 +108,7 @@ fn removable(view: &View, entry: &ExpiryDue, now: Timestamp) -> bool {
         Ok(Applied::Applied(Effect::Removed(removed))) => !removed.is_empty(),
         Ok(_) => false,
         Err(fault) => {
-            tracing::error!(secret = %entry.name, version = entry.version.get(), "expired version stays: {fault}");
+            tracing::error!(secret = %entry.name, version = entry.version.get(), "cannot remove expired version: {fault}");
             false
         }
     }
@@ -181,7 +181,7 @@ mod tests {
 
     /// Regression test: a bit flip in a superseded version halted the node during apply, and again at every restart.
     #[test]
-    fn a_damaged_version_is_not_proposed_for_removal() {
+    fn skips_corrupt_version() {
         let mut rows = superseded();
         let due = expiry_due::first(&rows, 1).unwrap().remove(0);
         let later = Timestamp::from_unix_ms(1_000);

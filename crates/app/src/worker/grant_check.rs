@@ -58,7 +58,7 @@ impl Job for GrantCheck {
             return CLOSED_INTERVAL;
         }
         if let Err(error) = self.check().await {
-            tracing::error!(detail = error.detail(), "roles and tokens can't be checked: {error}");
+            tracing::error!(detail = error.detail(), "failed to verify roles and tokens: {error}");
         }
         CHECK_INTERVAL
     }
@@ -72,7 +72,7 @@ impl GrantCheck {
         if !altered.is_empty() {
             tracing::error!(
                 rows = altered.len(),
-                "rows on this disk that would grant something were written by somebody else than the vault; they grant nothing"
+                "access control rows on this node failed the integrity check and grant no access"
             );
         }
         for row in self.take_news(&altered) {

@@ -76,7 +76,7 @@ mod tests {
     const HOUR: Duration = Duration::from_secs(3_600);
 
     #[tokio::test(start_paused = true)]
-    async fn it_is_due_at_once_and_again_after_its_pause() {
+    async fn fires_immediately_then_periodically() {
         let timer = PeriodicTimer::new(HOUR, HOUR);
         assert!(timer.is_due());
         timer.succeeded();
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn failures_in_a_row_make_it_rarer_up_to_a_limit() {
+    async fn backs_off_up_to_limit() {
         let timer = PeriodicTimer::new(HOUR, Duration::from_secs(1_000));
         assert_eq!(pauses(&timer, 7), [60, 120, 240, 480, 960, 1_000, 1_000]);
         timer.succeeded();

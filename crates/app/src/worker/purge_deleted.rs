@@ -44,7 +44,7 @@ impl Job for Purge {
 
     async fn round(&self) -> Duration {
         self.purge().await.unwrap_or_else(|error| {
-            tracing::error!(detail = error.detail(), "deleted secrets are not removed yet: {error}");
+            tracing::error!(detail = error.detail(), "failed to purge deleted secrets: {error}");
             NOTHING_DUE
         })
     }
@@ -111,7 +111,7 @@ fn purgeable(view: &View, due: &[PurgeDue], now: Timestamp) -> Vec<PurgeDue> {
     let removable = due.iter().filter(|entry| match foreseen(view, slice::from_ref(entry), now) {
         Ok(names) => !names.is_empty(),
         Err(fault) => {
-            tracing::error!(secret = %entry.name, "a deleted secret stays: {fault}");
+            tracing::error!(secret = %entry.name, "cannot purge deleted secret: {fault}");
             false
         }
     });

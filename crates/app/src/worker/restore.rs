@@ -34,7 +34,7 @@ impl Job for RestoreCleaning {
 
     async fn round(&self) -> Duration {
         self.clean().await.unwrap_or_else(|error| {
-            tracing::warn!(detail = error.detail(), "what a restore left over is not removed yet: {error}");
+            tracing::warn!(detail = error.detail(), "failed to clean up after a restore: {error}");
             FAILURE_PAUSE
         })
     }
@@ -54,7 +54,7 @@ impl RestoreCleaning {
         if idle_ms < STALE_AFTER_MS {
             return Ok(Duration::from_millis(STALE_AFTER_MS - idle_ms));
         }
-        tracing::warn!("a restore didn't go on and is given up; nothing was changed");
+        tracing::warn!("aborting a stalled restore; nothing was changed");
         self.replica.propose_recorded(Command::AbandonRestore(AbandonRestore { id })).await?;
         Ok(SWEEP_PAUSE)
     }

@@ -136,11 +136,7 @@ impl Rewrap {
         let level = meta::feature_level(&*self.replica.view())?;
         let waits = level < REWRAP_SINCE;
         if waits && !self.timers.waits_for_level.swap(true, Ordering::Relaxed) {
-            tracing::info!(
-                level,
-                needed = REWRAP_SINCE,
-                "re-wrapping waits until all members are of a version that knows of it"
-            );
+            tracing::info!(level, needed = REWRAP_SINCE, "rewrapping is paused until all members support it");
         }
         Ok(!waits)
     }
@@ -150,7 +146,7 @@ impl Rewrap {
         let current = match self.keys.current_key().await {
             Ok(key) => WrapEpoch { kms_key_id: key.key_id, rotation_at: key.rotated_at.unwrap_or_default() },
             Err(error) => {
-                tracing::warn!("looking for a rotation of the master key: {error}");
+                tracing::warn!("failed to check for a master key rotation: {error}");
                 self.timers.looks.failed();
                 return Ok(());
             }
@@ -178,7 +174,7 @@ impl Rewrap {
     async fn adopt(&self, current: WrapEpoch) -> Result<(), AppError> {
         let command = Command::AdoptRotation(AdoptRotation { target: current });
         if self.change(command, Action::KmsAdoptRotation).await?.is_some() {
-            tracing::info!("later rotations of the master key will be followed by re-wrapping");
+            tracing::info!("recorded the master key baseline; future rotations will trigger rewrapping");
         }
         Ok(())
     }
@@ -186,7 +182,7 @@ impl Rewrap {
     async fn begin(&self, target: WrapEpoch) -> Result<(), AppError> {
         let command = Command::BeginRewrap(BeginRewrap { target });
         if let Some(Effect::RewrapBegun { number }) = self.change(command, Action::KmsRewrap).await? {
-            tracing::info!(pass = number, "re-wrapping begins");
+            tracing::info!(pass = number, "rewrap pass started");
         }
         Ok(())
     }
@@ -219,10 +215,16 @@ impl Rewrap {
         let (scanned, rewrapped, failed) = (pass.scanned, pass.rewrapped, pass.failed);
         if complete {
             self.timers.passes.succeeded();
-            tracing::info!(pass = pass.number, scanned, rewrapped, failed, "re-wrapping has ended");
+            tracing::info!(pass = pass.number, scanned, rewrapped, failed, "rewrap pass completed");
         } else {
             self.timers.passes.failed();
-            tracing::warn!(pass = pass.number, scanned, rewrapped, failed, "re-wrapping left something over");
+            tracing::warn!(
+                pass = pass.number,
+                scanned,
+                rewrapped,
+                failed,
+                "rewrap pass ended with keys remaining"
+            );
         }
     }
 

@@ -78,7 +78,7 @@ impl Rotation {
                 match self.starts_at(entry, now) {
                     Ok((Some(secret), at)) if at <= now => due_now.push((entry, secret)),
                     Ok((_, at)) => later.push(at.max(entry.at)),
-                    Err(fault) => tracing::error!(secret = %entry.name, "rotation passes it over: {fault}"),
+                    Err(fault) => tracing::error!(secret = %entry.name, "skipping rotation: {fault}"),
                 }
             }
             next = later.into_iter().chain(next).min();

@@ -66,7 +66,7 @@ impl Job for StaleTokens {
             match self.remove().await {
                 Ok(()) => self.looks.succeeded(),
                 Err(error) => {
-                    tracing::warn!(detail = error.detail(), "stale tokens are not removed yet: {error}");
+                    tracing::warn!(detail = error.detail(), "failed to remove stale tokens: {error}");
                     self.looks.failed();
                 }
             }

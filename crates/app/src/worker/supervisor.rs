@@ -124,7 +124,7 @@ impl JobTimer {
 async fn round(job: &impl Job) -> Duration {
     let done = AssertUnwindSafe(job.round()).catch_unwind().await;
     done.unwrap_or_else(|_| {
-        tracing::error!(worker = job.name(), "a round panicked");
+        tracing::error!(worker = job.name(), "worker panicked");
         PANIC_PAUSE
     })
 }

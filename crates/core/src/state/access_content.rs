@@ -1,5 +1,5 @@
-//! What a backup carries of policies, tokens and logins. Not in it: tokens of logins, which live an hour and are had again
-//! by logging in; tokens and secret ids for a number of uses; what descends from them; and one-time answers.
+//! The access control records in a backup. Login tokens, use-limited credentials, their descendants and one-time
+//! responses are excluded.
 
 use std::collections::BTreeSet;
 
@@ -16,8 +16,7 @@ use crate::grant::GrantMac;
 use crate::service_token::ServiceToken;
 use crate::state::EncodeError;
 
-/// One of these records. A number once used is never used for something else; they stand in a backup in the order of
-/// their numbers.
+/// An access control record. Variant numbers determine the order in a backup and must never be reused.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum AccessRecord {
     #[n(0)]
@@ -31,7 +30,7 @@ pub enum AccessRecord {
 }
 
 impl AccessRecord {
-    /// What it is, for people.
+    /// Returns the record type shown in a backup.
     #[must_use]
     pub fn kind(&self) -> &'static str {
         match self {
@@ -42,7 +41,7 @@ impl AccessRecord {
         }
     }
 
-    /// Its name, where it has one.
+    /// Returns the name of a policy or setting.
     #[must_use]
     pub fn name(&self) -> Option<&str> {
         match self {
@@ -52,7 +51,7 @@ impl AccessRecord {
         }
     }
 
-    /// Where it stands among the others: each comes after those with a lower place, and no two have the same.
+    /// Returns the record's unique sort key.
     #[must_use]
     pub fn place(&self) -> (u8, Vec<u8>) {
         match self {
@@ -63,10 +62,7 @@ impl AccessRecord {
         }
     }
 
-    /// What it grants, as the bytes that its MAC is over.
-    ///
-    /// # Errors
-    /// [`EncodeError`].
+    /// Returns the record's MAC input.
     pub fn granted(&self) -> Result<Vec<u8>, EncodeError> {
         match self {
             AccessRecord::Policy(policy) => Ok(policy.granted()),
@@ -76,7 +72,7 @@ impl AccessRecord {
         }
     }
 
-    /// Over [`AccessRecord::granted`].
+    /// Returns the MAC over [`AccessRecord::granted`].
     #[must_use]
     pub fn mac(&self) -> &GrantMac {
         match self {
@@ -87,7 +83,7 @@ impl AccessRecord {
         }
     }
 
-    /// Gives it the MAC of a cluster that takes it from another.
+    /// Replaces the MAC when a record is restored into another cluster.
     pub fn set_mac(&mut self, mac: GrantMac) {
         match self {
             AccessRecord::Policy(policy) => policy.mac = mac,
@@ -98,7 +94,7 @@ impl AccessRecord {
     }
 }
 
-/// Visits all of them in their order.
+/// Visits all access records in backup order.
 pub(super) fn walk<E: From<StateFault>>(
     rows: &dyn Rows,
     visit: &mut dyn FnMut(AccessRecord) -> Result<(), E>,
@@ -117,7 +113,7 @@ pub(super) fn walk<E: From<StateFault>>(
     )?;
     pages(
         |last: Option<&AppRoleSecretId>| secret_ids::page_of_all(rows, last, PAGE_ROWS),
-        // Those of a role that is gone are still being removed.
+        // Skip secret IDs of deleted roles, which are awaiting cleanup.
         |secret_id| match secret_id.is_in_backups() && app_roles.contains(&secret_id.grant.role) {
             true => visit(AccessRecord::SecretId(secret_id)),
             false => Ok(()),
@@ -134,7 +130,7 @@ pub(super) fn walk<E: From<StateFault>>(
     )
 }
 
-/// Puts a record, with all that is derived from it, in place of what stands there under its name.
+/// Inserts or replaces a record and updates its indexes.
 pub(super) fn put(rows: &mut dyn RowsMut, record: &AccessRecord) -> Result<(), StateFault> {
     match record {
         AccessRecord::Policy(policy) => policies::put(rows, policy),

@@ -1,5 +1,4 @@
-//! The one place where commands meet rows: delegation, the clock that never goes back, and changes that are made
-//! once however often they are proposed.
+//! Dispatches commands, advances the monotonic clock and filters duplicate proposals.
 
 use super::command::{Command, Origin, Proposal};
 use super::feature_level::{CONDITIONS_SINCE, ORIGINS_SINCE};
@@ -10,15 +9,14 @@ use super::table::{meta, receipts, sessions};
 use super::{Outcome, Refusal};
 use crate::time::Timestamp;
 
-/// Applies one committed proposal to the rows as they are stored. The caller makes all of them durable together, or
-/// none.
+/// Applies a committed proposal to the physical rows. The caller must persist the changes atomically.
 ///
 /// # Errors
 /// [`StateFault`] when the rows can't be read or written. The node must halt: its state is not known.
 pub fn apply(proposal: &Proposal, stored: &mut dyn RowsMut) -> Result<Outcome, StateFault> {
     let rows = &mut InSlot::in_use(stored)?;
     let now = proposal.stamp.max(meta::clock(rows)?);
-    // Also for a repetition: the stamp tells the cluster's time, whatever comes of the command.
+    // Duplicates and refused commands also advance the clock.
     meta::put_clock(rows, now)?;
     if repeats(proposal.origin, rows)? {
         return Ok(Refusal::AppliedBefore.outcome());
@@ -33,24 +31,20 @@ pub fn apply(proposal: &Proposal, stored: &mut dyn RowsMut) -> Result<Outcome, S
     Ok(outcome)
 }
 
-/// Whether a change of this origin was applied before. If not, it is noted, whatever comes of it: what was
-/// refused once must not be done by a repetition that nobody waits for.
+/// Records the origin and returns whether it is a duplicate. Refused commands are recorded too, so that a late
+/// duplicate cannot succeed after the client saw a failure.
 fn repeats(origin: Option<Origin>, rows: &mut dyn RowsMut) -> Result<bool, StateFault> {
     let level = meta::feature_level(rows)?;
     match origin {
-        // Members of a lower level know no origins; all must do as they do until none is left.
+        // Older members ignore origins, so all members must ignore them until the level is raised.
         Some(origin) if level >= ORIGINS_SINCE => Ok(!sessions::note(rows, origin)?),
         _ => Ok(false),
     }
 }
 
-/// What `command` would come to if it were applied at `now` to these rows, as they are seen in their bank; nothing is
-/// changed.
-///
-/// # Errors
-/// [`StateFault`] when the rows can't be read.
+/// Returns the outcome that `command` would have on the logical rows, without changing them.
 pub fn preview(command: &Command, now: Timestamp, rows: &dyn Rows) -> Result<Outcome, StateFault> {
-    // Read for its faults alone: met here they fail a request, met in the log they halt the node.
+    // Surface faults now, when they fail a request, rather than during apply, when they halt the node.
     meta::feature_level(rows)?;
     let now = now.max(meta::clock(rows)?);
     dispatch(command, now, &mut Overlay::over(rows))

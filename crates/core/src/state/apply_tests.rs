@@ -51,7 +51,7 @@ fn proposal(stamp: u64, command: Command, sequence: u64) -> Proposal {
 const APPLIED_BEFORE: Outcome = Outcome::Refused(Refusal::AppliedBefore);
 
 #[test]
-fn a_repeated_change_is_refused_and_changes_nothing() {
+fn rejects_duplicate() {
     let mut rows = at_level(ORIGINS_SINCE);
     let first = proposal(5, create(1), 1);
     assert!(matches!(apply(&first, &mut rows), Ok(Outcome::Applied(Effect::Role(_)))));
@@ -62,7 +62,7 @@ fn a_repeated_change_is_refused_and_changes_nothing() {
 
 /// A retry gets a new timestamp, possibly from a different leader.
 #[test]
-fn a_repetition_moves_the_clock_and_nothing_else() {
+fn duplicate_only_advances_clock() {
     let mut rows = at_level(ORIGINS_SINCE);
     apply(&proposal(5, create(1), 1), &mut rows).unwrap();
     let mut expected = rows.clone();
@@ -72,7 +72,7 @@ fn a_repetition_moves_the_clock_and_nothing_else() {
 }
 
 #[test]
-fn what_was_refused_is_not_done_by_its_repetition() {
+fn duplicate_of_refused_command_is_ignored() {
     let mut rows = at_level(ORIGINS_SINCE);
     assert_eq!(apply(&proposal(1, delete(1), 1), &mut rows), Ok(Refusal::RoleNotFound.outcome()));
     apply(&proposal(2, create(1), 2), &mut rows).unwrap();
@@ -81,7 +81,7 @@ fn what_was_refused_is_not_done_by_its_repetition() {
 }
 
 #[test]
-fn without_an_origin_a_command_is_applied_as_often_as_it_stands_in_the_log() {
+fn no_deduplication_without_origin() {
     let mut rows = at_level(ORIGINS_SINCE);
     let once = Proposal { origin: None, ..proposal(1, create(1), 1) };
     apply(&once, &mut rows).unwrap();
@@ -90,7 +90,7 @@ fn without_an_origin_a_command_is_applied_as_often_as_it_stands_in_the_log() {
 
 /// The rows must match those written by nodes that predate origins.
 #[test]
-fn below_the_level_of_origins_they_say_nothing_and_leave_no_row() {
+fn ignores_origins_at_level_1() {
     let (mut with, mut without) = (at_level(FIRST_FEATURE_LEVEL), at_level(FIRST_FEATURE_LEVEL));
     for command in [create(1), create(1), delete(1)] {
         let proposal = proposal(1, command, 1);
@@ -102,13 +102,17 @@ fn below_the_level_of_origins_they_say_nothing_and_leave_no_row() {
 }
 
 #[test]
-fn the_raise_itself_may_be_repeated() {
+fn level_raise_is_idempotent() {
     let mut rows = at_level(FIRST_FEATURE_LEVEL);
     let raise = proposal(1, Command::RaiseFeatureLevel(RaiseFeatureLevel { level: 2 }), 1);
     for _ in 0..2 {
         assert_eq!(apply(&raise, &mut rows), Ok(Effect::Done.outcome()));
     }
-    assert_eq!(apply(&raise, &mut rows), Ok(APPLIED_BEFORE), "noted since the level was reached");
+    assert_eq!(
+        apply(&raise, &mut rows),
+        Ok(APPLIED_BEFORE),
+        "origins are recorded once the level is reached"
+    );
     assert_eq!(meta::feature_level(&rows), Ok(2));
 }
 
@@ -126,7 +130,7 @@ fn any_log() -> impl Strategy<Value = Vec<(u64, Command)>> {
 proptest! {
     /// Only the first occurrence of a command takes effect.
     #[test]
-    fn repetitions_leave_the_rows_as_if_there_were_none(log in any_log()) {
+    fn duplicates_do_not_affect_rows(log in any_log()) {
         let (mut rows, mut without) = (at_level(ORIGINS_SINCE), at_level(ORIGINS_SINCE));
         let mut stood = BTreeSet::new();
         for (sequence, command) in log {

@@ -1,4 +1,4 @@
-//! Whose token a request has, whichever kind it is of.
+//! Looks up and validates bearer tokens.
 
 use std::net::IpAddr;
 
@@ -11,41 +11,37 @@ use crate::state::EncodeError;
 use crate::time::Timestamp;
 use crate::token::{Token, TokenFingerprint, TokenRefusal};
 
-/// A token of either kind.
+/// A named token or a service token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Bearer {
-    /// Made by a person, with a name and one role.
+    /// Issued by an admin, with a name and one role.
     Named(Box<Token>),
-    /// Made by a login or with another token.
+    /// Issued by a login or by another token.
     Service(Box<ServiceToken>),
 }
 
-/// A token that counts by its row, and those that it counts by. The rows are as they were read: before anything is granted,
-/// the MAC of each has to be verified.
+/// A valid token and its ancestors. The caller must verify each row's MAC before granting access.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Authenticated {
     pub bearer: Bearer,
-    /// The tokens that it descends from, nearest first.
+    /// The token's ancestors, parent first.
     pub ancestors: Vec<Bearer>,
 }
 
-/// Why a token doesn't count.
+/// The reason a token was rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BearerRefusal {
-    /// There is no row of it: it never was one, or has ended.
+    /// The token was never issued, or its row has been removed.
     #[error("unknown token")]
     Unknown,
     #[error(transparent)]
     Refused(#[from] TokenRefusal),
-    #[error("a token that it descends from doesn't count any more")]
+    #[error("an ancestor of the token is not valid")]
     Ancestor,
 }
 
 impl Bearer {
-    /// What its row grants, as the bytes that its MAC is over.
-    ///
-    /// # Errors
-    /// [`EncodeError`].
+    /// Returns the token's MAC input.
     pub fn granted(&self) -> Result<Vec<u8>, EncodeError> {
         match self {
             Bearer::Named(token) => Ok(token.granted()),
@@ -53,7 +49,7 @@ impl Bearer {
         }
     }
 
-    /// Absent: the row grants nothing.
+    /// Returns the row's MAC. A row without one grants nothing.
     #[must_use]
     pub fn mac(&self) -> Option<GrantMac> {
         match self {
@@ -62,10 +58,7 @@ impl Bearer {
         }
     }
 
-    /// Whether it counts for a request from `client` at `now`, as far as it alone can say.
-    ///
-    /// # Errors
-    /// [`TokenRefusal`] says why not.
+    /// Checks the token's validity and address restrictions, ignoring its ancestors.
     pub fn admits(&self, client: IpAddr, now: Timestamp) -> Result<(), TokenRefusal> {
         match self {
             Bearer::Named(token) => token.admits(client, now),
@@ -73,7 +66,7 @@ impl Bearer {
         }
     }
 
-    /// Neither revoked nor expired, as far as it alone can say.
+    /// Returns whether the token is neither revoked nor expired, ignoring its ancestors.
     #[must_use]
     pub fn live(&self, now: Timestamp) -> bool {
         match self {
@@ -98,7 +91,7 @@ impl Bearer {
         }
     }
 
-    /// Whether a backup holds it, if it holds what it descends from.
+    /// Returns whether the token is eligible for backups, ignoring its ancestors.
     fn is_lasting(&self) -> bool {
         match self {
             Bearer::Named(token) => token.revoked_at.is_none(),
@@ -108,17 +101,13 @@ impl Bearer {
 }
 
 impl Authenticated {
-    /// The token and all that it descends from: each has to be what the vault wrote.
+    /// Iterates over the token and its ancestors.
     pub fn line(&self) -> impl Iterator<Item = &Bearer> + Clone {
         [&self.bearer].into_iter().chain(&self.ancestors)
     }
 }
 
-/// Whose token it is, if it counts for a request from `client` at `now`. A token counts only while every one that it descends
-/// from does, and from no address that one of them isn't for.
-///
-/// # Errors
-/// [`StateFault`]; inside, [`BearerRefusal`] says why it doesn't count.
+/// Authenticates a token. It and all its ancestors must be valid at `now` and allow `client`.
 pub fn authenticate(
     rows: &dyn Rows,
     fingerprint: &TokenFingerprint,
@@ -134,10 +123,7 @@ pub fn authenticate(
     Ok(ancestors.map(|ancestors| Authenticated { bearer, ancestors }).ok_or(BearerRefusal::Ancestor))
 }
 
-/// The token of a fingerprint, whether it counts or not.
-///
-/// # Errors
-/// [`StateFault`].
+/// Looks up a token by fingerprint, even if it is no longer valid.
 pub fn find(rows: &dyn Rows, fingerprint: &TokenFingerprint) -> Result<Option<Bearer>, StateFault> {
     Ok(match named(rows, fingerprint)? {
         Some(named) => Some(named),
@@ -145,10 +131,7 @@ pub fn find(rows: &dyn Rows, fingerprint: &TokenFingerprint) -> Result<Option<Be
     })
 }
 
-/// The token of a fingerprint, if it and all that it descends from count at `now`, from whatever address.
-///
-/// # Errors
-/// [`StateFault`].
+/// Looks up a token that is valid at `now`, as are its ancestors. Ignores address restrictions.
 pub fn find_live(
     rows: &dyn Rows,
     fingerprint: &TokenFingerprint,
@@ -158,10 +141,7 @@ pub fn find_live(
     Ok(is_live(rows, bearer.parent(), now)?.then_some(bearer))
 }
 
-/// The service token of an accessor, if it and all that it descends from count at `now`.
-///
-/// # Errors
-/// [`StateFault`].
+/// Looks up a service token by accessor, if it and its ancestors are valid at `now`.
 pub fn service_token_live(
     rows: &dyn Rows,
     accessor: &Accessor,
@@ -178,11 +158,8 @@ fn named(rows: &dyn Rows, fingerprint: &TokenFingerprint) -> Result<Option<Beare
     Ok(token.map(Box::new).map(Bearer::Named))
 }
 
-/// What descends from `parent`, from there on, nearest first; absent where one of them is gone, or where there are more than
+/// Returns `parent` and its ancestors, nearest first. Returns `None` if one is missing or there are more than
 /// [`TOKEN_ANCESTORS_MAX`].
-///
-/// # Errors
-/// [`StateFault`].
 pub fn ancestors(
     rows: &dyn Rows,
     mut parent: Option<TokenParent>,
@@ -202,7 +179,7 @@ pub fn ancestors(
     Ok(Some(ancestors))
 }
 
-/// Whether a token that descends from `parent` counts at `now` as far as that goes.
+/// Returns whether `parent` and its ancestors are valid at `now`.
 pub(super) fn is_live(
     rows: &dyn Rows,
     parent: Option<TokenParent>,
@@ -212,7 +189,7 @@ pub(super) fn is_live(
     Ok(ancestors.is_some_and(|ancestors| ancestors.iter().all(|ancestor| ancestor.live(now))))
 }
 
-/// Whether backups hold the token: it is lasting, and so is all that it descends from.
+/// Returns whether the token and all its ancestors are eligible for backups.
 pub(super) fn is_in_backups(rows: &dyn Rows, token: &ServiceToken) -> Result<bool, StateFault> {
     if !token.grant.is_lasting() {
         return Ok(false);

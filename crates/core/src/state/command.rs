@@ -130,8 +130,8 @@ use minicbor::{Decode, Encode};
 use crate::state::{EncodeError, encode_after};
 use crate::time::Timestamp;
 
-/// A change of the replicated state. A number once used is never used for something else; a command whose
-/// fields change in any way but an added optional one is a new command.
+/// A change to the replicated state. Variant numbers must never be reused. Any change to a command other than adding an
+/// optional field requires a new variant.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Command {
     #[n(0)]
@@ -252,54 +252,49 @@ pub enum Command {
     Conditional(#[n(0)] Conditional),
 }
 
-/// A command, the time it was stamped with, and who wants it applied once: what stands in the log.
+/// The payload of a log entry: a command with its timestamp and origin.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Proposal {
     #[n(0)]
     pub stamp: Timestamp,
     #[n(1)]
     pub command: Command,
-    /// Absent: applied as often as it stands in the log. Builds of level 1 neither write nor read it.
+    /// `None` disables deduplication. Level 1 builds ignore this field.
     #[n(2)]
     pub origin: Option<Origin>,
 }
 
-/// Names one change among all that were ever asked for, so that however often it is proposed (again after an
-/// answer was lost, again to another leader) it is applied once.
+/// Uniquely identifies a change, so that it is applied once even if it is proposed repeatedly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct Origin {
-    /// The node where the change was asked for.
+    /// The node that received the request.
     #[n(0)]
     pub node_id: u64,
-    /// One start of that node, at random: of two starts with the same number, the later one's changes would be
-    /// taken for the earlier one's.
+    /// A random ID for one run of the node. Reusing it would make new commands look like duplicates.
     #[n(1)]
     pub session: u64,
-    /// Counts the changes of the session, from 1. They may arrive in any order, though none later than
-    /// [`WINDOW_SEQUENCES`](super::table::sessions::WINDOW_SEQUENCES) behind another.
+    /// Sequence number within the session, starting at 1. Commands may be reordered by up to
+    /// [`WINDOW_SEQUENCES`](super::table::sessions::WINDOW_SEQUENCES).
     #[n(2)]
     pub sequence: u64,
 }
 
-/// The log holds a proposal that this build can't read: damaged, or of a newer build. The node must halt;
-/// skipping it would part this node's state from the others'.
+/// A log entry is corrupt or was written by a newer build. The node must halt, because skipping it would make replicas
+/// diverge.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the log holds a command that this version doesn't know ({0}); run the version that wrote it or a newer one"
+    "the log contains a command that this version cannot decode ({0}); run the version that wrote it or a \
+     newer one"
 )]
 pub struct UnreadableProposal(String);
 
 impl Proposal {
-    /// The bytes that stand in the log.
-    ///
-    /// # Errors
-    /// [`EncodeError`].
+    /// Encodes the proposal for the log.
     pub fn encode(&self) -> Result<Vec<u8>, EncodeError> {
         encode_after(&[], self)
     }
 
-    /// # Errors
-    /// [`UnreadableProposal`].
+    /// Decodes a proposal from the log.
     pub fn decode(bytes: &[u8]) -> Result<Proposal, UnreadableProposal> {
         minicbor::decode(bytes).map_err(|error| UnreadableProposal(error.to_string()))
     }

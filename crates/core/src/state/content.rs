@@ -1,5 +1,4 @@
-//! What a backup carries and a restore brings back: the content of the vault, record by record, in one order. What is
-//! derived from the records (indexes, counts) is made anew where they are put.
+//! The records that make up a backup. Indexes and counts are omitted, and rebuilt on restore.
 
 use minicbor::{Decode, Encode};
 
@@ -22,46 +21,42 @@ use crate::target::Target;
 use crate::time::Timestamp;
 use crate::token::{Token, TokenFingerprint};
 
-/// Records of one table that are read at once.
+/// Page size for scanning a table.
 pub(super) const PAGE_ROWS: usize = 256;
 
-/// One record of the content. A number once used is never used for something else.
+/// A backup record. Variant numbers must never be reused.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum ContentRecord {
     #[n(0)]
     Role(#[n(0)] Role),
     #[n(1)]
     Token(#[n(0)] Token),
-    /// A bootstrap token that was taken.
+    /// A used bootstrap token.
     #[n(2)]
     Bootstrap(#[n(0)] TakenBootstrap),
     #[n(3)]
     Secret(#[n(0)] Box<Secret>),
     #[n(4)]
     Version(#[n(0)] Box<StoredVersion>),
-    /// Stands between its secret and the versions.
+    /// Follows its secret and precedes the versions.
     #[n(5)]
     History(#[n(0)] Box<History>),
     #[n(16)]
     Access(#[n(0)] Box<AccessRecord>),
 }
 
-/// Bytes are no record of the content, or one of a newer build.
+/// A record is corrupt or was written by a newer build.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("not a record that this version knows")]
+#[error("corrupt or unsupported record")]
 pub struct UnreadableRecord;
 
 impl ContentRecord {
-    /// The record as it stands in a backup.
-    ///
-    /// # Errors
-    /// [`EncodeError`].
+    /// Encodes the record for a backup.
     pub fn encode(&self) -> Result<Vec<u8>, EncodeError> {
         encode_after(&[], self)
     }
 
-    /// # Errors
-    /// [`UnreadableRecord`].
+    /// Decodes a record from a backup.
     pub fn decode(bytes: &[u8]) -> Result<ContentRecord, UnreadableRecord> {
         let mut decoder = minicbor::Decoder::new(bytes);
         let record = decoder.decode().map_err(|_| UnreadableRecord)?;
@@ -87,7 +82,7 @@ impl ContentRecord {
     }
 }
 
-/// That a bootstrap token was taken, and when: it is not taken a second time.
+/// Records the use of a bootstrap token, so that it cannot be registered again.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct TakenBootstrap {
     #[n(0)]
@@ -96,7 +91,7 @@ pub struct TakenBootstrap {
     pub at: Timestamp,
 }
 
-/// A version and where it belongs.
+/// A version with its secret's name and its number.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct StoredVersion {
     #[n(0)]
@@ -107,12 +102,8 @@ pub struct StoredVersion {
     pub version: Version,
 }
 
-/// Visits the whole content in its order: the roles, the tokens, the bootstrap tokens that were taken, policies and logins,
-/// then each secret, hidden ones included, with its history and its versions after it; all by name or number. Holds little
-/// of it at once.
-///
-/// # Errors
-/// [`StateFault`], or what `visit` ends with.
+/// Visits all records in bounded memory: roles, tokens, used bootstrap tokens, access records, then each secret
+/// (including hidden ones) with its history and versions. Stops at the first error.
 pub fn walk<E: From<StateFault>>(
     rows: &dyn Rows,
     visit: &mut dyn FnMut(ContentRecord) -> Result<(), E>,
@@ -187,7 +178,7 @@ where
     }
 }
 
-/// Puts a record, with all that is derived from it, in place of what stands there under its name.
+/// Inserts or replaces a record and updates its indexes and counts.
 pub(super) fn put(rows: &mut dyn RowsMut, record: ContentRecord) -> Result<(), StateFault> {
     match record {
         ContentRecord::Role(role) => put_role(rows, &role),
@@ -210,7 +201,7 @@ pub(super) fn put_role(rows: &mut dyn RowsMut, role: &Role) -> Result<(), StateF
     roles::put(rows, role)
 }
 
-/// Puts a token; the one that it takes the name of counts no longer.
+/// Stores a token, invalidating any other token with the same name.
 pub(super) fn put_token(rows: &mut dyn RowsMut, token: &Token) -> Result<(), StateFault> {
     match tokens::get(rows, &token.name)? {
         Some(old) => {
@@ -241,7 +232,7 @@ fn put_secret(rows: &mut dyn RowsMut, secret: &Secret) -> Result<(), StateFault>
 
 fn put_version(rows: &mut dyn RowsMut, stored: &StoredVersion) -> Result<(), StateFault> {
     let StoredVersion { name, number, version } = stored;
-    // Where there is a history, it alone says when a grace ends.
+    // If the secret has a history, that determines when grace periods end.
     let has_history = histories::get(rows, name)?.is_some();
     let expiry_of = |version: &Version| {
         let at = version.expires_at.filter(|_| !has_history)?;

@@ -37,7 +37,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_encoding_is_an_error_and_not_empty_bytes() {
+    fn propagates_encoding_error() {
         assert_eq!(encode_after(b"a", &7_u8), Ok(vec![b'a', 7]));
         assert_eq!(encode_after(b"a", &Unencodable), Err(EncodeError));
     }

@@ -1,7 +1,6 @@
-//! Whether the login method that gave a token is still there, and the user or role that it gave it for.
+//! Checks that the auth method and the user or role behind a login token still exist.
 //!
-//! No command says so of the tokens: there may be a million. It is told from what a token and the settings say of themselves, each
-//! time that the token is used.
+//! There may be a million tokens, so deleting a setting does not update them. The check runs on each use instead.
 
 use super::bearer::{self, Bearer};
 use super::rows::{Rows, StateFault};
@@ -11,26 +10,20 @@ use crate::auth::{AuthKind, AuthMethod, AuthName, AuthSetting};
 use crate::service_token::TokenGrant;
 use crate::time::{Seconds, Timestamp};
 
-/// The end of the calls that log somebody in, after the name of the mount. Behind the second there may be the name of a user.
+/// Login path suffixes after the mount name. The second may be followed by a username.
 const SIGN_ON_CALL: &str = "/oidc/callback";
 const LOGIN_CALL: &str = "login";
-/// As long as this after a restore the token that asked for it counts whatever became of its login: time to set that up again.
+/// How long the token that requested a restore stays valid without its auth method, so that the method can be
+/// recreated.
 const KEPT_AFTER_RESTORE: Seconds = Seconds::new(3_600);
 
-/// As [`logins_stand`], of a token whose ancestors are looked up first.
-///
-/// # Errors
-/// [`StateFault`].
+/// Loads a token's ancestors and calls [`logins_stand`].
 pub fn login_stands(rows: &dyn Rows, bearer: &Bearer, now: Timestamp) -> Result<bool, StateFault> {
     let ancestors = bearer::ancestors(rows, bearer.parent())?.unwrap_or_default();
     logins_stand(rows, [bearer].into_iter().chain(&ancestors), now)
 }
 
-/// Whether a token counts as far as logins go: each that it comes from could still give its token. `line`: the token and all that
-/// it descends from.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns whether the login sources of a token and its ancestors are valid.
 pub fn logins_stand<'b>(
     rows: &dyn Rows,
     line: impl Iterator<Item = &'b Bearer> + Clone,
@@ -44,8 +37,7 @@ pub fn logins_stand<'b>(
     Ok(true)
 }
 
-/// Whether one of them asked for a restore a moment ago. Its login may not have been in the backup, which is to lock nobody out who
-/// restores it.
+/// Returns whether one of the tokens recently requested a restore. The backup may lack its auth method.
 fn restored<'b>(
     rows: &dyn Rows,
     mut line: impl Iterator<Item = &'b Bearer>,
@@ -60,16 +52,13 @@ fn restored<'b>(
     Ok(line.any(is_caller))
 }
 
-/// Whether the login that gave this very token could give it again. Of a token that no login gave there is nothing to look up.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns whether this token's auth method and role or user still exist. Always true for non-login tokens.
 pub fn login_is_there(rows: &dyn Rows, bearer: &Bearer, now: Timestamp) -> Result<bool, StateFault> {
     let grant = match bearer {
         Bearer::Service(token) if token.grant.is_login => &token.grant,
         _ => return Ok(true),
     };
-    // A call is kept as far as there is room: of a mount with the longest name this can't be told.
+    // The stored path may be truncated, in which case the mount cannot be determined.
     let Some(mount) = login_mount(grant) else { return Ok(true) };
     let found = auth_settings::get(rows, &mount, AuthKind::Mount, &AuthName::default())?;
     let Some(found) = found.filter(|found| is_of_then(found, grant, now)) else { return Ok(false) };
@@ -91,13 +80,13 @@ fn named_in_metadata(grant: &TokenGrant, key: &str) -> Option<AuthName> {
     AuthName::parse(grant.metadata.get(key)?).ok()
 }
 
-/// Whether it was there when the token was issued. One that was deleted and made anew is another, whatever it is called.
+/// Returns whether the setting existed when the token was issued. A recreated setting does not qualify.
 fn is_of_then(found: &StoredSetting, grant: &TokenGrant, now: Timestamp) -> bool {
-    // What is from the future came with the backup of a cluster whose clock was ahead, and was there before any token of now.
+    // A future timestamp comes from a backup of a cluster whose clock was ahead.
     found.created_at <= grant.created_at || found.created_at > now
 }
 
-/// What a method gives tokens for, and the metadata of the token that names it.
+/// Returns the method's role or user kind, and the token metadata key that holds its name.
 fn holder_of(method: AuthMethod) -> Option<(AuthKind, &'static str)> {
     Some(match method {
         AuthMethod::Token => return None,
@@ -109,7 +98,8 @@ fn holder_of(method: AuthMethod) -> Option<(AuthKind, &'static str)> {
     })
 }
 
-/// The mount of `auth/MOUNT/login`, `auth/MOUNT/login/USER` or `auth/MOUNT/oidc/callback`. It may have slashes; no user has.
+/// Extracts the mount from `auth/MOUNT/login`, `auth/MOUNT/login/USER` or `auth/MOUNT/oidc/callback`. Mount names may
+/// contain slashes, but usernames may not.
 #[must_use]
 pub fn login_mount(grant: &TokenGrant) -> Option<AuthName> {
     let call = grant.path.as_str().strip_prefix("auth/")?;

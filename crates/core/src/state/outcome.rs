@@ -1,4 +1,4 @@
-//! What comes of a command: it was applied, or it was refused and why. Both are results; neither is a fault.
+//! Command outcomes. A refusal is a normal result, not a fault.
 
 use crate::name::SecretName;
 use crate::policy::Role;
@@ -16,45 +16,45 @@ pub enum Outcome {
     Refused(Refusal),
 }
 
-/// What an applied command left behind.
+/// The data returned by an applied command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Nothing to tell.
+    /// The command returns no data.
     Done,
-    /// The secret as it is now; before it was deleted, for a deletion.
+    /// The updated or deleted secret.
     Secret(Box<Secret>),
-    /// The secret as it is now; the command was about the version after its current one.
+    /// The secret after a command on its pending version.
     Pending(Box<Secret>),
-    /// The secret as it is now; the command named the versions that it was about, and the current one need not be among them.
+    /// The secret after a command on specific versions, which may not include the current one.
     Versions(Box<Secret>),
-    /// The role as it is now.
+    /// The affected role.
     Role(Box<Role>),
-    /// The token as it is now.
+    /// The affected token.
     Token(Box<Token>),
-    /// The versions whose grace was ended: they are accepted no more, whether they are removed or kept as past ones.
+    /// The versions whose grace period ended, whether they were removed or retained.
     Removed(Vec<(SecretName, VersionNumber)>),
-    /// The hidden secrets that were removed for good, by their hidden names.
+    /// The hidden names of the permanently removed secrets.
     Purged(Vec<SecretName>),
-    /// The pass of this number is under way.
+    /// A rewrap pass started.
     RewrapBegun { number: u64 },
-    /// So many versions have a re-wrapped data key.
+    /// The number of versions rewrapped.
     Rewrapped(u64),
-    /// The pass as it ended.
+    /// The finished pass.
     RewrapEnded(Box<EndedPass>),
-    /// The policy as it is now; before it was deleted, for a deletion.
+    /// The updated or deleted policy.
     Policy(Box<StoredPolicy>),
-    /// The token as it is now; before it was revoked, for a revocation.
+    /// The updated or revoked token.
     ServiceToken(Box<ServiceToken>),
-    /// The answer, which is gone with this.
+    /// The one-time response that was removed.
     OneTime(Box<OneTimeAnswer>),
-    /// So many things that had ended are gone; fewer than `SWEPT_ACCESS_MAX`: all are.
+    /// The number of entries removed. Fewer than `SWEPT_ACCESS_MAX` means that none remain.
     Swept(u64),
 }
 
-/// Why a command changed nothing.
+/// The reason a command was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    #[error("a secret of this name exists already")]
+    #[error("a secret with this name already exists")]
     SecretExists,
     #[error("no such secret")]
     SecretNotFound,
@@ -67,42 +67,45 @@ pub enum Refusal {
     )]
     TooManyVersions,
     #[error(
-        "the secret has a target: its password changes by rotation; ?apply=false tells the vault one that the database has already"
+        "the secret has a target, so its password is changed by rotation; use ?apply=false to store a password \
+         that the database already has"
     )]
     HasTarget,
     #[error("the secret has no target")]
     NoTarget,
     #[error(
-        "a new password is prepared that the database may have; let it be applied, or give the one it has with ?apply=false"
+        "a pending password may already be set in the database; wait for the rotation, or supply the database's \
+         password with ?apply=false"
     )]
     RotationPending,
-    #[error("a new password is being applied right now; ask again in a few seconds")]
+    #[error("a new password is being applied; try again in a few seconds")]
     RotationRunning,
     #[error("no version is pending")]
     NothingPending,
-    #[error("another attempt took over")]
+    #[error("the rotation attempt was superseded")]
     AttemptTakenOver,
     #[error("the current version is deleted; undelete it, or give the secret a new value")]
     VersionDeleted,
-    #[error("a database may have this version: rotate the secret, or delete the secret as a whole")]
+    #[error("the target database may be using this version; rotate the secret, or delete the entire secret")]
     VersionInUse,
-    #[error("delete_after_secs is for manual secrets only: others are given new versions by rotation")]
+    #[error("delete_after_secs is for manual secrets only")]
     LifeOnAutomatic,
     #[error("custom_metadata would have too many keys")]
     TooMuchMetadata,
     #[error(
-        "the secret's versions are too large together to be kept or moved: remove old ones first, or delete the secret for good"
+        "the secret's versions are too large to retain, copy or move; destroy old versions first, or delete the \
+         secret permanently"
     )]
     SecretTooLarge,
     #[error(
-        "the secret has a target, and no two secrets can look after one password: move it, or read it where it is"
+        "cannot copy a secret that has a target, because only one secret may manage a password; move it instead"
     )]
     TargetNotCopied,
-    #[error("the secret was changed while it was copied; ask again")]
+    #[error("the secret changed during the copy; try again")]
     CopyIncomplete,
-    #[error("the copy took too long and was given up; ask again")]
+    #[error("the copy timed out; try again")]
     CopyGone,
-    #[error("a role of this name exists already")]
+    #[error("a role with this name already exists")]
     RoleExists,
     #[error("no such role")]
     RoleNotFound,
@@ -110,55 +113,56 @@ pub enum Refusal {
     RoleBuiltIn,
     #[error("the role has tokens that are not revoked; revoke them first")]
     RoleInUse,
-    #[error("the vault holds the most roles it may")]
+    #[error("the maximum number of roles has been reached")]
     TooManyRoles,
-    #[error("an unrevoked token of this name exists already")]
+    #[error("an unrevoked token with this name already exists")]
     TokenExists,
     #[error("no such token")]
     TokenNotFound,
-    #[error("the vault holds the most tokens it may; revoke some")]
+    #[error("the maximum number of tokens has been reached; revoke unused tokens")]
     TooManyTokens,
-    #[error("the cluster has its identity already")]
+    #[error("the cluster is already initialized")]
     ClusterInitialized,
-    #[error("the cluster has no identity yet")]
+    #[error("the cluster is not initialized")]
     ClusterNotInitialized,
-    #[error("the cluster has its integrity key already")]
+    #[error("the cluster already has an integrity key")]
     IntegrityKeyExists,
-    #[error("the vault holds secrets, roles or tokens, but no integrity key to tell true ones by")]
+    #[error("cannot install an integrity key: the vault already contains secrets, roles or tokens")]
     NotPristine,
-    #[error("a rotation of the master key is known already")]
+    #[error("a master key baseline is already recorded")]
     RotationAdopted,
-    #[error("a re-wrap pass is running; its status tells how far it is")]
+    #[error("a rewrap pass is already running; check its status for progress")]
     RewrapRunning,
-    #[error("the re-wrap pass has ended")]
+    #[error("the rewrap pass has ended")]
     RewrapEnded,
-    #[error("a later rotation of the master key is known; ask again")]
+    #[error("a later master key rotation is already recorded; try again")]
     RotationPassed,
-    #[error("a later record of this node's audit trail was anchored before")]
+    #[error("a conflicting or later audit record is already anchored for this node")]
     AuditHeadPassed,
     #[error("another restore is running")]
     RestoreRunning,
-    #[error("what an earlier restore left over is still being removed; ask again in a minute")]
+    #[error("cleanup of an earlier restore is still running; try again in a minute")]
     RestoreSweeping,
-    #[error("the restore was given up; nothing was changed")]
+    #[error("the restore was aborted; nothing was changed")]
     RestoreGone,
-    #[error("not all of the restore is staged")]
+    #[error("the restore is not fully staged")]
     RestoreIncomplete,
     #[error(
-        "the backup has another role of your token's role's name; restore with a token of the role admin"
+        "the backup defines your token's role differently; restore with a token that has the built-in admin role"
     )]
     RestoreRoleDiffers,
     #[error(
-        "too many secrets have this prefix, in the vault or in the backup; restore a longer prefix at a time"
+        "too many secrets have this prefix in the vault or the backup; use a longer prefix to restore in smaller \
+         batches"
     )]
     RestorePrefixTooLarge,
-    #[error("this bootstrap token was taken before")]
+    #[error("this bootstrap token has already been used")]
     BootstrapTaken,
-    #[error("this was a token of the vault before; make a new one at random")]
+    #[error("this token has already been used in this vault; generate a new random token")]
     TokenKnown,
-    #[error("a live admin token exists; another bootstrap token is taken only when there is none")]
+    #[error("a valid admin token exists, so a new bootstrap token is not accepted")]
     LiveAdminExists,
-    #[error("the change was applied before, or is too old to tell")]
+    #[error("the change is a duplicate or is older than the deduplication window")]
     AppliedBefore,
     #[error("permissions or settings changed while the request was processed; retry it")]
     SettingsChanged,
@@ -166,39 +170,39 @@ pub enum Refusal {
     IdempotencyKeyUsed,
     #[error("no such policy")]
     PolicyNotFound,
-    #[error("what a built-in policy grants can't be changed")]
+    #[error("cannot modify the root policy or delete a built-in policy")]
     PolicyBuiltIn,
-    #[error("the vault holds the most policies it may; delete or shorten some")]
+    #[error("the limit on the number or total size of policies has been reached; delete or shorten some")]
     TooManyPolicies,
-    #[error("the vault holds the most tokens of logins that it may; some expire soon")]
+    #[error("the maximum number of service tokens has been reached; revoke some or wait for them to expire")]
     TooManyServiceTokens,
-    #[error("the token would carry too much: fewer policies or less metadata")]
+    #[error("the token is too large; use fewer policies or less metadata")]
     TokenTooLarge,
-    #[error("the token that this one is made with counts no longer, or descends from too many others")]
+    #[error("the parent token is no longer valid or has too many ancestors")]
     TokenParentGone,
     #[error("the token can't be renewed")]
     TokenNotRenewable,
-    #[error("the token can't live so long")]
+    #[error("the requested expiry exceeds the token's maximum TTL")]
     RenewalTooLong,
     #[error("the code is not valid or was used already")]
     OneTimeGone,
-    #[error("the code stands for something already; make a new one at random")]
+    #[error("the one-time code is already in use; generate a new one")]
     OneTimeExists,
-    #[error("the answer is too large, or too many wait to be opened; give them a shorter life")]
+    #[error("the value is too large, or too many one-time values are unopened; reduce their size or TTL")]
     TooManyOneTime,
     #[error("no such setting")]
     AuthSettingNotFound,
-    #[error("the setting was changed meanwhile; ask again")]
+    #[error("the setting was changed concurrently; try again")]
     AuthSettingChanged,
-    #[error("the setting is too large, or the vault holds the most roles and users of logins that it may")]
+    #[error("the setting is too large, or the maximum number of auth settings has been reached")]
     TooManyAuthSettings,
-    #[error("another role has this role id")]
+    #[error("another role already uses this role ID")]
     RoleIdTaken,
-    #[error("the secret id is not valid or was used up")]
+    #[error("the secret ID is invalid or has no uses left")]
     SecretIdGone,
-    #[error("the role has this secret id already")]
+    #[error("the role already has this secret ID")]
     SecretIdExists,
-    #[error("the secret id carries too much, or the vault holds the most secret ids that it may")]
+    #[error("the secret ID's data is too large, or the maximum number of secret IDs has been reached")]
     TooManySecretIds,
 }
 

@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_overlay_reads_as_if_the_changes_had_been_made() {
+    fn overlay_matches_applied_changes() {
         let mut base: BTreeMap<Vec<u8>, Vec<u8>> = BTreeMap::new();
         for key in ["a", "b", "c", "d"] {
             base.put(key.as_bytes(), b"old").unwrap();
@@ -160,6 +160,6 @@ mod tests {
             }
         }
         assert_eq!(Rows::get(&overlay, b"b"), Ok(None));
-        assert_eq!(base.len(), 4, "the base stays as it was");
+        assert_eq!(base.len(), 4, "the base must be unchanged");
     }
 }

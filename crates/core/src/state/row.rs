@@ -1,6 +1,5 @@
-//! How a record becomes the bytes of a row: one byte of row format, the record in CBOR, and eight bytes of
-//! checksum over the key and all before. The checksum is no defence against an attacker, who can compute
-//! it too; it makes a flipped bit, or a row that stands under another's key, an error instead of an answer.
+//! Row encoding: a format byte, the record in CBOR, and an 8-byte checksum over the key and the preceding bytes. The
+//! checksum detects bit flips and misplaced rows, but not deliberate tampering.
 
 use minicbor::{Decode, Encode};
 use xxhash_rust::xxh3::Xxh3;
@@ -13,7 +12,7 @@ use super::table::{Tag, is_banked};
 const ROW_FORMAT: u8 = 1;
 const CHECKSUM_BYTES: usize = 8;
 
-/// A row is not what was written there.
+/// A row failed validation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("damaged row in table {table:#04x}: {what}")]
 pub struct CorruptRow {
@@ -65,7 +64,7 @@ fn verified_body<'a>(key: &[u8], bytes: &'a [u8]) -> Result<&'a [u8], CorruptRow
     if *sum == checksum(key, body) { Ok(body) } else { Err(corrupt(key, "checksum")) }
 }
 
-/// Reads the record of a row that stands under `key`.
+/// Verifies and decodes the row stored under `key`.
 pub(super) fn decode<T: for<'b> Decode<'b, ()>>(key: &[u8], bytes: &[u8]) -> Result<T, CorruptRow> {
     let body = verified_body(key, bytes)?;
     let (format, record) = body.split_first().ok_or(corrupt(key, "too short"))?;
@@ -83,7 +82,7 @@ pub(super) fn get<T: for<'b> Decode<'b, ()>>(rows: &dyn Rows, key: &[u8]) -> Res
     }
 }
 
-/// Writes the record under `key`, in place of what stood there.
+/// Inserts or replaces the record under `key`.
 pub(super) fn put<T: Encode<()>>(rows: &mut dyn RowsMut, key: &[u8], record: &T) -> Result<(), StateFault> {
     Ok(rows.put(key, &encode(key, record)?)?)
 }
@@ -94,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_flipped_bit_of_a_row_is_an_error() {
+    fn detects_bit_flips() {
         let key = b"\x02db/password";
         let row = encode(key, &(7_u64, "text")).unwrap();
         assert_eq!(decode::<(u64, String)>(key, &row), Ok((7, "text".to_owned())));
@@ -108,14 +107,14 @@ mod tests {
     }
 
     #[test]
-    fn a_row_under_another_key_is_an_error() {
+    fn detects_wrong_key() {
         let row = encode(b"\x02a", &1_u64).unwrap();
         assert!(decode::<u64>(b"\x02b", &row).is_err());
         assert!(decode::<u64>(b"\x03a", &row).is_err());
     }
 
     #[test]
-    fn a_shortened_row_is_an_error() {
+    fn detects_truncation() {
         let row = encode(b"k", &1_u64).unwrap();
         for len in 0..row.len() {
             assert!(decode::<u64>(b"k", &row[..len]).is_err());
@@ -123,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn format_1_is_these_bytes() {
+    fn row_format_1_is_stable() {
         let row = encode(b"\x02a", &(7_u64, "text")).unwrap();
         assert_eq!(hex::encode(row), include_str!("../../tests/vectors/row_format_1.hex").trim());
     }

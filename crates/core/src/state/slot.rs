@@ -156,7 +156,7 @@ mod tests {
 
     /// A table scan ends at the first key of the next table, which may not belong to a slot.
     #[test]
-    fn each_bank_shows_its_own_rows_and_no_others() {
+    fn slots_are_isolated() {
         for bank in [Slot::First, Slot::Second] {
             let mut stored: BTreeMap<Vec<u8>, Vec<u8>> = BTreeMap::new();
             meta::put_bank(&mut stored, bank).unwrap();
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_stored_elsewhere_only_in_the_second_bank_and_only_where_it_is_content() {
+    fn remaps_only_slotted_keys() {
         let (content, cluster) = (b"\x02name".as_slice(), b"\x0bsession".as_slice());
         assert_eq!(&*Slot::First.stored_key(content), content);
         assert_eq!(&*Slot::Second.stored_key(content), b"\x82name");

@@ -1,5 +1,5 @@
-//! The tables, one file each: what their keys are and how a record is read and written. All tables share
-//! one ordered space of keys; the first byte of a key says whose it is.
+//! Table definitions, one per file. All tables share one ordered key space, in which the first byte identifies the
+//! table.
 
 pub mod access_counts;
 pub mod audit_heads;
@@ -36,7 +36,7 @@ use super::rows::Rows;
 use super::slot::OTHER_SLOT;
 use super::{CorruptRow, StateFault, row};
 
-/// The first byte of every key. A number once used is never used for something else.
+/// The first byte of every key. Tag numbers must never be reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Tag {
@@ -64,7 +64,7 @@ pub enum Tag {
     ServiceTokenFingerprints = 35,
     ServiceTokenChildren = 36,
     Deadlines = 37,
-    /// Of what no restore replaces.
+    /// Deadlines of records that a restore does not replace.
     LastingDeadlines = 38,
     RevocationList = 39,
     OneTimeAnswers = 40,
@@ -77,7 +77,7 @@ pub enum Tag {
 }
 
 impl Tag {
-    /// The tables that make up the content: see [`slot`](super::slot).
+    /// The tables that a restore replaces. See [`slot`](super::slot).
     const SLOTTED: [Tag; 24] = [
         Tag::Secrets,
         Tag::Versions,
@@ -106,7 +106,7 @@ impl Tag {
     ];
 }
 
-/// Whether the row of this key stands in a bank.
+/// Returns whether the key belongs to a storage slot.
 pub(super) fn is_banked(key: &[u8]) -> bool {
     let Some((first, rest)) = key.split_first() else { return false };
     let tag = first & !OTHER_SLOT;
@@ -114,7 +114,7 @@ pub(super) fn is_banked(key: &[u8]) -> bool {
         || (tag == Tag::Meta as u8 && meta::is_banked(rest))
 }
 
-/// Whether rows like this one are needed for many requests: what there is one of, and what says who may do what.
+/// Returns whether the key is in a frequently read table: cluster metadata or access control.
 #[must_use]
 pub fn is_read_often(key: &[u8]) -> bool {
     const TAGS: [Tag; 11] = [
@@ -134,7 +134,7 @@ pub fn is_read_often(key: &[u8]) -> bool {
     TAGS.iter().any(|often| Some(*often as u8) == tag)
 }
 
-/// The ranges of all keys that stand in the bank that is not in use.
+/// Returns the key ranges of the inactive slot.
 pub(super) fn other_bank_ranges() -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
     let tables = Tag::SLOTTED
         .into_iter()
@@ -154,7 +154,7 @@ fn key(tag: Tag, parts: &[&[u8]]) -> Vec<u8> {
     key
 }
 
-/// The first key after all that begin with `prefix`; absent when there is none.
+/// Returns the exclusive upper bound of the keys with `prefix`, or `None` if it is unbounded.
 fn end_of_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
     let mut end = prefix.to_vec();
     while let Some(last) = end.pop() {
@@ -166,15 +166,15 @@ fn end_of_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
     None
 }
 
-/// A record that says itself where it belongs. Held against the key it was found under, because a checksum
-/// can be computed by anybody: without it, a row copied under another's key would be taken for the other's.
+/// A record that can derive its own key. Reads compare the keys to detect a row that was copied with a recomputed
+/// checksum.
 pub(super) trait Keyed: for<'b> Decode<'b, ()> {
     fn key(&self) -> Vec<u8>;
 }
 
 fn decode<T: Keyed>(key: &[u8], value: &[u8]) -> Result<T, CorruptRow> {
     let record: T = row::decode(key, value)?;
-    if record.key() == key { Ok(record) } else { Err(row::corrupt(key, "another's record")) }
+    if record.key() == key { Ok(record) } else { Err(row::corrupt(key, "record does not match its key")) }
 }
 
 /// The record under `key`, if there is one.
@@ -182,7 +182,7 @@ fn record<T: Keyed>(rows: &dyn Rows, key: &[u8]) -> Result<Option<T>, StateFault
     Ok(rows.get(key)?.map(|value| decode(key, &value)).transpose()?)
 }
 
-/// At most `limit` records whose keys begin with `prefix`, from the first key that is not below `from`.
+/// Returns up to `limit` records under `prefix`, starting at `from` (inclusive).
 fn records<T: Keyed>(
     rows: &dyn Rows,
     prefix: &[u8],
@@ -210,9 +210,9 @@ mod tests {
     use crate::name::SecretName;
     use crate::time::Timestamp;
 
-    /// A copied secret was answered as the secret whose place it stood in.
+    /// Regression test: a row copied over another secret's key was returned as that secret.
     #[test]
-    fn a_record_under_another_s_key_is_damage_even_with_a_right_checksum() {
+    fn detects_copied_record() {
         let [one, other] = ["one", "other"].map(|name| RotationDue {
             at: Timestamp::EPOCH,
             name: SecretName::parse(name).unwrap(),
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_a_prefix_is_the_first_key_that_does_not_begin_with_it() {
+    fn computes_prefix_upper_bound() {
         assert_eq!(end_of_prefix(b"ab"), Some(b"ac".to_vec()));
         assert_eq!(end_of_prefix(b"a\xff"), Some(b"b".to_vec()));
         assert_eq!(end_of_prefix(b"\xff\xff"), None);

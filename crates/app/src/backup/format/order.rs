@@ -27,7 +27,7 @@ enum Position {
     Bootstrap([u8; 32]),
     /// Access records define their own sort key.
     Access((u8, Vec<u8>)),
-    /// Its versions have numbers from 1 on.
+    /// A secret sorts first, followed by its history and then its versions.
     Secret(SecretName, u64),
 }
 
@@ -43,7 +43,7 @@ impl RecordOrder {
     pub(super) fn add(&mut self, record: &ContentRecord) -> Result<(), &'static str> {
         let position = position(record);
         if self.last.as_ref().is_some_and(|last| *last >= position) {
-            return Err("a record out of its order");
+            return Err("duplicate or out-of-order record");
         }
         self.last = Some(position);
         self.records += 1;
@@ -88,12 +88,12 @@ impl RecordOrder {
 
     fn check_history(&self, name: &SecretName) -> Result<(), &'static str> {
         let is_of_secret = self.secret.as_ref().is_some_and(|secret| secret.name == *name);
-        if is_of_secret { Ok(()) } else { Err("a history without its secret") }
+        if is_of_secret { Ok(()) } else { Err("history record has no matching secret") }
     }
 
     fn add_version(&mut self, stored: &StoredVersion) -> Result<(), &'static str> {
         let secret = self.secret.as_mut().filter(|secret| secret.name == stored.name && secret.missing > 0);
-        let secret = secret.ok_or("a version without its secret")?;
+        let secret = secret.ok_or("unexpected version record")?;
         secret.missing -= 1;
         secret.current_seen |= secret.current == stored.number;
         self.counts.versions += 1;

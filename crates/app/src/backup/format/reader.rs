@@ -85,7 +85,7 @@ impl<R: BufRead> BackupReader<R> {
             return Ok(None);
         }
         self.line += 1;
-        let line = read_line(&mut self.input, self.line)?.ok_or_else(|| self.damaged("cut short"))?;
+        let line = read_line(&mut self.input, self.line)?.ok_or_else(|| self.damaged("file is truncated"))?;
         if line.starts_with(br#"{"type":"end""#) {
             self.trailer = Some(self.read_trailer(&line)?);
             return Ok(None);
@@ -100,20 +100,21 @@ impl<R: BufRead> BackupReader<R> {
 
     /// Returns the header and trailer. Fails with [`FormatError::Damaged`] if the trailer has not been read.
     pub fn verified(self) -> Result<Verified, FormatError> {
-        let cut = self.damaged("cut short");
+        let cut = self.damaged("file is truncated");
         Ok(Verified { header: self.header, trailer: self.trailer.ok_or(cut)? })
     }
 
     fn read_trailer(&mut self, line: &[u8]) -> Result<Trailer, FormatError> {
-        let parts = TrailerParts::split(line).ok_or_else(|| self.damaged("unreadable end"))?;
+        let parts = TrailerParts::split(line).ok_or_else(|| self.damaged("unreadable trailer"))?;
         self.digest.update(parts.said);
         let authenticated = self.digest.clone().finalize().into();
         self.digest.update(parts.mac_text);
         if self.digest.clone().finalize().as_slice() != parts.sum {
-            return Err(self.damaged("its checksum says that something was changed"));
+            return Err(self.damaged("checksum mismatch"));
         }
         let told = format!("{}}}", parts.said);
-        let told: TrailerLine = serde_json::from_str(&told).map_err(|_| self.damaged("unreadable end"))?;
+        let told: TrailerLine =
+            serde_json::from_str(&told).map_err(|_| self.damaged("unreadable trailer"))?;
         self.check_end(&told)?;
         let TrailerLine { records, kms_keys, .. } = told;
         Ok(Trailer { records, kms_keys, mac: GrantMac::from_bytes(parts.mac), digest: authenticated })
@@ -127,11 +128,11 @@ impl<R: BufRead> BackupReader<R> {
             && told.kms_keys == self.seen.kms_keys()
             && self.header.counts == self.seen.counts;
         if !is_what_was_read {
-            return Err(self.damaged("records are missing"));
+            return Err(self.damaged("record counts do not match"));
         }
         match self.input.read(&mut [0])? {
             0 => Ok(()),
-            _ => Err(self.damaged("bytes after its end")),
+            _ => Err(self.damaged("unexpected data after the trailer")),
         }
     }
 
@@ -176,7 +177,7 @@ fn read_line(input: &mut impl BufRead, number: u64) -> Result<Option<Vec<u8>>, F
     match input.take(LINE_BYTES_MAX as u64 + 1).read_until(b'\n', &mut line)? {
         0 => Ok(None),
         _ if line.len() > LINE_BYTES_MAX => {
-            Err(FormatError::Damaged { line: number, what: "a line that is too long" })
+            Err(FormatError::Damaged { line: number, what: "line is too long" })
         }
         _ => {
             if line.ends_with(b"\r\n") {

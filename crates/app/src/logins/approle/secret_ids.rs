@@ -1,4 +1,4 @@
-//! The secret ids of an `AppRole`: made, listed, looked up and revoked.
+//! Creates, lists, looks up and revokes `AppRole` secret IDs.
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AppRole, AppRoleSecretId, SecretIdGrant};
@@ -20,14 +20,13 @@ use crate::logins::settings::invalid;
 use crate::logins::token_input::{addresses, life};
 use crate::replica::ChangeError;
 
-/// Fewest bytes of a secret id that somebody chose. Only its hash is stored, which is worth nothing if it can be guessed.
+/// Minimum length of a custom secret ID. A shorter one could be recovered from its stored hash.
 const CHOSEN_BYTES_MIN: usize = 16;
-/// Most bytes of one.
 const CHOSEN_BYTES_MAX: usize = 4_096;
-/// Secret ids read from the state at once.
+/// Page size for scanning secret IDs.
 const PAGE_SECRET_IDS: usize = 1_000;
 
-/// What is asked of a new secret id. What isn't said is as the role has it.
+/// Options for a new secret ID. Unset fields default to the role's settings.
 #[derive(Default)]
 pub struct SecretIdInput {
     pub metadata: Vec<(String, String)>,
@@ -37,17 +36,14 @@ pub struct SecretIdInput {
     pub token_allowed_ips: Option<Vec<String>>,
 }
 
-/// A secret id that was just made: the only time that it is shown.
+/// A newly issued secret ID. Its value cannot be retrieved again.
 pub struct MadeSecretId {
     pub secret_id: Zeroizing<String>,
     pub grant: SecretIdGrant,
 }
 
 impl Logins {
-    /// Makes a secret id for a role; `None` if there is no such role.
-    ///
-    /// # Errors
-    /// [`AppError::Invalid`].
+    /// Issues a secret ID. Returns `None` if the role does not exist.
     pub async fn make_secret_id(
         &self,
         permit: &Permit<call::CreateSecretId<'_>>,
@@ -92,7 +88,7 @@ impl Logins {
         let ttl = life("ttl", input.ttl, role.secret_id_ttl)?;
         let uses_max =
             input.uses_max.map_or(role.secret_id_uses_max, |uses| Some(uses).filter(|uses| *uses > 0));
-        // A role's own limits are for all of its secret ids.
+        // A secret ID cannot exceed the limits of its role.
         if role.secret_id_ttl.is_some_and(|max| ttl.is_none_or(|ttl| ttl > max)) {
             return Err(invalid("ttl", "must not be longer than the role's secret_id_ttl"));
         }
@@ -120,10 +116,7 @@ impl Logins {
         })
     }
 
-    /// The accessors of a role's secret ids that count; `None` if there is no such role.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Returns the accessors of a role's valid secret IDs, or `None` if the role does not exist.
     pub fn secret_ids(
         &self,
         permit: &Permit<call::ListSecretIds>,
@@ -140,10 +133,7 @@ impl Logins {
         }
     }
 
-    /// A secret id that counts, without itself.
-    ///
-    /// # Errors
-    /// [`AppError`] when the state can't be read.
+    /// Returns the metadata of a valid secret ID.
     pub fn find_secret_id(
         &self,
         permit: &Permit<call::LookUpSecretId<'_>>,
@@ -164,10 +154,7 @@ impl Logins {
         found.map(|found| self.grants.authentic(found)).transpose().map(Option::flatten)
     }
 
-    /// Revokes a secret id; whether there was one. The tokens that it gave live on.
-    ///
-    /// # Errors
-    /// [`AppError`] when the cluster can't take a change.
+    /// Revokes a secret ID and returns whether it existed. Tokens issued with it remain valid.
     pub async fn revoke_secret_id(
         &self,
         permit: &Permit<call::DestroySecretId<'_>>,

@@ -50,7 +50,7 @@ impl Authority {
 }
 
 #[test]
-fn a_role_takes_what_its_authority_issued_to_clients() {
+fn accepts_only_clients_of_trusted_ca() {
     let (own, other) = (authority(), authority());
     let names = admit(&own.role(), &[own.client()], NOW).unwrap();
     assert_eq!(names.common_name(), Some("client"));
@@ -63,7 +63,7 @@ fn a_role_takes_what_its_authority_issued_to_clients() {
 }
 
 #[test]
-fn a_role_takes_its_very_certificate_and_no_other_of_its_name() {
+fn accepts_only_pinned_certificate() {
     let client =
         CertificateParams::clone(&params("client")).self_signed(&KeyPair::generate().unwrap()).unwrap();
     let again = params("client").self_signed(&KeyPair::generate().unwrap()).unwrap();
@@ -74,7 +74,7 @@ fn a_role_takes_its_very_certificate_and_no_other_of_its_name() {
 
 /// A certificate reissued for a different name must be rejected.
 #[test]
-fn each_list_of_names_must_have_one_of_the_certificate() {
+fn enforces_all_name_constraints() {
     let authority = authority();
     let client = [authority.client()];
     let texts = |text: &str| vec![text.to_owned()];
@@ -103,7 +103,7 @@ fn each_list_of_names_must_have_one_of_the_certificate() {
 }
 
 #[test]
-fn a_role_needs_certificates() {
+fn role_requires_certificate() {
     let input =
         |pem: &str| CertificateRoleInput { certificate_pem: Some(pem.to_owned()), ..Default::default() };
     assert!(input(&authority().pem).apply(None).is_ok());

@@ -25,29 +25,29 @@ pub(super) struct Subject {
 /// A failed claim check. Never includes claim values.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum ClaimRefusal {
-    #[error("claim \"exp\" is missing: the token would never end")]
+    #[error("claim \"exp\" is missing or invalid")]
     NoEnd,
     #[error("the token is expired")]
     Expired,
     #[error("the token isn't valid yet")]
     NotYet,
-    #[error("claim \"iss\" isn't the issuer that this login method takes")]
+    #[error("claim \"iss\" does not match the configured issuer")]
     Issuer,
-    #[error("claim \"aud\" is none of the role's bound_audiences")]
+    #[error("claim \"aud\" does not match the role's bound_audiences")]
     Audience,
     #[error("the token has an audience, and the role has no bound_audiences")]
     UnboundAudience,
-    #[error("claim \"sub\" isn't the role's bound_subject")]
+    #[error("claim \"sub\" does not match the role's bound_subject")]
     Subject,
-    #[error("claim \"aud\" or \"azp\" isn't the vault's client id")]
+    #[error("claim \"aud\" or \"azp\" does not match the vault's client ID")]
     Client,
-    #[error("claim \"nonce\" is that of another sign-in")]
+    #[error("claim \"nonce\" does not match this sign-in")]
     Nonce,
-    #[error("what the issuer tells of the person isn't of who signed in")]
+    #[error("the userinfo subject does not match the ID token")]
     OtherPerson,
-    #[error("claim {0:?} is none of the values that the role takes")]
+    #[error("claim {0:?} does not match the role's bound_claims")]
     Bound(String),
-    #[error("claim {0:?}, by which the role tells who it is, is missing or no text")]
+    #[error("user claim {0:?} is missing, empty or not a scalar")]
     User(String),
 }
 
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_job_is_known_by_its_repository_and_branch() {
+    fn extracts_subject_from_claims() {
         let subject = tried(&role(), &github()).unwrap();
         assert_eq!(subject.name, "repo:org/app:ref:refs/heads/main");
         assert_eq!(subject.metadata, [("branch".to_owned(), "refs/heads/main".to_owned())]);
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_names_the_claim_and_no_value() {
+    fn errors_omit_claim_values() {
         let bound = |name: &str| ClaimRefusal::Bound(name.to_owned());
         for (claims, refusal) in [
             (with("iss", &json!("https://issuer.example")), ClaimRefusal::Issuer),
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn clocks_may_be_a_minute_apart_and_no_more() {
+    fn allows_one_minute_of_skew() {
         for (name, secs, is_let_in) in [
             ("exp", NOW_SECS - 59, true),
             ("exp", NOW_SECS - 60, false),
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_for_somebody_else_needs_a_role_that_says_so() {
+    fn requires_bound_audience() {
         let unbound = JwtRole { bound_audiences: Vec::new(), ..role() };
         assert_eq!(tried(&unbound, &github()), Err(ClaimRefusal::UnboundAudience));
         assert!(tried(&unbound, &with("aud", &Value::Null)).is_ok());
@@ -258,7 +258,7 @@ mod tests {
 
     /// Uses the claim layout of a Kubernetes bound service account token.
     #[test]
-    fn claims_within_others_are_bound_by_a_pointer() {
+    fn binds_nested_claims() {
         let claims = with("kubernetes.io", &json!({"namespace": "prod", "serviceaccount": {"name": "app"}}));
         for (namespace, is_let_in) in [("prod", true), ("dev", false)] {
             let bound = ("/kubernetes.io/namespace".to_owned(), vec![namespace.to_owned()]);
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_star_is_one_where_the_role_says_so() {
+    fn globs_are_opt_in() {
         let bound = BTreeMap::from([("ref".to_owned(), vec!["refs/heads/*".to_owned()])]);
         let literal = JwtRole { bound_claims: bound, ..role() };
         assert!(tried(&literal, &github()).is_err());

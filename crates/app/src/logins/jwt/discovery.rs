@@ -10,7 +10,7 @@ const USUAL_CLIENT_AUTHENTICATION: &str = "client_secret_basic";
 
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct Discovered {
-    /// As it calls itself.
+    /// The issuer identifier.
     pub issuer: String,
     pub jwks_uri: String,
     authorization_endpoint: Option<String>,
@@ -42,7 +42,7 @@ impl Discovered {
 
 fn endpoint<'a>(what: &str, url: Option<&'a str>) -> Result<&'a str, ProviderError> {
     let url =
-        url.ok_or_else(|| ProviderError::Unavailable(format!("its discovery document has no {what}")))?;
+        url.ok_or_else(|| ProviderError::Unavailable(format!("the discovery document has no {what}")))?;
     checked_url(what, url).map_err(|error| ProviderError::Unavailable(error.to_string()))?;
     Ok(url)
 }

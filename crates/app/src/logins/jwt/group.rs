@@ -75,11 +75,13 @@ fn joined(
     settings.roles.sort_unstable();
     settings.roles.dedup();
     if settings.roles.len() > TOKEN_ROLES_MAX {
-        return Err(AppError::Invalid(format!("the groups have more than {TOKEN_ROLES_MAX} roles together")));
+        return Err(AppError::Invalid(format!(
+            "the login role and groups grant more than {TOKEN_ROLES_MAX} roles in total"
+        )));
     }
     let policies = PolicyNames::new(policies);
     settings.policies =
-        policies.map_err(|error| AppError::Invalid(format!("the groups together {error}")))?;
+        policies.map_err(|error| AppError::Invalid(format!("a token with these groups {error}")))?;
     Ok(settings)
 }
 
@@ -92,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_of_several_groups_has_what_each_of_them_has() {
+    fn merges_group_permissions() {
         let names = |texts: &[&str]| {
             PolicyNames::new(texts.iter().map(|text| PolicyName::parse(text).unwrap())).unwrap()
         };

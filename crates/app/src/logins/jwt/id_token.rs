@@ -45,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn the_token_of_another_sign_in_or_client_is_refused() {
+    fn rejects_wrong_client_or_nonce() {
         let checked = |value| check(&claims(value), "vault", "n");
         assert_eq!(checked(json!({"aud": "vault", "nonce": "n"})), Ok(()));
         assert_eq!(checked(json!({"aud": ["other", "vault"], "azp": "vault", "nonce": "n"})), Ok(()));
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_told_of_the_same_person_is_added() {
+    fn userinfo_requires_same_subject() {
         let mut own = claims(json!({"sub": "ada", "aud": "vault"}));
         complete(&mut own, claims(json!({"sub": "ada", "aud": "other", "groups": ["ops"]}))).unwrap();
         assert_eq!(own, claims(json!({"sub": "ada", "aud": "vault", "groups": ["ops"]})));

@@ -115,7 +115,7 @@ impl IssuerKeys {
             Some(known) if known.at.elapsed() < KEPT_FOR => known,
             known => self.refresh(source, &issuer).await.or_else(|error| known.ok_or(error))?,
         };
-        let none = || ProviderError::Unavailable("it isn't known by its address".to_owned());
+        let none = || ProviderError::Unavailable("OIDC discovery is not configured".to_owned());
         published.issuer.clone().ok_or_else(none)
     }
 
@@ -135,13 +135,13 @@ impl IssuerKeys {
         if let Some((at, failed)) = &*asked
             && at.elapsed() < ASKED_AT_MOST_EVERY
         {
-            let unknown = || ProviderError::Unavailable("asked a moment ago".to_owned());
+            let unknown = || ProviderError::Unavailable("key refresh is rate limited".to_owned());
             return failed.clone().map_or_else(|| issuer.published().ok_or_else(unknown), Err);
         }
         let published = self.published(source).await;
         *asked = Some((Instant::now(), published.as_ref().err().cloned()));
         if let Err(error) = &published {
-            tracing::warn!(issuer = source.url, %error, "the keys of an issuer can't be had; the last ones go on counting");
+            tracing::warn!(issuer = source.url, %error, "failed to refresh the issuer's keys; any cached keys remain in use");
         }
         let published = Arc::new(published?);
         issuer.keep(Arc::clone(&published));
@@ -155,10 +155,12 @@ impl IssuerKeys {
             let own = source.url.strip_suffix('/').unwrap_or(&source.url);
             let document = self.provider.document(&format!("{own}{DISCOVERY_PATH}"), ca_pem).await?;
             let found: Discovered = serde_json::from_slice(&document)
-                .map_err(|_| unusable("its discovery document has no issuer or no jwks_uri"))?;
+                .map_err(|_| unusable("the discovery document is malformed or lacks issuer or jwks_uri"))?;
             // Prevents one issuer from impersonating another (OpenID Connect Discovery 1.0, section 4.3).
             if found.issuer.strip_suffix('/').unwrap_or(&found.issuer) != own {
-                return Err(unusable("its discovery document is that of another issuer"));
+                return Err(unusable(
+                    "the issuer in the discovery document does not match the configured URL",
+                ));
             }
             let url = super::checked_url("jwks_uri", &found.jwks_uri);
             (url.map_err(|error| ProviderError::Unavailable(error.to_string()))?, Some(found))
@@ -167,7 +169,7 @@ impl IssuerKeys {
         };
         let document = self.provider.document(&url, ca_pem).await?;
         let keys = KeySet::of_jwks(&document).filter(|keys| !keys.is_empty());
-        let keys = keys.ok_or_else(|| unusable("it publishes no key that tokens are signed with"))?;
+        let keys = keys.ok_or_else(|| unusable("the JWKS contains no supported signing key"))?;
         Ok(Published { keys, issuer, at: Instant::now() })
     }
 
@@ -261,7 +263,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_unknown_key_is_asked_for_now_and_then_however_many_tokens_name_one() {
+    async fn rate_limits_key_refresh() {
         let publisher = Arc::new(Publisher::default());
         publisher.publish(Some("1"));
         let keys = IssuerKeys::new(Arc::clone(&publisher) as Arc<_>);
@@ -279,7 +281,7 @@ mod tests {
 
     /// Regression test: after an issuer reused a key ID, its tokens were rejected until the cache expired.
     #[tokio::test(start_paused = true)]
-    async fn a_new_key_under_the_old_name_is_found_as_soon_as_any_other() {
+    async fn refreshes_reused_key_id() {
         let publisher = Arc::new(Publisher::default());
         publisher.publish(Some("other 1"));
         let keys = IssuerKeys::new(Arc::clone(&publisher) as Arc<_>);
@@ -287,13 +289,13 @@ mod tests {
         publisher.publish(Some("1"));
         publisher.asked();
         assert!(!is_let_in(&keys, "1").await);
-        assert_eq!(publisher.asked(), 0, "an issuer is asked now and then, whatever is signed wrongly");
+        assert_eq!(publisher.asked(), 0, "invalid signatures must not bypass the rate limit");
         tokio::time::advance(ASKED_AT_MOST_EVERY).await;
         assert!(is_let_in(&keys, "1").await);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_last_good_keys_outlive_an_outage() {
+    async fn uses_cached_keys_during_outage() {
         let publisher = Arc::new(Publisher::default());
         let keys = IssuerKeys::new(Arc::clone(&publisher) as Arc<_>);
         assert!(!is_let_in(&keys, "1").await);
@@ -310,7 +312,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_issuer_speaks_for_itself_alone() {
+    async fn rejects_issuer_mismatch() {
         let publisher = Arc::new(Publisher::default());
         publisher.publish(Some("1"));
         let keys = IssuerKeys::new(Arc::clone(&publisher) as Arc<_>);

@@ -17,16 +17,16 @@ const P384_POINT_BYTES: usize = 97;
 /// An error parsing a JWT or verifying its signature.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(super) enum KeyError {
-    #[error("this is no signed JSON web token")]
+    #[error("the token is not a valid signed JWT")]
     Malformed,
-    #[error("the token has more than {} KiB: have the issuer put less into it, such as fewer groups", JWT_BYTES_MAX / 1024)]
+    #[error("the token exceeds {} KiB; configure the issuer to include fewer claims or groups", JWT_BYTES_MAX / 1024)]
     TooLong,
-    #[error("the token is signed by an algorithm that isn't taken here")]
+    #[error("the token's signing algorithm is not allowed")]
     Algorithm,
     /// The issuer may have rotated its keys.
-    #[error("the token is signed with a key that the issuer doesn't publish")]
+    #[error("no known key of the issuer verifies the token's signature")]
     UnknownKey,
-    #[error("the token's signature is wrong")]
+    #[error("the token's signature is invalid")]
     Signature,
 }
 
@@ -38,7 +38,7 @@ pub(super) struct ShownToken<'a> {
 }
 
 impl<'a> ShownToken<'a> {
-    /// `taken`: the algorithms that may have signed it.
+    /// Parses the header and checks that its algorithm is allowed.
     pub(super) fn parse(text: &'a str, taken: &[Algorithm]) -> Result<ShownToken<'a>, KeyError> {
         // Input from a file or pipe often ends in a newline.
         let text = text.trim_ascii();
@@ -213,7 +213,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_token_is_known_by_a_key_in_pem_and_by_a_published_one() {
+    fn verifies_with_pem_and_jwks() {
         let token = signed(Some("1"), &json!({"sub": "a"}));
         for keys in [KeySet::of_pem(&[PUBLIC_PEM.to_owned()]), KeySet::of_jwks(&published("1"))] {
             assert_eq!(verified(&keys.unwrap(), &token).unwrap()["sub"], "a");
@@ -223,7 +223,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn what_nobody_signed_is_refused_before_any_key_is_tried() {
+    fn rejects_unsigned_or_malformed_tokens() {
         let keys = KeySet::of_pem(&[PUBLIC_PEM.to_owned()]).unwrap();
         let part = |value: Value| URL_SAFE_NO_PAD.encode(value.to_string());
         let claims = part(json!({"sub": "a"}));
@@ -247,14 +247,14 @@ pub(super) mod tests {
 
     /// Regression test: a trailing newline was parsed as part of the signature.
     #[test]
-    fn a_token_is_taken_with_the_line_breaks_around_it() {
+    fn ignores_surrounding_whitespace() {
         let keys = KeySet::of_pem(&[PUBLIC_PEM.to_owned()]).unwrap();
         let token = signed(None, &json!({"sub": "a"}));
         assert_eq!(verified(&keys, &format!(" {token}\r\n\n")).unwrap()["sub"], "a");
     }
 
     #[test]
-    fn only_public_keys_are_taken() {
+    fn accepts_only_public_keys() {
         for bad in [PRIVATE_PEM, "none", "-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----"] {
             assert!(KeySet::of_pem(&[PUBLIC_PEM.to_owned(), bad.to_owned()]).is_none(), "{bad}");
         }

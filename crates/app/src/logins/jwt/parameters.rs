@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_encoded_and_nothing_moves_meanwhile() {
+    fn percent_encodes_values() {
         let text = encoded(&[("scope", "openid email"), ("uri", "https://a/?b&c=ü"), ("x", "a-_.~")]);
         assert_eq!(*text, "scope=openid%20email&uri=https%3A%2F%2Fa%2F%3Fb%26c%3D%C3%BC&x=a-_.~");
     }

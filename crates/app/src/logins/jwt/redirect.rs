@@ -23,7 +23,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn people_are_led_where_the_role_says_and_nowhere_else() {
+    fn enforces_redirect_allowlist() {
         let allowed =
             ["https://vault.example/ui/signed-in", "http://localhost:8250/oidc/callback"].map(str::to_owned);
         for good in [

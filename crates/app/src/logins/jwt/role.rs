@@ -79,12 +79,12 @@ fn check(role: &JwtRole) -> Result<(), AppError> {
     if role.user_claim.is_empty() {
         return Err(invalid(
             "user_claim",
-            "is missing: it names the claim that says who logs in, such as sub",
+            "is required; set it to the claim that identifies the user, such as sub",
         ));
     }
     check_redirects(role)?;
     if !role.binds_something() && !leaves_all_to_groups(role) {
-        let message = "a role must have bound_audiences, bound_subject or bound_claims: else all tokens of the issuer would do";
+        let message = "a role must have bound_audiences, bound_subject or bound_claims to restrict which tokens it accepts";
         return Err(AppError::Invalid(message.to_owned()));
     }
     let values = role.bound_claims.values();
@@ -101,12 +101,12 @@ fn check(role: &JwtRole) -> Result<(), AppError> {
         ));
     }
     if role.bound_audiences.iter().any(String::is_empty) {
-        return Err(invalid("bound_audiences", "must not be empty texts"));
+        return Err(invalid("bound_audiences", "must not contain empty strings"));
     }
     let lengths = [role.bound_claims.len(), role.claim_mappings.len(), role.bound_audiences.len()];
     if lengths.iter().any(|length| *length > CLAIMS_MAX) {
         return Err(AppError::Invalid(format!(
-            "a role takes at most {CLAIMS_MAX} audiences, claims and mappings each"
+            "bound_audiences, bound_claims and claim_mappings are each limited to {CLAIMS_MAX} entries"
         )));
     }
     Ok(())
@@ -117,16 +117,16 @@ fn check_redirects(role: &JwtRole) -> Result<(), AppError> {
     let uris = role.allowed_redirect_uris.as_deref().unwrap_or_default();
     if uris.is_empty() == role.is_interactive {
         let rule = if role.is_interactive {
-            "is missing: a role of type oidc needs it"
+            "is required for roles of type oidc"
         } else {
-            "is for roles of type oidc"
+            "is only allowed for roles of type oidc"
         };
         return Err(invalid("allowed_redirect_uris", rule));
     }
     if [uris.len(), role.scopes.as_ref().map_or(0, Vec::len)].iter().any(|length| *length > CLAIMS_MAX) {
         return Err(invalid(
             "allowed_redirect_uris",
-            format_args!("and oidc_scopes take at most {CLAIMS_MAX} each"),
+            format_args!("and oidc_scopes are each limited to {CLAIMS_MAX} entries"),
         ));
     }
     uris.iter().try_for_each(|uri| checked_url("allowed_redirect_uris", uri).map(drop))
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_role_that_binds_nothing_is_refused_when_it_is_made() {
+    fn rejects_role_without_bindings() {
         let audience = Some(vec!["vault".to_owned()]);
         assert!(JwtRoleInput { bound_audiences: audience.clone(), ..input() }.apply(None).is_ok());
         for bad in [
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_role_for_people_says_where_they_are_led_and_who_has_what() {
+    fn validates_oidc_roles() {
         let uris = |uri: &str| Some(vec![uri.to_owned()]);
         let people = || JwtRoleInput {
             allowed_redirect_uris: uris("https://vault.example/ui/signed-in"),
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_can_t_take_the_last_bound_away() {
+    fn rejects_removing_last_binding() {
         let bound = JwtRoleInput { bound_claims: claims(&["main"]), ..input() }.apply(None).unwrap();
         let unbound = JwtRoleInput { bound_claims: Some(BTreeMap::new()), ..JwtRoleInput::default() };
         assert!(unbound.apply(Some(bound.clone())).is_err());

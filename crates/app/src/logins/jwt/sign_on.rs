@@ -41,7 +41,7 @@ pub struct SignOn<'a> {
 pub struct SignedOn<'a> {
     pub state: &'a str,
     pub code: Zeroizing<String>,
-    /// Who says so, where that is said (RFC 9207).
+    /// The `iss` parameter, if present (RFC 9207).
     pub issuer: Option<&'a str>,
     pub client_nonce: &'a str,
 }
@@ -113,7 +113,7 @@ impl Logins {
         let begun = self.open_state(mounted.name(), brought.client_nonce, brought.state)?;
         let now = self.replica.now(&self.replica.view())?;
         begun.filter(|begun| !begun.is_over(now)).ok_or_else(|| {
-            let reason = "this sign-in wasn't begun here, or took too long: begin anew";
+            let reason = "the sign-in state is invalid or expired; sign in again";
             LoginError::not_admitted("unknown or old sign-in", reason)
         })
     }
@@ -150,7 +150,8 @@ impl Logins {
     }
 
     async fn client(&self, mounted: &Mounted, config: JwtConfig) -> Result<Client, LoginError> {
-        let none = || LoginError::UnknownRole("nobody signs in by OpenID Connect with this login method");
+        let none =
+            || LoginError::UnknownRole("this auth method is not configured for OpenID Connect sign-in");
         let (id, source) = config.client_id.clone().zip(Source::of(&config)).ok_or_else(none)?;
         let issuer = self.issuer_keys.discovered(&source).await.map_err(no_issuer)?;
         let secret = config.client_secret.as_ref();
@@ -187,12 +188,14 @@ impl Logins {
         let answer = self.provider.ask(question).await.map_err(|error| match error {
             ProviderError::Refused => LoginError::not_admitted(
                 "code of a sign-in",
-                "the issuer doesn't take the code: it was used already, or the method's client id or secret is wrong",
+                "the issuer rejected the authorization code: it may be expired or already used, or the client ID or secret \
+                 may be wrong",
             ),
             other => no_issuer(other),
         })?;
-        serde_json::from_slice(&answer)
-            .map_err(|_| no_issuer(ProviderError::Unavailable("it gives no id_token for a code".to_owned())))
+        serde_json::from_slice(&answer).map_err(|_| {
+            no_issuer(ProviderError::Unavailable("the token response has no valid id_token".to_owned()))
+        })
     }
 
     async fn told_of_person(
@@ -205,7 +208,8 @@ impl Logins {
         let question =
             ProviderQuestion { url, ca_pem: client.config.ca_pem.as_deref(), authorization, form: None };
         let told = self.provider.ask(question).await.map_err(no_issuer)?;
-        let unreadable = || ProviderError::Unavailable("it tells of people in no JSON".to_owned());
+        let unreadable =
+            || ProviderError::Unavailable("the userinfo response is not a JSON object".to_owned());
         serde_json::from_slice(&told).map(Some).map_err(|_| no_issuer(unreadable()))
     }
 }
@@ -225,7 +229,7 @@ fn check_redirect(role: &JwtRole, uri: &str) -> Result<(), LoginError> {
     if redirect::is_allowed(role.allowed_redirect_uris.as_deref().unwrap_or_default(), uri) {
         return Ok(());
     }
-    let reason = "the redirect_uri is none of the role's allowed_redirect_uris";
+    let reason = "redirect_uri is not in the role's allowed_redirect_uris";
     Err(LoginError::not_admitted("redirect of a sign-in", reason))
 }
 
@@ -243,5 +247,5 @@ fn refused(refusal: &ClaimRefusal) -> LoginError {
 }
 
 fn no_issuer(error: ProviderError) -> LoginError {
-    AppError::unavailable("the issuer can't be asked now", error).into()
+    AppError::unavailable("the request to the issuer failed", error).into()
 }

@@ -28,7 +28,7 @@ use crate::secrets::Secrets;
 use crate::secrets::change::changed_secret;
 use crate::secrets::key_timeout::KeyTimeout;
 
-/// Longest that one attempt may take; the state counts it as running a little longer.
+/// Timeout for one attempt, shorter than the time for which the state considers it running.
 pub(super) const ATTEMPT_WITHIN: Duration = Duration::from_secs(ATTEMPT_MAX.get() * 3 / 4);
 
 /// The decrypted credentials needed to apply a pending version.
@@ -38,7 +38,7 @@ struct PendingLogin {
     password: Plaintext,
 }
 
-/// An attempt that didn't make the pending version current.
+/// A rotation attempt that failed.
 #[derive(Debug)]
 pub struct FailedAttempt {
     /// The secret at the start of the attempt.
@@ -84,7 +84,7 @@ impl From<ChangeError> for AttemptError {
     fn from(error: ChangeError) -> AttemptError {
         match error {
             ChangeError::Refused(Refusal::TooManyVersions) => {
-                AttemptError::of(RotationFault::TooManyVersions, "no room for another version")
+                AttemptError::of(RotationFault::TooManyVersions, "version limit reached")
             }
             ChangeError::Failed(error) => {
                 AttemptError::of(RotationFault::Cluster, error.detail().unwrap_or_default())
@@ -95,7 +95,7 @@ impl From<ChangeError> for AttemptError {
 }
 
 impl From<AppError> for AttemptError {
-    /// From opening and sealing; changes have failures of their own.
+    /// Classifies encryption and decryption errors.
     fn from(error: AppError) -> AttemptError {
         let fault = match error {
             AppError::Unavailable { .. } | AppError::Misconfigured { .. } => RotationFault::KeyManagement,
@@ -147,8 +147,9 @@ impl Secrets {
             Err(error) => return Err(FailedAttempt { secret, attempt: None, error }),
         };
         let applied = timeout(ATTEMPT_WITHIN, self.apply(&begun, dependencies)).await;
-        let applied =
-            applied.unwrap_or_else(|_| Err(AttemptError::of(RotationFault::TimedOut, "the attempt")));
+        let applied = applied.unwrap_or_else(|_| {
+            Err(AttemptError::of(RotationFault::TimedOut, "rotation attempt exceeded its deadline"))
+        });
         applied.map_err(|error| {
             let attempt = begun.pending().map(|pending| pending.attempts);
             FailedAttempt { secret: begun, attempt, error }
@@ -195,7 +196,10 @@ impl Secrets {
             applied.map_err(|fault| told_apart(fault, before.err()))?;
             reached("rotation", "applied").await;
             if dependencies.target.prove(target, &role, &password).await? == Proof::Refused {
-                return Err(AttemptError::of(RotationFault::NotProven, "refused right after it was applied"));
+                return Err(AttemptError::of(
+                    RotationFault::NotProven,
+                    "login failed immediately after the password change",
+                ));
             }
         }
         reached("rotation", "proved").await;
@@ -258,11 +262,11 @@ impl Secrets {
         number: VersionNumber,
     ) -> Result<(Plaintext, Plaintext), AppError> {
         let version = versions::get(&**view, &secret.name, number)?
-            .ok_or_else(|| AppError::internal(format!("secret {} lacks a version", secret.name)))?;
+            .ok_or_else(|| AppError::internal(format!("secret {} is missing a version", secret.name)))?;
         match self.sealing.open(secret, number, &version.sealed).await? {
             Material::UserPass { username, password } => Ok((username, password)),
             Material::Opaque(_) | Material::Map(_) => {
-                Err(AppError::internal("a secret of another format with a target"))
+                Err(AppError::internal("secret has a target but is not in userpass format"))
             }
         }
     }

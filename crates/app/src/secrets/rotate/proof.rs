@@ -30,10 +30,12 @@ impl Secrets {
         dependencies: &RotationDependencies,
     ) -> Result<(), AttemptError> {
         let proved = timeout(ATTEMPT_WITHIN, self.prove_current(secret, dependencies)).await;
-        match proved.unwrap_or_else(|_| Err(AttemptError::of(RotationFault::TimedOut, "the proof")))? {
+        match proved.unwrap_or_else(|_| {
+            Err(AttemptError::of(RotationFault::TimedOut, "password verification exceeded its deadline"))
+        })? {
             Proof::Accepted => {}
             Proof::Refused => {
-                let detail = "the password that was given; the one of before is kept";
+                let detail = "the supplied password was rejected; the previous one is retained";
                 return Err(AttemptError::of(RotationFault::LoginRefused, detail));
             }
         }
@@ -51,7 +53,7 @@ impl Secrets {
         dependencies: &RotationDependencies,
     ) -> Result<Proof, AttemptError> {
         let Some(target) = &secret.target else {
-            return Err(AttemptError::of(RotationFault::Internal, "no target to ask"));
+            return Err(AttemptError::of(RotationFault::Internal, "the secret has no target"));
         };
         let view = self.replica.view();
         let opened = self.open_login(&view, secret, secret.current);

@@ -24,7 +24,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(25);
 const LOOK_INTERVAL: Duration = Duration::from_millis(25);
 
 /// The error returned if a concurrent change replaced the new password.
-const OVERTAKEN: &str = "the secret was given another password meanwhile; read it, or rotate it again";
+const OVERTAKEN: &str = "the password was changed concurrently; read the secret, or rotate it again";
 
 /// A secret with a pending version. The nonce distinguishes it from other versions with the same number.
 pub(super) struct Prepared {
@@ -49,7 +49,7 @@ impl Secrets {
         audit: &mut AuditContext,
     ) -> Result<OpenedSecret, AppError> {
         if !self.changes_targets {
-            let message = "this vault leaves databases alone: VAULT_ROTATION_ENABLED is false";
+            let message = "database rotation is disabled: VAULT_ROTATION_ENABLED is false";
             return Err(AppError::Conflict(message.to_owned()));
         }
         let name = permit.name_for(Action::Rotate)?;
@@ -67,7 +67,10 @@ impl Secrets {
                 Err(other) => return Err(other.into()),
             }
         }
-        Err(AppError::unavailable("the secret is being changed by many at once", "version conflicts"))
+        Err(AppError::unavailable(
+            "too many concurrent changes to this secret; try again",
+            "version conflicts",
+        ))
     }
 
     async fn hasten(
@@ -133,8 +136,9 @@ impl Secrets {
                 return Err(not_in_place(&secret));
             }
             if Instant::now() >= until {
-                let message = "the new password is still being applied; its metadata tells how that goes";
-                return Err(AppError::unavailable(message, "the leader hasn't ended the attempt"));
+                let message =
+                    "the new password is still being applied; check the secret's metadata for progress";
+                return Err(AppError::unavailable(message, "timed out waiting for the rotation attempt"));
             }
             drop(view);
             tokio::time::sleep(LOOK_INTERVAL).await;
@@ -145,7 +149,7 @@ impl Secrets {
 fn not_in_place(secret: &Secret) -> AppError {
     let fault = secret.rotation.as_ref().and_then(|rotation| rotation.last_fault);
     let why = fault.map_or("", RotationFault::message);
-    let message = format!("the new password is not in place yet and will be tried again: {why}");
+    let message = format!("the rotation failed and will be retried: {why}");
     AppError::unavailable(message, fault.map_or("", RotationFault::as_str))
 }
 
@@ -153,6 +157,6 @@ fn not_in_place(secret: &Secret) -> AppError {
 pub(super) fn pending_secret(effect: Effect) -> Result<Secret, ChangeError> {
     match effect {
         Effect::Pending(secret) => Ok(*secret),
-        _ => Err(AppError::internal("a command on a pending version had another effect").into()),
+        _ => Err(AppError::internal("unexpected result from rotation command").into()),
     }
 }

@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn calls_begin_as_far_apart_as_the_pace_says() {
+    async fn spaces_calls_evenly() {
         let begun = Instant::now();
         let rate = RateLimit::new(Some(10));
         futures::future::join_all((0..21).map(|_| rate.turn())).await;
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn time_that_nobody_used_is_not_made_up_for() {
+    async fn does_not_burst_after_idle() {
         let rate = RateLimit::new(Some(10));
         tokio::time::sleep(Duration::from_secs(60)).await;
         let begun = Instant::now();
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn without_a_pace_nobody_waits() {
+    async fn unlimited_rate_never_waits() {
         let begun = Instant::now();
         let rate = RateLimit::new(None);
         futures::future::join_all((0..1_000).map(|_| rate.turn())).await;
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn pauses_double_up_to_half_a_minute_and_end_the_pass_after_three() {
+    async fn backs_off_then_gives_up() {
         let (failures, mut pauses) = (FailureTracker::default(), Vec::new());
         loop {
             // Eight concurrent failures trigger one backoff.
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn only_refusals_in_a_row_end_a_pass() {
+    fn counts_only_consecutive_rejections() {
         let failures = FailureTracker::default();
         (1..REFUSALS_MAX).for_each(|_| failures.refusal());
         assert!(!failures.are_too_many());

@@ -94,7 +94,7 @@ impl Pass<'_> {
                 return Ok(PassEnd::Interrupted);
             }
         }
-        tracing::error!(pass = self.number, "re-wrapping is given up for now: too much failed in a row");
+        tracing::error!(pass = self.number, "stopping the rewrap pass after too many consecutive failures");
         Ok(PassEnd::Done)
     }
 
@@ -175,7 +175,7 @@ impl Pass<'_> {
                 }
                 Ok(key) => {
                     let error = format!(
-                        "this node wraps by the master key {}, the pass is for {}; all nodes must be set to one",
+                        "this node uses master key {}, but the pass targets {}; configure the same key on all nodes",
                         key.key_id, self.target.kms_key_id
                     );
                     self.note_refusal(of, &error);
@@ -204,20 +204,24 @@ impl Pass<'_> {
         match self.replica.propose_recorded(Command::RewrapKeys(command)).await? {
             Outcome::Applied(Effect::Rewrapped(_)) => Ok(PassEnd::Done),
             Outcome::Refused(Refusal::RewrapEnded) => Ok(PassEnd::Interrupted),
-            other => Err(AppError::internal(format!("a command on re-wrapping came to {other:?}"))),
+            other => Err(AppError::internal(format!("unexpected result from rewrap command: {other:?}"))),
         }
     }
 
     fn note_refusal(&self, of: &dyn Display, error: &dyn Display) {
         self.failures.refusal();
         if self.named.fetch_add(1, Ordering::Relaxed) < NAMED_FAILURES_MAX {
-            tracing::error!(pass = self.number, "the data key of {of} can't be re-wrapped: {error}");
+            tracing::error!(pass = self.number, "failed to rewrap the data key of {of}: {error}");
         }
     }
 
     fn note_outage(&self, error: &KmsError) {
         if let Some(pause) = self.failures.outage() {
-            tracing::warn!(pass = self.number, pause_secs = pause.as_secs(), "re-wrapping pauses: {error}");
+            tracing::warn!(
+                pass = self.number,
+                pause_secs = pause.as_secs(),
+                "rewrap pass is backing off: {error}"
+            );
         }
     }
 
@@ -242,7 +246,7 @@ impl Pass<'_> {
     }
 }
 
-/// What comes within [`GATHER`].
+/// Collects the results that arrive within [`GATHER`].
 async fn gather(tried: &mut (impl Stream<Item = VersionOutcome> + Unpin)) -> Batch {
     let mut batch = Batch::default();
     let until = Instant::now() + GATHER;

@@ -133,7 +133,7 @@ impl RotationAttempts {
             tracing::error!("rotation: {error}");
         }
         if let Err(unnoted) = self.note(&secret, attempt, &error).await {
-            tracing::warn!(secret = %secret.name, "the state could not be told of it: {unnoted}");
+            tracing::warn!(secret = %secret.name, "failed to record the rotation failure: {unnoted}");
             let now = self.replica.now(&self.replica.view()).unwrap_or_default();
             self.failing.failed(&secret.name, now);
         }

@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_fails_is_tried_again_after_a_pause_that_doubles_up_to_five_minutes() {
+    fn backs_off_up_to_five_minutes() {
         let (failing, name) = (FailingSecrets::default(), SecretName::parse("a").unwrap());
         let mut pauses = Vec::new();
         for _ in 0..10 {

@@ -1,4 +1,4 @@
-//! Policies, tokens of logins, and what else lets others in.
+//! Tests for policies, service tokens and auth settings.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -34,7 +34,7 @@ type Table = BTreeMap<Vec<u8>, Vec<u8>>;
 const CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 7));
 const MAC: GrantMac = GrantMac::from_bytes([9; 32]);
 
-/// A vault with the admin token `bootstrap-admin`, whose fingerprint is that of 0.
+/// A vault with the admin token `bootstrap-admin`, whose fingerprint is derived from 0.
 #[derive(Clone)]
 struct Vault {
     rows: Table,
@@ -94,7 +94,7 @@ impl Vault {
         records
     }
 
-    /// Restores everything, by the token of `caller`.
+    /// Runs a full restore as `caller`.
     fn restore(
         &mut self,
         records: Vec<ContentRecord>,
@@ -128,7 +128,7 @@ impl Vault {
         self.run(Command::RevokeToken(RevokeToken { name: TokenName::parse(name).unwrap() })).unwrap();
     }
 
-    /// Sweeps until nothing is due; says how much was.
+    /// Sweeps until nothing is due and returns the total swept.
     fn sweep(&mut self) -> u64 {
         let mut swept = 0;
         loop {
@@ -159,7 +159,7 @@ impl Vault {
         Timestamp::from_unix_ms(self.now_ms)
     }
 
-    /// The rows as commands see them.
+    /// Returns the logical rows.
     fn seen(&self) -> Table {
         let bank = Slot::in_use(&self.rows).unwrap();
         bank.seen(self.rows.clone().into_iter().collect()).into_iter().collect()
@@ -170,7 +170,7 @@ fn accessor(byte: u8) -> Accessor {
     Accessor::from_bytes([byte; 16])
 }
 
-/// That of the service tokens in these tests.
+/// Derives a test token's fingerprint from its accessor.
 fn fingerprint_of(accessor: Accessor) -> TokenFingerprint {
     TokenFingerprint::of(accessor.as_bytes())
 }
@@ -179,7 +179,7 @@ fn text(text: &str) -> TokenText {
     TokenText::parse(text).unwrap()
 }
 
-/// A token without a parent that lives for ever, as `auth/token/create` makes one for an admin.
+/// Returns the grant of a non-expiring orphan token.
 fn grant(accessor: Accessor) -> TokenGrant {
     TokenGrant {
         accessor,

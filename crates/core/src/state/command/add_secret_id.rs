@@ -17,7 +17,7 @@ pub struct AddSecretId {
     pub role: AuthName,
     #[n(2)]
     pub grant: SecretIdGrant,
-    /// Over [`SecretIdGrant::granted`].
+    /// MAC over [`SecretIdGrant::granted`].
     #[n(3)]
     pub mac: GrantMac,
 }
@@ -42,7 +42,7 @@ impl AddSecretId {
     }
 }
 
-/// Whether the role of this name is still this very one.
+/// Returns whether the named role still has the expected ID.
 pub(super) fn is_role(
     rows: &dyn Rows,
     mount: &AuthName,

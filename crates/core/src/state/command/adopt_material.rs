@@ -10,7 +10,7 @@ use crate::time::Timestamp;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct AdoptMaterial {
-    /// With material, which is applied.
+    /// An update with a value that is marked as already applied.
     #[n(0)]
     pub change: UpdateSecret,
     /// The version number used for sealing. Must equal the secret's

@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn heads_are_kept_by_node_in_the_order_of_their_records() {
+    fn orders_heads_per_node() {
         let mut heads = Heads::default();
         for (node_id, seq) in [(2, 5), (1, 300), (2, 256), (1, 70_000)] {
             assert_eq!(heads.anchor(node_id, seq, 1, false), Effect::Done.outcome());
@@ -90,22 +90,22 @@ mod tests {
 
     /// Otherwise a node with a truncated trail could overwrite the evidence.
     #[test]
-    fn a_head_that_does_not_lie_ahead_is_refused_unless_it_is_said_to_be_of_another_trail() {
+    fn stale_head_requires_new_trail() {
         let mut heads = Heads::default();
         heads.anchor(1, 10, 1, false);
-        assert_eq!(heads.anchor(1, 10, 1, false), Effect::Done.outcome(), "the same again");
+        assert_eq!(heads.anchor(1, 10, 1, false), Effect::Done.outcome(), "anchoring is idempotent");
         for (seq, byte) in [(10, 2), (9, 1)] {
             assert_eq!(heads.anchor(1, seq, byte, false), Refusal::AuditHeadPassed.outcome());
         }
         assert_eq!(heads.kept(1), [(1, 10, 1)]);
         heads.anchor(1, 3, 7, true);
         heads.anchor(1, 4, 8, false);
-        assert_eq!(heads.kept(1), [(1, 10, 1), (2, 3, 7), (2, 4, 8)], "what was anchored before stays");
+        assert_eq!(heads.kept(1), [(1, 10, 1), (2, 3, 7), (2, 4, 8)], "earlier anchors are retained");
     }
 
     /// Only `kept_from` changes if retention is reduced and no new records have been written.
     #[test]
-    fn the_same_head_takes_another_beginning() {
+    fn updates_retention_start() {
         let mut heads = Heads::default();
         for kept_from in [1, 7] {
             let (hash, kept) = ([1; 32], Some(kept_from));
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_go_where_there_are_too_many() {
+    fn prunes_oldest_heads() {
         let mut heads = Heads::default();
         let count = AUDIT_HEADS_PER_NODE_MAX as u64 + 3;
         for seq in 1..=count {
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn of_too_many_trails_the_first_stay_and_the_newest_tells_how_many_there_were() {
+    fn keeps_earliest_and_latest_trails() {
         let mut heads = Heads::default();
         let count = AUDIT_TRAILS_PER_NODE_MAX as u64 + 5;
         for trail in 1..=count {

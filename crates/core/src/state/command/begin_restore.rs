@@ -13,7 +13,7 @@ pub struct BeginRestore {
     /// 16 random bytes.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub id: RestoreId,
-    /// As for [`Staging`].
+    /// See [`Staging::prefix`].
     #[n(1)]
     pub prefix: Option<String>,
     #[n(2)]

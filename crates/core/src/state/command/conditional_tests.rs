@@ -48,7 +48,7 @@ fn conditional(command: Command, settings_revision: Option<u64>, id: Option<u8>)
 }
 
 #[test]
-fn a_write_that_was_authorized_before_a_settings_change_is_refused() {
+fn rejects_stale_settings_revision() {
     let mut rows = at_level(CONDITIONS_SINCE);
     run(&mut rows, 0, create_metadata("a")).unwrap();
     assert_eq!(run(&mut rows, 0, conditional(delete("a"), Some(0), None)), Err(Refusal::SettingsChanged));
@@ -56,14 +56,14 @@ fn a_write_that_was_authorized_before_a_settings_change_is_refused() {
 }
 
 #[test]
-fn no_revision_is_stored_while_older_members_remain() {
+fn omits_revision_at_older_levels() {
     let mut rows = at_level(CONDITIONS_SINCE - 1);
     run(&mut rows, 0, create_metadata("a")).unwrap();
     assert_eq!(meta::settings_revision(&rows), Ok(0));
 }
 
 #[test]
-fn a_key_applies_once_until_its_receipt_expires() {
+fn deduplicates_until_receipt_expires() {
     let mut rows = at_level(CONDITIONS_SINCE);
     let keyed = |name, id| conditional(delete(name), None, Some(id));
     assert_eq!(run(&mut rows, 0, keyed("a", 1)), Err(Refusal::SecretNotFound), "leaves no receipt");
@@ -79,7 +79,7 @@ fn a_key_applies_once_until_its_receipt_expires() {
 }
 
 #[test]
-fn the_encoding_is_stable_and_does_not_nest() {
+fn encoding_is_stable_and_rejects_nesting() {
     let command = conditional(delete("a"), Some(7), Some(1));
     let bytes = minicbor::to_vec(&command).unwrap();
     let golden = format!("821850818382058181616107825820{}5820{}", "01".repeat(32), "09".repeat(32));

@@ -57,7 +57,7 @@ impl CreateSecret {
         self.target.is_some() || self.generator.is_some()
     }
 
-    /// The same, at a later level.
+    /// Whether the command requires feature level `RULES_SINCE`.
     pub(super) const fn needs_rules(&self) -> bool {
         matches!(&self.generator, Some(generator) if generator.has_rules())
     }

@@ -1,5 +1,5 @@
-//! Members of several builds apply one log while a cluster is upgraded. So below the newest level, rows are what they always
-//! were, byte for byte: the digests were made by the builds that knew no higher level.
+//! Different builds apply the same log during an upgrade, so rows at older feature levels must stay byte-identical. The
+//! expected digests come from builds at those levels.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
@@ -21,10 +21,10 @@ use crate::wrap::{WrapEpoch, wrapped_fingerprint};
 
 type Table = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// Changes of one run, refused ones included.
+/// Steps per run, including refused commands.
 const STEPS: usize = 500;
 
-/// The same numbers on every machine and with every version of every library (xorshift64*, Marsaglia 2003).
+/// A portable, deterministic random number generator (xorshift64*).
 struct Numbers(u64);
 
 impl Numbers {
@@ -75,7 +75,7 @@ impl Cluster {
         cluster
     }
 
-    /// Applies what a cluster of this level would take.
+    /// Applies the command if the feature level allows it.
     fn run(&mut self, command: Command) {
         if command.level() > self.level {
             return;
@@ -86,7 +86,7 @@ impl Cluster {
         self.digest.update([u8::from(matches!(outcome, Outcome::Applied(_)))]);
     }
 
-    /// Takes the rows into the digest as they are now.
+    /// Adds the current rows to the digest.
     fn note(&mut self) {
         for (key, row) in &self.rows {
             self.digest.update((key.len() as u64).to_be_bytes());
@@ -96,7 +96,7 @@ impl Cluster {
         }
     }
 
-    /// What is current and what is accepted, the rows of the versions alone have always said.
+    /// Checks that reads agree with the version rows.
     fn check_reads(&self) {
         let (rows, now) = (self.seen(), Timestamp::from_unix_ms(self.now_ms));
         for secret in secrets::page(&rows, "", None, 100).unwrap() {
@@ -108,7 +108,7 @@ impl Cluster {
         }
     }
 
-    /// The rows as commands see them.
+    /// Returns the logical rows.
     fn seen(&self) -> Table {
         let bank = Slot::in_use(&self.rows).unwrap();
         bank.seen(self.rows.clone().into_iter().collect()).into_iter().collect()
@@ -214,7 +214,7 @@ fn create(name: SecretName, mark: u8, level: u32) -> Command {
     })
 }
 
-/// Whatever can be done with a secret that is there.
+/// Selects a command for an existing secret.
 fn change(secret: &Secret, choice: u64, mark: u8) -> Command {
     let (name, id, expected) = (secret.name.clone(), secret.id, secret.current);
     let attempt = secret.pending().map_or(0, |pending| pending.attempts);
@@ -272,7 +272,7 @@ fn update(secret: &Secret, mark: u8) -> UpdateSecret {
 }
 
 #[test]
-fn below_the_newest_level_every_row_is_and_means_what_it_always_did() {
+fn older_levels_produce_identical_rows() {
     let digests: Vec<String> = (FIRST_FEATURE_LEVEL..=8)
         .map(|level| {
             let mut cluster = Cluster::at_level(level);

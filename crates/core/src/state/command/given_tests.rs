@@ -1,15 +1,15 @@
-//! Passwords that somebody gives as what a target has.
+//! Tests for passwords that a user claims are already set on the target.
 
 use super::*;
 use crate::limits::FALLBACK_VERSIONS_MAX;
 
-/// An old password, given by mistake, took the place of the only one that logged in, and with no grace period that was gone.
+/// Regression test: without a grace period, supplying an old password erased the only working one.
 #[test]
-fn a_given_password_takes_no_other_s_place_before_it_was_seen_to_log_in() {
+fn keeps_fallback_until_verified() {
     let mut vault = Vault::with_target(0);
     let given = vault.adopt(5).unwrap();
     assert_eq!((given.current.get(), vault.live()), (2, vec![1, 5]));
-    assert_eq!(given.due_at(), Some(Timestamp::from_unix_ms(vault.now_ms)), "a proof is due");
+    assert_eq!(given.due_at(), Some(Timestamp::from_unix_ms(vault.now_ms)), "verification is due");
     vault.fail(None, 1_000).unwrap();
     assert_eq!(vault.live(), [1, 5]);
     vault.check();
@@ -22,12 +22,12 @@ fn a_given_password_takes_no_other_s_place_before_it_was_seen_to_log_in() {
     assert_eq!(vault.confirm(), Err(Refusal::RotationPending));
     let attempt = vault.begin().unwrap();
     vault.promote(attempt).unwrap();
-    assert_eq!(vault.live(), [7], "a rotation is a proof too");
+    assert_eq!(vault.live(), [7], "a rotation also verifies the password");
     vault.check();
 }
 
 #[test]
-fn a_given_password_leaves_a_pending_one_that_the_database_may_have() {
+fn keeps_attempted_pending_password() {
     let mut vault = Vault::with_target(0);
     vault.prepare(2).unwrap();
     let attempt = vault.begin().unwrap();
@@ -40,7 +40,7 @@ fn a_given_password_leaves_a_pending_one_that_the_database_may_have() {
     assert_eq!((given.current.get(), given.pending(), vault.live()), (3, None, vec![1, 2, 5]));
     vault.check();
 
-    // Where it was refused, the database can't have it.
+    // The database cannot be using a password that it rejected.
     let mut vault = Vault::with_target(0);
     vault.prepare(2).unwrap();
     let attempt = vault.begin().unwrap();
@@ -50,7 +50,7 @@ fn a_given_password_leaves_a_pending_one_that_the_database_may_have() {
 }
 
 #[test]
-fn of_many_given_passwords_the_last_that_logged_in_stays_longest() {
+fn keeps_last_verified_password() {
     let mut vault = Vault::with_target(0);
     for mark in 10..40 {
         vault.adopt(mark).unwrap();
@@ -58,9 +58,9 @@ fn of_many_given_passwords_the_last_that_logged_in_stays_longest() {
     let live = vault.live();
     assert_eq!((live.len(), live[0], live[1]), (FALLBACK_VERSIONS_MAX + 1, 1, 32));
     vault.update(None, Some(Setting::Clear), None).unwrap();
-    assert_eq!(vault.live(), live, "who takes the target away says nothing of the password");
+    assert_eq!(vault.live(), live, "removing the target does not verify the password");
     let next = Timestamp::from_unix_ms(vault.now_ms).plus(Seconds::new(INTERVAL));
-    assert_eq!(vault.secret().due_at(), Some(next), "nor asks for a rotation");
+    assert_eq!(vault.secret().due_at(), Some(next), "removing the target does not trigger a rotation");
     vault.rotate().unwrap();
     assert_eq!(vault.live(), [8]);
     vault.check();

@@ -1,4 +1,4 @@
-//! The bytes of what stands in the log: written once, read by every later build.
+//! Golden encodings of log entries, which all later builds must be able to read.
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 
@@ -25,13 +25,13 @@ const ORIGIN: Origin = Origin { node_id: 3, session: 0x0123_4567_89ab_cdef, sequ
 
 const MAC: Option<GrantMac> = Some(GrantMac::from_bytes([9; 32]));
 
-/// The lines of a file of vectors that aren't remarks.
+/// Returns the non-comment lines of a test vector file.
 pub(super) fn lines(vectors: &str) -> Vec<&str> {
     vectors.lines().filter(|line| !line.starts_with('#')).collect()
 }
 
 #[test]
-fn an_unknown_command_is_an_error_and_not_skipped() {
+fn rejects_unknown_command() {
     let mut bytes = Vec::new();
     let mut encoder = minicbor::Encoder::new(&mut bytes);
     encoder.array(2).unwrap().u64(1).unwrap().array(2).unwrap().u32(99).unwrap().array(0).unwrap();
@@ -41,7 +41,7 @@ fn an_unknown_command_is_an_error_and_not_skipped() {
 
 /// The bytes of every command at level 1: a log written by this build must be readable by all later ones.
 #[test]
-fn the_commands_of_level_1_are_these_bytes() {
+fn level_1_encoding_is_stable() {
     let expected = lines(include_str!("../../../tests/vectors/commands_level_1.txt"));
     let encoded: Vec<String> = one_of_each_of_level_1()
         .into_iter()
@@ -52,21 +52,21 @@ fn the_commands_of_level_1_are_these_bytes() {
 }
 
 #[test]
-fn what_level_2_adds_is_these_bytes() {
+fn level_2_encoding_is_stable() {
     let expected = lines(include_str!("../../../tests/vectors/commands_level_2.txt"));
     let encoded = level_2_additions().map(|proposal| hex::encode(proposal.encode().unwrap()));
     assert_eq!(encoded.to_vec(), expected, "\n{}\n", encoded.join("\n"));
 }
 
 #[test]
-fn what_level_3_adds_is_these_bytes() {
+fn level_3_encoding_is_stable() {
     let expected = lines(include_str!("../../../tests/vectors/commands_level_3.txt"));
     let encoded = level_3_additions().map(|proposal| hex::encode(proposal.encode().unwrap()));
     assert_eq!(encoded.to_vec(), expected, "\n{}\n", encoded.join("\n"));
 }
 
 #[test]
-fn what_level_4_adds_is_these_bytes() {
+fn level_4_encoding_is_stable() {
     let expected = lines(include_str!("../../../tests/vectors/commands_level_4.txt"));
     let encoded: Vec<String> =
         level_4_additions().iter().map(|proposal| hex::encode(proposal.encode().unwrap())).collect();
@@ -75,7 +75,7 @@ fn what_level_4_adds_is_these_bytes() {
 }
 
 #[test]
-fn what_level_5_adds_is_these_bytes() {
+fn level_5_encoding_is_stable() {
     let expected = lines(include_str!("../../../tests/vectors/commands_level_5.txt"));
     let encoded: Vec<String> =
         level_5_additions().iter().map(|proposal| hex::encode(proposal.encode().unwrap())).collect();
@@ -84,7 +84,7 @@ fn what_level_5_adds_is_these_bytes() {
 }
 
 #[test]
-fn what_level_6_adds_is_these_bytes() {
+fn level_6_encoding_is_stable() {
     let expected = lines(include_str!("../../../tests/vectors/commands_level_6.txt"));
     let encoded: Vec<String> =
         level_6_additions().iter().map(|proposal| hex::encode(proposal.encode().unwrap())).collect();
@@ -93,7 +93,7 @@ fn what_level_6_adds_is_these_bytes() {
 }
 
 #[test]
-fn what_level_8_adds_is_these_bytes() {
+fn level_8_encoding_is_stable() {
     let expected = lines(include_str!("../../../tests/vectors/commands_level_8.txt"));
     let encoded: Vec<String> =
         level_8_additions().iter().map(|proposal| hex::encode(proposal.encode().unwrap())).collect();
@@ -102,7 +102,7 @@ fn what_level_8_adds_is_these_bytes() {
 }
 
 #[test]
-fn every_golden_proposal_is_read_as_what_it_was_written_from() {
+fn golden_proposals_round_trip() {
     let level_1 =
         one_of_each_of_level_1().into_iter().map(|command| Proposal { stamp: STAMP, command, origin: None });
     let written: Vec<Proposal> = level_1
@@ -132,7 +132,7 @@ fn every_golden_proposal_is_read_as_what_it_was_written_from() {
 
 /// Until the cluster's level is raised, members of level 1 apply what newer ones propose.
 #[test]
-fn a_build_that_knows_no_origins_reads_past_one() {
+fn level_1_decoder_skips_origin() {
     #[derive(Debug, PartialEq, Decode)]
     struct ProposalOfLevel1 {
         #[n(0)]
@@ -172,7 +172,7 @@ fn level_3_additions() -> [Proposal; 5] {
         Command::BeginRewrap(BeginRewrap { target }),
         Command::RewrapKeys(rewrap),
         Command::EndRewrap(EndRewrap { pass: 2 }),
-        // What is sealed once a rotation is known says so.
+        // A version records the master key rotation that was known when it was encrypted.
         Command::RotateSecret(RotateSecret {
             name: secret_name("db/pw"),
             id: SecretId::from_bytes([7; 16]),
@@ -210,7 +210,7 @@ fn level_6_additions() -> Vec<Proposal> {
     commands.into_iter().map(|command| Proposal { stamp: STAMP, command, origin: None }).collect()
 }
 
-/// What backups hold too.
+/// Backups use the same record encoding.
 fn one_record_of_each_kind() -> Vec<ContentRecord> {
     let at = Timestamp::from_unix_ms(7);
     let role = Role { mac: MAC, ..Role::built_in(at).unwrap() };

@@ -73,7 +73,7 @@ fn role(rows: &Table) -> Role {
 }
 
 #[test]
-fn the_integrity_key_is_installed_once_and_only_over_nothing() {
+fn installs_integrity_key_once() {
     assert_eq!(run(&mut Table::new(), install()), Err(Refusal::ClusterNotInitialized));
     let mut rows = initialized();
     assert_eq!(run(&mut rows, install()), Ok(Effect::Done));
@@ -83,7 +83,7 @@ fn the_integrity_key_is_installed_once_and_only_over_nothing() {
 
 /// Otherwise an attacker could delete the key's row on disk and have a new key authenticate forged rows.
 #[test]
-fn no_integrity_key_is_installed_over_secrets_roles_or_tokens() {
+fn rejects_integrity_key_over_existing_data() {
     let secret = CreateSecret {
         name: secret_name("a"),
         id: SecretId::from_bytes([7; 16]),
@@ -110,7 +110,7 @@ fn no_integrity_key_is_installed_over_secrets_roles_or_tokens() {
 }
 
 #[test]
-fn a_row_grants_what_its_command_said() {
+fn row_and_command_share_mac_input() {
     let mut rows = initialized();
     run(&mut rows, Command::CreateRole(create_role())).unwrap();
     assert_eq!((role(&rows).granted(), role(&rows).mac), (create_role().granted(), Some(MAC)));
@@ -125,7 +125,7 @@ fn a_row_grants_what_its_command_said() {
 }
 
 #[test]
-fn new_rules_bring_their_own_mac_for_this_very_role() {
+fn set_rules_replaces_mac() {
     let mut rows = initialized();
     run(&mut rows, Command::CreateRole(create_role())).unwrap();
     let rules = vec![rule("b"), rule("c/*")];
@@ -148,7 +148,7 @@ fn new_rules_bring_their_own_mac_for_this_very_role() {
 }
 
 #[test]
-fn a_revoked_token_has_no_mac_and_a_used_one_keeps_it() {
+fn only_revocation_clears_mac() {
     let mut rows = initialized();
     run(&mut rows, Command::CreateRole(create_role())).unwrap();
     run(&mut rows, Command::IssueToken(issue_token())).unwrap();
@@ -162,7 +162,7 @@ fn a_revoked_token_has_no_mac_and_a_used_one_keeps_it() {
 }
 
 #[test]
-fn no_two_grants_have_the_same_bytes() {
+fn mac_inputs_are_distinct() {
     let role = create_role();
     let roles = [
         role.clone(),

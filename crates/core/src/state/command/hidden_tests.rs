@@ -91,7 +91,7 @@ impl Vault {
 }
 
 #[test]
-fn a_deleted_secret_leaves_its_name_and_comes_back_as_it_was() {
+fn soft_delete_round_trips() {
     let mut vault = Vault::new();
     vault.create_as("db/pw", 1, |create| create.grace_period = Seconds::new(60)).unwrap();
     vault.create("db/pw2", 9).unwrap();
@@ -112,7 +112,7 @@ fn a_deleted_secret_leaves_its_name_and_comes_back_as_it_was() {
 }
 
 #[test]
-fn a_deleted_name_can_be_created_anew_and_both_are_kept_apart() {
+fn deleted_name_can_be_reused() {
     let mut vault = Vault::new();
     let hidden: Vec<_> = (1..=3)
         .map(|mark| {
@@ -141,7 +141,7 @@ fn a_deleted_name_can_be_created_anew_and_both_are_kept_apart() {
 }
 
 #[test]
-fn who_deletes_can_say_which_secret_and_version_is_meant() {
+fn delete_checks_id_and_version() {
     let mut vault = Vault::new();
     let secret = vault.create("a", 1).unwrap();
     let hide = |id, expected| {
@@ -157,7 +157,7 @@ fn who_deletes_can_say_which_secret_and_version_is_meant() {
 }
 
 #[test]
-fn a_deleted_secret_is_removed_for_good_when_its_time_is_over_and_not_before() {
+fn purges_only_after_retention() {
     let mut vault = Vault::new();
     let empty = vault.rows.len();
     vault.create_as("a", 1, automatic).unwrap();
@@ -174,7 +174,7 @@ fn a_deleted_secret_is_removed_for_good_when_its_time_is_over_and_not_before() {
 
 /// An unbounded command would stall every node while it is applied.
 #[test]
-fn no_command_moves_or_purges_more_than_its_share() {
+fn bounds_move_and_purge_size() {
     let mut vault = Vault::new();
     // Fake the size of the first version.
     let enlarge = |vault: &mut Vault, name: &SecretName, bytes| {
@@ -204,7 +204,7 @@ fn no_command_moves_or_purges_more_than_its_share() {
 
 /// Dropping the pending version could lose the database's actual password.
 #[test]
-fn a_rotation_that_was_under_way_goes_on_when_its_secret_is_back() {
+fn undelete_resumes_pending_rotation() {
     let mut vault = Vault::new();
     let with_target = |create: &mut CreateSecret| {
         automatic(create);
@@ -230,7 +230,7 @@ fn a_rotation_that_was_under_way_goes_on_when_its_secret_is_back() {
 }
 
 #[test]
-fn what_was_due_while_a_secret_was_deleted_does_not_replace_it_at_once() {
+fn undelete_reschedules_overdue_rotation() {
     let mut vault = Vault::new();
     vault.create_as("a", 1, automatic).unwrap();
     let hidden = vault.hide("a").unwrap();
@@ -240,7 +240,7 @@ fn what_was_due_while_a_secret_was_deleted_does_not_replace_it_at_once() {
 }
 
 #[test]
-fn a_copy_has_the_whole_history_of_its_source_and_a_life_of_its_own() {
+fn copy_has_independent_history() {
     let mut vault = Vault::new();
     let author = Some(Author::parse("ada").unwrap());
     let create =
@@ -255,7 +255,7 @@ fn a_copy_has_the_whole_history_of_its_source_and_a_life_of_its_own() {
     let history = histories::get(&vault.rows, &copy.name).unwrap().unwrap();
     assert_eq!(history.versions[0].author, author);
     vault.change("b ü", [&[], &[1], &[]]).unwrap();
-    assert_eq!(vault.read("b ü", 1), Some(1), "deleted versions come along");
+    assert_eq!(vault.read("b ü", 1), Some(1), "deleted versions are copied too");
     vault.run(Command::DeleteSecret(DeleteSecret { name: secret_name("a") })).unwrap();
     vault.now_ms += 60_000;
     assert_eq!((vault.expire(), vault.accepted("b ü")), (3, vec![5]));
@@ -263,7 +263,7 @@ fn a_copy_has_the_whole_history_of_its_source_and_a_life_of_its_own() {
 }
 
 #[test]
-fn a_move_leaves_nothing_behind_and_never_takes_another_s_place() {
+fn move_removes_source_and_never_overwrites() {
     let mut vault = Vault::new();
     vault.create_as("a", 1, automatic).unwrap();
     vault.create("taken", 9).unwrap();
@@ -277,7 +277,7 @@ fn a_move_leaves_nothing_behind_and_never_takes_another_s_place() {
 }
 
 #[test]
-fn a_copy_is_of_the_source_as_it_is_at_the_end() {
+fn copy_reflects_final_source() {
     let mut vault = Vault::new();
     vault.create_as("a", 1, |create| create.history = settings(1)).unwrap();
     vault.write("a", 2).unwrap();
@@ -285,29 +285,33 @@ fn a_copy_is_of_the_source_as_it_is_at_the_end() {
     vault.stage(&source, "b", id, [1, 2]).unwrap();
     vault.stage(&source, "b", id, [2, 1]).unwrap();
     vault.check();
-    assert_eq!((vault.names().len(), vault.deleted("")), (1, vec![]), "nobody sees what is being copied");
+    assert_eq!((vault.names().len(), vault.deleted("")), (1, vec![]), "a staged copy is not visible");
     vault.write("a", 3).unwrap();
     assert_eq!(vault.finish(&source, "b", id, true), Err(Refusal::CopyIncomplete));
     vault.stage(&source, "b", id, [3]).unwrap();
     let copied = vault.finish(&source, "b", id, false).unwrap();
-    assert_eq!(vault.finish(&source, "b", id, false), Ok(copied), "said again after an answer was lost");
+    assert_eq!(vault.finish(&source, "b", id, false), Ok(copied), "a retry succeeds");
     assert_eq!(vault.states("b"), [(2, Past), (3, Current)]);
     vault.check();
 }
 
 #[test]
-fn a_copy_that_nobody_goes_on_with_is_removed() {
+fn purges_abandoned_copy() {
     let mut vault = Vault::new();
     let source = vault.create("a", 1).unwrap();
     let id = vault.new_id();
     assert_eq!(vault.finish(&source, "b", id, false), Err(Refusal::CopyGone));
     vault.stage(&source, "b", id, [1]).unwrap();
     let staged = secret_name("b").hidden(id.as_bytes());
-    assert_eq!(vault.undelete(&staged), Err(Refusal::SecretNotFound), "it is no deleted secret");
+    assert_eq!(
+        vault.undelete(&staged),
+        Err(Refusal::SecretNotFound),
+        "a staged copy is not a deleted secret"
+    );
     vault.now_ms += 59_999;
     vault.stage(&source, "b", id, [1]).unwrap();
     vault.now_ms += 59_999;
-    assert!(vault.purge().is_empty(), "each step gives it time");
+    assert!(vault.purge().is_empty(), "each step extends the deadline");
     vault.now_ms += 1;
     assert_eq!(vault.purge(), [staged]);
     assert_eq!(vault.finish(&source, "b", id, false), Err(Refusal::CopyGone));
@@ -316,7 +320,7 @@ fn a_copy_that_nobody_goes_on_with_is_removed() {
 
 /// Otherwise two secrets would set conflicting passwords for one database role.
 #[test]
-fn a_secret_with_a_target_moves_and_is_not_copied() {
+fn target_allows_move_but_not_copy() {
     let mut vault = Vault::new();
     let with_target = |create: &mut CreateSecret| {
         automatic(create);
@@ -334,7 +338,7 @@ fn a_secret_with_a_target_moves_and_is_not_copied() {
 }
 
 #[test]
-fn a_deleted_secret_comes_back_under_another_name_too() {
+fn restores_deleted_secret_under_new_name() {
     let mut vault = Vault::new();
     vault.create_as("a", 1, automatic).unwrap();
     let hidden = vault.hide("a").unwrap();
@@ -349,7 +353,7 @@ fn a_deleted_secret_comes_back_under_another_name_too() {
 }
 
 #[test]
-fn a_restore_of_a_prefix_brings_back_histories_and_what_was_deleted_then() {
+fn prefix_restore_includes_history_and_deleted() {
     let mut vault = Vault::new();
     vault.run(Command::Bootstrap(Bootstrap { fingerprint: model::caller(), mac: None })).unwrap();
     for name in ["a/kept", "a/deleted", "b"] {

@@ -1,5 +1,4 @@
-//! The bytes of what came with histories: in the log, in the rows and in backups. And which commands wait for members that can
-//! read them.
+//! Golden encodings and feature level checks for version history.
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 
@@ -26,7 +25,7 @@ use crate::time::Seconds;
 const ID: SecretId = SecretId::from_bytes([7; 16]);
 const AT: Timestamp = Timestamp::from_unix_ms(7);
 
-/// Of every level before, a proposal a line.
+/// The test vectors of earlier levels, one proposal per line.
 const EARLIER: [&str; 7] = [
     include_str!("../../../tests/vectors/commands_level_1.txt"),
     include_str!("../../../tests/vectors/commands_level_2.txt"),
@@ -190,7 +189,7 @@ fn additions() -> Vec<Command> {
 }
 
 #[test]
-fn what_level_9_adds_is_these_bytes() {
+fn level_9_encoding_is_stable() {
     let expected = lines(include_str!("../../../tests/vectors/commands_level_9.txt"));
     let written = additions().into_iter().map(|command| Proposal { stamp: STAMP, command, origin: None });
     let written: Vec<_> = written.collect();
@@ -201,9 +200,9 @@ fn what_level_9_adds_is_these_bytes() {
     assert_eq!(read.collect::<Vec<_>>(), written);
 }
 
-/// The tables of histories, of hidden secrets, and of when those go.
+/// Covers the history, hidden secret and purge tables.
 #[test]
-fn the_rows_of_histories_and_hidden_secrets_are_these_bytes() {
+fn history_row_encoding_is_stable() {
     let mut rows: BTreeMap<Vec<u8>, Vec<u8>> = BTreeMap::new();
     for command in [
         Command::InitializeCluster(InitializeCluster { cluster_id: [1; 16] }),
@@ -219,9 +218,9 @@ fn the_rows_of_histories_and_hidden_secrets_are_these_bytes() {
     assert_eq!(new, expected, "\n{}\n", new.join("\n"));
 }
 
-/// A member of an earlier build halts over a name that it can't read, and its bytes are in many commands.
+/// Many commands contain names, and an older member halts on a name that it cannot parse.
 #[test]
-fn a_name_of_a_new_kind_waits_for_its_level_wherever_it_stands() {
+fn extended_names_require_level_9() {
     let mut met = 0;
     for (old, new) in [("db/pw", "db ü"), ("db/admin", "ü/admin"), ("db/*", "ü/*"), ("db/pw", "db:pw")] {
         assert_eq!(old.len(), new.len());
@@ -239,7 +238,7 @@ fn a_name_of_a_new_kind_waits_for_its_level_wherever_it_stands() {
 }
 
 #[test]
-fn each_thing_that_is_new_in_a_command_or_a_record_waits_for_its_level() {
+fn history_fields_require_level_9() {
     let plain = CreateSecret { format: SecretFormat::Opaque, author: None, history: None, ..create() };
     assert_eq!(Command::CreateSecret(plain.clone()).level(), 1);
     let large = SealedVersion { ciphertext: vec![0; 2 * 65_536 + 23], ..sealed(1) };
@@ -268,9 +267,9 @@ fn each_thing_that_is_new_in_a_command_or_a_record_waits_for_its_level() {
     }
 }
 
-/// What the log can't carry couldn't be restored either.
+/// A record that does not fit in a log entry could not be restored.
 #[test]
-fn no_command_that_keeps_the_limits_is_larger_than_the_largest() {
+fn largest_commands_fit_in_log() {
     let text = |bytes| "x".repeat(bytes);
     let sealed = SealedVersion {
         kms_key_id: text(2_048),

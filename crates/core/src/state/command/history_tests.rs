@@ -1,4 +1,4 @@
-//! What becomes of the versions of a secret: kept, accepted, deleted and brought back, destroyed.
+//! Tests for retaining, deleting, undeleting and destroying versions.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -55,7 +55,7 @@ impl Vault {
         Timestamp::from_unix_ms(self.now_ms)
     }
 
-    /// What is refused changes nothing but the clock.
+    /// A refused command may change only the clock.
     fn run(&mut self, command: Command) -> Result<Effect, Refusal> {
         let proposal = Proposal { stamp: self.now(), command, origin: None };
         let decoded = Proposal::decode(&proposal.encode().unwrap()).unwrap();
@@ -83,7 +83,7 @@ impl Vault {
         SecretId::from_bytes([self.ids; 16])
     }
 
-    /// A manual secret whose versions have no grace.
+    /// Creates a manual secret without a grace period.
     fn create(&mut self, name: &str, mark: u8) -> Result<Secret, Refusal> {
         self.create_as(name, mark, |_| {})
     }
@@ -166,7 +166,7 @@ impl Vault {
         self.secret(Command::SetHistory(set))
     }
 
-    /// Ends what graces are over; says how many were.
+    /// Processes expired grace periods and returns their count.
     fn expire(&mut self) -> usize {
         let due = expiry_due::first(&self.rows, 256).unwrap();
         match self.run(Command::RemoveExpired(RemoveExpired { due })).unwrap() {
@@ -182,13 +182,13 @@ impl Vault {
         known.map(|version| (version.number.get(), version.state(&secret, self.now()))).collect()
     }
 
-    /// What `verify` would compare with.
+    /// Returns the marker bytes of the versions that `verify` accepts.
     fn accepted(&self, name: &str) -> Vec<u8> {
         let live = versions::live(&self.rows, &self.found(name), self.now()).unwrap();
         live.iter().map(|(_, version)| version.sealed.ciphertext[0]).collect()
     }
 
-    /// What a read of this number answers with.
+    /// Returns the marker byte of a version, if it is readable.
     fn read(&self, name: &str, number: u64) -> Option<u8> {
         let found =
             versions::find(&self.rows, &self.found(name), VersionNumber::new(number), self.now()).unwrap()?;
@@ -196,7 +196,7 @@ impl Vault {
         Some(found.version?.sealed.ciphertext[0])
     }
 
-    /// What the tables say of each other, whatever was done.
+    /// Asserts that the tables are consistent.
     fn check(&self) {
         let all = secrets::page_of_all(&self.rows, "", None, 1_000).unwrap();
         let (mut stored, mut expiries) = (0, BTreeSet::new());
@@ -219,7 +219,7 @@ impl Vault {
         assert_eq!(due, kept.collect());
     }
 
-    /// The entries that the secret has in the index of what expires.
+    /// Checks the secret's versions and returns its expected expiry index entries.
     fn check_versions(&self, secret: &Secret) -> Vec<(SecretName, VersionNumber, Timestamp)> {
         let rows = versions::of_secret(&self.rows, &secret.name).unwrap();
         assert_eq!(secret.stored_versions, rows.len() as u64);
@@ -261,7 +261,7 @@ fn target() -> Target {
 }
 
 #[test]
-fn the_last_ten_values_of_a_manual_secret_are_kept_and_never_accepted() {
+fn manual_secret_retains_ten_past_versions() {
     let mut vault = Vault::new();
     vault.create("a", 1).unwrap();
     for mark in 2..=20 {
@@ -275,7 +275,7 @@ fn the_last_ten_values_of_a_manual_secret_are_kept_and_never_accepted() {
 }
 
 #[test]
-fn an_automatic_secret_keeps_no_past_value_unless_told_to() {
+fn automatic_secret_retention_is_opt_in() {
     let mut vault = Vault::new();
     for (name, history, kept) in [("a", None, 1), ("b", settings(2), 3)] {
         let create = |create: &mut CreateSecret| {
@@ -292,14 +292,14 @@ fn an_automatic_secret_keeps_no_past_value_unless_told_to() {
 }
 
 #[test]
-fn a_version_is_accepted_through_its_grace_and_then_kept_as_a_past_one() {
+fn retains_version_after_grace() {
     let mut vault = Vault::new();
     vault.create_as("a", 1, |create| create.grace_period = Seconds::new(10)).unwrap();
     vault.write("a", 2).unwrap();
     vault.now_ms += 9_999;
     assert_eq!((vault.expire(), vault.accepted("a")), (0, vec![1, 2]));
     vault.now_ms += 1;
-    // Whether anybody has noticed or not.
+    // Expiry takes effect before the worker processes it.
     assert_eq!((vault.states("a"), vault.accepted("a")), (vec![(1, Past), (2, Current)], vec![2]));
     assert_eq!(vault.expire(), 1);
     assert_eq!((vault.expire(), vault.read("a", 1)), (0, Some(1)));
@@ -307,9 +307,9 @@ fn a_version_is_accepted_through_its_grace_and_then_kept_as_a_past_one() {
     vault.check();
 }
 
-/// A new password, given in a hurry many times, must not take away the ones that are still in use.
+/// Rapid updates must not evict passwords that are still in use.
 #[test]
-fn versions_in_grace_never_go_for_those_that_came_after() {
+fn never_prunes_versions_in_grace() {
     let mut vault = Vault::new();
     let create = |create: &mut CreateSecret| {
         create.grace_period = Seconds::new(60);
@@ -328,7 +328,7 @@ fn versions_in_grace_never_go_for_those_that_came_after() {
 }
 
 #[test]
-fn past_versions_take_no_place_of_those_in_grace() {
+fn past_versions_do_not_use_grace_limit() {
     let mut vault = Vault::new();
     let create = |create: &mut CreateSecret| create.history = settings(100);
     vault.create_as("a", 1, create).unwrap();
@@ -344,7 +344,7 @@ fn past_versions_take_no_place_of_those_in_grace() {
 
 /// Vault's KV v2: the latest version is deleted, and the secret written again.
 #[test]
-fn what_is_written_after_a_deletion_has_the_next_number() {
+fn numbering_continues_after_delete() {
     let mut vault = Vault::new();
     vault.create("a", 1).unwrap();
     vault.write("a", 2).unwrap();
@@ -359,7 +359,7 @@ fn what_is_written_after_a_deletion_has_the_next_number() {
 }
 
 #[test]
-fn a_deleted_version_can_be_brought_back_and_a_destroyed_one_can_not() {
+fn undeletes_deleted_but_not_destroyed() {
     let mut vault = Vault::new();
     vault.create("a", 1).unwrap();
     vault.write("a", 2).unwrap();
@@ -378,7 +378,7 @@ fn a_deleted_version_can_be_brought_back_and_a_destroyed_one_can_not() {
 }
 
 #[test]
-fn a_version_in_grace_that_is_deleted_or_destroyed_is_accepted_no_more() {
+fn deletion_ends_grace() {
     let mut vault = Vault::new();
     vault.create_as("a", 1, |create| create.grace_period = Seconds::new(60)).unwrap();
     (2..=4).for_each(|mark| drop(vault.write("a", mark).unwrap()));
@@ -392,9 +392,9 @@ fn a_version_in_grace_that_is_deleted_or_destroyed_is_accepted_no_more() {
     vault.check();
 }
 
-/// Vault's KV v2: `max_versions` is lowered, and counts with the next write.
+/// As in KV v2, a lower `max_versions` takes effect at the next write.
 #[test]
-fn fewer_versions_are_kept_from_the_next_one_on() {
+fn lower_limit_applies_on_next_write() {
     let mut vault = Vault::new();
     vault.create("a", 1).unwrap();
     (2..=8).for_each(|mark| drop(vault.write("a", mark).unwrap()));
@@ -416,7 +416,7 @@ fn fewer_versions_are_kept_from_the_next_one_on() {
 
 /// Vault's KV v2: metadata is written before any value.
 #[test]
-fn a_secret_of_which_only_metadata_is_known_takes_its_first_version() {
+fn writes_to_metadata_only_secret() {
     let mut vault = Vault::new();
     let metadata = CustomMetadata::parse([("owner", "shop")]).unwrap();
     let made = vault
@@ -439,7 +439,7 @@ fn a_secret_of_which_only_metadata_is_known_takes_its_first_version() {
 }
 
 #[test]
-fn custom_metadata_is_replaced_or_changed_in_part() {
+fn replaces_or_patches_custom_metadata() {
     let mut vault = Vault::new();
     vault.create("a", 1).unwrap();
     let texts =
@@ -455,7 +455,7 @@ fn custom_metadata_is_replaced_or_changed_in_part() {
 }
 
 #[test]
-fn each_version_says_who_made_and_who_deleted_it() {
+fn records_version_authors() {
     let mut vault = Vault::new();
     let author = |name: &str| Some(Author::parse(name).unwrap());
     vault.create_as("a", 1, |create| create.author = author("ada")).unwrap();
@@ -472,9 +472,9 @@ fn each_version_says_who_made_and_who_deleted_it() {
     assert_eq!(made_and_deleted.collect::<Vec<_>>(), expected);
 }
 
-/// A password that somebody deleted came back by itself, as the next one.
+/// Regression test: rotation made a deleted secret readable again.
 #[test]
-fn a_deleted_secret_is_not_rotated_and_its_schedule_begins_anew_with_it() {
+fn deletion_suspends_rotation() {
     let mut vault = Vault::new();
     vault.create_as("a", 1, automatic).unwrap();
     vault.change("a", [&[1], &[], &[]]).unwrap();
@@ -492,7 +492,7 @@ fn a_deleted_secret_is_not_rotated_and_its_schedule_begins_anew_with_it() {
 }
 
 #[test]
-fn no_version_is_taken_away_that_a_database_may_have() {
+fn protects_versions_used_by_target() {
     let mut vault = Vault::new();
     let with_target = |create: &mut CreateSecret| {
         automatic(create);
@@ -508,7 +508,7 @@ fn no_version_is_taken_away_that_a_database_may_have() {
         assert_eq!(vault.change("a", change), Err(Refusal::VersionInUse));
     }
     vault.change("a", [&[2], &[], &[2]]).unwrap();
-    assert_eq!(vault.states("a"), [(1, Current), (2, Pending)], "a pending one is nobody's to delete");
+    assert_eq!(vault.states("a"), [(1, Current), (2, Pending)], "a pending version cannot be deleted");
     vault.now_ms += 5;
     vault.secret(Command::PromoteVersion(PromoteVersion { name, id, expected, attempt: 0 })).unwrap();
     vault.change("a", [&[1], &[], &[]]).unwrap();
@@ -518,9 +518,9 @@ fn no_version_is_taken_away_that_a_database_may_have() {
     vault.check();
 }
 
-/// What was stored by an earlier build counts as it did, and is kept from the next change on.
+/// Secrets stored by older builds are unaffected until their next change.
 #[test]
-fn a_secret_of_before_begins_its_history_with_its_next_change() {
+fn legacy_secret_gains_history_on_write() {
     let mut vault = Vault::at_level(HISTORY_SINCE - 1);
     for (name, grace_secs) in [("grace", 60), ("none", 0), ("left", 60)] {
         vault.create_as(name, 1, |create| create.grace_period = Seconds::new(grace_secs)).unwrap();
@@ -538,7 +538,7 @@ fn a_secret_of_before_begins_its_history_with_its_next_change() {
     assert_eq!(vault.accepted("grace"), [1, 2, 3]);
     vault.now_ms += 60_000;
     assert_eq!((vault.accepted("grace"), vault.accepted("left")), (vec![3], vec![2]));
-    assert_eq!(vault.states("left"), [(2, Current)], "without a history, what has expired is gone");
+    assert_eq!(vault.states("left"), [(2, Current)], "without a history, expired versions are not retained");
     vault.expire();
     assert_eq!(vault.states("grace"), [(1, Past), (2, Past), (3, Current)]);
     assert_eq!(vault.states("none"), [(2, Past), (3, Current)]);
@@ -546,9 +546,9 @@ fn a_secret_of_before_begins_its_history_with_its_next_change() {
     vault.check();
 }
 
-/// Who can write a disk and has no key could have an old value answered as the current one, by changing one number.
+/// Otherwise an attacker with disk access could roll back a value by changing its version number.
 #[test]
-fn a_secret_that_was_set_back_to_an_earlier_version_is_found_out() {
+fn detects_version_rollback() {
     let mut vault = Vault::new();
     vault.create("a", 1).unwrap();
     (2..=4).for_each(|mark| drop(vault.write("a", mark).unwrap()));

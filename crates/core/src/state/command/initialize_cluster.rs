@@ -45,10 +45,10 @@ mod tests {
     /// Regression test: each node stored its own build's level, so different builds produced different rows from the
     /// same log entry.
     #[test]
-    fn a_cluster_begins_at_the_first_level_whatever_build_applies_its_first_command() {
+    fn starts_at_first_level() {
         let mut rows: BTreeMap<Vec<u8>, Vec<u8>> = BTreeMap::new();
         InitializeCluster { cluster_id: [1; 16] }.apply(Timestamp::EPOCH, &mut rows).unwrap();
         assert_eq!(meta::cluster(&rows).unwrap().unwrap().feature_level, 1);
-        const { assert!(FEATURE_LEVEL > 1, "or this test tells nothing") };
+        const { assert!(FEATURE_LEVEL > 1, "the test requires a build above the first level") };
     }
 }

@@ -1,5 +1,5 @@
-//! Which feature level a command needs: that of its kind, or a later one for what it carries. Members of a lower level would read
-//! past that, and part from the others, or couldn't read it and halt.
+//! The feature level that each command requires. Older members would halt on an unknown command, or diverge by ignoring
+//! an unknown field.
 
 use super::{
     BeginAttempt, Command, ConfirmVersion, DeleteSecret, FailRotation, HastenRotation, PromoteVersion,
@@ -22,7 +22,7 @@ impl Command {
         if self.needs_history() { HISTORY_SINCE } else { self.first_level() }
     }
 
-    /// Whether it has an author, a map, or a name or a value of a kind that there was none of before.
+    /// Whether the command contains an author, a map, or a name or value that older builds reject.
     fn needs_history(&self) -> bool {
         match self {
             Command::CreateSecret(command) => command.needs_history(),
@@ -51,7 +51,7 @@ impl Command {
         }
     }
 
-    /// That of the kind of command, and of what it carried before there were histories.
+    /// The required level, ignoring fields that need history support.
     const fn first_level(&self) -> u32 {
         match self {
             Command::CreateSecret(command) if command.needs_rules() => RULES_SINCE,
@@ -114,8 +114,8 @@ impl Command {
             | Command::AddSecretId(_)
             | Command::RemoveSecretId(_)
             | Command::LoginWithSecretId(_) => SERVICE_TOKENS_SINCE,
-            // It is what leads out of the first level, so it can't wait for the next. Its proposer knows the level
-            // of every member; nobody else may propose it.
+            // This command must work at the first level in order to leave it. Its proposer checks the levels of all
+            // members.
             Command::RaiseFeatureLevel(_) => FIRST_FEATURE_LEVEL,
         }
     }

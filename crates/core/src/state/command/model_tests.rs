@@ -190,7 +190,7 @@ impl Run {
         if meta::feature_level(&self.vault.rows).unwrap() < HISTORY_SINCE {
             assert!(
                 !self.vault.rows.keys().any(|key| (16..19).contains(&key[0])),
-                "no older member knows them"
+                "older members do not support these rows"
             );
         }
     }
@@ -355,7 +355,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(96))]
 
     #[test]
-    fn what_is_kept_is_read_and_only_what_is_in_its_turn_is_accepted(
+    fn versioning_matches_model(
         is_upgraded: bool,
         steps in prop::collection::vec(step(), 1..50),
     ) {

@@ -1,4 +1,4 @@
-//! Writes a setting of a login method, a new one or in place of what it said before.
+//! Creates or replaces an auth setting.
 
 use minicbor::{Decode, Encode};
 
@@ -19,20 +19,16 @@ pub struct PutAuthSetting {
     pub name: AuthName,
     #[n(2)]
     pub setting: AuthSetting,
-    /// Over [`PutAuthSetting::granted`].
+    /// MAC over [`PutAuthSetting::granted`].
     #[n(3)]
     pub mac: GrantMac,
-    /// The MAC of the setting that this one was made from; absent: there was none. What was changed meanwhile isn't
-    /// overwritten.
+    /// The MAC of the setting being replaced, or `None` for a new one. Prevents lost updates.
     #[n(4)]
     pub replaces: Option<GrantMac>,
 }
 
 impl PutAuthSetting {
-    /// What the setting will grant, as the bytes that its MAC is over.
-    ///
-    /// # Errors
-    /// [`EncodeError`].
+    /// Returns the MAC input for the setting.
     pub fn granted(&self) -> Result<Vec<u8>, EncodeError> {
         auth_settings::granted(&self.mount, &self.name, &self.setting)
     }

@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn the_level_rises_and_nothing_else_of_the_cluster_changes() {
+    fn raises_only_the_level() {
         let mut rows = initialized();
         let before = meta::cluster(&rows).unwrap().unwrap();
         assert_eq!(raise(&mut rows, 2), Ok(Effect::Done.outcome()));
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn the_level_never_falls() {
+    fn never_lowers_level() {
         let mut rows = initialized();
         raise(&mut rows, 2).unwrap();
         let raised = rows.clone();
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_cluster_there_is_no_level_to_raise() {
+    fn requires_initialized_cluster() {
         let mut rows = Table::new();
         assert_eq!(raise(&mut rows, 2), Ok(Refusal::ClusterNotInitialized.outcome()));
         assert_eq!(meta::cluster(&rows), Ok(None));
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn a_level_that_this_build_does_not_know_is_a_fault_and_no_refusal() {
+    fn unsupported_level_is_a_fault() {
         let level = FEATURE_LEVEL + 1;
         let fault = raise(&mut initialized(), level).unwrap_err();
         assert_eq!(fault, StateFault::Unsupported(UnsupportedLevel { level }));
@@ -92,7 +92,7 @@ mod tests {
 
     /// Simulates starting an older build on state written by a newer one.
     #[test]
-    fn on_rows_of_a_level_that_this_build_does_not_know_nothing_is_applied() {
+    fn rejects_state_at_unsupported_level() {
         let mut rows = initialized();
         let cluster = meta::cluster(&rows).unwrap().unwrap();
         meta::put_cluster(&mut rows, &meta::Cluster { feature_level: FEATURE_LEVEL + 1, ..cluster }).unwrap();

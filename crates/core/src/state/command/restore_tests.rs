@@ -1,4 +1,4 @@
-//! Restoring: the content is what it was, or what the backup says, and nothing between.
+//! Tests that a restore replaces the data atomically.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -107,13 +107,13 @@ impl Vault {
         self.run(Command::RevokeToken(RevokeToken { name: token_name(name) }))
     }
 
-    /// The rows as commands see them.
+    /// Returns the logical rows.
     fn seen(&self) -> Stored {
         let bank = Slot::in_use(&self.rows).unwrap();
         bank.seen(self.rows.clone().into_iter().collect()).into_iter().collect()
     }
 
-    /// What a restore replaces, indexes and counts included.
+    /// Returns the rows that a restore replaces, including indexes and counts.
     fn content(&self) -> Stored {
         let mut content = Stored::new();
         content
@@ -139,7 +139,7 @@ impl Vault {
         self.run(Command::BeginRestore(begin))
     }
 
-    /// Stages in chunks of two records; says how many.
+    /// Stages two records per chunk and returns the number of chunks.
     fn stage(&mut self, records: &[ContentRecord]) -> u64 {
         let mut chunks = 0;
         for records in records.chunks(2) {
@@ -185,7 +185,7 @@ fn confined_to(prefix: &str) -> BeginRestore {
     BeginRestore { prefix: Some(prefix.to_owned()), ..whole() }
 }
 
-/// Any change of the content, by a number.
+/// Applies the change selected by `step`.
 fn change(vault: &mut Vault, step: u8) {
     let name = ["a", "a-b", "a/b", "c"][usize::from(step % 4)];
     let _refused_or_not = match step / 4 % 6 {
@@ -201,9 +201,9 @@ fn change(vault: &mut Vault, step: u8) {
 }
 
 proptest! {
-    /// Rows of indexes are compared too: what they point at must be found as if the restore were all that ever was.
+    /// Also compares index rows, which the restore must rebuild.
     #[test]
-    fn what_is_restored_is_the_content_at_the_moment_of_the_backup(
+    fn restores_exact_backup_content(
         before in prop::collection::vec(any::<u8>(), 0..40),
         after in prop::collection::vec(any::<u8>(), 0..20),
     ) {
@@ -232,7 +232,7 @@ proptest! {
 }
 
 #[test]
-fn a_restore_that_is_not_wholly_staged_is_not_switched_in() {
+fn rejects_incomplete_staging() {
     let mut vault = Vault::new();
     vault.create("a").unwrap();
     let (content, backup) = (vault.content(), vault.backup());
@@ -244,9 +244,9 @@ fn a_restore_that_is_not_wholly_staged_is_not_switched_in() {
     assert_eq!(vault.content(), content);
 }
 
-/// A proposal whose answer was lost is proposed again.
+/// A proposal is retried if its response is lost.
 #[test]
-fn every_step_can_be_said_twice() {
+fn restore_steps_are_idempotent() {
     let mut vault = Vault::new();
     vault.create("a").unwrap();
     let (content, backup) = (vault.content(), vault.backup());
@@ -260,7 +260,7 @@ fn every_step_can_be_said_twice() {
 }
 
 #[test]
-fn there_is_one_restore_at_a_time_and_a_given_up_one_leaves_no_trace() {
+fn restore_is_exclusive_and_abortable() {
     let mut vault = Vault::new();
     vault.create("a").unwrap();
     let (content, backup) = (vault.content(), vault.backup());
@@ -279,7 +279,7 @@ fn there_is_one_restore_at_a_time_and_a_given_up_one_leaves_no_trace() {
 }
 
 #[test]
-fn sweeping_removes_no_more_rows_at_once_than_a_command_may() {
+fn bounds_sweep_size() {
     let mut vault = Vault::new();
     vault.begin(whole()).unwrap();
     let mut staged = vault.rows.clone();
@@ -299,7 +299,7 @@ fn sweeping_removes_no_more_rows_at_once_than_a_command_may() {
 }
 
 #[test]
-fn a_token_revoked_since_the_backup_stays_revoked_unless_it_is_revived() {
+fn preserves_revocations_unless_revived() {
     for (revive_tokens, live) in [(false, false), (true, true)] {
         let mut vault = Vault::new();
         vault.token("old", "admin", 8).unwrap();
@@ -307,19 +307,19 @@ fn a_token_revoked_since_the_backup_stays_revoked_unless_it_is_revived() {
         let backup = vault.backup();
         vault.revoke("old").unwrap();
         vault.revoke("replaced").unwrap();
-        // Nothing is left of the first token of this name.
+        // Reusing the name overwrites the first token's row.
         vault.token("replaced", "admin", 10).unwrap();
         vault.restore(BeginRestore { revive_tokens, ..whole() }, &backup).unwrap();
         assert_eq!(vault.is_live("old"), live, "revived: {revive_tokens}");
         assert_eq!(vault.is_live("replaced"), live, "revived: {revive_tokens}");
         let replaced = tokens::get(&vault.seen(), &token_name("replaced")).unwrap().unwrap();
-        assert_eq!(replaced.fingerprint, fingerprint(9), "what came after the backup is gone");
+        assert_eq!(replaced.fingerprint, fingerprint(9), "tokens issued after the backup are removed");
     }
 }
 
-/// After everything was lost, nobody else knows the tokens any more.
+/// After a total loss, the backup is the only record of the tokens.
 #[test]
-fn the_tokens_of_another_cluster_count_unless_they_are_known_to_be_revoked() {
+fn accepts_unrevoked_foreign_tokens() {
     let mut lost = Vault::new();
     lost.token("theirs", "admin", 8).unwrap();
     lost.token("known", "admin", 9).unwrap();
@@ -333,13 +333,13 @@ fn the_tokens_of_another_cluster_count_unless_they_are_known_to_be_revoked() {
 }
 
 #[test]
-fn who_restores_keeps_his_token_and_role_whatever_the_backup_says() {
+fn preserves_caller_token_and_role() {
     let mut before = Vault::new();
     let mut vault = before.clone();
     before.revoke("me").unwrap();
     before.token("me", "admin", 77).unwrap();
     before.token("twin", "admin", 5).unwrap();
-    // The caller's own role isn't in the backup, and its fingerprint is another's there.
+    // The backup lacks the caller's role, and has its fingerprint under another name.
     vault.role("ops", "*").unwrap();
     vault.revoke("me").unwrap();
     vault.token("me", "ops", 5).unwrap();
@@ -352,9 +352,9 @@ fn who_restores_keeps_his_token_and_role_whatever_the_backup_says() {
     assert_eq!(meta::counts(&vault.seen()).unwrap().roles, 2);
 }
 
-/// Tokens of the backup would have been admins by the name of the caller's role.
+/// Otherwise restored tokens could gain admin rights through the caller's role.
 #[test]
-fn a_role_of_the_callers_name_that_grants_something_else_is_refused() {
+fn rejects_conflicting_caller_role() {
     let mut before = Vault::new();
     before.role("ops", "db/*").unwrap();
     before.token("service", "ops", 8).unwrap();
@@ -368,7 +368,7 @@ fn a_role_of_the_callers_name_that_grants_something_else_is_refused() {
 }
 
 #[test]
-fn a_caller_whose_token_was_revoked_meanwhile_switches_nothing_in() {
+fn rejects_revoked_caller() {
     let mut vault = Vault::new();
     vault.token("other", "admin", 8).unwrap();
     let backup = vault.backup();
@@ -378,10 +378,9 @@ fn a_caller_whose_token_was_revoked_meanwhile_switches_nothing_in() {
     assert_eq!(vault.switch(chunks), Err(Refusal::TokenNotFound));
 }
 
-/// Only a restore of everything looked at the caller: one of a prefix was switched in for a token that was revoked while
-/// it was staged.
+/// Regression test: a prefix restore completed although its caller was revoked during staging.
 #[test]
-fn neither_does_he_when_it_is_confined_to_a_prefix() {
+fn prefix_restore_rejects_revoked_caller() {
     let mut vault = Vault::new();
     vault.token("other", "admin", 8).unwrap();
     let backup = vault.backup();
@@ -393,10 +392,9 @@ fn neither_does_he_when_it_is_confined_to_a_prefix() {
     assert_eq!(vault.content(), content);
 }
 
-/// The caller was looked up by name, which somebody else may have by then: a token that leaked is revoked, and its name
-/// is given to one that may do less.
+/// Regression test: the caller was looked up by name, which may be reused for a less privileged token.
 #[test]
-fn neither_does_he_when_his_name_was_given_to_another() {
+fn rejects_caller_whose_name_was_reused() {
     let mut vault = Vault::new();
     vault.token("other", "admin", 8).unwrap();
     let backup = vault.backup();
@@ -409,13 +407,12 @@ fn neither_does_he_when_his_name_was_given_to_another() {
     vault.revoke("me").unwrap();
     vault.role("reader", "db/*").unwrap();
     vault.token("me", "reader", 10).unwrap();
-    assert_eq!(vault.switch(chunks), Err(Refusal::TokenNotFound), "the caller is no admin");
+    assert_eq!(vault.switch(chunks), Err(Refusal::TokenNotFound), "the caller is not an admin");
 }
 
-/// That a token was revoked was forgotten with its name, and guessed from where the backup came: a leaked token of a lost
-/// cluster came back, and tokens that nobody had revoked were revoked by the second of two restores.
+/// Regression test: revocations were lost when names were reused, so restores revived or revoked the wrong tokens.
 #[test]
-fn revocations_are_remembered_whatever_becomes_of_the_names_and_the_content() {
+fn revocations_survive_restore_and_name_reuse() {
     let mut lost = Vault::new();
     lost.token("leaked", "admin", 8).unwrap();
     let monday = lost.backup();
@@ -440,7 +437,7 @@ fn revocations_are_remembered_whatever_becomes_of_the_names_and_the_content() {
 }
 
 #[test]
-fn a_bootstrap_token_that_was_taken_is_not_taken_again_after_a_restore() {
+fn bootstrap_token_stays_used() {
     let empty =
         Vault::new().backup().into_iter().filter(|record| !matches!(record, ContentRecord::Bootstrap(_)));
     let empty: Vec<_> = empty.collect();
@@ -450,9 +447,9 @@ fn a_bootstrap_token_that_was_taken_is_not_taken_again_after_a_restore() {
     assert_eq!(vault.run(again), Err(Refusal::BootstrapTaken));
 }
 
-/// The row of a backup would have made itself the law.
+/// Otherwise a backup could redefine the built-in role.
 #[test]
-fn the_built_in_role_of_a_backup_is_not_looked_at() {
+fn ignores_built_in_role_in_backup() {
     let mut vault = Vault::new();
     let mut backup = vault.backup();
     let ContentRecord::Role(admin) = &mut backup[0] else { panic!("the first is a role") };
@@ -463,7 +460,7 @@ fn the_built_in_role_of_a_backup_is_not_looked_at() {
 }
 
 #[test]
-fn confined_to_a_prefix_only_the_secrets_under_it_are_replaced() {
+fn replaces_only_secrets_under_prefix() {
     let mut vault = Vault::new();
     for name in ["app/kept", "app/changed", "other"] {
         vault.create(name).unwrap();
@@ -501,7 +498,7 @@ fn confined_to_a_prefix_only_the_secrets_under_it_are_replaced() {
 }
 
 #[test]
-fn a_prefix_of_more_secrets_than_one_command_replaces_is_refused() {
+fn rejects_oversized_prefix() {
     let mut vault = Vault::new();
     for number in 0..=PREFIX_RESTORE_SECRETS_MAX {
         vault.create(&format!("app/{number}")).unwrap();
@@ -511,10 +508,9 @@ fn a_prefix_of_more_secrets_than_one_command_replaces_is_refused() {
     assert_eq!(vault.content(), content);
 }
 
-/// The preview looked at all that it had changed for each row that it read: a restore at the limit was given up before its
-/// preview had ended.
+/// Regression test: the preview took quadratic time, so a restore at the size limit timed out.
 #[test]
-fn a_restore_of_as_many_secrets_as_one_command_replaces_is_previewed_in_no_time() {
+fn preview_cost_is_bounded() {
     let mut vault = Vault::new();
     for number in 0..PREFIX_RESTORE_SECRETS_MAX {
         vault.create(&format!("app/{number}")).unwrap();
@@ -528,7 +524,7 @@ fn a_restore_of_as_many_secrets_as_one_command_replaces_is_previewed_in_no_time(
     assert!(reads.read.get() < 20 * PREFIX_RESTORE_SECRETS_MAX, "{} rows", reads.read.get());
 }
 
-/// Counts the rows that are read of it.
+/// Counts the rows read through it.
 struct CountedRows<'a> {
     rows: &'a Stored,
     read: Cell<usize>,

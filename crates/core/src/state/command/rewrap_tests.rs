@@ -174,7 +174,7 @@ fn epoch(key_id: &str, rotation_at: Option<u64>) -> WrapEpoch {
 }
 
 #[test]
-fn a_baseline_leaves_nothing_to_do_and_is_adopted_once() {
+fn adopts_baseline_once() {
     let mut vault = Vault::new();
     vault.create(&name("a"), &epoch("k1", None), 0).unwrap();
     let target = epoch("k1", Some(5));
@@ -187,7 +187,7 @@ fn a_baseline_leaves_nothing_to_do_and_is_adopted_once() {
 }
 
 #[test]
-fn a_pass_is_complete_when_versions_and_integrity_key_are_wrapped_by_the_target() {
+fn completes_when_all_keys_are_rewrapped() {
     let mut vault = Vault::new();
     let (old, target) = (epoch("k1", None), epoch("k1", Some(5)));
     for secret in ["a", "b"] {
@@ -204,7 +204,7 @@ fn a_pass_is_complete_when_versions_and_integrity_key_are_wrapped_by_the_target(
     expected.sealed.wrapped_data_key = a.key.wrapped.clone();
     expected.sealed.wrapped_rotation_at = target.rotation_at;
     assert_eq!(after, expected);
-    assert_eq!(vault.rewrap(vec![a]), Ok(Effect::Rewrapped(0)), "the same once more changes nothing");
+    assert_eq!(vault.rewrap(vec![a]), Ok(Effect::Rewrapped(0)), "a repeated command changes nothing");
 
     let Ok(Effect::RewrapEnded(ended)) = vault.end() else { panic!("not ended") };
     assert!(!ended.complete);
@@ -222,7 +222,7 @@ fn a_pass_is_complete_when_versions_and_integrity_key_are_wrapped_by_the_target(
 }
 
 #[test]
-fn a_key_is_replaced_only_by_what_was_made_from_it() {
+fn ignores_stale_rewrap() {
     let mut vault = Vault::new();
     let old = epoch("k1", None);
     vault.create(&name("a"), &old, 0).unwrap();
@@ -239,7 +239,7 @@ fn a_key_is_replaced_only_by_what_was_made_from_it() {
 }
 
 #[test]
-fn what_was_wrapped_by_another_key_than_the_target_stays_pending() {
+fn wrong_master_key_stays_pending() {
     let mut vault = Vault::new();
     vault.create(&name("a"), &epoch("k1", None), 0).unwrap();
     vault.begin(&epoch("k2", Some(5))).unwrap();
@@ -251,7 +251,7 @@ fn what_was_wrapped_by_another_key_than_the_target_stays_pending() {
 }
 
 #[test]
-fn one_pass_runs_at_a_time_and_its_number_is_asked_for() {
+fn runs_one_pass_at_a_time() {
     let mut vault = Vault::new();
     let ended = Err(Refusal::RewrapEnded);
     assert_eq!(vault.run(Command::EndRewrap(EndRewrap { pass: 1 })), ended);
@@ -266,18 +266,18 @@ fn one_pass_runs_at_a_time_and_its_number_is_asked_for() {
 }
 
 #[test]
-fn a_rotation_before_the_known_one_leads_not_back() {
+fn rejects_older_rotation() {
     let mut vault = Vault::new();
     vault.begin(&epoch("k1", Some(5))).unwrap();
     vault.end().unwrap();
     for earlier in [Some(4), None] {
         assert_eq!(vault.begin(&epoch("k1", earlier)), Err(Refusal::RotationPassed));
     }
-    assert!(vault.begin(&epoch("k2", None)).is_ok(), "another key has rotations of its own");
+    assert!(vault.begin(&epoch("k2", None)).is_ok(), "rotations are tracked per key");
 }
 
 #[test]
-fn the_index_goes_on_after_the_last_one_seen() {
+fn paginates_wrap_index() {
     let mut vault = Vault::new();
     let epochs = [epoch("k1", None), epoch("k1", Some(2)), epoch("k0", None)];
     let names: Vec<_> = (0..30).map(|number| name(&format!("s{number:02}"))).collect();
@@ -321,7 +321,7 @@ fn step() -> impl Strategy<Value = Step> {
 
 proptest! {
     #[test]
-    fn the_index_and_the_counts_are_what_a_look_at_every_version_says(
+    fn index_matches_full_scan(
         steps in prop::collection::vec(step(), 0..60)
     ) {
         let names = ["a", "a/b", "ab", "b"].map(name);

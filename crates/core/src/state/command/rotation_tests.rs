@@ -277,7 +277,7 @@ fn nobody() -> Secret {
 }
 
 #[test]
-fn a_pending_version_is_stored_and_read_by_nobody_until_it_is_promoted() {
+fn hides_pending_version_until_promoted() {
     let mut vault = Vault::with_target(60);
     vault.prepare(2).unwrap();
     assert_eq!((vault.stored().len(), vault.live()), (2, vec![1]));
@@ -294,7 +294,7 @@ fn a_pending_version_is_stored_and_read_by_nobody_until_it_is_promoted() {
 }
 
 #[test]
-fn without_grace_the_old_version_goes_in_the_instant_of_the_promotion() {
+fn promotion_without_grace_removes_old_version() {
     let mut vault = Vault::with_target(0);
     vault.prepare(2).unwrap();
     let attempt = vault.begin().unwrap();
@@ -304,7 +304,7 @@ fn without_grace_the_old_version_goes_in_the_instant_of_the_promotion() {
 }
 
 #[test]
-fn a_second_password_is_not_prepared_while_the_database_may_have_the_first() {
+fn rejects_second_pending_password() {
     let mut vault = Vault::with_target(0);
     vault.prepare(2).unwrap();
     assert_eq!(vault.prepare(3), Err(Refusal::RotationPending));
@@ -318,7 +318,7 @@ fn a_second_password_is_not_prepared_while_the_database_may_have_the_first() {
 }
 
 #[test]
-fn nothing_is_promoted_that_was_never_attempted_or_that_another_attempt_took_over() {
+fn only_current_attempt_can_promote() {
     let mut vault = Vault::with_target(0);
     assert_eq!(vault.promote(0), Err(Refusal::NothingPending));
     assert_eq!(vault.begin(), Err(Refusal::NothingPending));
@@ -332,7 +332,7 @@ fn nothing_is_promoted_that_was_never_attempted_or_that_another_attempt_took_ove
 }
 
 #[test]
-fn a_failed_attempt_keeps_both_versions_and_says_when_it_is_made_again() {
+fn failure_keeps_versions_and_schedules_retry() {
     let mut vault = Vault::with_target(0);
     vault.prepare(2).unwrap();
     for failures in 1..=3 {
@@ -353,7 +353,7 @@ fn a_failed_attempt_keeps_both_versions_and_says_when_it_is_made_again() {
 }
 
 #[test]
-fn a_pause_has_a_limit_and_can_be_cut_short() {
+fn retry_delay_is_capped_and_skippable() {
     let mut vault = Vault::with_target(0);
     vault.prepare(2).unwrap();
     let attempt = vault.begin().unwrap();
@@ -366,7 +366,7 @@ fn a_pause_has_a_limit_and_can_be_cut_short() {
 
 /// Rotations without a target can also fail, for example when the KMS is unavailable.
 #[test]
-fn what_fails_before_anything_is_pending_is_told_and_tried_again_too() {
+fn retries_failure_before_prepare() {
     let mut vault = Vault::new();
     vault.create(None, 0).unwrap();
     vault.now_ms += INTERVAL * 1_000;
@@ -381,7 +381,7 @@ fn what_fails_before_anything_is_pending_is_told_and_tried_again_too() {
 }
 
 #[test]
-fn the_password_of_a_secret_with_a_target_changes_by_rotation_alone_or_by_a_word() {
+fn target_rejects_unapplied_password() {
     let mut vault = Vault::with_target(0);
     assert_eq!(vault.rotate(), Err(Refusal::HasTarget));
     assert_eq!(vault.update(Some(sealed(5)), None, None), Err(Refusal::HasTarget));
@@ -394,7 +394,7 @@ fn the_password_of_a_secret_with_a_target_changes_by_rotation_alone_or_by_a_word
 }
 
 #[test]
-fn a_pending_password_gives_way_only_to_one_that_the_database_has() {
+fn only_applied_password_replaces_pending() {
     let mut vault = Vault::with_target(60);
     vault.prepare(2).unwrap();
     assert_eq!(vault.update(None, Some(Setting::Clear), None), Err(Refusal::RotationPending));
@@ -406,7 +406,7 @@ fn a_pending_password_gives_way_only_to_one_that_the_database_has() {
 }
 
 #[test]
-fn nobody_decides_about_a_password_while_it_is_being_applied() {
+fn rejects_override_during_attempt() {
     let mut vault = Vault::with_target(0);
     vault.prepare(2).unwrap();
     let attempt = vault.begin().unwrap();
@@ -416,12 +416,12 @@ fn nobody_decides_about_a_password_while_it_is_being_applied() {
     vault.now_ms += ATTEMPT_MAX.get() * 1_000;
     let updated = vault.update(None, moved, None).unwrap();
     assert_eq!(updated.due_at(), Some(Timestamp::from_unix_ms(vault.now_ms)));
-    assert_eq!(vault.promote(attempt), Err(Refusal::AttemptTakenOver), "that was another database");
+    assert_eq!(vault.promote(attempt), Err(Refusal::AttemptTakenOver), "the target database has changed");
     vault.check();
 }
 
 #[test]
-fn deleting_takes_the_pending_version_along() {
+fn delete_removes_pending_version() {
     let mut vault = Vault::with_target(60);
     vault.prepare(2).unwrap();
     vault.begin().unwrap();
@@ -430,7 +430,7 @@ fn deleting_takes_the_pending_version_along() {
 }
 
 #[test]
-fn a_pending_version_counts_towards_the_limit() {
+fn pending_version_counts_towards_limit() {
     let mut vault = Vault::with_target(1_000_000);
     for _ in 1..STORED_VERSIONS_MAX {
         vault.prepare(2).unwrap();
@@ -443,7 +443,7 @@ fn a_pending_version_counts_towards_the_limit() {
 
 /// Below the feature level, rows must match those written by older nodes.
 #[test]
-fn below_the_level_nothing_is_noted_of_rotations() {
+fn omits_rotation_status_at_older_levels() {
     let mut vault = Vault { rows: BTreeMap::new(), now_ms: 1_000 };
     vault.run(Command::InitializeCluster(InitializeCluster { cluster_id: [1; 16] })).unwrap();
     vault.create(None, 0).unwrap();
@@ -491,7 +491,7 @@ proptest! {
     /// In any order of steps, the tables stay consistent, and an attempted password stays stored until a verified or
     /// user-supplied password becomes current.
     #[test]
-    fn no_order_of_steps_loses_a_password(steps in prop::collection::vec(step(), 1..60)) {
+    fn never_loses_a_password(steps in prop::collection::vec(step(), 1..60)) {
         let mut vault = Vault::with_target(30);
         let mut applied = None;
         for (step, mark) in steps.into_iter().zip(10_u8..) {
@@ -533,7 +533,7 @@ proptest! {
 /// Regression test: an attempt timed out while `ALTER ROLE` waited for a lock, and the operator overrode the password.
 /// The statement then completed, setting a password that the vault had just deleted.
 #[test]
-fn an_attempt_that_may_still_reach_the_database_counts_as_running() {
+fn uncertain_attempt_counts_as_running() {
     for fault in [RotationFault::TimedOut, RotationFault::Unreachable] {
         let mut vault = Vault::with_target(0);
         vault.prepare(2).unwrap();
@@ -549,7 +549,7 @@ fn an_attempt_that_may_still_reach_the_database_counts_as_running() {
 
 /// Regression test: a retry scheduled during a KMS outage overwrote a value that a user had set in the meantime.
 #[test]
-fn new_material_or_a_new_interval_ends_what_failed_before_it() {
+fn new_value_or_interval_clears_failures() {
     let mut vault = Vault::new();
     vault.create(None, 0).unwrap();
     vault.now_ms += INTERVAL * 1_000;
@@ -562,7 +562,7 @@ fn new_material_or_a_new_interval_ends_what_failed_before_it() {
 
 /// Regression test: the recommended fix of setting the grace period to zero did not work for secrets with a target.
 #[test]
-fn a_full_chain_of_versions_keeps_no_rotation_without_a_grace_period() {
+fn rotates_at_version_limit_without_grace() {
     let mut vault = Vault::with_target(60);
     let rotate = |vault: &mut Vault| {
         vault.prepare(2)?;
@@ -581,7 +581,7 @@ fn a_full_chain_of_versions_keeps_no_rotation_without_a_grace_period() {
 
 /// Nodes running different builds must derive the same state from the same log.
 #[test]
-fn below_their_level_failures_are_kept_as_they_were() {
+fn keeps_failures_at_older_levels() {
     let mut vault = Vault::at_level(SETTLED_ROTATION_SINCE - 1);
     vault.create(Some(target("db1")), 0).unwrap();
     vault.prepare(2).unwrap();

@@ -166,7 +166,7 @@ pub(super) fn sealed(byte: u8) -> SealedVersion {
 }
 
 #[test]
-fn a_name_is_created_once() {
+fn rejects_duplicate_name() {
     let mut vault = Vault::new();
     assert_eq!(vault.create("a", None, 0).unwrap().current, VersionNumber::FIRST);
     assert_eq!(vault.create("a", None, 0), Err(Refusal::SecretExists));
@@ -174,7 +174,7 @@ fn a_name_is_created_once() {
 }
 
 #[test]
-fn metadata_alone_keeps_the_version_and_material_moves_it() {
+fn only_value_changes_create_versions() {
     let mut vault = Vault::new();
     let first = vault.create("a", None, 0).unwrap();
     vault.now_ms += 1;
@@ -185,7 +185,7 @@ fn metadata_alone_keeps_the_version_and_material_moves_it() {
 }
 
 #[test]
-fn a_command_made_for_another_version_is_refused() {
+fn rejects_version_mismatch() {
     let mut vault = Vault::new();
     let first = vault.create("a", Some(60), 0).unwrap();
     vault.rotate(&first).unwrap();
@@ -195,7 +195,7 @@ fn a_command_made_for_another_version_is_refused() {
 }
 
 #[test]
-fn a_command_made_for_a_deleted_secret_does_not_touch_its_namesake() {
+fn rejects_command_for_recreated_secret() {
     let mut vault = Vault::new();
     let first = vault.create("a", None, 0).unwrap();
     vault.run(Command::DeleteSecret(DeleteSecret { name: first.name.clone() })).unwrap();
@@ -205,7 +205,7 @@ fn a_command_made_for_a_deleted_secret_does_not_touch_its_namesake() {
 }
 
 #[test]
-fn without_grace_the_superseded_version_is_gone_at_once() {
+fn removes_old_version_without_grace() {
     let mut vault = Vault::new();
     let first = vault.create("a", None, 0).unwrap();
     vault.update(&first, true).unwrap();
@@ -214,7 +214,7 @@ fn without_grace_the_superseded_version_is_gone_at_once() {
 }
 
 #[test]
-fn with_grace_it_stays_until_its_second_and_is_then_removed() {
+fn removes_old_version_after_grace() {
     let mut vault = Vault::new();
     let first = vault.create("a", None, 10).unwrap();
     vault.update(&first, true).unwrap();
@@ -229,7 +229,7 @@ fn with_grace_it_stays_until_its_second_and_is_then_removed() {
 }
 
 #[test]
-fn the_clock_never_goes_back() {
+fn clock_is_monotonic() {
     let mut vault = Vault::new();
     let first = vault.create("a", None, 10).unwrap();
     vault.now_ms -= 500_000;
@@ -239,7 +239,7 @@ fn the_clock_never_goes_back() {
 }
 
 #[test]
-fn versions_in_grace_are_limited() {
+fn limits_versions_in_grace() {
     let mut vault = Vault::new();
     let mut secret = vault.create("a", None, 3_600).unwrap();
     for _ in 1..STORED_VERSIONS_MAX {
@@ -250,7 +250,7 @@ fn versions_in_grace_are_limited() {
 }
 
 #[test]
-fn only_automatic_secrets_rotate_and_are_scheduled() {
+fn rotates_only_automatic_secrets() {
     let mut vault = Vault::new();
     let manual = vault.create("m", None, 0).unwrap();
     assert_eq!(vault.rotate(&manual), Err(Refusal::NotAutomatic));
@@ -266,7 +266,7 @@ fn only_automatic_secrets_rotate_and_are_scheduled() {
 }
 
 #[test]
-fn deleting_leaves_nothing_of_the_secret_behind() {
+fn delete_removes_all_rows() {
     let mut vault = Vault::new();
     let before = vault.rows.len();
     let secret = vault.create("a", Some(60), 60).unwrap();
@@ -280,7 +280,7 @@ fn deleting_leaves_nothing_of_the_secret_behind() {
 }
 
 #[test]
-fn pages_are_by_prefix_and_after_a_name() {
+fn paginates_by_prefix() {
     let mut vault = Vault::new();
     for name in ["a", "b/1", "b/2", "b/3", "c"] {
         vault.create(name, None, 0).unwrap();
@@ -297,7 +297,7 @@ fn pages_are_by_prefix_and_after_a_name() {
 }
 
 #[test]
-fn the_admin_role_is_there_from_the_start_and_nobodys_to_change() {
+fn admin_role_is_immutable() {
     let mut vault = Vault::new();
     let admin = RoleName::parse("admin").unwrap();
     assert_eq!(vault.role("admin", false), Err(Refusal::RoleExists));
@@ -310,7 +310,7 @@ fn the_admin_role_is_there_from_the_start_and_nobodys_to_change() {
 }
 
 #[test]
-fn a_role_with_unrevoked_tokens_stays() {
+fn rejects_deleting_role_in_use() {
     let mut vault = Vault::new();
     vault.role("r", false).unwrap();
     vault.token("t", "r", 1).unwrap();
@@ -321,7 +321,7 @@ fn a_role_with_unrevoked_tokens_stays() {
 }
 
 #[test]
-fn a_token_name_is_free_again_once_revoked() {
+fn reuses_revoked_token_name() {
     let mut vault = Vault::new();
     assert_eq!(vault.token("t", "none", 1), Err(Refusal::RoleNotFound));
     vault.token("t", "admin", 1).unwrap();
@@ -335,7 +335,7 @@ fn a_token_name_is_free_again_once_revoked() {
 }
 
 #[test]
-fn a_use_is_noted_for_the_token_it_was_of_and_never_goes_back() {
+fn last_use_is_monotonic_per_token() {
     let mut vault = Vault::new();
     vault.token("t", "admin", 1).unwrap();
     let mut touch = |byte, at| {
@@ -355,7 +355,7 @@ fn a_use_is_noted_for_the_token_it_was_of_and_never_goes_back() {
 }
 
 #[test]
-fn a_revoked_bootstrap_token_never_comes_back_and_another_only_without_a_live_admin() {
+fn bootstrap_requires_new_token_and_no_admin() {
     let mut vault = Vault::new();
     vault.bootstrap(1).unwrap();
     assert_eq!(vault.bootstrap(1), Err(Refusal::BootstrapTaken));
@@ -376,7 +376,7 @@ fn a_revoked_bootstrap_token_never_comes_back_and_another_only_without_a_live_ad
 /// A revoked token that a node was started with became an admin's. And when its old name was given to another, the sole
 /// admin was nobody any more.
 #[test]
-fn no_token_of_before_is_bootstrapped_and_none_loses_its_place_to_a_name() {
+fn bootstrap_rejects_known_tokens() {
     let mut vault = Vault::new();
     vault.token("old", "admin", 1).unwrap();
     vault.revoke("old").unwrap();
@@ -397,7 +397,7 @@ fn no_token_of_before_is_bootstrapped_and_none_loses_its_place_to_a_name() {
 }
 
 #[test]
-fn an_admin_is_recovered_beside_a_lost_one_and_once_for_each_order() {
+fn admin_recovery_is_single_use() {
     let mut vault = Vault::new();
     vault.run(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL })).unwrap();
     vault.bootstrap(1).unwrap();
@@ -413,11 +413,14 @@ fn an_admin_is_recovered_beside_a_lost_one_and_once_for_each_order() {
     }
     vault.revoke("recovered-admin").unwrap();
     assert_eq!(vault.recover_admin(3), Err(Refusal::BootstrapTaken));
-    assert!(revocations::get(&vault.rows, &fingerprint(2)).unwrap().is_some(), "nor does a backup revive it");
+    assert!(
+        revocations::get(&vault.rows, &fingerprint(2)).unwrap().is_some(),
+        "a restore must not revive it"
+    );
 }
 
 #[test]
-fn stale_tokens_are_removed_and_what_could_come_back_stays_known() {
+fn stale_token_removal_keeps_revocations() {
     let mut vault = Vault::new();
     vault.run(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL })).unwrap();
     let expires_at = Some(Timestamp::from_unix_ms(vault.now_ms + 10));
@@ -439,7 +442,7 @@ fn stale_tokens_are_removed_and_what_could_come_back_stays_known() {
         ["expires", "revoked", "unmarked", "live"].map(|name| TokenName::parse(name).unwrap()).to_vec();
     let remove = Command::RemoveStaleTokens(RemoveStaleTokens { names });
     vault.run(remove.clone()).unwrap();
-    assert_eq!(meta::counts(&vault.rows).unwrap().tokens, 3, "two are live yet");
+    assert_eq!(meta::counts(&vault.rows).unwrap().tokens, 3, "two tokens are still valid");
     vault.now_ms += 10;
     vault.run(remove).unwrap();
     assert_eq!((meta::counts(&vault.rows).unwrap().tokens, vault.bearer(1)), (1, None));

@@ -112,7 +112,7 @@ mod tests {
 
     /// Regression test: all evidence of a replaced trail was pruned after 17 hours.
     #[test]
-    fn the_last_head_of_a_replaced_trail_stays_however_many_come_after_it() {
+    fn keeps_last_head_of_replaced_trail() {
         let mut rows = BTreeMap::new();
         let others = AUDIT_HEADS_PER_NODE_MAX as u64 - 3;
         for head in

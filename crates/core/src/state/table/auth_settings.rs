@@ -1,4 +1,4 @@
-//! Settings of login methods by mount, kind and name.
+//! Auth settings by mount, kind and name.
 
 use minicbor::{Decode, Encode};
 
@@ -22,21 +22,18 @@ pub struct StoredSetting {
     pub created_at: Timestamp,
     #[n(4)]
     pub updated_at: Timestamp,
-    /// Over [`StoredSetting::granted`].
+    /// MAC over [`StoredSetting::granted`].
     #[n(5)]
     pub mac: GrantMac,
 }
 
 impl StoredSetting {
-    /// What the row grants, as the bytes that its MAC is over.
-    ///
-    /// # Errors
-    /// [`EncodeError`].
+    /// Returns the row's MAC input.
     pub fn granted(&self) -> Result<Vec<u8>, EncodeError> {
         granted(&self.mount, &self.name, &self.setting)
     }
 
-    /// What settings are ordered by.
+    /// Returns the setting's sort key.
     #[must_use]
     pub fn place(&self) -> Vec<u8> {
         self.key()
@@ -50,10 +47,7 @@ impl StoredSetting {
     }
 }
 
-/// What a setting grants, as the bytes that its MAC is over.
-///
-/// # Errors
-/// [`EncodeError`].
+/// Returns the MAC input for a setting.
 pub fn granted(mount: &AuthName, name: &AuthName, setting: &AuthSetting) -> Result<Vec<u8>, EncodeError> {
     encode_after(grant::AUTH_SETTING_LABEL, &(mount, name, setting))
 }
@@ -74,8 +68,6 @@ fn role_id_key(mount: &AuthName, role_id: &AuthName) -> Vec<u8> {
     key(Tag::AppRoleIds, &[mount, &[SEPARATOR], role_id])
 }
 
-/// # Errors
-/// [`StateFault`].
 pub fn get(
     rows: &dyn Rows,
     mount: &AuthName,
@@ -85,13 +77,10 @@ pub fn get(
     record(rows, &key_of(mount, kind, name))
 }
 
-/// The name that the mount of the secrets has among the settings.
+/// The mount name under which the KV settings are stored.
 pub const SECRETS_MOUNT_NAME: &str = "secret";
 
-/// What holds for all secrets.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns the KV mount settings, which apply to all secrets.
 pub fn secrets_mount(rows: &dyn Rows) -> Result<SecretsMount, StateFault> {
     let Ok(mount) = AuthName::parse(SECRETS_MOUNT_NAME) else { return Ok(SecretsMount::default()) };
     let found = get(rows, &mount, AuthKind::SecretsMount, &AuthName::default())?;
@@ -101,10 +90,7 @@ pub fn secrets_mount(rows: &dyn Rows) -> Result<SecretsMount, StateFault> {
     })
 }
 
-/// The `AppRole` that a machine names by its role id.
-///
-/// # Errors
-/// [`StateFault`].
+/// Looks up an `AppRole` by role ID.
 pub fn by_role_id(
     rows: &dyn Rows,
     mount: &AuthName,
@@ -115,10 +101,7 @@ pub fn by_role_id(
     Ok(found.filter(|found| found.app_role().is_some_and(|role| role.role_id == *role_id)))
 }
 
-/// At most `limit` settings of a kind whose names come after `last`, by name.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns up to `limit` settings of one kind after `last`, ordered by name.
 pub fn page(
     rows: &dyn Rows,
     mount: &AuthName,
@@ -130,7 +113,7 @@ pub fn page(
     records(rows, &key_of(mount, kind, &AuthName::default()), &from, limit)
 }
 
-/// At most `limit` settings of a mount, that it is there at all first.
+/// Returns up to `limit` settings of a mount, starting with the mount's own row.
 pub(crate) fn of_mount(
     rows: &dyn Rows,
     mount: &AuthName,
@@ -139,10 +122,7 @@ pub(crate) fn of_mount(
     records(rows, &key(Tag::AuthSettings, &[mount.as_str().as_bytes(), &[SEPARATOR]]), &[], limit)
 }
 
-/// At most `limit` settings of all mounts that come after `last`, by mount, kind and name.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns up to `limit` settings after `last`, ordered by mount, kind and name.
 pub fn page_of_all(
     rows: &dyn Rows,
     last: Option<&StoredSetting>,
@@ -152,21 +132,18 @@ pub fn page_of_all(
     records(rows, &key(Tag::AuthSettings, &[]), &from, limit)
 }
 
-/// The first setting of the mount that comes after `last`, by name. Of a login method it is that the method is there at all.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns the first setting of the next mount after `last`. For an auth method, this is the mount's own row.
 pub fn first_of_next_mount(
     rows: &dyn Rows,
     last: Option<&AuthName>,
 ) -> Result<Option<StoredSetting>, StateFault> {
-    // No name has a byte so low: all that a longer name has stands behind it.
+    // No name contains this byte, so mounts with longer names sort after it.
     let behind = |mount: &AuthName| key(Tag::AuthSettings, &[mount.as_str().as_bytes(), &[SEPARATOR + 1]]);
     let from = last.map_or(Vec::new(), behind);
     Ok(records(rows, &key(Tag::AuthSettings, &[]), &from, 1)?.pop())
 }
 
-/// Puts a setting in place of what stood there.
+/// Inserts or replaces a setting.
 pub(crate) fn put(rows: &mut dyn RowsMut, setting: &StoredSetting) -> Result<(), StateFault> {
     if let Some(old) = record(rows, &setting.key())? {
         remove(rows, &old)?;
@@ -178,7 +155,7 @@ pub(crate) fn put(rows: &mut dyn RowsMut, setting: &StoredSetting) -> Result<(),
     row::put(rows, &setting.key(), setting)
 }
 
-/// Removes a setting that is there.
+/// Removes an existing setting.
 pub(crate) fn remove(rows: &mut dyn RowsMut, setting: &StoredSetting) -> Result<(), StateFault> {
     if let Some(role) = setting.app_role() {
         rows.remove(&role_id_key(&setting.mount, &role.role_id))?;

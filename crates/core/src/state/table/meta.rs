@@ -1,4 +1,4 @@
-//! Facts of which there is one: the replicated clock, the cluster's identity, the feature level, the counts.
+//! Singleton rows, such as the replicated clock, the cluster ID and the record counts.
 
 use minicbor::{Decode, Encode};
 
@@ -16,7 +16,7 @@ const INTEGRITY_KEY: &[u8] = b"integrity key";
 const BANK: &[u8] = b"bank";
 const SETTINGS_REVISION: &[u8] = b"settings revision";
 
-/// Whether the fact of this name is one of the content: the counts alone are.
+/// Returns whether this row belongs to a storage slot. Only the counts do.
 pub(super) fn is_banked(name: &[u8]) -> bool {
     name == COUNTS
 }
@@ -26,7 +26,7 @@ pub(super) fn other_bank_range() -> (Vec<u8>, Vec<u8>) {
     (counts.clone(), after(counts))
 }
 
-/// The identity of a cluster, made once.
+/// The cluster's ID and feature level.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Cluster {
     /// 16 random bytes.
@@ -39,10 +39,10 @@ pub struct Cluster {
     pub feature_level: u32,
 }
 
-/// The cluster's integrity key, as key management wrapped it: what the MACs of roles and tokens are made with.
+/// The KMS-wrapped key that authenticates roles, tokens and other grants.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct WrappedIntegrityKey {
-    /// The master key that wrapped it, in the KMS's own words.
+    /// The KMS identifier of the wrapping master key.
     #[n(0)]
     pub kms_key_id: String,
     #[cbor(n(1), with = "minicbor::bytes")]
@@ -53,14 +53,14 @@ pub struct WrappedIntegrityKey {
 }
 
 impl WrappedIntegrityKey {
-    /// By what it is wrapped.
+    /// Returns the master key and rotation that wrap this key.
     #[must_use]
     pub fn epoch(&self) -> WrapEpoch {
         WrapEpoch { kms_key_id: self.kms_key_id.clone(), rotation_at: self.wrapped_rotation_at }
     }
 }
 
-/// How many rows there are of what is limited or reported.
+/// Record counts, used for limits and reporting.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Counts {
     #[n(0)]
@@ -94,44 +94,29 @@ pub(crate) fn advance_settings_revision(rows: &mut dyn RowsMut) -> Result<(), St
     row::put(rows, &key(Tag::Meta, &[SETTINGS_REVISION]), &next)
 }
 
-/// The cluster's identity; absent before its first command.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns the cluster record, or `None` before initialization.
 pub fn cluster(rows: &dyn Rows) -> Result<Option<Cluster>, StateFault> {
     row::get(rows, &key(Tag::Meta, &[CLUSTER]))
 }
 
-/// The cluster's feature level; [`FIRST_FEATURE_LEVEL`] before its first command.
-///
-/// # Errors
-/// [`StateFault`]; among them [`UnsupportedLevel`](crate::state::UnsupportedLevel), when the rows are of a cluster
-/// that this build is too old for.
+/// Returns the feature level, or [`FIRST_FEATURE_LEVEL`] before initialization. Fails if this build does not support
+/// it.
 pub fn feature_level(rows: &dyn Rows) -> Result<u32, StateFault> {
     let level = cluster(rows)?.map_or(FIRST_FEATURE_LEVEL, |cluster| cluster.feature_level);
     Ok(supported(level)?)
 }
 
-/// The cluster's integrity key; absent before it was made.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns the wrapped integrity key, if it has been installed.
 pub fn integrity_key(rows: &dyn Rows) -> Result<Option<WrappedIntegrityKey>, StateFault> {
     row::get(rows, &key(Tag::Meta, &[INTEGRITY_KEY]))
 }
 
-/// The counts; all zero at first.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns the record counts, which default to zero.
 pub fn counts(rows: &dyn Rows) -> Result<Counts, StateFault> {
     Ok(row::get(rows, &key(Tag::Meta, &[COUNTS]))?.unwrap_or_default())
 }
 
-/// The bank in use; the first one before any restore.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns the active slot.
 pub(crate) fn bank(rows: &dyn Rows) -> Result<Slot, StateFault> {
     Ok(row::get(rows, &key(Tag::Meta, &[BANK]))?.unwrap_or_default())
 }

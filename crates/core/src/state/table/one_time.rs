@@ -1,6 +1,5 @@
-//! Answers that are opened once: what wrapping tokens and shared links stand for. Each is sealed under a key that is made from
-//! its code, so that neither who has the disk nor key management opens any. Backups don't hold them, and no restore touches
-//! them.
+//! One-time responses for wrapping tokens and shares. Each is encrypted under a key derived from its code, so neither
+//! disk nor KMS access reveals it. Backups and restores ignore this table.
 
 use minicbor::{Decode, Encode};
 
@@ -15,28 +14,28 @@ const TOTALS: &[u8] = b"one-time answers";
 /// Small, because a row can exceed 1 MiB.
 const SCAN_PAGE_ROWS: usize = 32;
 
-/// An answer that is opened once, as stored.
+/// A stored one-time response.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct OneTimeAnswer {
-    /// Of the code or wrapping token that opens it.
+    /// Fingerprint of the code or wrapping token.
     #[n(0)]
     pub fingerprint: TokenFingerprint,
     #[n(1)]
     pub accessor: Accessor,
-    /// Nonce and ciphertext, as the sealer laid them out; at most `ONE_TIME_BYTES_MAX`.
+    /// Nonce and ciphertext, at most `ONE_TIME_BYTES_MAX` bytes.
     #[cbor(n(2), with = "minicbor::bytes")]
     pub sealed: Vec<u8>,
     #[n(3)]
     pub created_at: Timestamp,
     #[n(4)]
     pub expires_at: Timestamp,
-    /// The call that it is the answer to.
+    /// The path of the request that produced the response.
     #[n(5)]
     pub path: TokenText,
-    /// Who made it, for the audit log.
+    /// The creator, for the audit log.
     #[n(6)]
     pub made_by: TokenText,
-    /// That of the token or secret id in it, if it is one.
+    /// The accessor of the wrapped token or secret ID, if any.
     #[n(7)]
     pub wrapped_accessor: Option<Accessor>,
 }
@@ -57,26 +56,21 @@ fn key_of(fingerprint: &TokenFingerprint) -> Vec<u8> {
     key(Tag::OneTimeAnswers, &[fingerprint.as_bytes()])
 }
 
-/// How much there is of them. Of nothing there is no row.
+/// The count and size of stored responses. The row is omitted when there are none.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct OneTimeTotals {
     #[n(0)]
     pub answers: u64,
-    /// Bytes of what is sealed.
+    /// Total encrypted size.
     #[n(1)]
     pub bytes: u64,
 }
 
-/// # Errors
-/// [`StateFault`].
 pub fn totals(rows: &dyn Rows) -> Result<OneTimeTotals, StateFault> {
     Ok(row::get(rows, &key(Tag::Meta, &[TOTALS]))?.unwrap_or_default())
 }
 
-/// The answer that a code opens, expired or not, to tell what it is: only taking it opens it.
-///
-/// # Errors
-/// [`StateFault`].
+/// Looks up a response without consuming it, even if it has expired.
 pub fn get(rows: &dyn Rows, fingerprint: &TokenFingerprint) -> Result<Option<OneTimeAnswer>, StateFault> {
     record(rows, &key_of(fingerprint))
 }
@@ -121,7 +115,7 @@ fn scan<T>(
     }
 }
 
-/// Puts an answer under a code that has none yet.
+/// Inserts a response. Its fingerprint must be unused.
 pub(crate) fn add(rows: &mut dyn RowsMut, answer: &OneTimeAnswer) -> Result<(), StateFault> {
     row::put(rows, &answer.key(), answer)?;
     deadlines::put(rows, &answer.deadline())?;
@@ -130,7 +124,7 @@ pub(crate) fn add(rows: &mut dyn RowsMut, answer: &OneTimeAnswer) -> Result<(), 
     put_totals(rows, OneTimeTotals { answers: answers.saturating_add(1), bytes })
 }
 
-/// Removes an answer that is there.
+/// Removes an existing response.
 pub(crate) fn remove(rows: &mut dyn RowsMut, answer: &OneTimeAnswer) -> Result<(), StateFault> {
     rows.remove(&answer.key())?;
     deadlines::remove(rows, &answer.deadline())?;

@@ -1,4 +1,4 @@
-//! The secret ids of `AppRole`s by role and accessor, with what finds them by fingerprint and by the time they expire.
+//! `AppRole` secret IDs by role and accessor, with indexes by fingerprint and expiry time.
 
 use super::deadlines::{self, Deadline, Ending};
 use super::{Keyed, Tag, access_counts, after, key, record, records};
@@ -29,8 +29,6 @@ fn fingerprint_key(role: AppRoleId, fingerprint: &TokenFingerprint) -> Vec<u8> {
     key(Tag::SecretIdFingerprints, &[role.as_bytes(), fingerprint.as_bytes()])
 }
 
-/// # Errors
-/// [`StateFault`].
 pub fn get(
     rows: &dyn Rows,
     role: AppRoleId,
@@ -39,8 +37,6 @@ pub fn get(
     record(rows, &key_of(role, accessor))
 }
 
-/// # Errors
-/// [`StateFault`].
 pub fn by_fingerprint(
     rows: &dyn Rows,
     role: AppRoleId,
@@ -50,10 +46,7 @@ pub fn by_fingerprint(
     Ok(get(rows, role, &accessor)?.filter(|found| found.grant.fingerprint == *fingerprint))
 }
 
-/// At most `limit` secret ids of a role whose accessors come after `last`, by accessor.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns up to `limit` of a role's secret IDs after `last`, ordered by accessor.
 pub fn page(
     rows: &dyn Rows,
     role: AppRoleId,
@@ -64,10 +57,7 @@ pub fn page(
     records(rows, &key(Tag::SecretIds, &[role.as_bytes()]), &from, limit)
 }
 
-/// At most `limit` secret ids of all roles that come after `last`.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns up to `limit` secret IDs after `last`, across all roles.
 pub fn page_of_all(
     rows: &dyn Rows,
     last: Option<&AppRoleSecretId>,
@@ -77,7 +67,7 @@ pub fn page_of_all(
     records(rows, &key(Tag::SecretIds, &[]), &from, limit)
 }
 
-/// Puts a secret id in place of what stood under its accessor.
+/// Inserts or replaces a secret ID.
 pub(crate) fn put(rows: &mut dyn RowsMut, secret_id: &AppRoleSecretId) -> Result<(), StateFault> {
     let grant = &secret_id.grant;
     if let Some(old) = get(rows, grant.role, &grant.accessor)? {
@@ -89,7 +79,7 @@ pub(crate) fn put(rows: &mut dyn RowsMut, secret_id: &AppRoleSecretId) -> Result
     secret_id.deadline().map_or(Ok(()), |deadline| deadlines::put(rows, &deadline))
 }
 
-/// Removes a secret id that is there.
+/// Removes an existing secret ID.
 pub(crate) fn remove(rows: &mut dyn RowsMut, secret_id: &AppRoleSecretId) -> Result<(), StateFault> {
     rows.remove(&secret_id.key())?;
     rows.remove(&fingerprint_key(secret_id.grant.role, &secret_id.grant.fingerprint))?;
@@ -97,7 +87,7 @@ pub(crate) fn remove(rows: &mut dyn RowsMut, secret_id: &AppRoleSecretId) -> Res
     secret_id.deadline().map_or(Ok(()), |deadline| deadlines::remove(rows, &deadline))
 }
 
-/// Has the secret ids of a role that is gone removed in the background. They count no longer already.
+/// Schedules background removal of a deleted role's secret IDs, which are already invalid.
 pub(crate) fn orphan(rows: &mut dyn RowsMut, role: AppRoleId, gone_at: Timestamp) -> Result<(), StateFault> {
     if page(rows, role, None, 1)?.is_empty() {
         return Ok(());

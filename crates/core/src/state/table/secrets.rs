@@ -62,10 +62,7 @@ pub fn deleted_page(
     Ok(found)
 }
 
-/// At most `limit` secrets that had this very name, are deleted and kept, and whose hidden names come after `last`.
-///
-/// # Errors
-/// [`StateFault`].
+/// Returns up to `limit` soft-deleted secrets with exactly this name, starting after the hidden name `last`.
 pub fn deleted_of(
     rows: &dyn Rows,
     name: &SecretName,

@@ -71,7 +71,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
-    fn whatever_the_order_each_change_of_a_window_is_noted_once(sequences in shuffled_with_repetitions()) {
+    fn deduplicates_in_any_order(sequences in shuffled_with_repetitions()) {
         let mut rows = Table::new();
         let mut left: BTreeSet<u64> = sequences.iter().copied().collect();
         for (sequence, is_new) in sequences.iter().zip(note_all(&mut rows, sequences.iter().copied())) {
@@ -79,11 +79,11 @@ proptest! {
         }
         let [session] = &of_node(&rows, 1).unwrap().sessions[..] else { return Err(TestCaseError::fail("one")) };
         prop_assert_eq!(session.floor, *sequences.iter().max().unwrap());
-        prop_assert!(session.above.is_empty(), "nothing is open, so nothing but the floor is kept");
+        prop_assert!(session.above.is_empty(), "without gaps, only the floor is stored");
     }
 
     #[test]
-    fn the_window_tells_what_a_set_of_all_changes_would(sequences in any_arrivals()) {
+    fn window_matches_model(sequences in any_arrivals()) {
         let (mut rows, mut model) = (Table::new(), Model::default());
         let expected: Vec<bool> = sequences.iter().map(|sequence| model.note(*sequence)).collect();
         prop_assert_eq!(note_all(&mut rows, sequences), expected);
@@ -92,14 +92,14 @@ proptest! {
 }
 
 #[test]
-fn a_session_whose_changes_arrive_in_order_is_one_number() {
+fn ordered_session_stores_only_floor() {
     let mut rows = Table::new();
     assert!(note_all(&mut rows, 1..10_000).into_iter().all(|is_new| is_new));
     assert!(row_bytes(&rows) < 32, "{}", row_bytes(&rows));
 }
 
 #[test]
-fn a_repetition_writes_nothing() {
+fn duplicate_writes_nothing() {
     let mut rows = Table::new();
     note_all(&mut rows, [1, 2, 5]);
     let before = rows.clone();
@@ -108,7 +108,7 @@ fn a_repetition_writes_nothing() {
 }
 
 #[test]
-fn a_gap_that_never_fills_does_not_grow_the_row_beyond_the_window() {
+fn gap_does_not_grow_row_beyond_window() {
     let mut rows = Table::new();
     for session in 1..=6 {
         for sequence in (2..20_000).step_by(2) {
@@ -119,7 +119,7 @@ fn a_gap_that_never_fills_does_not_grow_the_row_beyond_the_window() {
 }
 
 #[test]
-fn what_is_a_window_behind_the_highest_counts_as_applied() {
+fn treats_old_sequences_as_duplicates() {
     let mut rows = Table::new();
     let highest = 3 * WINDOW_SEQUENCES;
     note_all(&mut rows, [highest]);
@@ -128,24 +128,24 @@ fn what_is_a_window_behind_the_highest_counts_as_applied() {
 }
 
 #[test]
-fn the_ends_of_the_numbers_are_no_fault() {
+fn handles_extreme_sequences() {
     let mut rows = Table::new();
     let arrivals = [0, u64::MAX, u64::MAX, u64::MAX - 1, 1, u64::MAX - WINDOW_SEQUENCES];
     assert_eq!(note_all(&mut rows, arrivals), [false, true, false, true, false, false]);
 }
 
 #[test]
-fn nodes_and_sessions_count_for_themselves() {
+fn sessions_are_independent() {
     let mut rows = Table::new();
     for (node_id, session) in [(1, 1), (1, 2), (2, 1), (2, 2)] {
         assert_eq!(note(&mut rows, Origin { node_id, session, sequence: 1 }), Ok(true));
         assert_eq!(note(&mut rows, Origin { node_id, session, sequence: 1 }), Ok(false));
     }
-    assert_eq!(rows.len(), 2, "one row a node");
+    assert_eq!(rows.len(), 2, "one row per node");
 }
 
 #[test]
-fn a_session_too_many_drops_the_one_that_was_silent_longest() {
+fn evicts_least_recent_session() {
     let mut rows = Table::new();
     for session in [1, 2, 3, 4] {
         assert_eq!(note(&mut rows, origin(session, 1)), Ok(true));
@@ -160,7 +160,7 @@ fn a_session_too_many_drops_the_one_that_was_silent_longest() {
 }
 
 #[test]
-fn the_row_of_a_node_is_these_bytes() {
+fn session_encoding_is_stable() {
     let mut rows = Table::new();
     note_all(&mut rows, [1, 2, 3, 6, 14]);
     note(&mut rows, origin(u64::MAX, 1)).unwrap();

@@ -38,7 +38,7 @@ pub fn current(rows: &dyn Rows, secret: &Secret) -> Result<Option<Version>, Stat
     let limit = if newest == secret.current { 2 } else { 3 };
     let found = rows.scan(&key, end_of_prefix(&prefix).as_deref(), limit)?;
     if found.last().is_some_and(|(last, _)| *last > key_of(&secret.name, newest)) {
-        return Err(row::corrupt(&prefix, "a version after the current one").into());
+        return Err(row::corrupt(&prefix, "unexpected version newer than the current one").into());
     }
     let current = found.first().filter(|(first, _)| *first == key);
     Ok(current.map(|(key, value)| row::decode(key, value)).transpose()?)

@@ -121,7 +121,7 @@ fn recount(
     let key = count_key(id);
     let before: Option<EpochCount> = row::get(rows, &key)?;
     if before.as_ref().is_some_and(|before| before.epoch != *epoch) {
-        return Err(row::corrupt(&key, "another's record").into());
+        return Err(row::corrupt(&key, "record does not match its key").into());
     }
     match counted(before.map_or(0, |before| before.versions)) {
         0 => Ok(rows.remove(&key)?),

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sign_in_ends_when_it_says_so() {
+    fn expires_at_deadline() {
         let begun = Begun { role: String::new(), redirect_uri: String::new(), ends_at_ms: 1_000 };
         let is_over = |ms| begun.is_over(Timestamp::from_unix_ms(ms));
         assert_eq!([is_over(999), is_over(1_000)], [false, true]);

@@ -89,7 +89,7 @@ impl Vault {
 }
 
 #[test]
-fn a_setting_is_what_was_written_last_and_no_change_is_lost_to_one_that_did_not_see_it() {
+fn prevents_lost_updates() {
     let mut vault = Vault::new();
     let one = AuthSetting::TokenRole(TokenRole::default());
     let other = AuthSetting::TokenRole(TokenRole { is_orphan: true, ..TokenRole::default() });
@@ -107,7 +107,7 @@ fn a_setting_is_what_was_written_last_and_no_change_is_lost_to_one_that_did_not_
 }
 
 #[test]
-fn settings_of_other_kinds_and_mounts_may_have_the_same_name() {
+fn scopes_names_by_mount_and_kind() {
     let mut vault = Vault::with_app_role();
     vault.set("approle", "app", AuthSetting::Group(Group::default()), None).unwrap();
     vault.set("approle/x", "app", app_role(2, "id"), None).unwrap();
@@ -120,7 +120,7 @@ fn settings_of_other_kinds_and_mounts_may_have_the_same_name() {
 }
 
 #[test]
-fn a_role_id_is_one_role_s() {
+fn role_ids_are_unique() {
     let mut vault = Vault::with_app_role();
     assert_eq!(vault.set("approle", "other", app_role(2, "id"), None), Err(Refusal::RoleIdTaken));
     vault.set("approle", "app", app_role(1, "new"), Some(&app_role(1, "id"))).unwrap();
@@ -132,7 +132,7 @@ fn a_role_id_is_one_role_s() {
 }
 
 #[test]
-fn a_login_counts_the_secret_id_and_gives_a_token_or_does_neither() {
+fn login_consumes_secret_id_atomically() {
     let mut vault = Vault::with_app_role();
     vault.add_secret_id(SecretIdGrant { uses_max: Some(2), ..secret_id(1) }).unwrap();
     assert_eq!(vault.add_secret_id(secret_id(1)), Err(Refusal::SecretIdExists));
@@ -154,14 +154,14 @@ fn a_login_counts_the_secret_id_and_gives_a_token_or_does_neither() {
 
 /// If accepted as a token, a secret ID would grant every operation that needs no policy.
 #[test]
-fn nobody_is_let_in_by_a_secret_id_alone() {
+fn secret_id_is_not_a_token() {
     let mut vault = Vault::with_app_role();
     vault.add_secret_id(secret_id(5)).unwrap();
     assert_eq!(vault.authenticate(fingerprint(5)), Err(BearerRefusal::Unknown));
 }
 
 #[test]
-fn the_secret_ids_of_a_deleted_role_count_for_no_later_one_of_its_name() {
+fn recreated_role_rejects_old_secret_ids() {
     let mut vault = Vault::with_app_role();
     vault.add_secret_id(secret_id(1)).unwrap();
     let delete = DeleteAuthSetting { mount: name("approle"), kind: AuthKind::AppRole, name: name("app") };
@@ -176,7 +176,7 @@ fn the_secret_ids_of_a_deleted_role_count_for_no_later_one_of_its_name() {
 }
 
 #[test]
-fn a_mount_goes_with_all_that_is_set_below_it() {
+fn deleting_mount_removes_settings() {
     let mut vault = Vault::new();
     vault.set("jwt", "b", AuthSetting::Group(Group::default()), None).unwrap();
     let rows = vault.access_rows();
@@ -193,13 +193,13 @@ fn a_mount_goes_with_all_that_is_set_below_it() {
     }
     let delete = Command::DeleteAuthMount(DeleteAuthMount { mount: name("approle") });
     assert_eq!(vault.run(delete.clone()), Ok(Effect::Swept(SWEPT_ACCESS_MAX as u64)));
-    assert_eq!(vault.setting("approle", AuthKind::Mount, ""), None, "nobody logs in by it any more");
+    assert_eq!(vault.setting("approle", AuthKind::Mount, ""), None, "the mount must no longer allow logins");
     assert_eq!(vault.run(delete), Ok(Effect::Swept(6)));
     assert_eq!(vault.access_rows(), rows);
 }
 
 #[test]
-fn settings_and_secret_ids_have_limits() {
+fn enforces_setting_and_secret_id_limits() {
     let mut vault = Vault::with_app_role();
     let names = vec![RoleName::parse(&"x".repeat(128)).unwrap(); AUTH_SETTING_BYTES_MAX / 128];
     let large = AuthSetting::Group(Group { roles: names, ..Group::default() });
@@ -215,7 +215,7 @@ fn settings_and_secret_ids_have_limits() {
 }
 
 #[test]
-fn a_restore_brings_settings_back_and_no_secret_id_that_was_revoked_since() {
+fn restore_keeps_secret_ids_revoked() {
     for revive in [false, true] {
         let mut vault = Vault::with_app_role();
         vault.add_secret_id(secret_id(1)).unwrap();

@@ -5,7 +5,7 @@ use crate::state::Bearer;
 use crate::token::TokenRefusal;
 
 #[test]
-fn tokens_of_both_kinds_are_found_with_all_that_they_count_by() {
+fn finds_tokens_with_ancestors() {
     let mut vault = Vault::new();
     let named = vault.named("ops", 1);
     let parent = vault.issue(TokenGrant { parent: Some(named), ..grant(accessor(1)) }).unwrap();
@@ -28,7 +28,7 @@ fn tokens_of_both_kinds_are_found_with_all_that_they_count_by() {
 
 /// Otherwise a network-restricted token could create a child that works from anywhere.
 #[test]
-fn no_token_counts_from_where_one_that_it_descends_from_does_not() {
+fn enforces_ancestor_cidrs() {
     let mut vault = Vault::new();
     let elsewhere = Some(vec!["192.0.2.0/24".to_owned()]);
     vault.issue(TokenGrant { allowed_ips: elsewhere, ..grant(accessor(1)) }).unwrap();
@@ -43,7 +43,7 @@ fn no_token_counts_from_where_one_that_it_descends_from_does_not() {
 }
 
 #[test]
-fn a_token_of_a_login_is_not_taken_as_the_first_admin_s() {
+fn rejects_login_token_as_bootstrap() {
     let mut vault = Vault::new();
     vault.issue(grant(accessor(1))).unwrap();
     vault.issue(grant(accessor(2))).unwrap();

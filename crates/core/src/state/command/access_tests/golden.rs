@@ -1,4 +1,4 @@
-//! The bytes of what stands in the log and in the rows: written once, read by every later build.
+//! Golden encodings of access commands and rows, which all later builds must be able to read.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use crate::history::VersionsMax;
 use crate::state::table::one_time::OneTimeAnswer;
 use crate::time::Seconds;
 
-/// Every command, in an order in which all are applied and rows of every table are left.
+/// Returns every access command, ordered so that all succeed and every table is populated.
 fn commands() -> Vec<Command> {
     [policies(), service_tokens(), one_time_answers(), settings_put(), secret_ids()].concat()
 }
@@ -127,7 +127,7 @@ fn secret_ids() -> Vec<Command> {
     ]
 }
 
-/// One of each kind, with all that can stand in it.
+/// Returns one fully populated setting of each kind.
 fn settings() -> Vec<(&'static str, &'static str, AuthSetting)> {
     let token = token_settings();
     let mut app = app_role(1, "role-id");
@@ -289,7 +289,7 @@ fn lines(vectors: &str) -> Vec<&str> {
 }
 
 #[test]
-fn the_commands_that_let_others_in_are_these_bytes() {
+fn access_command_encoding_is_stable() {
     let stamp = Timestamp::from_unix_ms(1_000_000);
     let expected = lines(include_str!("../../../../tests/vectors/access_commands.txt"));
     let proposals = commands().into_iter().map(|command| Proposal { stamp, command, origin: None });
@@ -302,7 +302,7 @@ fn the_commands_that_let_others_in_are_these_bytes() {
 }
 
 #[test]
-fn what_they_leave_is_these_rows() {
+fn access_row_encoding_is_stable() {
     let mut vault = Vault::new();
     for command in commands() {
         vault.run(command.clone()).unwrap_or_else(|refusal| panic!("{refusal}: {command:?}"));
@@ -316,9 +316,9 @@ fn what_they_leave_is_these_rows() {
     assert!(tables.into_iter().eq(Tag::AccessCounts as u8..=Tag::SecretIdFingerprints as u8), "every table");
 }
 
-/// What a MAC is over must stay the same for as long as its row does.
+/// Changing the MAC input would invalidate stored rows.
 #[test]
-fn what_macs_are_over_is_a_label_and_the_record() {
+fn mac_input_is_stable() {
     let granted = grant(accessor(1)).granted().unwrap();
     assert!(granted.starts_with(b"hyperion-vault service token\0"));
     let (_, record) = granted.split_at(b"hyperion-vault service token\0".len());

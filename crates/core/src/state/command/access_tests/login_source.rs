@@ -54,7 +54,7 @@ impl Vault {
 
 /// Regression test: a deleted user could keep reading secrets and renew a periodic token indefinitely.
 #[test]
-fn no_token_outlives_its_user_or_its_method() {
+fn deleting_user_or_mount_invalidates_tokens() {
     let mut vault = Vault::new();
     vault.enable("people", AuthMethod::UserPass);
     for user_name in ["ada", "login"] {
@@ -68,20 +68,20 @@ fn no_token_outlives_its_user_or_its_method() {
     assert_eq!(vault.standing(1..=4), [1, 2, 3, 4]);
 
     vault.delete_setting("people", AuthKind::User, "login");
-    assert_eq!(vault.standing(1..=4), [2, 4], "what descends from it goes too");
+    assert_eq!(vault.standing(1..=4), [2, 4], "descendants are invalidated too");
     vault.put_setting("people", "login", user());
     vault.issue_to(5, "auth/people/login/login", ("username", "login"));
-    assert_eq!(vault.standing(1..=5), [2, 4, 5], "another user of the same name is another");
+    assert_eq!(vault.standing(1..=5), [2, 4, 5], "a recreated user must not revive the token");
 
     vault.run(Command::DeleteAuthMount(DeleteAuthMount { mount: name("people") })).unwrap();
     assert_eq!(vault.standing(1..=5), [4]);
     vault.enable("people", AuthMethod::UserPass);
     vault.put_setting("people", "ada", user());
-    assert_eq!(vault.standing(1..=5), [4], "so is another method at the same place");
+    assert_eq!(vault.standing(1..=5), [4], "a recreated mount must not revive the token");
 }
 
 #[test]
-fn every_method_is_asked_for_what_it_gave_the_token_for() {
+fn checks_source_for_every_method() {
     let settings: [(AuthMethod, &str, &str, AuthSetting); 6] = [
         (AuthMethod::AppRole, "login", "role_name", app_role(1, "id")),
         (AuthMethod::Jwt, "login", "role", AuthSetting::JwtRole(JwtRole::default())),
@@ -114,7 +114,7 @@ fn every_method_is_asked_for_what_it_gave_the_token_for() {
 
 /// A backup may come from a cluster whose clock was ahead.
 #[test]
-fn a_setting_from_the_future_shuts_nobody_out() {
+fn tolerates_future_creation_time() {
     let mut vault = Vault::new();
     vault.enable("people", AuthMethod::UserPass);
     vault.put_setting("people", "ada", user());
@@ -130,7 +130,7 @@ fn a_setting_from_the_future_shuts_nobody_out() {
 
 /// The backup may predate the caller's auth method.
 #[test]
-fn who_restores_is_not_shut_out_by_what_the_backup_does_not_have() {
+fn restore_does_not_lock_out_caller() {
     let mut vault = Vault::new();
     let backup = vault.backup();
     vault.enable("people", AuthMethod::UserPass);
@@ -142,8 +142,8 @@ fn who_restores_is_not_shut_out_by_what_the_backup_does_not_have() {
     vault.restore(backup, false, fingerprint_of(accessor(2))).unwrap();
     assert_eq!(vault.standing([2]), [2]);
     vault.now_ms += 3_600_000;
-    assert!(vault.standing([2]).is_empty(), "an hour later the login is there again, or is meant to be gone");
+    assert!(vault.standing([2]).is_empty(), "the exemption expires after an hour");
     let rows = vault.seen();
     let login = find_bearer(&rows, &fingerprint_of(accessor(1))).unwrap().unwrap();
-    assert!(!login_is_there(&rows, &login, vault.now()).unwrap(), "it isn't renewed");
+    assert!(!login_is_there(&rows, &login, vault.now()).unwrap(), "the token must not be renewable");
 }

@@ -33,19 +33,23 @@ fn answer(code: u8) -> OneTimeAnswer {
 }
 
 #[test]
-fn an_answer_is_opened_once_and_leaves_nothing() {
+fn response_is_single_use() {
     let mut vault = Vault::new();
     let before = vault.rows.clone();
     vault.wrap(answer(1)).unwrap();
     assert_eq!(vault.wrap(answer(1)), Err(Refusal::OneTimeExists));
-    assert_eq!(one_time::get(&vault.rows, &fingerprint(1)), Ok(Some(answer(1))), "to look opens nothing");
+    assert_eq!(
+        one_time::get(&vault.rows, &fingerprint(1)),
+        Ok(Some(answer(1))),
+        "a lookup must not consume the response"
+    );
     assert_eq!(vault.take(1), Ok(answer(1)));
     assert_eq!(vault.take(1), Err(Refusal::OneTimeGone));
     assert_eq!(vault.rows, before);
 }
 
 #[test]
-fn an_expired_answer_is_given_to_nobody() {
+fn rejects_expired_response() {
     let mut vault = Vault::new();
     vault.wrap(answer(1)).unwrap();
     vault.wrap(answer(2)).unwrap();
@@ -60,7 +64,7 @@ fn an_expired_answer_is_given_to_nobody() {
 
 /// Taking the response and storing it again in separate steps could lose it.
 #[test]
-fn an_answer_gets_another_code_in_one_step() {
+fn rewraps_response_atomically() {
     let mut vault = Vault::new();
     vault.wrap(answer(1)).unwrap();
     let again = PutOneTime { answer: answer(2), replaces: Some(fingerprint(1)) };
@@ -71,7 +75,7 @@ fn an_answer_gets_another_code_in_one_step() {
 }
 
 #[test]
-fn there_are_so_many_answers_at_most_and_so_many_bytes_of_them() {
+fn enforces_count_and_size_limits() {
     let mut vault = Vault::new();
     let large = OneTimeAnswer { sealed: vec![0; ONE_TIME_BYTES_MAX + 1], ..answer(1) };
     assert_eq!(vault.wrap(large), Err(Refusal::TooManyOneTime));

@@ -24,7 +24,7 @@ impl Vault {
 }
 
 #[test]
-fn a_policy_is_what_was_written_last_until_it_is_deleted() {
+fn writes_and_deletes_policy() {
     let mut vault = Vault::new();
     let before = vault.rows.clone();
     let first = vault.put_policy("App", "one").unwrap();
@@ -43,7 +43,7 @@ fn a_policy_is_what_was_written_last_until_it_is_deleted() {
 }
 
 #[test]
-fn what_built_in_policies_grant_is_the_law() {
+fn protects_built_in_policies() {
     let mut vault = Vault::new();
     assert_eq!(vault.put_policy("root", ""), Err(Refusal::PolicyBuiltIn));
     assert_eq!(vault.delete_policy("root"), Err(Refusal::PolicyBuiltIn));
@@ -52,7 +52,7 @@ fn what_built_in_policies_grant_is_the_law() {
 }
 
 #[test]
-fn there_are_so_many_policies_and_so_much_text_of_them_at_most() {
+fn enforces_policy_limits() {
     let mut vault = Vault::new();
     vault.put_policy("a", "12").unwrap();
     access_counts::change(&mut vault.rows, |counts| counts.policies = POLICIES_MAX).unwrap();
@@ -64,13 +64,13 @@ fn there_are_so_many_policies_and_so_much_text_of_them_at_most() {
 }
 
 #[test]
-fn a_policy_of_another_s_text_or_name_has_another_mac() {
+fn mac_covers_name_and_text() {
     let put = |name, text: &str| PutPolicy { name: policy_name(name), text: text.to_owned(), mac: MAC };
     assert_ne!(put("a", "b").granted(), put("ab", "").granted());
     assert_ne!(put("a", "b").granted(), put("a", "c").granted());
 }
 
 #[test]
-fn policies_are_content() {
+fn backups_include_policies() {
     assert!(table::is_banked(&[Tag::Policies as u8]) && table::is_banked(&[Tag::AccessCounts as u8]));
 }

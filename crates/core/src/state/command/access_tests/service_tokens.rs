@@ -35,7 +35,7 @@ fn child_of(parent: u8, child: u8) -> TokenGrant {
 }
 
 #[test]
-fn a_revoked_token_takes_all_with_it_that_descend_from_it() {
+fn revocation_cascades_to_descendants() {
     let mut vault = Vault::new();
     let named = vault.named("ops", 1);
     vault.issue(TokenGrant { parent: Some(named), ..grant(accessor(1)) }).unwrap();
@@ -55,7 +55,7 @@ fn a_revoked_token_takes_all_with_it_that_descend_from_it() {
 }
 
 #[test]
-fn a_renewal_gives_a_token_another_end_within_its_longest_life() {
+fn renewal_respects_max_ttl() {
     let mut vault = Vault::new();
     let limited = TokenGrant {
         expires_at: Some(vault.after(10)),
@@ -70,7 +70,7 @@ fn a_renewal_gives_a_token_another_end_within_its_longest_life() {
     vault.now_ms += 19_000;
     assert!(vault.counts(accessor(1)));
     vault.renew(accessor(1), vault.after(0)).unwrap();
-    assert!(!vault.counts(accessor(1)), "also a shorter one");
+    assert!(!vault.counts(accessor(1)), "renewal can shorten the TTL");
     assert_eq!(vault.renew(accessor(1), vault.after(1)), Err(Refusal::TokenNotFound));
     vault.check();
     for fixed in [
@@ -84,7 +84,7 @@ fn a_renewal_gives_a_token_another_end_within_its_longest_life() {
 }
 
 #[test]
-fn a_token_with_so_many_uses_ends_with_the_last() {
+fn last_use_invalidates_token() {
     let mut vault = Vault::new();
     vault.issue(TokenGrant { uses_max: Some(2), ..grant(accessor(1)) }).unwrap();
     vault.issue(child_of(1, 2)).unwrap();
@@ -98,7 +98,7 @@ fn a_token_with_so_many_uses_ends_with_the_last() {
 }
 
 #[test]
-fn tokens_have_limits_of_their_own() {
+fn enforces_token_limits() {
     let mut vault = Vault::new();
     vault.issue(grant(accessor(0))).unwrap();
     assert_eq!(vault.issue(grant(accessor(0))), Err(Refusal::TokenKnown));
@@ -119,7 +119,7 @@ fn tokens_have_limits_of_their_own() {
 
 /// Every node may hold up to a million tokens in memory and on disk.
 #[test]
-fn a_login_takes_less_than_600_bytes_in_five_rows() {
+fn login_storage_is_bounded() {
     let mut vault = Vault::new();
     let metadata = [("role", "deploy"), ("repository", "org/app"), ("ref", "refs/heads/main")];
     vault
@@ -140,7 +140,7 @@ fn a_login_takes_less_than_600_bytes_in_five_rows() {
 }
 
 #[test]
-fn a_sweep_removes_so_many_at_a_time() {
+fn sweeps_in_batches() {
     let mut vault = Vault::new();
     vault.issue(grant(accessor(1))).unwrap();
     let count = SWEPT_ACCESS_MAX as u64 + 5;
@@ -151,14 +151,14 @@ fn a_sweep_removes_so_many_at_a_time() {
     }
     vault.revoke(accessor(1)).unwrap();
     let Ok(Effect::Swept(first)) = vault.run(Command::SweepAccess(SweepAccess {})) else { panic!() };
-    assert_eq!(first, SWEPT_ACCESS_MAX as u64 + 1, "the children and what they are known by");
+    assert_eq!(first, SWEPT_ACCESS_MAX as u64 + 1, "child tokens and their index entries");
     assert!(access_counts::get(&vault.seen()).unwrap().service_tokens > 0);
     vault.sweep();
     assert_eq!(access_counts::get(&vault.seen()).unwrap().service_tokens, 0);
 }
 
 #[test]
-fn tokens_of_logins_and_what_descends_from_them_are_in_no_backup() {
+fn backups_exclude_login_tokens() {
     let mut vault = Vault::new();
     let gone = vault.named("gone", 1);
     vault.issue(grant(accessor(1))).unwrap();
@@ -179,7 +179,7 @@ fn tokens_of_logins_and_what_descends_from_them_are_in_no_backup() {
 }
 
 #[test]
-fn a_restore_revives_no_token_and_takes_nothing_from_one_that_counts() {
+fn restore_preserves_token_validity() {
     for (revive, live) in
         [(false, [true, false, false, false, false]), (true, [true, true, true, false, true])]
     {
@@ -199,14 +199,14 @@ fn a_restore_revives_no_token_and_takes_nothing_from_one_that_counts() {
         vault.sweep();
         vault.restore(backup, revive, fingerprint(0)).unwrap();
         assert_eq!([1, 2, 3, 4, 5].map(|byte| vault.counts(accessor(byte))), live, "revived: {revive}");
-        assert!(!vault.counts(accessor(6)), "what came after the backup is gone");
+        assert!(!vault.counts(accessor(6)), "tokens issued after the backup are removed");
         vault.sweep();
         vault.check();
     }
 }
 
 #[test]
-fn a_record_of_a_backup_says_what_it_is_and_has_its_mac_made_anew() {
+fn access_record_can_be_signed_again() {
     let mut vault = Vault::new();
     let token = vault.issue(grant(accessor(1))).unwrap();
     let mut record = AccessRecord::ServiceToken(token.clone());
@@ -238,7 +238,7 @@ fn model_counts(tokens: &[Model], index: usize, now: Timestamp) -> bool {
 proptest! {
     /// Tokens 0 and 1 are named tokens. The rest are service tokens issued during the test.
     #[test]
-    fn a_token_counts_exactly_while_it_and_all_it_descends_from_do_and_leaves_nothing(
+    fn token_validity_matches_model(
         steps in prop::collection::vec((0u8..8, any::<prop::sample::Index>(), 0u64..30), 1..60),
     ) {
         let mut vault = Vault::new();
@@ -311,7 +311,7 @@ proptest! {
 }
 
 #[test]
-fn who_restores_with_a_token_of_a_login_keeps_it() {
+fn restore_keeps_callers_login_token() {
     let mut vault = Vault::new();
     let backup = vault.backup();
     let root = PolicyNames::new([policy_name("root")]).unwrap();
