@@ -4,7 +4,7 @@
 //! accept queries only from cluster members.
 
 mod cursor;
-mod own;
+mod local;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,13 +16,13 @@ use serde::{Deserialize, Serialize};
 
 pub use cursor::Cursor;
 use cursor::merge;
-pub use own::OwnTrail;
+pub use local::OwnTrail;
 
 use crate::error::AppError;
 use crate::ports::Peers;
 
 /// A node that does not respond within this time is reported as unreachable.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(3);
+const PEER_QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// One page of search results.
 #[derive(Debug, Default)]
@@ -38,7 +38,7 @@ pub struct FoundRecords {
 /// An audit query sent to another node.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Question {
+enum PeerRequest {
     AuditRecords {
         search: Query,
         before: Option<u64>,
@@ -68,15 +68,15 @@ struct TrailPage {
 
 /// Queries the local audit log and those of all peers.
 pub struct AuditTrails {
-    own: OwnTrail,
+    local: OwnTrail,
     peers: Arc<dyn Peers>,
     node_id: u64,
 }
 
 impl AuditTrails {
     #[must_use]
-    pub fn new(own: Arc<AuditLog>, peers: Arc<dyn Peers>, node_id: u64) -> AuditTrails {
-        AuditTrails { own: OwnTrail::new(own), peers, node_id }
+    pub fn new(local: Arc<AuditLog>, peers: Arc<dyn Peers>, node_id: u64) -> AuditTrails {
+        AuditTrails { local: OwnTrail::new(local), peers, node_id }
     }
 
     /// Returns the newest matching records from all nodes, starting at `cursor`.
@@ -89,7 +89,7 @@ impl AuditTrails {
         query: &Query,
         cursor: &Cursor,
     ) -> Result<FoundRecords, AppError> {
-        self.of_all(query, cursor, Depth::Far).await
+        self.search_all_nodes(query, cursor, Depth::Far).await
     }
 
     /// Searches only recent records, which is cheap enough for the web UI to do on every page load.
@@ -99,25 +99,31 @@ impl AuditTrails {
 
     /// Searches recent records, and also reports whether older records remain or a node did not respond.
     pub async fn found_lately(&self, _: AdminPermit, query: &Query) -> Result<FoundRecords, AppError> {
-        self.of_all(query, &Cursor::default(), Depth::Lately).await
+        self.search_all_nodes(query, &Cursor::default(), Depth::Lately).await
     }
 
     /// Returns the recent secret reads of `actor`. Takes no permit, so `actor` must be the caller.
     pub async fn read_by(&self, actor: &str, limit: usize) -> Result<Vec<Record>, AppError> {
         let actor = Some(actor.to_owned());
         let query = Query { actor, actions: vec![Action::SecretRead], limit, ..Query::default() };
-        Ok(self.of_all(&query, &Cursor::default(), Depth::Lately).await?.records)
+        Ok(self.search_all_nodes(&query, &Cursor::default(), Depth::Lately).await?.records)
     }
 
-    async fn of_all(&self, query: &Query, cursor: &Cursor, depth: Depth) -> Result<FoundRecords, AppError> {
+    async fn search_all_nodes(
+        &self,
+        query: &Query,
+        cursor: &Cursor,
+        depth: Depth,
+    ) -> Result<FoundRecords, AppError> {
         let others = self.peers.others();
-        let answers = join_all(others.iter().map(|node| self.ask(*node, query, cursor.before(*node), depth)));
-        let (own, answers) =
-            tokio::join!(self.own.page(query.clone(), cursor.before(self.node_id), depth), answers);
-        let own = own.map_err(|error| AppError::unavailable("failed to read the audit log", error))?;
-        let (mut pages, mut silent) = (vec![(self.node_id, own)], Vec::new());
-        for (node, answer) in others.into_iter().zip(answers) {
-            match answer {
+        let responses =
+            join_all(others.iter().map(|node| self.ask(*node, query, cursor.before(*node), depth)));
+        let (local, responses) =
+            tokio::join!(self.local.page(query.clone(), cursor.before(self.node_id), depth), responses);
+        let local = local.map_err(|error| AppError::unavailable("failed to read the audit log", error))?;
+        let (mut pages, mut silent) = (vec![(self.node_id, local)], Vec::new());
+        for (node, response) in others.into_iter().zip(responses) {
+            match response {
                 Some(page) => pages.push((node, page)),
                 None => silent.push(node),
             }
@@ -130,10 +136,10 @@ impl AuditTrails {
         if before == Some(0) {
             return Some(TrailPage::default());
         }
-        let question = Question::AuditRecords { search: query.clone(), before, depth };
-        let question = serde_json::to_vec(&question).ok()?;
-        match self.peers.ask(node, question, ANSWERED_WITHIN).await {
-            Ok(answer) => serde_json::from_slice(&answer).ok(),
+        let request = PeerRequest::AuditRecords { search: query.clone(), before, depth };
+        let request = serde_json::to_vec(&request).ok()?;
+        match self.peers.ask(node, request, PEER_QUERY_TIMEOUT).await {
+            Ok(response) => serde_json::from_slice(&response).ok(),
             Err(reason) => {
                 tracing::debug!(node, reason, "audit query to peer failed");
                 None

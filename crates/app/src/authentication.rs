@@ -17,7 +17,7 @@ use hyperion_vault_core::name::TokenName;
 use hyperion_vault_core::policy::{Acl, Principal};
 use hyperion_vault_core::state::command::BOOTSTRAP_TOKEN_NAME;
 use hyperion_vault_core::state::table::{revocations, roles, token_fingerprints, tokens};
-use hyperion_vault_core::state::{Bearer, BearerRefusal, StateFault, authenticate, logins_stand};
+use hyperion_vault_core::state::{Bearer, BearerRefusal, StateFault, authenticate, login_sources_valid};
 use hyperion_vault_core::token::{TokenFingerprint, TokenRefusal};
 
 pub use allowlist::Reader;
@@ -39,7 +39,7 @@ use crate::tokens::was_issued;
 pub const BOOTSTRAP_TOKEN_BYTES_MAX: usize = 1_024;
 
 /// The audit `detail` for a token whose row was removed or replaced.
-const GONE: &str = "revoked or expired token";
+const REVOKED_OR_EXPIRED: &str = "revoked or expired token";
 
 /// The authentication that reads require in addition to an allowed address.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -125,7 +125,7 @@ impl Authenticator {
     }
 
     fn principal(&self, token: &[u8], client: IpAddr) -> Result<Principal, TokenError> {
-        self.grants.check_in_force()?;
+        self.grants.ensure_ready()?;
         let refused = TokenError::Refused;
         let view = self.replica.view();
         let fingerprint = TokenFingerprint::of(token);
@@ -135,7 +135,11 @@ impl Authenticator {
             }
             // The row of an expired or revoked token may have been removed.
             let was_issued = was_issued(&self.grants, token);
-            return Err(if was_issued { refused(GONE) } else { unknown(&view, token, &fingerprint)? });
+            return Err(if was_issued {
+                refused(REVOKED_OR_EXPIRED)
+            } else {
+                unknown(&view, token, &fingerprint)?
+            });
         };
         let token = tokens::get(&*view, &name)?.filter(|token| token.fingerprint == fingerprint);
         let token = token.ok_or(refused("unknown token"))?;
@@ -170,7 +174,7 @@ impl Authenticator {
                 return Err(TokenError::Refused("altered token row"));
             }
         }
-        if !logins_stand(&**view, found.line(), now)? {
+        if !login_sources_valid(&**view, found.line(), now)? {
             return Err(TokenError::Refused("its login method, role or user is gone"));
         }
         let Bearer::Service(token) = found.bearer else { return Ok(None) };
@@ -215,11 +219,11 @@ impl Authenticator {
 fn unknown(view: &View, token: &[u8], fingerprint: &TokenFingerprint) -> Result<TokenError, StateFault> {
     // The token was revoked, and its name may have been reused.
     if revocations::get(&**view, fingerprint)?.is_some() {
-        return Ok(TokenError::Refused(GONE));
+        return Ok(TokenError::Refused(REVOKED_OR_EXPIRED));
     }
     // Malformed input, such as a placeholder pasted from an example, does not count as a guess.
-    let may_be_one = token.len() <= BOOTSTRAP_TOKEN_BYTES_MAX && token.iter().all(u8::is_ascii_graphic);
-    Ok(if may_be_one { TokenError::Unknown } else { TokenError::Refused("malformed token") })
+    let is_well_formed = token.len() <= BOOTSTRAP_TOKEN_BYTES_MAX && token.iter().all(u8::is_ascii_graphic);
+    Ok(if is_well_formed { TokenError::Unknown } else { TokenError::Refused("malformed token") })
 }
 
 fn refusal_detail(refusal: TokenRefusal) -> &'static str {

@@ -123,9 +123,9 @@ impl Backups {
 
     /// Returns the name that a backup taken now would have.
     pub(crate) fn next_name(&self) -> Result<BackupName, AppError> {
-        self.dependencies.grants.check_in_force()?;
+        self.dependencies.grants.ensure_ready()?;
         let (view, log_index) = self.dependencies.replica.view_at();
-        let cluster = meta::cluster(&*view)?.ok_or_else(not_prepared)?;
+        let cluster = meta::cluster(&*view)?.ok_or_else(not_initialized)?;
         Ok(BackupName::new(&cluster.id, self.dependencies.replica.now(&view)?, log_index))
     }
 
@@ -148,6 +148,6 @@ impl Backups {
     }
 }
 
-fn not_prepared() -> AppError {
+fn not_initialized() -> AppError {
     AppError::unavailable("the cluster is still initializing", "missing cluster ID or integrity key")
 }

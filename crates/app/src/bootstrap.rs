@@ -24,16 +24,16 @@ use hyperion_vault_telemetry::request_id::RequestIds;
 use hyperion_vault_telemetry::throttle::LogThrottle;
 
 use crate::error::AppError;
-use crate::grants::{GrantVerifier, make_integrity_key, open_integrity_key};
+use crate::grants::{GrantVerifier, generate_integrity_key, unwrap_integrity_key};
 use crate::ports::View;
 use crate::recovery::admin_order;
 use crate::replica::{ChangeError, Replica};
 
 /// Worker name for startup actions in the audit log.
 const START: &str = "start";
-const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Kept short because no token is accepted until startup succeeds.
-const PAUSES: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(5));
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(5));
 
 /// Runs the initialization steps that need the replicated state.
 pub struct ClusterBootstrap {
@@ -55,7 +55,7 @@ pub struct ClusterBootstrap {
 #[derive(Debug, thiserror::Error)]
 pub enum BootstrapError {
     #[error("failed to generate the cluster's integrity key: {0}")]
-    KeyNotMade(KmsError),
+    KeyGeneration(KmsError),
     #[error("failed to unwrap the cluster's integrity key: {0}")]
     KeyNotOpened(KmsError),
     #[error(
@@ -98,15 +98,15 @@ impl ClusterBootstrap {
     pub async fn run_until_done(self) {
         let (throttle, mut failures) = (LogThrottle::default(), 0_u32);
         loop {
-            while self.replica.can_be_prepared().is_err() {
-                tokio::time::sleep(LOOK_INTERVAL).await;
+            while self.replica.check_can_initialize().is_err() {
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
             let Err(error) = self.run().await else { return };
             if throttle.allows(&error.to_string()) {
                 tracing::error!(detail = error.detail(), "{error}; trying again");
             }
             failures = failures.saturating_add(1);
-            tokio::time::sleep(PAUSES.pause(failures)).await;
+            tokio::time::sleep(BACKOFF.pause(failures)).await;
         }
     }
 
@@ -114,8 +114,8 @@ impl ClusterBootstrap {
     pub async fn run(&self) -> Result<(), BootstrapError> {
         let outcome = self.run_steps().await;
         match &outcome {
-            Ok(()) => self.grants.put_in_force(),
-            Err(error) => self.grants.note_fault(error.to_string()),
+            Ok(()) => self.grants.mark_ready(),
+            Err(error) => self.grants.record_fault(error.to_string()),
         }
         outcome
     }
@@ -126,21 +126,21 @@ impl ClusterBootstrap {
         let wrapped = self.integrity_key(&cluster_id).await?;
         if is_new {
             // Raise the feature level first, so that a new vault records history from its first write.
-            self.replica.reach_level(FEATURE_LEVEL).await?;
+            self.replica.wait_for_level(FEATURE_LEVEL).await?;
         }
-        self.replica.note_prepared();
-        let opened = open_integrity_key(&*self.keys, wrapped, &cluster_id).await;
-        self.grants.open(opened.map_err(|error| self.not_opened(error))?);
-        self.follow_admin_order().await?;
+        self.replica.mark_initialized();
+        let opened = unwrap_integrity_key(&*self.keys, wrapped, &cluster_id).await;
+        self.grants.open(opened.map_err(|error| self.unwrap_error(error))?);
+        self.apply_admin_recovery().await?;
         if let Some(fingerprint) = self.bootstrap_token {
-            self.take_bootstrap_token(fingerprint).await?;
+            self.install_bootstrap_token(fingerprint).await?;
         }
         Ok(())
     }
 
     /// Issues the admin token requested by offline recovery. A recovery file that is not signed with the integrity key
     /// is logged and ignored.
-    async fn follow_admin_order(&self) -> Result<(), BootstrapError> {
+    async fn apply_admin_recovery(&self) -> Result<(), BootstrapError> {
         let order = match admin_order::read(&self.admin_order) {
             Ok(None) => return Ok(()),
             Ok(Some(order)) => order,
@@ -180,7 +180,7 @@ impl ClusterBootstrap {
         Ok(())
     }
 
-    fn not_opened(&self, error: KmsError) -> BootstrapError {
+    fn unwrap_error(&self, error: KmsError) -> BootstrapError {
         match error {
             KmsError::Misconfigured { .. } if self.ephemeral_master_key => BootstrapError::KeyOfEarlierRun,
             other => BootstrapError::KeyNotOpened(other),
@@ -199,7 +199,7 @@ impl ClusterBootstrap {
                 let command = Command::InitializeCluster(InitializeCluster { cluster_id });
                 self.ensure(command, Action::ClusterInitialize, &Refusal::ClusterInitialized).await?;
             } else {
-                tokio::time::sleep(LOOK_INTERVAL).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
     }
@@ -212,7 +212,7 @@ impl ClusterBootstrap {
             match integrity_key_state(&self.replica.view())? {
                 IntegrityKeyState::Installed(key) => return Ok(key),
                 IntegrityKeyState::Missing => {
-                    self.replica.note_prepared();
+                    self.replica.mark_initialized();
                     return Err(BootstrapError::KeyMissing);
                 }
                 IntegrityKeyState::NotYet => {}
@@ -220,7 +220,7 @@ impl ClusterBootstrap {
             if self.replica.is_leader() {
                 self.install_integrity_key(cluster_id).await?;
             } else {
-                tokio::time::sleep(LOOK_INTERVAL).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
     }
@@ -228,8 +228,8 @@ impl ClusterBootstrap {
     async fn install_integrity_key(&self, cluster_id: &[u8; 16]) -> Result<(), BootstrapError> {
         // Read the epoch before generating the key, because a later epoch could be newer than the wrapping.
         let known = rewrap::get(&*self.replica.view())?.map(|rewrap| rewrap.target);
-        let made = make_integrity_key(&*self.keys, known, cluster_id).await;
-        let key = made.map_err(BootstrapError::KeyNotMade)?;
+        let generated = generate_integrity_key(&*self.keys, known, cluster_id).await;
+        let key = generated.map_err(BootstrapError::KeyGeneration)?;
         let command = Command::InstallIntegrityKey(InstallIntegrityKey { key });
         match self.ensure(command, Action::IntegrityKeyInstall, &Refusal::IntegrityKeyExists).await? {
             Ensured::Changed | Ensured::AlreadyDone => Ok(()),
@@ -238,7 +238,7 @@ impl ClusterBootstrap {
     }
 
     /// Installs the bootstrap token. A rejection is logged and does not stop startup.
-    async fn take_bootstrap_token(&self, fingerprint: TokenFingerprint) -> Result<(), BootstrapError> {
+    async fn install_bootstrap_token(&self, fingerprint: TokenFingerprint) -> Result<(), BootstrapError> {
         if self.was_revoked(&fingerprint)? {
             tracing::warn!("VAULT_BOOTSTRAP_TOKEN was ignored: {}", Refusal::TokenKnown);
             return Ok(());
@@ -275,8 +275,13 @@ impl ClusterBootstrap {
         Ok(was_revoked && !live_admin_exists(&*view, self.replica.now(&view)?)?)
     }
 
-    /// Applies a command, treating the refusal `before` as already done.
-    async fn ensure(&self, command: Command, action: Action, before: &Refusal) -> Result<Ensured, AppError> {
+    /// Applies a command, treating the refusal `already_done` as already done.
+    async fn ensure(
+        &self,
+        command: Command,
+        action: Action,
+        already_done: &Refusal,
+    ) -> Result<Ensured, AppError> {
         let mut audit =
             AuditContext::of_worker(Arc::clone(&self.audit_log), self.request_ids.next(), START, action);
         match command {
@@ -286,7 +291,7 @@ impl ClusterBootstrap {
         }
         match self.replica.change(command, &mut audit).await {
             Ok(_) => Ok(Ensured::Changed),
-            Err(ChangeError::Refused(refusal)) if refusal == *before => {
+            Err(ChangeError::Refused(refusal)) if refusal == *already_done => {
                 audit.take_back(Outcome::Conflict).await?;
                 Ok(Ensured::AlreadyDone)
             }

@@ -17,8 +17,8 @@ use crate::replica::Replica;
 pub use host_port::{HostPort, HostPortError};
 
 /// How long to wait for this node to learn the new leader after a step-down.
-const SUCCESSOR_KNOWN_WITHIN: Duration = Duration::from_secs(1);
-const LOOK_INTERVAL: Duration = Duration::from_millis(10);
+const NEW_LEADER_TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Manages cluster membership.
 pub struct Cluster {
@@ -92,7 +92,7 @@ impl Cluster {
     /// # Errors
     /// [`AppError::Conflict`] if the node cannot join, for example because its ID is in use.
     pub async fn add(&self, _: AdminPermit, new: NewNode, audit: &mut AuditContext) -> Result<(), AppError> {
-        self.foresee(|status| match member(status, new.id) {
+        self.precheck(|status| match member(status, new.id) {
             None => Ok(()),
             Some(_) => Err(AppError::Conflict("a node with this ID is already a member".to_owned())),
         })
@@ -111,7 +111,7 @@ impl Cluster {
         node: NodeId,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        self.foresee(|status| is_member(status, node)).await?;
+        self.precheck(|status| is_member(status, node)).await?;
         self.change(MemberChange::Promote { node_id: node.get() }, audit).await
     }
 
@@ -126,7 +126,7 @@ impl Cluster {
         force: bool,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        self.foresee(|status| is_member(status, node)).await?;
+        self.precheck(|status| is_member(status, node)).await?;
         self.change(MemberChange::Remove { node_id: node.get(), force }, audit).await
     }
 
@@ -135,32 +135,32 @@ impl Cluster {
     /// # Errors
     /// [`AppError::Conflict`] if there is no other voter.
     pub async fn step_down(&self, _: AdminPermit, audit: &mut AuditContext) -> Result<Option<u64>, AppError> {
-        self.foresee(has_successor).await?;
+        self.precheck(has_successor).await?;
         let former = self.membership.status().leader;
         self.change(MemberChange::StepDown { to: None }, audit).await?;
-        Ok(self.successor_of(former).await)
+        Ok(self.wait_for_new_leader(former).await)
     }
 
     /// Waits for a leader other than `former`. This node may not have taken part in the transfer.
-    async fn successor_of(&self, former: Option<u64>) -> Option<u64> {
-        let known_by = Instant::now() + SUCCESSOR_KNOWN_WITHIN;
+    async fn wait_for_new_leader(&self, former: Option<u64>) -> Option<u64> {
+        let deadline = Instant::now() + NEW_LEADER_TIMEOUT;
         loop {
             let leader = self.membership.status().leader.filter(|leader| Some(*leader) != former);
-            if leader.is_some() || Instant::now() >= known_by {
+            if leader.is_some() || Instant::now() >= deadline {
                 return leader;
             }
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Checks a precondition. A failure is rechecked after a read barrier, because the membership may have been changed
     /// through another node.
-    async fn foresee(&self, judge: impl Fn(&ClusterStatus) -> Result<(), AppError>) -> Result<(), AppError> {
-        if judge(&self.membership.status()).is_ok() {
+    async fn precheck(&self, check: impl Fn(&ClusterStatus) -> Result<(), AppError>) -> Result<(), AppError> {
+        if check(&self.membership.status()).is_ok() {
             return Ok(());
         }
         self.replica.barrier().await?;
-        judge(&self.membership.status())
+        check(&self.membership.status())
     }
 
     async fn change(&self, change: MemberChange, audit: &mut AuditContext) -> Result<(), AppError> {

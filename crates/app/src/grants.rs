@@ -17,7 +17,7 @@ use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_core::state::Bearer;
 use hyperion_vault_crypto::{IntegrityKey, OneTimeCode};
 
-pub(crate) use key::{make_integrity_key, open_integrity_key};
+pub(crate) use key::{generate_integrity_key, unwrap_integrity_key};
 pub(crate) use mark::TOKEN_BYTES;
 pub(crate) use signed_row::SignedRow;
 
@@ -27,13 +27,13 @@ use crate::error::AppError;
 use crate::ports::View;
 
 /// The error shown to clients until tokens can be verified.
-const CLOSED: &str = "KMS unavailable: roles and tokens cannot be verified yet";
+const NOT_READY: &str = "KMS unavailable: roles and tokens cannot be verified yet";
 
 /// Signs and verifies grants on this node. Unavailable until it receives the integrity key.
 #[derive(Default)]
 pub struct GrantVerifier {
     key: OnceLock<IntegrityKey>,
-    in_force: AtomicBool,
+    ready: AtomicBool,
     /// The most recent initialization error.
     fault: Mutex<Option<String>>,
     altered: AtomicU64,
@@ -84,13 +84,13 @@ impl GrantVerifier {
     }
 
     /// Starts accepting tokens.
-    pub(crate) fn put_in_force(&self) {
+    pub(crate) fn mark_ready(&self) {
         *self.fault.lock().unwrap_or_else(PoisonError::into_inner) = None;
-        self.in_force.store(true, Ordering::Release);
+        self.ready.store(true, Ordering::Release);
     }
 
     /// Records why tokens cannot be verified yet.
-    pub(crate) fn note_fault(&self, reason: String) {
+    pub(crate) fn record_fault(&self, reason: String) {
         *self.fault.lock().unwrap_or_else(PoisonError::into_inner) = Some(reason);
     }
 
@@ -103,12 +103,12 @@ impl GrantVerifier {
     /// Returns whether this node accepts tokens.
     #[must_use]
     pub fn are_in_force(&self) -> bool {
-        self.in_force.load(Ordering::Acquire)
+        self.ready.load(Ordering::Acquire)
     }
 
     /// Fails with [`AppError::Unavailable`] until this node accepts tokens.
-    pub(crate) fn check_in_force(&self) -> Result<(), AppError> {
-        if self.are_in_force() { Ok(()) } else { Err(self.closed()) }
+    pub(crate) fn ensure_ready(&self) -> Result<(), AppError> {
+        if self.are_in_force() { Ok(()) } else { Err(self.not_ready()) }
     }
 
     /// Computes the MAC of an encoded grant.
@@ -185,14 +185,14 @@ impl GrantVerifier {
     }
 
     fn key(&self) -> Result<&IntegrityKey, AppError> {
-        self.key.get().ok_or_else(|| self.closed())
+        self.key.get().ok_or_else(|| self.not_ready())
     }
 
-    fn closed(&self) -> AppError {
+    fn not_ready(&self) -> AppError {
         let reason = self
             .fault()
             .unwrap_or_else(|| "the cluster's integrity key has not been unwrapped yet".to_owned());
-        AppError::unavailable(CLOSED, reason)
+        AppError::unavailable(NOT_READY, reason)
     }
 
     /// Logs an altered row. Throttled per row, because every request may hit it.

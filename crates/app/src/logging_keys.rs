@@ -35,26 +35,26 @@ impl<P: KeyProvider> LoggingKeyProvider<P> {
         self.sealing_key_id.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn report<T>(&self, answered: Result<T, KmsError>) -> Result<T, KmsError> {
-        if let Err(error @ KmsError::Misconfigured { detail }) = &answered
+    fn report<T>(&self, result: Result<T, KmsError>) -> Result<T, KmsError> {
+        if let Err(error @ KmsError::Misconfigured { detail }) = &result
             && self.throttle.allows(detail)
         {
             tracing::error!("{error}");
         }
-        answered
+        result
     }
 }
 
 #[async_trait]
 impl<P: KeyProvider> KeyProvider for LoggingKeyProvider<P> {
     async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        let made = self.report(self.provider.generate_data_key(context).await)?;
+        let generated = self.report(self.provider.generate_data_key(context).await)?;
         let mut seen = self.sealing_key_id.lock().unwrap_or_else(PoisonError::into_inner);
-        if seen.as_ref() != Some(&made.wrapped.key_id) {
-            *seen = Some(made.wrapped.key_id.clone());
+        if seen.as_ref() != Some(&generated.wrapped.key_id) {
+            *seen = Some(generated.wrapped.key_id.clone());
         }
         drop(seen);
-        Ok(made)
+        Ok(generated)
     }
 
     async fn unwrap_data_key(

@@ -39,7 +39,7 @@ pub use userpass::UserInput;
 
 pub(crate) use issue::LOGIN_TTL_DEFAULT;
 pub(crate) use renewal::current_login_source;
-pub(crate) use sealed_text::adopt_sealed_text;
+pub(crate) use sealed_text::reencrypt_credentials;
 
 use crate::auth_settings::AuthSettings;
 use crate::error::AppError;
@@ -121,7 +121,7 @@ impl Logins {
         Logins {
             issuer_keys: IssuerKeys::new(Arc::clone(&provider)),
             passwords: Passwords::default(),
-            reviews: Semaphore::new(kubernetes::REVIEWS_AT_ONCE_MAX),
+            reviews: Semaphore::new(kubernetes::CONCURRENT_REVIEWS_MAX),
             refusals: LogThrottle::default(),
             replica,
             grants,

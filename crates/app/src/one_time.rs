@@ -9,7 +9,7 @@ use hyperion_vault_core::limits::TOKEN_TEXT_BYTES_MAX;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::service_token::{Accessor, TokenText};
 use hyperion_vault_core::state::command::{PutOneTime, TakeOneTime};
-use hyperion_vault_core::state::table::one_time::{self, OneTimeAnswer};
+use hyperion_vault_core::state::table::one_time::{self, OneTimeResponse};
 use hyperion_vault_core::state::{Command, Outcome, Refusal, SERVICE_TOKENS_SINCE};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
@@ -30,7 +30,7 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    fn can_retrieve(self, row: &OneTimeAnswer, now: Timestamp) -> bool {
+    fn can_retrieve(self, row: &OneTimeResponse, now: Timestamp) -> bool {
         let kind = if row.path.as_str() == SHARE_PATH { Kind::Share } else { Kind::WrappedResponse };
         kind == self && row.expires_at > now
     }
@@ -56,7 +56,7 @@ pub struct OneTimeInfo {
 }
 
 impl OneTimeInfo {
-    pub(crate) fn of(row: &OneTimeAnswer) -> OneTimeInfo {
+    pub(crate) fn of(row: &OneTimeResponse) -> OneTimeInfo {
         OneTimeInfo {
             accessor: row.accessor,
             created_at: row.created_at,
@@ -75,7 +75,7 @@ pub struct IssuedOneTime {
 
 /// A decrypted value that is still stored. It must not be disclosed before it is removed.
 pub struct FoundOneTime {
-    pub(crate) row: OneTimeAnswer,
+    pub(crate) row: OneTimeResponse,
     pub(crate) content: Plaintext,
 }
 
@@ -105,13 +105,13 @@ impl OneTimeStore {
         } else if let Outcome::Refused(refusal) = self.replica.propose_recorded(command).await? {
             return Err(refusal.into());
         }
-        Ok(IssuedOneTime { code: shown(&code), info })
+        Ok(IssuedOneTime { code: format_code(&code), info })
     }
 
     /// Decrypts the value without removing it, so that a row damaged on this node stays retrievable on the others.
     pub(crate) async fn find(&self, code: &OneTimeCode) -> Result<Option<FoundOneTime>, AppError> {
         let fingerprint = TokenFingerprint::of(code.expose());
-        let found = self.replica.consult(|view| {
+        let found = self.replica.check_state(|view| {
             let now = self.replica.now(view)?;
             let row = one_time::get(&**view, &fingerprint)?;
             Ok(row.filter(|row| self.kind.can_retrieve(row, now)).ok_or(Refusal::OneTimeGone)?)
@@ -123,7 +123,7 @@ impl OneTimeStore {
     pub(crate) async fn find_by_accessor(
         &self,
         accessor: Accessor,
-    ) -> Result<Option<OneTimeAnswer>, AppError> {
+    ) -> Result<Option<OneTimeResponse>, AppError> {
         let view = self.replica.view();
         let now = self.replica.now(&view)?;
         let found = tokio::task::spawn_blocking(move || one_time::by_accessor(&*view, accessor)).await;
@@ -140,7 +140,7 @@ impl OneTimeStore {
     /// Removes a value on all nodes. Returns `false` if another request removed it first.
     pub(crate) async fn remove(
         &self,
-        row: &OneTimeAnswer,
+        row: &OneTimeResponse,
         audit: &mut AuditContext,
     ) -> Result<bool, AppError> {
         audit.about(&row.accessor.to_string());
@@ -148,12 +148,12 @@ impl OneTimeStore {
         Ok(unless_gone(self.replica.change(command, audit).await)?.is_some())
     }
 
-    fn seal(&self, code: &OneTimeCode, new: &NewOneTime<'_>) -> Result<OneTimeAnswer, AppError> {
+    fn seal(&self, code: &OneTimeCode, new: &NewOneTime<'_>) -> Result<OneTimeResponse, AppError> {
         let created_at = self.replica.now(&self.replica.view())?;
         let (mut nonce, mut accessor) = ([0; NONCE_BYTES], [0; 16]);
         self.entropy.fill(&mut nonce);
         self.entropy.fill(&mut accessor);
-        Ok(OneTimeAnswer {
+        Ok(OneTimeResponse {
             fingerprint: TokenFingerprint::of(code.expose()),
             accessor: Accessor::from_bytes(accessor),
             sealed: code.seal(nonce, new.content).map_err(AppError::internal)?,
@@ -193,7 +193,7 @@ pub fn parse_code(text: &str) -> Result<OneTimeCode, AppError> {
 }
 
 /// Uses hex, so that a double click selects the whole code and chat apps do not treat any of it as markup.
-fn shown(code: &OneTimeCode) -> Zeroizing<String> {
+fn format_code(code: &OneTimeCode) -> Zeroizing<String> {
     let mut text = Zeroizing::new(String::with_capacity(2 * KEY_BYTES));
     for byte in code.expose() {
         let digits = [byte >> 4, byte & 0xf].map(|digit| char::from_digit(digit.into(), 16));
@@ -211,7 +211,7 @@ mod tests {
     fn parses_pasted_code() {
         let bytes: Vec<u8> = (0..=248).step_by(8).collect();
         let code = OneTimeCode::filled_by(|code| code.copy_from_slice(&bytes));
-        let text = shown(&code);
+        let text = format_code(&code);
         assert_eq!(text.as_str(), "0008101820283038404850586068707880889098a0a8b0b8c0c8d0d8e0e8f0f8");
         let (first, second) = text.split_at(31);
         for pasted in [text.to_string(), format!(" {first}\r\n{second}\n"), text.to_uppercase()] {

@@ -88,7 +88,7 @@ pub trait Peers: Send + Sync + 'static {
     fn others(&self) -> Vec<u64>;
 
     /// Sends a request to `node` and waits at most `limit` for the response.
-    async fn ask(&self, node: u64, question: Vec<u8>, limit: Duration) -> Result<Vec<u8>, String>;
+    async fn ask(&self, node: u64, request: Vec<u8>, limit: Duration) -> Result<Vec<u8>, String>;
 }
 
 /// Reads and changes cluster membership.

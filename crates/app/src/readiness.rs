@@ -36,7 +36,7 @@ impl Readiness {
         self.replica.check_ready()?;
         self.replica.check_disk_room()?;
         self.audit_log.health().map_err(|error| error.to_string())?;
-        self.grants.check_in_force().map_err(|error| error.to_string())?;
+        self.grants.ensure_ready().map_err(|error| error.to_string())?;
         self.sealing.health().await.map_err(|error| error.to_string())
     }
 }

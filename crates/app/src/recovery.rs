@@ -17,7 +17,7 @@ use zeroize::Zeroizing;
 
 pub use hyperion_vault_raft::{CheckReport, Recovery};
 
-use crate::grants::open_integrity_key;
+use crate::grants::unwrap_integrity_key;
 use crate::tokens::new_token;
 
 /// A failed recovery operation.
@@ -39,7 +39,7 @@ pub enum RecoveryError {
     )]
     KeyNotOpened(#[from] KmsError),
     #[error("failed to write the admin recovery file: {0}")]
-    OrderNotWritten(#[from] std::io::Error),
+    WriteRecoveryFile(#[from] std::io::Error),
 }
 
 /// Turns a stopped node into a single-member cluster with a new lineage, which its former peers cannot join. Blocks the
@@ -89,7 +89,7 @@ pub async fn order_admin(
         Ok::<_, RecoveryError>((meta::cluster(rows)?, meta::integrity_key(rows)?))
     })?;
     let (Some(cluster), Some(wrapped)) = (cluster, wrapped) else { return Err(RecoveryError::NotPrepared) };
-    let key = open_integrity_key(keys, wrapped, &cluster.id).await?;
+    let key = unwrap_integrity_key(keys, wrapped, &cluster.id).await?;
     let token = new_token(entropy);
     let mut order = RecoverAdmin { fingerprint: TokenFingerprint::of(token.as_bytes()), mac: None };
     order.mac = order.granted().map(|granted| key.mac(&granted));

@@ -26,7 +26,7 @@ use crate::ports::{Consensus, ProposeError, View};
 const NAME_LOCKS: usize = 1_024;
 /// How long a change waits for the feature level to be raised after a start or an upgrade.
 const LEVEL_WAIT_MAX: Duration = Duration::from_secs(3);
-const LEVEL_LOOK_INTERVAL: Duration = Duration::from_millis(50);
+const LEVEL_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a read waits for this node to catch up. Below the 5 s after which clients try another node.
 const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(3);
 /// Shorter waits for a lock are not counted against a request's deadline.
@@ -212,12 +212,12 @@ impl Replica {
     }
 
     /// Evaluates a precondition. A failure is rechecked after a read barrier, because the local state may be stale.
-    pub(crate) async fn consult<T>(
+    pub(crate) async fn check_state<T>(
         &self,
-        look: impl Fn(&View) -> Result<T, ChangeError>,
+        check: impl Fn(&View) -> Result<T, ChangeError>,
     ) -> Result<T, ChangeError> {
         // Drop the view before waiting, because it pins old database pages.
-        let found = look(&self.view());
+        let found = check(&self.view());
         // A barrier cannot fix an internal error.
         if matches!(found, Ok(_) | Err(ChangeError::Failed(AppError::Internal { .. })))
             || request::basis() == Some(Basis::Current)
@@ -225,7 +225,7 @@ impl Replica {
             return found;
         }
         self.barrier().await?;
-        look(&self.view())
+        check(&self.view())
     }
 
     /// Returns the cluster time used for expiry and rotation. It is never earlier than the last change in `view`.
@@ -261,9 +261,9 @@ impl Replica {
     /// the caller must finish the audit context with the actual result. A refused command changes nothing.
     pub async fn change(&self, command: Command, audit: &mut AuditContext) -> Result<Effect, ChangeError> {
         let command = request::add_conditions(command)?;
-        self.reach_level(command.level()).await?;
-        let foreseen = self.consult(|view| self.foresee(&command, view)).await?;
-        note(&foreseen, audit);
+        self.wait_for_level(command.level()).await?;
+        let previewed = self.check_state(|view| self.preview_effect(&command, view)).await?;
+        audit_effect(&previewed, audit);
         audit.record_before_change().await?;
         let schedules = schedules(command.inner());
         let outcome = self.propose(command).await?;
@@ -272,7 +272,7 @@ impl Replica {
         }
         match outcome {
             Outcome::Applied(effect) => {
-                note(&effect, audit);
+                audit_effect(&effect, audit);
                 Ok(effect)
             }
             Outcome::Refused(refusal) => Err(ChangeError::Refused(refusal)),
@@ -281,20 +281,20 @@ impl Replica {
 
     /// Waits briefly for a feature level, which a new cluster is about to reach. A timeout is not an error: the later
     /// proposal is rejected instead.
-    pub(crate) async fn reach_level(&self, needed: u32) -> Result<(), AppError> {
+    pub(crate) async fn wait_for_level(&self, needed: u32) -> Result<(), AppError> {
         if needed <= FIRST_FEATURE_LEVEL {
             return Ok(());
         }
         let until = Instant::now() + LEVEL_WAIT_MAX;
         while meta::feature_level(&*self.view())? < needed && Instant::now() < until {
-            sleep(LEVEL_LOOK_INTERVAL).await;
+            sleep(LEVEL_POLL_INTERVAL).await;
         }
         Ok(())
     }
 
     /// Fails with [`AppError::Conflict`] unless the cluster reaches the feature level. Use it before expensive work.
     pub(crate) async fn require_level(&self, needed: u32) -> Result<(), AppError> {
-        self.reach_level(needed).await?;
+        self.wait_for_level(needed).await?;
         let level = meta::feature_level(&*self.view())?;
         if level >= needed {
             return Ok(());
@@ -305,7 +305,7 @@ impl Replica {
         )))
     }
 
-    fn foresee(&self, command: &Command, view: &View) -> Result<Effect, ChangeError> {
+    fn preview_effect(&self, command: &Command, view: &View) -> Result<Effect, ChangeError> {
         match preview(command, self.clock.now(), &**view)? {
             Outcome::Applied(effect) => Ok(effect),
             Outcome::Refused(refusal) => Err(refusal.into()),
@@ -315,7 +315,7 @@ impl Replica {
     /// Proposes a command that has already been audited or needs no audit record.
     pub(crate) async fn propose_recorded(&self, command: Command) -> Result<Outcome, AppError> {
         let command = request::add_conditions(command)?;
-        self.reach_level(command.level()).await?;
+        self.wait_for_level(command.level()).await?;
         // Detect corrupt rows now, because hitting one during apply would halt the node.
         preview(&command, self.clock.now(), &*self.view())?;
         self.propose(command).await
@@ -354,18 +354,18 @@ impl Replica {
     }
 
     /// Checks that startup initialization can run.
-    pub(crate) fn can_be_prepared(&self) -> Result<(), String> {
+    pub(crate) fn check_can_initialize(&self) -> Result<(), String> {
         self.consensus.check_ready()
     }
 
     /// Marks the cluster as initialized, so that this node accepts requests.
-    pub(crate) fn note_prepared(&self) {
+    pub(crate) fn mark_initialized(&self) {
         self.prepared.get_or_init(|| ());
     }
 }
 
 /// Adds the version or pass number from an effect to the audit record.
-fn note(effect: &Effect, audit: &mut AuditContext) {
+fn audit_effect(effect: &Effect, audit: &mut AuditContext) {
     match effect {
         Effect::Secret(secret) => audit.version(secret.current.get()),
         Effect::Pending(secret) => audit.version(secret.current.next().get()),
@@ -380,7 +380,7 @@ fn schedules(command: &Command) -> bool {
         command,
         Command::CreateSecret(_)
             | Command::UpdateSecret(_)
-            | Command::AdoptMaterial(_)
+            | Command::AdoptPassword(_)
             | Command::RotateSecret(_)
             | Command::PrepareRotation(_)
             | Command::HastenRotation(_)

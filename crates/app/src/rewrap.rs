@@ -25,11 +25,11 @@ use crate::replica::{ChangeError, Replica};
 
 /// How long a request waits for its pass to finish.
 const PASS_WAIT_MAX: Duration = Duration::from_secs(600);
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Timeout for the KMS calls of a progress report.
 const LATEST_WAIT_MAX: Duration = Duration::from_secs(2);
 /// The error returned if a request stops waiting before its pass finishes.
-const GOES_ON: &str = "the rewrap pass is still running; check GET /v1/admin/kms/rewrap/status";
+const STILL_RUNNING: &str = "the rewrap pass is still running; check GET /v1/admin/kms/rewrap/status";
 
 /// Starts rewrap passes and reports their progress.
 pub struct RewrapPasses {
@@ -69,19 +69,19 @@ impl RewrapPasses {
     /// [`AppError::Conflict`] if a pass is running or a member is too old to support rewrapping.
     /// [`AppError::Unavailable`] if the KMS is unreachable or the wait times out.
     pub async fn force(&self, _: AdminPermit, audit: &mut AuditContext) -> Result<EndedPass, AppError> {
-        self.replica.reach_level(REWRAP_SINCE).await?;
+        self.replica.wait_for_level(REWRAP_SINCE).await?;
         // Check first to avoid an unnecessary KMS call.
-        self.replica.consult(may_begin).await?;
+        self.replica.check_state(may_begin).await?;
         let current = self.keys.current_key().await?;
         let pending = rewrap::pending_under(&*self.replica.view(), Some(&current.key_id))?;
         let rotation_at = match current.rotated_at {
             // Without the rotation time, we cannot be sure that nothing needs rewrapping.
-            Err(untold) if pending.is_nothing() => return Err(untold.into()),
+            Err(unknown_rotation) if pending.is_nothing() => return Err(unknown_rotation.into()),
             rotated_at => rotated_at.unwrap_or_default(),
         };
         let target = WrapEpoch { kms_key_id: current.key_id, rotation_at };
         match self.replica.change(Command::BeginRewrap(BeginRewrap { target }), audit).await {
-            Ok(Effect::RewrapBegun { number }) => self.end_of(number, audit).await,
+            Ok(Effect::RewrapBegun { number }) => self.wait_for_pass(number, audit).await,
             Ok(_) => Err(AppError::internal("unexpected result from rewrap command")),
             Err(ChangeError::Refused(refusal @ Refusal::RotationPassed)) => Err(AppError::unavailable(
                 "the KMS does not report the latest key rotation yet; try again",
@@ -92,7 +92,7 @@ impl RewrapPasses {
     }
 
     /// Polls the local state until the pass finishes, so leader changes do not affect the wait.
-    async fn end_of(&self, number: u64, audit: &mut AuditContext) -> Result<EndedPass, AppError> {
+    async fn wait_for_pass(&self, number: u64, audit: &mut AuditContext) -> Result<EndedPass, AppError> {
         let until = Instant::now() + PASS_WAIT_MAX;
         loop {
             let last = rewrap::get(&*self.replica.view())?.and_then(|rewrap| rewrap.last);
@@ -106,17 +106,17 @@ impl RewrapPasses {
                 }
                 _ if self.stop.is_cancelled() || Instant::now() >= until => {
                     audit.detail("the pass goes on");
-                    return Err(AppError::unavailable(GOES_ON, "stopped waiting for the rewrap pass"));
+                    return Err(AppError::unavailable(STILL_RUNNING, "stopped waiting for the rewrap pass"));
                 }
-                _ => sleep(LOOK_INTERVAL).await,
+                _ => sleep(POLL_INTERVAL).await,
             }
         }
     }
 
     /// Reports progress without scanning secret versions.
     pub async fn progress(&self, _: AdminPermit) -> Result<RewrapProgress, AppError> {
-        let asked = timeout(LATEST_WAIT_MAX, self.keys.current_key()).await;
-        let (key_id, rotated_at) = match asked {
+        let response = timeout(LATEST_WAIT_MAX, self.keys.current_key()).await;
+        let (key_id, rotated_at) = match response {
             Ok(Ok(CurrentKey { key_id, rotated_at })) => (Some(key_id), rotated_at.ok()),
             Ok(Err(error)) => {
                 tracing::warn!(%error, "failed to query the latest master key rotation");
@@ -134,8 +134,8 @@ impl RewrapPasses {
     /// Finds the current key ID by generating a data key, which needs no permission to list rotations.
     async fn sealing_key_id(&self) -> Option<String> {
         let context = EncryptionContext::for_probe();
-        let made = timeout(LATEST_WAIT_MAX, self.keys.generate_data_key(&context)).await;
-        Some(made.ok()?.ok()?.wrapped.key_id)
+        let generated = timeout(LATEST_WAIT_MAX, self.keys.generate_data_key(&context)).await;
+        Some(generated.ok()?.ok()?.wrapped.key_id)
     }
 }
 

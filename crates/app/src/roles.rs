@@ -86,8 +86,8 @@ impl Roles {
         let rules = limited(rules)?;
         let _lock = self.replica.lock_grants().await;
         for _ in 0..SET_RULES_TRIES_MAX {
-            let role = self.replica.consult(|view| found(view, &name)).await?;
-            let set_rules = self.vouched_for(role, rules.clone(), audit)?;
+            let role = self.replica.check_state(|view| found(view, &name)).await?;
+            let set_rules = self.sign_rules(role, rules.clone(), audit)?;
             match self.replica.change(Command::SetRules(set_rules), audit).await {
                 // The role was replaced or deleted concurrently. This node has now applied that change, so retry.
                 Err(ChangeError::Refused(Refusal::RoleNotFound)) => {}
@@ -110,7 +110,7 @@ impl Roles {
     }
 
     /// Builds the signed command. The MAC covers the whole role, so the existing row is verified first.
-    fn vouched_for(
+    fn sign_rules(
         &self,
         role: Role,
         rules: Vec<Rule>,

@@ -66,17 +66,17 @@ impl Sealing {
     pub async fn seal(
         &self,
         view: &View,
-        place: &AssociatedData<'_>,
+        aad: &AssociatedData<'_>,
         material: &Material,
     ) -> Result<SealedVersion, AppError> {
         // Read the epoch before generating the key, because a later epoch could be newer than the wrapping.
         let known = rewrap::get(&**view)?.map(|rewrap| rewrap.target);
         let plaintext = material.encode().map_err(AppError::internal)?;
-        let context = EncryptionContext::for_version(place.name, place.version);
+        let context = EncryptionContext::for_version(aad.name, aad.version);
         let data_key = self.keys.generate_data_key(&context).await?;
         let mut nonce = [0; NONCE_BYTES];
         self.entropy.fill(&mut nonce);
-        let sealed = seal(data_key.plaintext, nonce, place, &plaintext).map_err(AppError::internal)?;
+        let sealed = seal(data_key.plaintext, nonce, aad, &plaintext).map_err(AppError::internal)?;
         let sealed = sealed.with_wrapped_key(data_key.wrapped.key_id, data_key.wrapped.bytes);
         let known = known.filter(|known| known.kms_key_id == sealed.kms_key_id);
         Ok(SealedVersion { wrapped_rotation_at: known.and_then(|known| known.rotation_at), ..sealed })
@@ -96,8 +96,8 @@ impl Sealing {
             WrappedDataKey { key_id: sealed.kms_key_id.clone(), bytes: sealed.wrapped_data_key.clone() };
         let context = EncryptionContext::for_version(&secret.name, version);
         let data_key = self.keys.unwrap_data_key(&wrapped, &context).await?;
-        let place = AssociatedData { secret_id: &secret.id, name: &secret.name, version };
-        let plaintext = open(&data_key, sealed, &place).map_err(|error| altered(secret, version, error))?;
+        let aad = AssociatedData { secret_id: &secret.id, name: &secret.name, version };
+        let plaintext = open(&data_key, sealed, &aad).map_err(|error| altered(secret, version, error))?;
         let material = Material::decode(&plaintext).map_err(|error| altered(secret, version, error))?;
         if material.format() != secret.format {
             return Err(altered(secret, version, "the decrypted value does not match the secret's format"));

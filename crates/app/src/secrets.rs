@@ -39,10 +39,10 @@ use crate::replica::Replica;
 use crate::sealing::Sealing;
 
 /// How long to retry a change that conflicts with other nodes. A node far from the leader can lose many races in a row.
-const CHANGE_RETRIED_FOR: Duration = Duration::from_secs(5);
+const CONFLICT_RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Default retention period for soft-deleted secrets.
-const DELETED_KEPT_FOR: Seconds = Seconds::new(30 * 86_400);
+const DELETED_RETENTION_DEFAULT: Seconds = Seconds::new(30 * 86_400);
 
 const NO_SUCH_VERSION: AppError = AppError::NotFound("no such version, or it is no longer retained");
 
@@ -61,7 +61,7 @@ pub struct Secrets {
     /// Whether this vault may change passwords on rotation targets. A copy of another vault must not.
     changes_targets: bool,
     /// Retention period for soft-deleted secrets.
-    keeps_deleted_for: Seconds,
+    deleted_retention: Seconds,
 }
 
 impl OpenedSecret {
@@ -81,13 +81,13 @@ impl OpenedSecret {
 impl Secrets {
     #[must_use]
     pub fn new(replica: Arc<Replica>, sealing: Arc<Sealing>, changes_targets: bool) -> Secrets {
-        Secrets { replica, sealing, changes_targets, keeps_deleted_for: DELETED_KEPT_FOR }
+        Secrets { replica, sealing, changes_targets, deleted_retention: DELETED_RETENTION_DEFAULT }
     }
 
     /// Overrides the default 30-day retention of soft-deleted secrets.
     #[must_use]
-    pub fn keeping_deleted_for(self, keeps_deleted_for: Seconds) -> Secrets {
-        Secrets { keeps_deleted_for, ..self }
+    pub fn keeping_deleted_for(self, deleted_retention: Seconds) -> Secrets {
+        Secrets { deleted_retention, ..self }
     }
 
     /// Returns the author to record, or `None` until all members support authors.

@@ -16,7 +16,7 @@ use hyperion_vault_core::service_token::{Accessor, ServiceToken};
 use hyperion_vault_core::state::command::{RevokeServiceToken, RevokeToken};
 use hyperion_vault_core::state::table::{service_tokens, tokens};
 use hyperion_vault_core::state::{
-    Bearer, Command, Refusal, find_live_bearer, login_stands, service_token_live,
+    Bearer, Command, Refusal, find_live_bearer, has_valid_login_chain, service_token_live,
 };
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::token::TokenFingerprint;
@@ -112,7 +112,8 @@ impl ServiceTokens {
         // Ignore altered rows, which a renewal would re-sign, and tokens whose user or role no longer exists.
         match found {
             Some(bearer)
-                if self.grants.is_authentic_bearer(&bearer)? && login_stands(&*view, &bearer, now)? =>
+                if self.grants.is_authentic_bearer(&bearer)?
+                    && has_valid_login_chain(&*view, &bearer, now)? =>
             {
                 Ok(Some(bearer))
             }
@@ -136,7 +137,7 @@ impl ServiceTokens {
             last = Some(end.grant.accessor);
             for token in page.into_iter().filter(|token| token.live(now)) {
                 let accessor = token.grant.accessor;
-                if login_stands(&*view, &Bearer::Service(Box::new(token)), now)? {
+                if has_valid_login_chain(&*view, &Bearer::Service(Box::new(token)), now)? {
                     accessors.push(accessor);
                 }
             }

@@ -7,7 +7,7 @@ use hyperion_vault_core::policy::Permit;
 use hyperion_vault_core::policy::call::{self, TokenSelector};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::service_token::Accessor;
-use hyperion_vault_core::state::table::one_time::OneTimeAnswer;
+use hyperion_vault_core::state::table::one_time::OneTimeResponse;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_crypto::Plaintext;
 
@@ -111,7 +111,7 @@ impl Wrapping {
         unless_gone(self.0.put(new, Some(row.fingerprint), Some(audit)).await)?.ok_or_else(not_valid)
     }
 
-    async fn select(&self, selector: TokenSelector<'_>) -> Result<Option<OneTimeAnswer>, AppError> {
+    async fn select(&self, selector: TokenSelector<'_>) -> Result<Option<OneTimeResponse>, AppError> {
         match selector {
             TokenSelector::Own => Ok(None),
             TokenSelector::Token(token) => Ok(self.find(token).await?.map(|found| found.row)),

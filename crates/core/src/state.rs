@@ -31,7 +31,9 @@ pub use feature_level::{
     ORIGINS_SINCE, PROOFS_SINCE, RESTORE_SINCE, REVOCATIONS_SINCE, REWRAP_SINCE, RULES_SINCE,
     SERVICE_TOKENS_SINCE, SETTLED_ROTATION_SINCE, TARGETS_SINCE, UnsupportedLevel,
 };
-pub use login_source::{login_is_there, login_mount, login_role, login_stands, logins_stand};
+pub use login_source::{
+    has_valid_login_chain, login_mount, login_role, login_source_exists, login_sources_valid,
+};
 pub use outcome::{Effect, Outcome, Refusal};
 pub use overlay::{ChangedRow, Overlay, scan_changed};
 pub use row::CorruptRow;

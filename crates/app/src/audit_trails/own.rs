@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use hyperion_vault_audit::{AuditLog, PAGE_RECORDS_MAX, Query};
 
-use super::{Depth, Question, TrailPage};
+use super::{Depth, PeerRequest, TrailPage};
 
 /// Maximum number of pages scanned by a deep search.
-const FAR_PAGES_MAX: usize = 20;
+const DEEP_SEARCH_PAGES_MAX: usize = 20;
 /// Keeps a response below the size limit for peer messages.
-const ANSWER_BYTES_MAX: usize = 1024 * 1024;
+const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
 
 pub struct OwnTrail(Arc<AuditLog>);
 
@@ -21,12 +21,12 @@ impl OwnTrail {
     }
 
     /// Handles a peer's query. Returns `None` if the request is unknown or the log cannot be read.
-    pub async fn answer(&self, question: &[u8]) -> Option<Vec<u8>> {
-        let Question::AuditRecords { search, before, depth } = serde_json::from_slice(question).ok()?;
+    pub async fn answer(&self, request: &[u8]) -> Option<Vec<u8>> {
+        let PeerRequest::AuditRecords { search, before, depth } = serde_json::from_slice(request).ok()?;
         let mut page = self.page(search, before, depth).await.ok()?;
         loop {
             let answer = serde_json::to_vec(&page).ok()?;
-            if answer.len() <= ANSWER_BYTES_MAX {
+            if answer.len() <= RESPONSE_BYTES_MAX {
                 return Some(answer);
             }
             page.records.truncate(page.records.len() / 2);
@@ -61,7 +61,7 @@ impl Depth {
     fn pages_max(self) -> usize {
         match self {
             Depth::Lately => 1,
-            Depth::Far => FAR_PAGES_MAX,
+            Depth::Far => DEEP_SEARCH_PAGES_MAX,
         }
     }
 }

@@ -63,7 +63,7 @@ impl Authenticator {
     ) -> Result<Reader, AppError> {
         if !self.readers.permits(client) {
             audit.detail(ADDRESS_NOT_ALLOWED);
-            let is_known = self.name_bearer(token, client, audit)?;
+            let is_known = self.record_optional_actor(token, client, audit)?;
             // A request with a valid token does not count towards a lockout.
             let message = "reads are not allowed from this address";
             return Err(if is_known { AppError::Denied { message } } else { AppError::ReaderDenied });
@@ -71,14 +71,14 @@ impl Authenticator {
         match self.read_auth {
             ReadAuth::Token => Ok(Reader::Token(Box::new(self.authenticate(token, client, audit)?))),
             ReadAuth::None => {
-                self.name_bearer(token, client, audit)?;
+                self.record_optional_actor(token, client, audit)?;
                 Ok(Reader::Address)
             }
         }
     }
 
     /// Records an optional token as the audit actor. Returns whether the token could be verified.
-    fn name_bearer(
+    fn record_optional_actor(
         &self,
         token: Option<&[u8]>,
         client: IpAddr,

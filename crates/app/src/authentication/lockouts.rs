@@ -31,8 +31,8 @@ impl LockoutGuard {
     }
 
     pub fn record_failure(&self, client: IpAddr) {
-        let begun = self.lock().record_failure(client, self.clock.now());
-        self.tell(begun);
+        let new_lockout = self.lock().record_failure(client, self.clock.now());
+        self.report_lockout(new_lockout);
     }
 
     /// Atomically rechecks the lockout and records a failure before the response is sent, so that concurrent guesses
@@ -42,15 +42,15 @@ impl LockoutGuard {
         let mut lockouts = self.lock();
         lockouts.check(client, now).map_err(locked_out)?;
         if failed {
-            let begun = lockouts.record_failure(client, now);
+            let new_lockout = lockouts.record_failure(client, now);
             drop(lockouts);
-            self.tell(begun);
+            self.report_lockout(new_lockout);
         }
         Ok(())
     }
 
-    fn tell(&self, begun: Option<Lockout>) {
-        if let Some(lockout) = begun {
+    fn report_lockout(&self, new_lockout: Option<Lockout>) {
+        if let Some(lockout) = new_lockout {
             self.metrics.lockout();
             tracing::warn!(client = %lockout.client, "locked out after too many failures");
         }

@@ -20,10 +20,10 @@ struct Compiled {
 
 impl RoleAcls {
     pub(super) fn of(&self, role: &Role) -> Arc<Acl> {
-        if let Some(known) = self.0.read().unwrap_or_else(PoisonError::into_inner).get(&role.name)
-            && known.role == *role
+        if let Some(cached) = self.0.read().unwrap_or_else(PoisonError::into_inner).get(&role.name)
+            && cached.role == *role
         {
-            return known.acl.clone();
+            return cached.acl.clone();
         }
         let acl = Arc::new(Acl::of_role(role));
         let mut roles = self.0.write().unwrap_or_else(PoisonError::into_inner);

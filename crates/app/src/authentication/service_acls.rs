@@ -45,17 +45,17 @@ impl ServiceAcls {
     ) -> Result<Option<Arc<Acl>>, AppError> {
         let sources = Sources::read(grant, view)?;
         let names = (grant.policies.clone(), grant.roles.clone());
-        if let Some(known) = self.0.read().unwrap_or_else(PoisonError::into_inner).get(&names)
-            && known.sources == sources
+        if let Some(cached) = self.0.read().unwrap_or_else(PoisonError::into_inner).get(&names)
+            && cached.sources == sources
         {
-            return Ok(Some(Arc::clone(&known.acl)));
+            return Ok(Some(Arc::clone(&cached.acl)));
         }
         let Some(acl) = sources.compile(&grant.policies, grants)?.map(Arc::new) else { return Ok(None) };
-        let mut known = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        if known.len() >= COMBINATIONS_MAX {
-            known.clear();
+        let mut cached = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        if cached.len() >= COMBINATIONS_MAX {
+            cached.clear();
         }
-        known.insert(names, Compiled { sources, acl: Arc::clone(&acl) });
+        cached.insert(names, Compiled { sources, acl: Arc::clone(&acl) });
         Ok(Some(acl))
     }
 }

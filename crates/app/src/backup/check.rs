@@ -13,7 +13,7 @@ use super::format::{FormatError, KmsKeyUse, Verified, authenticated, read_all};
 use super::rotations::RotationSummary;
 use super::{RestoreRequest, SpooledBackup};
 use crate::error::AppError;
-use crate::grants::open_integrity_key;
+use crate::grants::unwrap_integrity_key;
 
 /// Maximum number of master keys to test for access.
 const TRIED_KEYS_MAX: usize = 16;
@@ -56,8 +56,8 @@ pub(super) async fn check(
         check_prefix(&covered)?;
     }
     let header = &verified.header;
-    let opened = open_integrity_key(keys, header.integrity_key.clone(), &header.cluster_id).await;
-    let integrity_key = opened.map_err(|error| not_opened(&header.integrity_key.kms_key_id, error))?;
+    let opened = unwrap_integrity_key(keys, header.integrity_key.clone(), &header.cluster_id).await;
+    let integrity_key = opened.map_err(|error| unwrap_error(&header.integrity_key.kms_key_id, error))?;
     if !integrity_key.verify(&authenticated(&verified.trailer.digest), &verified.trailer.mac) {
         return Err(AppError::Invalid(
             "backup authentication failed: the file was modified or forged".to_owned(),
@@ -90,7 +90,7 @@ fn scan(input: impl BufRead, request: &RestoreRequest, now: Timestamp) -> Result
         match record {
             ContentRecord::Secret(secret) if request.covers(&secret) => {
                 covered.secrets += 1;
-                rotations.meet(&secret, now);
+                rotations.observe(&secret, now);
             }
             ContentRecord::Version(stored) => {
                 if request.covers_name(&stored.name) {
@@ -111,19 +111,19 @@ fn scan(input: impl BufRead, request: &RestoreRequest, now: Timestamp) -> Result
 /// Rejects a prefix that matches nothing, because a typo would delete secrets. Also limits the size, because a single
 /// command activates a prefix restore and blocks other requests meanwhile.
 fn check_prefix(covered: &RestoreSize) -> Result<(), AppError> {
-    let longer = "use a longer prefix to restore in smaller batches";
+    let hint = "use a longer prefix to restore in smaller batches";
     if covered.secrets == 0 {
         return Err(AppError::Invalid("the backup has no secret under this prefix".to_owned()));
     }
     if covered.secrets > PREFIX_RESTORE_SECRETS_MAX {
         return Err(AppError::Invalid(format!(
-            "the backup has more than {PREFIX_RESTORE_SECRETS_MAX} secrets under this prefix; {longer}"
+            "the backup has more than {PREFIX_RESTORE_SECRETS_MAX} secrets under this prefix; {hint}"
         )));
     }
     if covered.bytes > PREFIX_RESTORE_BYTES_MAX {
         let mib = PREFIX_RESTORE_BYTES_MAX / (1024 * 1024);
         return Err(AppError::Invalid(format!(
-            "the backup has more than {mib} MiB of secrets under this prefix; {longer}"
+            "the backup has more than {mib} MiB of secrets under this prefix; {hint}"
         )));
     }
     Ok(())
@@ -136,7 +136,7 @@ pub(super) fn refused(error: FormatError) -> AppError {
     }
 }
 
-fn not_opened(key_id: &str, error: KmsError) -> AppError {
+fn unwrap_error(key_id: &str, error: KmsError) -> AppError {
     match error {
         KmsError::Unavailable { .. } => error.into(),
         // The caller is an admin and has the backup: the reason reveals nothing.
@@ -153,7 +153,7 @@ impl CheckedBackup {
         let mut needs = Vec::new();
         for KmsKeyUse { key_id, versions } in self.verified.trailer.kms_keys.clone() {
             let usable = match self.samples.get(&key_id) {
-                Some(sample) => Some(opens(sample, keys).await),
+                Some(sample) => Some(can_unwrap(sample, keys).await),
                 None => None,
             };
             needs.push(KmsKeyNeed { key_id, versions, usable });
@@ -162,7 +162,7 @@ impl CheckedBackup {
     }
 }
 
-async fn opens(sample: &StoredVersion, keys: &dyn KeyProvider) -> bool {
+async fn can_unwrap(sample: &StoredVersion, keys: &dyn KeyProvider) -> bool {
     let sealed = &sample.version.sealed;
     let wrapped =
         WrappedDataKey { key_id: sealed.kms_key_id.clone(), bytes: sealed.wrapped_data_key.clone() };
@@ -177,10 +177,10 @@ mod tests {
     /// Regression test: without a byte limit, restoring 180 MB under one prefix blocked all requests for seconds.
     #[test]
     fn rejects_empty_or_oversized_prefix() {
-        let is_taken = |secrets, bytes| check_prefix(&RestoreSize { secrets, bytes }).is_ok();
-        assert!(is_taken(PREFIX_RESTORE_SECRETS_MAX, PREFIX_RESTORE_BYTES_MAX));
-        assert!(!is_taken(0, 0));
-        assert!(!is_taken(PREFIX_RESTORE_SECRETS_MAX + 1, 0));
-        assert!(!is_taken(1, PREFIX_RESTORE_BYTES_MAX + 1));
+        let is_accepted = |secrets, bytes| check_prefix(&RestoreSize { secrets, bytes }).is_ok();
+        assert!(is_accepted(PREFIX_RESTORE_SECRETS_MAX, PREFIX_RESTORE_BYTES_MAX));
+        assert!(!is_accepted(0, 0));
+        assert!(!is_accepted(PREFIX_RESTORE_SECRETS_MAX + 1, 0));
+        assert!(!is_accepted(1, PREFIX_RESTORE_BYTES_MAX + 1));
     }
 }

@@ -74,7 +74,7 @@ pub(super) async fn plan(
     let compared = tokio::task::spawn_blocking(move || {
         let mut comparison = Comparison::new(&view, &request, &caller);
         let input = checked.file.reader().map_err(FormatError::Io)?;
-        let read = read_all(input, |_, record| comparison.meet(record))?;
+        let read = read_all(input, |_, record| comparison.observe(record))?;
         Ok::<_, CompareError>((read, comparison.finish()?))
     });
     let (Verified { header, .. }, [secrets, roles, tokens, policies, settings]) =
@@ -145,31 +145,31 @@ impl<'a> Comparison<'a> {
                 policies::page(rows, last.map(|last| &last.name), PAGE_RECORDS)
             }),
             settings: RecordDiff::new(move |last: Option<&StoredSetting>| {
-                auth_settings::page_of_all(rows, last, PAGE_RECORDS)
+                auth_settings::page_all(rows, last, PAGE_RECORDS)
             }),
         }
     }
 
-    fn meet(&mut self, record: ContentRecord) -> Result<(), CompareError> {
+    fn observe(&mut self, record: ContentRecord) -> Result<(), CompareError> {
         let everything = self.request.prefix.is_none();
         let revive = self.request.revive_tokens;
         match record {
             // Skip soft-deleted secrets, whose names may have been reused.
             ContentRecord::Secret(secret) if secret.hidden.is_none() && self.request.covers(&secret) => {
-                self.secrets.meet(&*secret, |ours| *ours == *secret)?;
+                self.secrets.observe(&*secret, |current| *current == *secret)?;
             }
             ContentRecord::Role(role) if everything => {
-                self.roles.meet(&role, |ours| ours.granted() == role.granted())?;
+                self.roles.observe(&role, |current| current.granted() == role.granted())?;
             }
             ContentRecord::Token(token) if everything && token.name != self.caller.token => {
-                self.tokens.meet(&token, |ours| stays(ours, &token, revive))?;
+                self.tokens.observe(&token, |current| is_unchanged(current, &token, revive))?;
             }
             ContentRecord::Access(record) if everything => match *record {
                 AccessRecord::Policy(policy) => {
-                    self.policies.meet(&policy, |ours| ours.granted() == policy.granted())?;
+                    self.policies.observe(&policy, |current| current.granted() == policy.granted())?;
                 }
                 AccessRecord::AuthSetting(setting) => {
-                    self.settings.meet(&setting, |ours| ours.setting == setting.setting)?;
+                    self.settings.observe(&setting, |current| current.setting == setting.setting)?;
                 }
                 // These records have no user-visible name.
                 AccessRecord::SecretId(_) | AccessRecord::ServiceToken(_) => {}
@@ -192,10 +192,10 @@ impl<'a> Comparison<'a> {
 }
 
 /// Returns whether the restore leaves the token unchanged.
-fn stays(ours: &Token, theirs: &Token, revive: bool) -> bool {
-    let stays_revoked = ours.revoked_at.is_some() && !revive;
-    ours.granted() == theirs.granted()
-        && (stays_revoked || ours.revoked_at.is_some() == theirs.revoked_at.is_some())
+fn is_unchanged(current: &Token, source: &Token, revive: bool) -> bool {
+    let stays_revoked = current.revoked_at.is_some() && !revive;
+    current.granted() == source.granted()
+        && (stays_revoked || current.revoked_at.is_some() == source.revoked_at.is_some())
 }
 
 trait Named {
@@ -276,33 +276,33 @@ impl<'a, T: Named + Clone> RecordDiff<'a, T> {
     }
 
     /// Compares the next backup record. `is_same` is called with the current record of the same name, if any.
-    fn meet(&mut self, theirs: &T, is_same: impl FnOnce(&T) -> bool) -> Result<(), StateFault> {
-        let place = theirs.place();
-        while let Some(ours) = self.next_up_to(&place)? {
-            if ours.place() == place {
-                if !is_same(&ours) {
-                    self.difference.changed.add(&theirs.name());
+    fn observe(&mut self, source: &T, is_same: impl FnOnce(&T) -> bool) -> Result<(), StateFault> {
+        let place = source.place();
+        while let Some(current) = self.next_up_to(&place)? {
+            if current.place() == place {
+                if !is_same(&current) {
+                    self.difference.changed.add(&source.name());
                 }
                 return Ok(());
             }
-            self.remove(&ours);
+            self.remove(&current);
         }
-        self.difference.added.add(&theirs.name());
+        self.difference.added.add(&source.name());
         Ok(())
     }
 
     /// Reports all remaining current records as removed.
     fn finish(mut self) -> Result<Difference, StateFault> {
         while self.fill()? {
-            for ours in std::mem::take(&mut self.waiting) {
-                self.remove(&ours);
+            for current in std::mem::take(&mut self.waiting) {
+                self.remove(&current);
             }
         }
         Ok(self.difference)
     }
 
-    fn remove(&mut self, ours: &T) {
-        let name = ours.name();
+    fn remove(&mut self, current: &T) {
+        let name = current.name();
         if self.kept.as_deref() != Some(&*name) {
             self.difference.removed.add(&name);
         }
@@ -310,7 +310,7 @@ impl<'a, T: Named + Clone> RecordDiff<'a, T> {
 
     fn next_up_to(&mut self, place: &[u8]) -> Result<Option<T>, StateFault> {
         self.fill()?;
-        Ok(self.waiting.pop_front_if(|ours| *ours.place() <= *place))
+        Ok(self.waiting.pop_front_if(|current| *current.place() <= *place))
     }
 
     /// Refills the buffer if it is empty, and returns whether any records remain.

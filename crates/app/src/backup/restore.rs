@@ -24,7 +24,7 @@ use crate::error::AppError;
 use crate::failpoint::reached;
 
 /// How long to retry each step while the cluster is unavailable.
-const STEP_WITHIN: Duration = Duration::from_secs(60);
+const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// Number of chunks to read ahead.
 const WAITING_CHUNKS_MAX: usize = 2;
@@ -57,7 +57,7 @@ impl Backups {
         audit: &mut AuditContext,
     ) -> Result<Vec<KmsKeyNeed>, AppError> {
         caller.authorize_admin()?;
-        let _turn = self.restoring.try_lock().map_err(|_| AppError::from(Refusal::RestoreRunning))?;
+        let _guard = self.restoring.try_lock().map_err(|_| AppError::from(Refusal::RestoreRunning))?;
         let (checked, needs) = self.examine(file, request).await?;
         if !request.overrides.unreadable {
             refuse_unreadable(&needs)?;
@@ -213,20 +213,21 @@ impl Backups {
 
     /// Proposes an idempotent command, retrying transient failures until the step times out.
     async fn step(&self, command: Command) -> Result<(), AppError> {
-        let until = Instant::now() + STEP_WITHIN;
+        let until = Instant::now() + STEP_TIMEOUT;
         loop {
-            let (error, passes) = match self.dependencies.replica.propose_recorded(command.clone()).await {
-                Ok(Outcome::Applied(_)) => return Ok(()),
-                // The leader may still be cleaning up after an earlier restore.
-                Ok(Outcome::Refused(refusal)) => {
-                    (refusal.clone().into(), refusal == Refusal::RestoreSweeping)
-                }
-                Err(error) => {
-                    let passes = error.is_unavailability();
-                    (error, passes)
-                }
-            };
-            if !passes || Instant::now() >= until {
+            let (error, is_retryable) =
+                match self.dependencies.replica.propose_recorded(command.clone()).await {
+                    Ok(Outcome::Applied(_)) => return Ok(()),
+                    // The leader may still be cleaning up after an earlier restore.
+                    Ok(Outcome::Refused(refusal)) => {
+                        (refusal.clone().into(), refusal == Refusal::RestoreSweeping)
+                    }
+                    Err(error) => {
+                        let is_retryable = error.is_unavailability();
+                        (error, is_retryable)
+                    }
+                };
+            if !is_retryable || Instant::now() >= until {
                 return Err(error);
             }
             sleep(RETRY_PAUSE).await;

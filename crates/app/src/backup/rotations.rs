@@ -19,7 +19,7 @@ pub struct RotationSummary {
 
 impl RotationSummary {
     /// Counts the secret, unless it is soft-deleted or has no rotation schedule.
-    pub(super) fn meet(&mut self, secret: &Secret, now: Timestamp) {
+    pub(super) fn observe(&mut self, secret: &Secret, now: Timestamp) {
         if secret.hidden.is_some() {
             return;
         }

@@ -28,7 +28,7 @@ const PART_BYTES: usize = 16 * 1024 * 1024;
 const PARTS_MAX: usize = 2;
 const READ_BYTES: usize = 1024 * 1024;
 /// Maximum number of unverified uploads to track. Each failed backup can add one.
-const UNPROVED_MAX: usize = 1_000;
+const UNVERIFIED_MAX: usize = 1_000;
 
 /// `s3://bucket/prefix`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,7 +59,7 @@ pub struct S3Backups {
     settings: AmazonS3Builder,
     store: OnceCell<Store>,
     /// Uploads that may exist but were not verified. They are excluded from listings.
-    unproved: Mutex<BTreeSet<String>>,
+    unverified: Mutex<BTreeSet<String>>,
 }
 
 /// S3 clients for the bucket.
@@ -67,7 +67,7 @@ struct Store {
     s3: AmazonS3,
     /// Sends a checksum with each upload. Object Lock buckets require checksums, while some other stores reject them.
     with_checksums: Option<AmazonS3>,
-    takes_no_checksums: AtomicBool,
+    rejects_checksums: AtomicBool,
 }
 
 impl S3Backups {
@@ -78,8 +78,8 @@ impl S3Backups {
             AmazonS3Builder::from_env().with_bucket_name(&location.bucket).with_disable_bulk_delete(true);
         // Skip system CA certificates for now: whether TLS is needed depends on the endpoint, which may be set in a
         // profile.
-        without_authorities(settings.clone()).build().map_err(|error| unusable(&error))?;
-        Ok(S3Backups { location, settings, store: OnceCell::new(), unproved: Mutex::default() })
+        without_system_cas(settings.clone()).build().map_err(|error| unusable(&error))?;
+        Ok(S3Backups { location, settings, store: OnceCell::new(), unverified: Mutex::default() })
     }
 
     async fn store(&self) -> Result<&Store, StoreError> {
@@ -94,14 +94,14 @@ impl S3Backups {
     }
 
     /// Downloads the object and checks that it matches `file`.
-    async fn prove(&self, path: &Path, file: &SpooledBackup) -> Result<(), StoreError> {
+    async fn verify_upload(&self, path: &Path, file: &SpooledBackup) -> Result<(), StoreError> {
         let unreadable = |error| StoreError(format!("failed to read back the uploaded backup: {error}"));
         let mut stored = self.store().await?.s3.get(path).await.map_err(unreadable)?.into_stream();
         let mut file = file.reader().map_err(StoreError::of)?;
         let other = || StoreError("the stored backup differs from the uploaded data".to_owned());
-        while let Some(piece) = stored.try_next().await.map_err(unreadable)? {
-            let mut own = vec![0; piece.len()];
-            if file.read_exact(&mut own).is_err() || own != piece {
+        while let Some(chunk) = stored.try_next().await.map_err(unreadable)? {
+            let mut expected = vec![0; chunk.len()];
+            if file.read_exact(&mut expected).is_err() || expected != chunk {
                 return Err(other());
             }
         }
@@ -109,17 +109,17 @@ impl S3Backups {
     }
 
     /// Deletes unverified uploads. Those that cannot be deleted remain tracked.
-    async fn remove_unproved(&self) {
-        let names = self.unproved().clone();
+    async fn remove_unverified(&self) {
+        let names = self.unverified().clone();
         for name in names {
             if self.remove(&name).await.is_ok() {
-                self.unproved().remove(&name);
+                self.unverified().remove(&name);
             }
         }
     }
 
-    fn unproved(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.unproved.lock().unwrap_or_else(PoisonError::into_inner)
+    fn unverified(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.unverified.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -134,7 +134,7 @@ impl Store {
         let endpoint = value(&settings, AmazonS3ConfigKey::S3Endpoint)
             .or_else(|| value(&settings, AmazonS3ConfigKey::Endpoint));
         if endpoint.is_some_and(|endpoint| endpoint.starts_with("http://")) {
-            settings = without_authorities(settings.with_allow_http(true));
+            settings = without_system_cas(settings.with_allow_http(true));
         }
         let adds_checksums =
             environment.adds_checksums() && value(&settings, AmazonS3ConfigKey::Checksum).is_none();
@@ -144,25 +144,25 @@ impl Store {
             .transpose()
             .map_err(|error| unusable(&error))?;
         let s3 = settings.build().map_err(|error| unusable(&error))?;
-        Ok(Store { s3, with_checksums, takes_no_checksums: AtomicBool::new(false) })
+        Ok(Store { s3, with_checksums, rejects_checksums: AtomicBool::new(false) })
     }
 
     /// Tries with checksums, then without. Falls back on any error, because stores reject checksums in different ways.
     async fn upload(&self, path: &Path, file: &SpooledBackup) -> Result<(), StoreError> {
         let with_checksums =
-            self.with_checksums.as_ref().filter(|_| !self.takes_no_checksums.load(Ordering::Relaxed));
+            self.with_checksums.as_ref().filter(|_| !self.rejects_checksums.load(Ordering::Relaxed));
         let Some(with_checksums) = with_checksums else { return send(&self.s3, path, file).await };
         let Err(refused) = send(with_checksums, path, file).await else { return Ok(()) };
         if send(&self.s3, path, file).await.is_err() {
             return Err(refused);
         }
-        self.takes_no_checksums.store(true, Ordering::Relaxed);
+        self.rejects_checksums.store(true, Ordering::Relaxed);
         Ok(())
     }
 }
 
 /// Skips system CA certificates, so that a plain HTTP client can be built on a host that has none.
-fn without_authorities(settings: AmazonS3Builder) -> AmazonS3Builder {
+fn without_system_cas(settings: AmazonS3Builder) -> AmazonS3Builder {
     settings.with_config(AmazonS3ConfigKey::Client(ClientConfigKey::NoSystemCertificates), "true")
 }
 
@@ -192,14 +192,14 @@ async fn send(s3: &AmazonS3, path: &Path, file: &SpooledBackup) -> Result<(), St
 
 async fn send_parts(upload: &mut WriteMultipart, content: &mut impl Read) -> Result<(), StoreError> {
     loop {
-        let mut piece = vec![0; READ_BYTES];
-        let read = content.read(&mut piece).map_err(StoreError::of)?;
+        let mut chunk = vec![0; READ_BYTES];
+        let read = content.read(&mut chunk).map_err(StoreError::of)?;
         if read == 0 {
             return Ok(());
         }
-        piece.truncate(read);
+        chunk.truncate(read);
         upload.wait_for_capacity(PARTS_MAX).await.map_err(StoreError::of)?;
-        upload.put(Bytes::from(piece));
+        upload.put(Bytes::from(chunk));
     }
 }
 
@@ -240,29 +240,29 @@ impl BackupStore for S3Backups {
             self.store().await?.s3.list_with_delimiter(prefix.as_ref()).await.map_err(StoreError::of)?;
         let mut names: Vec<_> =
             listed.objects.iter().filter_map(|object| Some(object.location.filename()?.to_owned())).collect();
-        let unproved = self.unproved();
-        names.retain(|name| !unproved.contains(name));
+        let unverified = self.unverified();
+        names.retain(|name| !unverified.contains(name));
         Ok(names)
     }
 
     async fn keep(&self, name: &str, file: SpooledBackup) -> Result<(), StoreError> {
-        self.remove_unproved().await;
+        self.remove_unverified().await;
         {
             // The upload may succeed even if its response is lost.
-            let mut unproved = self.unproved();
-            unproved.insert(name.to_owned());
-            if unproved.len() > UNPROVED_MAX {
-                unproved.pop_first();
+            let mut unverified = self.unverified();
+            unverified.insert(name.to_owned());
+            if unverified.len() > UNVERIFIED_MAX {
+                unverified.pop_first();
             }
         }
         let path = self.path(name);
         let kept = match self.store().await?.upload(&path, &file).await {
-            Ok(()) => self.prove(&path, &file).await,
+            Ok(()) => self.verify_upload(&path, &file).await,
             Err(error) => Err(error),
         };
         match kept {
-            Ok(()) => drop(self.unproved().remove(name)),
-            Err(_) => self.remove_unproved().await,
+            Ok(()) => drop(self.unverified().remove(name)),
+            Err(_) => self.remove_unverified().await,
         }
         kept
     }

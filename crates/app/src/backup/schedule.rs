@@ -71,7 +71,7 @@ impl BackupName {
         let (cluster, time, index) = (parts.next()?, parts.next()?, parts.next()?);
         let parsed = BackupName {
             cluster: cluster.to_owned(),
-            at: parse_rfc3339(&spread(time)?).ok()?,
+            at: parse_rfc3339(&to_rfc3339(time)?).ok()?,
             log_index: index.parse().ok()?,
         };
         (parts.next().is_none() && parsed.to_string() == name).then_some(parsed)
@@ -83,7 +83,7 @@ impl BackupName {
     }
 
     #[must_use]
-    pub fn is_of_the_cluster_of(&self, other: &BackupName) -> bool {
+    pub fn is_same_cluster(&self, other: &BackupName) -> bool {
         self.cluster == other.cluster
     }
 }
@@ -97,7 +97,7 @@ impl std::fmt::Display for BackupName {
 }
 
 /// Converts a timestamp such as `20260102T030405Z` to RFC 3339.
-fn spread(time: &str) -> Option<String> {
+fn to_rfc3339(time: &str) -> Option<String> {
     let part = |from: usize, to: usize| time.get(from..to);
     let (date, clock) =
         ([part(0, 4)?, part(4, 6)?, part(6, 8)?], [part(9, 11)?, part(11, 13)?, part(13, 15)?]);
@@ -108,7 +108,7 @@ impl Schedule {
     /// Returns the milliseconds until the next backup is due. `names` lists the store, and `now` is the name that a
     /// backup taken now would have.
     pub(crate) fn due_in_ms(&self, names: &[String], now: &BackupName) -> u64 {
-        let newest = of_the_cluster_of(now, names).pop();
+        let newest = cluster_backups(now, names).pop();
         newest.map_or(0, |newest| newest.at.plus(self.interval).ms_since(now.at))
     }
 
@@ -117,7 +117,7 @@ impl Schedule {
         let Some(others_kept) = usize::try_from(self.keep).unwrap_or(usize::MAX).checked_sub(1) else {
             return Vec::new();
         };
-        let mut others = of_the_cluster_of(taken, names);
+        let mut others = cluster_backups(taken, names);
         others.retain(|name| name != taken);
         let excess = others.len().saturating_sub(others_kept);
         others.iter().take(excess).map(ToString::to_string).collect()
@@ -125,9 +125,9 @@ impl Schedule {
 }
 
 /// The backups of the same cluster, oldest first.
-fn of_the_cluster_of(name: &BackupName, names: &[String]) -> Vec<BackupName> {
+fn cluster_backups(name: &BackupName, names: &[String]) -> Vec<BackupName> {
     let mut own: Vec<_> = names.iter().filter_map(|name| BackupName::parse(name)).collect();
-    own.retain(|other| other.is_of_the_cluster_of(name));
+    own.retain(|other| other.is_same_cluster(name));
     own.sort();
     own
 }
@@ -176,12 +176,17 @@ mod tests {
             .chain(["another file".to_owned()])
             .collect();
         let surplus = |keep, taken| Schedule { keep, ..DAY }.surplus(&files, &name(1, taken));
-        let of_days = |days: &[u64]| -> Vec<_> { days.iter().map(|day| name(1, *day).to_string()).collect() };
-        assert_eq!(surplus(2, 3), of_days(&[1]));
-        assert_eq!(surplus(1, 3), of_days(&[1, 2]));
-        assert_eq!(surplus(1, 1), of_days(&[2, 3]), "the new backup is kept even if others sort after it");
-        assert_eq!(surplus(2, 4), of_days(&[1, 2]), "the new backup may not be listed yet");
-        assert_eq!(surplus(0, 3), of_days(&[]));
-        assert_eq!(surplus(7, 3), of_days(&[]));
+        let names_for_days =
+            |days: &[u64]| -> Vec<_> { days.iter().map(|day| name(1, *day).to_string()).collect() };
+        assert_eq!(surplus(2, 3), names_for_days(&[1]));
+        assert_eq!(surplus(1, 3), names_for_days(&[1, 2]));
+        assert_eq!(
+            surplus(1, 1),
+            names_for_days(&[2, 3]),
+            "the new backup is kept even if others sort after it"
+        );
+        assert_eq!(surplus(2, 4), names_for_days(&[1, 2]), "the new backup may not be listed yet");
+        assert_eq!(surplus(0, 3), names_for_days(&[]));
+        assert_eq!(surplus(7, 3), names_for_days(&[]));
     }
 }

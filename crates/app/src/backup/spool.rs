@@ -21,7 +21,7 @@ pub const SPOOL_IDLE_MAX: Duration = Duration::from_secs(30);
 /// Disk space reserved for the Raft log. An upload fails rather than use it.
 const FREE_BYTES_MIN: u64 = 512 * 1024 * 1024;
 /// Bytes written between free space checks.
-const LOOK_BYTES: u64 = 16 * 1024 * 1024;
+const SPACE_CHECK_BYTES: u64 = 16 * 1024 * 1024;
 const WAITING_CHUNKS_MAX: usize = 4;
 const READ_BUFFER_BYTES: usize = 256 * 1024;
 
@@ -111,18 +111,18 @@ fn write_file(directory: &Path) -> (mpsc::Sender<Bytes>, JoinHandle<io::Result<F
 pub(super) struct SpaceGuardedFile<'a> {
     directory: &'a Path,
     file: &'a mut File,
-    room: SpaceGuard,
+    space_guard: SpaceGuard,
 }
 
 impl<'a> SpaceGuardedFile<'a> {
     pub(super) fn new(directory: &'a Path, file: &'a mut File) -> SpaceGuardedFile<'a> {
-        SpaceGuardedFile { directory, file, room: SpaceGuard::default() }
+        SpaceGuardedFile { directory, file, space_guard: SpaceGuard::default() }
     }
 }
 
 impl Write for SpaceGuardedFile<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.room.take(self.directory, bytes.len() as u64)?;
+        self.space_guard.take(self.directory, bytes.len() as u64)?;
         self.file.write(bytes)
     }
 
@@ -142,10 +142,10 @@ impl SpaceGuard {
         if self.bytes < bytes {
             let disk = statvfs(directory)?;
             let free = disk.f_bavail.saturating_mul(disk.f_frsize);
-            if disk.f_blocks > 0 && free < FREE_BYTES_MIN + LOOK_BYTES {
+            if disk.f_blocks > 0 && free < FREE_BYTES_MIN + SPACE_CHECK_BYTES {
                 return Err(io::Error::new(io::ErrorKind::StorageFull, "not enough free disk space"));
             }
-            self.bytes = LOOK_BYTES.max(bytes);
+            self.bytes = SPACE_CHECK_BYTES.max(bytes);
         }
         self.bytes = self.bytes.saturating_sub(bytes);
         Ok(())

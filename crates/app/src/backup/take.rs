@@ -11,7 +11,7 @@ use hyperion_vault_core::time::Timestamp;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 use super::format::{BackupWriter, Counts, Header};
-use super::{BackupName, Backups, not_prepared};
+use super::{BackupName, Backups, not_initialized};
 use crate::error::AppError;
 use crate::grants::GrantVerifier;
 use crate::ports::View;
@@ -64,7 +64,7 @@ impl Backups {
         let slot = Arc::clone(&self.taking).try_acquire_owned().map_err(|error| {
             AppError::unavailable("too many backups are running on this node; try again later", error)
         })?;
-        self.dependencies.grants.check_in_force()?;
+        self.dependencies.grants.ensure_ready()?;
         let (view, log_index) = self.dependencies.replica.view_at();
         let (header, taken_at) = (header(&view, log_index)?, self.dependencies.replica.now(&view)?);
         Ok(BackupSnapshot {
@@ -78,8 +78,8 @@ impl Backups {
 }
 
 fn header(view: &View, log_index: u64) -> Result<Header, AppError> {
-    let cluster = meta::cluster(&**view)?.ok_or_else(not_prepared)?;
-    let integrity_key = meta::integrity_key(&**view)?.ok_or_else(not_prepared)?;
+    let cluster = meta::cluster(&**view)?.ok_or_else(not_initialized)?;
+    let integrity_key = meta::integrity_key(&**view)?.ok_or_else(not_initialized)?;
     let meta::Counts { secrets, versions, roles, tokens } = meta::counts(&**view)?;
     Ok(Header {
         cluster_id: cluster.id,

@@ -6,22 +6,22 @@ use hyperion_vault_crypto::{EncryptionContext, IntegrityKey};
 use hyperion_vault_kms::{KeyProvider, KmsError, WrappedDataKey};
 
 /// Generates a wrapped integrity key. `known` is the latest master key rotation recorded in the state.
-pub(crate) async fn make_integrity_key(
+pub(crate) async fn generate_integrity_key(
     keys: &dyn KeyProvider,
     known: Option<WrapEpoch>,
     cluster_id: &[u8; 16],
 ) -> Result<WrappedIntegrityKey, KmsError> {
-    let made = keys.generate_data_key(&EncryptionContext::for_integrity_key(cluster_id)).await?.wrapped;
-    let known = known.filter(|known| known.kms_key_id == made.key_id);
+    let generated = keys.generate_data_key(&EncryptionContext::for_integrity_key(cluster_id)).await?.wrapped;
+    let known = known.filter(|known| known.kms_key_id == generated.key_id);
     Ok(WrappedIntegrityKey {
-        kms_key_id: made.key_id,
-        wrapped: made.bytes,
+        kms_key_id: generated.key_id,
+        wrapped: generated.bytes,
         wrapped_rotation_at: known.and_then(|known| known.rotation_at),
     })
 }
 
 /// Unwraps the integrity key. Fails if it belongs to another cluster.
-pub(crate) async fn open_integrity_key(
+pub(crate) async fn unwrap_integrity_key(
     keys: &dyn KeyProvider,
     stored: WrappedIntegrityKey,
     cluster_id: &[u8; 16],

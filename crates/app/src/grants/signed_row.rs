@@ -121,7 +121,7 @@ impl SignedRow for StoredSetting {
     }
 
     fn page(rows: &dyn Rows, last: Option<&Self>) -> Result<Vec<Self>, StateFault> {
-        auth_settings::page_of_all(rows, last, PAGE_ROWS)
+        auth_settings::page_all(rows, last, PAGE_ROWS)
     }
 }
 
@@ -135,6 +135,6 @@ impl SignedRow for AppRoleSecretId {
     }
 
     fn page(rows: &dyn Rows, last: Option<&Self>) -> Result<Vec<Self>, StateFault> {
-        secret_ids::page_of_all(rows, last, PAGE_ROWS)
+        secret_ids::page_all(rows, last, PAGE_ROWS)
     }
 }

@@ -16,16 +16,16 @@ use hyperion_vault_core::token::TokenFingerprint;
 
 pub use secret_ids::{MadeSecretId, SecretIdInput};
 
-use super::issue::{Admitted, allows};
+use super::issue::{LoginIdentity, allows};
 use super::settings::{invalid, name};
-use super::token_input::{TokenSettingsInput, addresses, life};
+use super::token_input::{TokenSettingsInput, addresses, lifetime};
 use super::{LoginError, Logins, Mounted, Origin};
 use crate::error::AppError;
 use crate::ports::View;
 use crate::service_tokens::MadeToken;
 
 /// The same error for every cause, so that it reveals nothing.
-pub(super) const WRONG: LoginError = LoginError::WrongCredentials("invalid role or secret ID");
+pub(super) const INVALID_CREDENTIALS: LoginError = LoginError::WrongCredentials("invalid role or secret ID");
 
 /// An update to a role. `None` leaves a field unchanged.
 #[derive(Debug, Clone, Default)]
@@ -49,7 +49,7 @@ impl AppRoleInput {
             role_id: self.role_id.as_deref().map_or(Ok(old.role_id), |id| name("role_id", id))?,
             needs_secret_id: self.needs_secret_id.unwrap_or(old.needs_secret_id),
             token: self.token.apply(old.token)?,
-            secret_id_ttl: life("secret_id_ttl", self.secret_id_ttl, old.secret_id_ttl)?,
+            secret_id_ttl: lifetime("secret_id_ttl", self.secret_id_ttl, old.secret_id_ttl)?,
             secret_id_uses_max: match self.secret_id_uses_max {
                 Some(uses) => Some(uses).filter(|uses| *uses > 0),
                 None => old.secret_id_uses_max,
@@ -137,7 +137,7 @@ impl Logins {
         origin: Origin<'_>,
         audit: &mut AuditContext,
     ) -> Result<MadeToken, LoginError> {
-        let issued = match self.admit_by_app_role(mounted, role_id, secret_id, origin.client) {
+        let issued = match self.verify_app_role(mounted, role_id, secret_id, origin.client) {
             Ok((named, secret_id)) => self.issue_to_app_role(mounted, named, secret_id, origin, audit).await,
             Err(error) => Err(error),
         };
@@ -145,7 +145,7 @@ impl Logins {
     }
 
     /// Verifies the credentials. Returns the role, and the secret ID if the role requires one.
-    fn admit_by_app_role(
+    fn verify_app_role(
         &self,
         mounted: &Mounted,
         role_id: &str,
@@ -154,9 +154,10 @@ impl Logins {
     ) -> Result<(Named, Option<AppRoleSecretId>), LoginError> {
         let view = self.replica.view();
         // Input from a file or pipe often ends in a newline, which is never part of a role ID.
-        let named = self.role_by_id(&view, mounted, without_line_break(role_id))?.ok_or(WRONG)?;
+        let named =
+            self.role_by_id(&view, mounted, without_line_break(role_id))?.ok_or(INVALID_CREDENTIALS)?;
         if !allows(named.role.secret_id_allowed_ips.as_deref(), client) {
-            return Err(WRONG);
+            return Err(INVALID_CREDENTIALS);
         }
         if !named.role.needs_secret_id {
             return Ok((named, None));
@@ -167,7 +168,7 @@ impl Logins {
             found = self.live_secret_id(&view, &named.role, without_line_break(secret_id))?;
         }
         let found = found.filter(|found| allows(found.grant.allowed_ips.as_deref(), client));
-        Ok((named, Some(found.ok_or(WRONG)?)))
+        Ok((named, Some(found.ok_or(INVALID_CREDENTIALS)?)))
     }
 
     async fn issue_to_app_role(
@@ -193,7 +194,7 @@ impl Logins {
             }
         }
         metadata.push(("role_name".to_owned(), name.to_string()));
-        let admitted = Admitted {
+        let identity = LoginIdentity {
             subject: name.as_str(),
             display_name: mounted.name().to_string(),
             metadata,
@@ -210,7 +211,7 @@ impl Logins {
                 issue,
             }),
         };
-        self.issue(mounted, origin, admitted, audit, command).await
+        self.issue(mounted, origin, identity, audit, command).await
     }
 
     fn role_by_id(&self, view: &View, mounted: &Mounted, role_id: &str) -> Result<Option<Named>, AppError> {

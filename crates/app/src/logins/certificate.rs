@@ -18,7 +18,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 
-use super::issue::Admitted;
+use super::issue::LoginIdentity;
 use super::settings::{SettingInput, invalid};
 use super::token_input::TokenSettingsInput;
 use super::{LoginError, Logins, Mounted, Origin};
@@ -57,11 +57,11 @@ impl SettingInput for CertificateRoleInput {
 
     fn apply(&self, old: Option<CertificateRole>) -> Result<CertificateRole, AppError> {
         let old = old.unwrap_or_default();
-        let list = |what: &str, said: &Option<Vec<String>>, old| match said {
-            Some(said) if said.len() > PATTERNS_MAX => {
+        let list = |what: &str, input: &Option<Vec<String>>, old| match input {
+            Some(input) if input.len() > PATTERNS_MAX => {
                 Err(invalid(what, format_args!("must contain at most {PATTERNS_MAX} names")))
             }
-            Some(said) => Ok(said.iter().filter(|name| !name.is_empty()).cloned().collect()),
+            Some(input) => Ok(input.iter().filter(|name| !name.is_empty()).cloned().collect()),
             None => Ok(old),
         };
         let display_name = match self.display_name.as_deref() {
@@ -83,7 +83,7 @@ impl SettingInput for CertificateRoleInput {
             token: self.token.apply(old.token)?,
             display_name,
         };
-        let certificates = certificates_of(&role).filter(|found| {
+        let certificates = trusted_certificates(&role).filter(|found| {
             (1..=ROLE_CERTIFICATES_MAX).contains(&found.len())
                 && found.iter().all(|found| CertificateNames::read(found).is_some())
         });
@@ -93,33 +93,34 @@ impl SettingInput for CertificateRoleInput {
     }
 }
 
-fn certificates_of(role: &CertificateRole) -> Option<Vec<CertificateDer<'static>>> {
+fn trusted_certificates(role: &CertificateRole) -> Option<Vec<CertificateDer<'static>>> {
     CertificateDer::pem_slice_iter(role.certificate_pem.as_bytes()).collect::<Result<_, _>>().ok()
 }
 
 /// Checks that the leaf is currently valid, is pinned by the role or issued by its CA, and satisfies its name
 /// constraints.
-fn admit(
+fn validate(
     role: &CertificateRole,
-    shown: &PresentedCertificates,
+    presented: &PresentedCertificates,
     now: Timestamp,
 ) -> Result<CertificateNames, LoginError> {
     let refused = |detail, reason: &str| LoginError::not_admitted(detail, reason);
-    let (own, intermediates) = shown.split_first().filter(|_| shown.len() <= CHAIN_MAX).ok_or_else(|| {
-        refused("no client certificate", "no client certificate was presented, or its chain is too long")
-    })?;
-    let names = CertificateNames::read(own);
+    let (leaf, intermediates) =
+        presented.split_first().filter(|_| presented.len() <= CHAIN_MAX).ok_or_else(|| {
+            refused("no client certificate", "no client certificate was presented, or its chain is too long")
+        })?;
+    let names = CertificateNames::read(leaf);
     let names = names
         .ok_or_else(|| refused("malformed client certificate", "failed to parse the client certificate"))?;
-    let vouching = certificates_of(role).unwrap_or_default();
+    let trusted = trusted_certificates(role).unwrap_or_default();
     if !names.is_valid_at(now) {
         return Err(refused("expired client certificate", "the certificate is expired or not valid yet"));
     }
-    if !vouching.contains(own) && !is_issued_by(&vouching, own, intermediates, now) {
+    if !trusted.contains(leaf) && !is_issued_by(&trusted, leaf, intermediates, now) {
         let reason = "the certificate is not a valid client certificate from a CA that the role trusts";
         return Err(refused("client certificate of another authority", reason));
     }
-    match names.missing_in(role) {
+    match names.unmet_constraint(role) {
         None => Ok(names),
         Some(what) => {
             let reason = format!("the certificate has no {what} that the role allows");
@@ -135,7 +136,7 @@ pub(super) fn check_renewal(
     presented: &PresentedCertificates,
     now: Timestamp,
 ) -> Result<(), AppError> {
-    let names = admit(role, presented, now).map_err(renewal_refused)?;
+    let names = validate(role, presented, now).map_err(renewal_refused)?;
     if names.metadata().iter().any(|(key, value)| grant.metadata.get(key) != Some(value)) {
         return Err(renewal_refused("the client certificate differs from the one used at login"));
     }
@@ -143,23 +144,23 @@ pub(super) fn check_renewal(
 }
 
 fn is_issued_by(
-    authorities: &[CertificateDer<'static>],
-    own: &CertificateDer<'static>,
+    ca_certs: &[CertificateDer<'static>],
+    leaf: &CertificateDer<'static>,
     intermediates: &PresentedCertificates,
     now: Timestamp,
 ) -> bool {
     let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(authorities.iter().cloned());
+    roots.add_parsable_certificates(ca_certs.iter().cloned());
     let provider = Arc::new(aws_lc_rs::default_provider());
     let Ok(verifier) = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).build() else {
         return false;
     };
     let now = UnixTime::since_unix_epoch(Duration::from_millis(now.as_unix_ms()));
-    verifier.verify_client_cert(own, intermediates, now).is_ok()
+    verifier.verify_client_cert(leaf, intermediates, now).is_ok()
 }
 
 /// A role and the result of checking the client certificate against it.
-struct Tried {
+struct RoleMatch {
     name: AuthName,
     role: CertificateRole,
     names: Result<CertificateNames, LoginError>,
@@ -170,25 +171,25 @@ impl Logins {
     pub async fn log_in_by_certificate(
         &self,
         mounted: &Mounted,
-        (role, shown): (&str, &PresentedCertificates),
+        (role, presented): (&str, &PresentedCertificates),
         origin: Origin<'_>,
         audit: &mut AuditContext,
     ) -> Result<MadeToken, LoginError> {
-        let Tried { name, role, names } = self.certificate_role(mounted, role, shown)?;
+        let RoleMatch { name, role, names } = self.certificate_role(mounted, role, presented)?;
         let issued = match names {
             Ok(names) => {
                 let mut metadata = names.metadata();
                 metadata.insert("cert_name".to_owned(), name.to_string());
                 let subject = names.common_name().unwrap_or(name.as_str());
                 let display_name = role.display_name.as_ref().map_or(subject, TokenText::as_str);
-                let admitted = Admitted {
+                let identity = LoginIdentity {
                     subject,
                     display_name: format!("{}-{display_name}", mounted.name()),
                     metadata: metadata.into_iter().collect(),
                     settings: &role.token,
                     groups: None,
                 };
-                self.issue(mounted, origin, admitted, audit, Command::IssueServiceToken).await
+                self.issue(mounted, origin, identity, audit, Command::IssueServiceToken).await
             }
             Err(error) => Err(error),
         };
@@ -200,17 +201,17 @@ impl Logins {
         &self,
         mounted: &Mounted,
         role: &str,
-        shown: &PresentedCertificates,
-    ) -> Result<Tried, LoginError> {
+        presented: &PresentedCertificates,
+    ) -> Result<RoleMatch, LoginError> {
         let unknown = || LoginError::UnknownRole("no matching role for this certificate");
         let now = self.replica.now(&self.replica.view())?;
         if !role.is_empty() {
             let name = AuthName::parse(role).map_err(|_| unknown())?;
             let role: CertificateRole = self.setting(mounted, &name)?.ok_or_else(unknown)?;
-            let names = admit(&role, shown, now);
-            return Ok(Tried { name, role, names });
+            let names = validate(&role, presented, now);
+            return Ok(RoleMatch { name, role, names });
         }
-        if shown.is_empty() {
+        if presented.is_empty() {
             return Err(LoginError::not_admitted(
                 "no client certificate",
                 "no client certificate was presented, or its chain is too long",
@@ -219,8 +220,8 @@ impl Logins {
         for name in self.settings.names(mounted.name(), CertificateRole::KIND)?.iter().take(ROLES_TRIED_MAX) {
             let name = AuthName::parse(name).map_err(AppError::internal)?;
             let Some(role) = self.setting::<CertificateRole>(mounted, &name)? else { continue };
-            if let Ok(names) = admit(&role, shown, now) {
-                return Ok(Tried { name, role, names: Ok(names) });
+            if let Ok(names) = validate(&role, presented, now) {
+                return Ok(RoleMatch { name, role, names: Ok(names) });
             }
         }
         Err(unknown())

@@ -21,9 +21,7 @@ mod tests {
         match (pattern.split_first(), text.split_first()) {
             (None, None) => true,
             (Some((b'*', rest)), _) => (0..=text.len()).any(|skipped| matches_slowly(rest, &text[skipped..])),
-            (Some((letter, pattern)), Some((other, text))) => {
-                letter == other && matches_slowly(pattern, text)
-            }
+            (Some((ch, pattern)), Some((other, text))) => ch == other && matches_slowly(pattern, text),
             _ => false,
         }
     }

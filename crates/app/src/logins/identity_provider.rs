@@ -15,7 +15,7 @@ pub trait IdentityProvider: Send + Sync + 'static {
     ///
     /// # Errors
     /// [`ProviderError::Refused`] if the issuer rejects the credentials or form parameters.
-    async fn ask(&self, question: ProviderQuestion<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError>;
+    async fn ask(&self, request: ProviderQuestion<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError>;
 
     /// Submits a JSON `TokenReview` to Kubernetes and returns the JSON response.
     async fn review_token(

@@ -27,7 +27,7 @@ use crate::tokens::marked_token;
 pub(crate) const LOGIN_TTL_DEFAULT: Seconds = Seconds::new(3_600);
 
 /// An authenticated identity.
-pub(super) struct Admitted<'a> {
+pub(super) struct LoginIdentity<'a> {
     /// The role, user or account name within the auth method.
     pub subject: &'a str,
     pub display_name: String,
@@ -50,19 +50,19 @@ impl Logins {
         &self,
         mounted: &Mounted,
         origin: Origin<'_>,
-        admitted: Admitted<'_>,
+        identity: LoginIdentity<'_>,
         audit: &mut AuditContext,
         command: impl FnOnce(IssueServiceToken) -> Command,
     ) -> Result<MadeToken, LoginError> {
-        let settings = admitted.settings;
+        let settings = identity.settings;
         if !allows(settings.allowed_ips.as_deref(), origin.client) {
-            let reason = "login is not allowed from this address (token_bound_cidrs)";
+            let reason = "login is not allowed for this address (token_bound_cidrs)";
             return Err(LoginError::not_admitted("login not allowed from this address", reason));
         }
         let now = self.replica.now(&self.replica.view())?;
         let token = marked_token(&self.grants, &self.sealing.generate())?;
         let accessor = Accessor::from_bytes(self.random());
-        let grant = grant(mounted, origin, &admitted, (accessor, &token), now)?;
+        let grant = grant(mounted, origin, &identity, (accessor, &token), now)?;
         // Audit the identity with the accessor, which links this login to the token's later requests.
         audit.actor(grant.identity.as_str());
         audit.about(&accessor.to_string());
@@ -74,7 +74,7 @@ impl Logins {
                 Err(AppError::Invalid(refusal.to_string()).into())
             }
             // The secret ID was exhausted or revoked concurrently.
-            Err(ChangeError::Refused(Refusal::SecretIdGone)) => Err(super::approle::WRONG),
+            Err(ChangeError::Refused(Refusal::SecretIdGone)) => Err(super::approle::INVALID_CREDENTIALS),
             Err(ChangeError::Refused(refusal @ Refusal::TooManyServiceTokens)) => {
                 Err(AppError::unavailable(refusal.to_string(), refusal).into())
             }
@@ -114,26 +114,26 @@ pub(super) fn allows(entries: Option<&[String]>, client: IpAddr) -> bool {
 fn grant(
     mounted: &Mounted,
     origin: Origin<'_>,
-    admitted: &Admitted<'_>,
+    identity: &LoginIdentity<'_>,
     (accessor, token): (Accessor, &Zeroizing<String>),
     now: Timestamp,
 ) -> Result<TokenGrant, AppError> {
-    let settings = admitted.settings;
+    let settings = identity.settings;
     let limits = login_limits(settings, mounted.mount(), origin.session_max, now)?;
-    let metadata = admitted.metadata.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+    let metadata = identity.metadata.iter().map(|(key, value)| (key.as_str(), value.as_str()));
     let metadata = TokenMetadata::parse(metadata);
     Ok(TokenGrant {
         policies: policies(settings)?,
         roles: settings.roles.clone(),
-        path: clipped(origin.path),
+        path: truncate_text(origin.path),
         // Token names cannot contain a slash, so this identity cannot be confused with a named token.
-        identity: clipped(&format!("{}/{}", mounted.name(), admitted.subject)),
-        display_name: clipped(&admitted.display_name),
+        identity: truncate_text(&format!("{}/{}", mounted.name(), identity.subject)),
+        display_name: truncate_text(&identity.display_name),
         metadata: metadata.map_err(|error| AppError::Invalid(format!("invalid token metadata: {error}")))?,
         is_login: true,
         is_renewable: origin.session_max.is_none(),
-        groups: admitted.groups.as_ref().map(|groups| groups.mapped.clone()),
-        unmapped_groups: admitted.groups.as_ref().and_then(|groups| groups.unmapped.clone()),
+        groups: identity.groups.as_ref().map(|groups| groups.mapped.clone()),
+        unmapped_groups: identity.groups.as_ref().and_then(|groups| groups.unmapped.clone()),
         allowed_ips: settings.allowed_ips.clone(),
         ..TokenGrant::new(accessor, TokenFingerprint::of(token.as_bytes()), now, &limits)
     })
@@ -165,13 +165,13 @@ fn login_limits(
 }
 
 /// Truncates `text` to the token text limit and replaces control characters with spaces.
-fn clipped(text: &str) -> TokenText {
+fn truncate_text(text: &str) -> TokenText {
     let mut kept = String::with_capacity(text.len().min(TOKEN_TEXT_BYTES_MAX));
-    for letter in text.chars().map(|letter| if letter.is_control() { ' ' } else { letter }) {
-        if kept.len() + letter.len_utf8() > TOKEN_TEXT_BYTES_MAX {
+    for ch in text.chars().map(|ch| if ch.is_control() { ' ' } else { ch }) {
+        if kept.len() + ch.len_utf8() > TOKEN_TEXT_BYTES_MAX {
             break;
         }
-        kept.push(letter);
+        kept.push(ch);
     }
     TokenText::parse(&kept).unwrap_or_default()
 }
@@ -200,19 +200,19 @@ mod tests {
             let limits = login_limits(settings, mount, session_max, Timestamp::EPOCH).unwrap();
             limits.expires_at.unwrap().since(Timestamp::EPOCH).get()
         };
-        let life = |settings: &TokenSettings, mount: &AuthMount| ttl(settings, mount, None);
+        let lifetime = |settings: &TokenSettings, mount: &AuthMount| ttl(settings, mount, None);
         let role = |ttl: Option<u64>, max_ttl: Option<u64>| TokenSettings {
             ttl: ttl.map(Seconds::new),
             max_ttl: max_ttl.map(Seconds::new),
             ..TokenSettings::default()
         };
-        assert_eq!(life(&role(None, None), &mount(None, None)), 3_600);
-        assert_eq!(life(&role(None, None), &mount(Some(60), None)), 60);
-        assert_eq!(life(&role(Some(30), None), &mount(Some(60), None)), 30);
-        assert_eq!(life(&role(None, Some(20)), &mount(Some(60), Some(40))), 20);
-        assert_eq!(life(&role(Some(u64::MAX), None), &mount(None, None)), 32 * 86_400);
+        assert_eq!(lifetime(&role(None, None), &mount(None, None)), 3_600);
+        assert_eq!(lifetime(&role(None, None), &mount(Some(60), None)), 60);
+        assert_eq!(lifetime(&role(Some(30), None), &mount(Some(60), None)), 30);
+        assert_eq!(lifetime(&role(None, Some(20)), &mount(Some(60), Some(40))), 20);
+        assert_eq!(lifetime(&role(Some(u64::MAX), None), &mount(None, None)), 32 * 86_400);
         let periodic = TokenSettings { period: Some(Seconds::new(90)), ..role(Some(30), Some(60)) };
-        assert_eq!(life(&periodic, &mount(None, None)), 60);
+        assert_eq!(lifetime(&periodic, &mount(None, None)), 60);
         let session = |settings| ttl(&settings, &mount(None, None), Some(Seconds::new(50)));
         assert_eq!(
             [role(None, None), role(Some(30), None), role(Some(60), None), periodic].map(session),
@@ -223,9 +223,9 @@ mod tests {
     proptest! {
         #[test]
         fn truncates_token_text(text in ".{0,300}") {
-            let clipped = clipped(&text);
-            prop_assert!(clipped.as_str().len() <= TOKEN_TEXT_BYTES_MAX);
-            prop_assert_eq!(clipped.as_str().is_empty(), text.is_empty());
+            let truncate_text = truncate_text(&text);
+            prop_assert!(truncate_text.as_str().len() <= TOKEN_TEXT_BYTES_MAX);
+            prop_assert_eq!(truncate_text.as_str().is_empty(), text.is_empty());
         }
     }
 }

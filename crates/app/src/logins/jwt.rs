@@ -28,7 +28,7 @@ pub(super) use issuer_keys::IssuerKeys;
 pub use role::JwtRoleInput;
 pub use sign_on::{SignOn, SignedOn};
 
-use super::issue::Admitted;
+use super::issue::LoginIdentity;
 use super::settings::{invalid, name};
 use super::{LoginError, Logins, Mounted, Origin, ProviderError};
 use crate::error::AppError;
@@ -115,11 +115,11 @@ impl JwtConfigInput {
 
 /// Requires HTTPS except on loopback, so that a network attacker cannot substitute keys.
 pub(super) fn checked_url(what: &str, url: &str) -> Result<String, AppError> {
-    let is_own = ["http://localhost", "http://127.0.0.1", "http://[::1]"]
+    let is_loopback = ["http://localhost", "http://127.0.0.1", "http://[::1]"]
         .iter()
         .any(|own| url.strip_prefix(own).is_some_and(|rest| rest.is_empty() || rest.starts_with([':', '/'])));
     let is_plain = url.bytes().all(|byte| byte.is_ascii_graphic()) && !url.contains(['@', '#']);
-    if (url.starts_with("https://") || is_own) && is_plain && url.len() <= URL_BYTES_MAX {
+    if (url.starts_with("https://") || is_loopback) && is_plain && url.len() <= URL_BYTES_MAX {
         return Ok(url.to_owned());
     }
     Err(invalid(what, "must be a URL that begins with https://"))
@@ -152,8 +152,8 @@ impl Logins {
         match Source::of(&config) {
             None => drop(public_keys(&config)?),
             Some(source) => {
-                let asked = self.issuer_keys.ask(&source).await;
-                asked.map_err(|error| {
+                let fetched = self.issuer_keys.ask(&source).await;
+                fetched.map_err(|error| {
                     AppError::Invalid(format!("failed to fetch the issuer's keys: {error}"))
                 })?;
             }
@@ -171,7 +171,7 @@ impl Logins {
     ) -> Result<MadeToken, LoginError> {
         let config: JwtConfig = self.config(mounted)?;
         let (role_name, role) = self.jwt_role(mounted, &config, role, false)?;
-        let issued = match self.admit_by_jwt(&config, &role, jwt).await {
+        let issued = match self.verify_jwt(&config, &role, jwt).await {
             Ok(subject) => self.issue_to_subject(mounted, (&role_name, role), subject, origin, audit).await,
             Err(error) => Err(error),
         };
@@ -190,9 +190,14 @@ impl Logins {
         metadata.push(("role".to_owned(), role_name.to_string()));
         let (settings, groups) = self.with_groups(mounted, role.token, &groups)?;
         let display_name = format!("{}-{name}", mounted.name());
-        let admitted =
-            Admitted { subject: &name, display_name, metadata, settings: &settings, groups: Some(groups) };
-        self.issue(mounted, origin, admitted, audit, Command::IssueServiceToken).await
+        let identity = LoginIdentity {
+            subject: &name,
+            display_name,
+            metadata,
+            settings: &settings,
+            groups: Some(groups),
+        };
+        self.issue(mounted, origin, identity, audit, Command::IssueServiceToken).await
     }
 
     /// Looks up an OIDC role if `is_interactive`, otherwise a JWT role. The types are not interchangeable.
@@ -211,14 +216,14 @@ impl Logins {
         Ok((name, role.ok_or(LoginError::UnknownRole("role could not be found"))?))
     }
 
-    async fn admit_by_jwt(
+    async fn verify_jwt(
         &self,
         config: &JwtConfig,
         role: &JwtRole,
         jwt: &str,
     ) -> Result<claims::Subject, LoginError> {
         let (claims, issuer) = self.verified_claims(config, jwt).await?;
-        self.admit_by_claims(config, role, issuer.as_deref(), &claims)
+        self.validate_claims(config, role, issuer.as_deref(), &claims)
     }
 
     /// Verifies the signature. Returns the claims and, if discovery is used, the issuer.
@@ -227,18 +232,18 @@ impl Logins {
         config: &JwtConfig,
         jwt: &str,
     ) -> Result<(claims::Claims, Option<String>), LoginError> {
-        let taken = algorithms(config)?;
-        let shown = keys::ShownToken::parse(jwt, &taken).map_err(no_token)?;
+        let allowed = algorithms(config)?;
+        let presented = keys::UnverifiedJwt::parse(jwt, &allowed).map_err(invalid_token)?;
         let Some(source) = Source::of(config) else {
-            return Ok((public_keys(config)?.verify(&shown).map_err(no_token)?, None));
+            return Ok((public_keys(config)?.verify(&presented).map_err(invalid_token)?, None));
         };
-        self.issuer_keys.verify(&source, &shown).await.map_err(|error| match error {
-            issuer_keys::VerifyError::Key(error) => no_token(error),
-            issuer_keys::VerifyError::Provider(error) => no_keys(error),
+        self.issuer_keys.verify(&source, &presented).await.map_err(|error| match error {
+            issuer_keys::VerifyError::Key(error) => invalid_token(error),
+            issuer_keys::VerifyError::Provider(error) => keys_unavailable(error),
         })
     }
 
-    fn admit_by_claims(
+    fn validate_claims(
         &self,
         config: &JwtConfig,
         role: &JwtRole,
@@ -248,7 +253,7 @@ impl Logins {
         let now = self.replica.now(&self.replica.view())?;
         // With discovery, `iss` must match the discovered issuer unless another is configured.
         let issuer = config.bound_issuer.as_deref().or(issuer);
-        claims::admit(role, issuer, claims, now)
+        claims::validate(role, issuer, claims, now)
             .map_err(|refusal| LoginError::not_admitted(refusal.detail(), refusal.to_string()))
     }
 }
@@ -263,7 +268,7 @@ fn public_keys(config: &JwtConfig) -> Result<KeySet, AppError> {
             format_args!("must contain 1 to {PUBLIC_KEYS_MAX} keys"),
         ));
     }
-    KeySet::of_pem(pems).ok_or_else(|| {
+    KeySet::from_pem(pems).ok_or_else(|| {
         invalid(
             "jwt_validation_pubkeys",
             "must be public keys in PEM (BEGIN PUBLIC KEY): RSA, P-256, P-384 or Ed25519",
@@ -271,10 +276,10 @@ fn public_keys(config: &JwtConfig) -> Result<KeySet, AppError> {
     })
 }
 
-fn no_token(error: KeyError) -> LoginError {
+fn invalid_token(error: KeyError) -> LoginError {
     LoginError::not_admitted("no token of the issuer", error.to_string())
 }
 
-fn no_keys(error: ProviderError) -> LoginError {
+fn keys_unavailable(error: ProviderError) -> LoginError {
     AppError::unavailable("failed to fetch the issuer's keys", error).into()
 }

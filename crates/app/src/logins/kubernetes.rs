@@ -8,7 +8,7 @@ use jsonwebtoken::dangerous::insecure_decode_claims;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use super::issue::Admitted;
+use super::issue::LoginIdentity;
 use super::jwt::{JWT_BYTES_MAX, checked_url};
 use super::settings::{SettingInput, invalid};
 use super::token_input::TokenSettingsInput;
@@ -19,7 +19,7 @@ use crate::service_tokens::MadeToken;
 /// Maximum entries in each of a role's account and namespace lists.
 const NAMES_MAX: usize = 256;
 /// Maximum concurrent `TokenReview` requests.
-pub(super) const REVIEWS_AT_ONCE_MAX: usize = 32;
+pub(super) const CONCURRENT_REVIEWS_MAX: usize = 32;
 /// The prefix of a service account's username.
 const ACCOUNT_PREFIX: &str = "system:serviceaccount:";
 
@@ -69,8 +69,8 @@ impl SettingInput for KubernetesRoleInput {
                 ));
             }
         }
-        let are_all = |names: &[String]| names.iter().any(|name| name.chars().all(|letter| letter == '*'));
-        if are_all(&role.service_accounts) && are_all(&role.namespaces) && role.audience.is_none() {
+        let has_wildcard = |names: &[String]| names.iter().any(|name| name.chars().all(|ch| ch == '*'));
+        if has_wildcard(&role.service_accounts) && has_wildcard(&role.namespaces) && role.audience.is_none() {
             let message = "a role that allows all service accounts in all namespaces requires an audience";
             return Err(AppError::Invalid(message.to_owned()));
         }
@@ -93,11 +93,11 @@ impl Account<'_> {
     }
 
     fn check(&self, role: &KubernetesRole) -> Result<(), LoginError> {
-        let is_one = |names: &[String], own: &str| names.iter().any(|name| glob::matches(name, own));
-        if !is_one(&role.namespaces, self.namespace) {
+        let matches_any = |names: &[String], own: &str| names.iter().any(|name| glob::matches(name, own));
+        if !matches_any(&role.namespaces, self.namespace) {
             return Err(refused("service account namespace", "namespace not authorized"));
         }
-        if !is_one(&role.service_accounts, self.name) {
+        if !matches_any(&role.service_accounts, self.name) {
             return Err(refused("service account name", "service account name not authorized"));
         }
         Ok(())
@@ -125,7 +125,7 @@ struct Spec<'a> {
 }
 
 #[derive(Deserialize)]
-struct Reviewed {
+struct ReviewResponse {
     status: Status,
 }
 
@@ -148,7 +148,7 @@ struct User {
 
 /// Claims read from a token without verifying its signature.
 #[derive(Deserialize)]
-struct Claimed {
+struct UnverifiedClaims {
     sub: String,
 }
 
@@ -215,14 +215,14 @@ impl Logins {
             ("service_account_namespace", account.namespace),
             ("service_account_uid", &user.uid),
         ];
-        let admitted = Admitted {
+        let identity = LoginIdentity {
             subject: &user.username,
             display_name: format!("{}-{}-{}", mounted.name(), account.namespace, account.name),
             metadata: metadata.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
             settings: &role.token,
             groups: None,
         };
-        self.issue(mounted, origin, admitted, audit, Command::IssueServiceToken).await
+        self.issue(mounted, origin, identity, audit, Command::IssueServiceToken).await
     }
 
     /// Verifies the token with the API server and returns its user.
@@ -241,7 +241,7 @@ impl Logins {
             return Err(refused("no token of a service account", "the service account token is too long"));
         }
         // Check the role first, to limit the load that unauthenticated clients can put on the API server.
-        let claimed: Claimed = insecure_decode_claims(jwt).map_err(|_| wrong())?;
+        let claimed: UnverifiedClaims = insecure_decode_claims(jwt).map_err(|_| wrong())?;
         Account::parse(&claimed.sub).ok_or_else(wrong)?.check(role)?;
         let reviewer =
             config.reviewer_jwt.as_ref().map(|jwt| self.open_text(mounted.name(), jwt)).transpose()?;
@@ -253,15 +253,15 @@ impl Logins {
             own: jwt,
         };
         let audience = role.audience.as_deref();
-        let question = Review {
+        let request = Review {
             api_version: "authentication.k8s.io/v1",
             kind: "TokenReview",
             spec: Spec { token: jwt, audiences: audience.map(|audience| [audience]) },
         };
-        let question = Zeroizing::new(serde_json::to_vec(&question).map_err(AppError::internal)?);
-        let _turn = self.reviews.acquire().await.map_err(AppError::internal)?;
-        let answer = match self.provider.review_token(api, question).await {
-            Ok(answer) => answer,
+        let request = Zeroizing::new(serde_json::to_vec(&request).map_err(AppError::internal)?);
+        let _permit = self.reviews.acquire().await.map_err(AppError::internal)?;
+        let response = match self.provider.review_token(api, request).await {
+            Ok(response) => response,
             Err(ProviderError::Refused) => {
                 tracing::warn!(
                     method = mounted.name().as_str(),
@@ -273,7 +273,7 @@ impl Logins {
                 return Err(AppError::unavailable("the Kubernetes TokenReview request failed", error).into());
             }
         };
-        let reviewed: Reviewed = serde_json::from_slice(&answer).map_err(|_| {
+        let reviewed: ReviewResponse = serde_json::from_slice(&response).map_err(|_| {
             AppError::unavailable(
                 "Kubernetes returned an invalid TokenReview response",
                 "malformed TokenReview",
@@ -281,8 +281,8 @@ impl Logins {
         })?;
         let Status { authenticated, user, audiences } = reviewed.status;
         // An API server without audience support returns none, so check that it confirmed ours.
-        let is_for_us = audience.is_none_or(|audience| audiences.iter().any(|own| own == audience));
-        if authenticated && is_for_us { Ok(user) } else { Err(wrong()) }
+        let audience_matches = audience.is_none_or(|audience| audiences.iter().any(|own| own == audience));
+        if authenticated && audience_matches { Ok(user) } else { Err(wrong()) }
     }
 }
 
@@ -320,13 +320,13 @@ mod tests {
     #[test]
     fn matches_account_and_namespace() {
         let role = input(&["app", "ci-*"], &["prod"]).apply(None).unwrap();
-        for (user, is_let_in) in [
+        for (user, is_accepted) in [
             ("system:serviceaccount:prod:app", true),
             ("system:serviceaccount:prod:ci-1", true),
             ("system:serviceaccount:dev:app", false),
             ("system:serviceaccount:prod:other", false),
         ] {
-            assert_eq!(Account::parse(user).unwrap().check(&role).is_ok(), is_let_in, "{user}");
+            assert_eq!(Account::parse(user).unwrap().check(&role).is_ok(), is_accepted, "{user}");
         }
         for nobody in ["system:node:a", "system:serviceaccount:prod", "system:serviceaccount::app", "app"] {
             assert_eq!(Account::parse(nobody), None, "{nobody}");

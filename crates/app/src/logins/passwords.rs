@@ -13,26 +13,26 @@ use zeroize::Zeroizing;
 use crate::error::AppError;
 
 /// Each hash uses 19 MiB of memory and tens of milliseconds of CPU time.
-const HASHES_AT_ONCE_MAX: usize = 2;
+const CONCURRENT_HASHES_MAX: usize = 2;
 /// Maximum wait for a hashing slot.
-const TURN_WITHIN: Duration = Duration::from_secs(5);
+const SLOT_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) const PASSWORD_BYTES_MAX: usize = 1_024;
 /// The salt length recommended by RFC 9106, section 3.1.
 pub(super) const SALT_BYTES: usize = 16;
 /// Verified in place of an unknown user's hash, so that timing does not reveal whether the user exists. The all-zero
 /// digest has no known preimage.
-const HASH_OF_NOBODY: &str =
+const DUMMY_HASH: &str =
     "$argon2id$v=19$m=19456,t=2,p=1$AAAAAAAAAAAAAAAAAAAAAA$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
 
 /// Hashes passwords with Argon2id using 19 MiB, two passes and one lane: the `argon2` defaults and the minimum in
 /// OWASP's Password Storage Cheat Sheet. Each hash stores its parameters, so it stays valid if they change.
 pub(super) struct Passwords {
-    turns: Arc<Semaphore>,
+    slots: Arc<Semaphore>,
 }
 
 impl Default for Passwords {
     fn default() -> Passwords {
-        Passwords { turns: Arc::new(Semaphore::new(HASHES_AT_ONCE_MAX)) }
+        Passwords { slots: Arc::new(Semaphore::new(CONCURRENT_HASHES_MAX)) }
     }
 }
 
@@ -42,7 +42,7 @@ impl Passwords {
         password: Zeroizing<String>,
         salt: [u8; SALT_BYTES],
     ) -> Result<GuardedBytes, AppError> {
-        let hashed = self.in_turn(move || {
+        let hashed = self.run_blocking(move || {
             let hash = Argon2::default().hash_password_with_salt(password.as_bytes(), &salt);
             hash.map(|hash| GuardedBytes::new(hash.to_string().into_bytes()))
         });
@@ -55,30 +55,30 @@ impl Passwords {
         password: Zeroizing<String>,
         hash: Option<GuardedBytes>,
     ) -> Result<bool, AppError> {
-        let verified = self.in_turn(move || {
-            let stored = hash.as_ref().map_or(HASH_OF_NOBODY.as_bytes(), GuardedBytes::as_bytes);
+        let verified = self.run_blocking(move || {
+            let stored = hash.as_ref().map_or(DUMMY_HASH.as_bytes(), GuardedBytes::as_bytes);
             let stored = std::str::from_utf8(stored).map_err(|_| "not valid UTF-8")?;
             let stored = PasswordHash::new(stored).map_err(|_| "not a valid PHC string")?;
-            let is_right = Argon2::default().verify_password(password.as_bytes(), &stored).is_ok();
-            Ok::<_, &str>(is_right && hash.is_some())
+            let is_match = Argon2::default().verify_password(password.as_bytes(), &stored).is_ok();
+            Ok::<_, &str>(is_match && hash.is_some())
         });
         verified.await?.map_err(|what| AppError::internal(format!("a user's password hash is {what}")))
     }
 
     /// Runs `work` on a blocking thread once a slot is free. If the caller is cancelled, the work keeps its slot until
     /// it finishes.
-    async fn in_turn<T: Send + 'static>(
+    async fn run_blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, AppError> {
         let busy =
             |detail| AppError::unavailable("too many concurrent password operations; try again", detail);
-        let turn = timeout(TURN_WITHIN, Arc::clone(&self.turns).acquire_owned()).await;
-        let turn: OwnedSemaphorePermit = turn
+        let slot = timeout(SLOT_TIMEOUT, Arc::clone(&self.slots).acquire_owned()).await;
+        let slot: OwnedSemaphorePermit = slot
             .map_err(|_| busy("timed out waiting for a hashing slot"))?
             .map_err(|_| busy("the hashing semaphore is closed"))?;
         let work = tokio::task::spawn_blocking(move || {
-            let _turn = turn;
+            let _slot = slot;
             work()
         });
         work.await.map_err(AppError::internal)
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn dummy_hash_has_real_parameters() {
-        let hash = PasswordHash::new(HASH_OF_NOBODY).unwrap();
+        let hash = PasswordHash::new(DUMMY_HASH).unwrap();
         let real = Argon2::default().hash_password_with_salt(b"any", &[7; SALT_BYTES]).unwrap();
         assert_eq!(
             (hash.algorithm, hash.version, &hash.params),

@@ -11,13 +11,13 @@ use crate::error::AppError;
 use crate::grants::GrantVerifier;
 
 /// Binds the key to one mount. The label ends in a byte that no mount name contains.
-fn place(mount: &AuthName) -> Vec<u8> {
+fn key_context(mount: &AuthName) -> Vec<u8> {
     [b"login method\0", mount.as_str().as_bytes()].concat()
 }
 
 impl Logins {
     pub(super) fn seal_text(&self, mount: &AuthName, text: &str) -> Result<GuardedBytes, AppError> {
-        let code = self.grants.code_for(&place(mount))?;
+        let code = self.grants.code_for(&key_context(mount))?;
         let sealed =
             code.seal(self.random(), &Plaintext::from(text.as_bytes())).map_err(AppError::internal)?;
         Ok(GuardedBytes::new(sealed))
@@ -28,7 +28,7 @@ impl Logins {
         mount: &AuthName,
         sealed: &GuardedBytes,
     ) -> Result<Zeroizing<String>, AppError> {
-        let opened = self.grants.code_for(&place(mount))?.open(sealed.as_bytes());
+        let opened = self.grants.code_for(&key_context(mount))?.open(sealed.as_bytes());
         let opened = opened
             .map_err(|_| AppError::internal(format!("failed to decrypt the credentials of auth/{mount}")))?;
         Ok(Zeroizing::new(String::from_utf8_lossy(opened.expose()).into_owned()))
@@ -36,28 +36,24 @@ impl Logins {
 }
 
 /// Re-encrypts the credentials in a restored setting under this cluster's key.
-pub(crate) fn adopt_sealed_text(
+pub(crate) fn reencrypt_credentials(
     setting: &mut StoredSetting,
-    theirs: &IntegrityKey,
+    source_key: &IntegrityKey,
     grants: &GrantVerifier,
 ) -> Result<(), AppError> {
-    let place = place(&setting.mount);
+    let key_context = key_context(&setting.mount);
     let sealed = match &mut setting.setting {
         AuthSetting::KubernetesConfig(config) => &mut config.reviewer_jwt,
         AuthSetting::JwtConfig(config) => &mut config.client_secret,
         _ => return Ok(()),
     };
     if let Some(sealed) = sealed {
-        *sealed = sealed_anew(sealed, &theirs.code_for(&place), &grants.code_for(&place)?)?;
+        *sealed = reseal(sealed, &source_key.code_for(&key_context), &grants.code_for(&key_context)?)?;
     }
     Ok(())
 }
 
-fn sealed_anew(
-    sealed: &GuardedBytes,
-    old: &OneTimeCode,
-    new: &OneTimeCode,
-) -> Result<GuardedBytes, AppError> {
+fn reseal(sealed: &GuardedBytes, old: &OneTimeCode, new: &OneTimeCode) -> Result<GuardedBytes, AppError> {
     // Leave undecryptable data unchanged. The error is reported when it is used.
     let Ok(plaintext) = old.open(sealed.as_bytes()) else { return Ok(sealed.clone()) };
     // The nonce follows the format byte. Reusing it under a different key is safe.
@@ -75,10 +71,10 @@ mod tests {
     fn reencrypts_for_new_cluster() {
         let [old, new] = [1, 2].map(|seed| OneTimeCode::filled_by(|bytes| bytes.fill(seed)));
         let sealed = old.seal([3; NONCE_BYTES], &Plaintext::from("eyJ".as_bytes())).unwrap();
-        let adopted = sealed_anew(&GuardedBytes::new(sealed), &old, &new).unwrap();
+        let adopted = reseal(&GuardedBytes::new(sealed), &old, &new).unwrap();
         assert_eq!(new.open(adopted.as_bytes()).unwrap().expose(), b"eyJ");
         assert!(old.open(adopted.as_bytes()).is_err());
         // Data that the old key cannot decrypt is left unchanged.
-        assert_eq!(sealed_anew(&adopted, &old, &new).unwrap(), adopted);
+        assert_eq!(reseal(&adopted, &old, &new).unwrap(), adopted);
     }
 }

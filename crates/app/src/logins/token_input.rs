@@ -40,17 +40,21 @@ impl TokenSettingsInput {
             policies: self.policies.as_deref().map_or(Ok(old.policies), policies)?,
             roles: self.roles.as_deref().map_or(Ok(old.roles), roles)?,
             no_default_policy: self.no_default_policy.unwrap_or(old.no_default_policy),
-            ttl: life("token_ttl", self.ttl, old.ttl)?,
-            max_ttl: life("token_max_ttl", self.max_ttl, old.max_ttl)?,
-            explicit_max_ttl: life("token_explicit_max_ttl", self.explicit_max_ttl, old.explicit_max_ttl)?,
-            period: life("token_period", self.period, old.period)?,
+            ttl: lifetime("token_ttl", self.ttl, old.ttl)?,
+            max_ttl: lifetime("token_max_ttl", self.max_ttl, old.max_ttl)?,
+            explicit_max_ttl: lifetime(
+                "token_explicit_max_ttl",
+                self.explicit_max_ttl,
+                old.explicit_max_ttl,
+            )?,
+            period: lifetime("token_period", self.period, old.period)?,
             uses_max,
             allowed_ips: match &self.allowed_ips {
                 Some(entries) => addresses("token_bound_cidrs", entries)?,
                 None => old.allowed_ips,
             },
             token_type: match &self.token_type {
-                Some(asked) => Some(token_type(asked)?),
+                Some(requested) => Some(token_type(requested)?),
                 None => old.token_type,
             },
         };
@@ -90,29 +94,29 @@ pub(super) fn roles(names: &[String]) -> Result<Vec<RoleName>, AppError> {
 }
 
 /// Updates an optional duration. Zero clears it.
-pub(super) fn life(
+pub(super) fn lifetime(
     what: &str,
-    asked: Option<Seconds>,
+    requested: Option<Seconds>,
     old: Option<Seconds>,
 ) -> Result<Option<Seconds>, AppError> {
-    match asked {
+    match requested {
         None => Ok(old),
-        Some(asked) if asked > PERIOD_MAX => {
+        Some(requested) if requested > PERIOD_MAX => {
             Err(invalid(what, format_args!("must be at most {} seconds", PERIOD_MAX.get())))
         }
-        Some(asked) => Ok(Some(asked).filter(|asked| *asked > Seconds::ZERO)),
+        Some(requested) => Ok(Some(requested).filter(|requested| *requested > Seconds::ZERO)),
     }
 }
 
 /// Validates IP addresses and CIDR blocks. An empty list means no restriction.
 pub(super) fn addresses(what: &str, entries: &[String]) -> Result<Option<Vec<String>>, AppError> {
-    let is_one =
+    let is_valid =
         |entry: &String| !entry.contains(',') && Allowlist::parse(entry).is_ok_and(|list| !list.is_empty());
     if entries.len() > TOKEN_ALLOWED_IPS_MAX {
         let rule = format_args!("must contain at most {TOKEN_ALLOWED_IPS_MAX} addresses or CIDR blocks");
         return Err(invalid(what, rule));
     }
-    if let Some(at) = entries.iter().position(|entry| !is_one(entry)) {
+    if let Some(at) = entries.iter().position(|entry| !is_valid(entry)) {
         let rule = format_args!(
             "must contain addresses or CIDR blocks such as 192.0.2.0/24; entry {} is invalid",
             at + 1
@@ -122,11 +126,11 @@ pub(super) fn addresses(what: &str, entries: &[String]) -> Result<Option<Vec<Str
     Ok((!entries.is_empty()).then(|| entries.to_vec()))
 }
 
-fn token_type(asked: &str) -> Result<TokenText, AppError> {
-    if !TOKEN_TYPES.contains(&asked) {
+fn token_type(requested: &str) -> Result<TokenText, AppError> {
+    if !TOKEN_TYPES.contains(&requested) {
         return Err(invalid("token_type", "must be service; other token types are not supported"));
     }
-    TokenText::parse(asked).map_err(|error| invalid("token_type", error))
+    TokenText::parse(requested).map_err(|error| invalid("token_type", error))
 }
 
 #[cfg(test)]

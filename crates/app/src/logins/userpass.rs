@@ -6,7 +6,7 @@ use hyperion_vault_core::policy::{Permit, call};
 use hyperion_vault_core::state::Command;
 use zeroize::Zeroizing;
 
-use super::issue::Admitted;
+use super::issue::LoginIdentity;
 use super::passwords::PASSWORD_BYTES_MAX;
 use super::settings::invalid;
 use super::token_input::TokenSettingsInput;
@@ -15,7 +15,7 @@ use crate::error::AppError;
 use crate::service_tokens::MadeToken;
 
 /// The same error for an unknown user and a wrong password.
-const WRONG: LoginError = LoginError::WrongCredentials("invalid username or password");
+const INVALID_CREDENTIALS: LoginError = LoginError::WrongCredentials("invalid username or password");
 
 /// An update to a user. `None` leaves a field unchanged.
 #[derive(Default)]
@@ -97,36 +97,36 @@ impl Logins {
         origin: Origin<'_>,
         audit: &mut AuditContext,
     ) -> Result<MadeToken, LoginError> {
-        let issued = match self.admit_by_password(mounted, name, password).await {
+        let issued = match self.verify_user_password(mounted, name, password).await {
             Ok((name, user)) => {
-                let admitted = Admitted {
+                let identity = LoginIdentity {
                     subject: name.as_str(),
                     display_name: format!("{}-{name}", mounted.name()),
                     metadata: vec![("username".to_owned(), name.to_string())],
                     settings: &user.token,
                     groups: None,
                 };
-                self.issue(mounted, origin, admitted, audit, Command::IssueServiceToken).await
+                self.issue(mounted, origin, identity, audit, Command::IssueServiceToken).await
             }
             Err(error) => Err(error),
         };
         issued.inspect_err(|error| self.refused(mounted, None, error, audit))
     }
 
-    async fn admit_by_password(
+    async fn verify_user_password(
         &self,
         mounted: &Mounted,
         name: &str,
         password: Zeroizing<String>,
     ) -> Result<(AuthName, User), LoginError> {
         if password.len() > PASSWORD_BYTES_MAX {
-            return Err(WRONG);
+            return Err(INVALID_CREDENTIALS);
         }
         let name = AuthName::parse(&name.to_lowercase()).ok();
         let user = name.as_ref().map(|name| self.setting::<User>(mounted, name)).transpose()?.flatten();
         let hash = user.as_ref().map(|user| user.password_hash.clone());
-        let is_right = self.passwords.verify(password, hash).await?;
-        name.zip(user).filter(|_| is_right).ok_or(WRONG)
+        let is_match = self.passwords.verify(password, hash).await?;
+        name.zip(user).filter(|_| is_match).ok_or(INVALID_CREDENTIALS)
     }
 }
 

@@ -33,10 +33,10 @@ pub(super) fn write(path: &Path, order: &RecoverAdmin) -> io::Result<()> {
     let mut options = OpenOptions::new();
     let mut file = options.write(true).create(true).truncate(true).mode(FILE_MODE).open(&unfinished)?;
     file.write_all(encode(order).as_bytes())?;
-    hand_over(&file, path)?;
+    inherit_owner(&file, path)?;
     file.sync_all()?;
     fs::rename(&unfinished, path)?;
-    sync_names(path)
+    sync_directory(path)
 }
 
 /// Reads the recovery file. Returns `None` if it does not exist.
@@ -52,23 +52,23 @@ pub(crate) fn read(path: &Path) -> io::Result<Option<RecoverAdmin>> {
 /// Durably removes the recovery file after it has been applied.
 pub(crate) fn remove(path: &Path) -> io::Result<()> {
     fs::remove_file(path)?;
-    sync_names(path)
+    sync_directory(path)
 }
 
 /// Gives the file the directory's owner, because root often writes it and the service user must read it.
-fn hand_over(file: &File, path: &Path) -> io::Result<()> {
-    let (owner, ours) = (fs::metadata(directory_of(path))?, file.metadata()?);
+fn inherit_owner(file: &File, path: &Path) -> io::Result<()> {
+    let (owner, ours) = (fs::metadata(parent_directory(path))?, file.metadata()?);
     if (owner.uid(), owner.gid()) == (ours.uid(), ours.gid()) {
         return Ok(());
     }
     fchown(file, Some(owner.uid()), Some(owner.gid()))
 }
 
-fn sync_names(path: &Path) -> io::Result<()> {
-    File::open(directory_of(path))?.sync_all()
+fn sync_directory(path: &Path) -> io::Result<()> {
+    File::open(parent_directory(path))?.sync_all()
 }
 
-fn directory_of(path: &Path) -> &Path {
+fn parent_directory(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 

@@ -5,7 +5,7 @@ use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, SecretPermit};
 use hyperion_vault_core::secret::{SealedVersion, Secret, SecretId, VersionNumber};
 use hyperion_vault_core::state::command::{
-    AdoptMaterial, CreateSecret, DeleteSecret, MetadataChange, SetHistory, UpdateSecret,
+    AdoptPassword, CreateSecret, DeleteSecret, MetadataChange, SetHistory, UpdateSecret,
 };
 use hyperion_vault_core::state::table::{meta, secrets};
 use hyperion_vault_core::state::{Command, Effect, HISTORY_SINCE, Outcome, PROOFS_SINCE, Refusal};
@@ -13,8 +13,8 @@ use hyperion_vault_crypto::AssociatedData;
 use tokio::time::Instant;
 
 use super::key_timeout::KeyTimeout;
-use super::next_material::{NextMaterial, check_earlier};
-use super::{CHANGE_RETRIED_FOR, ExpectedVersion, NewSecret, OpenedSecret, SecretChange, Secrets};
+use super::next_material::{ValueSource, check_earlier};
+use super::{CONFLICT_RETRY_TIMEOUT, ExpectedVersion, NewSecret, OpenedSecret, SecretChange, Secrets};
 use crate::error::AppError;
 use crate::ports::{ProposeError, View};
 use crate::replica::ChangeError;
@@ -31,14 +31,14 @@ impl Secrets {
         audit: &mut AuditContext,
     ) -> Result<OpenedSecret, AppError> {
         let name = permit.name_for_all(new.operations())?;
-        let wait = KeyTimeout::begin();
-        let _lock = wait.lock(&self.replica, name).await?;
-        self.replica.consult(|view| untaken(view, name)).await?;
+        let kms_timeout = KeyTimeout::begin();
+        let _lock = kms_timeout.lock(&self.replica, name).await?;
+        self.replica.check_state(|view| check_name_available(view, name)).await?;
         let material =
             new.material.complete(new.kind, || self.sealing.generate_with(new.generator.as_ref()))?;
         let id = self.sealing.new_id();
-        let place = AssociatedData { secret_id: &id, name, version: VersionNumber::FIRST };
-        let sealed = wait.of(self.sealing.seal(&self.replica.view(), &place, &material)).await?;
+        let aad = AssociatedData { secret_id: &id, name, version: VersionNumber::FIRST };
+        let sealed = kms_timeout.of(self.sealing.seal(&self.replica.view(), &aad, &material)).await?;
         let command = Command::CreateSecret(CreateSecret {
             name: name.clone(),
             id,
@@ -69,19 +69,19 @@ impl Secrets {
         audit: &mut AuditContext,
     ) -> Result<Secret, AppError> {
         let name = permit.name_for_all(&change.operations())?;
-        let wait = KeyTimeout::begin();
-        let _lock = wait.lock(&self.replica, name).await?;
+        let kms_timeout = KeyTimeout::begin();
+        let _lock = kms_timeout.lock(&self.replica, name).await?;
         // Roles predate `cas_required`, and their clients send no version.
         if change.is_unconditional_write() && !permit.is_update_by_role() {
-            self.replica.consult(|view| self.allows_unconditional_write(view, name)).await?;
+            self.replica.check_state(|view| self.allows_unconditional_write(view, name)).await?;
         }
         let Some(custom_metadata) = &change.custom_metadata else {
-            return self.update_secret(name, &change, wait, audit).await;
+            return self.update_secret(name, &change, kms_timeout, audit).await;
         };
         // The update can take two commands, so check up front that the cluster supports the second.
-        self.expect_histories().await?;
-        let updated = match change.is_of_secret() {
-            true => Some(self.update_secret(name, &change, wait, audit).await?),
+        self.require_history_support().await?;
+        let updated = match change.changes_secret_row() {
+            true => Some(self.update_secret(name, &change, kms_timeout, audit).await?),
             false => None,
         };
         let id = match &updated {
@@ -117,9 +117,9 @@ impl Secrets {
     }
 
     /// Fails unless all members support version history.
-    async fn expect_histories(&self) -> Result<(), AppError> {
+    async fn require_history_support(&self) -> Result<(), AppError> {
         let needed = HISTORY_SINCE;
-        self.replica.reach_level(needed).await?;
+        self.replica.wait_for_level(needed).await?;
         let level = meta::feature_level(&*self.replica.view())?;
         if level < needed { Err(ProposeError::NotYetSupported { needed, level }.into()) } else { Ok(()) }
     }
@@ -130,7 +130,7 @@ impl Secrets {
         if change.expected_version.is_some() {
             self.replica.barrier().await?;
         }
-        let (_, secret) = self.replica.consult(|view| self.changeable(view, name, change)).await?;
+        let (_, secret) = self.replica.check_state(|view| self.changeable(view, name, change)).await?;
         Ok(secret.id)
     }
 
@@ -138,23 +138,23 @@ impl Secrets {
         &self,
         name: &SecretName,
         change: &SecretChange,
-        wait: KeyTimeout,
+        kms_timeout: KeyTimeout,
         audit: &mut AuditContext,
     ) -> Result<Secret, AppError> {
-        let give_up_at = Instant::now() + CHANGE_RETRIED_FOR;
-        while Instant::now() < give_up_at {
-            let (view, secret) = self.replica.consult(|view| self.changeable(view, name, change)).await?;
+        let deadline = Instant::now() + CONFLICT_RETRY_TIMEOUT;
+        while Instant::now() < deadline {
+            let (view, secret) = self.replica.check_state(|view| self.changeable(view, name, change)).await?;
             // Older members cannot track the fallback passwords that the target may still have.
             let adopts = change.adopts_for(&secret) && meta::feature_level(&*view)? >= PROOFS_SINCE;
             let number = if adopts { secret.adopted_number() } else { secret.current.next() };
             let sealed = match &change.material {
-                Some(material) => Some(wait.of(self.seal_as(number, &view, &secret, material)).await?),
+                Some(material) => Some(kms_timeout.of(self.seal_as(number, &view, &secret, material)).await?),
                 None => None,
             };
             let update =
                 UpdateSecret { author: self.author(audit)?, ..update_command(&secret, change, sealed) };
             let command = match adopts {
-                true => Command::AdoptMaterial(AdoptMaterial { change: update, number }),
+                true => Command::AdoptPassword(AdoptPassword { change: update, number }),
                 false => Command::UpdateSecret(update),
             };
             match self.replica.change(command, audit).await {
@@ -191,10 +191,12 @@ impl Secrets {
         number: VersionNumber,
         view: &View,
         secret: &Secret,
-        material: &NextMaterial,
+        material: &ValueSource,
     ) -> Result<SealedVersion, AppError> {
         let material = self.next_material(view, secret, material).await?;
-        self.sealing.seal(view, &AssociatedData { version: number, ..next_place(secret) }, &material).await
+        self.sealing
+            .seal(view, &AssociatedData { version: number, ..next_associated_data(secret) }, &material)
+            .await
     }
 
     /// Validates the change and returns the secret with the view it was read from.
@@ -206,7 +208,7 @@ impl Secrets {
     ) -> Result<(View, Secret), ChangeError> {
         let secret = secrets::get(&**view, name)?.ok_or(Refusal::SecretNotFound)?;
         change.check_against(&secret)?;
-        if let Some(NextMaterial::Earlier(number)) = &change.material {
+        if let Some(ValueSource::Earlier(number)) = &change.material {
             check_earlier(view, &secret, *number, self.replica.now(view)?)?;
         }
         Ok((View::clone(view), secret))
@@ -214,11 +216,11 @@ impl Secrets {
 }
 
 /// Returns the associated data for the secret's next version.
-pub(super) fn next_place(secret: &Secret) -> AssociatedData<'_> {
+pub(super) fn next_associated_data(secret: &Secret) -> AssociatedData<'_> {
     AssociatedData { secret_id: &secret.id, name: &secret.name, version: secret.current.next() }
 }
 
-fn untaken(view: &View, name: &SecretName) -> Result<(), ChangeError> {
+fn check_name_available(view: &View, name: &SecretName) -> Result<(), ChangeError> {
     if secrets::get(&**view, name)?.is_none() { Ok(()) } else { Err(Refusal::SecretExists.into()) }
 }
 

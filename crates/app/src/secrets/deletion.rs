@@ -18,7 +18,7 @@ use hyperion_vault_core::time::Timestamp;
 use tokio::time::Instant;
 
 use super::change::changed_secret;
-use super::{CHANGE_RETRIED_FOR, ExpectedVersion, NO_SUCH_VERSION, Secrets};
+use super::{CONFLICT_RETRY_TIMEOUT, ExpectedVersion, NO_SUCH_VERSION, Secrets};
 use crate::error::AppError;
 use crate::ports::View;
 use crate::replica::ChangeError;
@@ -31,7 +31,7 @@ const LIST_CHUNK: usize = 1_000;
 const ID_BYTES: usize = 16;
 
 /// Returned when there is nothing to undelete.
-const NOT_KEPT: AppError = AppError::NotFound("no recoverable deleted secret has this name");
+const NOT_RECOVERABLE: AppError = AppError::NotFound("no recoverable deleted secret has this name");
 
 /// Selects the deleted secrets to list.
 #[derive(Debug, Clone)]
@@ -103,7 +103,7 @@ impl Secrets {
             let command = |_: &View, secret: &Secret, audit: &mut AuditContext| {
                 audit.version(secret.current.get());
                 audit.detail("current version only");
-                let change = self.change_of_versions(secret, audit)?;
+                let change = self.empty_version_change(secret, audit)?;
                 Ok(Command::ChangeVersions(ChangeVersions { delete: vec![secret.current], ..change }))
             };
             return self.delete_with(name, expected, audit, command).await;
@@ -115,7 +115,7 @@ impl Secrets {
                 name: name.clone(),
                 id: Some(secret.id),
                 expected: expected.map(|_| secret.current),
-                keep_for: self.keeps_deleted_for,
+                keep_for: self.deleted_retention,
                 author: author.clone(),
             }))
         })
@@ -132,7 +132,7 @@ impl Secrets {
         build: impl Fn(&View, &Secret, &mut AuditContext) -> Result<Command, AppError>,
     ) -> Result<(), AppError> {
         let _lock = self.replica.lock_name(name).await;
-        let give_up_at = Instant::now() + CHANGE_RETRIED_FOR;
+        let deadline = Instant::now() + CONFLICT_RETRY_TIMEOUT;
         if request::basis() != Some(Basis::Current)
             || (expected.is_some() && !self.replica.supports_conditions()?)
         {
@@ -150,7 +150,7 @@ impl Secrets {
             }
             match self.replica.change(command, audit).await {
                 Ok(_) => return Ok(()),
-                Err(error) if error.is_race() && Instant::now() < give_up_at => {}
+                Err(error) if error.is_race() && Instant::now() < deadline => {}
                 Err(other) => return Err(other.into()),
             }
         }
@@ -173,13 +173,13 @@ impl Secrets {
             // The state machine does not check which deletion was the latest, so the view must be up to date.
             self.replica.barrier().await?;
         }
-        if let Some(secret) = self.without_current(&self.replica.view(), name, id)? {
+        if let Some(secret) = self.find_with_deleted_current(&self.replica.view(), name, id)? {
             audit.version(secret.current.get());
             let command = self.undeletion(&secret, vec![secret.current], audit)?;
             return changed_secret(self.replica.change(command, audit).await?);
         }
-        let hidden = self.replica.consult(|view| kept(view, name, id)).await?;
-        self.give_back(hidden.name, audit).await
+        let hidden = self.replica.check_state(|view| find_deleted(view, name, id)).await?;
+        self.undelete_hidden(hidden.name, audit).await
     }
 
     /// Undeletes one version of an existing secret.
@@ -196,13 +196,13 @@ impl Secrets {
         let _lock = self.replica.lock_name(name).await;
         let found = |view: &View| {
             let secret = secrets::get(&**view, name)?.ok_or(Refusal::SecretNotFound)?;
-            match self.state_of_version(view, &secret, number)? {
+            match self.version_state(view, &secret, number)? {
                 Some(VersionState::Deleted) => Ok(secret),
                 None | Some(VersionState::Destroyed | VersionState::Pending) => Err(NO_SUCH_VERSION.into()),
                 Some(_) => Err(AppError::Conflict("this version isn't deleted".to_owned()).into()),
             }
         };
-        let secret = self.replica.consult(found).await?;
+        let secret = self.replica.check_state(found).await?;
         let command = self.undeletion(&secret, vec![number], audit)?;
         changed_secret(self.replica.change(command, audit).await?)
     }
@@ -226,7 +226,7 @@ impl Secrets {
                     "cannot destroy the current version; write a new value first, or delete the secret";
                 return Err(AppError::Conflict(message.to_owned()));
             }
-            let change = self.change_of_versions(secret, audit)?;
+            let change = self.empty_version_change(secret, audit)?;
             Ok(Command::ChangeVersions(ChangeVersions { destroy: vec![number], ..change }))
         })
         .await
@@ -246,7 +246,7 @@ impl Secrets {
         let name = permit.name_for(Operation::DeleteVersions)?;
         self.delete_with(name, expected, audit, |view, secret, audit| {
             self.stored_version_state(view, secret, number)?;
-            let change = self.change_of_versions(secret, audit)?;
+            let change = self.empty_version_change(secret, audit)?;
             Ok(Command::ChangeVersions(ChangeVersions { delete: vec![number], ..change }))
         })
         .await
@@ -258,7 +258,7 @@ impl Secrets {
         secret: &Secret,
         number: VersionNumber,
     ) -> Result<VersionState, AppError> {
-        let state = self.state_of_version(view, secret, number)?;
+        let state = self.version_state(view, secret, number)?;
         state
             .filter(|state| !matches!(state, VersionState::Destroyed | VersionState::Pending))
             .ok_or(NO_SUCH_VERSION)
@@ -272,13 +272,13 @@ impl Secrets {
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         self.replica.barrier().await?;
-        let hidden = match kept(&self.replica.view(), name, None) {
+        let hidden = match find_deleted(&self.replica.view(), name, None) {
             Ok(hidden) if numbers.iter().any(|number| *number <= hidden.current) => hidden,
             Ok(_) | Err(ChangeError::Failed(AppError::NotFound(_))) => return Ok(()),
             Err(other) => return Err(other.into()),
         };
         audit.about_versions(name, &numbers.iter().map(|number| number.get()).collect::<Vec<_>>());
-        let secret = self.give_back(hidden.name, audit).await?;
+        let secret = self.undelete_hidden(hidden.name, audit).await?;
         // Some versions may also have been deleted individually. The first command's audit record covers both.
         let command = self.undeletion(&secret, numbers.to_vec(), audit)?;
         match self.replica.propose_recorded(command).await? {
@@ -287,11 +287,15 @@ impl Secrets {
         }
     }
 
-    async fn give_back(&self, hidden: SecretName, audit: &mut AuditContext) -> Result<Secret, AppError> {
+    async fn undelete_hidden(
+        &self,
+        hidden: SecretName,
+        audit: &mut AuditContext,
+    ) -> Result<Secret, AppError> {
         let command = Command::UndeleteSecret(UndeleteSecret { hidden });
         match self.replica.change(command, audit).await {
             Ok(effect) => changed_secret(effect),
-            Err(ChangeError::Refused(Refusal::SecretNotFound)) => Err(NOT_KEPT),
+            Err(ChangeError::Refused(Refusal::SecretNotFound)) => Err(NOT_RECOVERABLE),
             Err(other) => Err(other.into()),
         }
     }
@@ -302,12 +306,12 @@ impl Secrets {
         undelete: Vec<VersionNumber>,
         audit: &AuditContext,
     ) -> Result<Command, AppError> {
-        let change = self.change_of_versions(secret, audit)?;
+        let change = self.empty_version_change(secret, audit)?;
         Ok(Command::ChangeVersions(ChangeVersions { undelete, ..change }))
     }
 
     /// Returns a command with empty version lists for the caller to fill in.
-    pub(super) fn change_of_versions(
+    pub(super) fn empty_version_change(
         &self,
         secret: &Secret,
         audit: &AuditContext,
@@ -318,7 +322,7 @@ impl Secrets {
     }
 
     /// Returns the secret if its current version is soft-deleted.
-    fn without_current(
+    fn find_with_deleted_current(
         &self,
         view: &View,
         name: &SecretName,
@@ -326,11 +330,11 @@ impl Secrets {
     ) -> Result<Option<Secret>, AppError> {
         let found = secrets::get(&**view, name)?.filter(|secret| id.is_none_or(|id| id == secret.id));
         let Some(secret) = found else { return Ok(None) };
-        let state = self.state_of_version(view, &secret, secret.current)?;
+        let state = self.version_state(view, &secret, secret.current)?;
         Ok(Some(secret).filter(|_| state == Some(VersionState::Deleted)))
     }
 
-    fn state_of_version(
+    fn version_state(
         &self,
         view: &View,
         secret: &Secret,
@@ -381,20 +385,20 @@ pub(super) fn expected_secret(
 }
 
 /// Finds the deleted secret with `id`, or by default the most recently deleted one.
-fn kept(view: &View, name: &SecretName, id: Option<SecretId>) -> Result<Secret, ChangeError> {
+fn find_deleted(view: &View, name: &SecretName, id: Option<SecretId>) -> Result<Secret, ChangeError> {
     if let Some(id) = id {
         let found = secrets::get(&**view, &name.hidden(id.as_bytes()))?;
-        return Ok(found.filter(Secret::is_deleted).ok_or(NOT_KEPT)?);
+        return Ok(found.filter(Secret::is_deleted).ok_or(NOT_RECOVERABLE)?);
     }
     let mut latest: Option<Secret> = None;
     let mut last = None;
     loop {
-        let page = secrets::deleted_of(&**view, name, last.as_ref(), LIST_CHUNK)?;
+        let page = secrets::deleted_by_name(&**view, name, last.as_ref(), LIST_CHUNK)?;
         last = page.last().map(|secret| secret.name.clone());
         let is_last_page = page.len() < LIST_CHUNK;
         latest = latest.into_iter().chain(page).max_by_key(deleted_at);
         if is_last_page {
-            return Ok(latest.ok_or(NOT_KEPT)?);
+            return Ok(latest.ok_or(NOT_RECOVERABLE)?);
         }
     }
 }

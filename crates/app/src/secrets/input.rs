@@ -13,7 +13,7 @@ use hyperion_vault_core::time::Seconds;
 use hyperion_vault_crypto::{Material, Plaintext};
 
 use super::map::SecretMap;
-use super::next_material::NextMaterial;
+use super::next_material::ValueSource;
 use super::tag::ExpectedVersion;
 use crate::error::AppError;
 
@@ -249,7 +249,7 @@ fn check_login(target: &Target, material: &NewMaterial) -> Result<(), AppError> 
 /// An update to a secret. `None` leaves a field unchanged.
 #[derive(Default)]
 pub struct SecretChange {
-    pub(super) material: Option<NextMaterial>,
+    pub(super) material: Option<ValueSource>,
     pub(super) description: Option<Description>,
     pub(super) rotation_interval: Option<Seconds>,
     pub(super) grace_period: Option<Seconds>,
@@ -275,7 +275,7 @@ impl SecretChange {
         expected_version: Option<ExpectedVersion>,
     ) -> Result<SecretChange, AppError> {
         Ok(SecretChange {
-            material: material.map(NextMaterial::Given),
+            material: material.map(ValueSource::Given),
             description: description.map(Description::parse).transpose().map_err(invalid)?,
             rotation_interval: rotation_interval.map(check_interval).transpose().map_err(invalid)?,
             grace_period: grace_period.map(check_grace).transpose().map_err(invalid)?,
@@ -289,7 +289,7 @@ impl SecretChange {
         patch: SecretMap,
         expected_version: Option<ExpectedVersion>,
     ) -> Result<SecretChange, AppError> {
-        if !patch.has_members() {
+        if !patch.has_keys() {
             return Err(invalid("specify at least one key to change"));
         }
         Ok(SecretChange::merge(patch, expected_version))
@@ -298,21 +298,21 @@ impl SecretChange {
     /// Like [`SecretChange::patch`], but an empty patch creates a new version with the same value.
     #[must_use]
     pub fn merge(patch: SecretMap, expected_version: Option<ExpectedVersion>) -> SecretChange {
-        let material = Some(NextMaterial::Patch(patch));
+        let material = Some(ValueSource::Patch(patch));
         SecretChange { material, is_partial: true, expected_version, ..SecretChange::default() }
     }
 
     /// Updates a secret that is not a map, authorized as a patch.
     #[must_use]
     pub fn partial(material: NewMaterial, expected_version: Option<ExpectedVersion>) -> SecretChange {
-        let material = Some(NextMaterial::Given(material));
+        let material = Some(ValueSource::Given(material));
         SecretChange { material, is_partial: true, expected_version, ..SecretChange::default() }
     }
 
     /// Creates a new version with the value of an earlier one.
     #[must_use]
     pub fn roll_back(to: VersionNumber, expected_version: Option<ExpectedVersion>) -> SecretChange {
-        let material = Some(NextMaterial::Earlier(to));
+        let material = Some(ValueSource::Earlier(to));
         SecretChange { material, expected_version, ..SecretChange::default() }
     }
 
@@ -329,7 +329,7 @@ impl SecretChange {
     /// Also changes these keys of a map, in the same command as the settings.
     #[must_use]
     pub fn with_keys(self, patch: SecretMap) -> SecretChange {
-        SecretChange { material: Some(NextMaterial::Patch(patch)), ..self }
+        SecretChange { material: Some(ValueSource::Patch(patch)), ..self }
     }
 
     /// Authorizes the new value as a patch instead of an update.
@@ -369,12 +369,12 @@ impl SecretChange {
 
     /// Rejects an update that changes no fields.
     pub fn not_empty(self) -> Result<SecretChange, AppError> {
-        let is_empty = !self.is_of_secret() && self.custom_metadata.is_none();
+        let is_empty = !self.changes_secret_row() && self.custom_metadata.is_none();
         if is_empty { Err(invalid("specify at least one field to change")) } else { Ok(self) }
     }
 
     /// Returns whether anything changes besides custom metadata, which uses a separate command.
-    pub(super) fn is_of_secret(&self) -> bool {
+    pub(super) fn changes_secret_row(&self) -> bool {
         self.material.is_some() || self.versions_max.is_some() || self.has_native_settings()
     }
 
@@ -388,7 +388,7 @@ impl SecretChange {
 
     fn given(&self) -> Option<&NewMaterial> {
         match &self.material {
-            Some(NextMaterial::Given(material)) => Some(material),
+            Some(ValueSource::Given(material)) => Some(material),
             _ => None,
         }
     }

@@ -11,9 +11,9 @@ use crate::error::AppError;
 use crate::replica::Replica;
 
 /// Allows two sequential calls at their 4 s limit while still responding within 10 s.
-const KEYS_WITHIN: Duration = Duration::from_secs(9);
+const KMS_TIMEOUT: Duration = Duration::from_secs(9);
 /// Maximum concurrent unwraps per request. Keeps batches fast without starving other requests.
-pub(super) const UNWRAPS_AT_ONCE: usize = 16;
+pub(super) const CONCURRENT_UNWRAPS: usize = 16;
 
 /// A request's KMS deadline. Use it only for futures that are safe to cancel at any point.
 #[derive(Clone, Copy)]
@@ -24,7 +24,7 @@ pub(super) struct KeyTimeout {
 
 impl KeyTimeout {
     pub(super) fn begin() -> KeyTimeout {
-        KeyTimeout::within(KEYS_WITHIN)
+        KeyTimeout::within(KMS_TIMEOUT)
     }
 
     /// Sets a custom limit, for requests that make many KMS calls.

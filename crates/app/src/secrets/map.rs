@@ -50,15 +50,15 @@ impl SecretMap {
         &self.0
     }
 
-    pub(super) fn has_members(&self) -> bool {
-        read::<Members<'_>>(&self.0).is_ok_and(|members| !members.0.is_empty())
+    pub(super) fn has_keys(&self) -> bool {
+        read::<Entries<'_>>(&self.0).is_ok_and(|entries| !entries.0.is_empty())
     }
 
     /// Applies this map to `map` as a JSON merge patch (RFC 7396).
     pub(super) fn merged_into(&self, map: &Plaintext) -> Result<Plaintext, AppError> {
         // Preallocate, because a reallocation would leave an unzeroized copy.
         let mut merged = Zeroizing::new(Vec::with_capacity(map.len() + self.0.len() + 2));
-        merge(text_of(map)?, text_of(&self.0)?, &mut merged).map_err(|_| no_map())?;
+        merge(as_text(map)?, as_text(&self.0)?, &mut merged).map_err(|_| invalid_stored_map())?;
         if merged.len() > VALUE_BYTES_MAX {
             return Err(AppError::Invalid(format!("the map would have more than {VALUE_BYTES_MAX} bytes")));
         }
@@ -68,24 +68,24 @@ impl SecretMap {
 
 /// Returns the value of one key. Strings are unescaped; other values are returned as raw JSON.
 pub(super) fn member(map: &Plaintext, name: &str) -> Result<Option<Plaintext>, AppError> {
-    let members: Members<'_> = read(map)?;
-    let Some((_, value)) = members.iter().find(|(key, _)| *key == name) else { return Ok(None) };
+    let entries: Entries<'_> = read(map)?;
+    let Some((_, value)) = entries.iter().find(|(key, _)| *key == name) else { return Ok(None) };
     if !value.get().starts_with('"') {
         return Ok(Some(Plaintext::from(value.get().as_bytes())));
     }
-    let text: String = serde_json::from_str(value.get()).map_err(|_| no_map())?;
+    let text: String = serde_json::from_str(value.get()).map_err(|_| invalid_stored_map())?;
     Ok(Some(Plaintext::from(text)))
 }
 
 fn read<'a, T: Deserialize<'a>>(map: &'a Plaintext) -> Result<T, AppError> {
-    serde_json::from_str(text_of(map)?).map_err(|_| no_map())
+    serde_json::from_str(as_text(map)?).map_err(|_| invalid_stored_map())
 }
 
-fn text_of(map: &Plaintext) -> Result<&str, AppError> {
-    std::str::from_utf8(map.expose()).map_err(|_| no_map())
+fn as_text(map: &Plaintext) -> Result<&str, AppError> {
+    std::str::from_utf8(map.expose()).map_err(|_| invalid_stored_map())
 }
 
-fn no_map() -> AppError {
+fn invalid_stored_map() -> AppError {
     AppError::internal("the stored map is not a JSON object")
 }
 
@@ -96,8 +96,8 @@ fn is_object(json: &str) -> bool {
 /// Writes the result of applying `patch` to `target` (RFC 7396, section 2). A target that is not an object is treated
 /// as empty.
 fn merge(target: &str, patch: &str, merged: &mut Vec<u8>) -> Result<(), serde_json::Error> {
-    let changes: Members<'_> = serde_json::from_str(patch)?;
-    let old: Members<'_> = if is_object(target) { serde_json::from_str(target)? } else { Members::default() };
+    let changes: Entries<'_> = serde_json::from_str(patch)?;
+    let old: Entries<'_> = if is_object(target) { serde_json::from_str(target)? } else { Entries::default() };
     let changed: BTreeMap<_, _> = changes.iter().collect();
     let known: BTreeSet<_> = old.iter().map(|(key, _)| key).collect();
     let kept = old.iter().map(|(key, old)| (key, old.get(), changed.get(key).copied()));
@@ -128,35 +128,35 @@ fn merge(target: &str, patch: &str, merged: &mut Vec<u8>) -> Result<(), serde_js
 
 /// The entries of a JSON object, with unparsed values.
 #[derive(Default)]
-struct Members<'a>(Vec<(Zeroizing<String>, &'a RawValue)>);
+struct Entries<'a>(Vec<(Zeroizing<String>, &'a RawValue)>);
 
-impl<'a> Members<'a> {
+impl<'a> Entries<'a> {
     fn iter(&self) -> impl Iterator<Item = (&str, &'a RawValue)> {
         self.0.iter().map(|(key, value)| (key.as_str(), *value))
     }
 }
 
-impl<'de> Deserialize<'de> for Members<'de> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Members<'de>, D::Error> {
-        deserializer.deserialize_map(MembersVisitor)
+impl<'de> Deserialize<'de> for Entries<'de> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Entries<'de>, D::Error> {
+        deserializer.deserialize_map(EntriesVisitor)
     }
 }
 
-struct MembersVisitor;
+struct EntriesVisitor;
 
-impl<'de> Visitor<'de> for MembersVisitor {
-    type Value = Members<'de>;
+impl<'de> Visitor<'de> for EntriesVisitor {
+    type Value = Entries<'de>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a JSON object")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Members<'de>, A::Error> {
-        let mut members = Vec::new();
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Entries<'de>, A::Error> {
+        let mut entries = Vec::new();
         while let Some(key) = map.next_key::<String>()? {
-            members.push((Zeroizing::new(key), map.next_value()?));
+            entries.push((Zeroizing::new(key), map.next_value()?));
         }
-        Ok(Members(members))
+        Ok(Entries(entries))
     }
 }
 
@@ -214,8 +214,8 @@ impl<'de> Visitor<'de> for CheckedVisitor {
             map.next_value::<Checked>()?;
         }
         keys.sort_unstable_by(|one, other| one.as_str().cmp(other.as_str()));
-        let is_twice = |pair: &[Zeroizing<String>]| matches!(pair, [one, other] if **one == **other);
-        if keys.windows(2).any(is_twice) {
+        let is_duplicate = |pair: &[Zeroizing<String>]| matches!(pair, [one, other] if **one == **other);
+        if keys.windows(2).any(is_duplicate) {
             return Err(A::Error::custom("duplicate key"));
         }
         Ok(Checked)

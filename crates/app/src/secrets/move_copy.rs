@@ -22,7 +22,7 @@ use hyperion_vault_crypto::AssociatedData;
 
 use super::change::changed_secret;
 use super::deletion::expected_secret;
-use super::key_timeout::{KeyTimeout, UNWRAPS_AT_ONCE};
+use super::key_timeout::{CONCURRENT_UNWRAPS, KeyTimeout};
 use super::{ExpectedVersion, Secrets};
 use crate::error::AppError;
 use crate::failpoint::reached;
@@ -30,10 +30,10 @@ use crate::ports::View;
 use crate::replica::ChangeError;
 
 /// How long an idle staged copy is retained. Much longer than one staging step.
-const STAGED_KEPT_FOR: Seconds = Seconds::new(120);
+const STAGING_TTL: Seconds = Seconds::new(120);
 
 /// Timeout for re-encrypting all versions, which may number in the hundreds or total 32 MiB.
-const SEALED_WITHIN: Duration = Duration::from_secs(60);
+const RESEAL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum staging rounds while the source keeps gaining versions.
 const ROUNDS_MAX: usize = 8;
 
@@ -74,7 +74,7 @@ impl MoveCopyPermits {
 }
 
 /// A copy or move in progress.
-struct Copying<'a> {
+struct CopyJob<'a> {
     from: &'a SecretName,
     /// Distinguishes the source from a later secret with the same name.
     source_id: SecretId,
@@ -106,28 +106,28 @@ impl Secrets {
         self.replica.require_level(HISTORY_SINCE).await?;
         // Lock only the source. Locking both names could deadlock with a request in the opposite direction.
         let _lock = KeyTimeout::begin().lock(&self.replica, from).await?;
-        let source = self.replica.consult(|view| expected_secret(view, from, expected)).await?;
+        let source = self.replica.check_state(|view| expected_secret(view, from, expected)).await?;
         let id = self.sealing.new_id();
         let may_undelete =
             permits.undelete.as_ref().is_some_and(|permit| permit.name_for(Operation::Restore) == Ok(from));
-        let copying = Copying { from, source_id: source.id, to, id, moves: deleted.is_some(), may_undelete };
-        self.copy(&copying, expected, audit).await
+        let job = CopyJob { from, source_id: source.id, to, id, moves: deleted.is_some(), may_undelete };
+        self.copy(&job, expected, audit).await
     }
 
     async fn copy(
         &self,
-        copying: &Copying<'_>,
+        job: &CopyJob<'_>,
         expected: Option<&ExpectedVersion>,
         audit: &mut AuditContext,
     ) -> Result<Secret, AppError> {
-        let (wait, mut staged) = (KeyTimeout::within(SEALED_WITHIN), BTreeSet::new());
+        let (kms_timeout, mut staged) = (KeyTimeout::within(RESEAL_TIMEOUT), BTreeSet::new());
         for _ in 0..ROUNDS_MAX {
-            let look = |view: &View| copying.source(view, self.replica.now(view)?, expected);
-            let (view, source) = self.replica.consult(look).await?;
-            self.stage(copying, &view, &source, &mut staged, wait).await?;
+            let look = |view: &View| job.source(view, self.replica.now(view)?, expected);
+            let (view, source) = self.replica.check_state(look).await?;
+            self.stage(job, &view, &source, &mut staged, kms_timeout).await?;
             drop(view);
             reached("relocation", "staged").await;
-            match self.replica.change(copying.finish(), audit).await {
+            match self.replica.change(job.finish(), audit).await {
                 Ok(effect) => return changed_secret(effect),
                 // The source gained a version. The next round stages it, or fails the version check.
                 Err(ChangeError::Refused(Refusal::CopyIncomplete)) => {}
@@ -140,21 +140,21 @@ impl Secrets {
     /// Stages the versions that are not yet in `staged`.
     async fn stage(
         &self,
-        copying: &Copying<'_>,
+        job: &CopyJob<'_>,
         view: &View,
         source: &Secret,
         staged: &mut BTreeSet<VersionNumber>,
-        wait: KeyTimeout,
+        kms_timeout: KeyTimeout,
     ) -> Result<(), AppError> {
         let now = self.replica.now(view)?;
         let history = versions::history(&**view, source, now)?;
         let is_deleted = |version: &VersionMetadata| version.state(source, now) == VersionState::Deleted;
-        if !copying.may_undelete && history.versions.iter().any(is_deleted) {
+        if !job.may_undelete && history.versions.iter().any(is_deleted) {
             return Err(DELETED_VERSIONS_DENIED);
         }
         for chunk in chunks(&history, source, staged)? {
-            let versions = wait.of(self.seal_anew(copying, view, source, &chunk)).await?;
-            let command = Command::StageCopy(copying.stage(versions));
+            let versions = kms_timeout.of(self.reseal_versions(job, view, source, &chunk)).await?;
+            let command = Command::StageCopy(job.stage(versions));
             match self.replica.propose_recorded(command).await? {
                 Outcome::Applied(_) => staged.extend(chunk),
                 Outcome::Refused(refusal) => return Err(refusal.into()),
@@ -163,35 +163,35 @@ impl Secrets {
         Ok(())
     }
 
-    async fn seal_anew(
+    async fn reseal_versions(
         &self,
-        copying: &Copying<'_>,
+        job: &CopyJob<'_>,
         view: &View,
         source: &Secret,
         numbers: &[VersionNumber],
     ) -> Result<Vec<CopiedVersion>, AppError> {
         let sealing: Vec<_> =
-            numbers.iter().map(|number| self.seal_one_anew(copying, view, source, *number)).collect();
-        stream::iter(sealing).buffered(UNWRAPS_AT_ONCE).try_collect().await
+            numbers.iter().map(|number| self.reseal_version(job, view, source, *number)).collect();
+        stream::iter(sealing).buffered(CONCURRENT_UNWRAPS).try_collect().await
     }
 
-    async fn seal_one_anew(
+    async fn reseal_version(
         &self,
-        copying: &Copying<'_>,
+        job: &CopyJob<'_>,
         view: &View,
         source: &Secret,
         number: VersionNumber,
     ) -> Result<CopiedVersion, AppError> {
-        let version = versions::get(&**view, copying.from, number)?.ok_or_else(|| {
-            AppError::internal(format!("secret {} is missing version {}", copying.from, number.get()))
+        let version = versions::get(&**view, job.from, number)?.ok_or_else(|| {
+            AppError::internal(format!("secret {} is missing version {}", job.from, number.get()))
         })?;
         let material = self.sealing.open(source, number, &version.sealed).await?;
-        let place = AssociatedData { secret_id: &copying.id, name: copying.to, version: number };
-        Ok(CopiedVersion { number, sealed: self.sealing.seal(view, &place, &material).await? })
+        let aad = AssociatedData { secret_id: &job.id, name: job.to, version: number };
+        Ok(CopiedVersion { number, sealed: self.sealing.seal(view, &aad, &material).await? })
     }
 }
 
-impl Copying<'_> {
+impl CopyJob<'_> {
     /// Checks that the source can be copied, and returns it with the view it was read from.
     fn source(
         &self,
@@ -218,7 +218,7 @@ impl Copying<'_> {
             source_id: self.source_id,
             to: self.to.clone(),
             id: self.id,
-            keep_for: STAGED_KEPT_FOR,
+            keep_for: STAGING_TTL,
             versions,
         }
     }

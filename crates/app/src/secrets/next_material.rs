@@ -11,7 +11,7 @@ use crate::error::AppError;
 use crate::ports::View;
 
 /// The source of the next version's value.
-pub(super) enum NextMaterial {
+pub(super) enum ValueSource {
     Given(NewMaterial),
     /// A merge patch for the current map.
     Patch(SecretMap),
@@ -19,13 +19,13 @@ pub(super) enum NextMaterial {
     Earlier(VersionNumber),
 }
 
-impl NextMaterial {
+impl ValueSource {
     /// Checks that the new value matches the secret's format.
     pub(super) fn check_format(&self, format: SecretFormat) -> Result<(), AppError> {
         let own = match self {
-            NextMaterial::Given(material) => material.format(),
-            NextMaterial::Patch(_) => SecretFormat::Map,
-            NextMaterial::Earlier(_) => return Ok(()),
+            ValueSource::Given(material) => material.format(),
+            ValueSource::Patch(_) => SecretFormat::Map,
+            ValueSource::Earlier(_) => return Ok(()),
         };
         if own == format {
             return Ok(());
@@ -65,19 +65,19 @@ impl Secrets {
         &self,
         view: &View,
         secret: &Secret,
-        next: &NextMaterial,
+        next: &ValueSource,
     ) -> Result<Material, AppError> {
         match next {
-            NextMaterial::Given(material) if material.needs_current() => {
+            ValueSource::Given(material) if material.needs_current() => {
                 let current = self.open_current(view, secret.clone()).await?.material;
                 material.carry_over(Some(&current))
             }
-            NextMaterial::Given(material) => material.carry_over(None),
-            NextMaterial::Patch(patch) => match self.open_current(view, secret.clone()).await?.material {
+            ValueSource::Given(material) => material.carry_over(None),
+            ValueSource::Patch(patch) => match self.open_current(view, secret.clone()).await?.material {
                 Material::Map(map) => Ok(Material::Map(patch.merged_into(&map)?)),
                 _ => Err(AppError::internal("cannot patch a value that is not a map")),
             },
-            NextMaterial::Earlier(number) => {
+            ValueSource::Earlier(number) => {
                 let earlier = versions::get(&**view, &secret.name, *number)?
                     .ok_or_else(|| AppError::internal("a retained version is missing from storage"))?;
                 self.sealing.open(secret, *number, &earlier.sealed).await

@@ -11,7 +11,7 @@ use hyperion_vault_core::state::table::{histories, secrets, versions};
 use hyperion_vault_crypto::{Material, Plaintext};
 use subtle::{Choice, ConstantTimeEq};
 
-use super::key_timeout::{KeyTimeout, UNWRAPS_AT_ONCE};
+use super::key_timeout::{CONCURRENT_UNWRAPS, KeyTimeout};
 use super::{OpenedSecret, Secrets};
 use crate::error::AppError;
 use crate::ports::View;
@@ -150,7 +150,7 @@ impl Secrets {
                     None => Ok(None),
                 }
             })
-            .buffered(UNWRAPS_AT_ONCE)
+            .buffered(CONCURRENT_UNWRAPS)
             .try_fold((all, 0), async |(mut all, bytes), next| {
                 let bytes = bytes + next.as_ref().map_or(0, |opened| opened.material.bytes());
                 if bytes > BATCH_ANSWER_BYTES_MAX {
@@ -188,7 +188,7 @@ impl Secrets {
         accepted.retain(|version| version.state(&secret, now).is_accepted());
         let outcome = stream::iter(accepted)
             .map(|version| self.matches(&view, &secret, version.number, value))
-            .buffered(UNWRAPS_AT_ONCE)
+            .buffered(CONCURRENT_UNWRAPS)
             .try_fold(VerifyOutcome::Invalid, async |outcome, next| Ok(next.unwrap_or(outcome)));
         KeyTimeout::begin().of(outcome).await
     }

@@ -19,9 +19,9 @@ pub use attempt::{AttemptError, FailedAttempt, RotationDependencies};
 use attempt::next_username;
 use hyperion_vault_audit::AuditContext;
 
-use super::change::{changed_secret, next_place};
+use super::change::{changed_secret, next_associated_data};
 use super::key_timeout::KeyTimeout;
-use super::{CHANGE_RETRIED_FOR, ExpectedVersion, OpenedSecret, Secrets};
+use super::{CONFLICT_RETRY_TIMEOUT, ExpectedVersion, OpenedSecret, Secrets};
 use crate::error::AppError;
 use crate::ports::View;
 use crate::replica::ChangeError;
@@ -40,16 +40,17 @@ impl Secrets {
         audit: &mut AuditContext,
     ) -> Result<OpenedSecret, AppError> {
         let name = permit.name_for(Action::Rotate)?;
-        let (_, secret) = self.replica.consult(|view| rotatable(view, name, expected_version)).await?;
+        let (_, secret) = self.replica.check_state(|view| rotatable(view, name, expected_version)).await?;
         if secret.target.is_some() {
             return self.rotate_with_target(&permit, expected_version, audit).await;
         }
-        let wait = KeyTimeout::begin();
-        let _lock = wait.lock(&self.replica, name).await?;
-        let give_up_at = Instant::now() + CHANGE_RETRIED_FOR;
-        while Instant::now() < give_up_at {
-            let (view, secret) = self.replica.consult(|view| rotatable(view, name, expected_version)).await?;
-            if let Some(rotated) = self.rotate_once(&view, secret, wait, audit).await? {
+        let kms_timeout = KeyTimeout::begin();
+        let _lock = kms_timeout.lock(&self.replica, name).await?;
+        let deadline = Instant::now() + CONFLICT_RETRY_TIMEOUT;
+        while Instant::now() < deadline {
+            let (view, secret) =
+                self.replica.check_state(|view| rotatable(view, name, expected_version)).await?;
+            if let Some(rotated) = self.rotate_once(&view, secret, kms_timeout, audit).await? {
                 return Ok(rotated);
             }
         }
@@ -67,17 +68,17 @@ impl Secrets {
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let name = permit.name_for(Action::Rotate)?;
-        let wait = KeyTimeout::begin();
-        let _lock = wait.lock(&self.replica, name).await?;
+        let kms_timeout = KeyTimeout::begin();
+        let _lock = kms_timeout.lock(&self.replica, name).await?;
         let view = self.replica.view();
         match secrets::get(&*view, name)? {
             Some(secret) if secret.due_at() == Some(due_at) => {
-                let sealed = wait.of(self.seal_rotated(&view, &secret)).await?;
+                let sealed = kms_timeout.of(self.seal_rotated(&view, &secret)).await?;
                 // Leadership may have changed during the KMS call. If so, leave the rotation to the new leader.
                 if !self.replica.is_leader() {
                     return Ok(());
                 }
-                self.take_rotated(secret, sealed, audit).await.map(|_| ())
+                self.commit_rotation(secret, sealed, audit).await.map(|_| ())
             }
             _ => Ok(()),
         }
@@ -88,15 +89,15 @@ impl Secrets {
         &self,
         view: &View,
         secret: Secret,
-        wait: KeyTimeout,
+        kms_timeout: KeyTimeout,
         audit: &mut AuditContext,
     ) -> Result<Option<OpenedSecret>, AppError> {
-        let sealed = wait.of(self.seal_rotated(view, &secret)).await?;
-        self.take_rotated(secret, sealed, audit).await
+        let sealed = kms_timeout.of(self.seal_rotated(view, &secret)).await?;
+        self.commit_rotation(secret, sealed, audit).await
     }
 
     /// Commits the new version. Returns `None` if a concurrent change won the race.
-    async fn take_rotated(
+    async fn commit_rotation(
         &self,
         secret: Secret,
         (material, sealed): (Material, SealedVersion),
@@ -129,12 +130,12 @@ impl Secrets {
         view: &View,
         secret: &Secret,
     ) -> Result<(Material, SealedVersion), AppError> {
-        let material = self.rotated_material(view, secret).await?;
-        let sealed = self.sealing.seal(view, &next_place(secret), &material).await?;
+        let material = self.rotated_value(view, secret).await?;
+        let sealed = self.sealing.seal(view, &next_associated_data(secret), &material).await?;
         Ok((material, sealed))
     }
 
-    async fn rotated_material(&self, view: &View, secret: &Secret) -> Result<Material, AppError> {
+    async fn rotated_value(&self, view: &View, secret: &Secret) -> Result<Material, AppError> {
         let generated = self.sealing.generate_with(secret.generator.as_ref());
         match secret.format {
             SecretFormat::Opaque => Ok(Material::Opaque(generated)),

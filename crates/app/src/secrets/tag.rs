@@ -51,7 +51,7 @@ impl VersionTag {
         Some(VersionTag { version: VersionNumber::new(version), secret })
     }
 
-    fn is_of(&self, secret: &Secret) -> bool {
+    fn matches_secret(&self, secret: &Secret) -> bool {
         self.secret.is_none_or(|known| secret.id.as_bytes().starts_with(&known))
     }
 }
@@ -79,10 +79,10 @@ impl ExpectedVersion {
             ExpectedVersion::Nothing => return Err(AppError::NoVersionExpected),
             ExpectedVersion::OneOf(tags) => tags,
         };
-        if tags.iter().any(|tag| tag.is_of(secret) && tag.version == secret.current) {
+        if tags.iter().any(|tag| tag.matches_secret(secret) && tag.version == secret.current) {
             return Ok(());
         }
-        if !tags.is_empty() && !tags.iter().any(|tag| tag.is_of(secret)) {
+        if !tags.is_empty() && !tags.iter().any(|tag| tag.matches_secret(secret)) {
             return Err(AppError::Replaced);
         }
         Err(AppError::OtherVersion { current: secret.current.get() })

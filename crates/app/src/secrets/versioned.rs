@@ -136,7 +136,7 @@ impl Secrets {
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let name = permit.name_for(Operation::DeleteCurrent)?;
-        self.change_versions_of(name, VersionsChange::Delete, None, audit).await
+        self.apply_version_change(name, VersionsChange::Delete, None, audit).await
     }
 
     /// Deletes, undeletes or destroys versions, skipping missing ones. Undeleting a version of a soft-deleted secret
@@ -159,11 +159,11 @@ impl Secrets {
             VersionsChange::Undelete => Operation::UndeleteVersions,
             VersionsChange::Destroy => Operation::DestroyVersions,
         })?;
-        self.change_versions_of(name, change, Some(numbers), audit).await
+        self.apply_version_change(name, change, Some(numbers), audit).await
     }
 
     /// Defaults to the current version if `named` is `None`.
-    async fn change_versions_of(
+    async fn apply_version_change(
         &self,
         name: &SecretName,
         change: VersionsChange,
@@ -172,7 +172,7 @@ impl Secrets {
     ) -> Result<(), AppError> {
         let _lock = self.replica.lock_name(name).await;
         let found =
-            self.replica.consult(|view| Ok(secrets::get(&**view, name)?.ok_or(Refusal::SecretNotFound)?));
+            self.replica.check_state(|view| Ok(secrets::get(&**view, name)?.ok_or(Refusal::SecretNotFound)?));
         let secret = match found.await {
             Ok(secret) => secret,
             Err(ChangeError::Refused(Refusal::SecretNotFound)) if change == VersionsChange::Undelete => {
@@ -184,7 +184,7 @@ impl Secrets {
         let current = [secret.current];
         let numbers = named.unwrap_or(&current);
         audit.about_versions(name, &numbers.iter().map(|number| number.get()).collect::<Vec<_>>());
-        let (numbers, none) = (numbers.to_vec(), self.change_of_versions(&secret, audit)?);
+        let (numbers, none) = (numbers.to_vec(), self.empty_version_change(&secret, audit)?);
         let command = match change {
             VersionsChange::Delete => ChangeVersions { delete: numbers, ..none },
             VersionsChange::Undelete => ChangeVersions { undelete: numbers, ..none },
@@ -218,7 +218,7 @@ impl Secrets {
             Some(_) => self.sealing.new_id(),
             None => {
                 let found = |view: &View| Ok(secrets::get(&**view, name)?.ok_or(Refusal::SecretNotFound)?.id);
-                self.replica.consult(found).await?
+                self.replica.check_state(found).await?
             }
         };
         let command = Command::SetHistory(SetHistory {

@@ -7,7 +7,7 @@ use hyperion_vault_core::auth::{TokenRole, TokenSettings};
 use hyperion_vault_core::policy::{Permit, call};
 use hyperion_vault_core::service_token::{ServiceToken, TokenGrant};
 use hyperion_vault_core::state::command::RenewServiceToken;
-use hyperion_vault_core::state::{Bearer, Command, Effect, Refusal, login_is_there};
+use hyperion_vault_core::state::{Bearer, Command, Effect, Refusal, login_source_exists};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token_limits::{LimitSources, ParentLimits, RequestedLimits, TokenLimits};
 
@@ -36,7 +36,7 @@ impl ServiceTokens {
         let bearer = bearer.ok_or_else(|| AppError::Invalid("token not found".to_owned()))?;
         let now = self.now()?;
         // The token that restored a backup without its auth method stays valid for a while, but can't be renewed.
-        let has_source = login_is_there(&*self.replica.view(), &bearer, now)?;
+        let has_source = login_source_exists(&*self.replica.view(), &bearer, now)?;
         let grant = match bearer {
             Bearer::Service(token) if token.grant.is_renewable && has_source => token.grant,
             _ => return Err(not_renewable()),

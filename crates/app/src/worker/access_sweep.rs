@@ -15,7 +15,7 @@ use crate::error::AppError;
 use crate::replica::Replica;
 
 /// Delay when nothing is due. The supervisor caps it.
-const NOTHING_DUE: Duration = Duration::from_secs(3_600);
+const IDLE_DELAY: Duration = Duration::from_secs(3_600);
 
 pub struct AccessSweep {
     pub replica: Arc<Replica>,
@@ -34,7 +34,7 @@ impl Job for AccessSweep {
     async fn round(&self) -> Duration {
         self.sweep().await.unwrap_or_else(|error| {
             tracing::error!(detail = error.detail(), "failed to remove expired credentials: {error}");
-            NOTHING_DUE
+            IDLE_DELAY
         })
     }
 }
@@ -45,13 +45,13 @@ impl AccessSweep {
         let is_due = !deadlines::due(&*view, self.replica.now(&view)?, 1)?.is_empty();
         drop(view);
         if !is_due || !self.replica.is_leader() {
-            return Ok(NOTHING_DUE);
+            return Ok(IDLE_DELAY);
         }
         let swept = match self.replica.propose_recorded(Command::SweepAccess(SweepAccess {})).await? {
             Outcome::Applied(Effect::Swept(swept)) => swept,
             _ => 0,
         };
         let is_all = swept < SWEPT_ACCESS_MAX as u64;
-        Ok(if is_all { NOTHING_DUE } else { Duration::ZERO })
+        Ok(if is_all { IDLE_DELAY } else { Duration::ZERO })
     }
 }

@@ -20,7 +20,7 @@ use crate::error::AppError;
 use crate::replica::Replica;
 
 /// Retry interval while anchoring is unsupported or failing.
-const CLOSED_INTERVAL: Duration = Duration::from_secs(1);
+const NOT_READY_INTERVAL: Duration = Duration::from_secs(1);
 /// The audit `detail` recorded when the log does not match its anchor.
 const BROKEN: &str = "records that were anchored are missing or were changed";
 
@@ -32,7 +32,7 @@ pub struct AuditAnchor {
     path: PathBuf,
     due: PeriodicTimer,
     /// Whether the log has been verified to continue from the last anchor.
-    goes_on: AtomicBool,
+    is_verified: AtomicBool,
 }
 
 impl AuditAnchor {
@@ -45,8 +45,16 @@ impl AuditAnchor {
         interval: Duration,
     ) -> AuditAnchor {
         let path = audit_log.path().to_owned();
-        let due = PeriodicTimer::new(interval, CLOSED_INTERVAL);
-        AuditAnchor { replica, audit_log, request_ids, node_id, path, due, goes_on: AtomicBool::new(false) }
+        let due = PeriodicTimer::new(interval, NOT_READY_INTERVAL);
+        AuditAnchor {
+            replica,
+            audit_log,
+            request_ids,
+            node_id,
+            path,
+            due,
+            is_verified: AtomicBool::new(false),
+        }
     }
 
     /// Anchors the current head if it has changed.
@@ -54,11 +62,11 @@ impl AuditAnchor {
         let view = self.replica.view();
         let newest = audit_heads::newest(&*view, self.node_id)?;
         drop(view);
-        let begins_anew = match &newest {
-            Some(newest) if !self.goes_on.load(Ordering::Relaxed) => !self.goes_on_from(newest).await?,
+        let starts_new_trail = match &newest {
+            Some(newest) if !self.is_verified.load(Ordering::Relaxed) => !self.log_contains(newest).await?,
             _ => false,
         };
-        if begins_anew {
+        if starts_new_trail {
             self.alarm().await?;
         }
         let kept_from = self.audit_log.kept_from();
@@ -72,22 +80,22 @@ impl AuditAnchor {
         };
         // Skip the proposal if nothing has changed.
         if newest.is_some_and(is_known) {
-            self.goes_on.store(true, Ordering::Relaxed);
+            self.is_verified.store(true, Ordering::Relaxed);
             self.audit_log.release(kept_from);
             return Ok(());
         }
-        let command = AnchorAuditHead { node_id, seq, hash, begins_anew, kept_from: Some(kept_from) };
+        let command = AnchorAuditHead { node_id, seq, hash, starts_new_trail, kept_from: Some(kept_from) };
         let anchored = self.replica.propose_recorded(Command::AnchorAuditHead(command)).await?;
         // A refusal means there is a newer anchor that this node has not seen, so verify again next time.
         let is_anchored = matches!(anchored, Applied::Applied(_));
-        self.goes_on.store(is_anchored, Ordering::Relaxed);
+        self.is_verified.store(is_anchored, Ordering::Relaxed);
         if is_anchored {
             self.audit_log.release(kept_from);
         }
         Ok(())
     }
 
-    async fn goes_on_from(&self, newest: &AnchoredHead) -> Result<bool, AppError> {
+    async fn log_contains(&self, newest: &AnchoredHead) -> Result<bool, AppError> {
         let (path, head) = (self.path.clone(), Head { seq: newest.seq, hash: Hash::from_bytes(newest.hash) });
         let begins_by = newest.begins_by();
         let held = tokio::task::spawn_blocking(move || contains_head(&path, &head, begins_by)).await;
@@ -104,13 +112,13 @@ impl AuditAnchor {
         Ok(audit.finish(Completion { status: None, outcome: Outcome::Error }).await?)
     }
 
-    async fn anchor_in_turn(&self) {
-        match self.takes_anchors() {
+    async fn anchor_and_reschedule(&self) {
+        match self.supports_anchors() {
             Ok(true) => {}
             Ok(false) => {
                 // Without anchors, old records need not be retained for verification.
                 self.audit_log.release(self.audit_log.kept_from());
-                return self.due.due_after(CLOSED_INTERVAL);
+                return self.due.due_after(NOT_READY_INTERVAL);
             }
             Err(error) => {
                 tracing::warn!(detail = error.detail(), "failed to read the feature level: {error}")
@@ -125,7 +133,7 @@ impl AuditAnchor {
         }
     }
 
-    fn takes_anchors(&self) -> Result<bool, AppError> {
+    fn supports_anchors(&self) -> Result<bool, AppError> {
         Ok(meta::feature_level(&*self.replica.view())? >= ANCHORS_SINCE)
     }
 }
@@ -143,7 +151,7 @@ impl Job for Arc<AuditAnchor> {
 
     async fn round(&self) -> Duration {
         if self.due.is_due() {
-            self.anchor_in_turn().await;
+            self.anchor_and_reschedule().await;
         }
         self.due.due_in()
     }

@@ -16,7 +16,7 @@ use crate::error::AppError;
 /// Maximum retry delay after a failed backup.
 const FAILURE_PAUSE_MAX: Duration = Duration::from_secs(3_600);
 /// Retry delay while this node is not ready to take a backup.
-const CLOSED_PAUSE: Duration = Duration::from_secs(1);
+const NOT_READY_DELAY: Duration = Duration::from_secs(1);
 
 /// Scheduled backups into one store.
 pub struct ScheduledBackup {
@@ -57,7 +57,7 @@ impl Job for ScheduledBackup {
         }
         match self.take_when_due().await {
             Ok(next) => timer.due_after(next),
-            Err(error) if error.is_unavailability() => timer.due_after(CLOSED_PAUSE),
+            Err(error) if error.is_unavailability() => timer.due_after(NOT_READY_DELAY),
             Err(error) => {
                 self.metrics.backup_ended(false);
                 timer.failed();

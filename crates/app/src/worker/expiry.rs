@@ -21,7 +21,7 @@ use crate::replica::Replica;
 /// Scans more than one command can remove, so that corrupt versions do not block those after them.
 const ROUND_VERSIONS_MAX: usize = 4 * COMMAND_ITEMS_MAX;
 /// Delay when nothing is due. The supervisor caps it.
-const NOTHING_DUE: Duration = Duration::from_secs(3_600);
+const IDLE_DELAY: Duration = Duration::from_secs(3_600);
 
 pub struct Expiry {
     pub replica: Arc<Replica>,
@@ -45,7 +45,7 @@ impl Job for Expiry {
             Ok(pause) => pause,
             Err(error) => {
                 tracing::error!(detail = error.detail(), "expiry: {error}");
-                NOTHING_DUE
+                IDLE_DELAY
             }
         }
     }
@@ -68,7 +68,7 @@ impl Expiry {
         Ok(match next {
             _ if more => Duration::ZERO,
             Some(at) => Duration::from_millis(at.ms_since(now)),
-            None => NOTHING_DUE,
+            None => IDLE_DELAY,
         })
     }
 

@@ -16,7 +16,7 @@ use crate::replica::Replica;
 /// Interval between full scans, which also cover rows received in a snapshot.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// Poll interval until the integrity key is available.
-const CLOSED_INTERVAL: Duration = Duration::from_secs(1);
+const NOT_READY_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum audit records per round, so that forged rows cannot flood the log.
 const RECORDS_MAX: usize = 100;
 
@@ -55,7 +55,7 @@ impl Job for GrantCheck {
 
     async fn round(&self) -> Duration {
         if !self.grants.are_in_force() {
-            return CLOSED_INTERVAL;
+            return NOT_READY_INTERVAL;
         }
         if let Err(error) = self.check().await {
             tracing::error!(detail = error.detail(), "failed to verify roles and tokens: {error}");
@@ -75,7 +75,7 @@ impl GrantCheck {
                 "access control rows on this node failed the integrity check and grant no access"
             );
         }
-        for row in self.take_news(&altered) {
+        for row in self.unreported_rows(&altered) {
             self.record(&row).await?;
             self.recorded().insert(row);
         }
@@ -83,7 +83,7 @@ impl GrantCheck {
     }
 
     /// Returns the altered rows that have not been audited yet.
-    fn take_news(&self, altered: &BTreeSet<AlteredRow>) -> Vec<AlteredRow> {
+    fn unreported_rows(&self, altered: &BTreeSet<AlteredRow>) -> Vec<AlteredRow> {
         let mut recorded = self.recorded();
         recorded.retain(|row| altered.contains(row));
         altered.difference(&recorded).take(RECORDS_MAX).cloned().collect()

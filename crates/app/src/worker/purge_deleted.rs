@@ -24,7 +24,7 @@ use crate::replica::Replica;
 /// Scans more than one command can remove, so that corrupt secrets do not block those after them.
 const ROUND_SECRETS_MAX: usize = 4 * COMMAND_ITEMS_MAX;
 /// Delay when nothing is due. The supervisor caps it.
-const NOTHING_DUE: Duration = Duration::from_secs(3_600);
+const IDLE_DELAY: Duration = Duration::from_secs(3_600);
 
 pub struct Purge {
     pub replica: Arc<Replica>,
@@ -45,7 +45,7 @@ impl Job for Purge {
     async fn round(&self) -> Duration {
         self.purge().await.unwrap_or_else(|error| {
             tracing::error!(detail = error.detail(), "failed to purge deleted secrets: {error}");
-            NOTHING_DUE
+            IDLE_DELAY
         })
     }
 }
@@ -63,9 +63,9 @@ impl Purge {
         // Recheck leadership so that two nodes do not audit the same removal.
         if !purgeable.is_empty() && self.replica.is_leader() {
             let purged = self.remove(purgeable, deleted).await?;
-            return Ok(if purged > 0 { Duration::ZERO } else { NOTHING_DUE });
+            return Ok(if purged > 0 { Duration::ZERO } else { IDLE_DELAY });
         }
-        Ok(next.map_or(NOTHING_DUE, |at| Duration::from_millis(at.ms_since(now))))
+        Ok(next.map_or(IDLE_DELAY, |at| Duration::from_millis(at.ms_since(now))))
     }
 
     /// Purges the entries and returns how many were removed. Audits each deleted secret up front, then records any
@@ -103,12 +103,12 @@ fn command(due: Vec<PurgeDue>) -> Command {
 /// Selects the entries for one command. Skips corrupt ones, which would halt the node applying it.
 fn purgeable(view: &View, due: &[PurgeDue], now: Timestamp) -> Vec<PurgeDue> {
     let first = due.chunks(COMMAND_ITEMS_MAX).next().unwrap_or_default();
-    if let Ok(names) = foreseen(view, first, now)
+    if let Ok(names) = preview_purge(view, first, now)
         && (!names.is_empty() || first.len() == due.len())
     {
         return first.iter().filter(|entry| names.contains(&entry.name)).cloned().collect();
     }
-    let removable = due.iter().filter(|entry| match foreseen(view, slice::from_ref(entry), now) {
+    let removable = due.iter().filter(|entry| match preview_purge(view, slice::from_ref(entry), now) {
         Ok(names) => !names.is_empty(),
         Err(fault) => {
             tracing::error!(secret = %entry.name, "cannot purge deleted secret: {fault}");
@@ -119,7 +119,7 @@ fn purgeable(view: &View, due: &[PurgeDue], now: Timestamp) -> Vec<PurgeDue> {
 }
 
 /// Returns the names that purging `due` would remove.
-fn foreseen(view: &View, due: &[PurgeDue], now: Timestamp) -> Result<Vec<SecretName>, StateFault> {
+fn preview_purge(view: &View, due: &[PurgeDue], now: Timestamp) -> Result<Vec<SecretName>, StateFault> {
     match preview(&command(due.to_vec()), now, &**view)? {
         Applied::Applied(Effect::Purged(purged)) => Ok(purged),
         _ => Ok(Vec::new()),

@@ -43,13 +43,15 @@ impl Job for RestoreCleaning {
 impl RestoreCleaning {
     async fn clean(&self) -> Result<Duration, AppError> {
         let view = self.replica.view();
-        let (agreed, now) = (restore::get(&*view)?, self.replica.now(&view)?);
+        let (recorded_state, now) = (restore::get(&*view)?, self.replica.now(&view)?);
         drop(view);
-        if agreed.sweeping {
+        if recorded_state.sweeping {
             self.replica.propose_recorded(Command::SweepRestore(SweepRestore {})).await?;
             return Ok(SWEEP_PAUSE);
         }
-        let Some(Staging { id, last_chunk_at, .. }) = agreed.staging else { return Ok(Duration::MAX) };
+        let Some(Staging { id, last_chunk_at, .. }) = recorded_state.staging else {
+            return Ok(Duration::MAX);
+        };
         let idle_ms = now.ms_since(last_chunk_at);
         if idle_ms < STALE_AFTER_MS {
             return Ok(Duration::from_millis(STALE_AFTER_MS - idle_ms));

@@ -14,7 +14,7 @@ use async_trait::async_trait;
 use hyperion_vault_audit::{Action, AuditContext, AuditLog, Outcome};
 use hyperion_vault_core::state::command::{AdoptRotation, BeginRewrap, EndRewrap};
 use hyperion_vault_core::state::table::meta;
-use hyperion_vault_core::state::table::rewrap::{self, EndedPass, Rewrap as Agreed};
+use hyperion_vault_core::state::table::rewrap::{self, EndedPass, Rewrap as RewrapState};
 use hyperion_vault_core::state::{Command, Effect, REWRAP_SINCE};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_core::wrap::WrapEpoch;
@@ -36,7 +36,7 @@ const PASS_PAUSE: Duration = Duration::from_secs(60);
 /// Delay after a failed round.
 const FAILURE_PAUSE: Duration = Duration::from_secs(2);
 /// Delay when nothing is due. The supervisor caps it.
-const NOTHING_DUE: Duration = Duration::from_secs(3_600);
+const IDLE_DELAY: Duration = Duration::from_secs(3_600);
 
 /// Settings for the rewrap worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,7 +63,7 @@ pub struct Rewrap {
 /// Local scheduling state. It is not replicated; a new leader starts with its own timers.
 pub struct RewrapTimers {
     /// Schedules polls for key rotations.
-    looks: PeriodicTimer,
+    poll_timer: PeriodicTimer,
     /// Schedules passes over remaining keys.
     passes: PeriodicTimer,
     /// Whether the wait for the required feature level has been logged.
@@ -75,7 +75,7 @@ impl RewrapTimers {
     pub fn new(config: &RewrapConfig) -> RewrapTimers {
         let poll = Duration::from_secs(config.poll.get());
         RewrapTimers {
-            looks: PeriodicTimer::new(poll, poll),
+            poll_timer: PeriodicTimer::new(poll, poll),
             passes: PeriodicTimer::new(PASS_PAUSE.min(poll), poll),
             waits_for_level: AtomicBool::new(false),
         }
@@ -93,10 +93,10 @@ impl Job for Rewrap {
     }
 
     async fn round(&self) -> Duration {
-        match self.do_what_is_due().await {
+        match self.run_due_work().await {
             Ok(pause) => pause,
             Err(error) => {
-                tracing::error!(detail = error.detail(), "re-wrapping: {error}");
+                tracing::error!(detail = error.detail(), "rewrap worker failed: {error}");
                 // Sleep here, because the supervisor's delay is cut short by every state change.
                 self.stop.run_until_cancelled(sleep(FAILURE_PAUSE)).await;
                 Duration::ZERO
@@ -106,27 +106,27 @@ impl Job for Rewrap {
 }
 
 impl Rewrap {
-    async fn do_what_is_due(&self) -> Result<Duration, AppError> {
-        let agreed = rewrap::get(&*self.replica.view())?;
-        if let Some(Agreed { target, pass: Some(pass), .. }) = agreed {
+    async fn run_due_work(&self) -> Result<Duration, AppError> {
+        let recorded_state = rewrap::get(&*self.replica.view())?;
+        if let Some(RewrapState { target, pass: Some(pass), .. }) = recorded_state {
             self.run(pass.number, target).await?;
             return Ok(Duration::ZERO);
         }
         if !self.config.enabled || !self.is_at_level()? {
-            return Ok(NOTHING_DUE);
+            return Ok(IDLE_DELAY);
         }
-        if self.timers.looks.is_due() {
-            self.look_for_rotation(agreed.as_ref()).await?;
-        } else if let Some(agreed) = agreed.filter(|_| self.timers.passes.is_due())
+        if self.timers.poll_timer.is_due() {
+            self.check_for_rotation(recorded_state.as_ref()).await?;
+        } else if let Some(recorded_state) = recorded_state.filter(|_| self.timers.passes.is_due())
             && !rewrap::pending(&*self.replica.view())?.is_nothing()
         {
-            self.begin(agreed.target).await?;
+            self.begin(recorded_state.target).await?;
         }
         self.due_in()
     }
 
     fn due_in(&self) -> Result<Duration, AppError> {
-        let look = self.timers.looks.due_in();
+        let look = self.timers.poll_timer.due_in();
         let nothing_left = rewrap::pending(&*self.replica.view())?.is_nothing();
         Ok(if nothing_left { look } else { look.min(self.timers.passes.due_in()) })
     }
@@ -142,31 +142,31 @@ impl Rewrap {
     }
 
     /// Compares the KMS's current key with the replicated target.
-    async fn look_for_rotation(&self, agreed: Option<&Agreed>) -> Result<(), AppError> {
+    async fn check_for_rotation(&self, recorded_state: Option<&RewrapState>) -> Result<(), AppError> {
         let current = match self.keys.current_key().await {
             Ok(key) => WrapEpoch { kms_key_id: key.key_id, rotation_at: key.rotated_at.unwrap_or_default() },
             Err(error) => {
                 tracing::warn!("failed to check for a master key rotation: {error}");
-                self.timers.looks.failed();
+                self.timers.poll_timer.failed();
                 return Ok(());
             }
         };
         // Recheck leadership so that two nodes do not audit the same change.
-        if !self.goes_on() {
+        if !self.should_continue() {
             return Ok(());
         }
-        match agreed {
+        match recorded_state {
             // Adopting a baseline covers only the current key. Data keys under other master keys need a pass.
-            None if self.leaves_former_keys(&current)? => self.begin(current).await?,
+            None if self.uses_old_master_keys(&current)? => self.begin(current).await?,
             None => self.adopt(current).await?,
-            Some(agreed) if is_newer(&current, &agreed.target) => self.begin(current).await?,
+            Some(recorded_state) if is_newer(&current, &recorded_state.target) => self.begin(current).await?,
             Some(_) => {}
         }
-        self.timers.looks.succeeded();
+        self.timers.poll_timer.succeeded();
         Ok(())
     }
 
-    fn leaves_former_keys(&self, current: &WrapEpoch) -> Result<bool, AppError> {
+    fn uses_old_master_keys(&self, current: &WrapEpoch) -> Result<bool, AppError> {
         let pending = rewrap::pending_under(&*self.replica.view(), Some(&current.kms_key_id))?;
         Ok(!pending.is_nothing())
     }
@@ -197,19 +197,19 @@ impl Rewrap {
             target,
             rate: RateLimit::new(self.config.versions_per_sec_max),
             failures: FailureTracker::default(),
-            named: AtomicU32::new(0),
+            failure_count: AtomicU32::new(0),
         };
-        if pass.run().await? == PassEnd::Interrupted || !self.goes_on() {
+        if pass.run().await? == PassEnd::Interrupted || !self.should_continue() {
             return Ok(());
         }
         let command = Command::EndRewrap(EndRewrap { pass: number });
         if let Some(Effect::RewrapEnded(ended)) = self.change(command, Action::KmsRewrapEnd).await? {
-            self.note_end(&ended);
+            self.record_pass_end(&ended);
         }
         Ok(())
     }
 
-    fn note_end(&self, ended: &EndedPass) {
+    fn record_pass_end(&self, ended: &EndedPass) {
         let (pass, complete) = (ended.pass, ended.complete);
         self.metrics.rewrap_pass(complete);
         let (scanned, rewrapped, failed) = (pass.scanned, pass.rewrapped, pass.failed);
@@ -235,7 +235,7 @@ impl Rewrap {
         match self.replica.change(command, &mut audit).await {
             Ok(effect) => Ok(Some(effect)),
             Err(ChangeError::Refused(refusal)) => {
-                tracing::debug!("re-wrapping: {refusal}");
+                tracing::debug!("rewrap command rejected: {refusal}");
                 audit.take_back(Outcome::Conflict).await?;
                 Ok(None)
             }
@@ -246,7 +246,7 @@ impl Rewrap {
         }
     }
 
-    fn goes_on(&self) -> bool {
+    fn should_continue(&self) -> bool {
         self.replica.is_leader() && !self.stop.is_cancelled()
     }
 }

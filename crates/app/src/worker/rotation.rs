@@ -29,9 +29,9 @@ pub use attempts::RotationAttempts;
 /// Page size for scanning the rotation index.
 const PAGE_SECRETS: usize = 256;
 /// Enough concurrent rotations to share disk syncs without slowing client requests.
-const ROTATIONS_AT_ONCE: usize = 8;
+const CONCURRENT_ROTATIONS: usize = 8;
 /// Delay when nothing is due. The supervisor caps it.
-const NOTHING_DUE: Duration = Duration::from_secs(3_600);
+const IDLE_DELAY: Duration = Duration::from_secs(3_600);
 
 /// Scheduled rotation.
 pub struct Rotation {
@@ -58,7 +58,7 @@ impl Job for Rotation {
             Ok(pause) => pause,
             Err(error) => {
                 tracing::error!(detail = error.detail(), "rotation: {error}");
-                NOTHING_DUE
+                IDLE_DELAY
             }
         }
     }
@@ -83,14 +83,14 @@ impl Rotation {
             }
             next = later.into_iter().chain(next).min();
             stream::iter(due_now)
-                .for_each_concurrent(ROTATIONS_AT_ONCE, |(due, secret)| {
+                .for_each_concurrent(CONCURRENT_ROTATIONS, |(due, secret)| {
                     self.rotate_unless_stopping(due, secret)
                 })
                 .await;
-            let more = page.len() == PAGE_SECRETS && self.goes_on();
+            let more = page.len() == PAGE_SECRETS && self.should_continue();
             last = page.into_iter().next_back().filter(|last| more && last.at <= now);
             if last.is_none() {
-                return Ok(next.map_or(NOTHING_DUE, |at| Duration::from_millis(at.ms_since(now).max(1))));
+                return Ok(next.map_or(IDLE_DELAY, |at| Duration::from_millis(at.ms_since(now).max(1))));
             }
         }
     }
@@ -115,7 +115,7 @@ impl Rotation {
     }
 
     async fn rotate_unless_stopping(&self, due: &RotationDue, secret: Secret) {
-        if !self.goes_on() {
+        if !self.should_continue() {
             return;
         }
         if secret.target.is_some() {
@@ -126,7 +126,7 @@ impl Rotation {
         }
     }
 
-    fn goes_on(&self) -> bool {
+    fn should_continue(&self) -> bool {
         self.replica.is_leader() && !self.stop.is_cancelled()
     }
 

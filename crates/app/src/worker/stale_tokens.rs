@@ -17,18 +17,18 @@ use crate::replica::Replica;
 use crate::tokens::stale_for;
 
 /// How long revoked and expired tokens remain in listings.
-const LISTED: Seconds = Seconds::new(30 * 86_400);
-const LOOK_INTERVAL: Duration = Duration::from_secs(3_600);
+const RETENTION: Seconds = Seconds::new(30 * 86_400);
+const POLL_INTERVAL: Duration = Duration::from_secs(3_600);
 
 pub struct StaleTokens {
     replica: Arc<Replica>,
-    looks: PeriodicTimer,
+    poll_timer: PeriodicTimer,
 }
 
 impl StaleTokens {
     #[must_use]
     pub fn new(replica: Arc<Replica>) -> StaleTokens {
-        StaleTokens { replica, looks: PeriodicTimer::new(LOOK_INTERVAL, LOOK_INTERVAL) }
+        StaleTokens { replica, poll_timer: PeriodicTimer::new(POLL_INTERVAL, POLL_INTERVAL) }
     }
 
     async fn remove(&self) -> Result<(), AppError> {
@@ -37,7 +37,7 @@ impl StaleTokens {
             return Ok(());
         }
         let now = self.replica.now(&view)?;
-        let found = tokio::task::spawn_blocking(move || stale_for(&view, now, LISTED)).await;
+        let found = tokio::task::spawn_blocking(move || stale_for(&view, now, RETENTION)).await;
         let stale = found.map_err(AppError::internal)??;
         for names in stale.chunks(COMMAND_ITEMS_MAX).map(<[_]>::to_vec) {
             if !self.replica.is_leader() {
@@ -62,15 +62,15 @@ impl Job for StaleTokens {
     }
 
     async fn round(&self) -> Duration {
-        if self.looks.is_due() {
+        if self.poll_timer.is_due() {
             match self.remove().await {
-                Ok(()) => self.looks.succeeded(),
+                Ok(()) => self.poll_timer.succeeded(),
                 Err(error) => {
                     tracing::warn!(detail = error.detail(), "failed to remove stale tokens: {error}");
-                    self.looks.failed();
+                    self.poll_timer.failed();
                 }
             }
         }
-        self.looks.due_in()
+        self.poll_timer.due_in()
     }
 }

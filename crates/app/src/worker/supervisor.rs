@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use crate::replica::Replica;
 
 /// How often leader-only jobs check for leadership changes and for writes made through other nodes.
-const LOOK_INTERVAL: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Minimum delay between rounds. Coalesces bursts of changes and prevents busy loops.
 const ROUND_PAUSE: Duration = Duration::from_millis(20);
 
@@ -67,7 +67,7 @@ impl Supervisor {
         let (stop, sleep_max) = (self.stop.clone(), self.sleep_max);
         self.running.spawn(async move {
             while !stop.is_cancelled() {
-                timer.until_its_turn(&stop).await;
+                timer.wait_until_eligible(&stop).await;
                 let seen = timer.replica.applied_index();
                 if stop.is_cancelled() {
                     break;
@@ -95,9 +95,9 @@ struct JobTimer {
 
 impl JobTimer {
     /// For a leader-only job, waits until this node is the leader.
-    async fn until_its_turn(&self, stop: &CancellationToken) {
+    async fn wait_until_eligible(&self, stop: &CancellationToken) {
         while self.runs_on == RunsOn::Leader && !self.replica.is_leader() && !stop.is_cancelled() {
-            stop.run_until_cancelled(tokio::time::sleep(LOOK_INTERVAL)).await;
+            stop.run_until_cancelled(tokio::time::sleep(POLL_INTERVAL)).await;
         }
     }
 
@@ -111,7 +111,7 @@ impl JobTimer {
         while Instant::now() < due_at && self.replica.is_leader() {
             tokio::select! {
                 _ = self.schedule_changes.changed() => return,
-                () = tokio::time::sleep_until(due_at.min(Instant::now() + LOOK_INTERVAL)) => {}
+                () = tokio::time::sleep_until(due_at.min(Instant::now() + POLL_INTERVAL)) => {}
             }
             if self.replica.applied_index() != seen {
                 return;

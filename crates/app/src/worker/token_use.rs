@@ -12,7 +12,7 @@ use crate::authentication::TokenUses;
 use crate::replica::Replica;
 
 /// Uses within this window are replicated in one command.
-const GATHER: Duration = Duration::from_secs(5);
+const BATCH_WINDOW: Duration = Duration::from_secs(5);
 
 pub struct TokenUsage {
     pub replica: Arc<Replica>,
@@ -39,6 +39,6 @@ impl Job for TokenUsage {
         {
             tracing::warn!(detail = error.detail(), "token uses were not replicated: {error}");
         }
-        GATHER
+        BATCH_WINDOW
     }
 }

@@ -105,14 +105,14 @@ pub(super) fn walk<E: From<StateFault>>(
     )?;
     let mut app_roles = BTreeSet::new();
     pages(
-        |last: Option<&StoredSetting>| auth_settings::page_of_all(rows, last, PAGE_ROWS),
+        |last: Option<&StoredSetting>| auth_settings::page_all(rows, last, PAGE_ROWS),
         |setting| {
             app_roles.extend(setting.app_role().map(|role| role.id));
             visit(AccessRecord::AuthSetting(setting))
         },
     )?;
     pages(
-        |last: Option<&AppRoleSecretId>| secret_ids::page_of_all(rows, last, PAGE_ROWS),
+        |last: Option<&AppRoleSecretId>| secret_ids::page_all(rows, last, PAGE_ROWS),
         // Skip secret IDs of deleted roles, which are awaiting cleanup.
         |secret_id| match secret_id.is_in_backups() && app_roles.contains(&secret_id.grant.role) {
             true => visit(AccessRecord::SecretId(secret_id)),

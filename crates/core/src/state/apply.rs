@@ -18,7 +18,7 @@ pub fn apply(proposal: &Proposal, stored: &mut dyn RowsMut) -> Result<Outcome, S
     let now = proposal.stamp.max(meta::clock(rows)?);
     // Duplicates and refused commands also advance the clock.
     meta::put_clock(rows, now)?;
-    if repeats(proposal.origin, rows)? {
+    if is_duplicate(proposal.origin, rows)? {
         return Ok(Refusal::AppliedBefore.outcome());
     }
     let outcome = dispatch(&proposal.command, now, rows)?;
@@ -33,7 +33,7 @@ pub fn apply(proposal: &Proposal, stored: &mut dyn RowsMut) -> Result<Outcome, S
 
 /// Records the origin and returns whether it is a duplicate. Refused commands are recorded too, so that a late
 /// duplicate cannot succeed after the client saw a failure.
-fn repeats(origin: Option<Origin>, rows: &mut dyn RowsMut) -> Result<bool, StateFault> {
+fn is_duplicate(origin: Option<Origin>, rows: &mut dyn RowsMut) -> Result<bool, StateFault> {
     let level = meta::feature_level(rows)?;
     match origin {
         // Older members ignore origins, so all members must ignore them until the level is raised.
@@ -91,7 +91,7 @@ pub(super) fn dispatch(
         Command::SwitchRestore(command) => command.apply(now, rows),
         Command::AbandonRestore(command) => command.apply(rows),
         Command::SweepRestore(command) => command.apply(rows),
-        Command::AdoptMaterial(command) => command.apply(now, rows),
+        Command::AdoptPassword(command) => command.apply(now, rows),
         Command::ConfirmVersion(command) => command.apply(now, rows),
         Command::RecoverAdmin(command) => command.apply(now, rows),
         Command::IssueMarkedToken(command) => command.apply(now, rows),

@@ -2,7 +2,7 @@
 
 mod abandon_restore;
 mod add_secret_id;
-mod adopt_material;
+mod adopt_password;
 mod adopt_rotation;
 mod anchor_audit_head;
 mod begin_attempt;
@@ -68,7 +68,7 @@ pub(super) mod version_editor;
 
 pub use abandon_restore::AbandonRestore;
 pub use add_secret_id::AddSecretId;
-pub use adopt_material::AdoptMaterial;
+pub use adopt_password::AdoptPassword;
 pub use adopt_rotation::AdoptRotation;
 pub use anchor_audit_head::AnchorAuditHead;
 pub use begin_attempt::BeginAttempt;
@@ -195,7 +195,7 @@ pub enum Command {
     #[n(29)]
     SweepRestore(#[n(0)] SweepRestore),
     #[n(30)]
-    AdoptMaterial(#[n(0)] AdoptMaterial),
+    AdoptPassword(#[n(0)] AdoptPassword),
     #[n(31)]
     ConfirmVersion(#[n(0)] ConfirmVersion),
     #[n(32)]

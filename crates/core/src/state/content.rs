@@ -138,7 +138,7 @@ fn walk_secrets<E: From<StateFault>>(
     visit: &mut dyn FnMut(ContentRecord) -> Result<(), E>,
 ) -> Result<(), E> {
     pages(
-        |last: Option<&Secret>| secrets::page_of_all(rows, "", last.map(|secret| &secret.name), PAGE_ROWS),
+        |last: Option<&Secret>| secrets::page_all(rows, "", last.map(|secret| &secret.name), PAGE_ROWS),
         |secret| one_secret(rows, &secret, visit),
     )
 }

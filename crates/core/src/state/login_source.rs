@@ -11,26 +11,26 @@ use crate::service_token::TokenGrant;
 use crate::time::{Seconds, Timestamp};
 
 /// Login path suffixes after the mount name. The second may be followed by a username.
-const SIGN_ON_CALL: &str = "/oidc/callback";
-const LOGIN_CALL: &str = "login";
+const OIDC_CALLBACK_SUFFIX: &str = "/oidc/callback";
+const LOGIN_SUFFIX: &str = "login";
 /// How long the token that requested a restore stays valid without its auth method, so that the method can be
 /// recreated.
-const KEPT_AFTER_RESTORE: Seconds = Seconds::new(3_600);
+const RESTORE_GRACE_PERIOD: Seconds = Seconds::new(3_600);
 
-/// Loads a token's ancestors and calls [`logins_stand`].
-pub fn login_stands(rows: &dyn Rows, bearer: &Bearer, now: Timestamp) -> Result<bool, StateFault> {
+/// Loads a token's ancestors and calls [`login_sources_valid`].
+pub fn has_valid_login_chain(rows: &dyn Rows, bearer: &Bearer, now: Timestamp) -> Result<bool, StateFault> {
     let ancestors = bearer::ancestors(rows, bearer.parent())?.unwrap_or_default();
-    logins_stand(rows, [bearer].into_iter().chain(&ancestors), now)
+    login_sources_valid(rows, [bearer].into_iter().chain(&ancestors), now)
 }
 
 /// Returns whether the login sources of a token and its ancestors are valid.
-pub fn logins_stand<'b>(
+pub fn login_sources_valid<'b>(
     rows: &dyn Rows,
     line: impl Iterator<Item = &'b Bearer> + Clone,
     now: Timestamp,
 ) -> Result<bool, StateFault> {
     for bearer in line.clone() {
-        if !login_is_there(rows, bearer, now)? {
+        if !login_source_exists(rows, bearer, now)? {
             return restored(rows, line, now);
         }
     }
@@ -43,7 +43,7 @@ fn restored<'b>(
     mut line: impl Iterator<Item = &'b Bearer>,
     now: Timestamp,
 ) -> Result<bool, StateFault> {
-    let last = restore::get(rows)?.last.filter(|last| now < last.at.plus(KEPT_AFTER_RESTORE));
+    let last = restore::get(rows)?.last.filter(|last| now < last.at.plus(RESTORE_GRACE_PERIOD));
     let Some(last) = last else { return Ok(false) };
     let is_caller = |bearer: &Bearer| match bearer {
         Bearer::Named(_) => false,
@@ -53,7 +53,7 @@ fn restored<'b>(
 }
 
 /// Returns whether this token's auth method and role or user still exist. Always true for non-login tokens.
-pub fn login_is_there(rows: &dyn Rows, bearer: &Bearer, now: Timestamp) -> Result<bool, StateFault> {
+pub fn login_source_exists(rows: &dyn Rows, bearer: &Bearer, now: Timestamp) -> Result<bool, StateFault> {
     let grant = match bearer {
         Bearer::Service(token) if token.grant.is_login => &token.grant,
         _ => return Ok(true),
@@ -61,17 +61,17 @@ pub fn login_is_there(rows: &dyn Rows, bearer: &Bearer, now: Timestamp) -> Resul
     // The stored path may be truncated, in which case the mount cannot be determined.
     let Some(mount) = login_mount(grant) else { return Ok(true) };
     let found = auth_settings::get(rows, &mount, AuthKind::Mount, &AuthName::default())?;
-    let Some(found) = found.filter(|found| is_of_then(found, grant, now)) else { return Ok(false) };
+    let Some(found) = found.filter(|found| predates_token(found, grant, now)) else { return Ok(false) };
     let AuthSetting::Mount(method) = &found.setting else { return Ok(false) };
-    let Some((kind, key)) = holder_of(method.method) else { return Ok(false) };
+    let Some((kind, key)) = subject_kind(method.method) else { return Ok(false) };
     let Some(name) = named_in_metadata(grant, key) else { return Ok(true) };
-    Ok(auth_settings::get(rows, &mount, kind, &name)?.is_some_and(|found| is_of_then(&found, grant, now)))
+    Ok(auth_settings::get(rows, &mount, kind, &name)?.is_some_and(|found| predates_token(&found, grant, now)))
 }
 
 /// Returns the kind and name of the role or user that a login token was issued for.
 #[must_use]
 pub fn login_role(grant: &TokenGrant, method: AuthMethod) -> Option<(AuthKind, AuthName)> {
-    let (kind, key) = holder_of(method)?;
+    let (kind, key) = subject_kind(method)?;
     Some((kind, named_in_metadata(grant, key)?))
 }
 
@@ -81,13 +81,13 @@ fn named_in_metadata(grant: &TokenGrant, key: &str) -> Option<AuthName> {
 }
 
 /// Returns whether the setting existed when the token was issued. A recreated setting does not qualify.
-fn is_of_then(found: &StoredSetting, grant: &TokenGrant, now: Timestamp) -> bool {
+fn predates_token(found: &StoredSetting, grant: &TokenGrant, now: Timestamp) -> bool {
     // A future timestamp comes from a backup of a cluster whose clock was ahead.
     found.created_at <= grant.created_at || found.created_at > now
 }
 
 /// Returns the method's role or user kind, and the token metadata key that holds its name.
-fn holder_of(method: AuthMethod) -> Option<(AuthKind, &'static str)> {
+fn subject_kind(method: AuthMethod) -> Option<(AuthKind, &'static str)> {
     Some(match method {
         AuthMethod::Token => return None,
         AuthMethod::AppRole => (AuthKind::AppRole, "role_name"),
@@ -103,10 +103,10 @@ fn holder_of(method: AuthMethod) -> Option<(AuthKind, &'static str)> {
 #[must_use]
 pub fn login_mount(grant: &TokenGrant) -> Option<AuthName> {
     let call = grant.path.as_str().strip_prefix("auth/")?;
-    let mount = call.strip_suffix(SIGN_ON_CALL).or_else(|| {
+    let mount = call.strip_suffix(OIDC_CALLBACK_SUFFIX).or_else(|| {
         let (before, last) = call.rsplit_once('/')?;
-        let of_user = before.strip_suffix(LOGIN_CALL).and_then(|mount| mount.strip_suffix('/'));
-        of_user.or((last == LOGIN_CALL).then_some(before))
+        let of_user = before.strip_suffix(LOGIN_SUFFIX).and_then(|mount| mount.strip_suffix('/'));
+        of_user.or((last == LOGIN_SUFFIX).then_some(before))
     })?;
     AuthName::parse(mount).ok()
 }

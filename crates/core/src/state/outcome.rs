@@ -4,7 +4,7 @@ use crate::name::SecretName;
 use crate::policy::Role;
 use crate::secret::{Secret, VersionNumber};
 use crate::service_token::ServiceToken;
-use crate::state::table::one_time::OneTimeAnswer;
+use crate::state::table::one_time::OneTimeResponse;
 use crate::state::table::policies::StoredPolicy;
 use crate::state::table::rewrap::EndedPass;
 use crate::token::Token;
@@ -46,7 +46,7 @@ pub enum Effect {
     /// The updated or revoked token.
     ServiceToken(Box<ServiceToken>),
     /// The one-time response that was removed.
-    OneTime(Box<OneTimeAnswer>),
+    OneTime(Box<OneTimeResponse>),
     /// The number of entries removed. Fewer than `SWEPT_ACCESS_MAX` means that none remain.
     Swept(u64),
 }
@@ -170,7 +170,7 @@ pub enum Refusal {
     IdempotencyKeyUsed,
     #[error("no such policy")]
     PolicyNotFound,
-    #[error("cannot modify the root policy or delete a built-in policy")]
+    #[error("this operation is not allowed on a built-in policy")]
     PolicyBuiltIn,
     #[error("the limit on the number or total size of policies has been reached; delete or shorten some")]
     TooManyPolicies,

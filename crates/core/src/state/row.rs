@@ -6,7 +6,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::rows::{Rows, RowsMut, StateFault};
 use super::slot::OTHER_SLOT;
-use super::table::{Tag, is_banked};
+use super::table::{Tag, is_slotted};
 
 /// Row format 1: CBOR by `minicbor`, checksum XXH3-64, little-endian.
 const ROW_FORMAT: u8 = 1;
@@ -27,7 +27,7 @@ impl CorruptRow {
     pub fn detect(stored_key: &[u8], bytes: &[u8]) -> Option<CorruptRow> {
         match stored_key.split_first() {
             // The checksum covers the key without its slot bit.
-            Some((tag, rest)) if tag & OTHER_SLOT != 0 && is_banked(stored_key) => {
+            Some((tag, rest)) if tag & OTHER_SLOT != 0 && is_slotted(stored_key) => {
                 verified_body(&[&[tag & !OTHER_SLOT], rest].concat(), bytes).err()
             }
             _ => verified_body(stored_key, bytes).err(),

@@ -11,7 +11,7 @@ use std::borrow::Cow;
 use minicbor::{Decode, Encode};
 
 use super::rows::{RawRow, Rows, RowsMut, StateFault, StorageFault};
-use super::table::{is_banked, meta};
+use super::table::{is_slotted, meta};
 
 /// The slot bit in the first byte of a key. No table tag uses this bit.
 pub(super) const OTHER_SLOT: u8 = 0x80;
@@ -30,7 +30,7 @@ pub enum Slot {
 impl Slot {
     /// Reads the active slot from the physical rows.
     pub fn in_use(stored: &dyn Rows) -> Result<Slot, StateFault> {
-        meta::bank(stored)
+        meta::active_slot(stored)
     }
 
     #[must_use]
@@ -45,7 +45,7 @@ impl Slot {
     #[must_use]
     pub fn stored_key<'k>(self, key: &'k [u8]) -> Cow<'k, [u8]> {
         match key.first() {
-            Some(first) if self == Slot::Second && is_banked(key) => swapped(*first, key),
+            Some(first) if self == Slot::Second && is_slotted(key) => swapped(*first, key),
             _ => Cow::Borrowed(key),
         }
     }
@@ -55,7 +55,7 @@ impl Slot {
     #[must_use]
     pub fn stored_end<'k>(self, from: &[u8], to: &'k [u8]) -> Cow<'k, [u8]> {
         match to.first() {
-            Some(first) if self == Slot::Second && is_banked(from) => swapped(*first, to),
+            Some(first) if self == Slot::Second && is_slotted(from) => swapped(*first, to),
             _ => Cow::Borrowed(to),
         }
     }
@@ -83,40 +83,44 @@ fn swapped(first: u8, key: &[u8]) -> Cow<'_, [u8]> {
 /// A writable view that maps keys into a slot.
 pub(super) struct InSlot<'a> {
     rows: &'a mut dyn RowsMut,
-    bank: Slot,
+    active_slot: Slot,
 }
 
 impl<'a> InSlot<'a> {
     /// Returns the logical view of the physical rows, as used by commands.
     pub(super) fn in_use(stored: &'a mut dyn RowsMut) -> Result<InSlot<'a>, StateFault> {
-        let bank = Slot::in_use(stored)?;
-        Ok(InSlot { rows: stored, bank })
+        let active_slot = Slot::in_use(stored)?;
+        Ok(InSlot { rows: stored, active_slot })
     }
 
     /// Returns a view of the inactive slot, given the logical view.
     pub(super) fn other(seen: &'a mut dyn RowsMut) -> InSlot<'a> {
-        InSlot { rows: seen, bank: Slot::Second }
+        InSlot { rows: seen, active_slot: Slot::Second }
     }
 }
 
 impl Rows for InSlot<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFault> {
-        self.rows.get(&self.bank.stored_key(key))
+        self.rows.get(&self.active_slot.stored_key(key))
     }
 
     fn scan(&self, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<RawRow>, StorageFault> {
-        let end = to.map(|to| self.bank.stored_end(from, to));
-        Ok(self.bank.seen(self.rows.scan(&self.bank.stored_key(from), end.as_deref(), limit)?))
+        let end = to.map(|to| self.active_slot.stored_end(from, to));
+        Ok(self.active_slot.seen(self.rows.scan(
+            &self.active_slot.stored_key(from),
+            end.as_deref(),
+            limit,
+        )?))
     }
 }
 
 impl RowsMut for InSlot<'_> {
     fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), StorageFault> {
-        self.rows.put(&self.bank.stored_key(key), value)
+        self.rows.put(&self.active_slot.stored_key(key), value)
     }
 
     fn remove(&mut self, key: &[u8]) -> Result<(), StorageFault> {
-        self.rows.remove(&self.bank.stored_key(key))
+        self.rows.remove(&self.active_slot.stored_key(key))
     }
 }
 
@@ -157,15 +161,15 @@ mod tests {
     /// A table scan ends at the first key of the next table, which may not belong to a slot.
     #[test]
     fn slots_are_isolated() {
-        for bank in [Slot::First, Slot::Second] {
+        for active_slot in [Slot::First, Slot::Second] {
             let mut stored: BTreeMap<Vec<u8>, Vec<u8>> = BTreeMap::new();
-            meta::put_bank(&mut stored, bank).unwrap();
+            meta::put_active_slot(&mut stored, active_slot).unwrap();
             let mut seen = InSlot::in_use(&mut stored).unwrap();
             roles::put(&mut seen, &role("here")).unwrap();
             roles::put(&mut InSlot::other(&mut seen), &role("there")).unwrap();
             assert_eq!(names(&seen), ["here"]);
             assert_eq!(names(&OtherSlot(&seen)), ["there"]);
-            meta::put_bank(&mut seen, bank.other()).unwrap();
+            meta::put_active_slot(&mut seen, active_slot.other()).unwrap();
             assert_eq!(names(&InSlot::in_use(&mut stored).unwrap()), ["there"]);
         }
     }
@@ -176,9 +180,9 @@ mod tests {
         assert_eq!(&*Slot::First.stored_key(content), content);
         assert_eq!(&*Slot::Second.stored_key(content), b"\x82name");
         assert_eq!(&*Slot::Second.stored_key(b"\x82name"), content, "its own inverse");
-        for bank in [Slot::First, Slot::Second] {
-            assert_eq!(&*bank.stored_key(cluster), cluster);
-            assert_eq!(&*bank.stored_key(b""), b"");
+        for active_slot in [Slot::First, Slot::Second] {
+            assert_eq!(&*active_slot.stored_key(cluster), cluster);
+            assert_eq!(&*active_slot.stored_key(b""), b"");
         }
     }
 }

@@ -107,11 +107,11 @@ impl Tag {
 }
 
 /// Returns whether the key belongs to a storage slot.
-pub(super) fn is_banked(key: &[u8]) -> bool {
+pub(super) fn is_slotted(key: &[u8]) -> bool {
     let Some((first, rest)) = key.split_first() else { return false };
     let tag = first & !OTHER_SLOT;
     Tag::SLOTTED.iter().any(|banked| *banked as u8 == tag)
-        || (tag == Tag::Meta as u8 && meta::is_banked(rest))
+        || (tag == Tag::Meta as u8 && meta::is_slotted(rest))
 }
 
 /// Returns whether the key is in a frequently read table: cluster metadata or access control.
@@ -135,11 +135,11 @@ pub fn is_read_often(key: &[u8]) -> bool {
 }
 
 /// Returns the key ranges of the inactive slot.
-pub(super) fn other_bank_ranges() -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
+pub(super) fn inactive_slot_ranges() -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
     let tables = Tag::SLOTTED
         .into_iter()
         .map(|tag| (vec![tag as u8 | OTHER_SLOT], vec![(tag as u8 + 1) | OTHER_SLOT]));
-    tables.chain([meta::other_bank_range()])
+    tables.chain([meta::inactive_slot_range()])
 }
 
 /// Separates a name from what follows it in a key; no name contains it, so keys sort by name first.

@@ -16,7 +16,7 @@ const MAC_BYTES: usize = 8 + 64 + 1;
 const SHA256_BYTES: usize = 11 + 64 + 2;
 
 /// The byte order mark that Notepad and PowerShell prepend.
-const UTF_8_MARK: &[u8] = b"\xef\xbb\xbf";
+const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 
 pub struct BackupReader<R> {
     input: R,
@@ -53,8 +53,8 @@ impl<R: BufRead> BackupReader<R> {
     /// [`FormatError`].
     pub fn begin(mut input: R) -> Result<BackupReader<R>, FormatError> {
         let mut line = read_line(&mut input, 1)?.ok_or(FormatError::Foreign)?;
-        if line.starts_with(UTF_8_MARK) {
-            line.drain(..UTF_8_MARK.len());
+        if line.starts_with(UTF8_BOM) {
+            line.drain(..UTF8_BOM.len());
         }
         if matches!(line.as_slice(), [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [_, 0, ..]) {
             return Err(FormatError::Utf16);
@@ -100,34 +100,34 @@ impl<R: BufRead> BackupReader<R> {
 
     /// Returns the header and trailer. Fails with [`FormatError::Damaged`] if the trailer has not been read.
     pub fn verified(self) -> Result<Verified, FormatError> {
-        let cut = self.damaged("file is truncated");
-        Ok(Verified { header: self.header, trailer: self.trailer.ok_or(cut)? })
+        let truncated = self.damaged("file is truncated");
+        Ok(Verified { header: self.header, trailer: self.trailer.ok_or(truncated)? })
     }
 
     fn read_trailer(&mut self, line: &[u8]) -> Result<Trailer, FormatError> {
         let parts = TrailerParts::split(line).ok_or_else(|| self.damaged("unreadable trailer"))?;
-        self.digest.update(parts.said);
+        self.digest.update(parts.body);
         let authenticated = self.digest.clone().finalize().into();
         self.digest.update(parts.mac_text);
         if self.digest.clone().finalize().as_slice() != parts.sum {
             return Err(self.damaged("checksum mismatch"));
         }
-        let told = format!("{}}}", parts.said);
-        let told: TrailerLine =
-            serde_json::from_str(&told).map_err(|_| self.damaged("unreadable trailer"))?;
-        self.check_end(&told)?;
-        let TrailerLine { records, kms_keys, .. } = told;
+        let fields = format!("{}}}", parts.body);
+        let fields: TrailerLine =
+            serde_json::from_str(&fields).map_err(|_| self.damaged("unreadable trailer"))?;
+        self.check_end(&fields)?;
+        let TrailerLine { records, kms_keys, .. } = fields;
         Ok(Trailer { records, kms_keys, mac: GrantMac::from_bytes(parts.mac), digest: authenticated })
     }
 
     /// Checks that the counts match the records read and that no data follows the trailer.
-    fn check_end(&mut self, told: &TrailerLine) -> Result<(), FormatError> {
+    fn check_end(&mut self, fields: &TrailerLine) -> Result<(), FormatError> {
         self.seen.finish().map_err(|what| self.damaged(what))?;
-        let is_what_was_read = told.kind == END
-            && told.records == self.seen.records
-            && told.kms_keys == self.seen.kms_keys()
+        let counts_match = fields.kind == END
+            && fields.records == self.seen.records
+            && fields.kms_keys == self.seen.kms_keys()
             && self.header.counts == self.seen.counts;
-        if !is_what_was_read {
+        if !counts_match {
             return Err(self.damaged("record counts do not match"));
         }
         match self.input.read(&mut [0])? {
@@ -144,7 +144,7 @@ impl<R: BufRead> BackupReader<R> {
 /// The components of the trailer line.
 struct TrailerParts<'a> {
     /// The text before the MAC.
-    said: &'a str,
+    body: &'a str,
     mac_text: &'a str,
     mac: [u8; 32],
     sum: [u8; 32],
@@ -154,9 +154,9 @@ impl TrailerParts<'_> {
     fn split(line: &[u8]) -> Option<TrailerParts<'_>> {
         let text = std::str::from_utf8(line).ok()?.strip_suffix('\n')?;
         let (rest, sum) = text.split_at_checked(text.len().checked_sub(SHA256_BYTES)?)?;
-        let (said, mac_text) = rest.split_at_checked(rest.len().checked_sub(MAC_BYTES)?)?;
+        let (body, mac_text) = rest.split_at_checked(rest.len().checked_sub(MAC_BYTES)?)?;
         let mac = digits(mac_text, ",\"mac\":\"", "\"")?;
-        Some(TrailerParts { said, mac_text, mac, sum: digits(sum, ",\"sha256\":\"", "\"}")? })
+        Some(TrailerParts { body, mac_text, mac, sum: digits(sum, ",\"sha256\":\"", "\"}")? })
     }
 }
 

@@ -17,12 +17,12 @@ use super::is_within;
 use crate::error::AppError;
 use crate::logins::Logins;
 use crate::logins::settings::invalid;
-use crate::logins::token_input::{addresses, life};
+use crate::logins::token_input::{addresses, lifetime};
 use crate::replica::ChangeError;
 
 /// Minimum length of a custom secret ID. A shorter one could be recovered from its stored hash.
-const CHOSEN_BYTES_MIN: usize = 16;
-const CHOSEN_BYTES_MAX: usize = 4_096;
+const CUSTOM_BYTES_MIN: usize = 16;
+const CUSTOM_BYTES_MAX: usize = 4_096;
 /// Page size for scanning secret IDs.
 const PAGE_SECRET_IDS: usize = 1_000;
 
@@ -54,11 +54,11 @@ impl Logins {
         let Some(role) = self.settings.named(name)? else { return Ok(None) };
         self.settings.check_manageable(name, permit.caller())?;
         let secret_id = match *custom {
-            Some(chosen) if !(CHOSEN_BYTES_MIN..=CHOSEN_BYTES_MAX).contains(&chosen.len()) => {
-                let rule = format_args!("must have {CHOSEN_BYTES_MIN} to {CHOSEN_BYTES_MAX} bytes");
+            Some(custom_id) if !(CUSTOM_BYTES_MIN..=CUSTOM_BYTES_MAX).contains(&custom_id.len()) => {
+                let rule = format_args!("must have {CUSTOM_BYTES_MIN} to {CUSTOM_BYTES_MAX} bytes");
                 return Err(invalid("secret_id", rule));
             }
-            Some(chosen) => Zeroizing::new(chosen.to_owned()),
+            Some(custom_id) => Zeroizing::new(custom_id.to_owned()),
             None => Zeroizing::new(String::from_utf8_lossy(self.sealing.generate().expose()).into_owned()),
         };
         let mut grant = self.secret_id_grant(&role, &input, &secret_id)?;
@@ -85,7 +85,7 @@ impl Logins {
         secret_id: &str,
     ) -> Result<SecretIdGrant, AppError> {
         let now = self.replica.now(&self.replica.view())?;
-        let ttl = life("ttl", input.ttl, role.secret_id_ttl)?;
+        let ttl = lifetime("ttl", input.ttl, role.secret_id_ttl)?;
         let uses_max =
             input.uses_max.map_or(role.secret_id_uses_max, |uses| Some(uses).filter(|uses| *uses > 0));
         // A secret ID cannot exceed the limits of its role.

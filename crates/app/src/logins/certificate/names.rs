@@ -56,7 +56,7 @@ impl CertificateNames {
     }
 
     /// Returns the first name constraint of the role that the certificate does not satisfy.
-    pub(super) fn missing_in(&self, role: &CertificateRole) -> Option<&'static str> {
+    pub(super) fn unmet_constraint(&self, role: &CertificateRole) -> Option<&'static str> {
         let kinds = [
             ("common name", &role.common_names, &self.common_names),
             ("DNS name", &role.dns_names, &self.dns_names),
@@ -64,11 +64,11 @@ impl CertificateNames {
             ("URI", &role.uris, &self.uris),
             ("organizational unit", &role.organizational_units, &self.organizational_units),
         ];
-        let is_taken = |patterns: &[String], own: &[String]| {
+        let is_allowed = |patterns: &[String], own: &[String]| {
             patterns.iter().any(|pattern| own.iter().any(|own| glob::matches(pattern, own)))
         };
         let missing =
-            kinds.into_iter().find(|(_, patterns, own)| !patterns.is_empty() && !is_taken(patterns, own));
+            kinds.into_iter().find(|(_, patterns, own)| !patterns.is_empty() && !is_allowed(patterns, own));
         missing.map(|(what, ..)| what)
     }
 

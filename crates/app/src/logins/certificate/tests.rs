@@ -12,7 +12,7 @@ use super::*;
 /// Within the validity period of the test certificates.
 const NOW: Timestamp = Timestamp::from_unix_ms(1_800_000_000_000);
 
-struct Authority {
+struct TestCa {
     issuer: Issuer<'static, KeyPair>,
     pem: String,
 }
@@ -24,15 +24,15 @@ fn params(name: &str) -> CertificateParams {
     params
 }
 
-fn authority() -> Authority {
+fn test_ca() -> TestCa {
     let mut params = params("authority");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let key = KeyPair::generate().unwrap();
     let pem = params.self_signed(&key).unwrap().pem();
-    Authority { issuer: Issuer::new(params, key), pem }
+    TestCa { issuer: Issuer::new(params, key), pem }
 }
 
-impl Authority {
+impl TestCa {
     fn issue(&self, usage: ExtendedKeyUsagePurpose) -> CertificateDer<'static> {
         let mut params = params("client");
         params.subject_alt_names = vec![SanType::DnsName("a.app.example".try_into().unwrap())];
@@ -51,15 +51,15 @@ impl Authority {
 
 #[test]
 fn accepts_only_clients_of_trusted_ca() {
-    let (own, other) = (authority(), authority());
-    let names = admit(&own.role(), &[own.client()], NOW).unwrap();
+    let (own, other) = (test_ca(), test_ca());
+    let names = validate(&own.role(), &[own.client()], NOW).unwrap();
     assert_eq!(names.common_name(), Some("client"));
-    for stranger in [other.client(), own.issue(ExtendedKeyUsagePurpose::ServerAuth)] {
-        assert!(admit(&own.role(), &[stranger], NOW).is_err());
+    for untrusted in [other.client(), own.issue(ExtendedKeyUsagePurpose::ServerAuth)] {
+        assert!(validate(&own.role(), &[untrusted], NOW).is_err());
     }
-    assert!(admit(&own.role(), &[], NOW).is_err());
+    assert!(validate(&own.role(), &[], NOW).is_err());
     let later = Timestamp::from_unix_ms(2 * NOW.as_unix_ms());
-    assert!(admit(&own.role(), &[own.client()], later).is_err());
+    assert!(validate(&own.role(), &[own.client()], later).is_err());
 }
 
 #[test]
@@ -68,33 +68,33 @@ fn accepts_only_pinned_certificate() {
         CertificateParams::clone(&params("client")).self_signed(&KeyPair::generate().unwrap()).unwrap();
     let again = params("client").self_signed(&KeyPair::generate().unwrap()).unwrap();
     let role = CertificateRole { certificate_pem: client.pem(), ..CertificateRole::default() };
-    assert!(admit(&role, &[client.der().clone()], NOW).is_ok());
-    assert!(admit(&role, &[again.der().clone()], NOW).is_err());
+    assert!(validate(&role, &[client.der().clone()], NOW).is_ok());
+    assert!(validate(&role, &[again.der().clone()], NOW).is_err());
 }
 
 /// A certificate reissued for a different name must be rejected.
 #[test]
 fn enforces_all_name_constraints() {
-    let authority = authority();
-    let client = [authority.client()];
+    let test_ca = test_ca();
+    let client = [test_ca.client()];
     let texts = |text: &str| vec![text.to_owned()];
-    for (role, is_taken) in [
-        (CertificateRole { common_names: texts("client"), ..authority.role() }, true),
-        (CertificateRole { common_names: texts("other"), ..authority.role() }, false),
-        (CertificateRole { dns_names: texts("*.app.example"), ..authority.role() }, true),
+    for (role, is_allowed) in [
+        (CertificateRole { common_names: texts("client"), ..test_ca.role() }, true),
+        (CertificateRole { common_names: texts("other"), ..test_ca.role() }, false),
+        (CertificateRole { dns_names: texts("*.app.example"), ..test_ca.role() }, true),
         (
             CertificateRole {
                 common_names: texts("client"),
                 dns_names: texts("b.example"),
-                ..authority.role()
+                ..test_ca.role()
             },
             false,
         ),
-        (CertificateRole { uris: texts("spiffe://*"), ..authority.role() }, false),
+        (CertificateRole { uris: texts("spiffe://*"), ..test_ca.role() }, false),
     ] {
         assert_eq!(
-            admit(&role, &client, NOW).is_ok(),
-            is_taken,
+            validate(&role, &client, NOW).is_ok(),
+            is_allowed,
             "{:?} {:?}",
             role.common_names,
             role.dns_names
@@ -106,7 +106,7 @@ fn enforces_all_name_constraints() {
 fn role_requires_certificate() {
     let input =
         |pem: &str| CertificateRoleInput { certificate_pem: Some(pem.to_owned()), ..Default::default() };
-    assert!(input(&authority().pem).apply(None).is_ok());
+    assert!(input(&test_ca().pem).apply(None).is_ok());
     for bad in ["", "none", "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----"] {
         assert!(input(bad).apply(None).is_err(), "{bad}");
     }

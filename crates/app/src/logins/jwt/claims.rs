@@ -26,7 +26,7 @@ pub(super) struct Subject {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum ClaimRefusal {
     #[error("claim \"exp\" is missing or invalid")]
-    NoEnd,
+    MissingExpiry,
     #[error("the token is expired")]
     Expired,
     #[error("the token isn't valid yet")]
@@ -44,7 +44,7 @@ pub(super) enum ClaimRefusal {
     #[error("claim \"nonce\" does not match this sign-in")]
     Nonce,
     #[error("the userinfo subject does not match the ID token")]
-    OtherPerson,
+    SubjectMismatch,
     #[error("claim {0:?} does not match the role's bound_claims")]
     Bound(String),
     #[error("user claim {0:?} is missing, empty or not a scalar")]
@@ -55,13 +55,13 @@ impl ClaimRefusal {
     /// Returns the `detail` value for the audit record.
     pub(super) fn detail(&self) -> &'static str {
         match self {
-            ClaimRefusal::NoEnd | ClaimRefusal::Expired => "expired login token",
+            ClaimRefusal::MissingExpiry | ClaimRefusal::Expired => "expired login token",
             ClaimRefusal::NotYet => "login token not valid yet",
             ClaimRefusal::Issuer => "claim iss of the login token",
             ClaimRefusal::Audience | ClaimRefusal::UnboundAudience | ClaimRefusal::Client => {
                 "claim aud of the login token"
             }
-            ClaimRefusal::Subject | ClaimRefusal::OtherPerson => "claim sub of the login token",
+            ClaimRefusal::Subject | ClaimRefusal::SubjectMismatch => "claim sub of the login token",
             ClaimRefusal::Nonce => "claim nonce of the login token",
             ClaimRefusal::Bound(_) => "bound claim of the login token",
             ClaimRefusal::User(_) => "user claim of the login token",
@@ -70,7 +70,7 @@ impl ClaimRefusal {
 }
 
 /// Validates the claims and extracts the subject. `issuer` is the required `iss` value, if any.
-pub(super) fn admit(
+pub(super) fn validate(
     role: &JwtRole,
     issuer: Option<&str>,
     claims: &Claims,
@@ -93,9 +93,10 @@ pub(super) fn admit(
     }
     for (name, values) in &role.bound_claims {
         let found = find(claims, name).map(texts).unwrap_or_default();
-        let takes =
-            |value: &String| values.iter().any(|bound| is_as(bound, value, role.bound_claims_are_globs));
-        if !found.iter().any(takes) {
+        let is_allowed = |value: &String| {
+            values.iter().any(|bound| claim_matches(bound, value, role.bound_claims_are_globs))
+        };
+        if !found.iter().any(is_allowed) {
             return Err(ClaimRefusal::Bound(name.clone()));
         }
     }
@@ -107,12 +108,12 @@ pub(super) fn admit(
     Ok(Subject { name, metadata: metadata.collect(), groups: groups.unwrap_or_default() })
 }
 
-fn is_as(bound: &str, value: &str, is_glob: bool) -> bool {
+fn claim_matches(bound: &str, value: &str, is_glob: bool) -> bool {
     if is_glob { glob::matches(bound, value) } else { bound == value }
 }
 
 fn check_times(claims: &Claims, now_secs: u64) -> Result<(), ClaimRefusal> {
-    let end = claims.get("exp").and_then(seconds).ok_or(ClaimRefusal::NoEnd)?;
+    let end = claims.get("exp").and_then(seconds).ok_or(ClaimRefusal::MissingExpiry)?;
     if end.saturating_add(SKEW_SECS) <= now_secs {
         return Err(ClaimRefusal::Expired);
     }
@@ -192,8 +193,8 @@ mod tests {
         }
     }
 
-    fn tried(role: &JwtRole, claims: &Value) -> Result<Subject, ClaimRefusal> {
-        admit(role, Some(ISSUER), claims.as_object().unwrap(), Timestamp::from_unix_ms(NOW_SECS * 1_000))
+    fn check_claims(role: &JwtRole, claims: &Value) -> Result<Subject, ClaimRefusal> {
+        validate(role, Some(ISSUER), claims.as_object().unwrap(), Timestamp::from_unix_ms(NOW_SECS * 1_000))
     }
 
     fn with(name: &str, value: &Value) -> Value {
@@ -204,13 +205,13 @@ mod tests {
 
     #[test]
     fn extracts_subject_from_claims() {
-        let subject = tried(&role(), &github()).unwrap();
+        let subject = check_claims(&role(), &github()).unwrap();
         assert_eq!(subject.name, "repo:org/app:ref:refs/heads/main");
         assert_eq!(subject.metadata, [("branch".to_owned(), "refs/heads/main".to_owned())]);
         assert!(subject.groups.is_empty());
         let role = JwtRole { groups_claim: Some("groups".to_owned()), ..role() };
         let grouped = with("groups", &json!(["ops", "org/app"]));
-        assert_eq!(tried(&role, &grouped).unwrap().groups, ["ops", "org/app"]);
+        assert_eq!(check_claims(&role, &grouped).unwrap().groups, ["ops", "org/app"]);
     }
 
     #[test]
@@ -224,10 +225,10 @@ mod tests {
             (with("repository", &json!("org/other")), bound("repository")),
             (with("repository", &json!({"org/app": 1})), bound("repository")),
             (with("sub", &json!("")), ClaimRefusal::User("sub".to_owned())),
-            (with("exp", &Value::Null), ClaimRefusal::NoEnd),
-            (with("exp", &json!("2100-01-01")), ClaimRefusal::NoEnd),
+            (with("exp", &Value::Null), ClaimRefusal::MissingExpiry),
+            (with("exp", &json!("2100-01-01")), ClaimRefusal::MissingExpiry),
         ] {
-            let refused = tried(&role(), &claims).unwrap_err();
+            let refused = check_claims(&role(), &claims).unwrap_err();
             assert_eq!(refused, refusal);
             assert!(!refused.to_string().contains("other"));
         }
@@ -235,32 +236,36 @@ mod tests {
 
     #[test]
     fn allows_one_minute_of_skew() {
-        for (name, secs, is_let_in) in [
+        for (name, secs, is_accepted) in [
             ("exp", NOW_SECS - 59, true),
             ("exp", NOW_SECS - 60, false),
             ("nbf", NOW_SECS + 60, true),
             ("nbf", NOW_SECS + 61, false),
             ("iat", NOW_SECS + 61, false),
         ] {
-            assert_eq!(tried(&role(), &with(name, &json!(secs))).is_ok(), is_let_in, "{name} {secs}");
+            assert_eq!(
+                check_claims(&role(), &with(name, &json!(secs))).is_ok(),
+                is_accepted,
+                "{name} {secs}"
+            );
         }
-        assert!(tried(&role(), &with("exp", &json!(1_800_000_000.5))).is_ok());
-        assert!(tried(&role(), &with("exp", &json!(-1))).is_err());
+        assert!(check_claims(&role(), &with("exp", &json!(1_800_000_000.5))).is_ok());
+        assert!(check_claims(&role(), &with("exp", &json!(-1))).is_err());
     }
 
     #[test]
     fn requires_bound_audience() {
         let unbound = JwtRole { bound_audiences: Vec::new(), ..role() };
-        assert_eq!(tried(&unbound, &github()), Err(ClaimRefusal::UnboundAudience));
-        assert!(tried(&unbound, &with("aud", &Value::Null)).is_ok());
-        assert!(tried(&role(), &with("aud", &json!(["other", "https://vault.example"]))).is_ok());
+        assert_eq!(check_claims(&unbound, &github()), Err(ClaimRefusal::UnboundAudience));
+        assert!(check_claims(&unbound, &with("aud", &Value::Null)).is_ok());
+        assert!(check_claims(&role(), &with("aud", &json!(["other", "https://vault.example"]))).is_ok());
     }
 
     /// Uses the claim layout of a Kubernetes bound service account token.
     #[test]
     fn binds_nested_claims() {
         let claims = with("kubernetes.io", &json!({"namespace": "prod", "serviceaccount": {"name": "app"}}));
-        for (namespace, is_let_in) in [("prod", true), ("dev", false)] {
+        for (namespace, is_accepted) in [("prod", true), ("dev", false)] {
             let bound = ("/kubernetes.io/namespace".to_owned(), vec![namespace.to_owned()]);
             let role = JwtRole {
                 bound_claims: BTreeMap::from([bound]),
@@ -268,8 +273,8 @@ mod tests {
                 ..role()
             };
             assert_eq!(
-                tried(&role, &claims).map(|subject| subject.name).ok(),
-                is_let_in.then(|| "app".to_owned())
+                check_claims(&role, &claims).map(|subject| subject.name).ok(),
+                is_accepted.then(|| "app".to_owned())
             );
         }
     }
@@ -278,7 +283,7 @@ mod tests {
     fn globs_are_opt_in() {
         let bound = BTreeMap::from([("ref".to_owned(), vec!["refs/heads/*".to_owned()])]);
         let literal = JwtRole { bound_claims: bound, ..role() };
-        assert!(tried(&literal, &github()).is_err());
-        assert!(tried(&JwtRole { bound_claims_are_globs: true, ..literal }, &github()).is_ok());
+        assert!(check_claims(&literal, &github()).is_err());
+        assert!(check_claims(&JwtRole { bound_claims_are_globs: true, ..literal }, &github()).is_ok());
     }
 }

@@ -6,10 +6,10 @@ use super::checked_url;
 use crate::logins::ProviderError;
 
 /// The client authentication method to assume if the issuer lists none.
-const USUAL_CLIENT_AUTHENTICATION: &str = "client_secret_basic";
+const DEFAULT_CLIENT_AUTH_METHOD: &str = "client_secret_basic";
 
 #[derive(Debug, Clone, Deserialize)]
-pub(super) struct Discovered {
+pub(super) struct ProviderMetadata {
     /// The issuer identifier.
     pub issuer: String,
     pub jwks_uri: String,
@@ -19,7 +19,7 @@ pub(super) struct Discovered {
     token_endpoint_auth_methods_supported: Option<Vec<String>>,
 }
 
-impl Discovered {
+impl ProviderMetadata {
     pub(super) fn authorization_endpoint(&self) -> Result<&str, ProviderError> {
         endpoint("authorization_endpoint", self.authorization_endpoint.as_deref())
     }
@@ -34,9 +34,9 @@ impl Discovered {
     }
 
     /// Returns whether to send the client secret with HTTP Basic authentication rather than in the form.
-    pub(super) fn takes_secret_in_header(&self) -> bool {
+    pub(super) fn supports_basic_auth(&self) -> bool {
         let methods = self.token_endpoint_auth_methods_supported.as_ref();
-        methods.is_none_or(|methods| methods.iter().any(|method| method == USUAL_CLIENT_AUTHENTICATION))
+        methods.is_none_or(|methods| methods.iter().any(|method| method == DEFAULT_CLIENT_AUTH_METHOD))
     }
 }
 

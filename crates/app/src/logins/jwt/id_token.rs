@@ -22,11 +22,11 @@ pub(super) fn check(claims: &Claims, client_id: &str, nonce: &str) -> Result<(),
 }
 
 /// Merges userinfo claims without overwriting the token's. The subjects must match (section 5.3.2).
-pub(super) fn complete(claims: &mut Claims, told: Claims) -> Result<(), ClaimRefusal> {
-    if !claims.contains_key("sub") || told.get("sub") != claims.get("sub") {
-        return Err(ClaimRefusal::OtherPerson);
+pub(super) fn complete(claims: &mut Claims, userinfo: Claims) -> Result<(), ClaimRefusal> {
+    if !claims.contains_key("sub") || userinfo.get("sub") != claims.get("sub") {
+        return Err(ClaimRefusal::SubjectMismatch);
     }
-    for (name, value) in told {
+    for (name, value) in userinfo {
         claims.entry(name).or_insert(value);
     }
     Ok(())
@@ -67,8 +67,8 @@ mod tests {
         complete(&mut own, claims(json!({"sub": "ada", "aud": "other", "groups": ["ops"]}))).unwrap();
         assert_eq!(own, claims(json!({"sub": "ada", "aud": "vault", "groups": ["ops"]})));
         for other in [json!({"sub": "bob", "groups": ["root"]}), json!({"groups": ["root"]})] {
-            assert_eq!(complete(&mut own, claims(other)), Err(ClaimRefusal::OtherPerson));
+            assert_eq!(complete(&mut own, claims(other)), Err(ClaimRefusal::SubjectMismatch));
         }
-        assert_eq!(complete(&mut Claims::new(), Claims::new()), Err(ClaimRefusal::OtherPerson));
+        assert_eq!(complete(&mut Claims::new(), Claims::new()), Err(ClaimRefusal::SubjectMismatch));
     }
 }

@@ -10,14 +10,14 @@ use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::Instant;
 
 use super::claims::Claims;
-use super::discovery::Discovered;
-use super::keys::{KeyError, KeySet, ShownToken};
+use super::discovery::ProviderMetadata;
+use super::keys::{KeyError, KeySet, UnverifiedJwt};
 use crate::logins::{IdentityProvider, ProviderError};
 
 /// Bounds how long a withdrawn key is accepted while the issuer is reachable.
-const KEPT_FOR: Duration = Duration::from_secs(600);
+const CACHE_TTL: Duration = Duration::from_secs(600);
 /// Limits the fetch rate that invalid tokens can cause.
-const ASKED_AT_MOST_EVERY: Duration = Duration::from_secs(10);
+const REFRESH_INTERVAL_MIN: Duration = Duration::from_secs(10);
 /// Maximum cached issuers.
 const ISSUERS_MAX: usize = 64;
 /// Appended to the issuer URL (OpenID Connect Discovery 1.0, section 4).
@@ -58,16 +58,16 @@ pub(in crate::logins) struct IssuerKeys {
 
 #[derive(Default)]
 struct Issuer {
-    published: Mutex<Option<Arc<Published>>>,
+    published: Mutex<Option<Arc<CachedKeys>>>,
     /// The time and error of the last fetch. Locked while a fetch is in progress.
-    asked: AsyncMutex<Option<(Instant, Option<ProviderError>)>>,
+    fetches: AsyncMutex<Option<(Instant, Option<ProviderError>)>>,
 }
 
 /// An issuer's keys and metadata, with the time they were fetched.
-pub(super) struct Published {
+pub(super) struct CachedKeys {
     keys: KeySet,
     /// The discovery document, if discovery is used.
-    issuer: Option<Discovered>,
+    issuer: Option<ProviderMetadata>,
     at: Instant,
 }
 
@@ -80,40 +80,40 @@ impl IssuerKeys {
     pub(super) async fn verify(
         &self,
         source: &Source,
-        shown: &ShownToken<'_>,
+        presented: &UnverifiedJwt<'_>,
     ) -> Result<(Claims, Option<String>), VerifyError> {
         let issuer = self.issuer(source);
-        let verified = |published: &Published| {
+        let verified = |published: &CachedKeys| {
             let issuer = published.issuer.as_ref().map(|issuer| issuer.issuer.clone());
-            published.keys.verify(shown).map(|claims| (claims, issuer))
+            published.keys.verify(presented).map(|claims| (claims, issuer))
         };
-        let known = issuer.published();
-        if let Some(known) = &known {
-            let is_fresh = known.at.elapsed() < KEPT_FOR;
-            match verified(known) {
+        let cached = issuer.published();
+        if let Some(cached) = &cached {
+            let is_fresh = cached.at.elapsed() < CACHE_TTL;
+            match verified(cached) {
                 // Some issuers reuse a key ID for a new key, so a bad signature also triggers a refresh.
                 Err(KeyError::UnknownKey | KeyError::Signature) => {}
                 result if is_fresh => return result.map_err(VerifyError::Key),
                 // Another request is already refreshing the keys.
-                result if issuer.asked.try_lock().is_err() => return result.map_err(VerifyError::Key),
+                result if issuer.fetches.try_lock().is_err() => return result.map_err(VerifyError::Key),
                 _ => {}
             }
         }
-        match (self.refresh(source, &issuer).await, known) {
+        match (self.refresh(source, &issuer).await, cached) {
             (Ok(now), _) => verified(&now).map_err(VerifyError::Key),
             // Fall back to the cached keys during an outage.
-            (Err(_), Some(known)) => verified(&known).map_err(VerifyError::Key),
+            (Err(_), Some(cached)) => verified(&cached).map_err(VerifyError::Key),
             (Err(error), None) => Err(VerifyError::Provider(error)),
         }
     }
 
     /// Returns the discovery document, falling back to a stale copy during an outage.
-    pub(super) async fn discovered(&self, source: &Source) -> Result<Discovered, ProviderError> {
+    pub(super) async fn discovered(&self, source: &Source) -> Result<ProviderMetadata, ProviderError> {
         let issuer = self.issuer(source);
-        let known = issuer.published();
-        let published = match known {
-            Some(known) if known.at.elapsed() < KEPT_FOR => known,
-            known => self.refresh(source, &issuer).await.or_else(|error| known.ok_or(error))?,
+        let cached = issuer.published();
+        let published = match cached {
+            Some(cached) if cached.at.elapsed() < CACHE_TTL => cached,
+            cached => self.refresh(source, &issuer).await.or_else(|error| cached.ok_or(error))?,
         };
         let none = || ProviderError::Unavailable("OIDC discovery is not configured".to_owned());
         published.issuer.clone().ok_or_else(none)
@@ -122,24 +122,24 @@ impl IssuerKeys {
     /// Fetches the keys, bypassing the rate limit. Only for authorized configuration changes.
     pub(super) async fn ask(&self, source: &Source) -> Result<(), ProviderError> {
         let issuer = self.issuer(source);
-        let mut asked = issuer.asked.lock().await;
+        let mut fetches = issuer.fetches.lock().await;
         let published = self.published(source).await;
-        *asked = Some((Instant::now(), published.as_ref().err().cloned()));
+        *fetches = Some((Instant::now(), published.as_ref().err().cloned()));
         issuer.keep(Arc::new(published?));
         Ok(())
     }
 
     /// Fetches the keys, or returns the previous result if the last fetch was too recent.
-    async fn refresh(&self, source: &Source, issuer: &Issuer) -> Result<Arc<Published>, ProviderError> {
-        let mut asked = issuer.asked.lock().await;
-        if let Some((at, failed)) = &*asked
-            && at.elapsed() < ASKED_AT_MOST_EVERY
+    async fn refresh(&self, source: &Source, issuer: &Issuer) -> Result<Arc<CachedKeys>, ProviderError> {
+        let mut fetches = issuer.fetches.lock().await;
+        if let Some((at, failed)) = &*fetches
+            && at.elapsed() < REFRESH_INTERVAL_MIN
         {
             let unknown = || ProviderError::Unavailable("key refresh is rate limited".to_owned());
             return failed.clone().map_or_else(|| issuer.published().ok_or_else(unknown), Err);
         }
         let published = self.published(source).await;
-        *asked = Some((Instant::now(), published.as_ref().err().cloned()));
+        *fetches = Some((Instant::now(), published.as_ref().err().cloned()));
         if let Err(error) = &published {
             tracing::warn!(issuer = source.url, %error, "failed to refresh the issuer's keys; any cached keys remain in use");
         }
@@ -148,13 +148,13 @@ impl IssuerKeys {
         Ok(published)
     }
 
-    async fn published(&self, source: &Source) -> Result<Published, ProviderError> {
+    async fn published(&self, source: &Source) -> Result<CachedKeys, ProviderError> {
         let unusable = |what: &str| ProviderError::Unavailable(what.to_owned());
         let ca_pem = source.ca_pem.as_deref();
         let (url, issuer) = if source.is_issuer {
             let own = source.url.strip_suffix('/').unwrap_or(&source.url);
             let document = self.provider.document(&format!("{own}{DISCOVERY_PATH}"), ca_pem).await?;
-            let found: Discovered = serde_json::from_slice(&document)
+            let found: ProviderMetadata = serde_json::from_slice(&document)
                 .map_err(|_| unusable("the discovery document is malformed or lacks issuer or jwks_uri"))?;
             // Prevents one issuer from impersonating another (OpenID Connect Discovery 1.0, section 4.3).
             if found.issuer.strip_suffix('/').unwrap_or(&found.issuer) != own {
@@ -168,9 +168,9 @@ impl IssuerKeys {
             (source.url.clone(), None)
         };
         let document = self.provider.document(&url, ca_pem).await?;
-        let keys = KeySet::of_jwks(&document).filter(|keys| !keys.is_empty());
+        let keys = KeySet::from_jwks(&document).filter(|keys| !keys.is_empty());
         let keys = keys.ok_or_else(|| unusable("the JWKS contains no supported signing key"))?;
-        Ok(Published { keys, issuer, at: Instant::now() })
+        Ok(CachedKeys { keys, issuer, at: Instant::now() })
     }
 
     fn issuer(&self, source: &Source) -> Arc<Issuer> {
@@ -186,11 +186,11 @@ impl IssuerKeys {
 }
 
 impl Issuer {
-    fn published(&self) -> Option<Arc<Published>> {
+    fn published(&self) -> Option<Arc<CachedKeys>> {
         self.published.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn keep(&self, published: Arc<Published>) {
+    fn keep(&self, published: Arc<CachedKeys>) {
         *self.published.lock().unwrap_or_else(PoisonError::into_inner) = Some(published);
     }
 }
@@ -211,15 +211,15 @@ mod tests {
 
     /// A mock issuer with a changeable key ID. `other 1` publishes a different key under the ID `1`.
     #[derive(Default)]
-    struct Publisher {
+    struct MockIssuer {
         key_id: Mutex<Option<String>>,
-        asked: AtomicUsize,
+        fetches: AtomicUsize,
     }
 
     #[async_trait]
-    impl IdentityProvider for Publisher {
+    impl IdentityProvider for MockIssuer {
         async fn document(&self, url: &str, _: Option<&str>) -> Result<Vec<u8>, ProviderError> {
-            self.asked.fetch_add(1, Ordering::Relaxed);
+            self.fetches.fetch_add(1, Ordering::Relaxed);
             let key_id = self.key_id.lock().unwrap().clone();
             let key_id = key_id.ok_or_else(|| ProviderError::Unavailable("away".to_owned()))?;
             if url.ends_with(DISCOVERY_PATH) {
@@ -242,13 +242,13 @@ mod tests {
         }
     }
 
-    impl Publisher {
+    impl MockIssuer {
         fn publish(&self, key_id: Option<&str>) {
             *self.key_id.lock().unwrap() = key_id.map(str::to_owned);
         }
 
-        fn asked(&self) -> usize {
-            self.asked.swap(0, Ordering::Relaxed)
+        fn fetches(&self) -> usize {
+            self.fetches.swap(0, Ordering::Relaxed)
         }
     }
 
@@ -256,64 +256,64 @@ mod tests {
         Source { url: url.to_owned(), is_issuer, ca_pem: None }
     }
 
-    async fn is_let_in(keys: &IssuerKeys, kid: &str) -> bool {
+    async fn is_accepted(keys: &IssuerKeys, kid: &str) -> bool {
         let token = signed(Some(kid), &json!({"sub": "a"}));
-        let shown = ShownToken::parse(&token, &ALGORITHMS).unwrap();
-        keys.verify(&source("https://a.example/keys", false), &shown).await.is_ok()
+        let presented = UnverifiedJwt::parse(&token, &ALGORITHMS).unwrap();
+        keys.verify(&source("https://a.example/keys", false), &presented).await.is_ok()
     }
 
     #[tokio::test(start_paused = true)]
     async fn rate_limits_key_refresh() {
-        let publisher = Arc::new(Publisher::default());
+        let publisher = Arc::new(MockIssuer::default());
         publisher.publish(Some("1"));
         let keys = IssuerKeys::new(Arc::clone(&publisher) as Arc<_>);
-        assert!(is_let_in(&keys, "1").await && is_let_in(&keys, "1").await);
-        assert_eq!(publisher.asked(), 1);
+        assert!(is_accepted(&keys, "1").await && is_accepted(&keys, "1").await);
+        assert_eq!(publisher.fetches(), 1);
         publisher.publish(Some("2"));
         for _ in 0..100 {
-            assert!(!is_let_in(&keys, "2").await);
+            assert!(!is_accepted(&keys, "2").await);
         }
-        assert_eq!(publisher.asked(), 0);
-        tokio::time::advance(ASKED_AT_MOST_EVERY).await;
-        assert!(is_let_in(&keys, "2").await && !is_let_in(&keys, "1").await);
-        assert_eq!(publisher.asked(), 1);
+        assert_eq!(publisher.fetches(), 0);
+        tokio::time::advance(REFRESH_INTERVAL_MIN).await;
+        assert!(is_accepted(&keys, "2").await && !is_accepted(&keys, "1").await);
+        assert_eq!(publisher.fetches(), 1);
     }
 
     /// Regression test: after an issuer reused a key ID, its tokens were rejected until the cache expired.
     #[tokio::test(start_paused = true)]
     async fn refreshes_reused_key_id() {
-        let publisher = Arc::new(Publisher::default());
+        let publisher = Arc::new(MockIssuer::default());
         publisher.publish(Some("other 1"));
         let keys = IssuerKeys::new(Arc::clone(&publisher) as Arc<_>);
-        assert!(!is_let_in(&keys, "1").await);
+        assert!(!is_accepted(&keys, "1").await);
         publisher.publish(Some("1"));
-        publisher.asked();
-        assert!(!is_let_in(&keys, "1").await);
-        assert_eq!(publisher.asked(), 0, "invalid signatures must not bypass the rate limit");
-        tokio::time::advance(ASKED_AT_MOST_EVERY).await;
-        assert!(is_let_in(&keys, "1").await);
+        publisher.fetches();
+        assert!(!is_accepted(&keys, "1").await);
+        assert_eq!(publisher.fetches(), 0, "invalid signatures must not bypass the rate limit");
+        tokio::time::advance(REFRESH_INTERVAL_MIN).await;
+        assert!(is_accepted(&keys, "1").await);
     }
 
     #[tokio::test(start_paused = true)]
     async fn uses_cached_keys_during_outage() {
-        let publisher = Arc::new(Publisher::default());
+        let publisher = Arc::new(MockIssuer::default());
         let keys = IssuerKeys::new(Arc::clone(&publisher) as Arc<_>);
-        assert!(!is_let_in(&keys, "1").await);
-        tokio::time::advance(ASKED_AT_MOST_EVERY).await;
+        assert!(!is_accepted(&keys, "1").await);
+        tokio::time::advance(REFRESH_INTERVAL_MIN).await;
         publisher.publish(Some("1"));
-        assert!(is_let_in(&keys, "1").await);
+        assert!(is_accepted(&keys, "1").await);
         publisher.publish(None);
-        tokio::time::advance(10 * KEPT_FOR).await;
-        publisher.asked();
+        tokio::time::advance(10 * CACHE_TTL).await;
+        publisher.fetches();
         for _ in 0..100 {
-            assert!(is_let_in(&keys, "1").await);
+            assert!(is_accepted(&keys, "1").await);
         }
-        assert_eq!(publisher.asked(), 1);
+        assert_eq!(publisher.fetches(), 1);
     }
 
     #[tokio::test(start_paused = true)]
     async fn rejects_issuer_mismatch() {
-        let publisher = Arc::new(Publisher::default());
+        let publisher = Arc::new(MockIssuer::default());
         publisher.publish(Some("1"));
         let keys = IssuerKeys::new(Arc::clone(&publisher) as Arc<_>);
         assert!(keys.ask(&source("https://a.example/", true)).await.is_ok());

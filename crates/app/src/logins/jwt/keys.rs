@@ -31,15 +31,15 @@ pub(super) enum KeyError {
 }
 
 /// A JWT whose header is parsed but whose signature is not yet verified.
-pub(super) struct ShownToken<'a> {
+pub(super) struct UnverifiedJwt<'a> {
     text: &'a str,
     algorithm: Algorithm,
     key_id: Option<String>,
 }
 
-impl<'a> ShownToken<'a> {
+impl<'a> UnverifiedJwt<'a> {
     /// Parses the header and checks that its algorithm is allowed.
-    pub(super) fn parse(text: &'a str, taken: &[Algorithm]) -> Result<ShownToken<'a>, KeyError> {
+    pub(super) fn parse(text: &'a str, allowed: &[Algorithm]) -> Result<UnverifiedJwt<'a>, KeyError> {
         // Input from a file or pipe often ends in a newline.
         let text = text.trim_ascii();
         if text.len() > JWT_BYTES_MAX {
@@ -47,10 +47,10 @@ impl<'a> ShownToken<'a> {
         }
         // Unsigned tokens (`alg: none`) fail to decode here.
         let header = decode_header(text).map_err(|_| KeyError::Malformed)?;
-        if header.alg.family() == AlgorithmFamily::Hmac || !taken.contains(&header.alg) {
+        if header.alg.family() == AlgorithmFamily::Hmac || !allowed.contains(&header.alg) {
             return Err(KeyError::Algorithm);
         }
-        Ok(ShownToken { text, algorithm: header.alg, key_id: header.kid })
+        Ok(UnverifiedJwt { text, algorithm: header.alg, key_id: header.kid })
     }
 }
 
@@ -74,21 +74,21 @@ struct Jwks {
 
 impl KeySet {
     /// Parses PEM keys. Returns `None` if any is not a supported public key.
-    pub(super) fn of_pem(pems: &[String]) -> Option<KeySet> {
+    pub(super) fn from_pem(pems: &[String]) -> Option<KeySet> {
         let key = |pem: &String| {
             // Reject private keys so that the operator notices the mistake.
             if !pem.contains("PUBLIC KEY-----") || pem.contains("PRIVATE") {
                 return None;
             }
-            let ways = [DecodingKey::from_rsa_pem, DecodingKey::from_ec_pem, DecodingKey::from_ed_pem];
-            let key = ways.iter().find_map(|way| way(pem.trim().as_bytes()).ok())?;
-            Some(PublicKey { id: None, algorithm: None, algorithms: algorithms_of(&key)?, key })
+            let parsers = [DecodingKey::from_rsa_pem, DecodingKey::from_ec_pem, DecodingKey::from_ed_pem];
+            let key = parsers.iter().find_map(|parser| parser(pem.trim().as_bytes()).ok())?;
+            Some(PublicKey { id: None, algorithm: None, algorithms: supported_algorithms(&key)?, key })
         };
         pems.iter().map(key).collect::<Option<_>>().map(KeySet)
     }
 
     /// Parses a JWK Set, ignoring unsupported key types as RFC 7517 recommends.
-    pub(super) fn of_jwks(json: &[u8]) -> Option<KeySet> {
+    pub(super) fn from_jwks(json: &[u8]) -> Option<KeySet> {
         let published: Jwks = serde_json::from_slice(json).ok()?;
         let keys = published.keys.into_iter().take(KEYS_MAX).filter_map(public_key);
         Some(KeySet(keys.collect()))
@@ -99,34 +99,34 @@ impl KeySet {
     }
 
     /// Returns the claims if any key verifies the signature.
-    pub(super) fn verify(&self, shown: &ShownToken<'_>) -> Result<Claims, KeyError> {
+    pub(super) fn verify(&self, presented: &UnverifiedJwt<'_>) -> Result<Claims, KeyError> {
         // Claims are validated separately, against the cluster clock.
-        let mut validation = Validation::new(shown.algorithm);
+        let mut validation = Validation::new(presented.algorithm);
         validation.required_spec_claims.clear();
         (validation.validate_exp, validation.validate_aud) = (false, false);
         let mut is_known = false;
-        for key in self.0.iter().filter(|key| key.may_have_signed(shown)) {
+        for key in self.0.iter().filter(|key| key.may_have_signed(presented)) {
             is_known = true;
-            if let Ok(token) = decode::<Claims>(shown.text, &key.key, &validation) {
+            if let Ok(token) = decode::<Claims>(presented.text, &key.key, &validation) {
                 return Ok(token.claims);
             }
         }
         // Without a key ID, the token may be signed by a key that has not been fetched yet.
-        let is_named = shown.key_id.is_some();
+        let is_named = presented.key_id.is_some();
         Err(if is_known && is_named { KeyError::Signature } else { KeyError::UnknownKey })
     }
 }
 
 impl PublicKey {
-    fn may_have_signed(&self, shown: &ShownToken<'_>) -> bool {
-        let is_named = match (&self.id, &shown.key_id) {
+    fn may_have_signed(&self, presented: &UnverifiedJwt<'_>) -> bool {
+        let is_named = match (&self.id, &presented.key_id) {
             (Some(own), Some(named)) => own == named,
             // PEM keys have no IDs, and some issuers omit them.
             _ => true,
         };
         is_named
-            && self.algorithm.is_none_or(|own| own == shown.algorithm)
-            && self.algorithms.contains(&shown.algorithm)
+            && self.algorithm.is_none_or(|own| own == presented.algorithm)
+            && self.algorithms.contains(&presented.algorithm)
     }
 }
 
@@ -149,10 +149,10 @@ fn public_key(published: Value) -> Option<PublicKey> {
         Some(named) => Some(Algorithm::try_from(named).ok()?),
     };
     let key = DecodingKey::from_jwk(&jwk).ok().filter(|_| is_public)?;
-    Some(PublicKey { id: jwk.common.key_id, algorithm, algorithms: algorithms_of(&key)?, key })
+    Some(PublicKey { id: jwk.common.key_id, algorithm, algorithms: supported_algorithms(&key)?, key })
 }
 
-fn algorithms_of(key: &DecodingKey) -> Option<&'static [Algorithm]> {
+fn supported_algorithms(key: &DecodingKey) -> Option<&'static [Algorithm]> {
     use Algorithm::{ES256, ES384, EdDSA, PS256, PS384, PS512, RS256, RS384, RS512};
     match key.family() {
         AlgorithmFamily::Hmac => None,
@@ -203,28 +203,28 @@ pub(super) mod tests {
     fn published_as(kid: &str, key: &[u8]) -> Vec<u8> {
         let x = URL_SAFE_NO_PAD.encode(key);
         let key = json!({"kty": "OKP", "crv": "Ed25519", "x": x, "kid": kid, "use": "sig", "alg": "EdDSA"});
-        let strange = json!({"kty": "post-quantum", "kid": kid});
+        let unsupported = json!({"kty": "post-quantum", "kid": kid});
         let secret = json!({"kty": "oct", "k": "c2VjcmV0", "kid": kid});
-        serde_json::to_vec(&json!({"keys": [strange, secret, key]})).unwrap()
+        serde_json::to_vec(&json!({"keys": [unsupported, secret, key]})).unwrap()
     }
 
     fn verified(keys: &KeySet, token: &str) -> Result<Claims, KeyError> {
-        keys.verify(&ShownToken::parse(token, &ALGORITHMS)?)
+        keys.verify(&UnverifiedJwt::parse(token, &ALGORITHMS)?)
     }
 
     #[test]
     fn verifies_with_pem_and_jwks() {
         let token = signed(Some("1"), &json!({"sub": "a"}));
-        for keys in [KeySet::of_pem(&[PUBLIC_PEM.to_owned()]), KeySet::of_jwks(&published("1"))] {
+        for keys in [KeySet::from_pem(&[PUBLIC_PEM.to_owned()]), KeySet::from_jwks(&published("1"))] {
             assert_eq!(verified(&keys.unwrap(), &token).unwrap()["sub"], "a");
         }
-        let renamed = KeySet::of_jwks(&published("2")).unwrap();
+        let renamed = KeySet::from_jwks(&published("2")).unwrap();
         assert_eq!(verified(&renamed, &token), Err(KeyError::UnknownKey));
     }
 
     #[test]
     fn rejects_unsigned_or_malformed_tokens() {
-        let keys = KeySet::of_pem(&[PUBLIC_PEM.to_owned()]).unwrap();
+        let keys = KeySet::from_pem(&[PUBLIC_PEM.to_owned()]).unwrap();
         let part = |value: Value| URL_SAFE_NO_PAD.encode(value.to_string());
         let claims = part(json!({"sub": "a"}));
         let unsigned = format!("{}.{claims}.", part(json!({"alg": "none"})));
@@ -248,7 +248,7 @@ pub(super) mod tests {
     /// Regression test: a trailing newline was parsed as part of the signature.
     #[test]
     fn ignores_surrounding_whitespace() {
-        let keys = KeySet::of_pem(&[PUBLIC_PEM.to_owned()]).unwrap();
+        let keys = KeySet::from_pem(&[PUBLIC_PEM.to_owned()]).unwrap();
         let token = signed(None, &json!({"sub": "a"}));
         assert_eq!(verified(&keys, &format!(" {token}\r\n\n")).unwrap()["sub"], "a");
     }
@@ -256,9 +256,9 @@ pub(super) mod tests {
     #[test]
     fn accepts_only_public_keys() {
         for bad in [PRIVATE_PEM, "none", "-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----"] {
-            assert!(KeySet::of_pem(&[PUBLIC_PEM.to_owned(), bad.to_owned()]).is_none(), "{bad}");
+            assert!(KeySet::from_pem(&[PUBLIC_PEM.to_owned(), bad.to_owned()]).is_none(), "{bad}");
         }
-        assert!(KeySet::of_jwks(b"<html>").is_none());
-        assert!(KeySet::of_jwks(br#"{"keys":[{"kty":"oct","k":"c2VjcmV0"}]}"#).unwrap().is_empty());
+        assert!(KeySet::from_jwks(b"<html>").is_none());
+        assert!(KeySet::from_jwks(br#"{"keys":[{"kty":"oct","k":"c2VjcmV0"}]}"#).unwrap().is_empty());
     }
 }

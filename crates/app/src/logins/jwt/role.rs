@@ -37,8 +37,8 @@ impl SettingInput for JwtRoleInput {
 
     fn apply(&self, old: Option<JwtRole>) -> Result<JwtRole, AppError> {
         let old = old.unwrap_or_default();
-        let list = |said: &Option<Vec<String>>, old| match said {
-            Some(said) => Some(said.clone()).filter(|said| !said.is_empty()),
+        let list = |input: &Option<Vec<String>>, old| match input {
+            Some(input) => Some(input.clone()).filter(|input| !input.is_empty()),
             None => old,
         };
         let redirects = list(&self.allowed_redirect_uris, old.allowed_redirect_uris);
@@ -48,8 +48,8 @@ impl SettingInput for JwtRoleInput {
             Some("oidc") => true,
             Some(_) => return Err(invalid("role_type", "must be jwt or oidc")),
         };
-        let text = |said: &Option<String>, old| match said {
-            Some(said) => Some(said.clone()).filter(|said| !said.is_empty()),
+        let text = |input: &Option<String>, old| match input {
+            Some(input) => Some(input.clone()).filter(|input| !input.is_empty()),
             None => old,
         };
         let role = JwtRole {
@@ -83,14 +83,13 @@ fn check(role: &JwtRole) -> Result<(), AppError> {
         ));
     }
     check_redirects(role)?;
-    if !role.binds_something() && !leaves_all_to_groups(role) {
+    if !role.binds_something() && !grants_only_via_groups(role) {
         let message = "a role must have bound_audiences, bound_subject or bound_claims to restrict which tokens it accepts";
         return Err(AppError::Invalid(message.to_owned()));
     }
     let values = role.bound_claims.values();
     // Reject empty lists and bare `*` globs, which are not meaningful constraints.
-    let binds_nothing =
-        |value: &String| role.bound_claims_are_globs && value.chars().all(|letter| letter == '*');
+    let binds_nothing = |value: &String| role.bound_claims_are_globs && value.chars().all(|ch| ch == '*');
     if values
         .clone()
         .any(|values| values.is_empty() || values.len() > CLAIMS_MAX || values.iter().any(binds_nothing))
@@ -133,7 +132,7 @@ fn check_redirects(role: &JwtRole) -> Result<(), AppError> {
 }
 
 /// Returns whether this is an OIDC role that grants access only through group mappings.
-fn leaves_all_to_groups(role: &JwtRole) -> bool {
+fn grants_only_via_groups(role: &JwtRole) -> bool {
     let gives_nothing = role.token.policies.as_slice().is_empty() && role.token.roles.is_empty();
     role.is_interactive && role.groups_claim.is_some() && gives_nothing
 }

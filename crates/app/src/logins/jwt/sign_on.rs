@@ -13,14 +13,14 @@ use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
 use super::claims::{ClaimRefusal, Claims, Subject, has};
-use super::discovery::Discovered;
+use super::discovery::ProviderMetadata;
 use super::issuer_keys::Source;
 use super::parameters::encoded;
 use super::{id_token, redirect};
 use crate::error::AppError;
 use crate::logins::{LoginError, Logins, Mounted, Origin, ProviderError, ProviderQuestion};
 use crate::service_tokens::MadeToken;
-use state::{Begun, Secrets};
+use state::{PendingSignOn, Secrets};
 
 /// Time limit for a sign-in, long enough to complete multi-factor authentication.
 const SIGN_ON_MAX: Seconds = Seconds::new(600);
@@ -58,35 +58,35 @@ struct Client {
     config: JwtConfig,
     id: String,
     secret: Option<Zeroizing<String>>,
-    issuer: Discovered,
+    issuer: ProviderMetadata,
 }
 
 impl Logins {
     /// Returns the authorization URL to open in the browser. Fails if the role does not allow the redirect URI.
-    pub async fn begin_sign_on(&self, mounted: &Mounted, asked: SignOn<'_>) -> Result<String, LoginError> {
+    pub async fn begin_sign_on(&self, mounted: &Mounted, params: SignOn<'_>) -> Result<String, LoginError> {
         let config: JwtConfig = self.config(mounted)?;
-        let (name, role) = self.jwt_role(mounted, &config, asked.role, true)?;
-        check_redirect(&role, asked.redirect_uri)?;
+        let (name, role) = self.jwt_role(mounted, &config, params.role, true)?;
+        check_redirect(&role, params.redirect_uri)?;
         let client = self.client(mounted, config).await?;
-        let begun = Begun {
+        let pending = PendingSignOn {
             role: name.to_string(),
-            redirect_uri: asked.redirect_uri.to_owned(),
+            redirect_uri: params.redirect_uri.to_owned(),
             ends_at_ms: self.replica.now(&self.replica.view())?.plus(SIGN_ON_MAX).as_unix_ms(),
         };
-        let state = self.seal_state(mounted.name(), asked.client_nonce, &begun)?;
+        let state = self.seal_state(mounted.name(), params.client_nonce, &pending)?;
         let secrets = Secrets::of(&self.grants, &state)?;
         let scopes = role.scopes.iter().flatten().map(String::as_str).filter(|scope| *scope != OPENID_SCOPE);
         let query = encoded(&[
             ("response_type", "code"),
             ("client_id", &client.id),
-            ("redirect_uri", asked.redirect_uri),
+            ("redirect_uri", params.redirect_uri),
             ("scope", &[OPENID_SCOPE].into_iter().chain(scopes).collect::<Vec<_>>().join(" ")),
             ("state", &state),
             ("nonce", &secrets.nonce),
             ("code_challenge", &URL_SAFE_NO_PAD.encode(Sha256::digest(secrets.verifier.as_bytes()))),
             ("code_challenge_method", "S256"),
         ]);
-        let address = client.issuer.authorization_endpoint().map_err(no_issuer)?;
+        let address = client.issuer.authorization_endpoint().map_err(issuer_unavailable)?;
         Ok(format!("{address}{}{}", if address.contains('?') { '&' } else { '?' }, *query))
     }
 
@@ -94,66 +94,67 @@ impl Logins {
     pub async fn finish_sign_on(
         &self,
         mounted: &Mounted,
-        brought: SignedOn<'_>,
+        callback: SignedOn<'_>,
         origin: Origin<'_>,
         audit: &mut AuditContext,
     ) -> Result<MadeToken, LoginError> {
         let config: JwtConfig = self.config(mounted)?;
-        let begun =
-            self.begun(mounted, &brought).inspect_err(|error| self.refused(mounted, None, error, audit))?;
-        let (name, role) = self.jwt_role(mounted, &config, &begun.role, true)?;
-        let issued = match self.admit_by_code((mounted, config), &role, &begun, brought).await {
+        let pending = self
+            .pending(mounted, &callback)
+            .inspect_err(|error| self.refused(mounted, None, error, audit))?;
+        let (name, role) = self.jwt_role(mounted, &config, &pending.role, true)?;
+        let issued = match self.verify_auth_code((mounted, config), &role, &pending, callback).await {
             Ok(subject) => self.issue_to_subject(mounted, (&name, role), subject, origin, audit).await,
             Err(error) => Err(error),
         };
         issued.inspect_err(|error| self.refused(mounted, Some(&name), error, audit))
     }
 
-    fn begun(&self, mounted: &Mounted, brought: &SignedOn<'_>) -> Result<Begun, LoginError> {
-        let begun = self.open_state(mounted.name(), brought.client_nonce, brought.state)?;
+    fn pending(&self, mounted: &Mounted, callback: &SignedOn<'_>) -> Result<PendingSignOn, LoginError> {
+        let pending = self.open_state(mounted.name(), callback.client_nonce, callback.state)?;
         let now = self.replica.now(&self.replica.view())?;
-        begun.filter(|begun| !begun.is_over(now)).ok_or_else(|| {
+        pending.filter(|pending| !pending.is_expired(now)).ok_or_else(|| {
             let reason = "the sign-in state is invalid or expired; sign in again";
             LoginError::not_admitted("unknown or old sign-in", reason)
         })
     }
 
-    async fn admit_by_code(
+    async fn verify_auth_code(
         &self,
         (mounted, config): (&Mounted, JwtConfig),
         role: &JwtRole,
-        begun: &Begun,
-        brought: SignedOn<'_>,
+        pending: &PendingSignOn,
+        callback: SignedOn<'_>,
     ) -> Result<Subject, LoginError> {
         // The role may have changed since the sign-in started.
-        check_redirect(role, &begun.redirect_uri)?;
+        check_redirect(role, &pending.redirect_uri)?;
         let client = self.client(mounted, config).await?;
-        if brought.issuer.is_some_and(|issuer| issuer != client.issuer.issuer) {
+        if callback.issuer.is_some_and(|issuer| issuer != client.issuer.issuer) {
             return Err(refused(&ClaimRefusal::Issuer));
         }
-        let secrets = Secrets::of(&self.grants, brought.state)?;
-        let tokens = self.redeem(&client, &brought.code, &begun.redirect_uri, &secrets.verifier).await?;
+        let secrets = Secrets::of(&self.grants, callback.state)?;
+        let tokens = self.redeem(&client, &callback.code, &pending.redirect_uri, &secrets.verifier).await?;
         let (mut claims, issuer) = self.verified_claims(&client.config, tokens.id_token.expose()).await?;
         id_token::check(&claims, &client.id, &secrets.nonce).map_err(|refusal| refused(&refusal))?;
         if let Some(access_token) = &tokens.access_token
-            && asks_for_more(role, &claims)
-            && let Some(told) = self.told_of_person(&client, access_token).await?
+            && needs_userinfo(role, &claims)
+            && let Some(userinfo) = self.fetch_userinfo(&client, access_token).await?
         {
-            id_token::complete(&mut claims, told).map_err(|refusal| refused(&refusal))?;
+            id_token::complete(&mut claims, userinfo).map_err(|refusal| refused(&refusal))?;
         }
         // The audience was already checked against the client ID, so the role need not bind one.
         let mut role = role.clone();
         if role.bound_audiences.is_empty() {
             role.bound_audiences.push(client.id);
         }
-        self.admit_by_claims(&client.config, &role, issuer.as_deref(), &claims)
+        self.validate_claims(&client.config, &role, issuer.as_deref(), &claims)
     }
 
     async fn client(&self, mounted: &Mounted, config: JwtConfig) -> Result<Client, LoginError> {
         let none =
             || LoginError::UnknownRole("this auth method is not configured for OpenID Connect sign-in");
         let (id, source) = config.client_id.clone().zip(Source::of(&config)).ok_or_else(none)?;
-        let issuer = self.issuer_keys.discovered(&source).await.map_err(no_issuer)?;
+        let issuer = self.issuer_keys.discovered(&source).await.map_err(issuer_unavailable)?;
         let secret = config.client_secret.as_ref();
         let secret = secret.map(|sealed| self.open_text(mounted.name(), sealed)).transpose()?;
         Ok(Client { config, id, secret, issuer })
@@ -168,7 +169,7 @@ impl Logins {
         verifier: &str,
     ) -> Result<Tokens, LoginError> {
         let secret = client.secret.as_ref();
-        let is_in_header = secret.is_some() && client.issuer.takes_secret_in_header();
+        let is_in_header = secret.is_some() && client.issuer.supports_basic_auth();
         let mut form = vec![
             ("grant_type", "authorization_code"),
             ("code", code),
@@ -179,44 +180,48 @@ impl Logins {
             form.push(("client_id", &client.id));
             form.extend(secret.map(|secret| ("client_secret", secret.as_str())));
         }
-        let question = ProviderQuestion {
-            url: client.issuer.token_endpoint().map_err(no_issuer)?,
+        let request = ProviderQuestion {
+            url: client.issuer.token_endpoint().map_err(issuer_unavailable)?,
             ca_pem: client.config.ca_pem.as_deref(),
             authorization: secret.filter(|_| is_in_header).map(|secret| basic(&client.id, secret)),
             form: Some(encoded(&form)),
         };
-        let answer = self.provider.ask(question).await.map_err(|error| match error {
+        let response = self.provider.ask(request).await.map_err(|error| match error {
             ProviderError::Refused => LoginError::not_admitted(
                 "code of a sign-in",
                 "the issuer rejected the authorization code: it may be expired or already used, or the client ID or secret \
                  may be wrong",
             ),
-            other => no_issuer(other),
+            other => issuer_unavailable(other),
         })?;
-        serde_json::from_slice(&answer).map_err(|_| {
-            no_issuer(ProviderError::Unavailable("the token response has no valid id_token".to_owned()))
+        serde_json::from_slice(&response).map_err(|_| {
+            issuer_unavailable(ProviderError::Unavailable(
+                "the token response has no valid id_token".to_owned(),
+            ))
         })
     }
 
-    async fn told_of_person(
+    async fn fetch_userinfo(
         &self,
         client: &Client,
         access_token: &SecretText,
     ) -> Result<Option<Claims>, LoginError> {
-        let Some(url) = client.issuer.userinfo_endpoint().map_err(no_issuer)? else { return Ok(None) };
+        let Some(url) = client.issuer.userinfo_endpoint().map_err(issuer_unavailable)? else {
+            return Ok(None);
+        };
         let authorization = Some(Zeroizing::new(format!("Bearer {}", access_token.expose())));
-        let question =
+        let request =
             ProviderQuestion { url, ca_pem: client.config.ca_pem.as_deref(), authorization, form: None };
-        let told = self.provider.ask(question).await.map_err(no_issuer)?;
+        let userinfo = self.provider.ask(request).await.map_err(issuer_unavailable)?;
         let unreadable =
             || ProviderError::Unavailable("the userinfo response is not a JSON object".to_owned());
-        serde_json::from_slice(&told).map(Some).map_err(|_| no_issuer(unreadable()))
+        serde_json::from_slice(&userinfo).map(Some).map_err(|_| issuer_unavailable(unreadable()))
     }
 }
 
 /// Returns whether the role uses claims that the ID token lacks. Many issuers provide groups and email only through
 /// userinfo.
-fn asks_for_more(role: &JwtRole, claims: &Claims) -> bool {
+fn needs_userinfo(role: &JwtRole, claims: &Claims) -> bool {
     let mut named = [Some(&role.user_claim), role.groups_claim.as_ref()]
         .into_iter()
         .flatten()
@@ -246,6 +251,6 @@ fn refused(refusal: &ClaimRefusal) -> LoginError {
     LoginError::not_admitted(refusal.detail(), refusal.to_string())
 }
 
-fn no_issuer(error: ProviderError) -> LoginError {
+fn issuer_unavailable(error: ProviderError) -> LoginError {
     AppError::unavailable("the request to the issuer failed", error).into()
 }

@@ -29,7 +29,7 @@ use crate::secrets::change::changed_secret;
 use crate::secrets::key_timeout::KeyTimeout;
 
 /// Timeout for one attempt, shorter than the time for which the state considers it running.
-pub(super) const ATTEMPT_WITHIN: Duration = Duration::from_secs(ATTEMPT_MAX.get() * 3 / 4);
+pub(super) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(ATTEMPT_MAX.get() * 3 / 4);
 
 /// The decrypted credentials needed to apply a pending version.
 struct PendingLogin {
@@ -125,7 +125,7 @@ impl RotationDependencies {
     }
 
     /// Waits for in-flight changes. Cancelling an attempt during one could leave a false success in the audit log.
-    pub(crate) async fn no_change_under_way(&self) {
+    pub(crate) async fn wait_for_changes(&self) {
         drop(self.changes.write().await);
     }
 }
@@ -138,21 +138,21 @@ impl Secrets {
         secret: Secret,
         dependencies: &RotationDependencies,
     ) -> Result<(), FailedAttempt> {
-        if self.is_to_be_confirmed(&secret) {
+        if self.needs_verification(&secret) {
             let confirmed = self.confirm(&secret, dependencies).await;
             return confirmed.map_err(|error| FailedAttempt { secret, attempt: None, error });
         }
-        let begun = match self.begin(&secret, dependencies).await {
-            Ok(begun) => begun,
+        let started = match self.begin(&secret, dependencies).await {
+            Ok(started) => started,
             Err(error) => return Err(FailedAttempt { secret, attempt: None, error }),
         };
-        let applied = timeout(ATTEMPT_WITHIN, self.apply(&begun, dependencies)).await;
+        let applied = timeout(ATTEMPT_TIMEOUT, self.apply(&started, dependencies)).await;
         let applied = applied.unwrap_or_else(|_| {
             Err(AttemptError::of(RotationFault::TimedOut, "rotation attempt exceeded its deadline"))
         });
         applied.map_err(|error| {
-            let attempt = begun.pending().map(|pending| pending.attempts);
-            FailedAttempt { secret: begun, attempt, error }
+            let attempt = started.pending().map(|pending| pending.attempts);
+            FailedAttempt { secret: started, attempt, error }
         })
     }
 
@@ -165,35 +165,36 @@ impl Secrets {
             let change = dependencies.changes.read().await;
             let mut audit = dependencies.audit(Action::SecretPrepare, &secret.name);
             let prepared = self.prepare(&self.replica.view(), secret.clone(), &mut audit).await;
-            made_or_taken_back(prepared, &mut audit).await?;
+            retract_on_error(prepared, &mut audit).await?;
             drop(change);
             reached("rotation", "prepared").await;
         }
         let command = BeginAttempt { name: secret.name.clone(), id: secret.id, expected: secret.current };
-        let begun = {
+        let started = {
             let _change = dependencies.changes.read().await;
             let mut audit = dependencies.audit(Action::SecretApply, &secret.name);
-            let begun = self.replica.change(Command::BeginAttempt(command), &mut audit).await;
-            made_or_taken_back(begun.map_err(AttemptError::from), &mut audit).await?
+            let started = self.replica.change(Command::BeginAttempt(command), &mut audit).await;
+            retract_on_error(started.map_err(AttemptError::from), &mut audit).await?
         };
         reached("rotation", "begun").await;
-        Ok(pending_secret(begun)?)
+        Ok(pending_secret(started)?)
     }
 
-    async fn apply(&self, begun: &Secret, dependencies: &RotationDependencies) -> Result<(), AttemptError> {
-        let (Some(target), Some(attempt)) = (&begun.target, begun.pending().map(|pending| pending.attempts))
+    async fn apply(&self, started: &Secret, dependencies: &RotationDependencies) -> Result<(), AttemptError> {
+        let (Some(target), Some(attempt)) =
+            (&started.target, started.pending().map(|pending| pending.attempts))
         else {
             return Err(AttemptError::of(RotationFault::Internal, "nothing to apply"));
         };
-        let PendingLogin { login, role, password } = self.open_pending(begun, target).await?;
+        let PendingLogin { login, role, password } = self.open_pending(started, target).await?;
         // An earlier attempt may already have changed the password in the database.
         let before = match attempt {
             ..=1 => Ok(Proof::Refused),
             _ => dependencies.target.prove(target, &role, &password).await,
         };
         if before != Ok(Proof::Accepted) {
-            let applied = self.apply_as(begun, target, dependencies, (&login, &role, &password)).await;
-            applied.map_err(|fault| told_apart(fault, before.err()))?;
+            let applied = self.apply_as(started, target, dependencies, (&login, &role, &password)).await;
+            applied.map_err(|fault| most_specific_error(fault, before.err()))?;
             reached("rotation", "applied").await;
             if dependencies.target.prove(target, &role, &password).await? == Proof::Refused {
                 return Err(AttemptError::of(
@@ -203,33 +204,33 @@ impl Secrets {
             }
         }
         reached("rotation", "proved").await;
-        self.promote(begun, attempt, dependencies).await?;
+        self.promote(started, attempt, dependencies).await?;
         reached("rotation", "promoted").await;
         Ok(())
     }
 
     async fn promote(
         &self,
-        begun: &Secret,
+        started: &Secret,
         attempt: u32,
         dependencies: &RotationDependencies,
     ) -> Result<(), AttemptError> {
         let command =
-            PromoteVersion { name: begun.name.clone(), id: begun.id, expected: begun.current, attempt };
+            PromoteVersion { name: started.name.clone(), id: started.id, expected: started.current, attempt };
         let _change = dependencies.changes.read().await;
-        let mut audit = dependencies.audit(Action::SecretRotate, &begun.name);
+        let mut audit = dependencies.audit(Action::SecretRotate, &started.name);
         let promoted = self.replica.change(Command::PromoteVersion(command), &mut audit).await;
-        changed_secret(made_or_taken_back(promoted.map_err(AttemptError::from), &mut audit).await?)?;
+        changed_secret(retract_on_error(promoted.map_err(AttemptError::from), &mut audit).await?)?;
         Ok(())
     }
 
-    async fn open_pending(&self, begun: &Secret, target: &Target) -> Result<PendingLogin, AttemptError> {
+    async fn open_pending(&self, started: &Secret, target: &Target) -> Result<PendingLogin, AttemptError> {
         let view = self.replica.view();
-        let wait = KeyTimeout::begin();
-        let number = begun.current.next();
-        let (username, password) = wait.of(self.open_login(&view, begun, number)).await?;
-        let role = role_of(target, &username)?;
-        let login = self.login(&view, begun, target, wait).await?;
+        let kms_timeout = KeyTimeout::begin();
+        let number = started.current.next();
+        let (username, password) = kms_timeout.of(self.open_login(&view, started, number)).await?;
+        let role = database_role(target, &username)?;
+        let login = self.login(&view, started, target, kms_timeout).await?;
         Ok(PendingLogin { login, role, password })
     }
 
@@ -237,21 +238,22 @@ impl Secrets {
     async fn login(
         &self,
         view: &View,
-        begun: &Secret,
+        started: &Secret,
         target: &Target,
-        wait: KeyTimeout,
+        kms_timeout: KeyTimeout,
     ) -> Result<Login, AttemptError> {
         let Some(name) = &target.login_secret else {
-            let (username, password) = wait.of(self.open_login(view, begun, begun.current)).await?;
-            return Ok(Login { username: role_of(target, &username)?, password });
+            let (username, password) =
+                kms_timeout.of(self.open_login(view, started, started.current)).await?;
+            return Ok(Login { username: database_role(target, &username)?, password });
         };
-        let unfit = || AttemptError::of(RotationFault::LoginSecret, name);
-        let secret = secrets::get(&**view, name).map_err(AppError::from)?.ok_or_else(unfit)?;
-        match wait.of(self.open_current(view, secret)).await?.material {
+        let invalid = || AttemptError::of(RotationFault::LoginSecret, name);
+        let secret = secrets::get(&**view, name).map_err(AppError::from)?.ok_or_else(invalid)?;
+        match kms_timeout.of(self.open_current(view, secret)).await?.material {
             Material::UserPass { username, password } => {
                 Ok(Login { username: identifier(&username)?, password })
             }
-            Material::Opaque(_) | Material::Map(_) => Err(unfit()),
+            Material::Opaque(_) | Material::Map(_) => Err(invalid()),
         }
     }
 
@@ -273,16 +275,16 @@ impl Secrets {
 }
 
 /// If the change failed, appends an audit record that retracts the earlier success record.
-pub(super) async fn made_or_taken_back<T>(
-    made: Result<T, AttemptError>,
+pub(super) async fn retract_on_error<T>(
+    result: Result<T, AttemptError>,
     audit: &mut AuditContext,
 ) -> Result<T, AttemptError> {
-    if let Err(error) = &made
+    if let Err(error) = &result
         && let Err(error) = audit.take_back(error.outcome()).await
     {
         tracing::error!("rotation: {error}");
     }
-    made
+    result
 }
 
 /// Returns the next version's username. With alternating roles, this is the role that is not in use.
@@ -297,7 +299,7 @@ pub(super) fn next_username(secret: &Secret, current: Plaintext) -> Plaintext {
 }
 
 /// If the login was refused, prefers the earlier probe's error: the new password may already be in place.
-fn told_apart(fault: DatabaseError, before: Option<DatabaseError>) -> DatabaseError {
+fn most_specific_error(fault: DatabaseError, before: Option<DatabaseError>) -> DatabaseError {
     match before {
         Some(unproved) if fault.fault == RotationFault::LoginRefused => unproved,
         _ => fault,
@@ -305,7 +307,10 @@ fn told_apart(fault: DatabaseError, before: Option<DatabaseError>) -> DatabaseEr
 }
 
 /// Returns the database role whose password is rotated.
-pub(super) fn role_of(target: &Target, username: &Plaintext) -> Result<DatabaseIdentifier, AttemptError> {
+pub(super) fn database_role(
+    target: &Target,
+    username: &Plaintext,
+) -> Result<DatabaseIdentifier, AttemptError> {
     match &target.roles {
         TargetRoles::One(role) => Ok(role.clone()),
         TargetRoles::Username | TargetRoles::Alternating(..) => identifier(username),
@@ -313,7 +318,7 @@ pub(super) fn role_of(target: &Target, username: &Plaintext) -> Result<DatabaseI
 }
 
 fn identifier(username: &Plaintext) -> Result<DatabaseIdentifier, AttemptError> {
-    let unfit = |what: &str| AttemptError::of(RotationFault::Username, what);
-    let text = std::str::from_utf8(username.expose()).map_err(|_| unfit("not UTF-8"))?;
-    DatabaseIdentifier::parse(text).map_err(|error| unfit(&error.to_string()))
+    let invalid = |what: &str| AttemptError::of(RotationFault::Username, what);
+    let text = std::str::from_utf8(username.expose()).map_err(|_| invalid("not UTF-8"))?;
+    DatabaseIdentifier::parse(text).map_err(|error| invalid(&error.to_string()))
 }

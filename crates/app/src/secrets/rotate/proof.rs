@@ -11,13 +11,13 @@ use hyperion_vault_crypto::Plaintext;
 use hyperion_vault_target::{DatabaseError, Login, Proof};
 use tokio::time::timeout;
 
-use super::attempt::{ATTEMPT_WITHIN, AttemptError, RotationDependencies, made_or_taken_back, role_of};
+use super::attempt::{ATTEMPT_TIMEOUT, AttemptError, RotationDependencies, database_role, retract_on_error};
 use crate::secrets::Secrets;
 use crate::secrets::key_timeout::KeyTimeout;
 
 impl Secrets {
     /// Returns whether the current version only needs a test login. A secret that is due is rotated instead.
-    pub(super) fn is_to_be_confirmed(&self, secret: &Secret) -> bool {
+    pub(super) fn needs_verification(&self, secret: &Secret) -> bool {
         let now = self.replica.now(&self.replica.view()).unwrap_or_default();
         let is_due = secret.next_rotation_at.is_none_or(|at| at <= now);
         secret.pending().is_none() && !secret.fallbacks().is_empty() && !is_due
@@ -29,7 +29,7 @@ impl Secrets {
         secret: &Secret,
         dependencies: &RotationDependencies,
     ) -> Result<(), AttemptError> {
-        let proved = timeout(ATTEMPT_WITHIN, self.prove_current(secret, dependencies)).await;
+        let proved = timeout(ATTEMPT_TIMEOUT, self.verify_current(secret, dependencies)).await;
         match proved.unwrap_or_else(|_| {
             Err(AttemptError::of(RotationFault::TimedOut, "password verification exceeded its deadline"))
         })? {
@@ -43,11 +43,11 @@ impl Secrets {
         let _change = dependencies.changes.read().await;
         let mut audit = dependencies.audit(Action::SecretConfirm, &secret.name);
         let confirmed = self.replica.change(Command::ConfirmVersion(command), &mut audit).await;
-        made_or_taken_back(confirmed.map_err(AttemptError::from), &mut audit).await?;
+        retract_on_error(confirmed.map_err(AttemptError::from), &mut audit).await?;
         Ok(())
     }
 
-    async fn prove_current(
+    async fn verify_current(
         &self,
         secret: &Secret,
         dependencies: &RotationDependencies,
@@ -59,29 +59,29 @@ impl Secrets {
         let opened = self.open_login(&view, secret, secret.current);
         let (username, password) = KeyTimeout::begin().of(opened).await?;
         drop(view);
-        Ok(dependencies.target.prove(target, &role_of(target, &username)?, &password).await?)
+        Ok(dependencies.target.prove(target, &database_role(target, &username)?, &password).await?)
     }
 
     /// Sets the role's new password. If the secret's own login is refused, tries its fallback versions, newest first.
     pub(super) async fn apply_as(
         &self,
-        begun: &Secret,
+        started: &Secret,
         target: &Target,
         dependencies: &RotationDependencies,
         (login, role, password): (&Login, &DatabaseIdentifier, &Plaintext),
     ) -> Result<(), DatabaseError> {
         let mut applied = dependencies.target.apply(target, login, role, password).await;
-        let fallbacks = if target.login_secret.is_none() { begun.fallbacks() } else { &[] };
+        let fallbacks = if target.login_secret.is_none() { started.fallbacks() } else { &[] };
         for number in fallbacks.iter().rev() {
             if !applied.as_ref().is_err_and(|fault| fault.fault == RotationFault::LoginRefused) {
                 break;
             }
             let view = self.replica.view();
             // If decryption fails, report the login error. The next attempt retries.
-            let opened = KeyTimeout::begin().of(self.open_login(&view, begun, *number)).await;
+            let opened = KeyTimeout::begin().of(self.open_login(&view, started, *number)).await;
             drop(view);
             let Ok((username, known)) = opened else { break };
-            let Ok(username) = role_of(target, &username) else { break };
+            let Ok(username) = database_role(target, &username) else { break };
             applied =
                 dependencies.target.apply(target, &Login { username, password: known }, role, password).await;
         }

@@ -17,14 +17,14 @@ use crate::error::AppError;
 use crate::ports::View;
 use crate::replica::ChangeError;
 use crate::secrets::key_timeout::KeyTimeout;
-use crate::secrets::{CHANGE_RETRIED_FOR, ExpectedVersion, OpenedSecret, Secrets};
+use crate::secrets::{CONFLICT_RETRY_TIMEOUT, ExpectedVersion, OpenedSecret, Secrets};
 
 /// Keeps the total response time below 30 seconds.
-const ANSWER_WITHIN: Duration = Duration::from_secs(25);
-const LOOK_INTERVAL: Duration = Duration::from_millis(25);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(25);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// The error returned if a concurrent change replaced the new password.
-const OVERTAKEN: &str = "the password was changed concurrently; read the secret, or rotate it again";
+const SUPERSEDED: &str = "the password was changed concurrently; read the secret, or rotate it again";
 
 /// A secret with a pending version. The nonce distinguishes it from other versions with the same number.
 pub(super) struct Prepared {
@@ -53,15 +53,16 @@ impl Secrets {
             return Err(AppError::Conflict(message.to_owned()));
         }
         let name = permit.name_for(Action::Rotate)?;
-        let give_up_at = Instant::now() + CHANGE_RETRIED_FOR;
-        while Instant::now() < give_up_at {
-            let (view, secret) = self.replica.consult(|view| rotatable(view, name, expected_version)).await?;
-            let asked = match secret.pending() {
+        let deadline = Instant::now() + CONFLICT_RETRY_TIMEOUT;
+        while Instant::now() < deadline {
+            let (view, secret) =
+                self.replica.check_state(|view| rotatable(view, name, expected_version)).await?;
+            let result = match secret.pending() {
                 Some(_) => self.hasten(&view, &secret, audit).await,
                 None => self.prepare(&view, secret, audit).await,
             };
-            match asked {
-                Ok(prepared) => return self.outcome_of(&prepared).await,
+            match result {
+                Ok(prepared) => return self.wait_for_rotation(&prepared).await,
                 Err(ChangeError::Refused(Refusal::RotationPending | Refusal::NothingPending)) => {}
                 Err(error) if error.is_race() => {}
                 Err(other) => return Err(other.into()),
@@ -93,9 +94,9 @@ impl Secrets {
         secret: Secret,
         audit: &mut AuditContext,
     ) -> Result<Prepared, E> {
-        let wait = KeyTimeout::begin();
-        let _lock = wait.lock(&self.replica, &secret.name).await?;
-        let (_, sealed) = wait.of(self.seal_rotated(view, &secret)).await?;
+        let kms_timeout = KeyTimeout::begin();
+        let _lock = kms_timeout.lock(&self.replica, &secret.name).await?;
+        let (_, sealed) = kms_timeout.of(self.seal_rotated(view, &secret)).await?;
         let nonce = sealed.nonce;
         let command = PrepareRotation {
             name: secret.name,
@@ -114,14 +115,14 @@ impl Secrets {
         secret: Secret,
         nonce: [u8; 24],
     ) -> Result<OpenedSecret, AppError> {
-        self.outcome_of(&Prepared { secret, nonce }).await
+        self.wait_for_rotation(&Prepared { secret, nonce }).await
     }
 
     /// Polls the local state until the pending version is promoted or another attempt fails.
-    async fn outcome_of(&self, prepared: &Prepared) -> Result<OpenedSecret, AppError> {
+    async fn wait_for_rotation(&self, prepared: &Prepared) -> Result<OpenedSecret, AppError> {
         let pending = &prepared.secret;
         let failures = |secret: &Secret| secret.rotation.as_ref().map_or(0, |rotation| rotation.failures);
-        let until = Instant::now() + ANSWER_WITHIN;
+        let until = Instant::now() + RESPONSE_TIMEOUT;
         loop {
             let view = self.replica.view();
             let found = secrets::get(&*view, &pending.name)?;
@@ -129,11 +130,11 @@ impl Secrets {
             if secret.current > pending.current {
                 return match prepared.is_current(&view, &secret)? {
                     true => self.open_current(&view, secret).await,
-                    false => Err(AppError::Conflict(OVERTAKEN.to_owned())),
+                    false => Err(AppError::Conflict(SUPERSEDED.to_owned())),
                 };
             }
             if failures(&secret) > failures(pending) {
-                return Err(not_in_place(&secret));
+                return Err(rotation_failed(&secret));
             }
             if Instant::now() >= until {
                 let message =
@@ -141,12 +142,12 @@ impl Secrets {
                 return Err(AppError::unavailable(message, "timed out waiting for the rotation attempt"));
             }
             drop(view);
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
 
-fn not_in_place(secret: &Secret) -> AppError {
+fn rotation_failed(secret: &Secret) -> AppError {
     let fault = secret.rotation.as_ref().and_then(|rotation| rotation.last_fault);
     let why = fault.map_or("", RotationFault::message);
     let message = format!("the rotation failed and will be retried: {why}");

@@ -7,7 +7,7 @@ use hyperion_vault_backoff::Backoff;
 use tokio::time::{Instant, sleep_until};
 
 /// Backoff while the KMS is unavailable.
-const PAUSES: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
 /// Consecutive backoffs before the pass gives up, about three minutes in total.
 const PAUSES_MAX: u32 = 10;
 /// Consecutive rejections before the pass gives up. This many indicate a problem beyond individual versions.
@@ -28,17 +28,17 @@ impl RateLimit {
     }
 
     /// Waits for the next slot. If cancelled, the slot goes unused.
-    pub(super) async fn turn(&self) {
+    pub(super) async fn next_slot(&self) {
         if !self.interval.is_zero() {
-            sleep_until(self.take_turn()).await;
+            sleep_until(self.reserve_slot()).await;
         }
     }
 
-    fn take_turn(&self) -> Instant {
+    fn reserve_slot(&self) -> Instant {
         let mut next = lock(&self.next);
-        let turn = Instant::now().max(*next);
-        *next = turn + self.interval;
-        turn
+        let next_slot = Instant::now().max(*next);
+        *next = next_slot + self.interval;
+        next_slot
     }
 }
 
@@ -63,7 +63,7 @@ impl FailureTracker {
             return None;
         }
         streak.pauses = streak.pauses.saturating_add(1);
-        let pause = PAUSES.pause(streak.pauses);
+        let pause = BACKOFF.pause(streak.pauses);
         streak.pause_ends = Some(now + pause);
         Some(pause)
     }
@@ -87,7 +87,7 @@ impl FailureTracker {
     }
 
     /// Returns whether the pass should give up.
-    pub(super) fn are_too_many(&self) -> bool {
+    pub(super) fn limit_reached(&self) -> bool {
         let streak = lock(&self.0);
         streak.pauses > PAUSES_MAX || streak.refusals >= REFUSALS_MAX
     }
@@ -103,27 +103,27 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn spaces_calls_evenly() {
-        let begun = Instant::now();
+        let started = Instant::now();
         let rate = RateLimit::new(Some(10));
-        futures::future::join_all((0..21).map(|_| rate.turn())).await;
-        assert_eq!(begun.elapsed(), Duration::from_secs(2));
+        futures::future::join_all((0..21).map(|_| rate.next_slot())).await;
+        assert_eq!(started.elapsed(), Duration::from_secs(2));
     }
 
     #[tokio::test(start_paused = true)]
     async fn does_not_burst_after_idle() {
         let rate = RateLimit::new(Some(10));
         tokio::time::sleep(Duration::from_secs(60)).await;
-        let begun = Instant::now();
-        futures::future::join_all((0..11).map(|_| rate.turn())).await;
-        assert_eq!(begun.elapsed(), Duration::from_secs(1));
+        let started = Instant::now();
+        futures::future::join_all((0..11).map(|_| rate.next_slot())).await;
+        assert_eq!(started.elapsed(), Duration::from_secs(1));
     }
 
     #[tokio::test(start_paused = true)]
     async fn unlimited_rate_never_waits() {
-        let begun = Instant::now();
+        let started = Instant::now();
         let rate = RateLimit::new(None);
-        futures::future::join_all((0..1_000).map(|_| rate.turn())).await;
-        assert_eq!(begun.elapsed(), Duration::ZERO);
+        futures::future::join_all((0..1_000).map(|_| rate.next_slot())).await;
+        assert_eq!(started.elapsed(), Duration::ZERO);
     }
 
     #[tokio::test(start_paused = true)]
@@ -133,27 +133,27 @@ mod tests {
             // Eight concurrent failures trigger one backoff.
             let begun_by: Vec<_> = (0..8).filter_map(|_| failures.outage()).collect();
             assert_eq!(begun_by.len(), 1);
-            if failures.are_too_many() {
+            if failures.limit_reached() {
                 break;
             }
-            let begun = Instant::now();
+            let started = Instant::now();
             failures.pause().await;
-            pauses.push(begun.elapsed().as_secs());
+            pauses.push(started.elapsed().as_secs());
         }
         assert_eq!(pauses, [1, 2, 4, 8, 16, 30, 30, 30, 30, 30]);
         failures.success();
-        assert!(!failures.are_too_many());
+        assert!(!failures.limit_reached());
     }
 
     #[test]
     fn counts_only_consecutive_rejections() {
         let failures = FailureTracker::default();
         (1..REFUSALS_MAX).for_each(|_| failures.refusal());
-        assert!(!failures.are_too_many());
+        assert!(!failures.limit_reached());
         failures.success();
         (1..REFUSALS_MAX).for_each(|_| failures.refusal());
-        assert!(!failures.are_too_many());
+        assert!(!failures.limit_reached());
         failures.refusal();
-        assert!(failures.are_too_many());
+        assert!(failures.limit_reached());
     }
 }

@@ -24,13 +24,13 @@ use crate::error::AppError;
 use crate::replica::Replica;
 
 /// Enough concurrent KMS calls to hide latency without slowing client requests.
-const CALLS_AT_ONCE: usize = 8;
+const CONCURRENT_CALLS: usize = 8;
 /// Results within this window are replicated in one command.
-const GATHER: Duration = Duration::from_secs(1);
+const BATCH_WINDOW: Duration = Duration::from_secs(1);
 /// How often a waiting pass checks that this node is still the leader.
-const LOOK_INTERVAL: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Maximum failures logged per pass. Further failures are only counted.
-const NAMED_FAILURES_MAX: u32 = 100;
+const LOGGED_FAILURES_MAX: u32 = 100;
 
 /// A pass running on the leader.
 pub(super) struct Pass<'a> {
@@ -42,7 +42,7 @@ pub(super) struct Pass<'a> {
     pub(super) rate: RateLimit,
     pub(super) failures: FailureTracker,
     /// Failure count, used to limit logging.
-    pub(super) named: AtomicU32,
+    pub(super) failure_count: AtomicU32,
 }
 
 /// The reason this node stopped running a pass.
@@ -84,7 +84,7 @@ struct Batch {
 impl Pass<'_> {
     pub(super) async fn run(&self) -> Result<PassEnd, AppError> {
         let mut last = None;
-        while !self.failures.are_too_many() {
+        while !self.failures.limit_reached() {
             let page = wraps::pending(&*self.replica.view(), &self.target, last.as_ref(), COMMAND_ITEMS_MAX)?;
             if page.is_empty() {
                 return self.rewrap_integrity_key().await;
@@ -101,7 +101,7 @@ impl Pass<'_> {
     /// Rewraps each version in the page and replicates the results.
     async fn sweep(&self, page: Vec<Wrap>) -> Result<PassEnd, AppError> {
         let tries = stream::iter(page).map(|wrap| self.rewrap_version(wrap));
-        let mut tried = pin!(tries.buffer_unordered(CALLS_AT_ONCE));
+        let mut tried = pin!(tries.buffer_unordered(CONCURRENT_CALLS));
         loop {
             let gathered = self.unless_interrupted(gather(&mut tried)).await;
             let Some(batch) = gathered else { return Ok(PassEnd::Interrupted) };
@@ -121,7 +121,7 @@ impl Pass<'_> {
             Ok(Some(version)) => version.sealed,
             Ok(None) => return VersionOutcome::Gone,
             Err(fault) => {
-                self.note_refusal(&of, &fault);
+                self.record_rejection(&of, &fault);
                 return VersionOutcome::Failed;
             }
         };
@@ -163,8 +163,8 @@ impl Pass<'_> {
     ) -> Result<RewrappedKey, NotRewrapped> {
         loop {
             self.failures.pause().await;
-            self.rate.turn().await;
-            if !self.goes_on() || self.failures.are_too_many() {
+            self.rate.next_slot().await;
+            if !self.should_continue() || self.failures.limit_reached() {
                 return Err(NotRewrapped::Skipped);
             }
             match self.keys.rewrap_data_key(wrapped, context).await {
@@ -178,17 +178,17 @@ impl Pass<'_> {
                         "this node uses master key {}, but the pass targets {}; configure the same key on all nodes",
                         key.key_id, self.target.kms_key_id
                     );
-                    self.note_refusal(of, &error);
+                    self.record_rejection(of, &error);
                     return Err(NotRewrapped::Failed);
                 }
                 Err(error @ KmsError::Unavailable { .. }) => {
-                    self.note_outage(&error);
-                    if self.failures.are_too_many() {
+                    self.record_outage(&error);
+                    if self.failures.limit_reached() {
                         return Err(NotRewrapped::Failed);
                     }
                 }
                 Err(error) => {
-                    self.note_refusal(of, &error);
+                    self.record_rejection(of, &error);
                     return Err(NotRewrapped::Failed);
                 }
             }
@@ -208,14 +208,14 @@ impl Pass<'_> {
         }
     }
 
-    fn note_refusal(&self, of: &dyn Display, error: &dyn Display) {
+    fn record_rejection(&self, of: &dyn Display, error: &dyn Display) {
         self.failures.refusal();
-        if self.named.fetch_add(1, Ordering::Relaxed) < NAMED_FAILURES_MAX {
+        if self.failure_count.fetch_add(1, Ordering::Relaxed) < LOGGED_FAILURES_MAX {
             tracing::error!(pass = self.number, "failed to rewrap the data key of {of}: {error}");
         }
     }
 
-    fn note_outage(&self, error: &KmsError) {
+    fn record_outage(&self, error: &KmsError) {
         if let Some(pause) = self.failures.outage() {
             tracing::warn!(
                 pass = self.number,
@@ -225,15 +225,15 @@ impl Pass<'_> {
         }
     }
 
-    fn goes_on(&self) -> bool {
+    fn should_continue(&self) -> bool {
         self.replica.is_leader() && !self.stop.is_cancelled()
     }
 
     /// Runs `work`. Returns `None` if this node loses leadership or shuts down.
     async fn unless_interrupted<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         let interrupted = async {
-            while self.goes_on() {
-                self.stop.run_until_cancelled(sleep(LOOK_INTERVAL)).await;
+            while self.should_continue() {
+                self.stop.run_until_cancelled(sleep(POLL_INTERVAL)).await;
             }
         };
         let done = tokio::select! {
@@ -242,14 +242,14 @@ impl Pass<'_> {
             done = work => Some(done),
         };
         // The work may have finished early because leadership was lost between polls.
-        done.filter(|_| self.goes_on())
+        done.filter(|_| self.should_continue())
     }
 }
 
-/// Collects the results that arrive within [`GATHER`].
+/// Collects the results that arrive within [`BATCH_WINDOW`].
 async fn gather(tried: &mut (impl Stream<Item = VersionOutcome> + Unpin)) -> Batch {
     let mut batch = Batch::default();
-    let until = Instant::now() + GATHER;
+    let until = Instant::now() + BATCH_WINDOW;
     while let Ok(next) = timeout_at(until, tried.next()).await {
         match next {
             Some(tried) => batch.add(tried),

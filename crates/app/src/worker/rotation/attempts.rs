@@ -23,11 +23,11 @@ use crate::replica::Replica;
 use crate::secrets::{AttemptError, FailedAttempt, RotationDependencies, Secrets};
 
 /// Each running attempt holds up to two database connections.
-const ATTEMPTS_AT_ONCE: usize = 16;
+const CONCURRENT_ATTEMPTS: usize = 16;
 /// Maximum queued attempts. Other due secrets are picked up in a later round.
 const ATTEMPTS_WAITING_MAX: usize = 256;
 /// How often an attempt checks leadership. Well below the heartbeat interval.
-const LEADERSHIP_LOOK: Duration = Duration::from_millis(25);
+const LEADERSHIP_POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// The rotation attempts running on this node.
 pub struct RotationAttempts {
@@ -60,7 +60,7 @@ impl RotationAttempts {
             metrics,
             entropy,
             stop,
-            slots: Semaphore::new(ATTEMPTS_AT_ONCE),
+            slots: Semaphore::new(CONCURRENT_ATTEMPTS),
             running: Mutex::default(),
             failing: FailingSecrets::default(),
         }
@@ -70,27 +70,28 @@ impl RotationAttempts {
     /// attempt is cancelled between state changes and the next leader resumes it.
     pub(super) fn start(self: Arc<Self>, secret: Secret) {
         let mut running = self.running();
-        if running.len() >= ATTEMPTS_AT_ONCE + ATTEMPTS_WAITING_MAX || !running.insert(secret.name.clone()) {
+        if running.len() >= CONCURRENT_ATTEMPTS + ATTEMPTS_WAITING_MAX || !running.insert(secret.name.clone())
+        {
             return;
         }
         drop(running);
         tokio::spawn(async move {
             let _running = Running { attempts: &self, name: secret.name.clone() };
             tokio::select! {
-                () = self.make(secret) => {}
-                () = self.is_not_ours() => {}
+                () = self.run_attempt(secret) => {}
+                () = self.interrupted() => {}
             }
         });
     }
 
-    async fn make(&self, secret: Secret) {
+    async fn run_attempt(&self, secret: Secret) {
         // The semaphore is never closed.
         let Ok(_slot) = self.slots.acquire().await else { return };
-        let Some(secret) = self.as_it_is_now(secret) else { return };
+        let Some(secret) = self.reload_if_due(secret) else { return };
         let name = secret.name.clone();
-        let made = self.secrets.attempt(secret, &self.dependencies).await;
-        self.metrics.rotation(made.is_ok());
-        match made {
+        let result = self.secrets.attempt(secret, &self.dependencies).await;
+        self.metrics.rotation(result.is_ok());
+        match result {
             Ok(()) => self.succeeded(&name),
             Err(failed) => {
                 let mut audit = self.dependencies.audit(Action::SecretRotate, &name);
@@ -100,18 +101,18 @@ impl RotationAttempts {
     }
 
     /// Reloads the secret, which may have been changed or rescheduled while the attempt was queued.
-    fn as_it_is_now(&self, secret: Secret) -> Option<Secret> {
+    fn reload_if_due(&self, secret: Secret) -> Option<Secret> {
         let view = self.replica.view();
         let (found, now) = (secrets::get(&*view, &secret.name).ok()??, self.replica.now(&view).ok()?);
         let is_due = found.due_at().is_some_and(|at| at <= now);
         (found.id == secret.id && found.target.is_some() && is_due).then_some(found)
     }
 
-    async fn is_not_ours(&self) {
+    async fn interrupted(&self) {
         while self.replica.is_leader() && !self.stop.is_cancelled() {
-            tokio::time::sleep(LEADERSHIP_LOOK).await;
+            tokio::time::sleep(LEADERSHIP_POLL_INTERVAL).await;
         }
-        self.dependencies.no_change_under_way().await;
+        self.dependencies.wait_for_changes().await;
     }
 
     pub(super) fn not_before(&self, name: &SecretName) -> Timestamp {
@@ -132,14 +133,14 @@ impl RotationAttempts {
         if let Err(error) = audit.finish(Completion { status: None, outcome: error.outcome() }).await {
             tracing::error!("rotation: {error}");
         }
-        if let Err(unnoted) = self.note(&secret, attempt, &error).await {
-            tracing::warn!(secret = %secret.name, "failed to record the rotation failure: {unnoted}");
+        if let Err(record_error) = self.record_failure(&secret, attempt, &error).await {
+            tracing::warn!(secret = %secret.name, "failed to record the rotation failure: {record_error}");
             let now = self.replica.now(&self.replica.view()).unwrap_or_default();
             self.failing.failed(&secret.name, now);
         }
     }
 
-    async fn note(
+    async fn record_failure(
         &self,
         secret: &Secret,
         attempt: Option<u32>,

@@ -11,7 +11,7 @@ use hyperion_vault_core::time::{Seconds, Timestamp};
 
 /// Maximum secrets tracked. Any others are retried in every round.
 const FAILING_MAX: usize = 65_536;
-const PAUSES: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(300));
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(300));
 
 /// The failure count and next retry time of each secret.
 #[derive(Default)]
@@ -34,7 +34,7 @@ impl FailingSecrets {
             return;
         }
         let failures = failing.get(name).map_or(1, |(failures, _)| failures.saturating_add(1));
-        let not_before = now.plus(Seconds::new(PAUSES.pause(failures).as_secs()));
+        let not_before = now.plus(Seconds::new(BACKOFF.pause(failures).as_secs()));
         failing.insert(name.clone(), (failures, not_before));
     }
 

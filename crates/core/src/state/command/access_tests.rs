@@ -145,7 +145,7 @@ impl Vault {
     }
 
     fn counts(&self, token: Accessor) -> bool {
-        self.authenticate(fingerprint_of(token)).is_ok()
+        self.authenticate(fingerprint_for(token)).is_ok()
     }
 
     /// The rows of policies, logins and their tokens.
@@ -161,8 +161,8 @@ impl Vault {
 
     /// Returns the logical rows.
     fn seen(&self) -> Table {
-        let bank = Slot::in_use(&self.rows).unwrap();
-        bank.seen(self.rows.clone().into_iter().collect()).into_iter().collect()
+        let active_slot = Slot::in_use(&self.rows).unwrap();
+        active_slot.seen(self.rows.clone().into_iter().collect()).into_iter().collect()
     }
 }
 
@@ -171,7 +171,7 @@ fn accessor(byte: u8) -> Accessor {
 }
 
 /// Derives a test token's fingerprint from its accessor.
-fn fingerprint_of(accessor: Accessor) -> TokenFingerprint {
+fn fingerprint_for(accessor: Accessor) -> TokenFingerprint {
     TokenFingerprint::of(accessor.as_bytes())
 }
 
@@ -183,7 +183,7 @@ fn text(text: &str) -> TokenText {
 fn grant(accessor: Accessor) -> TokenGrant {
     TokenGrant {
         accessor,
-        fingerprint: fingerprint_of(accessor),
+        fingerprint: fingerprint_for(accessor),
         policies: PolicyNames::new(["app", "default"].map(policy_name)).unwrap(),
         roles: vec![],
         created_at: Timestamp::from_unix_ms(1_000_000),

@@ -17,7 +17,7 @@ pub struct AnchorAuditHead {
     pub hash: [u8; 32],
     /// Whether this starts a new trail instead of continuing from the last anchored head.
     #[n(3)]
-    pub begins_anew: bool,
+    pub starts_new_trail: bool,
     /// Sequence number of the oldest record that the node will retain. The node prunes only after this command is
     /// applied, so a trail that starts later has been tampered with. Older builds omit this field.
     #[n(4)]
@@ -37,7 +37,7 @@ impl AnchorAuditHead {
                 audit_heads::put(rows, &newest)?;
                 return Ok(Effect::Done.outcome());
             }
-            Some(newest) if self.begins_anew => newest.trail.saturating_add(1),
+            Some(newest) if self.starts_new_trail => newest.trail.saturating_add(1),
             Some(newest) if newest.seq >= self.seq => return Ok(Refusal::AuditHeadPassed.outcome()),
             Some(newest) => newest.trail,
             None => 1,
@@ -60,9 +60,9 @@ mod tests {
     struct Heads(BTreeMap<Vec<u8>, Vec<u8>>);
 
     impl Heads {
-        fn anchor(&mut self, node_id: u64, seq: u64, byte: u8, begins_anew: bool) -> Outcome {
+        fn anchor(&mut self, node_id: u64, seq: u64, byte: u8, starts_new_trail: bool) -> Outcome {
             let hash = [byte; 32];
-            self.apply(&AnchorAuditHead { node_id, seq, hash, begins_anew, kept_from: Some(1) })
+            self.apply(&AnchorAuditHead { node_id, seq, hash, starts_new_trail, kept_from: Some(1) })
         }
 
         fn apply(&mut self, command: &AnchorAuditHead) -> Outcome {
@@ -109,7 +109,8 @@ mod tests {
         let mut heads = Heads::default();
         for kept_from in [1, 7] {
             let (hash, kept) = ([1; 32], Some(kept_from));
-            let command = AnchorAuditHead { node_id: 1, seq: 10, hash, begins_anew: false, kept_from: kept };
+            let command =
+                AnchorAuditHead { node_id: 1, seq: 10, hash, starts_new_trail: false, kept_from: kept };
             assert_eq!(heads.apply(&command), Effect::Done.outcome());
             assert_eq!(audit_heads::newest(&heads.0, 1).unwrap().unwrap().begins_by(), kept_from);
         }

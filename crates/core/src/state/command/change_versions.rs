@@ -36,7 +36,7 @@ impl ChangeVersions {
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
         let before = match version_editor::same(rows, &self.name, self.id)? {
-            Ok(secret) if self.takes_from_target(&secret) => return Ok(Refusal::VersionInUse.outcome()),
+            Ok(secret) if self.removes_target_version(&secret) => return Ok(Refusal::VersionInUse.outcome()),
             Ok(secret) => secret,
             Err(refusal) => return Ok(refusal.outcome()),
         };
@@ -54,7 +54,7 @@ impl ChangeVersions {
     }
 
     /// Whether the command would delete or destroy a version that the target database may be using.
-    fn takes_from_target(&self, secret: &Secret) -> bool {
+    fn removes_target_version(&self, secret: &Secret) -> bool {
         let is_in_use =
             |number: &VersionNumber| *number == secret.current || secret.fallbacks().contains(number);
         secret.target.is_some() && self.delete.iter().chain(&self.destroy).any(is_in_use)

@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use super::stage_copy::is_copied;
-use super::undelete_secret::brought_back;
+use super::undelete_secret::resume_schedule;
 use super::{secret_rows, version_editor};
 use crate::history::History;
 use crate::name::SecretName;
@@ -43,11 +43,11 @@ impl FinishCopy {
         now: Timestamp,
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
-        if let Some(there) = secrets::get(rows, &self.to)? {
+        if let Some(existing) = secrets::get(rows, &self.to)? {
             // The command may be retried after a lost response.
-            let is_copy = there.id == self.id;
+            let is_copy = existing.id == self.id;
             return Ok(if is_copy {
-                Effect::Secret(Box::new(there)).outcome()
+                Effect::Secret(Box::new(existing)).outcome()
             } else {
                 Refusal::SecretExists.outcome()
             });
@@ -129,7 +129,7 @@ impl FinishCopy {
         };
         match (self.moves, &source.hidden) {
             (true, None) => moved,
-            (true, Some(_)) => brought_back(moved, now),
+            (true, Some(_)) => resume_schedule(moved, now),
             (false, _) => Secret { created_at: now, rotation: None, ..moved }.scheduled_anew(now),
         }
     }

@@ -25,9 +25,9 @@ type Table = BTreeMap<Vec<u8>, Vec<u8>>;
 const STEPS: usize = 500;
 
 /// A portable, deterministic random number generator (xorshift64*).
-struct Numbers(u64);
+struct Xorshift(u64);
 
-impl Numbers {
+impl Xorshift {
     fn below(&mut self, end: u64) -> u64 {
         self.0 ^= self.0 >> 12;
         self.0 ^= self.0 << 25;
@@ -44,7 +44,7 @@ struct Cluster {
     rows: Table,
     now_ms: u64,
     level: u32,
-    numbers: Numbers,
+    numbers: Xorshift,
     digest: Sha256,
     backup: Vec<ContentRecord>,
     restores: u8,
@@ -56,7 +56,7 @@ impl Cluster {
             rows: Table::new(),
             now_ms: 1_000_000,
             level,
-            numbers: Numbers(0x9e37_79b9_7f4a_7c15 ^ u64::from(level)),
+            numbers: Xorshift(0x9e37_79b9_7f4a_7c15 ^ u64::from(level)),
             digest: Sha256::new(),
             backup: Vec::new(),
             restores: 0,
@@ -110,8 +110,8 @@ impl Cluster {
 
     /// Returns the logical rows.
     fn seen(&self) -> Table {
-        let bank = Slot::in_use(&self.rows).unwrap();
-        bank.seen(self.rows.clone().into_iter().collect()).into_iter().collect()
+        let active_slot = Slot::in_use(&self.rows).unwrap();
+        active_slot.seen(self.rows.clone().into_iter().collect()).into_iter().collect()
     }
 
     fn step(&mut self) {
@@ -241,7 +241,7 @@ fn change(secret: &Secret, choice: u64, mark: u8) -> Command {
         17 => Command::ConfirmVersion(ConfirmVersion { name, id, expected }),
         18 | 19 => {
             let number = secret.adopted_number();
-            Command::AdoptMaterial(AdoptMaterial { change: update(secret, mark | 1), number })
+            Command::AdoptPassword(AdoptPassword { change: update(secret, mark | 1), number })
         }
         _ => Command::UpdateSecret(update(secret, mark)),
     }

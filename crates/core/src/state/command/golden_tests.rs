@@ -43,7 +43,7 @@ fn rejects_unknown_command() {
 #[test]
 fn level_1_encoding_is_stable() {
     let expected = lines(include_str!("../../../tests/vectors/commands_level_1.txt"));
-    let encoded: Vec<String> = one_of_each_of_level_1()
+    let encoded: Vec<String> = level_1_commands()
         .into_iter()
         .map(|command| Proposal { stamp: STAMP, command, origin: None })
         .map(|proposal| hex::encode(proposal.encode().unwrap()))
@@ -104,7 +104,7 @@ fn level_8_encoding_is_stable() {
 #[test]
 fn golden_proposals_round_trip() {
     let level_1 =
-        one_of_each_of_level_1().into_iter().map(|command| Proposal { stamp: STAMP, command, origin: None });
+        level_1_commands().into_iter().map(|command| Proposal { stamp: STAMP, command, origin: None });
     let written: Vec<Proposal> = level_1
         .chain(level_2_additions())
         .chain(level_3_additions())
@@ -134,17 +134,17 @@ fn golden_proposals_round_trip() {
 #[test]
 fn level_1_decoder_skips_origin() {
     #[derive(Debug, PartialEq, Decode)]
-    struct ProposalOfLevel1 {
+    struct Level1Proposal {
         #[n(0)]
         stamp: Timestamp,
         #[n(1)]
         command: Command,
     }
-    for command in one_of_each_of_level_1() {
+    for command in level_1_commands() {
         let bytes =
             Proposal { stamp: STAMP, command: command.clone(), origin: Some(ORIGIN) }.encode().unwrap();
-        let read: ProposalOfLevel1 = minicbor::decode(&bytes).unwrap();
-        assert_eq!(read, ProposalOfLevel1 { stamp: STAMP, command });
+        let read: Level1Proposal = minicbor::decode(&bytes).unwrap();
+        assert_eq!(read, Level1Proposal { stamp: STAMP, command });
     }
 }
 
@@ -185,11 +185,11 @@ fn level_3_additions() -> [Proposal; 5] {
 }
 
 fn level_5_additions() -> Vec<Proposal> {
-    let anchor = |seq, begins_anew, kept_from| AnchorAuditHead {
+    let anchor = |seq, starts_new_trail, kept_from| AnchorAuditHead {
         node_id: 3,
         seq,
         hash: [5; 32],
-        begins_anew,
+        starts_new_trail,
         kept_from,
     };
     let commands = [anchor(300, false, None), anchor(2, true, None), anchor(300, false, Some(17))]
@@ -369,7 +369,7 @@ fn level_8_additions() -> Vec<Proposal> {
         versions_max: None,
     };
     let commands = [
-        Command::AdoptMaterial(AdoptMaterial { change, number: VersionNumber::new(5) }),
+        Command::AdoptPassword(AdoptPassword { change, number: VersionNumber::new(5) }),
         Command::ConfirmVersion(ConfirmVersion { name, id, expected }),
         Command::RecoverAdmin(RecoverAdmin { fingerprint: fingerprint(1), mac: MAC }),
         Command::IssueMarkedToken(IssueMarkedToken { issue }),
@@ -379,7 +379,7 @@ fn level_8_additions() -> Vec<Proposal> {
     commands.into_iter().map(|command| Proposal { stamp: STAMP, command, origin: None }).collect()
 }
 
-fn one_of_each_of_level_1() -> Vec<Command> {
+fn level_1_commands() -> Vec<Command> {
     let (name, id) = (secret_name("db/pw"), SecretId::from_bytes([7; 16]));
     let (role, token) = (RoleName::parse("ops").unwrap(), TokenName::parse("bot").unwrap());
     let rules = vec![Rule { action: Action::Rotate, path: PathPattern::parse("db/*").unwrap() }];

@@ -47,12 +47,12 @@ impl Vault {
         id: SecretId,
         numbers: impl IntoIterator<Item = u64>,
     ) -> Result<Effect, Refusal> {
-        let sealed_anew = |number| {
+        let reseal = |number| {
             let stored = versions::get(&self.rows, &from.name, VersionNumber::new(number)).unwrap().unwrap();
             let sealed = SealedVersion { nonce: [0xcc; 24], ..stored.sealed };
             CopiedVersion { number: VersionNumber::new(number), sealed }
         };
-        let versions = numbers.into_iter().map(sealed_anew).collect();
+        let versions = numbers.into_iter().map(reseal).collect();
         let (source, source_id, to) = (from.name.clone(), from.id, secret_name(to));
         self.run(Command::StageCopy(StageCopy {
             source,
@@ -125,7 +125,7 @@ fn deleted_name_can_be_reused() {
     vault.hide("ab").unwrap();
     assert_eq!(vault.undelete(&hidden[1]), Err(Refusal::SecretExists));
     let of_a = |vault: &Vault, last: Option<&SecretName>| {
-        let found = secrets::deleted_of(&vault.rows, &secret_name("a"), last, 2).unwrap();
+        let found = secrets::deleted_by_name(&vault.rows, &secret_name("a"), last, 2).unwrap();
         found.into_iter().map(|secret| secret.name).collect::<Vec<_>>()
     };
     assert_eq!(

@@ -258,8 +258,8 @@ fn history_fields_require_level_9() {
         UpdateSecret { sealed: Some(large), ..metadata },
     ] {
         assert_eq!(Command::UpdateSecret(new.clone()).level(), HISTORY_SINCE);
-        let adopt = AdoptMaterial { change: new, number: VersionNumber::FIRST };
-        assert_eq!(Command::AdoptMaterial(adopt).level(), HISTORY_SINCE);
+        let adopt = AdoptPassword { change: new, number: VersionNumber::FIRST };
+        assert_eq!(Command::AdoptPassword(adopt).level(), HISTORY_SINCE);
     }
     for record in records() {
         let stage = StageRecords { id: [0; 16], chunk: 0, records: vec![record] };

@@ -151,12 +151,12 @@ impl Vault {
 
     fn set(&mut self, name: &str, change: impl FnOnce(&mut SetHistory)) -> Result<Secret, Refusal> {
         let name = secret_name(name);
-        let there = secrets::get(&self.rows, &name).unwrap();
-        let id = there.as_ref().map_or_else(|| self.new_id(), |secret| secret.id);
+        let existing = secrets::get(&self.rows, &name).unwrap();
+        let id = existing.as_ref().map_or_else(|| self.new_id(), |secret| secret.id);
         let mut set = SetHistory {
             name,
             id,
-            creates: there.is_none(),
+            creates: existing.is_none(),
             versions_max: None,
             requires_check_and_set: None,
             delete_after: None,
@@ -198,7 +198,7 @@ impl Vault {
 
     /// Asserts that the tables are consistent.
     fn check(&self) {
-        let all = secrets::page_of_all(&self.rows, "", None, 1_000).unwrap();
+        let all = secrets::page_all(&self.rows, "", None, 1_000).unwrap();
         let (mut stored, mut expiries) = (0, BTreeSet::new());
         for secret in &all {
             assert_eq!(secret.name.is_hidden(), secret.hidden.is_some());

@@ -27,7 +27,7 @@ impl Command {
         match self {
             Command::CreateSecret(command) => command.needs_history(),
             Command::UpdateSecret(command) => command.needs_history(),
-            Command::AdoptMaterial(command) => command.change.needs_history(),
+            Command::AdoptPassword(command) => command.change.needs_history(),
             Command::RotateSecret(command) => {
                 brings_new(&command.name, &command.sealed, command.author.as_ref())
             }
@@ -88,7 +88,7 @@ impl Command {
             | Command::SwitchRestore(_)
             | Command::AbandonRestore(_)
             | Command::SweepRestore(_) => RESTORE_SINCE,
-            Command::AdoptMaterial(_) | Command::ConfirmVersion(_) => PROOFS_SINCE,
+            Command::AdoptPassword(_) | Command::ConfirmVersion(_) => PROOFS_SINCE,
             Command::RecoverAdmin(_) | Command::IssueMarkedToken(_) | Command::RemoveStaleTokens(_) => {
                 KNOWN_TOKENS_SINCE
             }

@@ -230,7 +230,7 @@ impl Run {
             }),
             Step::BringBack(name) => {
                 let deleted =
-                    secrets::deleted_of(&self.vault.rows, &secret_name(NAMES[name]), None, 1).unwrap();
+                    secrets::deleted_by_name(&self.vault.rows, &secret_name(NAMES[name]), None, 1).unwrap();
                 if let Some(Secret { name, .. }) = deleted.first()
                     && self.vault.undelete(name).is_ok()
                 {
@@ -317,13 +317,13 @@ impl Run {
     fn check(&self) {
         self.vault.check();
         let (rows, now) = (&self.vault.rows, self.vault.now());
-        let there = secrets::page_of_all(rows, "", None, 1_000).unwrap();
-        let there: Vec<_> = there
+        let existing = secrets::page_all(rows, "", None, 1_000).unwrap();
+        let existing: Vec<_> = existing
             .into_iter()
             .filter(|one| one.hidden.as_ref().is_none_or(|hidden| !hidden.is_copy))
             .collect();
-        assert_eq!(there.len(), self.model.secrets.len());
-        for secret in there {
+        assert_eq!(existing.len(), self.model.secrets.len());
+        for secret in existing {
             if let Some(history) = histories::get(rows, &secret.name).unwrap() {
                 let past = history.versions.iter().filter(|version| version.has_expired).count();
                 assert!(

@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use crate::limits::{ONE_TIME_ANSWERS_BYTES_MAX, ONE_TIME_ANSWERS_MAX, ONE_TIME_BYTES_MAX};
-use crate::state::table::one_time::{self, OneTimeAnswer};
+use crate::state::table::one_time::{self, OneTimeResponse};
 use crate::state::{Effect, Outcome, Refusal, Rows, RowsMut, StateFault};
 use crate::time::Timestamp;
 use crate::token::TokenFingerprint;
@@ -11,7 +11,7 @@ use crate::token::TokenFingerprint;
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PutOneTime {
     #[n(0)]
-    pub answer: OneTimeAnswer,
+    pub answer: OneTimeResponse,
     /// When rewrapping, the fingerprint of the previous code. The replacement is atomic.
     #[n(1)]
     pub replaces: Option<TokenFingerprint>,

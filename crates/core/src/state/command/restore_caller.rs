@@ -27,7 +27,7 @@ impl RestoreCaller {
     ) -> Result<Option<RestoreCaller>, StateFault> {
         let Some(token) = bearer::find(rows, fingerprint)? else { return Ok(None) };
         let Some(ancestors) = bearer::ancestors(rows, token.parent())? else { return Ok(None) };
-        let (Some(name), own_roles) = (name_of(&token), roles_of(&token, rows)?) else { return Ok(None) };
+        let (Some(name), own_roles) = (name_of(&token), token_roles(&token, rows)?) else { return Ok(None) };
         let is_root = matches!(&token, Bearer::Service(token) if token.grant.policies.are_root());
         let is_admin = is_root || own_roles.iter().any(|role| role.is_admin);
         let line: Vec<_> = [token].into_iter().chain(ancestors).collect();
@@ -36,14 +36,14 @@ impl RestoreCaller {
         }
         let mut roles = Vec::new();
         for bearer in &line {
-            roles.extend(roles_of(bearer, rows)?);
+            roles.extend(token_roles(bearer, rows)?);
         }
         Ok(Some(RestoreCaller { line, roles, name }))
     }
 
     /// Whether the backup defines one of the caller's roles differently. Preserving that role would change the
     /// permissions of restored tokens.
-    pub(super) fn has_other_roles(&self, rows: &dyn Rows) -> Result<bool, StateFault> {
+    pub(super) fn has_role_conflict(&self, rows: &dyn Rows) -> Result<bool, StateFault> {
         for role in &self.roles {
             if roles::get(&OtherSlot(rows), &role.name)?.is_some_and(|staged| !grants_the_same(&staged, role))
             {
@@ -72,7 +72,7 @@ fn name_of(bearer: &Bearer) -> Option<TokenName> {
 }
 
 /// Returns the token's roles, skipping any that don't exist.
-fn roles_of(bearer: &Bearer, rows: &dyn Rows) -> Result<Vec<Role>, StateFault> {
+fn token_roles(bearer: &Bearer, rows: &dyn Rows) -> Result<Vec<Role>, StateFault> {
     let names = match bearer {
         Bearer::Named(token) => std::slice::from_ref(&token.role),
         Bearer::Service(token) => token.grant.roles.as_slice(),

@@ -109,15 +109,15 @@ impl Vault {
 
     /// Returns the logical rows.
     fn seen(&self) -> Stored {
-        let bank = Slot::in_use(&self.rows).unwrap();
-        bank.seen(self.rows.clone().into_iter().collect()).into_iter().collect()
+        let active_slot = Slot::in_use(&self.rows).unwrap();
+        active_slot.seen(self.rows.clone().into_iter().collect()).into_iter().collect()
     }
 
     /// Returns the rows that a restore replaces, including indexes and counts.
     fn content(&self) -> Stored {
         let mut content = Stored::new();
         content
-            .extend(self.seen().into_iter().filter(|(key, _)| table::is_banked(key) && key[0] < OTHER_SLOT));
+            .extend(self.seen().into_iter().filter(|(key, _)| table::is_slotted(key) && key[0] < OTHER_SLOT));
         content
     }
 

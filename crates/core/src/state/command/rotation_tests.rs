@@ -16,8 +16,8 @@ use crate::state::{Effect, FEATURE_LEVEL, Outcome, Refusal, SETTLED_ROTATION_SIN
 use crate::target::{Target, TargetText};
 use crate::time::Seconds;
 
-#[path = "given_tests.rs"]
-mod given;
+#[path = "adopt_password_tests.rs"]
+mod adopt_password;
 
 const INTERVAL: u64 = 3_600;
 
@@ -214,7 +214,7 @@ impl Vault {
             author: None,
             versions_max: None,
         };
-        self.run(Command::AdoptMaterial(AdoptMaterial { change, number }))
+        self.run(Command::AdoptPassword(AdoptPassword { change, number }))
     }
 
     fn confirm(&mut self) -> Result<Secret, Refusal> {
@@ -495,8 +495,8 @@ proptest! {
         let mut vault = Vault::with_target(30);
         let mut applied = None;
         for (step, mark) in steps.into_iter().zip(10_u8..) {
-            let there = secrets::get(&vault.rows, &name()).unwrap();
-            let attempt = there.as_ref().and_then(Secret::pending).map_or(0, |pending| pending.attempts);
+            let existing = secrets::get(&vault.rows, &name()).unwrap();
+            let attempt = existing.as_ref().and_then(Secret::pending).map_or(0, |pending| pending.attempts);
             match step {
                 Step::Create => drop(vault.create(Some(target("db1")), 30)),
                 Step::Wait(ms) => vault.now_ms += ms,
@@ -504,7 +504,7 @@ proptest! {
                     let due = expiry_due::first(&vault.rows, 100).unwrap();
                     drop(vault.run(Command::RemoveExpired(RemoveExpired { due })));
                 }
-                _ if there.is_none() => {}
+                _ if existing.is_none() => {}
                 Step::Prepare => drop(vault.prepare(mark)),
                 Step::Begin => if vault.begin().is_ok() {
                     applied = vault.stored().last().map(|(_, version)| version.sealed.clone());

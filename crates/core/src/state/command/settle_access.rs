@@ -41,7 +41,7 @@ fn settle_tokens(revive: bool, now: Timestamp, rows: &mut dyn RowsMut) -> Result
 fn settle_secret_ids(revive: bool, rows: &mut dyn RowsMut) -> Result<(), StateFault> {
     let mut last = None;
     loop {
-        let page = secret_ids::page_of_all(&OtherSlot(rows), last.as_ref(), PAGE_ROWS)?;
+        let page = secret_ids::page_all(&OtherSlot(rows), last.as_ref(), PAGE_ROWS)?;
         let Some(end) = page.last() else { return Ok(()) };
         last = Some(end.clone());
         for staged in page {

@@ -31,7 +31,7 @@ impl StageRecords {
             return Ok(Refusal::RestoreGone.outcome());
         };
         if self.chunk != staging.chunks {
-            // Said again after an answer was lost.
+            // The command may be retried after a lost response.
             let known = self.chunk < staging.chunks;
             return Ok(if known { Effect::Done.outcome() } else { Refusal::RestoreIncomplete.outcome() });
         }

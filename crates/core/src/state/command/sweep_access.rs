@@ -16,7 +16,7 @@ use crate::time::Timestamp;
 pub struct SweepAccess {}
 
 /// Number of deadlines fetched per scan. Batched because each scan has to skip recently removed rows.
-const SWEPT_AT_ONCE: usize = 256;
+const SWEEP_BATCH_SIZE: usize = 256;
 
 impl SweepAccess {
     pub(in crate::state) fn apply(
@@ -26,7 +26,7 @@ impl SweepAccess {
     ) -> Result<Outcome, StateFault> {
         let mut swept = 0;
         while swept < SWEPT_ACCESS_MAX {
-            let due = deadlines::due(rows, now, SWEPT_AT_ONCE)?;
+            let due = deadlines::due(rows, now, SWEEP_BATCH_SIZE)?;
             if due.is_empty() {
                 break;
             }
@@ -65,7 +65,7 @@ fn sweep(due: &Deadline, limit: usize, now: Timestamp, rows: &mut dyn RowsMut) -
             left.iter().try_for_each(|secret_id| remove_secret_id::end(secret_id, now, rows))?;
             left.len()
         }
-        Ending::OneTimeAnswer(fingerprint) => {
+        Ending::OneTimeResponse(fingerprint) => {
             if let Some(answer) = one_time::get(rows, fingerprint)? {
                 one_time::remove(rows, &answer)?;
             }

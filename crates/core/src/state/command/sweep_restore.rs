@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use crate::limits::SWEPT_ROWS_MAX;
-use crate::state::table::{other_bank_ranges, restore};
+use crate::state::table::{inactive_slot_ranges, restore};
 use crate::state::{Effect, Outcome, RowsMut, StateFault};
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -26,7 +26,7 @@ impl SweepRestore {
 /// Removes up to [`SWEPT_ROWS_MAX`] rows and returns the count.
 fn sweep(rows: &mut dyn RowsMut) -> Result<usize, StateFault> {
     let mut swept = 0;
-    for (from, to) in other_bank_ranges() {
+    for (from, to) in inactive_slot_ranges() {
         let found = rows.scan(&from, Some(&to), SWEPT_ROWS_MAX - swept)?;
         swept += found.len();
         for (key, _) in found {

@@ -73,16 +73,16 @@ fn replace_all(
     now: Timestamp,
     rows: &mut dyn RowsMut,
 ) -> Result<Result<(), Refusal>, StateFault> {
-    if caller.has_other_roles(rows)? {
+    if caller.has_role_conflict(rows)? {
         return Ok(Err(Refusal::RestoreRoleDiffers));
     }
     settle_revocations(staging.revive_tokens, rows)?;
     settle_access::settle(staging.revive_tokens, now, rows)?;
     keep_bootstraps(rows)?;
     caller.keep(rows)?;
-    let other = meta::bank(rows)?.other();
-    meta::put_bank(rows, other)?;
-    look_for_rewrapping(rows)?;
+    let other = meta::active_slot(rows)?.other();
+    meta::put_active_slot(rows, other)?;
+    mark_rewrap_incomplete(rows)?;
     Ok(Ok(()))
 }
 
@@ -117,7 +117,7 @@ fn settle_revocations(revive: bool, rows: &mut dyn RowsMut) -> Result<(), StateF
 }
 
 /// Marks rewrapping as incomplete, because restored data keys may predate the latest master key rotation.
-fn look_for_rewrapping(rows: &mut dyn RowsMut) -> Result<(), StateFault> {
+fn mark_rewrap_incomplete(rows: &mut dyn RowsMut) -> Result<(), StateFault> {
     match rewrap::get(rows)? {
         Some(mut agreed) if agreed.sweeps => {
             agreed.completed_rotation_at = None;
@@ -130,14 +130,14 @@ fn look_for_rewrapping(rows: &mut dyn RowsMut) -> Result<(), StateFault> {
 /// Replaces all secrets under `prefix`, including hidden ones, with the staged secrets.
 fn replace_prefix(prefix: &str, rows: &mut dyn RowsMut) -> Result<Result<(), Refusal>, StateFault> {
     let limit = PREFIX_RESTORE_SECRETS_MAX.saturating_add(1);
-    let (there, staged) = (
-        secrets::page_of_all(rows, prefix, None, limit)?,
-        secrets::page_of_all(&OtherSlot(rows), prefix, None, limit)?,
+    let (existing, staged) = (
+        secrets::page_all(rows, prefix, None, limit)?,
+        secrets::page_all(&OtherSlot(rows), prefix, None, limit)?,
     );
-    if there.len().max(staged.len()) > PREFIX_RESTORE_SECRETS_MAX {
+    if existing.len().max(staged.len()) > PREFIX_RESTORE_SECRETS_MAX {
         return Ok(Err(Refusal::RestorePrefixTooLarge));
     }
-    for Secret { name, .. } in there {
+    for Secret { name, .. } in existing {
         DeleteSecret { name }.apply(rows)?;
     }
     for secret in staged {

@@ -126,7 +126,7 @@ impl Vault {
         self.run(Command::RecoverAdmin(RecoverAdmin { fingerprint: fingerprint(byte), mac: None }))
     }
 
-    /// As the vault knows a token by what its bearer shows.
+    /// Looks up a token through the fingerprint index.
     fn bearer(&self, byte: u8) -> Option<Token> {
         let name = token_fingerprints::get(&self.rows, &fingerprint(byte)).unwrap()?;
         tokens::get(&self.rows, &name).unwrap().filter(|token| token.fingerprint == fingerprint(byte))
@@ -373,14 +373,14 @@ fn bootstrap_requires_new_token_and_no_admin() {
     }
 }
 
-/// A revoked token that a node was started with became an admin's. And when its old name was given to another, the sole
-/// admin was nobody any more.
+/// Regression test: a revoked token was accepted for bootstrap, and reusing its old name then locked out the only
+/// admin.
 #[test]
 fn bootstrap_rejects_known_tokens() {
     let mut vault = Vault::new();
     vault.token("old", "admin", 1).unwrap();
     vault.revoke("old").unwrap();
-    // What a cluster of before may have.
+    // Recreate the state that an older cluster may have.
     vault.bootstrap(1).unwrap();
     vault.run(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL })).unwrap();
     vault.token("old", "admin", 2).unwrap();
@@ -405,7 +405,7 @@ fn admin_recovery_is_single_use() {
     let recovered = vault.bearer(2).unwrap();
     assert_eq!((recovered.name.as_str(), recovered.role.as_str()), ("recovered-admin", "admin"));
     assert!(vault.bearer(1).unwrap().revoked_at.is_none());
-    // Lost again.
+    // The recovery token is lost too.
     vault.recover_admin(3).unwrap();
     assert_eq!(vault.bearer(2), None);
     for known in [1, 2] {

@@ -31,7 +31,7 @@ impl UndeleteSecret {
         if secrets::get(rows, &name)?.is_some() {
             return Ok(Refusal::SecretExists.outcome());
         }
-        let secret = brought_back(Secret { name, hidden: None, ..before.clone() }, now);
+        let secret = resume_schedule(Secret { name, hidden: None, ..before.clone() }, now);
         secret_rows::rename(rows, &before, &secret)?;
         Ok(Effect::Secret(Box::new(secret)).outcome())
     }
@@ -39,7 +39,7 @@ impl UndeleteSecret {
 
 /// Restarts the schedule, since catching up on missed rotations would immediately replace the undeleted value. If the
 /// target's password is uncertain, schedules an attempt right away.
-pub(super) fn brought_back(mut secret: Secret, now: Timestamp) -> Secret {
+pub(super) fn resume_schedule(mut secret: Secret, now: Timestamp) -> Secret {
     secret.next_rotation_at = next_rotation(secret.rotation_interval, now);
     let has_target = secret.target.is_some();
     if let Some(rotation) = &mut secret.rotation {

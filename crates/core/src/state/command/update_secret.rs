@@ -73,7 +73,7 @@ impl UpdateSecret {
         self.target.is_some() || self.generator.is_some() || self.is_applied.is_some()
     }
 
-    /// The same, at a later level.
+    /// Whether the command requires feature level `RULES_SINCE`.
     pub(super) const fn needs_rules(&self) -> bool {
         matches!(&self.generator, Some(Setting::Set(generator)) if generator.has_rules())
     }
@@ -95,7 +95,7 @@ impl UpdateSecret {
         self.apply_by(|chain, sealed, author| chain.advance(sealed, author), now, rows)
     }
 
-    /// `bring` makes new material current.
+    /// Applies the update, calling `bring` to make a new value current.
     pub(super) fn apply_by(
         &self,
         bring: impl FnOnce(
@@ -123,7 +123,7 @@ impl UpdateSecret {
         if self.sealed.is_some() || self.rotation_interval.is_some() {
             chain.secret.next_rotation_at = next_rotation(chain.secret.rotation_interval, now);
             if chain.has_reached(SETTLED_ROTATION_SINCE)? {
-                forget_failures(&mut chain.secret, now);
+                clear_failures(&mut chain.secret, now);
             }
         }
         if self.target.is_some() {
@@ -174,7 +174,7 @@ impl UpdateSecret {
 }
 
 /// Clears failures that a new value or interval has made obsolete. A pending rotation is left to continue.
-fn forget_failures(secret: &mut Secret, now: Timestamp) {
+fn clear_failures(secret: &mut Secret, now: Timestamp) {
     if let Some(rotation) = secret.rotation.as_mut().filter(|rotation| rotation.pending.is_none()) {
         *rotation = rotation.begun_anew(now);
     }

@@ -37,7 +37,7 @@ pub(super) fn expected(
     }))
 }
 
-/// The same, with a pending version that this attempt is the last one to apply.
+/// Like [`expected`], but also checks that this is the latest attempt on the pending version.
 pub(super) fn attempted(
     rows: &dyn Rows,
     name: &SecretName,
@@ -61,12 +61,12 @@ pub(super) struct VersionEditor<'a> {
     pub(super) secret: Secret,
     /// `None` below feature level [`HISTORY_SINCE`], where only version rows are used, for compatibility with older
     /// nodes.
-    known: Option<Known>,
+    edit: Option<HistoryEdit>,
     now: Timestamp,
 }
 
 /// A secret's history before and during an edit.
-struct Known {
+struct HistoryEdit {
     before: History,
     history: History,
     /// Mount-wide settings.
@@ -83,11 +83,11 @@ impl<'a> VersionEditor<'a> {
         secret: Secret,
         now: Timestamp,
     ) -> Result<VersionEditor<'a>, StateFault> {
-        let known = match meta::feature_level(rows)? {
-            HISTORY_SINCE.. => Some(known(rows, &secret.name)?),
+        let edit = match meta::feature_level(rows)? {
+            HISTORY_SINCE.. => Some(edit(rows, &secret.name)?),
             _ => None,
         };
-        Ok(VersionEditor { rows, before: secret.clone(), secret, known, now })
+        Ok(VersionEditor { rows, before: secret.clone(), secret, edit, now })
     }
 
     /// Whether the cluster has reached a feature level.
@@ -97,19 +97,19 @@ impl<'a> VersionEditor<'a> {
 
     /// Returns `None` below feature level [`HISTORY_SINCE`].
     pub(super) fn settings(&mut self) -> Option<&mut HistorySettings> {
-        self.known.as_mut().map(|known| &mut known.history.settings)
+        self.edit.as_mut().map(|edit| &mut edit.history.settings)
     }
 
     /// Total size of all stored versions, or 0 below feature level [`HISTORY_SINCE`].
     pub(super) fn ciphertext_bytes(&self) -> u64 {
-        self.known.as_ref().map_or(0, |known| known.history.ciphertext_bytes())
+        self.edit.as_ref().map_or(0, |edit| edit.history.ciphertext_bytes())
     }
 
     /// Returns the number of versions that count towards [`STORED_VERSIONS_MAX`].
     pub(super) fn counted_versions(&self) -> u64 {
-        let Some(known) = &self.known else { return self.secret.stored_versions };
+        let Some(edit) = &self.edit else { return self.secret.stored_versions };
         let is_counted = |version: &&VersionMetadata| !version.is_past(&self.secret, self.now);
-        known.history.versions.iter().filter(is_counted).count() as u64
+        edit.history.versions.iter().filter(is_counted).count() as u64
     }
 
     /// Makes `sealed` the current version, discarding any pending one. The previous version stays valid for the grace
@@ -173,7 +173,7 @@ impl<'a> VersionEditor<'a> {
         let version = Version { sealed: sealed.clone(), created_at: self.now, expires_at: None };
         versions::add(self.rows, &self.secret.name, number, &version)?;
         self.secret.stored_versions += 1;
-        if let Some(Known { history, mount, .. }) = &mut self.known {
+        if let Some(HistoryEdit { history, mount, .. }) = &mut self.edit {
             let life = history.settings.life(self.secret.kind, mount);
             let made = VersionMetadata::made(number, sealed, author, life, self.now);
             history.versions.push(made);
@@ -190,7 +190,7 @@ impl<'a> VersionEditor<'a> {
             promoted.created_at = self.now;
             versions::amend(self.rows, &self.secret.name, number, &promoted)?;
         }
-        if let Some(version) = self.known.as_mut().and_then(|known| known.history.version_mut(number)) {
+        if let Some(version) = self.edit.as_mut().and_then(|edit| edit.history.version_mut(number)) {
             version.created_at = self.now;
         }
         Ok(())
@@ -212,13 +212,13 @@ impl<'a> VersionEditor<'a> {
     /// Schedules a superseded version to expire after the grace period.
     fn retire(&mut self, number: VersionNumber) -> Result<(), StateFault> {
         let at = self.now.plus(self.secret.grace_period);
-        let Some(known) = &mut self.known else { return self.retire_by_row(number, at) };
+        let Some(edit) = &mut self.edit else { return self.retire_by_row(number, at) };
         // A metadata-only secret has no previous version.
-        let Some(version) = known.history.version_mut(number) else { return Ok(()) };
+        let Some(version) = edit.history.version_mut(number) else { return Ok(()) };
         version.expires_at = Some(at);
         if at <= self.now || version.is_destroyed {
             version.has_expired = true;
-            known.has_new_past = true;
+            edit.has_new_past = true;
         }
         Ok(())
     }
@@ -246,14 +246,14 @@ impl<'a> VersionEditor<'a> {
 
     /// Removes a version and its metadata.
     fn forget(&mut self, number: VersionNumber) -> Result<(), StateFault> {
-        self.remove_material(number)?;
-        if let Some(known) = &mut self.known {
-            known.history.versions.retain(|version| version.number != number);
+        self.remove_value(number)?;
+        if let Some(edit) = &mut self.edit {
+            edit.history.versions.retain(|version| version.number != number);
         }
         Ok(())
     }
 
-    fn remove_material(&mut self, number: VersionNumber) -> Result<(), StateFault> {
+    fn remove_value(&mut self, number: VersionNumber) -> Result<(), StateFault> {
         let Some(stored) = versions::get(self.rows, &self.secret.name, number)? else { return Ok(()) };
         versions::remove(self.rows, &self.secret.name, number, &stored)?;
         self.secret.stored_versions = self.secret.stored_versions.saturating_sub(1);
@@ -262,13 +262,13 @@ impl<'a> VersionEditor<'a> {
 
     /// Marks a version as expired if its deadline is `at` and has passed. Returns whether it did.
     pub(super) fn expire(&mut self, number: VersionNumber, at: Timestamp) -> bool {
-        let Some(known) = &mut self.known else { return false };
-        let version = known.history.version_mut(number);
+        let Some(edit) = &mut self.edit else { return false };
+        let version = edit.history.version_mut(number);
         let Some(version) = version.filter(|version| version.due_at() == Some(at) && at <= self.now) else {
             return false;
         };
         version.has_expired = true;
-        known.has_new_past = true;
+        edit.has_new_past = true;
         true
     }
 
@@ -286,8 +286,8 @@ impl<'a> VersionEditor<'a> {
     /// [`UNDELETE_RESTARTS_SINCE`], only a deleted version changes, and it then stays readable.
     pub(super) fn undelete(&mut self, number: VersionNumber) -> Result<(), StateFault> {
         let (now, restarts) = (self.now, self.has_reached(UNDELETE_RESTARTS_SINCE)?);
-        let known = self.known.as_ref().filter(|_| restarts);
-        let lifetime = known.and_then(|known| known.history.settings.life(self.secret.kind, &known.mount));
+        let edit = self.edit.as_ref().filter(|_| restarts);
+        let lifetime = edit.and_then(|edit| edit.history.settings.life(self.secret.kind, &edit.mount));
         let version = self.settled_version(number);
         if let Some(version) = version.filter(|version| restarts || expired(version.deleted_at, now)) {
             version.deleted_at = lifetime.map(|lifetime| now.plus(lifetime));
@@ -309,16 +309,16 @@ impl<'a> VersionEditor<'a> {
         version.ciphertext_bytes = 0;
         let is_new_past = !is_current && !version.has_expired;
         version.has_expired |= is_new_past;
-        if let Some(known) = &mut self.known {
-            known.has_new_past |= is_new_past;
+        if let Some(edit) = &mut self.edit {
+            edit.has_new_past |= is_new_past;
         }
-        self.remove_material(number)
+        self.remove_value(number)
     }
 
     /// Returns the metadata of a version that is neither pending nor destroyed.
     fn settled_version(&mut self, number: VersionNumber) -> Option<&mut VersionMetadata> {
         let current = self.secret.current;
-        let version = self.known.as_mut()?.history.version_mut(number)?;
+        let version = self.edit.as_mut()?.history.version_mut(number)?;
         (!version.is_destroyed && number <= current).then_some(version)
     }
 
@@ -335,12 +335,12 @@ impl<'a> VersionEditor<'a> {
 
     /// Writes the secret and its history. If the edit produced a past version, first prunes to the retention limit.
     pub(super) fn save(mut self) -> Result<Secret, StateFault> {
-        let surplus = match &self.known {
-            Some(known) if known.has_new_past => known.history.surplus(&self.secret, &known.mount, self.now),
+        let surplus = match &self.edit {
+            Some(edit) if edit.has_new_past => edit.history.surplus(&self.secret, &edit.mount, self.now),
             _ => Vec::new(),
         };
         surplus.into_iter().try_for_each(|number| self.forget(number))?;
-        if let Some(Known { before, history, is_stored, .. }) = &self.known {
+        if let Some(HistoryEdit { before, history, is_stored, .. }) = &self.edit {
             self.secret.unreadable_from = history.unreadable_from(self.secret.current);
             if !is_stored || before != history {
                 histories::put(self.rows, Some(before), history)?;
@@ -351,15 +351,15 @@ impl<'a> VersionEditor<'a> {
     }
 }
 
-fn known(rows: &dyn Rows, name: &SecretName) -> Result<Known, StateFault> {
+fn edit(rows: &dyn Rows, name: &SecretName) -> Result<HistoryEdit, StateFault> {
     let stored = histories::get(rows, name)?;
     let is_stored = stored.is_some();
     let before = match stored {
         Some(stored) => stored,
-        None => versions::history_by_rows(rows, name)?,
+        None => versions::derive_history(rows, name)?,
     };
     let mount = auth_settings::secrets_mount(rows)?;
-    Ok(Known { history: before.clone(), before, mount, is_stored, has_new_past: false })
+    Ok(HistoryEdit { history: before.clone(), before, mount, is_stored, has_new_past: false })
 }
 
 /// Replaces `before` with `secret`, which may have a different name, and updates the rotation and purge indexes.

@@ -50,13 +50,13 @@ impl Keyed for AnchoredHead {
     }
 }
 
-fn key_of_node(node_id: u64) -> Vec<u8> {
+fn node_key(node_id: u64) -> Vec<u8> {
     key(Tag::AuditHeads, &[&node_id.to_be_bytes()])
 }
 
 /// Returns a node's retained heads, oldest first.
 pub fn of_node(rows: &dyn Rows, node_id: u64) -> Result<Vec<AnchoredHead>, StateFault> {
-    records(rows, &key_of_node(node_id), &[], AUDIT_HEADS_PER_NODE_MAX.saturating_add(1))
+    records(rows, &node_key(node_id), &[], AUDIT_HEADS_PER_NODE_MAX.saturating_add(1))
 }
 
 pub fn newest(rows: &dyn Rows, node_id: u64) -> Result<Option<AnchoredHead>, StateFault> {

@@ -123,7 +123,7 @@ pub(crate) fn of_mount(
 }
 
 /// Returns up to `limit` settings after `last`, ordered by mount, kind and name.
-pub fn page_of_all(
+pub fn page_all(
     rows: &dyn Rows,
     last: Option<&StoredSetting>,
     limit: usize,

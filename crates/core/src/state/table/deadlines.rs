@@ -21,7 +21,7 @@ pub enum Ending {
     #[n(2)]
     Revocation(#[n(0)] TokenFingerprint),
     #[n(3)]
-    OneTimeAnswer(#[n(0)] TokenFingerprint),
+    OneTimeResponse(#[n(0)] TokenFingerprint),
     #[n(4)]
     SecretId(#[n(0)] AppRoleId, #[n(1)] Accessor),
     /// The secret IDs of a deleted role.
@@ -45,7 +45,9 @@ impl Ending {
             Ending::ServiceToken(accessor) => (Tag::Deadlines, 0, accessor.as_bytes().to_vec()),
             Ending::ChildrenOf(parent) => (Tag::Deadlines, 1, parent.to_key()),
             Ending::Revocation(fingerprint) => (Tag::LastingDeadlines, 2, fingerprint.as_bytes().to_vec()),
-            Ending::OneTimeAnswer(fingerprint) => (Tag::LastingDeadlines, 3, fingerprint.as_bytes().to_vec()),
+            Ending::OneTimeResponse(fingerprint) => {
+                (Tag::LastingDeadlines, 3, fingerprint.as_bytes().to_vec())
+            }
             Ending::SecretId(role, accessor) => {
                 (Tag::Deadlines, 4, [role.as_bytes().as_slice(), accessor.as_bytes()].concat())
             }

@@ -13,15 +13,15 @@ const CLOCK: &[u8] = b"clock";
 const CLUSTER: &[u8] = b"cluster";
 const COUNTS: &[u8] = b"counts";
 const INTEGRITY_KEY: &[u8] = b"integrity key";
-const BANK: &[u8] = b"bank";
+const ACTIVE_SLOT: &[u8] = b"bank";
 const SETTINGS_REVISION: &[u8] = b"settings revision";
 
 /// Returns whether this row belongs to a storage slot. Only the counts do.
-pub(super) fn is_banked(name: &[u8]) -> bool {
+pub(super) fn is_slotted(name: &[u8]) -> bool {
     name == COUNTS
 }
 
-pub(super) fn other_bank_range() -> (Vec<u8>, Vec<u8>) {
+pub(super) fn inactive_slot_range() -> (Vec<u8>, Vec<u8>) {
     let counts: Vec<u8> = [&[Tag::Meta as u8 | OTHER_SLOT], COUNTS].concat();
     (counts.clone(), after(counts))
 }
@@ -117,12 +117,12 @@ pub fn counts(rows: &dyn Rows) -> Result<Counts, StateFault> {
 }
 
 /// Returns the active slot.
-pub(crate) fn bank(rows: &dyn Rows) -> Result<Slot, StateFault> {
-    Ok(row::get(rows, &key(Tag::Meta, &[BANK]))?.unwrap_or_default())
+pub(crate) fn active_slot(rows: &dyn Rows) -> Result<Slot, StateFault> {
+    Ok(row::get(rows, &key(Tag::Meta, &[ACTIVE_SLOT]))?.unwrap_or_default())
 }
 
-pub(crate) fn put_bank(rows: &mut dyn RowsMut, bank: Slot) -> Result<(), StateFault> {
-    row::put(rows, &key(Tag::Meta, &[BANK]), &bank)
+pub(crate) fn put_active_slot(rows: &mut dyn RowsMut, active_slot: Slot) -> Result<(), StateFault> {
+    row::put(rows, &key(Tag::Meta, &[ACTIVE_SLOT]), &active_slot)
 }
 
 pub(crate) fn put_clock(rows: &mut dyn RowsMut, now: Timestamp) -> Result<(), StateFault> {

@@ -16,7 +16,7 @@ const SCAN_PAGE_ROWS: usize = 32;
 
 /// A stored one-time response.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct OneTimeAnswer {
+pub struct OneTimeResponse {
     /// Fingerprint of the code or wrapping token.
     #[n(0)]
     pub fingerprint: TokenFingerprint,
@@ -40,13 +40,13 @@ pub struct OneTimeAnswer {
     pub wrapped_accessor: Option<Accessor>,
 }
 
-impl OneTimeAnswer {
+impl OneTimeResponse {
     fn deadline(&self) -> Deadline {
-        Deadline { at: self.expires_at, ending: Ending::OneTimeAnswer(self.fingerprint) }
+        Deadline { at: self.expires_at, ending: Ending::OneTimeResponse(self.fingerprint) }
     }
 }
 
-impl Keyed for OneTimeAnswer {
+impl Keyed for OneTimeResponse {
     fn key(&self) -> Vec<u8> {
         key_of(&self.fingerprint)
     }
@@ -71,7 +71,7 @@ pub fn totals(rows: &dyn Rows) -> Result<OneTimeTotals, StateFault> {
 }
 
 /// Looks up a response without consuming it, even if it has expired.
-pub fn get(rows: &dyn Rows, fingerprint: &TokenFingerprint) -> Result<Option<OneTimeAnswer>, StateFault> {
+pub fn get(rows: &dyn Rows, fingerprint: &TokenFingerprint) -> Result<Option<OneTimeResponse>, StateFault> {
     record(rows, &key_of(fingerprint))
 }
 
@@ -79,7 +79,7 @@ pub fn get(rows: &dyn Rows, fingerprint: &TokenFingerprint) -> Result<Option<One
 ///
 /// # Errors
 /// [`StateFault`].
-pub fn by_accessor(rows: &dyn Rows, accessor: Accessor) -> Result<Option<OneTimeAnswer>, StateFault> {
+pub fn by_accessor(rows: &dyn Rows, accessor: Accessor) -> Result<Option<OneTimeResponse>, StateFault> {
     scan(rows, |row| (row.accessor == accessor).then_some(row))
 }
 
@@ -89,7 +89,7 @@ pub fn by_accessor(rows: &dyn Rows, accessor: Accessor) -> Result<Option<OneTime
 /// [`StateFault`].
 pub fn accessors(
     rows: &dyn Rows,
-    filter: impl Fn(&OneTimeAnswer) -> bool,
+    filter: impl Fn(&OneTimeResponse) -> bool,
 ) -> Result<Vec<Accessor>, StateFault> {
     let mut accessors = Vec::new();
     scan::<()>(rows, |row| {
@@ -102,11 +102,12 @@ pub fn accessors(
 /// Visits the rows until `visit` returns a result.
 fn scan<T>(
     rows: &dyn Rows,
-    mut visit: impl FnMut(OneTimeAnswer) -> Option<T>,
+    mut visit: impl FnMut(OneTimeResponse) -> Option<T>,
 ) -> Result<Option<T>, StateFault> {
     let mut from = Vec::new();
     loop {
-        let page: Vec<OneTimeAnswer> = records(rows, &key(Tag::OneTimeAnswers, &[]), &from, SCAN_PAGE_ROWS)?;
+        let page: Vec<OneTimeResponse> =
+            records(rows, &key(Tag::OneTimeAnswers, &[]), &from, SCAN_PAGE_ROWS)?;
         let Some(last) = page.last() else { return Ok(None) };
         from = after(last.key());
         if let Some(found) = page.into_iter().find_map(&mut visit) {
@@ -116,7 +117,7 @@ fn scan<T>(
 }
 
 /// Inserts a response. Its fingerprint must be unused.
-pub(crate) fn add(rows: &mut dyn RowsMut, answer: &OneTimeAnswer) -> Result<(), StateFault> {
+pub(crate) fn add(rows: &mut dyn RowsMut, answer: &OneTimeResponse) -> Result<(), StateFault> {
     row::put(rows, &answer.key(), answer)?;
     deadlines::put(rows, &answer.deadline())?;
     let OneTimeTotals { answers, bytes } = totals(rows)?;
@@ -125,7 +126,7 @@ pub(crate) fn add(rows: &mut dyn RowsMut, answer: &OneTimeAnswer) -> Result<(), 
 }
 
 /// Removes an existing response.
-pub(crate) fn remove(rows: &mut dyn RowsMut, answer: &OneTimeAnswer) -> Result<(), StateFault> {
+pub(crate) fn remove(rows: &mut dyn RowsMut, answer: &OneTimeResponse) -> Result<(), StateFault> {
     rows.remove(&answer.key())?;
     deadlines::remove(rows, &answer.deadline())?;
     let OneTimeTotals { answers, bytes } = totals(rows)?;

@@ -96,17 +96,17 @@ pub fn pending(rows: &dyn Rows) -> Result<Pending, StateFault> {
     match get(rows)? {
         Some(rewrap) if rewrap.sweeps => {
             let done = wraps::count(rows, &rewrap.target)?;
-            pending_but(rows, done, |epoch| *epoch == rewrap.target)
+            pending_except(rows, done, |epoch| *epoch == rewrap.target)
         }
         Some(Rewrap { target, .. }) => wrapped_by_others(rows, &target.kms_key_id),
-        None => pending_but(rows, meta::counts(rows)?.versions, |_| true),
+        None => pending_except(rows, meta::counts(rows)?.versions, |_| true),
     }
 }
 
 /// Computes the remaining work given that `key_id` is the active master key. Data keys wrapped by other master keys are
 /// pending regardless of the recorded target. If `key_id` is unknown, everything is pending.
 pub fn pending_under(rows: &dyn Rows, key_id: Option<&str>) -> Result<Pending, StateFault> {
-    let Some(key_id) = key_id else { return pending_but(rows, 0, |_| false) };
+    let Some(key_id) = key_id else { return pending_except(rows, 0, |_| false) };
     match get(rows)? {
         Some(rewrap) if rewrap.target.kms_key_id == key_id => pending(rows),
         _ => wrapped_by_others(rows, key_id),
@@ -114,12 +114,12 @@ pub fn pending_under(rows: &dyn Rows, key_id: Option<&str>) -> Result<Pending, S
 }
 
 fn wrapped_by_others(rows: &dyn Rows, key_id: &str) -> Result<Pending, StateFault> {
-    let done = wraps::count_of_key(rows, key_id)?;
-    pending_but(rows, done, |epoch| epoch.kms_key_id == key_id)
+    let done = wraps::count_for_key(rows, key_id)?;
+    pending_except(rows, done, |epoch| epoch.kms_key_id == key_id)
 }
 
 /// Counts all but `done` versions as pending, plus the integrity key unless `is_done` accepts its epoch.
-fn pending_but(
+fn pending_except(
     rows: &dyn Rows,
     done: u64,
     is_done: impl Fn(&WrapEpoch) -> bool,

@@ -58,7 +58,7 @@ pub fn page(
 }
 
 /// Returns up to `limit` secret IDs after `last`, across all roles.
-pub fn page_of_all(
+pub fn page_all(
     rows: &dyn Rows,
     last: Option<&AppRoleSecretId>,
     limit: usize,

@@ -63,7 +63,7 @@ pub fn deleted_page(
 }
 
 /// Returns up to `limit` soft-deleted secrets with exactly this name, starting after the hidden name `last`.
-pub fn deleted_of(
+pub fn deleted_by_name(
     rows: &dyn Rows,
     name: &SecretName,
     last: Option<&SecretName>,
@@ -73,7 +73,7 @@ pub fn deleted_of(
 }
 
 /// Returns up to `limit` visible and hidden secrets under `prefix` that sort after `last`, ordered by name.
-pub fn page_of_all(
+pub fn page_all(
     rows: &dyn Rows,
     prefix: &str,
     last: Option<&SecretName>,

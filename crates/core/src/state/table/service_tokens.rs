@@ -70,7 +70,7 @@ fn add_to_indexes(rows: &mut dyn RowsMut, grant: &TokenGrant) -> Result<(), Stat
     if let Some(child) = child_of(grant) {
         service_token_children::put(rows, &child)?;
     }
-    deadline_of(grant).map_or(Ok(()), |deadline| deadlines::put(rows, &deadline))
+    deadline_for(grant).map_or(Ok(()), |deadline| deadlines::put(rows, &deadline))
 }
 
 fn remove_from_indexes(rows: &mut dyn RowsMut, grant: &TokenGrant) -> Result<(), StateFault> {
@@ -78,13 +78,13 @@ fn remove_from_indexes(rows: &mut dyn RowsMut, grant: &TokenGrant) -> Result<(),
     if let Some(child) = child_of(grant) {
         service_token_children::remove(rows, &child)?;
     }
-    deadline_of(grant).map_or(Ok(()), |deadline| deadlines::remove(rows, &deadline))
+    deadline_for(grant).map_or(Ok(()), |deadline| deadlines::remove(rows, &deadline))
 }
 
 fn child_of(grant: &TokenGrant) -> Option<Child> {
     Some(Child { parent: grant.parent?, accessor: grant.accessor })
 }
 
-fn deadline_of(grant: &TokenGrant) -> Option<Deadline> {
+fn deadline_for(grant: &TokenGrant) -> Option<Deadline> {
     Some(Deadline { at: grant.expires_at?, ending: Ending::ServiceToken(grant.accessor) })
 }

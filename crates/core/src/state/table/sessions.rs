@@ -87,17 +87,17 @@ impl NodeSessions {
 impl Session {
     fn note(&mut self, sequence: u64) -> bool {
         let Some(ahead) = sequence.checked_sub(self.floor).filter(|ahead| *ahead > 0) else { return false };
-        self.rise(ahead.saturating_sub(WINDOW_SEQUENCES));
+        self.advance_floor(ahead.saturating_sub(WINDOW_SEQUENCES));
         if !self.mark(sequence.saturating_sub(self.floor).saturating_sub(1)) {
             return false;
         }
-        self.rise(self.run());
+        self.advance_floor(self.run());
         true
     }
 
     /// Sets bit `offset`, which must be below [`WINDOW_SEQUENCES`]. Returns false if it was already set.
     fn mark(&mut self, offset: u64) -> bool {
-        let (index, bit) = (bytes_of(offset), 1 << (offset % 8));
+        let (index, bit) = (bits_to_bytes(offset), 1 << (offset % 8));
         if self.above.len() <= index {
             self.above.resize(index + 1, 0);
         }
@@ -115,9 +115,9 @@ impl Session {
     }
 
     /// Advances the floor and shifts the bitmap to match.
-    fn rise(&mut self, by: u64) {
+    fn advance_floor(&mut self, by: u64) {
         self.floor = self.floor.saturating_add(by);
-        self.above.drain(..bytes_of(by).min(self.above.len()));
+        self.above.drain(..bits_to_bytes(by).min(self.above.len()));
         let mut higher = 0;
         for byte in self.above.iter_mut().rev() {
             let [shifted, _] = (u16::from_le_bytes([*byte, higher]) >> (by % 8)).to_le_bytes();
@@ -130,7 +130,7 @@ impl Session {
 }
 
 /// Converts bits to bytes, rounding down.
-fn bytes_of(bits: u64) -> usize {
+fn bits_to_bytes(bits: u64) -> usize {
     usize::try_from(bits / 8).unwrap_or(usize::MAX)
 }
 

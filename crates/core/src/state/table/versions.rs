@@ -110,14 +110,14 @@ pub fn history(rows: &dyn Rows, secret: &Secret, now: Timestamp) -> Result<Histo
     if let Some(history) = histories::get(rows, &secret.name)? {
         return Ok(history);
     }
-    let mut history = history_by_rows(rows, &secret.name)?;
+    let mut history = derive_history(rows, &secret.name)?;
     // Without a stored history, expired versions are awaiting removal and must not be reported.
     history.versions.retain(|version| !expired(version.expires_at, now));
     Ok(history)
 }
 
 /// Derives a history from a secret's version rows.
-pub(in crate::state) fn history_by_rows(rows: &dyn Rows, name: &SecretName) -> Result<History, StateFault> {
+pub(in crate::state) fn derive_history(rows: &dyn Rows, name: &SecretName) -> Result<History, StateFault> {
     let mut versions: Vec<VersionMetadata> = Vec::new();
     loop {
         let page = page(rows, name, versions.last().map(|last| last.number), PAGE_VERSIONS)?;

@@ -21,15 +21,15 @@ const NONCE: &[u8] = b"sign-on nonce\0";
 
 /// A sign-in that is waiting for its callback.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Begun {
+pub(super) struct PendingSignOn {
     pub role: String,
     pub redirect_uri: String,
     /// Expiry time in Unix milliseconds.
     pub ends_at_ms: u64,
 }
 
-impl Begun {
-    pub(super) fn is_over(&self, now: Timestamp) -> bool {
+impl PendingSignOn {
+    pub(super) fn is_expired(&self, now: Timestamp) -> bool {
         self.ends_at_ms <= now.as_unix_ms()
     }
 }
@@ -57,9 +57,9 @@ impl Logins {
         &self,
         mount: &AuthName,
         client_nonce: &str,
-        begun: &Begun,
+        pending: &PendingSignOn,
     ) -> Result<String, AppError> {
-        let plain = Plaintext::from(serde_json::to_vec(begun).map_err(AppError::internal)?.as_slice());
+        let plain = Plaintext::from(serde_json::to_vec(pending).map_err(AppError::internal)?.as_slice());
         let sealed = self.state_code(mount, client_nonce)?.seal(self.random(), &plain);
         Ok(URL_SAFE_NO_PAD.encode(sealed.map_err(AppError::internal)?))
     }
@@ -70,7 +70,7 @@ impl Logins {
         mount: &AuthName,
         client_nonce: &str,
         state: &str,
-    ) -> Result<Option<Begun>, AppError> {
+    ) -> Result<Option<PendingSignOn>, AppError> {
         let code = self.state_code(mount, client_nonce)?;
         let opened = URL_SAFE_NO_PAD.decode(state).ok().and_then(|sealed| code.open(&sealed).ok());
         Ok(opened.and_then(|plain| serde_json::from_slice(plain.expose()).ok()))
@@ -88,8 +88,8 @@ mod tests {
 
     #[test]
     fn expires_at_deadline() {
-        let begun = Begun { role: String::new(), redirect_uri: String::new(), ends_at_ms: 1_000 };
-        let is_over = |ms| begun.is_over(Timestamp::from_unix_ms(ms));
-        assert_eq!([is_over(999), is_over(1_000)], [false, true]);
+        let pending = PendingSignOn { role: String::new(), redirect_uri: String::new(), ends_at_ms: 1_000 };
+        let is_expired = |ms| pending.is_expired(Timestamp::from_unix_ms(ms));
+        assert_eq!([is_expired(999), is_expired(1_000)], [false, true]);
     }
 }

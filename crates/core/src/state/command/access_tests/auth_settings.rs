@@ -42,7 +42,7 @@ pub(super) fn secret_id(byte: u8) -> SecretIdGrant {
 }
 
 /// Returns a fake MAC that, like a real one, differs between settings.
-fn mac_of(mount: &str, called: &str, setting: &AuthSetting) -> GrantMac {
+fn mac_for(mount: &str, called: &str, setting: &AuthSetting) -> GrantMac {
     let granted = auth_settings::granted(&name(mount), &name(called), setting);
     GrantMac::from_bytes(*TokenFingerprint::of(&granted.unwrap()).as_bytes())
 }
@@ -56,7 +56,7 @@ impl Vault {
         replaces: Option<&AuthSetting>,
     ) -> Result<Effect, Refusal> {
         let (mac, replaces) =
-            (mac_of(mount, called, &setting), replaces.map(|old| mac_of(mount, called, old)));
+            (mac_for(mount, called, &setting), replaces.map(|old| mac_for(mount, called, old)));
         let (mount, name) = (name(mount), name(called));
         self.run(Command::PutAuthSetting(PutAuthSetting { mount, name, setting, mac, replaces }))
     }
@@ -98,7 +98,7 @@ fn prevents_lost_updates() {
     vault.set("token", "ci", other.clone(), Some(&one)).unwrap();
     assert_eq!(vault.set("token", "ci", other.clone(), Some(&one)), Err(Refusal::AuthSettingChanged));
     let found = vault.setting("token", AuthKind::TokenRole, "ci").unwrap();
-    assert_eq!((&found.setting, found.mac), (&other, mac_of("token", "ci", &other)));
+    assert_eq!((&found.setting, found.mac), (&other, mac_for("token", "ci", &other)));
     assert_eq!(found.granted(), auth_settings::granted(&name("token"), &name("ci"), &other));
     let delete = DeleteAuthSetting { mount: name("token"), kind: AuthKind::TokenRole, name: name("ci") };
     vault.run(Command::DeleteAuthSetting(delete.clone())).unwrap();
@@ -226,9 +226,9 @@ fn restore_keeps_secret_ids_revoked() {
         vault.run(Command::RemoveSecretId(RemoveSecretId { role, accessor: accessor(1) })).unwrap();
         vault.set("approle", "app", app_role(1, "new"), Some(&app_role(1, "id"))).unwrap();
         vault.restore(backup, revive, fingerprint(0)).unwrap();
-        let there =
+        let existing =
             [1, 2, 3].map(|byte| secret_ids::get(&vault.seen(), role, &accessor(byte)).unwrap().is_some());
-        assert_eq!(there, [revive, true, false]);
+        assert_eq!(existing, [revive, true, false]);
         assert_eq!(vault.access_rows() == rows, revive);
         assert!(auth_settings::by_role_id(&vault.seen(), &name("approle"), &name("id")).unwrap().is_some());
     }

@@ -35,10 +35,10 @@ fn enforces_ancestor_cidrs() {
     let parent = Some(TokenParent::Service(accessor(1)));
     vault.issue(TokenGrant { parent, ..grant(accessor(2)) }).unwrap();
     let address = BearerRefusal::Refused(TokenRefusal::Address);
-    assert_eq!(vault.authenticate(fingerprint_of(accessor(1))), Err(address));
-    assert_eq!(vault.authenticate(fingerprint_of(accessor(2))), Err(BearerRefusal::Ancestor));
+    assert_eq!(vault.authenticate(fingerprint_for(accessor(1))), Err(address));
+    assert_eq!(vault.authenticate(fingerprint_for(accessor(2))), Err(BearerRefusal::Ancestor));
     let client = "192.0.2.1".parse().unwrap();
-    let found = authenticate(&vault.seen(), &fingerprint_of(accessor(2)), client, vault.now()).unwrap();
+    let found = authenticate(&vault.seen(), &fingerprint_for(accessor(2)), client, vault.now()).unwrap();
     assert!(found.is_ok());
 }
 
@@ -50,7 +50,7 @@ fn rejects_login_token_as_bootstrap() {
     vault.revoke(accessor(2)).unwrap();
     vault.revoke_named("bootstrap-admin");
     for known in [1, 2] {
-        let bootstrap = Bootstrap { fingerprint: fingerprint_of(accessor(known)), mac: Some(MAC) };
+        let bootstrap = Bootstrap { fingerprint: fingerprint_for(accessor(known)), mac: Some(MAC) };
         assert_eq!(vault.run(Command::Bootstrap(bootstrap)), Err(Refusal::TokenKnown));
     }
 }

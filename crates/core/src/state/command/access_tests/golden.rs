@@ -10,7 +10,7 @@ use crate::auth::{
     TokenSettings, User,
 };
 use crate::history::VersionsMax;
-use crate::state::table::one_time::OneTimeAnswer;
+use crate::state::table::one_time::OneTimeResponse;
 use crate::time::Seconds;
 
 /// Returns every access command, ordered so that all succeed and every table is populated.
@@ -65,7 +65,7 @@ fn service_tokens() -> Vec<Command> {
 }
 
 fn one_time_answers() -> Vec<Command> {
-    let answer = |code| OneTimeAnswer {
+    let answer = |code| OneTimeResponse {
         fingerprint: fingerprint(code),
         accessor: accessor(code),
         sealed: vec![code; 8],

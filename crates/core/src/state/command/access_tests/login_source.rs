@@ -6,7 +6,7 @@ use crate::auth::{
     AuthKind, AuthMethod, AuthMount, AuthSetting, CertificateRole, GuardedBytes, JwtRole, KubernetesRole,
     TokenSettings, User,
 };
-use crate::state::{find_bearer, login_is_there, login_stands};
+use crate::state::{find_bearer, has_valid_login_chain, login_source_exists};
 
 fn user() -> AuthSetting {
     AuthSetting::User(User { password_hash: GuardedBytes::new(vec![1]), token: TokenSettings::default() })
@@ -45,8 +45,8 @@ impl Vault {
     fn standing(&self, bytes: impl IntoIterator<Item = u8>) -> Vec<u8> {
         let rows = self.seen();
         let stands = |byte: &u8| {
-            let bearer = find_bearer(&rows, &fingerprint_of(accessor(*byte))).unwrap().unwrap();
-            login_stands(&rows, &bearer, self.now()).unwrap()
+            let bearer = find_bearer(&rows, &fingerprint_for(accessor(*byte))).unwrap().unwrap();
+            has_valid_login_chain(&rows, &bearer, self.now()).unwrap()
         };
         bytes.into_iter().filter(stands).collect()
     }
@@ -124,8 +124,8 @@ fn tolerates_future_creation_time() {
     let mut ahead = found.unwrap().unwrap();
     ahead.created_at = vault.now().plus(crate::time::Seconds::new(3_600));
     table::auth_settings::put(&mut rows, &ahead).unwrap();
-    let bearer = find_bearer(&rows, &fingerprint_of(accessor(1))).unwrap().unwrap();
-    assert!(login_stands(&rows, &bearer, vault.now()).unwrap());
+    let bearer = find_bearer(&rows, &fingerprint_for(accessor(1))).unwrap().unwrap();
+    assert!(has_valid_login_chain(&rows, &bearer, vault.now()).unwrap());
 }
 
 /// The backup may predate the caller's auth method.
@@ -139,11 +139,11 @@ fn restore_does_not_lock_out_caller() {
     let parent = Some(TokenParent::Service(accessor(1)));
     let policies = PolicyNames::new([policy_name("root")]).unwrap();
     vault.issue(TokenGrant { parent, policies, ..grant(accessor(2)) }).unwrap();
-    vault.restore(backup, false, fingerprint_of(accessor(2))).unwrap();
+    vault.restore(backup, false, fingerprint_for(accessor(2))).unwrap();
     assert_eq!(vault.standing([2]), [2]);
     vault.now_ms += 3_600_000;
     assert!(vault.standing([2]).is_empty(), "the exemption expires after an hour");
     let rows = vault.seen();
-    let login = find_bearer(&rows, &fingerprint_of(accessor(1))).unwrap().unwrap();
-    assert!(!login_is_there(&rows, &login, vault.now()).unwrap(), "the token must not be renewable");
+    let login = find_bearer(&rows, &fingerprint_for(accessor(1))).unwrap().unwrap();
+    assert!(!login_source_exists(&rows, &login, vault.now()).unwrap(), "the token must not be renewable");
 }

@@ -2,15 +2,15 @@
 
 use super::*;
 use crate::limits::{ONE_TIME_ANSWERS_BYTES_MAX, ONE_TIME_ANSWERS_MAX, ONE_TIME_BYTES_MAX};
-use crate::state::table::one_time::{self, OneTimeAnswer};
+use crate::state::table::one_time::{self, OneTimeResponse};
 use crate::time::Seconds;
 
 impl Vault {
-    fn wrap(&mut self, answer: OneTimeAnswer) -> Result<Effect, Refusal> {
+    fn wrap(&mut self, answer: OneTimeResponse) -> Result<Effect, Refusal> {
         self.run(Command::PutOneTime(PutOneTime { answer, replaces: None }))
     }
 
-    fn take(&mut self, code: u8) -> Result<OneTimeAnswer, Refusal> {
+    fn take(&mut self, code: u8) -> Result<OneTimeResponse, Refusal> {
         match self.run(Command::TakeOneTime(TakeOneTime { fingerprint: fingerprint(code) }))? {
             Effect::OneTime(answer) => Ok(*answer),
             other => panic!("{other:?}"),
@@ -18,9 +18,9 @@ impl Vault {
     }
 }
 
-fn answer(code: u8) -> OneTimeAnswer {
+fn answer(code: u8) -> OneTimeResponse {
     let created_at = Timestamp::from_unix_ms(1_000_000);
-    OneTimeAnswer {
+    OneTimeResponse {
         fingerprint: fingerprint(code),
         accessor: accessor(code),
         sealed: vec![code; 40],
@@ -77,7 +77,7 @@ fn rewraps_response_atomically() {
 #[test]
 fn enforces_count_and_size_limits() {
     let mut vault = Vault::new();
-    let large = OneTimeAnswer { sealed: vec![0; ONE_TIME_BYTES_MAX + 1], ..answer(1) };
+    let large = OneTimeResponse { sealed: vec![0; ONE_TIME_BYTES_MAX + 1], ..answer(1) };
     assert_eq!(vault.wrap(large), Err(Refusal::TooManyOneTime));
     let full = [(ONE_TIME_ANSWERS_MAX, 0), (1, ONE_TIME_ANSWERS_BYTES_MAX - 39)];
     for (answers, bytes) in full {

@@ -72,5 +72,5 @@ fn mac_covers_name_and_text() {
 
 #[test]
 fn backups_include_policies() {
-    assert!(table::is_banked(&[Tag::Policies as u8]) && table::is_banked(&[Tag::AccessCounts as u8]));
+    assert!(table::is_slotted(&[Tag::Policies as u8]) && table::is_slotted(&[Tag::AccessCounts as u8]));
 }

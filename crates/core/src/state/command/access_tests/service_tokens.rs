@@ -20,12 +20,12 @@ impl Vault {
         tokens.iter().for_each(|token| service_tokens::put(&mut anew, token).unwrap());
         let mut rows = self.access_rows();
         // Cleanup rows refer to removed tokens, so they can't be rebuilt from the remaining ones.
-        rows.retain(|key, _| !is_of_what_is_gone(key));
+        rows.retain(|key, _| !is_cleanup_row(key));
         assert_eq!(rows, anew);
     }
 }
 
-fn is_of_what_is_gone(key: &[u8]) -> bool {
+fn is_cleanup_row(key: &[u8]) -> bool {
     let is_of_children = key[0] == Tag::Deadlines as u8 && key[9] == 1;
     is_of_children || [Tag::RevocationList as u8, Tag::LastingDeadlines as u8].contains(&key[0])
 }
@@ -318,11 +318,11 @@ fn restore_keeps_callers_login_token() {
     let named = vault.named("ops", 1);
     vault.issue(TokenGrant { parent: Some(named), ..grant(accessor(1)) }).unwrap();
     vault.issue(TokenGrant { policies: root, is_login: true, ..child_of(1, 2) }).unwrap();
-    let no_admin = vault.restore(backup.clone(), false, fingerprint_of(accessor(1)));
+    let no_admin = vault.restore(backup.clone(), false, fingerprint_for(accessor(1)));
     assert_eq!(no_admin, Err(Refusal::TokenNotFound));
     vault.run(Command::AbandonRestore(AbandonRestore { id: [1; 16] })).unwrap();
     vault.run(Command::SweepRestore(SweepRestore {})).unwrap();
-    vault.restore(backup, false, fingerprint_of(accessor(2))).unwrap();
+    vault.restore(backup, false, fingerprint_for(accessor(2))).unwrap();
     assert!(vault.counts(accessor(2)) && vault.counts(accessor(1)));
     vault.check();
     let last = table::restore::get(&vault.seen()).unwrap().last.unwrap();

@@ -9,7 +9,7 @@ use crate::state::{Outcome, RowsMut, StateFault};
 use crate::time::Timestamp;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct AdoptMaterial {
+pub struct AdoptPassword {
     /// An update with a value that is marked as already applied.
     #[n(0)]
     pub change: UpdateSecret,
@@ -19,7 +19,7 @@ pub struct AdoptMaterial {
     pub number: VersionNumber,
 }
 
-impl AdoptMaterial {
+impl AdoptPassword {
     pub(in crate::state) fn apply(
         &self,
         now: Timestamp,
