@@ -127,7 +127,7 @@ def misused_wrapping_token(case: Case) -> bool:
 
 @_rule("Validation", end_sequence)
 def root_login_policy(case: Case) -> bool:
-    return case.vault_says("must not name root") and case.exchange.openbao.ok
+    return case.vault_says("must not include root") and case.exchange.openbao.ok
 
 
 @_rule("Tuning", repeat_as_root)

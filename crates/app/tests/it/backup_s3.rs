@@ -90,7 +90,7 @@ async fn discards_unreadable_backup() {
     for removals in [false, true] {
         store.faults(Faults { reads: true, removals, ..Faults::default() });
         let output = keep(&environment(&store), SMALL).await;
-        assert!(output.error.contains("it can't be read back"), "{}", output.error);
+        assert!(output.error.contains("failed to read back"), "{}", output.error);
         assert_eq!(output.names, [""; 0]);
         assert_eq!(store.content().objects.contains_key(KEY), removals);
     }

@@ -23,7 +23,7 @@ const INTEGRITY_KEY: &[u8] = b"\x01integrity key";
 const CLUSTER: &[u8] = b"\x01cluster";
 const COUNTS: &[u8] = b"\x01counts";
 
-const CLOSED: &str = "key management unavailable: roles and tokens can't be checked yet";
+const CLOSED: &str = "KMS unavailable: roles and tokens cannot be verified yet";
 
 /// Starts bootstrap in the background and waits for its first failure.
 async fn spawn_bootstrap(node: &Node) -> JoinHandle<()> {
@@ -105,7 +105,7 @@ async fn rejects_tokens_during_kms_outage() {
     env.kms.start_outage();
     let node = env.node();
     let start = spawn_bootstrap(&node).await;
-    assert_closed(&node, "the cluster's integrity key can't be opened").await;
+    assert_closed(&node, "failed to unwrap the cluster's integrity key").await;
     assert!(node.readiness.check().await.unwrap_err().contains("connection refused"));
     env.kms.end_outage();
     start.await.unwrap();
@@ -121,7 +121,7 @@ async fn new_cluster_waits_for_kms() {
     assert_eq!(integrity_key_row(&env), None);
     assert!(node.replica.check_prepared().is_err(), "there is nothing to read");
     let ready = node.readiness.check().await.unwrap_err();
-    assert!(ready.contains("the cluster's integrity key can't be made: KMS is unavailable"));
+    assert!(ready.contains("failed to generate the cluster's integrity key: KMS is unavailable"));
     env.kms.end_outage();
     start.await.unwrap();
     assert_open(&node).await;
@@ -150,7 +150,7 @@ async fn explains_restart_with_ephemeral_key() {
     let mut bootstrap = node.bootstrap();
     bootstrap.ephemeral_master_key = true;
     assert!(matches!(bootstrap.run().await, Err(BootstrapError::KeyOfEarlierRun)));
-    assert_closed(&node, "set VAULT_LOCAL_MASTER_KEY and begin with an empty data directory").await;
+    assert_closed(&node, "set VAULT_LOCAL_MASTER_KEY and start with an empty data directory").await;
 }
 
 #[tokio::test]
@@ -167,7 +167,7 @@ async fn does_not_recreate_key_when_grants_exist() {
         write(&env, remove);
         let node = env.node();
         let start = spawn_bootstrap(&node).await;
-        assert_closed(&node, "is missing from a state that holds secrets or grants").await;
+        assert_closed(&node, "is missing although the vault contains data").await;
         assert_eq!(integrity_key_row(&env), None);
         env.disk.overwrite(intact.clone());
         start.await.unwrap();

@@ -125,7 +125,7 @@ async fn shutdown_reports_that_pass_continues() {
         stop.cancel();
     });
     let failure = result.unwrap_err();
-    assert!(failure.to_string().contains("the pass goes on"), "{failure}");
+    assert!(failure.to_string().contains("pass is still running"), "{failure}");
     assert!(cluster.agreed().unwrap().pass.is_some());
 }
 

@@ -48,12 +48,12 @@ async fn rejects_invalid_membership_changes() {
     let known = json!({"id": 1, "address": "127.0.0.1:8300"});
     assert_eq!(
         error_message(&vault, Method::POST, NODES, known, 409).await,
-        "a node of this id is a member already"
+        "a node with this ID is already a member"
     );
     for (address, message) in [
-        ("vault-2", "address has no port; write host:port"),
-        (":8300", "address has no host; write host:port"),
-        ("vault-2:0", "address has port 0, at which nobody can be reached"),
+        ("vault-2", "address has no port; expected host:port"),
+        (":8300", "address has no valid host; expected host:port"),
+        ("vault-2:0", "address must not use port 0"),
     ] {
         assert_eq!(
             error_message(&vault, Method::POST, NODES, json!({"id": 2, "address": address}), 400).await,
@@ -61,10 +61,7 @@ async fn rejects_invalid_membership_changes() {
         );
     }
     let zero_id = json!({"id": 0, "address": "vault-2:8300"});
-    assert_eq!(
-        error_message(&vault, Method::POST, NODES, zero_id, 400).await,
-        "the id of a node is at least 1"
-    );
+    assert_eq!(error_message(&vault, Method::POST, NODES, zero_id, 400).await, "node ID must be at least 1");
 
     for (method, path) in
         [(Method::POST, "/9/promote"), (Method::DELETE, "/9"), (Method::DELETE, "/9?force=true")]
@@ -76,7 +73,7 @@ async fn rejects_invalid_membership_changes() {
     }
     for (path, message) in [
         ("/first", "the node ID in the path must be a number"),
-        ("/0", "the id of a node is at least 1"),
+        ("/0", "node ID must be at least 1"),
         ("/1?force=yes", "force must be true or false"),
     ] {
         assert_eq!(
@@ -90,7 +87,7 @@ async fn rejects_invalid_membership_changes() {
         assert_eq!(message, "it would cost the quorum: too few voters would be left");
     }
     let message = error_message(&vault, Method::POST, "/v1/admin/cluster/step-down", Value::Null, 409).await;
-    assert_eq!(message, "no other voter is there to lead");
+    assert_eq!(message, "cannot transfer leadership: there is no other voter");
 }
 
 #[tokio::test]

@@ -132,7 +132,7 @@ async fn an_index_that_is_there_is_no_wait_and_one_that_does_not_come_is_412() {
     let refused = expect(read().header(INDEX, index + 1_000_000), 412).await;
     assert!(begun.elapsed() < ANSWER_MAX, "{:?}", begun.elapsed());
     let error = refused["error"].as_str().unwrap();
-    assert!(error.starts_with("this node has applied the log up to "), "{error}");
+    assert!(error.starts_with("this node has only applied the log up to index "), "{error}");
     // Health probes ignore the index.
     let probe = vault.request(Method::GET, "/healthz").header(INDEX, index + 1_000_000).send().await.unwrap();
     assert_eq!(probe.status(), 200);

@@ -24,15 +24,16 @@ async fn with_a_wrong_master_key_no_token_counts_and_the_log_and_readyz_say_why(
     assert_eq!(ready.status(), 503);
     let reason = ready.text().await.unwrap();
     assert!(
-        reason.contains("integrity key can't be opened") && reason.contains("master key is local:"),
+        reason.contains("failed to unwrap the cluster's integrity key")
+            && reason.contains("master key is local:"),
         "{reason}"
     );
     for _ in 0..5 {
         let refused = expect(vault.request(Method::GET, "/v1/roles").bearer_auth(ADMIN), 503).await;
-        let error = "key management unavailable: roles and tokens can't be checked yet";
+        let error = "KMS unavailable: roles and tokens cannot be verified yet";
         assert_eq!(refused, json!({"error": error}));
     }
-    assert!(vault.log().contains("integrity key can't be opened"));
+    assert!(vault.log().contains("failed to unwrap the cluster's integrity key"));
     vault.kill();
     vault.set("VAULT_LOCAL_MASTER_KEY", MASTER_KEY);
     vault.resume();

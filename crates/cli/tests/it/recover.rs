@@ -96,7 +96,10 @@ async fn who_lost_the_last_admin_token_makes_another_on_a_stopped_node() {
     assert!(in_use.contains("in use by another process"), "{in_use}");
     vault.terminate();
     let other_key = MASTER_KEY.replace("dG", "dH");
-    assert!(complaint(&recover_admin(&vault, &other_key)).contains("integrity key can't be opened"));
+    assert!(
+        complaint(&recover_admin(&vault, &other_key))
+            .contains("failed to unwrap the cluster's integrity key")
+    );
 
     let output = recover_admin(&vault, MASTER_KEY);
     let token = String::from_utf8(output.stdout).unwrap().trim().to_owned();

@@ -216,7 +216,7 @@ async fn a_target_that_does_not_fit_is_refused_with_the_reason() {
                        "rotation_interval_secs": 60, "target": target});
     for (member, value, reason) in [
         ("kind", json!("manual"), "rotation_interval_secs is for automatic secrets only"),
-        ("password", Value::Null, "username and password are required"),
+        ("password", Value::Null, "current username and password"),
         ("target", json!({"type": "mysql", "hosts": ["h"]}), "target.type must be one of"),
         ("target", json!({"type": "postgres", "hosts": []}), "target.hosts must name at least one"),
         (

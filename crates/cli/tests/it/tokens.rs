@@ -171,7 +171,7 @@ async fn another_bootstrap_token_is_taken_only_while_no_admin_token_lives() {
     restart_with(&mut vault, second);
     list_with(&vault, second, 401).await;
     list_with(&vault, ADMIN, 200).await;
-    assert!(vault.log().contains("VAULT_BOOTSTRAP_TOKEN was not taken"), "{}", vault.log());
+    assert!(vault.log().contains("VAULT_BOOTSTRAP_TOKEN was ignored"), "{}", vault.log());
 
     // A valid non-admin token does not prevent bootstrapping.
     let reader = token_granted(&vault, "reader", &[("read", "*")]).await;

@@ -201,7 +201,7 @@ fn parses_listen_address() {
     );
     assert_eq!(
         error_messages(&[("VAULT_API_LISTEN", "8200")]),
-        ["VAULT_API_LISTEN: \"8200\" has no port; write host:port"]
+        ["VAULT_API_LISTEN: \"8200\" has no port; expected host:port"]
     );
 }
 

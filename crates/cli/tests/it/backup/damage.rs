@@ -56,11 +56,11 @@ async fn cut_lengthened_spliced_reordered_and_repeated_files_are_refused_with_th
     for (damaged, why) in [
         (String::new(), "not a backup"),
         ("\n".to_owned(), "not a backup"),
-        (joined(&lines[..last]), "cut short"),
-        (file[..file.len() - 1].to_owned(), "unreadable end"),
+        (joined(&lines[..last]), "truncated"),
+        (file[..file.len() - 1].to_owned(), "unreadable trailer"),
         (file[..file.len() / 2].to_owned(), "line"),
-        (format!("{file}\n"), "after its end"),
-        (format!("{file}{file}"), "after its end"),
+        (format!("{file}\n"), "after the trailer"),
+        (format!("{file}{file}"), "after the trailer"),
         (joined(&reordered), "order"),
         (joined(&repeated), "order"),
         (joined(&spliced), "line"),
@@ -98,13 +98,13 @@ async fn a_file_that_somebody_else_made_right_is_refused_for_its_mac() {
     let records = format!("\"records\":{}", kept.len() - 2);
     let forged = kept.join("\n").replacen(&format!("\"records\":{}", kept.len() - 1), &records, 1) + "\n";
     let said = refusal(restore(&vault, "", summed(&forged)).await, 400).await;
-    assert!(said.contains("changed since it was taken"), "{said}");
+    assert!(said.contains("modified or forged"), "{said}");
     // Substitute another cluster's header, including its key.
     let stranger = filled().await;
     let theirs = backup(&stranger).await;
     let swapped = [theirs.lines().next().unwrap(), file.split_once('\n').unwrap().1].join("\n");
     let said = refusal(restore(&vault, "", summed(&swapped)).await, 400).await;
-    assert!(said.contains("changed since it was taken"), "{said}");
+    assert!(said.contains("modified or forged"), "{said}");
     assert_eq!(content(&vault).await, before);
 }
 

@@ -88,7 +88,7 @@ async fn after_a_restart_the_next_is_taken_an_interval_after_the_last() {
 #[tokio::test]
 async fn a_directory_that_takes_nothing_is_told_of_and_stops_nothing_else() {
     let vault = Vault::start(&[("VAULT_BACKUP_DIR", "/proc/nowhere")]);
-    until("it is told", async || vault.log().contains("no backup was taken").then_some(())).await;
+    until("it is told", async || vault.log().contains("scheduled backup failed").then_some(())).await;
     put(&vault, "a", "one").await;
     let metrics = vault.admin(reqwest::Method::GET, "/metrics").send().await.unwrap().text().await.unwrap();
     assert!(metrics.contains(r#"hyperion_vault_scheduled_backups_total{result="failed"} 1"#), "{metrics}");

@@ -35,7 +35,7 @@ async fn a_prefix_restores_the_secrets_under_it_and_nothing_else() {
         ("?prefix=none/", "no secret under this prefix"),
         ("?prefix=", "prefix"),
         ("?prefix=/x", "prefix must not start or end"),
-        ("?prefix=app/&revive_tokens=true", "can't go with prefix"),
+        ("?prefix=app/&revive_tokens=true", "cannot be combined with prefix"),
         ("?dry_run=perhaps", "must be true or false"),
     ] {
         let said = refusal(restore(&vault, query, file.clone()).await, 400).await;
@@ -86,7 +86,7 @@ async fn a_vault_of_another_master_key_says_which_one_the_backup_needs_and_takes
     let file = backup(&old).await;
     let mut new = Vault::start(&[("VAULT_LOCAL_MASTER_KEY", OTHER_KEY)]);
     let said = refusal(restore(&new, "", file.clone()).await, 400).await;
-    assert!(said.contains("local:") && said.contains("let this vault use that key"), "{said}");
+    assert!(said.contains("local:") && said.contains("this vault can use that key"), "{said}");
     expect(new.request(Method::GET, "/v1/secrets/app/a"), 404).await;
     new.terminate();
     new.set("VAULT_LOCAL_PREVIOUS_KEYS", MASTER_KEY);
@@ -116,7 +116,7 @@ async fn values_that_could_not_be_read_here_are_taken_only_if_that_is_asked_for(
     put(&vault, "app/here", "three").await;
     let before = content(&vault).await;
     let said = refusal(restore(&vault, "?other_cluster=true", file.clone()).await, 400).await;
-    assert!(said.contains("master keys that can't be used here: local:"), "{said}");
+    assert!(said.contains("master keys that this vault cannot use: local:"), "{said}");
     assert_eq!(content(&vault).await, before);
     assert_eq!(restore(&vault, "?unreadable=true&other_cluster=true", file).await.status(), 204);
     assert_eq!(expect(vault.request(Method::GET, "/v1/secrets/app/old"), 200).await["value"], "one");
@@ -132,7 +132,7 @@ async fn another_cluster_s_backup_takes_the_place_of_secrets_only_if_that_is_ask
     put(&production, "app/a", "of production").await;
     let (before, file) = (content(&production).await, backup(&rehearsal).await);
     let said = refusal(restore(&production, "", file.clone()).await, 400).await;
-    assert!(said.contains("of another cluster"), "{said}");
+    assert!(said.contains("from another cluster"), "{said}");
     assert_eq!(content(&production).await, before);
     assert_eq!(restore(&production, "?other_cluster=true", file).await.status(), 204);
     let read = expect(production.request(Method::GET, "/v1/secrets/app/a"), 200).await;

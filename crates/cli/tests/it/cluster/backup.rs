@@ -234,7 +234,7 @@ async fn restore_with_peer_crash(kill_leader: bool) {
     let restoring = tokio::spawn(cluster.restore(follower, file));
     until("the restore has started", async || {
         let log = cluster.nodes[&follower].log();
-        log.contains("a restore begins").then_some(())
+        log.contains("restore started").then_some(())
     })
     .await;
     cluster.kill(victim);

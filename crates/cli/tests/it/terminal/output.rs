@@ -119,7 +119,7 @@ async fn accepts_address_in_any_position() {
 async fn failed_token_create_leaves_no_file() {
     let vault = Vault::start(&[]);
     let create = ["token", "create", "t", "--role", "shop", "--out", "t.token"];
-    expect_code(&run(&vault, &create), 1, "no role");
+    expect_code(&run(&vault, &create), 1, "role does not exist");
     assert!(!vault.home().join("t.token").exists());
     run(&vault, &["role", "create", "shop"]);
     expect_code(&run(&vault, &create), 0, "issued");

@@ -65,7 +65,7 @@ async fn undeletes_or_overwrites_kv_deletion() {
     }
     expect_code(&run(&vault, &["secret", "undelete", "a"]), 0, "a is restored at version 2");
     assert_eq!(read_map(&vault, "a").await, json!({"V":"2"}));
-    expect_code(&run(&vault, &["secret", "undelete", "a"]), 3, "is kept");
+    expect_code(&run(&vault, &["secret", "undelete", "a"]), 3, "no recoverable deleted secret");
 
     vault.expect(Method::POST, "/v1/secret/delete/a", json!({"versions": [1]}), 204).await;
     expect_code(&run(&vault, &["secret", "rollback", "a", "--to", "1"]), 1, "`secret undelete --version`");

@@ -44,7 +44,7 @@ fn reports_every_invalid_peer() {
                 "\"+1=b:8300\" must start with a positive node ID",
             ],
         ),
-        ("1=a,2", &["\"1=a\" has no port; write host:port", "\"2\" is not id=host:port"]),
+        ("1=a,2", &["\"1=a\" has no port; expected host:port", "\"2\" is not id=host:port"]),
     ] {
         let expected: Vec<_> = reasons.iter().map(|reason| format!("VAULT_PEERS: {reason}")).collect();
         assert_eq!(error_messages(&[("VAULT_PEERS", peers), KEY]), expected, "{peers}");
