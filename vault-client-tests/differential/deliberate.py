@@ -130,6 +130,12 @@ def root_login_policy(case: Case) -> bool:
     return case.vault_says("must not include root") and case.exchange.openbao.ok
 
 
+@_rule("Validation")
+def malformed_accessor(case: Case) -> bool:
+    # OpenBao returns 200 with a warning only if it found no token, and 204 otherwise.
+    return case.at("auth/token/revoke-accessor") and case.statuses(200, 400) and case.vault_says("^invalid accessor$")
+
+
 @_rule("Tuning", repeat_as_root)
 def tuning_needs_sudo(case: Case) -> bool:
     return (
