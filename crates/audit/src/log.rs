@@ -63,6 +63,8 @@ pub struct AuditLog {
     queue: Queue,
     queue_slot: Arc<Semaphore>,
     shared: Arc<Shared>,
+    #[cfg(feature = "simulation")]
+    discards: bool,
 }
 
 impl AuditLog {
@@ -76,6 +78,20 @@ impl AuditLog {
         node_id: u64,
     ) -> Result<AuditLog, AuditOpenError> {
         AuditLog::open_on(Arc::new(OsDisk), config, clock, node_id)
+    }
+
+    /// Returns a log without files or threads that discards every record.
+    #[cfg(feature = "simulation")]
+    #[must_use]
+    pub fn danger_discarding(clock: Arc<dyn Clock>) -> AuditLog {
+        AuditLog {
+            path: PathBuf::new(),
+            clock,
+            queue: queue().0,
+            queue_slot: Arc::new(Semaphore::new(QUEUE_RECORDS_MAX)),
+            shared: Arc::new(Shared::new(Head::GENESIS, RetentionMark::new(false), None)),
+            discards: true,
+        }
     }
 
     pub(super) fn open_on(
@@ -111,7 +127,15 @@ impl AuditLog {
             .name("audit-writer".to_owned())
             .spawn(move || writer.run(&jobs))
             .map_err(AuditOpenError::io(&path, "cannot start the writer thread"))?;
-        Ok(AuditLog { path, clock, queue, queue_slot: Arc::new(Semaphore::new(QUEUE_RECORDS_MAX)), shared })
+        Ok(AuditLog {
+            path,
+            clock,
+            queue,
+            queue_slot: Arc::new(Semaphore::new(QUEUE_RECORDS_MAX)),
+            shared,
+            #[cfg(feature = "simulation")]
+            discards: false,
+        })
     }
 
     /// Appends `event` and waits for the configured durability. Records are written in call order.
@@ -119,6 +143,10 @@ impl AuditLog {
     /// Dropping the future does not cancel a queued write. On error the record was not written, although after
     /// [`AuditError::Stalled`] it may still be written later.
     pub async fn append(&self, event: Event) -> Result<Appended, AuditError> {
+        #[cfg(feature = "simulation")]
+        if self.discards {
+            return Ok(Appended { seq: 0 });
+        }
         let wait = Duration::from_millis(APPEND_WAIT_MS_MAX);
         let submitted = tokio::time::timeout(wait, self.submit(event));
         let submitted = submitted.instrument(tracing::debug_span!("audit")).await;

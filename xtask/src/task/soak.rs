@@ -128,6 +128,20 @@ const SOAKS: &[Soak] = &[
         args: &["--no-default-features", "--", "--deny", "warnings"],
     },
     Soak {
+        name: "simulation",
+        shows: "2,000 simulated clusters stay linearizable under network, disk, clock and membership faults",
+        needs: &[],
+        step: Step::cargo(&["test", "--config", "crates/sim/optimized.toml"]),
+        args: &["--package", "hyperion-vault-sim", "--", "--ignored", "--nocapture", "tests::soak"],
+    },
+    Soak {
+        name: "simulation-bugs",
+        shows: "the simulation finds every bug in crates/sim/bugs",
+        needs: &[],
+        step: Step::new("sh", &["crates/sim/bugs/run.sh"]),
+        args: &[],
+    },
+    Soak {
         name: "corruption",
         shows: "truncating, zeroing or flipping any region of a node's files ends in recovery or a refusal",
         needs: &[],

@@ -24,11 +24,12 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("formats", &["core"]),
     ("core", &[]),
     ("backoff", &[]),
+    ("sim", &[]),
     ("fixtures", &["core"]),
 ];
 
 /// What only tests may know.
-const FOR_TESTS: &[&str] = &["fixtures"];
+const FOR_TESTS: &[&str] = &["sim", "fixtures"];
 
 /// Crates of others that only these of ours may know.
 const OWNED: &[(&str, &[&str])] = &[

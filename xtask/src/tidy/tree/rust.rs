@@ -6,7 +6,7 @@ use quote::ToTokens;
 use syn::{Attribute, Item, ItemUse, UseTree};
 
 /// Folders whose files are never part of the product.
-const TEST_FOLDERS: [&str; 4] = ["/tests/", "/benches/", "/examples/", "fixtures/"];
+const TEST_FOLDERS: [&str; 5] = ["crates/sim/", "/tests/", "/benches/", "/examples/", "fixtures/"];
 
 /// One parsed file.
 pub(in crate::tidy) struct RustFile {

@@ -1,0 +1,113 @@
+//! A drive, a clock and a supervisor that restarts the server whenever it exits.
+
+use std::fmt::Display;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_raft::{Fault, Node, NodeConfig, RANDOM_ID_BYTES, RandomIds};
+use parking_lot::Mutex;
+use tokio::time::sleep;
+
+use super::server::Server;
+use crate::world::World;
+use crate::world::clock::WallClock;
+use crate::world::disk::{Drive, Mount};
+use crate::world::network::Network;
+use crate::world::process::Process;
+
+pub(crate) struct Machine {
+    pub(crate) id: u64,
+    pub(crate) drive: Arc<Mutex<Drive>>,
+    pub(crate) clock: Arc<WallClock>,
+    world: Arc<World>,
+    config: NodeConfig,
+    process: Mutex<Arc<Process>>,
+    server: Mutex<Weak<Server>>,
+}
+
+impl Machine {
+    pub(super) fn new(world: &Arc<World>, config: NodeConfig) -> Arc<Machine> {
+        Arc::new(Machine {
+            id: config.node_id,
+            drive: Arc::default(),
+            clock: Arc::new(WallClock::new()),
+            world: Arc::clone(world),
+            process: Mutex::new(Process::new(world, config.node_id)),
+            server: Mutex::default(),
+            config,
+        })
+    }
+
+    /// The latest process, which may be dead.
+    pub(crate) fn process(&self) -> Arc<Process> {
+        Arc::clone(&self.process.lock())
+    }
+
+    /// `None` while the machine is down or starting.
+    pub(crate) fn server(&self) -> Option<Arc<Server>> {
+        self.server.lock().upgrade().filter(|_| self.process().is_alive())
+    }
+
+    /// Returns the server and hides it from clients.
+    pub(crate) fn stop_listening(&self) -> Option<Arc<Server>> {
+        self.server().inspect(|_| *self.server.lock() = Weak::new())
+    }
+
+    pub(crate) fn lose_power(&self) {
+        self.process().kill();
+        self.drive.lock().lose_power(&self.world.random);
+    }
+
+    pub(super) async fn supervise(self: Arc<Self>, network: Arc<Network>) {
+        let random = &self.world.random;
+        loop {
+            let (process, mut ids) = (self.process(), [0; RANDOM_ID_BYTES]);
+            random.fill(&mut ids);
+            let (random_ids, network) = (RandomIds::from_bytes(ids), Some(network.endpoint(&process)));
+            process.spawn(Arc::clone(&self).serve(NodeConfig { random_ids, network, ..self.config.clone() }));
+            process.ended().await;
+            sleep(random.millis(if random.percent(25) { 500..2_500 } else { 5..300 })).await;
+            *self.server.lock() = Weak::new();
+            *self.process.lock() = Process::new(&self.world, self.id);
+            let mut drive = self.drive.lock();
+            (drive.has_failed, drive.has_damaged_row) = (false, false);
+        }
+    }
+
+    async fn serve(self: Arc<Self>, config: NodeConfig) {
+        let disk = Arc::new(Mount { drive: Arc::clone(&self.drive), process: self.process() });
+        let halting = Arc::clone(&disk);
+        let on_fault = Arc::new(move |fault: &Fault| exit(&halting, "halted", fault));
+        let node = match Node::start(config, disk.clone(), self.clock.clone(), on_fault).await {
+            Ok(node) => Arc::new(node),
+            Err(error) => return exit(&disk, "refused to start", error),
+        };
+        self.world.trace.event("node: started", self.id);
+        // Lets consensus publish its first status.
+        sleep(Duration::from_millis(1)).await;
+        let (required, last) = (self.drive.lock().required_index.take(), node.status().last_log_index);
+        if last < required {
+            self.world.trace.violation(format!(
+                "node {} lost synced entries: its log ends at {last:?}, not {required:?}",
+                self.id
+            ));
+        }
+        let (server, background) = Server::new(node, self.world.random.seed());
+        *self.server.lock() = Arc::downgrade(&server);
+        background.await;
+    }
+}
+
+/// Ends the process, as the server does after a fault. Only a faulty drive justifies that.
+fn exit(disk: &Mount, how: &str, reason: impl Display) {
+    let process = &disk.process;
+    if !process.is_alive() {
+        return;
+    }
+    if !disk.drive.lock().is_faulty() {
+        process.world.trace.violation(format!("node {} {how} on a healthy disk: {reason}", process.node_id));
+    }
+    process.world.trace.event(&format!("node: {how}"), reason);
+    process.kill();
+}

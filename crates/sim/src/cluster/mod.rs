@@ -1,0 +1,79 @@
+//! The machines of a run.
+
+// The server's adapters are included by path so that the simulation builds without the server and the web UI.
+#[expect(unreachable_pub)]
+#[path = "../../../server/src/adapters/consensus.rs"]
+mod consensus;
+pub(crate) mod machine;
+#[expect(unreachable_pub)]
+#[path = "../../../server/src/adapters/membership.rs"]
+mod membership;
+pub(crate) mod server;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyperion_vault_raft::{MemberChange, NodeConfig, RANDOM_ID_BYTES};
+use tokio::time::timeout;
+
+use self::machine::Machine;
+use crate::world::World;
+use crate::world::network::{Network, address};
+use crate::world::process::Process;
+
+pub(crate) struct Cluster {
+    pub(crate) world: Arc<World>,
+    pub(crate) network: Arc<Network>,
+    pub(crate) machines: Vec<Arc<Machine>>,
+}
+
+impl Cluster {
+    pub(crate) fn start(main: &Arc<Process>, size: u64) -> Arc<Cluster> {
+        let (world, network) = (Arc::clone(&main.world), Network::new(&main.world));
+        let machine = |id| Machine::new(&world, config(&world, id, size));
+        let machines: Vec<_> = (1..=size).map(machine).collect();
+        machines.iter().for_each(|machine| main.spawn(Arc::clone(machine).supervise(Arc::clone(&network))));
+        Arc::new(Cluster { world, network, machines })
+    }
+
+    pub(crate) fn any(&self) -> Arc<Machine> {
+        self.world.random.pick(&self.machines)
+    }
+
+    /// A machine that considers itself the leader, or else any machine.
+    pub(crate) fn likely_leader(&self) -> Arc<Machine> {
+        let leads = |machine: &&Arc<Machine>| machine.server().is_some_and(|server| server.node.is_leader());
+        self.machines.iter().find(leads).cloned().unwrap_or_else(|| self.any())
+    }
+
+    /// Requests the change at any node. Returns whether it was acknowledged.
+    pub(crate) async fn change_members(&self, name: &str, change: MemberChange) -> bool {
+        let machine = self.any();
+        let (Some(server), process) = (machine.server(), machine.process()) else { return false };
+        let request = process.run(async move { server.node.change_members(change).await });
+        let result = timeout(Duration::from_secs(3), request).await;
+        let is_done = matches!(result, Ok(Some(Ok(()))));
+        self.world.trace.event(
+            &format!("membership: {}", if is_done { name } else { "failed" }),
+            format_args!("{name} {result:?}"),
+        );
+        is_done
+    }
+}
+
+/// Small limits, so that a run of seconds includes checkpoints, snapshots, purges and scrubs.
+fn config(world: &World, node_id: u64, size: u64) -> NodeConfig {
+    let random = &world.random;
+    NodeConfig {
+        address: address(node_id),
+        peers: (1..=size).map(|id| (id, address(id))).collect(),
+        checkpoint_interval: random.millis(700..6_000),
+        checkpoint_bytes_max: random.pick(&[8 << 10, 8 << 20]),
+        snapshot_every_entries: random.pick(&[10, 25, 60, 4_000]),
+        snapshot_every_bytes: random.pick(&[32 << 10, 16 << 20, 16 << 20]),
+        log_entries_kept: random.pick(&[0, 3, 20]),
+        scrub_interval: random.millis(3_000..20_000),
+        state_cache_bytes: random.pick(&[0, 1 << 20]),
+        ..NodeConfig::new(node_id, [0; RANDOM_ID_BYTES])
+    }
+}

@@ -1,0 +1,251 @@
+//! The real use cases, request pipeline and API frontends on top of a node.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use axum::extract::Request;
+use axum::response::Response;
+use hyperion_vault_app::audit_heads::AuditHeads;
+use hyperion_vault_app::auth_settings::AuthSettings;
+use hyperion_vault_app::authentication::{Authenticator, LockoutGuard, ReadAuth};
+use hyperion_vault_app::backup::{BackupDependencies, Backups};
+use hyperion_vault_app::bootstrap::ClusterBootstrap;
+use hyperion_vault_app::cluster::Cluster;
+use hyperion_vault_app::grants::GrantVerifier;
+use hyperion_vault_app::logins::{IdentityProvider, KubernetesApi, Logins, ProviderError, ProviderQuestion};
+use hyperion_vault_app::mounts::Mounts;
+use hyperion_vault_app::policies::Policies;
+use hyperion_vault_app::readiness::Readiness;
+use hyperion_vault_app::replica::Replica;
+use hyperion_vault_app::rewrap::RewrapPasses;
+use hyperion_vault_app::roles::Roles;
+use hyperion_vault_app::sealing::Sealing;
+use hyperion_vault_app::secrets::Secrets;
+use hyperion_vault_app::service_tokens::ServiceTokens;
+use hyperion_vault_app::shares::Shares;
+use hyperion_vault_app::tokens::Tokens;
+use hyperion_vault_app::worker::{AccessSweep, Job, RestoreCleaning};
+use hyperion_vault_app::wrapping::Wrapping;
+use hyperion_vault_audit::AuditLog;
+use hyperion_vault_compat::VaultApi;
+use hyperion_vault_core::allowlist::Allowlist;
+use hyperion_vault_core::client_address::ProxyTrust;
+use hyperion_vault_core::lockout::LockoutConfig;
+use hyperion_vault_core::time::Seconds;
+use hyperion_vault_core::token::TokenFingerprint;
+use hyperion_vault_http::serve::Peer;
+use hyperion_vault_kms::{LocalProvider, parse_master_key};
+use hyperion_vault_native::NativeApi;
+use hyperion_vault_pipeline::{AllowedHosts, Consistency, Guard, HostNames, Pipeline};
+use hyperion_vault_raft::Node;
+use hyperion_vault_telemetry::metrics::Metrics;
+use hyperion_vault_telemetry::request_id::RequestIds;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+use zeroize::Zeroizing;
+
+use super::consensus::RaftConsensus;
+use super::membership::RaftMembership;
+use crate::world::random::Random;
+
+pub(crate) const ADMIN_TOKEN: &str = "bootstrap-token-of-the-simulated-cluster";
+const MASTER_KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
+const NO_LOCKOUTS: LockoutConfig =
+    LockoutConfig { failures_max: 0, window: Seconds::new(1), lockout: Seconds::new(1), entries_max: 1 };
+
+pub(crate) struct Server {
+    pub(crate) node: Arc<Node>,
+    pipeline: Pipeline,
+    native: NativeApi,
+    vault: VaultApi,
+}
+
+impl Server {
+    /// Also returns the server's background work, which never ends.
+    pub(super) fn new(node: Arc<Node>, seed: u64) -> (Arc<Server>, impl Future<Output = ()>) {
+        let parts = Parts::new(&node, seed);
+        let native = parts.native_api(&node);
+        let server =
+            Server { pipeline: parts.pipeline(&native), vault: parts.vault_api(&native), native, node };
+        (Arc::new(server), parts.run_in_background())
+    }
+
+    pub(crate) async fn handle(&self, mut request: Request) -> Response {
+        request.extensions_mut().insert(Peer(SocketAddr::from(([127, 0, 0, 1], 1))));
+        if VaultApi::owns(request.uri()) {
+            self.pipeline.answer(&self.vault, request).await
+        } else {
+            self.pipeline.answer(&self.native, request).await
+        }
+    }
+}
+
+struct Parts {
+    replica: Arc<Replica>,
+    grants: Arc<GrantVerifier>,
+    entropy: Arc<Random>,
+    keys: Arc<LocalProvider>,
+    sealing: Arc<Sealing>,
+    settings: Arc<AuthSettings>,
+    audit_log: Arc<AuditLog>,
+}
+
+impl Parts {
+    fn new(node: &Arc<Node>, seed: u64) -> Parts {
+        let (entropy, grants) = (Arc::new(Random::new(seed)), Arc::new(GrantVerifier::default()));
+        let keys =
+            Arc::new(LocalProvider::new(parse_master_key(MASTER_KEY).unwrap(), Vec::new(), entropy.clone()));
+        let replica = Arc::new(Replica::new(Arc::new(RaftConsensus(node.clone())), node.cluster_clock()));
+        Parts {
+            sealing: Arc::new(Sealing::new(keys.clone(), entropy.clone())),
+            settings: Arc::new(AuthSettings::new(replica.clone(), grants.clone())),
+            audit_log: Arc::new(AuditLog::danger_discarding(node.cluster_clock())),
+            replica,
+            grants,
+            entropy,
+            keys,
+        }
+    }
+
+    async fn run_in_background(self) {
+        let Parts { replica, grants, entropy, keys, audit_log, .. } = self;
+        let bootstrap = ClusterBootstrap {
+            replica: replica.clone(),
+            request_ids: RequestIds::new(entropy.clone()),
+            bootstrap_token: Some(TokenFingerprint::of(ADMIN_TOKEN.as_bytes())),
+            admin_order: PathBuf::new(),
+            ephemeral_master_key: false,
+            grants,
+            keys,
+            audit_log,
+            entropy,
+        };
+        bootstrap.run_until_done().await;
+        loop {
+            sleep(Duration::from_millis(500)).await;
+            if replica.is_leader() {
+                RestoreCleaning { replica: replica.clone() }.round().await;
+                AccessSweep { replica: replica.clone() }.round().await;
+            }
+        }
+    }
+
+    fn pipeline(&self, native: &NativeApi) -> Pipeline {
+        let readers = Allowlist::parse("127.0.0.1").unwrap();
+        let guard = Guard {
+            access: Authenticator::new(
+                self.replica.clone(),
+                self.grants.clone(),
+                readers,
+                Allowlist::default(),
+                ReadAuth::Token,
+                Arc::default(),
+            ),
+            hosts: HostNames::new(AllowedHosts::default(), None),
+            lockouts: native.lockouts.clone(),
+        };
+        Pipeline {
+            guard: Arc::new(guard),
+            proxies: ProxyTrust::default(),
+            replica: self.replica.clone(),
+            read_consistency: Consistency::Local,
+            read_staleness_max: None,
+            audit_log: self.audit_log.clone(),
+            metrics: native.metrics.clone(),
+            request_ids: RequestIds::new(self.entropy.clone()),
+        }
+    }
+
+    fn native_api(&self, node: &Arc<Node>) -> NativeApi {
+        let Parts { replica, grants, entropy, keys, sealing, audit_log, .. } = self;
+        let metrics = Arc::new(Metrics::new(Vec::new()));
+        NativeApi {
+            secrets: Arc::new(Secrets::new(replica.clone(), sealing.clone(), true)),
+            shares: Shares::new(replica.clone(), entropy.clone()),
+            roles: Roles::new(replica.clone(), grants.clone()),
+            tokens: Tokens::new(replica.clone(), sealing.clone(), grants.clone()),
+            service_tokens: self.service_tokens(),
+            cluster: Cluster::new(replica.clone(), Arc::new(RaftMembership(node.clone()))),
+            rewrap_passes: RewrapPasses::new(replica.clone(), keys.clone(), false, CancellationToken::new()),
+            backups: Arc::new(Backups::new(BackupDependencies {
+                replica: replica.clone(),
+                grants: grants.clone(),
+                keys: keys.clone(),
+                entropy: entropy.clone(),
+                spool_dir: std::env::temp_dir(),
+            })),
+            audit_log: audit_log.clone(),
+            audit_heads: AuditHeads::new(replica.clone()),
+            lockouts: Arc::new(LockoutGuard::new(NO_LOCKOUTS, node.cluster_clock(), metrics.clone())),
+            readiness: self.readiness(),
+            metrics,
+        }
+    }
+
+    fn vault_api(&self, native: &NativeApi) -> VaultApi {
+        let Parts { replica, grants, entropy, sealing, settings, .. } = self;
+        VaultApi {
+            secrets: native.secrets.clone(),
+            mounts: Mounts::new(replica.clone(), settings.clone(), entropy.clone()),
+            policies: Policies::new(replica.clone(), grants.clone()),
+            service_tokens: Arc::new(self.service_tokens()),
+            logins: Arc::new(Logins::new(
+                replica.clone(),
+                grants.clone(),
+                settings.clone(),
+                sealing.clone(),
+                entropy.clone(),
+                Arc::new(NoIdentityProvider),
+            )),
+            auth_settings: settings.clone(),
+            wrapping: Wrapping::new(replica.clone(), entropy.clone()),
+            readiness: self.readiness(),
+            replica: replica.clone(),
+        }
+    }
+
+    fn service_tokens(&self) -> ServiceTokens {
+        let Parts { replica, grants, entropy, sealing, settings, .. } = self;
+        ServiceTokens::new(
+            replica.clone(),
+            grants.clone(),
+            sealing.clone(),
+            entropy.clone(),
+            settings.clone(),
+        )
+    }
+
+    fn readiness(&self) -> Readiness {
+        Readiness::new(
+            self.replica.clone(),
+            self.grants.clone(),
+            self.sealing.clone(),
+            self.audit_log.clone(),
+        )
+    }
+}
+
+/// The workload has no external logins.
+struct NoIdentityProvider;
+
+#[async_trait]
+impl IdentityProvider for NoIdentityProvider {
+    async fn document(&self, _: &str, _: Option<&str>) -> Result<Vec<u8>, ProviderError> {
+        Err(ProviderError::Refused)
+    }
+
+    async fn ask(&self, _: ProviderQuestion<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError> {
+        Err(ProviderError::Refused)
+    }
+
+    async fn review_token(
+        &self,
+        _: KubernetesApi<'_>,
+        _: Zeroizing<Vec<u8>>,
+    ) -> Result<Vec<u8>, ProviderError> {
+        Err(ProviderError::Refused)
+    }
+}

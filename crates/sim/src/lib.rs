@@ -1,0 +1,21 @@
+//! Deterministic simulation of a cluster (ADR 0031). A seed decides the configuration, the requests, the faults and the
+//! order of all tasks.
+//!
+//! ```text
+//! tests      the CI sample, the soak and the replay of one seed
+//! run        the phases of one run
+//! faults     which faults are injected, and when
+//! workload   clients, and the history of their requests
+//! check      properties of a history and of the replicas
+//! cluster    machines that run the real node, use cases and frontends
+//! world      the simulated scheduler, network, disks and clocks
+//! ```
+#![cfg(test)]
+
+mod check;
+mod cluster;
+mod faults;
+mod run;
+mod tests;
+mod workload;
+mod world;

@@ -1,0 +1,135 @@
+//! One run: form a cluster, send requests during faults, heal, and check.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::join_all;
+use hyperion_vault_core::state::Rows;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::check::replicas::ReplicaStates;
+use crate::cluster::Cluster;
+use crate::cluster::machine::Machine;
+use crate::faults;
+use crate::workload::Workload;
+use crate::world::World;
+use crate::world::process::Process;
+use crate::world::trace::Report;
+
+const CLIENTS: usize = 5;
+const FAULT_PHASE: Duration = Duration::from_secs(10);
+/// The limit for each phase without faults.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const COMPARE_INTERVAL: Duration = Duration::from_millis(700);
+
+pub(crate) fn run(seed: u64) -> Report {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .max_blocking_threads(1)
+        .build();
+    runtime.unwrap().block_on(async {
+        let world = World::new(seed);
+        let main = Process::new(&world, 0);
+        let process = Arc::clone(&main);
+        main.spawn(async move {
+            if let Err(violation) = phases(&process).await {
+                process.world.trace.violation(violation);
+            }
+            process.kill();
+        });
+        world.run(&main).await
+    })
+}
+
+async fn phases(main: &Arc<Process>) -> Result<(), String> {
+    let size = main.world.random.pick(&[3, 3, 5]);
+    main.world.trace.event(&format!("cluster: {size} nodes"), "starting");
+    let cluster = Cluster::start(main, size);
+    let workload = Workload::new(&cluster);
+    in_time(&cluster, "forming the cluster", all_serve(&cluster, &workload)).await?;
+    main.spawn(keep_comparing(Arc::clone(&cluster)));
+
+    let until = Instant::now() + FAULT_PHASE;
+    let mut tasks = vec![faults::inject(Arc::clone(main), Arc::clone(&cluster), until).boxed()];
+    tasks.extend((0..CLIENTS).map(|_| Arc::clone(&workload).run_client(until).boxed()));
+    // Never both: a simulated backup must be small.
+    match main.world.random.number(0..100) {
+        0..35 => tasks.push(Arc::clone(&workload).back_up_and_restore(until).boxed()),
+        35..50 => tasks.push(Arc::clone(&workload).write_large_values(until).boxed()),
+        _ => {}
+    }
+    let mut running = Vec::new();
+    for task in tasks {
+        running.push(main.run(task));
+    }
+    in_time(&cluster, "finishing the requests", join_all(running)).await?;
+
+    in_time(&cluster, "recovering from the faults", all_serve(&cluster, &workload)).await?;
+    in_time(&cluster, "reading the final state", workload.verify()).await??;
+    in_time(&cluster, "converging", converge(&cluster)).await
+}
+
+async fn in_time<T>(cluster: &Cluster, phase: &str, work: impl Future<Output = T>) -> Result<T, String> {
+    timeout(PROGRESS_TIMEOUT, work).await.map_err(|_| {
+        let status =
+            |machine: &Arc<Machine>| format!("{:?}", machine.server().map(|server| server.node.status()));
+        let nodes: Vec<String> = cluster.machines.iter().map(status).collect();
+        format!("no progress while {phase}\n{}", nodes.join("\n"))
+    })
+}
+
+/// Waits until each node has been a ready voter and has committed a write.
+async fn all_serve(cluster: &Cluster, workload: &Workload) {
+    for machine in &cluster.machines {
+        let is_voter = || {
+            let members = machine.server().map(|server| server.node.cluster().members);
+            members.iter().flatten().any(|member| member.node_id == machine.id && member.voter)
+        };
+        while !(is_voter() && workload.is_served_by(machine).await) {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+async fn keep_comparing(cluster: Arc<Cluster>) {
+    let mut states = ReplicaStates::default();
+    loop {
+        sleep(COMPARE_INTERVAL).await;
+        compare(&cluster, &mut states);
+    }
+}
+
+/// Waits until all nodes have the same state at the same index.
+async fn converge(cluster: &Cluster) {
+    // A restart repairs a damaged row that the node has not read yet.
+    for machine in cluster.machines.iter().filter(|machine| machine.drive.lock().has_damaged_row) {
+        machine.process().kill();
+    }
+    while compare(cluster, &mut ReplicaStates::default()) + 1 < cluster.machines.len() {
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Returns how many nodes matched an earlier observation.
+fn compare(cluster: &Cluster, states: &mut ReplicaStates) -> usize {
+    let mut matches = 0;
+    // Reading a damaged row here would reveal it to the node, which has to find it by itself.
+    for machine in cluster.machines.iter().filter(|machine| !machine.drive.lock().has_damaged_row) {
+        let Some(view) = machine.server().map(|server| server.node.view()) else { continue };
+        let (Some(index), Ok(rows)) = (view.applied_index(), view.scan(&[], None, usize::MAX)) else {
+            continue;
+        };
+        match states.observe(machine.id, index, &rows) {
+            Ok(false) => {}
+            Ok(true) => {
+                matches += 1;
+                cluster.world.trace.event("check: equal states", index);
+            }
+            Err(violation) => cluster.world.trace.violation(violation),
+        }
+    }
+    matches
+}

@@ -1,0 +1,101 @@
+//! Concurrent clients that send each request to a random node and record what they observe.
+
+mod client;
+mod credentials;
+mod secrets;
+
+use std::sync::Arc;
+
+use hyperion_vault_api::backup::BACKUP_MEDIA_TYPE;
+use parking_lot::Mutex;
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use self::client::{Client, Request};
+use crate::check::Span;
+use crate::check::linearizability::Operation;
+use crate::cluster::Cluster;
+use crate::cluster::machine::Machine;
+
+pub(crate) struct Workload {
+    client: Client,
+    secrets: secrets::Secrets,
+    credentials: credentials::Credentials,
+    backup_history: Mutex<Vec<(Span, Operation)>>,
+}
+
+impl Workload {
+    pub(crate) fn new(cluster: &Arc<Cluster>) -> Arc<Workload> {
+        Arc::new(Workload {
+            client: Client::new(Arc::clone(cluster)),
+            secrets: secrets::Secrets::default(),
+            credentials: credentials::Credentials::default(),
+            backup_history: Mutex::default(),
+        })
+    }
+
+    pub(crate) async fn run_client(self: Arc<Self>, until: Instant) {
+        let random = &self.client.cluster.world.random;
+        while Instant::now() < until {
+            if random.percent(75) {
+                self.secrets.step(&self.client).await;
+            } else {
+                self.credentials.step(&self.client).await;
+            }
+            sleep(random.millis(1..120)).await;
+        }
+    }
+
+    /// Takes one backup and restores it a few seconds later, while the clients continue.
+    pub(crate) async fn back_up_and_restore(self: Arc<Self>, until: Instant) {
+        let random = &self.client.cluster.world.random;
+        let backup = Request { uses_blocking_pool: true, ..Request::new("backup", "GET /v1/backup", &[200]) };
+        while Instant::now() < until {
+            sleep(random.millis(500..3_000)).await;
+            let (taken, Some(file)) = self.client.send(&backup).await else { continue };
+            sleep(random.millis(500..4_000)).await;
+            let restore = Request {
+                body: file.body,
+                media_type: BACKUP_MEDIA_TYPE,
+                uses_blocking_pool: true,
+                ..Request::new("restore", "POST /v1/restore", &[204, 409])
+            };
+            // A clock jump can make the leader abandon the restore.
+            let (restored, response) = self.client.send(&restore).await;
+            if response.is_none_or(|response| response.is_success()) {
+                *self.backup_history.lock() =
+                    vec![(taken, Operation::Backup), (restored, Operation::Restore)];
+            }
+            return;
+        }
+    }
+
+    /// Writes enough data to make the log span segments.
+    pub(crate) async fn write_large_values(self: Arc<Self>, until: Instant) {
+        let create = json!({"name": "large", "kind": "manual", "value": "x".repeat(350_000)});
+        let create = Request::new("large write", "POST /v1/secrets", &[201, 409]).json(create);
+        let delete = Request::new("large delete", "DELETE /v1/secret/metadata/large", &[204]);
+        for _ in (0..7).take_while(|_| Instant::now() < until) {
+            self.client.send(&create).await;
+            self.client.send(&delete).await;
+            sleep(self.client.cluster.world.random.millis(1..500)).await;
+        }
+    }
+
+    /// Whether the node is ready and commits a write.
+    pub(crate) async fn is_served_by(&self, machine: &Machine) -> bool {
+        let ready = Request::new("readiness", "GET /readyz", &[200, 503]);
+        let write = Request::new("kv write", "POST /v1/secret/data/progress", &[200])
+            .json(json!({"data": {"a": "b"}}));
+        self.client.send_to(machine, &ready).await.is_some_and(|response| response.is_success())
+            && self.client.send_to(machine, &write).await.is_some()
+    }
+
+    /// Observes the final state of every secret and credential, and checks all histories.
+    pub(crate) async fn verify(&self) -> Result<(), String> {
+        let shared = self.backup_history.lock().clone();
+        let restore = shared.last().map(|(span, _)| *span);
+        self.credentials.verify(&self.client, restore.as_slice()).await?;
+        self.secrets.verify(&self.client, &shared).await
+    }
+}

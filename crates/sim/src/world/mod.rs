@@ -1,0 +1,29 @@
+//! Simulated implementations of the ports. Time is tokio's paused clock, which advances only when every task waits.
+
+pub(crate) mod blocking_pool;
+pub(crate) mod clock;
+pub(crate) mod disk;
+pub(crate) mod network;
+pub(crate) mod process;
+pub(crate) mod random;
+pub(crate) mod scheduler;
+pub(crate) mod trace;
+
+use std::sync::Arc;
+
+/// Shared by everything in one run.
+pub(crate) struct World {
+    pub(crate) random: random::Random,
+    pub(crate) trace: trace::Trace,
+    scheduler: scheduler::Scheduler,
+}
+
+impl World {
+    pub(crate) fn new(seed: u64) -> Arc<World> {
+        Arc::new(World {
+            random: random::Random::new(seed),
+            trace: trace::Trace::new(),
+            scheduler: scheduler::Scheduler::default(),
+        })
+    }
+}
