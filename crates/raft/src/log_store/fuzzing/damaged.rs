@@ -23,7 +23,7 @@ const TRUNCATE: u8 = 7;
 const OPERATIONS: u8 = 8;
 
 pub(super) const SEEDS: [&[[u8; 3]]; 3] = [
-    &[[APPEND, 1, 0], [APPEND, 2, 0], [REPLACE, 1, 1], [VOTE, 2, 0], [FLIP_BIT, 0, 3], [TRUNCATE, 15, 0]],
+    &[[APPEND, 1, 0], [APPEND, 2, 0], [REPLACE, 1, 1], [VOTE, 2, 0], [FLIP_BIT, 0, 0], [TRUNCATE, 15, 0]],
     &[[APPEND, 250, 0], [APPEND, 1, 0], [PURGE, 0, 0], [ZERO_SECTOR, 4, 0]],
     &[
         [APPEND, 110, 0],
