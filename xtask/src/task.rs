@@ -38,13 +38,13 @@ const PICTURES: Step = Step::cargo(&[
     "nextest",
     "run",
     "--package",
-    "hyperion-vault-web",
+    "hyperion-vault",
     "--run-ignored",
     "only",
-    "the_pictures_of_the_documents",
+    "capture_doc_screenshots",
 ]);
 
-/// Makes the pictures of the documents.
+/// Captures the documentation screenshots from a running vault.
 pub(crate) fn pictures(root: &Path) -> anyhow::Result<bool> {
     needs::meet(needs::NEEDS, root)?;
     run_all(&[PICTURES], root)

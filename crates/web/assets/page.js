@@ -1,27 +1,27 @@
-// What HTML can't do by itself: the clipboard, keys without Alt, sealing a value again. Everything works without it, too.
+// Progressive enhancements: clipboard access, keyboard shortcuts and hiding revealed values. The UI also works without them.
 'use strict'
 {
-  const SEALED_AFTER_MS = 60000
+  const HIDE_AFTER_MS = 60000
   const find = (selector, within = document) => within.querySelector(selector)
   document.documentElement.classList.add('js')
 
-  // What a proxy says in the vault's place is a page.
-  const isText = (answer) => answer.headers.get('Content-Type')?.startsWith('text/plain')
+  // Check the content type because a proxy may respond with its own HTML page.
+  const isText = (response) => response.headers.get('Content-Type')?.startsWith('text/plain')
 
-  // A copied value goes to the clipboard and not into the page. Where that fails the form is sent as it is.
-  const textOf = (button) => {
+  // Copy the value to the clipboard without adding it to the DOM. If that fails, submit the form normally.
+  const textToCopy = (button) => {
     if ('copy' in button.dataset) return Promise.resolve(find('.open', button.closest('.value, .pairs > div')).textContent)
     const body = new URLSearchParams(new FormData(button.form, button))
     const address = button.form.getAttribute('action') || location.href
-    return fetch(address, { method: 'POST', headers: { Accept: 'text/plain' }, body }).then((answer) =>
-      answer.ok && isText(answer) ? answer.text() : Promise.reject(answer.status))
+    return fetch(address, { method: 'POST', headers: { Accept: 'text/plain' }, body }).then((response) =>
+      response.ok && isText(response) ? response.text() : Promise.reject(response.status))
   }
   const confirm = (button) => {
     const icon = find('use', button)
     const before = icon.getAttribute('href')
     icon.setAttribute('href', before.replace(/#.*/, '#i-check'))
-    find('#said').textContent = 'Copied'
-    setTimeout(() => { icon.setAttribute('href', before); find('#said').textContent = '' }, 2000)
+    find('#announcer').textContent = 'Copied'
+    setTimeout(() => { icon.setAttribute('href', before); find('#announcer').textContent = '' }, 2000)
   }
   addEventListener('click', (event) => {
     for (const menu of document.querySelectorAll('details.menu[open]')) if (!menu.contains(event.target)) menu.open = false
@@ -29,14 +29,14 @@
     if (!button || button.dataset.failed || !navigator.clipboard || !window.ClipboardItem) return
     event.preventDefault()
     event.stopImmediatePropagation()
-    const text = textOf(button).then((text) => new Blob([text], { type: 'text/plain' }))
+    const text = textToCopy(button).then((text) => new Blob([text], { type: 'text/plain' }))
     navigator.clipboard.write([new ClipboardItem({ 'text/plain': text })]).then(() => confirm(button), () => {
       button.dataset.failed = 'true'
       button.click()
     })
   }, true)
 
-  // Each key is the `accesskey` of what it does.
+  // Each shortcut activates the control with the matching `accesskey`.
   addEventListener('keydown', (event) => {
     if (event.key === 'Escape') {
       for (const menu of document.querySelectorAll('details.menu[open]')) menu.open = false
@@ -51,30 +51,30 @@
   })
 
   addEventListener('htmx:load', (event) => {
-    // On a phone the tabs are wider than the screen. The page itself stays where it is.
+    // Tabs overflow on phones. Scroll the current one into view without scrolling the page.
     const tab = find('.tabs [aria-current]', event.target)
     if (tab) tab.parentNode.scrollLeft += tab.getBoundingClientRect().left - tab.parentNode.getBoundingClientRect().left - 16
     for (const dialog of event.target.querySelectorAll('dialog[open]:not(:modal)')) { dialog.close(); dialog.showModal() }
-    // A value that was revealed goes after a minute, whether or not the vault answers by then.
+    // Clear a revealed value after a minute, even if the server is unreachable.
     for (const hide of event.target.querySelectorAll('[name=hide]')) {
       setTimeout(() => {
         if (!hide.isConnected) return
         find('.open', hide.closest('.value, .pairs > div')).textContent = ''
         hide.click()
-      }, SEALED_AFTER_MS)
+      }, HIDE_AFTER_MS)
     }
   })
-  // Whoever goes back finds no value that was open, whatever the browser kept of the page.
+  // Keep revealed values out of the back/forward cache.
   addEventListener('pagehide', () => { for (const open of document.querySelectorAll('.open')) open.textContent = '' })
   addEventListener('pageshow', (event) => { if (event.persisted) location.reload() })
-  // What had the focus may be gone with the part that it was in.
+  // Restore focus if the swap removed the focused element.
   addEventListener('htmx:afterSettle', (event) => {
     if (event.target.id === 'part' && document.activeElement === document.body) event.target.focus({ preventScroll: true })
   })
-  addEventListener('htmx:sendError', () => { find('#silence').hidden = false })
-  addEventListener('htmx:beforeOnLoad', () => { find('#silence').hidden = true })
+  addEventListener('htmx:sendError', () => { find('#offline').hidden = false })
+  addEventListener('htmx:beforeOnLoad', () => { find('#offline').hidden = true })
 
-  // Browsers from before 2026 don't know the buttons that open and close dialogs.
+  // Polyfill for browsers that do not support `commandfor`.
   if (!('commandForElement' in HTMLButtonElement.prototype)) {
     addEventListener('click', (event) => {
       const button = event.target.closest('[commandfor]')
@@ -83,12 +83,12 @@
     })
   }
 
-  // A file is read here and looked at before it is sent, as if it had been pasted. It is UTF-8, or UTF-16 that says so: of
-  // any other, letters would be lost without a word.
-  const textIn = async (file) => {
+  // Load a selected file into the text area for review. Only UTF-8 and UTF-16 with a byte order mark are accepted, since
+  // other encodings would be silently corrupted.
+  const readTextFile = async (file) => {
     const bytes = new Uint8Array(await file.arrayBuffer())
-    const mark = bytes[0] << 8 | bytes[1]
-    const encoding = mark === 0xfffe ? 'utf-16le' : mark === 0xfeff ? 'utf-16be' : 'utf-8'
+    const bom = bytes[0] << 8 | bytes[1]
+    const encoding = bom === 0xfffe ? 'utf-16le' : bom === 0xfeff ? 'utf-16be' : 'utf-8'
     return new TextDecoder(encoding, { fatal: true }).decode(bytes)
   }
   addEventListener('change', (event) => {
@@ -96,13 +96,13 @@
     if (!file) return
     const field = document.getElementById(event.target.dataset.into)
     const error = document.getElementById(`${field.id}-error`)
-    textIn(file).then((text) => { field.value = text; error.textContent = '' }, () => {
+    readTextFile(file).then((text) => { field.value = text; error.textContent = '' }, () => {
       event.target.value = ''
-      error.textContent = `${file.name} isn’t UTF-8 text, and wasn’t taken. Save it as UTF-8, and choose it again.`
+      error.textContent = `${file.name} is not valid UTF-8. Convert it to UTF-8 and select it again.`
     })
   })
 
-  // A line that is copied from a terminal has a line end behind it, which is no part of a password.
+  // Strip the trailing newline from a single pasted line. Text copied from a terminal often has one.
   addEventListener('paste', (event) => {
     const line = event.clipboardData?.getData('text/plain').match(/^([^\r\n]+)\r?\n$/)
     if (!line || !event.target.matches('textarea.one, #text')) return
@@ -110,60 +110,60 @@
     document.execCommand('insertText', false, line[1])
   })
 
-  // What somebody typed stays in the page until the vault will listen to it. They may have been signed out meanwhile, and
-  // then sign in beside it: the form is given what shows that it is of the new session.
+  // Check the session before submitting so that input is not lost. This also refreshes the CSRF token, in case the user
+  // signed in again in another tab.
   const FORM_BYTES_MAX = 2 * 1024 * 1024
-  const isTyped = (form) => form?.method === 'post' && form.closest('#part') && find('textarea, input:not([type=hidden])', form)
-  const tell = (form, ...words) => {
+  const hasUserInput = (form) => form?.method === 'post' && form.closest('#part') && find('textarea, input:not([type=hidden])', form)
+  const showError = (form, ...content) => {
     const note = document.createElement('p')
     const text = document.createElement('span')
     note.className = 'note bad'
     note.id = 'unsent'
     note.setAttribute('role', 'alert')
-    text.append(...words)
+    text.append(...content)
     note.append(text)
     form.before(note)
     note.scrollIntoView({ block: 'nearest' })
   }
-  const mayGo = async (form, button) => {
+  const prepareSubmit = async (form, button) => {
     find('#unsent')?.remove()
     if (`${new URLSearchParams(new FormData(form, button))}`.length > FORM_BYTES_MAX) {
-      tell(form, 'This is more than the 2 MiB that a form can take, and wasn’t sent. The command line takes larger files.')
+      showError(form, 'The form was not submitted because it exceeds the 2 MiB limit. Use the CLI for larger files.')
       return false
     }
-    const answer = await fetch('/ui/form-token', { method: 'POST' }).catch(() => null)
-    const token = answer?.ok && isText(answer) && await answer.text().catch(() => '')
+    const response = await fetch('/ui/form-token', { method: 'POST' }).catch(() => null)
+    const token = response?.ok && isText(response) && await response.text().catch(() => '')
     if (token) {
       form.elements.form_token.value = token
       return true
     }
-    if (answer?.status === 401) {
+    if (response?.status === 401) {
       const link = document.createElement('a')
-      Object.assign(link, { href: '/ui/sign-in', target: '_blank', textContent: 'Sign in in another tab' })
-      tell(form, 'You were signed out, and nothing was sent. ', link, ', then come back and try again: what you typed stays here.')
-    } else tell(form, 'The vault doesn’t answer, and nothing was sent. What you typed stays here: try again.')
+      Object.assign(link, { href: '/ui/sign-in', target: '_blank', textContent: 'Sign in using a new tab' })
+      showError(form, 'The form was not submitted because your session has ended. ', link, ', then try again here. Your input has been kept.')
+    } else showError(form, 'The form was not submitted because the vault is unavailable. Your input has been kept, so you can try again.')
     return false
   }
-  const asked = new WeakSet()
-  const going = new WeakSet()
-  const hold = (event, form, button, go) => {
+  const pending = new WeakSet()
+  const approved = new WeakSet()
+  const deferSubmit = (event, form, button, submit) => {
     event.preventDefault()
     event.stopImmediatePropagation()
-    if (asked.has(form)) return
-    asked.add(form)
-    mayGo(form, button).then((may) => { asked.delete(form); if (may) go() })
+    if (pending.has(form)) return
+    pending.add(form)
+    prepareSubmit(form, button).then((isReady) => { pending.delete(form); if (isReady) submit() })
   }
   addEventListener('submit', (event) => {
     const form = event.target
-    if (!isTyped(form) || going.delete(form)) return
-    hold(event, form, event.submitter, () => { going.add(form); form.requestSubmit(event.submitter) })
+    if (!hasUserInput(form) || approved.delete(form)) return
+    deferSubmit(event, form, event.submitter, () => { approved.add(form); form.requestSubmit(event.submitter) })
   }, true)
   addEventListener('htmx:confirm', (event) => {
     const button = event.detail.elt
-    if (button.matches('button') && isTyped(button.form)) hold(event, button.form, button, () => event.detail.issueRequest(true))
+    if (button.matches('button') && hasUserInput(button.form)) deferSubmit(event, button.form, button, () => event.detail.issueRequest(true))
   })
 
-  // The code of a link stands where no server sees it. It leaves the address at once.
+  // A link's code is in the URL fragment, which is not sent to the server. Move it to the form and out of the history.
   const code = find('#code, #token')
   if (code && location.hash.length > 1) {
     code.value = location.hash.slice(1)

@@ -30,14 +30,14 @@ const SVG: &str = "image/svg+xml";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 static ASSETS: LazyLock<Assets> = LazyLock::new(|| Assets {
-    style: named("style", "css", "text/css; charset=utf-8", include_bytes!("../assets/style.css")),
-    icons: named("icons", "svg", SVG, include_bytes!("../assets/icons.svg")),
-    mark: named("mark", "svg", SVG, include_bytes!("../assets/mark.svg")),
-    page: named("page", "js", SCRIPT, include_bytes!("../assets/page.js")),
-    htmx: named("htmx", "js", SCRIPT, include_bytes!("../assets/htmx-2.0.11.min.js")),
+    style: hashed_asset("style", "css", "text/css; charset=utf-8", include_bytes!("../assets/style.css")),
+    icons: hashed_asset("icons", "svg", SVG, include_bytes!("../assets/icons.svg")),
+    mark: hashed_asset("mark", "svg", SVG, include_bytes!("../assets/mark.svg")),
+    page: hashed_asset("page", "js", SCRIPT, include_bytes!("../assets/page.js")),
+    htmx: hashed_asset("htmx", "js", SCRIPT, include_bytes!("../assets/htmx-2.0.11.min.js")),
 });
 
-fn named(stem: &str, extension: &str, content_type: &'static str, bytes: &'static [u8]) -> Asset {
+fn hashed_asset(stem: &str, extension: &str, content_type: &'static str, bytes: &'static [u8]) -> Asset {
     // 32 bits are enough for cache busting, and the icon URL can appear a hundred times in one page.
     let hash = xxh3_64(bytes) >> 32;
     Asset { path: format!("/ui/assets/{stem}-{hash:08x}.{extension}"), content_type, bytes }
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_file_is_found_by_its_name_and_no_other() {
+    fn finds_assets_by_hashed_path() {
         for asset in all() {
             assert_eq!(find(&asset.path), Some(asset));
         }
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn the_name_changes_with_the_content() {
-        assert_ne!(named("a", "css", "", b"a").path, named("a", "css", "", b"b").path);
+    fn path_changes_with_content() {
+        assert_ne!(hashed_asset("a", "css", "", b"a").path, hashed_asset("a", "css", "", b"b").path);
     }
 }

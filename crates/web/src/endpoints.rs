@@ -4,7 +4,7 @@ use futures::future::BoxFuture;
 use hyperion_vault_audit::Action;
 use hyperion_vault_pipeline::{Admission, Call, Freshness};
 
-use crate::failure::Answered;
+use crate::failure::HandlerResult;
 use crate::frontend::Page;
 use crate::handler::{
     access, audit, compare, edit, health, policy, relocate, role, secret, secrets, share, sign_in,
@@ -36,7 +36,7 @@ macro_rules! endpoints {
             action: Action::$action,
         },)+];
 
-        pub(crate) fn answer<'a>(page: &'a Page, endpoint: Endpoint, call: &'a mut Call) -> BoxFuture<'a, Answered> {
+        pub(crate) fn dispatch<'a>(page: &'a Page, endpoint: Endpoint, call: &'a mut Call) -> BoxFuture<'a, HandlerResult> {
             match endpoint {
                 $(Endpoint::$name => Box::pin($module::$function(page, call)),)+
             }
@@ -48,36 +48,36 @@ macro_rules! endpoints {
 // overrides the audit action.
 endpoints! {
     // endpoint         request                        status state    admission audited as         handler
-    PageRoot            GET  "/"                       303 Unneeded Probe   Unknown             start::lead_on,
-    PageFolder          GET  "/ui"                     303 Unneeded Probe   Unknown             start::lead_on,
-    PageStart           GET  "/ui/"                    303 Unneeded Probe   Unknown             start::lead_on,
+    PageRoot            GET  "/"                       303 Unneeded Probe   Unknown             start::redirect_home,
+    PageFolder          GET  "/ui"                     303 Unneeded Probe   Unknown             start::redirect_home,
+    PageStart           GET  "/ui/"                    303 Unneeded Probe   Unknown             start::redirect_home,
     PageAsset           GET  "/ui/assets/{name}"       200 Unneeded Probe   Unknown             start::asset,
-    PageAskSignIn       GET  "/ui/sign-in"             200 Unneeded Probe   Unknown             sign_in::ask,
-    PageSignIn          POST "/ui/sign-in"             303 Latest   Guess   SessionBegin        sign_in::enter,
-    PageSignOut         POST "/ui/sign-out"            303 Applied  Token   SessionEnd          sign_in::leave,
-    PageSingleSignOn    GET  "/ui/single-sign-on"      303 Unneeded Probe   Unknown             single_sign_on::lead_there,
-    PageSignedIn        GET  "/ui/signed-in"           200 Latest   Credentials SessionBegin    single_sign_on::come_back,
+    PageAskSignIn       GET  "/ui/sign-in"             200 Unneeded Probe   Unknown             sign_in::show_form,
+    PageSignIn          POST "/ui/sign-in"             303 Latest   Guess   SessionBegin        sign_in::submit,
+    PageSignOut         POST "/ui/sign-out"            303 Applied  Token   SessionEnd          sign_in::sign_out,
+    PageSingleSignOn    GET  "/ui/single-sign-on"      303 Unneeded Probe   Unknown             single_sign_on::start,
+    PageSignedIn        GET  "/ui/signed-in"           200 Latest   Credentials SessionBegin    single_sign_on::callback,
     PageFormToken       POST "/ui/form-token"          200 Applied  Token   TokenRead           sign_in::form_token,
     PageSecrets         GET  "/ui/secrets/"            200 Asked    Token   SecretList          secrets::show,
-    PageSecretsDo       POST "/ui/secrets/"            200 Applied  Token   SecretRead          secrets::act,
+    PageSecretsDo       POST "/ui/secrets/"            200 Applied  Token   SecretRead          secrets::submit,
     PageSecretsIn       GET  "/ui/secrets/{name}/"     200 Asked    Token   SecretList          secrets::show,
-    PageSecretsInDo     POST "/ui/secrets/{name}/"     200 Applied  Token   SecretRead          secrets::act,
-    PageUsedLast        GET  "/ui/used-last"           200 Applied  Token   SecretList          secrets::used_last,
+    PageSecretsInDo     POST "/ui/secrets/{name}/"     200 Applied  Token   SecretRead          secrets::submit,
+    PageUsedLast        GET  "/ui/used-last"           200 Applied  Token   SecretList          secrets::recently_used,
     PageSecret          GET  "/ui/secrets/{name}"      200 Asked    Token   SecretVersions      secret::show,
-    PageSecretDo        POST "/ui/secrets/{name}"      303 Applied  Token   SecretRead          secret::act,
+    PageSecretDo        POST "/ui/secrets/{name}"      303 Applied  Token   SecretRead          secret::submit,
     PageReads           GET  "/ui/reads/{name}"        200 Applied  Token   AuditRead           secret::reads,
     PageNew             GET  "/ui/new"                 200 Applied  Token   SecretList          edit::new,
     PageCreate          POST "/ui/new"                 303 Applied  Token   SecretCreate        edit::create,
     PageEdit            GET  "/ui/edit/{name}"         200 Applied  Token   SecretVersions      edit::edit,
     PageUpdate          POST "/ui/edit/{name}"         303 Applied  Token   SecretUpdate        edit::update,
-    PageAskMove         GET  "/ui/move/{name}"         200 Applied  Token   SecretVersions      relocate::ask_move,
+    PageAskMove         GET  "/ui/move/{name}"         200 Applied  Token   SecretVersions      relocate::move_form,
     PageMove            POST "/ui/move/{name}"         303 Applied  Token   SecretMove          relocate::relocate,
-    PageAskCopy         GET  "/ui/copy/{name}"         200 Applied  Token   SecretVersions      relocate::ask_copy,
+    PageAskCopy         GET  "/ui/copy/{name}"         200 Applied  Token   SecretVersions      relocate::copy_form,
     PageCopy            POST "/ui/copy/{name}"         303 Applied  Token   SecretCopy          relocate::copy,
     PageCompare         GET  "/ui/compare"             200 Applied  Token   SecretBatchRead     compare::show,
     PageCopyOver        POST "/ui/compare"             303 Applied  Token   SecretCopy          compare::copy_over,
-    PageAskShare        GET  "/ui/share"               200 Applied  Token   SecretList          share::ask,
-    PageShare           POST "/ui/share"               200 Applied  Token   ShareCreate         share::make,
+    PageAskShare        GET  "/ui/share"               200 Applied  Token   SecretList          share::show_form,
+    PageShare           POST "/ui/share"               200 Applied  Token   ShareCreate         share::create,
     PageAskOnce         GET  "/ui/once"                200 Unneeded Probe   Unknown             share::receive,
     PageOnce            POST "/ui/once"                200 Applied  Guess   ShareOpen           share::open,
     PageAccess          GET  "/ui/access"              200 Applied  Token   TokenList           access::show,
@@ -85,17 +85,17 @@ endpoints! {
     PageNewRole         GET  "/ui/new-role"            200 Applied  Token   RoleList            role::new,
     PageCreateRole      POST "/ui/new-role"            303 Applied  Token   RoleCreate          role::create,
     PageRole            GET  "/ui/roles/{name}"        200 Applied  Token   RoleRead            role::show,
-    PageRoleDo          POST "/ui/roles/{name}"        303 Applied  Token   RoleSetPermissions  role::act,
+    PageRoleDo          POST "/ui/roles/{name}"        303 Applied  Token   RoleSetPermissions  role::submit,
     PageNewPolicy       GET  "/ui/new-policy"          200 Applied  Token   PolicyList          policy::new,
     PageCreatePolicy    POST "/ui/new-policy"          303 Applied  Token   PolicyWrite         policy::create,
     PagePolicy          GET  "/ui/policies/{name}"     200 Applied  Token   PolicyRead          policy::show,
-    PagePolicyDo        POST "/ui/policies/{name}"     303 Applied  Token   PolicyWrite         policy::act,
-    PageNewToken        GET  "/ui/new-token"           200 Applied  Token   RoleList            token::ask,
+    PagePolicyDo        POST "/ui/policies/{name}"     303 Applied  Token   PolicyWrite         policy::submit,
+    PageNewToken        GET  "/ui/new-token"           200 Applied  Token   RoleList            token::show_form,
     PageIssueToken      POST "/ui/new-token"           200 Applied  Token   TokenIssue          token::issue,
     PageAudit           GET  "/ui/audit"               200 Applied  Token   AuditRead           audit::show,
     PageAuditFile       GET  "/ui/audit.jsonl"         200 Applied  Token   AuditRead           audit::download,
     PageHealth          GET  "/ui/health"              200 Applied  Token   ClusterRead         health::show,
-    PageHealthDo        POST "/ui/health"              303 Applied  Token   ClusterRead         health::act,
+    PageHealthDo        POST "/ui/health"              303 Applied  Token   ClusterRead         health::submit,
     PageAttention       GET  "/ui/attention"           200 Applied  Token   ClusterRead         health::attention,
     PageBackup          POST "/ui/backup"              200 Latest   Token   BackupTake          health::back_up,
 }

@@ -4,19 +4,19 @@ use std::fmt::{self, Write};
 
 use askama::filters::{self, Escaper};
 
-/// The escaper of all templates (`askama.toml`): askama's own, and what nobody sees is made visible. A name with a
-/// right-to-left override in it would else read as another one.
+/// The default template escaper (see `askama.toml`). It escapes HTML and prints invisible characters as code points, so
+/// that a right-to-left override cannot disguise a name.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Html;
 
 impl Escaper for Html {
     fn write_escaped_str<W: Write>(&self, mut dest: W, text: &str) -> fmt::Result {
-        for piece in text.split_inclusive(is_unseen) {
-            let last = piece.chars().next_back().filter(|char| is_unseen(*char));
-            let seen = last.and_then(|unseen| piece.strip_suffix(unseen)).unwrap_or(piece);
-            filters::Html.write_escaped_str(&mut dest, seen)?;
-            if let Some(unseen) = last {
-                write!(dest, "[U+{:04X}]", u32::from(unseen))?;
+        for piece in text.split_inclusive(is_invisible) {
+            let last = piece.chars().next_back().filter(|char| is_invisible(*char));
+            let visible = last.and_then(|invisible| piece.strip_suffix(invisible)).unwrap_or(piece);
+            filters::Html.write_escaped_str(&mut dest, visible)?;
+            if let Some(invisible) = last {
+                write!(dest, "[U+{:04X}]", u32::from(invisible))?;
             }
         }
         Ok(())
@@ -45,12 +45,12 @@ impl Escaper for Exact {
 /// Browsers normalize a literal CR to LF, so it needs a character reference. C1 controls must stay literal because
 /// their references decode as Windows-1252.
 fn needs_reference(char: char) -> bool {
-    char == '\r' || (is_unseen(char) && !('\u{80}'..='\u{9f}').contains(&char))
+    char == '\r' || (is_invisible(char) && !('\u{80}'..='\u{9f}').contains(&char))
 }
 
 /// Matches control characters other than tab and newline, bidirectional controls and zero-width characters. Joiners are
 /// excluded because some writing systems need them.
-pub(crate) fn is_unseen(char: char) -> bool {
+pub(crate) fn is_invisible(char: char) -> bool {
     matches!(char,
         '\u{61c}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}')
         || (char.is_control() && !matches!(char, '\t' | '\n'))
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn markup_is_text_and_what_is_unseen_is_shown() {
+    fn escapes_markup_and_invisible_characters() {
         assert_eq!(
             escaped(Html, "<b class='x' id=\"y\">&"),
             "&#60;b class=&#39;x&#39; id=&#34;y&#34;&#62;&#38;"
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_back_with_a_form_is_the_same() {
+    fn exact_escaping_is_lossless() {
         assert_eq!(escaped(Exact, "\"a\r\n\u{202e}b\u{85}"), "&#34;a&#13;\n&#8238;b\u{85}");
     }
 }

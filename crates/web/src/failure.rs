@@ -7,59 +7,59 @@ use hyperion_vault_core::policy::Denied;
 use hyperion_vault_pipeline::RequestError;
 
 use crate::html::RenderError;
-use crate::view::TroubleKind;
+use crate::view::ErrorKind;
 
-pub(crate) type Answered = Result<Response, Failure>;
+pub(crate) type HandlerResult = Result<Response, HandlerError>;
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Failure {
+pub(crate) enum HandlerError {
     #[error(transparent)]
     Request(#[from] RequestError),
     /// The request failed the origin or CSRF token check.
-    #[error("the form is from elsewhere")]
-    Forged,
-    #[error("secrets aren't read from this address")]
+    #[error("form failed the CSRF check")]
+    Csrf,
+    #[error("this IP address is not allowed to read secrets")]
     AddressNotAllowed,
 }
 
-impl From<AppError> for Failure {
-    fn from(error: AppError) -> Failure {
-        Failure::Request(error.into())
+impl From<AppError> for HandlerError {
+    fn from(error: AppError) -> HandlerError {
+        HandlerError::Request(error.into())
     }
 }
 
-impl From<Denied> for Failure {
-    fn from(denied: Denied) -> Failure {
-        Failure::Request(denied.into())
+impl From<Denied> for HandlerError {
+    fn from(denied: Denied) -> HandlerError {
+        HandlerError::Request(denied.into())
     }
 }
 
-impl From<RenderError> for Failure {
-    fn from(error: RenderError) -> Failure {
+impl From<RenderError> for HandlerError {
+    fn from(error: RenderError) -> HandlerError {
         AppError::internal(error).into()
     }
 }
 
-impl Failure {
+impl HandlerError {
     pub(crate) fn status(&self) -> StatusCode {
         match self {
-            Failure::Request(error) => error.status(),
-            Failure::Forged | Failure::AddressNotAllowed => StatusCode::FORBIDDEN,
+            HandlerError::Request(error) => error.status(),
+            HandlerError::Csrf | HandlerError::AddressNotAllowed => StatusCode::FORBIDDEN,
         }
     }
 
-    pub(crate) fn kind(&self) -> TroubleKind {
+    pub(crate) fn kind(&self) -> ErrorKind {
         match self {
-            Failure::Request(error) => kind_of(error),
-            Failure::Forged => TroubleKind::FormRefused,
-            Failure::AddressNotAllowed => TroubleKind::AddressNotAllowed,
+            HandlerError::Request(error) => error_kind(error),
+            HandlerError::Csrf => ErrorKind::CsrfRejected,
+            HandlerError::AddressNotAllowed => ErrorKind::AddressNotAllowed,
         }
     }
 
     /// Returns a message to display in the form if the user can correct the error, or `self` otherwise.
-    pub(crate) fn correctable(self) -> Result<String, Failure> {
+    pub(crate) fn into_form_message(self) -> Result<String, HandlerError> {
         match self {
-            Failure::Request(RequestError::App(
+            HandlerError::Request(RequestError::App(
                 AppError::Invalid(reason) | AppError::Conflict(reason) | AppError::NotForced(reason),
             )) => Ok(sentence(&reason)),
             other => Err(other),
@@ -67,30 +67,30 @@ impl Failure {
     }
 }
 
-pub(crate) fn kind_of(error: &RequestError) -> TroubleKind {
+pub(crate) fn error_kind(error: &RequestError) -> ErrorKind {
     let reason = || sentence(&error.to_string());
     let RequestError::App(error) = error else {
         return match error {
-            RequestError::NoSuchPath | RequestError::Method(_) => TroubleKind::NotFound,
-            _ => TroubleKind::Invalid { reason: reason() },
+            RequestError::NoSuchPath | RequestError::Method(_) => ErrorKind::NotFound,
+            _ => ErrorKind::Invalid { reason: reason() },
         };
     };
     match error {
-        AppError::NotFound(_) => TroubleKind::NotFound,
-        AppError::Denied { .. } | AppError::Unauthenticated { .. } => TroubleKind::NotAllowed,
-        AppError::ReaderDenied => TroubleKind::AddressNotAllowed,
+        AppError::NotFound(_) => ErrorKind::NotFound,
+        AppError::Denied { .. } | AppError::Unauthenticated { .. } => ErrorKind::NotAllowed,
+        AppError::ReaderDenied => ErrorKind::AddressNotAllowed,
         AppError::OtherVersion { .. } | AppError::Replaced | AppError::NoVersionExpected => {
-            TroubleKind::Changed
+            ErrorKind::Changed
         }
         AppError::Invalid(_) | AppError::Conflict(_) | AppError::NotForced(_) => {
-            TroubleKind::Invalid { reason: reason() }
+            ErrorKind::Invalid { reason: reason() }
         }
         AppError::LockedOut { .. }
         | AppError::Behind { .. }
         | AppError::Unavailable { .. }
         | AppError::Unconfirmed { .. }
-        | AppError::Misconfigured { .. } => TroubleKind::Unavailable { reason: reason() },
-        AppError::Internal { .. } => TroubleKind::Internal,
+        | AppError::Misconfigured { .. } => ErrorKind::Unavailable { reason: reason() },
+        AppError::Internal { .. } => ErrorKind::Internal,
     }
 }
 
@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_becomes_a_sentence() {
+    fn formats_message_as_sentence() {
         assert_eq!(sentence("no such role"), "No such role.");
         assert_eq!(sentence("Well."), "Well.");
         assert_eq!(sentence("isn't JSON"), "Isn't JSON.");
@@ -122,9 +122,9 @@ mod tests {
     }
 
     #[test]
-    fn what_can_be_corrected_is_told_at_the_form() {
-        let invalid = Failure::from(AppError::Invalid("name must not be empty".to_owned()));
-        assert_eq!(invalid.correctable().ok().as_deref(), Some("Name must not be empty."));
-        assert!(Failure::Forged.correctable().is_err());
+    fn validation_error_becomes_form_message() {
+        let invalid = HandlerError::from(AppError::Invalid("name must not be empty".to_owned()));
+        assert_eq!(invalid.into_form_message().ok().as_deref(), Some("Name must not be empty."));
+        assert!(HandlerError::Csrf.into_form_message().is_err());
     }
 }

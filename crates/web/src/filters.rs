@@ -1,12 +1,12 @@
 //! Template filters. Those that return `Safe` escape their own output.
-#![expect(unreachable_pub, reason = "of what `askama::filter_fn` makes")]
+#![expect(unreachable_pub, reason = "`askama::filter_fn` generates public items")]
 
 use std::fmt;
 
 use askama::Values;
 use askama::filters::{Escaper, Safe};
 
-use crate::{escape, words};
+use crate::{display, escape};
 
 /// Inserts line break opportunities after `_ / - .` so that long names can wrap.
 #[askama::filter_fn]
@@ -16,70 +16,70 @@ pub(crate) fn wrapped<T: AsRef<str>>(text: T, _: &dyn Values) -> askama::Result<
 
 /// Like `wrapped`, but highlights the first match of `query`, ignoring ASCII case.
 #[askama::filter_fn]
-pub(crate) fn found<T: AsRef<str>, Q: AsRef<str>>(
+pub(crate) fn highlight<T: AsRef<str>, Q: AsRef<str>>(
     text: T,
     _: &dyn Values,
     query: Q,
-) -> askama::Result<Safe<Found<T, Q>>> {
-    Ok(Safe(Found(text, query)))
+) -> askama::Result<Safe<Highlighted<T, Q>>> {
+    Ok(Safe(Highlighted(text, query)))
 }
 
 /// Escapes form values and copyable text losslessly. See [`escape::Exact`].
 #[askama::filter_fn]
-pub(crate) fn exact<T: AsRef<str>>(text: T, _: &dyn Values) -> askama::Result<Safe<Same<T>>> {
-    Ok(Safe(Same(text)))
+pub(crate) fn exact<T: AsRef<str>>(text: T, _: &dyn Values) -> askama::Result<Safe<Lossless<T>>> {
+    Ok(Safe(Lossless(text)))
 }
 
 /// Formats `5012` as `5,012`.
 #[askama::filter_fn]
 pub(crate) fn grouped<T: fmt::Display>(number: T, _: &dyn Values) -> askama::Result<String> {
-    Ok(words::grouped(&number.to_string()))
+    Ok(display::grouped(&number.to_string()))
 }
 
 pub(crate) struct Wrapped<T>(T);
 
 impl<T: AsRef<str>> fmt::Display for Wrapped<T> {
-    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
-        wrap(to, self.0.as_ref())
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        wrap(out, self.0.as_ref())
     }
 }
 
-pub(crate) struct Found<T, Q>(T, Q);
+pub(crate) struct Highlighted<T, Q>(T, Q);
 
-impl<T: AsRef<str>, Q: AsRef<str>> fmt::Display for Found<T, Q> {
-    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Some((before, found, after)) = words::found(self.0.as_ref(), self.1.as_ref()) else {
-            return wrap(to, self.0.as_ref());
+impl<T: AsRef<str>, Q: AsRef<str>> fmt::Display for Highlighted<T, Q> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Some((before, found, after)) = display::split_at_match(self.0.as_ref(), self.1.as_ref()) else {
+            return wrap(out, self.0.as_ref());
         };
-        wrap(to, before)?;
-        to.write_str("<mark>")?;
-        wrap(to, found)?;
-        to.write_str("</mark>")?;
-        wrap(to, after)
+        wrap(out, before)?;
+        out.write_str("<mark>")?;
+        wrap(out, found)?;
+        out.write_str("</mark>")?;
+        wrap(out, after)
     }
 }
 
-pub(crate) struct Same<T>(T);
+pub(crate) struct Lossless<T>(T);
 
-impl<T: AsRef<str>> fmt::Display for Same<T> {
-    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
-        escape::Exact.write_escaped_str(to, self.0.as_ref())
+impl<T: AsRef<str>> fmt::Display for Lossless<T> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        escape::Exact.write_escaped_str(out, self.0.as_ref())
     }
 }
 
 /// Text up to this length gets no line break opportunities.
-const WHOLE_CHARS_MAX: usize = 24;
+const UNWRAPPED_CHARS_MAX: usize = 24;
 
-fn wrap(to: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
-    if text.chars().count() <= WHOLE_CHARS_MAX {
-        return escape::Html.write_escaped_str(to, text);
+fn wrap(out: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
+    if text.chars().count() <= UNWRAPPED_CHARS_MAX {
+        return escape::Html.write_escaped_str(out, text);
     }
     let mut pieces = text.split_inclusive(['_', '/', '-', '.']).peekable();
     while let Some(piece) = pieces.next() {
-        escape::Html.write_escaped_str(&mut *to, piece)?;
+        escape::Html.write_escaped_str(&mut *out, piece)?;
         // Avoid leaving three or fewer characters alone on a line.
         if pieces.peek().is_some_and(|next| next.chars().count() > 3 || next.ends_with('/')) {
-            to.write_str("<wbr/>")?;
+            out.write_str("<wbr/>")?;
         }
     }
     Ok(())
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn long_names_may_break_and_short_ones_do_not() {
+    fn wraps_only_long_names() {
         assert_eq!(Wrapped("storefront").to_string(), "storefront");
         assert_eq!(
             Wrapped("orders-db-reporting-of-the-year").to_string(),
@@ -103,9 +103,9 @@ mod tests {
     }
 
     #[test]
-    fn what_was_looked_for_is_marked() {
-        assert_eq!(Found("<DB", "db").to_string(), "&#60;<mark>DB</mark>");
-        assert_eq!(Found("cache", "db").to_string(), "cache");
-        assert_eq!(Found("cache", "").to_string(), "cache");
+    fn highlights_search_match() {
+        assert_eq!(Highlighted("<DB", "db").to_string(), "&#60;<mark>DB</mark>");
+        assert_eq!(Highlighted("cache", "db").to_string(), "cache");
+        assert_eq!(Highlighted("cache", "").to_string(), "cache");
     }
 }

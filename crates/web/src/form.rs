@@ -25,7 +25,7 @@ impl Form {
         let mut fields = Vec::new();
         for pair in body.split('&').filter(|pair| !pair.is_empty()) {
             if fields.len() == FIELDS_MAX {
-                return Err(AppError::Invalid(format!("a form has at most {FIELDS_MAX} fields")));
+                return Err(AppError::Invalid(format!("form exceeds the limit of {FIELDS_MAX} fields")));
             }
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             fields.push((decode(name)?.to_string(), decode(value)?));
@@ -39,12 +39,12 @@ impl Form {
     }
 
     pub(crate) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
-        self.0.iter().filter(move |(known, _)| known == name).map(|(_, value)| value.as_str())
+        self.0.iter().filter(move |(field, _)| field == name).map(|(_, value)| value.as_str())
     }
 
     /// Returns the value of the button `name` if it submitted the form.
     pub(crate) fn button(&self, name: &str) -> Option<&str> {
-        self.0.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
+        self.0.iter().find(|(field, _)| field == name).map(|(_, value)| value.as_str())
     }
 
     /// Parses a duration in seconds. A missing or invalid value is zero.
@@ -66,7 +66,7 @@ fn decode(text: &str) -> Result<Zeroizing<String>, AppError> {
     }
     match std::str::from_utf8(&decoded) {
         Ok(text) => Ok(Zeroizing::new(text.to_owned())),
-        Err(_) => Err(AppError::Invalid("a field of the form is not UTF-8".to_owned())),
+        Err(_) => Err(AppError::Invalid("form field is not valid UTF-8".to_owned())),
     }
 }
 
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_are_read_as_they_were_typed() {
+    fn decodes_fields() {
         let form = Form::parse("a=1+2&a=%2B&line=x%0D%0Ay%0D%0A&empty=&=&%C3%BC=%26%3D").unwrap();
         assert_eq!(form.all("a").collect::<Vec<_>>(), ["1 2", "+"]);
         assert_eq!((form.text("line"), form.text("empty"), form.text("ü")), ("x\ny\n", "", "&="));
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_browser_sends_is_refused_and_nothing_panics() {
+    fn handles_malformed_input() {
         assert!(Form::parse("a=%ff").is_err());
         assert!(Form::parse(&"a&".repeat(FIELDS_MAX + 1)).is_err());
         assert!(Form::parse("%&%=&=%2").is_ok());

@@ -25,15 +25,15 @@ use hyperion_vault_audit::AuditLog;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_pipeline::{Call, Frontend, Matched, RequestError, ShownToken};
 
-use crate::answer::{self, extent, screen};
 use crate::endpoints::{self, Endpoint};
-use crate::failure::{Answered, Failure, kind_of};
+use crate::failure::{HandlerError, HandlerResult, error_kind};
 use crate::handler::sign_in;
-use crate::html::Extent;
+use crate::html::RenderMode;
 use crate::notice::{self, Notice};
+use crate::response::{self, render_mode, render_view};
 use crate::router;
 use crate::session;
-use crate::view::{Trouble, TroubleAlone};
+use crate::view::{ErrorPage, StandaloneErrorPage};
 
 /// The web UI frontend and the application services that its handlers call.
 pub struct Page {
@@ -70,7 +70,7 @@ impl Failures {
         self.0.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn note(&self, count: usize) {
+    pub(crate) fn set(&self, count: usize) {
         self.0.store(count as u64, Ordering::Relaxed);
     }
 }
@@ -82,54 +82,54 @@ impl Page {
         matches!(path, "/" | "/ui") || path.starts_with("/ui/")
     }
 
-    /// Whether the browser's connection is a safe one, here or at a proxy. Whoever says so falsely keeps nobody's cookie but
-    /// their own from being sent.
+    /// Whether the browser uses HTTPS, directly or through a proxy. A spoofed header only affects the sender's own cookies
+    /// and links.
     pub(crate) fn is_secure(&self, headers: &HeaderMap) -> bool {
         self.has_tls || headers.get("x-forwarded-proto").is_some_and(|proto| proto == "https")
     }
 
     /// Redirects to `address` with a flash message.
-    pub(crate) fn done(&self, call: &Call, notice: &Notice, address: &str) -> Answered {
-        let mut response = answer::see(address)?;
-        answer::set_cookie(&mut response, &notice.cookie(self.is_secure(&call.headers)))?;
+    pub(crate) fn redirect_with_notice(&self, call: &Call, notice: &Notice, address: &str) -> HandlerResult {
+        let mut response = response::redirect(address)?;
+        response::set_cookie(&mut response, &notice.cookie(self.is_secure(&call.headers)))?;
         Ok(response)
     }
 
     /// Clears the flash cookie so that its message is displayed only once.
-    fn without_notice(&self, call: &Call, mut response: Response) -> Answered {
-        let was_told = session::cookie(&call.headers, notice::COOKIE).is_some();
-        if was_told && response.status().is_success() && !response.headers().contains_key("set-cookie") {
-            answer::set_cookie(&mut response, &Notice::gone(self.is_secure(&call.headers)))?;
+    fn without_notice(&self, call: &Call, mut response: Response) -> HandlerResult {
+        let has_notice = session::cookie(&call.headers, notice::COOKIE).is_some();
+        if has_notice && response.status().is_success() && !response.headers().contains_key("set-cookie") {
+            response::set_cookie(&mut response, &Notice::removal_cookie(self.is_secure(&call.headers)))?;
         }
         Ok(response)
     }
 
     /// Renders an error page. The pipeline does not see the error afterwards, so failed authentication is counted
     /// towards a lockout here.
-    fn trouble(&self, failure: &Failure, call: &mut Call) -> Result<Response, RequestError> {
-        let told = match failure {
-            Failure::Request(RequestError::App(error @ AppError::Unauthenticated { .. })) => {
+    fn handle_error(&self, failure: &HandlerError, call: &mut Call) -> Result<Response, RequestError> {
+        let rendered = match failure {
+            HandlerError::Request(RequestError::App(error @ AppError::Unauthenticated { .. })) => {
                 if error.may_be_guess() {
                     call.judge_guess(false)?;
                 }
-                sign_in::instead(self, call)
+                sign_in::require_sign_in(self, call)
             }
-            _ => self.in_place(failure, call),
+            _ => self.error_page(failure, call),
         };
-        let response = told.map_err(AppError::internal)?;
-        Ok(if let Failure::Request(error) = failure { error.complete(response) } else { response })
+        let response = rendered.map_err(AppError::internal)?;
+        Ok(if let HandlerError::Request(error) = failure { error.complete(response) } else { response })
     }
 
-    fn in_place(&self, failure: &Failure, call: &mut Call) -> Answered {
+    fn error_page(&self, failure: &HandlerError, call: &mut Call) -> HandlerResult {
         let (status, kind, request_id) =
             (failure.status(), failure.kind(), call.audit.request_id().to_owned());
-        match self.visitor(call) {
-            Ok(visitor) => screen(
+        match self.authenticate(call) {
+            Ok(user) => render_view(
                 status,
-                &Trouble { frame: visitor.frame(call), kind, request_id },
-                extent(&call.headers),
+                &ErrorPage { frame: user.frame(call), kind, request_id },
+                render_mode(&call.headers),
             ),
-            Err(_) => screen(status, &TroubleAlone { kind, request_id }, Extent::Page),
+            Err(_) => render_view(status, &StandaloneErrorPage { kind, request_id }, RenderMode::Page),
         }
     }
 }
@@ -151,21 +151,25 @@ impl Frontend for Page {
         call: &'a mut Call,
     ) -> BoxFuture<'a, Result<Response, RequestError>> {
         Box::pin(async move {
-            let answered = match endpoints::answer(self, endpoint, call).await {
+            let result = match endpoints::dispatch(self, endpoint, call).await {
                 Ok(response) => self.without_notice(call, response),
                 Err(failure) => Err(failure),
             };
-            answered.or_else(|failure| self.trouble(&failure, call))
+            result.or_else(|failure| self.handle_error(&failure, call))
         })
     }
 
     /// Renders an error raised outside a handler, where no session is available.
     fn error(&self, error: &RequestError) -> Response {
         let request_id = String::new();
-        let told = match error {
+        let rendered = match error {
             RequestError::App(AppError::LockedOut { retry_after }) => sign_in::locked_out(self, *retry_after),
-            error => screen(error.status(), &TroubleAlone { kind: kind_of(error), request_id }, Extent::Page),
+            error => render_view(
+                error.status(),
+                &StandaloneErrorPage { kind: error_kind(error), request_id },
+                RenderMode::Page,
+            ),
         };
-        told.unwrap_or_else(|_| Response::new("Internal error".into()))
+        rendered.unwrap_or_else(|_| Response::new("Internal error".into()))
     }
 }

@@ -9,8 +9,8 @@ use zeroize::Zeroizing;
 use crate::escape;
 
 /// A view that can be rendered as an HTML response.
-pub trait Screen {
-    fn render(&self, extent: Extent) -> Result<Html, RenderError>;
+pub trait View {
+    fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError>;
 
     /// Whether the view contains a value that must be hidden after [`crate::REVEALED_SECONDS`].
     fn reveals(&self) -> bool {
@@ -20,10 +20,10 @@ pub trait Screen {
 
 /// Selects a full page or a fragment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Extent {
+pub enum RenderMode {
     Page,
     /// The fragment that htmx swaps in, for requests with `HX-Request: true`.
-    Part,
+    Fragment,
 }
 
 /// Rendered HTML, zeroized on drop.
@@ -42,16 +42,16 @@ impl Html {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("a screen can't be rendered: {0}")]
+#[error("failed to render template: {0}")]
 pub struct RenderError(#[from] askama::Error);
 
 pub(crate) fn html(template: &impl Template) -> Result<Html, RenderError> {
-    measured(|to| template.render_into(to))
+    render_presized(|to| template.render_into(to))
 }
 
 /// Renders a fragment preceded by a `<title>`, which htmx applies to the document.
-pub(crate) fn titled(title: &str, part: &impl Template) -> Result<Html, RenderError> {
-    measured(|to| {
+pub(crate) fn render_with_title(title: &str, part: &impl Template) -> Result<Html, RenderError> {
+    render_presized(|to| {
         to.write_str("<title>")?;
         escape::Html.write_escaped_str(&mut *to, title)?;
         to.write_str(" · hyperion-vault</title>")?;
@@ -60,10 +60,10 @@ pub(crate) fn titled(title: &str, part: &impl Template) -> Result<Html, RenderEr
 }
 
 /// Renders twice, first to measure the length. Growing the buffer would leave plaintext in freed memory.
-fn measured(write: impl Fn(&mut dyn fmt::Write) -> askama::Result<()>) -> Result<Html, RenderError> {
+fn render_presized(write: impl Fn(&mut dyn fmt::Write) -> askama::Result<()>) -> Result<Html, RenderError> {
     let mut length = Length(0);
     write(&mut length)?;
-    let mut text = Fixed(Zeroizing::new(String::with_capacity(length.0)));
+    let mut text = FixedBuffer(Zeroizing::new(String::with_capacity(length.0)));
     write(&mut text)?;
     Ok(Html(text.0))
 }
@@ -78,9 +78,9 @@ impl fmt::Write for Length {
 }
 
 /// A buffer that returns an error instead of reallocating.
-struct Fixed(Zeroizing<String>);
+struct FixedBuffer(Zeroizing<String>);
 
-impl fmt::Write for Fixed {
+impl fmt::Write for FixedBuffer {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         if self.0.capacity() - self.0.len() < text.len() {
             return Err(fmt::Error);
@@ -97,11 +97,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_without_room_is_refused_and_never_moved() {
-        let mut fixed = Fixed(Zeroizing::new(String::with_capacity(4)));
-        let room = fixed.0.capacity();
-        fixed.write_str(&"a".repeat(room)).unwrap();
+    fn fixed_buffer_never_reallocates() {
+        let mut fixed = FixedBuffer(Zeroizing::new(String::with_capacity(4)));
+        let capacity = fixed.0.capacity();
+        fixed.write_str(&"a".repeat(capacity)).unwrap();
         assert!(fixed.write_str("b").is_err());
-        assert_eq!(fixed.0.capacity(), room);
+        assert_eq!(fixed.0.capacity(), capacity);
     }
 }

@@ -9,8 +9,8 @@
 //! Signing in stores a short-lived token in a cookie. Every action that changes data or reveals a value is a form
 //! submission, which `session.rs` checks for CSRF.
 
-mod answer;
 pub mod asset;
+mod display;
 pub mod endpoints;
 mod escape;
 mod failure;
@@ -23,13 +23,13 @@ mod listing;
 mod material;
 mod notice;
 mod origin;
+mod response;
 mod router;
 mod session;
 pub mod view;
-mod words;
 
 pub use frontend::{Failures, Page};
-pub use html::{Extent, Html, RenderError, Screen};
+pub use html::{Html, RenderError, RenderMode, View};
 
 /// Headers added to every web UI response, on top of the server-wide ones.
 ///
@@ -46,6 +46,6 @@ pub const HEADERS: [(&str, &str); 4] = [
     ("X-Content-Type-Options", "nosniff"),
 ];
 
-/// How long a revealed value stays visible. If [`Screen::reveals`] is true, a `Refresh` header reloads the page after
+/// How long a revealed value stays visible. If [`View::reveals`] is true, a `Refresh` header reloads the page after
 /// this time, which hides the value even without JavaScript.
 pub const REVEALED_SECONDS: u32 = 60;

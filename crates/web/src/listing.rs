@@ -13,9 +13,9 @@ pub(crate) const LIST_SECRETS_MAX: usize = 50;
 const DAY: u64 = 86_400;
 const SOON: Seconds = Seconds::new(7 * DAY);
 
-pub(crate) fn rotation_of(secret: &Secret) -> Rotation {
+pub(crate) fn rotation_status(secret: &Secret) -> Rotation {
     let (SecretKind::Automatic, Some(at)) = (secret.kind, secret.next_rotation_at) else {
-        return Rotation::ByHand;
+        return Rotation::Manual;
     };
     let failed = secret.rotation.as_ref().and_then(|progress| Some((progress, progress.last_fault?)));
     match failed {
@@ -33,15 +33,15 @@ pub(crate) fn rotation_of(secret: &Secret) -> Rotation {
     }
 }
 
-pub(crate) fn fails(secret: &Secret) -> bool {
+pub(crate) fn is_failing(secret: &Secret) -> bool {
     secret.rotation.as_ref().is_some_and(|progress| progress.last_fault.is_some())
 }
 
 /// Whether `secret` matches `filter`. Deleted secrets are listed separately.
-pub(crate) fn is_shown(secret: &Secret, filter: SecretFilter, now: Timestamp) -> bool {
+pub(crate) fn matches_filter(secret: &Secret, filter: SecretFilter, now: Timestamp) -> bool {
     match filter {
         SecretFilter::All => true,
-        SecretFilter::Failing => fails(secret),
+        SecretFilter::Failing => is_failing(secret),
         SecretFilter::Soon => secret.next_rotation_at.is_some_and(|at| at < now.plus(SOON)),
         SecretFilter::Today => secret.updated_at.as_unix_ms() / 1_000 / DAY == now.as_unix_ms() / 1_000 / DAY,
         SecretFilter::Deleted => false,
@@ -49,20 +49,21 @@ pub(crate) fn is_shown(secret: &Secret, filter: SecretFilter, now: Timestamp) ->
 }
 
 /// Returns `name` relative to `folder`, which has no trailing slash and is empty for the root.
-pub(crate) fn below<'a>(name: &'a str, folder: &str) -> Option<&'a str> {
+pub(crate) fn relative_name<'a>(name: &'a str, folder: &str) -> Option<&'a str> {
     if folder.is_empty() { Some(name) } else { name.strip_prefix(folder)?.strip_prefix('/') }
 }
 
 /// Whether `name` is a direct child of `folder`.
-pub(crate) fn is_right_in(name: &str, folder: &str) -> bool {
-    below(name, folder).is_some_and(|rest| !rest.contains('/'))
+pub(crate) fn is_direct_child(name: &str, folder: &str) -> bool {
+    relative_name(name, folder).is_some_and(|rest| !rest.contains('/'))
 }
 
 /// Returns the direct subfolders of `folder`, sorted by name.
 pub(crate) fn folders(secrets: &[Secret], folder: &str) -> Vec<Folder> {
     let mut folders: BTreeMap<&str, Folder> = BTreeMap::new();
     for secret in secrets {
-        let Some((name, _)) = below(secret.name.as_str(), folder).and_then(|rest| rest.split_once('/'))
+        let Some((name, _)) =
+            relative_name(secret.name.as_str(), folder).and_then(|rest| rest.split_once('/'))
         else {
             continue;
         };
@@ -78,7 +79,7 @@ pub(crate) fn folders(secrets: &[Secret], folder: &str) -> Vec<Folder> {
         entry.secrets += 1;
         entry.next_rotation_at =
             [entry.next_rotation_at, secret.next_rotation_at].into_iter().flatten().min();
-        entry.failing += u64::from(fails(secret));
+        entry.failing += u64::from(is_failing(secret));
     }
     folders.into_values().collect()
 }
@@ -87,9 +88,9 @@ pub(crate) fn folders(secrets: &[Secret], folder: &str) -> Vec<Folder> {
 pub(crate) fn tree(secrets: &[Secret], open: &str) -> Vec<Branch> {
     fn add(branches: &mut Vec<Branch>, secrets: &[Secret], folder: &str, open: &str) {
         for Folder { path, secrets: count, failing, .. } in folders(secrets, folder) {
-            let is_on_the_way = open == path || below(open, &path).is_some();
+            let is_expanded = open == path || relative_name(open, &path).is_some();
             branches.push(Branch { path: path.clone(), secrets: count, failing });
-            if is_on_the_way {
+            if is_expanded {
                 add(branches, secrets, &path, open);
             }
         }
@@ -148,20 +149,22 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_has_what_is_right_in_it_and_counts_what_is_below() {
+    fn lists_subfolders_with_recursive_counts() {
         let secrets = secrets(&["a", "shop/db", "shop/prod/x", "shop/prod/y/z", "shopping/q"]);
         let paths =
             |folder| folders(&secrets, folder).into_iter().map(|folder| (folder.path, folder.secrets));
         assert!(paths("").eq([("shop".to_owned(), 3), ("shopping".to_owned(), 1)]));
         assert!(paths("shop").eq([("shop/prod".to_owned(), 2)]));
         assert!(
-            is_right_in("shop/db", "shop") && !is_right_in("shop/prod/x", "shop") && is_right_in("a", "")
+            is_direct_child("shop/db", "shop")
+                && !is_direct_child("shop/prod/x", "shop")
+                && is_direct_child("a", "")
         );
-        assert!(!is_right_in("shopping/q", "shop"));
+        assert!(!is_direct_child("shopping/q", "shop"));
     }
 
     #[test]
-    fn the_tree_is_open_where_somebody_is() {
+    fn expands_tree_to_current_folder() {
         let secrets = secrets(&["a/b/c/d", "a/x/y", "b/c"]);
         let paths = |open| tree(&secrets, open).into_iter().map(|branch| branch.path).collect::<Vec<_>>();
         assert_eq!(paths(""), ["a", "b"]);
@@ -169,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn each_folder_is_offered_once() {
+    fn deduplicates_folder_suggestions() {
         assert_eq!(all_folders(&secrets(&["a/b/c", "a/b/d", "b", "c/d"]), 9), ["a", "a/b", "c"]);
     }
 }

@@ -9,16 +9,16 @@ use hyperion_vault_crypto::{Material, Plaintext as Bytes};
 use hyperion_vault_formats::{Entries, OutputFormat, VariableError, Variables, read_map, write};
 use zeroize::Zeroizing;
 
-use crate::view::{Content, Difference, DifferenceRow, Holds, Part, Plaintext, Shown, Value};
+use crate::view::{Change, Content, Difference, DifferenceRow, DisplayValue, Plaintext, Value, ValueFormat};
 
 pub(crate) const USERNAME: &str = "username";
 pub(crate) const PASSWORD: &str = "password";
 
-pub(crate) fn holds(format: SecretFormat) -> Holds {
+pub(crate) fn value_format(format: SecretFormat) -> ValueFormat {
     match format {
-        SecretFormat::Opaque => Holds::One,
-        SecretFormat::UserPass => Holds::Login,
-        SecretFormat::Map => Holds::Pairs,
+        SecretFormat::Opaque => ValueFormat::One,
+        SecretFormat::UserPass => ValueFormat::Login,
+        SecretFormat::Map => ValueFormat::Pairs,
     }
 }
 
@@ -62,27 +62,28 @@ pub(crate) fn values(material: &Material) -> Result<Values, AppError> {
 
 pub(crate) fn content(material: &Material, open: Open<'_>) -> Result<Content, AppError> {
     let mut values = values(material)?.into_iter().map(|(key, value)| {
-        let shown = if open.covers(&key) { Shown::Open(Plaintext::new(value)) } else { Shown::Sealed };
+        let shown =
+            if open.covers(&key) { DisplayValue::Open(Plaintext::new(value)) } else { DisplayValue::Masked };
         Value { key, shown }
     });
     Ok(match material {
-        Material::Opaque(_) => Content::One(values.next().map_or(Shown::Sealed, |value| value.shown)),
-        _ => Content::Several(values.collect()),
+        Material::Opaque(_) => Content::One(values.next().map_or(DisplayValue::Masked, |value| value.shown)),
+        _ => Content::Multiple(values.collect()),
     })
 }
 
 /// Returns masked placeholders, which require no decryption.
-pub(crate) fn sealed(format: SecretFormat) -> Content {
+pub(crate) fn masked(format: SecretFormat) -> Content {
     match format {
-        SecretFormat::UserPass => Content::Several(
-            [USERNAME, PASSWORD].map(|key| Value { key: key.to_owned(), shown: Shown::Sealed }).into(),
+        SecretFormat::UserPass => Content::Multiple(
+            [USERNAME, PASSWORD].map(|key| Value { key: key.to_owned(), shown: DisplayValue::Masked }).into(),
         ),
-        SecretFormat::Opaque | SecretFormat::Map => Content::One(Shown::Sealed),
+        SecretFormat::Opaque | SecretFormat::Map => Content::One(DisplayValue::Masked),
     }
 }
 
 /// Returns the value of `key`. An empty key selects the opaque value, the password, or the whole map as `.env` text.
-pub(crate) fn taken(material: &Material, key: &str) -> Result<Zeroizing<Vec<u8>>, AppError> {
+pub(crate) fn select_value(material: &Material, key: &str) -> Result<Zeroizing<Vec<u8>>, AppError> {
     match material {
         Material::Opaque(value) => Ok(copy(value)),
         Material::UserPass { password, .. } if key.is_empty() => Ok(copy(password)),
@@ -95,7 +96,7 @@ pub(crate) fn taken(material: &Material, key: &str) -> Result<Zeroizing<Vec<u8>>
 }
 
 /// Returns the file extension and content for a download. Maps that cannot be written as `.env` fall back to JSON.
-pub(crate) fn whole(material: &Material) -> Result<(&'static str, Zeroizing<Vec<u8>>), AppError> {
+pub(crate) fn export_file(material: &Material) -> Result<(&'static str, Zeroizing<Vec<u8>>), AppError> {
     match material {
         Material::Opaque(value) => Ok(("", copy(value))),
         Material::Map(json) => match as_env(json) {
@@ -107,16 +108,16 @@ pub(crate) fn whole(material: &Material) -> Result<(&'static str, Zeroizing<Vec<
             for (name, value) in [(USERNAME, username), (PASSWORD, password)] {
                 environment.add(name, Naming::Secret(name), value.expose())?;
             }
-            Ok((".env", environment.written()?))
+            Ok((".env", environment.serialize()?))
         }
     }
 }
 
 /// Returns the content of a share link: the opaque value, the password, or the map as `.env` or JSON.
-pub(crate) fn handed_over(material: &Material) -> Result<Zeroizing<Vec<u8>>, AppError> {
+pub(crate) fn share_payload(material: &Material) -> Result<Zeroizing<Vec<u8>>, AppError> {
     match material {
-        Material::Map(_) => Ok(whole(material)?.1),
-        _ => taken(material, ""),
+        Material::Map(_) => Ok(export_file(material)?.1),
+        _ => select_value(material, ""),
     }
 }
 
@@ -137,7 +138,7 @@ pub(crate) fn folder_as_env<'a>(
             }
         }
     }
-    environment.written()
+    environment.serialize()
 }
 
 /// Formats a map as `.env` text, naming variables as `secret export` does: `my-dash` becomes `MY_DASH`.
@@ -146,7 +147,7 @@ fn as_env(json: &Bytes) -> Result<Zeroizing<Vec<u8>>, AppError> {
     for (key, entry) in entries(json)?.iter() {
         environment.add(key, Naming::Key(key), entry.text().as_bytes())?;
     }
-    environment.written()
+    environment.serialize()
 }
 
 /// The source of a variable's name.
@@ -178,16 +179,16 @@ impl Environment {
             Ok(variable) => variable,
             Err(VariableError::Clash { variable, other, .. }) => {
                 let first = self.sources.get(&variable).unwrap_or(&other);
-                return invalid(format!("both {first} and {source} would be the variable {variable}"));
+                return invalid(format!("both {first} and {source} map to the variable {variable}"));
             }
             Err(VariableError::Impossible { .. }) => {
                 return invalid(format!(
-                    "no variable can be called like {source}: those have letters of A-Z, digits and _, and no digit first"
+                    "cannot derive a variable name from {source}: use ASCII letters, digits and _, with no leading digit"
                 ));
             }
         };
         let Some(text) = std::str::from_utf8(value).ok().filter(|text| !text.contains('\0')) else {
-            return invalid(format!("no variable can hold what {source} does: it isn't text"));
+            return invalid(format!("cannot export {source} as a variable: its value is binary"));
         };
         let inserted = self.all.insert(&variable, Zeroizing::new(text.to_owned()));
         inserted.map_err(|error| AppError::Invalid(format!("the variable {variable} {error}")))?;
@@ -195,7 +196,7 @@ impl Environment {
         Ok(())
     }
 
-    fn written(&self) -> Result<Zeroizing<Vec<u8>>, AppError> {
+    fn serialize(&self) -> Result<Zeroizing<Vec<u8>>, AppError> {
         let written =
             write(&self.all, OutputFormat::Env).map_err(|error| AppError::Invalid(error.to_string()))?;
         Ok(Zeroizing::new(written.text.as_bytes().to_vec()))
@@ -205,7 +206,7 @@ impl Environment {
 fn entries(json: &Bytes) -> Result<Entries, AppError> {
     let text = std::str::from_utf8(json.expose()).map_err(AppError::internal)?;
     // The parse error may quote a key, but never a value.
-    read_map(text).map_err(|error| AppError::Invalid(format!("the pairs can't be shown here: {error}")))
+    read_map(text).map_err(|error| AppError::Invalid(format!("cannot display the key-value pairs: {error}")))
 }
 
 fn copy(value: &Bytes) -> Zeroizing<Vec<u8>> {
@@ -214,29 +215,30 @@ fn copy(value: &Bytes) -> Zeroizing<Vec<u8>> {
 
 /// Compares two versions key by key.
 pub(crate) fn difference(
-    (from, was): (u64, &Material),
-    (to, is): (u64, &Material),
+    (from, old_value): (u64, &Material),
+    (to, new_value): (u64, &Material),
     is_open: bool,
 ) -> Result<Difference, AppError> {
-    let shown = |value| if is_open { Shown::Open(Plaintext::new(value)) } else { Shown::Sealed };
-    let (mut old, mut rows, mut same) = (values(was)?, Vec::new(), 0);
-    for (key, value) in values(is)? {
-        let part = match old.iter().position(|(known, _)| *known == key).map(|at| old.remove(at).1) {
+    let shown =
+        |value| if is_open { DisplayValue::Open(Plaintext::new(value)) } else { DisplayValue::Masked };
+    let (mut old, mut rows, mut same) = (values(old_value)?, Vec::new(), 0);
+    for (key, value) in values(new_value)? {
+        let change = match old.iter().position(|(known, _)| *known == key).map(|at| old.remove(at).1) {
             Some(before) if before == value => {
                 same += 1;
                 continue;
             }
-            Some(before) => Part::Changed { was: shown(before), is: shown(value) },
-            None => Part::Added(shown(value)),
+            Some(before) => Change::Changed { old_value: shown(before), new_value: shown(value) },
+            None => Change::Added(shown(value)),
         };
-        rows.push(DifferenceRow { key: label(key), part });
+        rows.push(DifferenceRow { key: label(key), change });
     }
     rows.extend(
         old.into_iter()
-            .map(|(key, value)| DifferenceRow { key: label(key), part: Part::Removed(shown(value)) }),
+            .map(|(key, value)| DifferenceRow { key: label(key), change: Change::Removed(shown(value)) }),
     );
     // An opaque secret has no keys to count as unchanged.
-    let same = if matches!(is, Material::Opaque(_)) { 0 } else { same };
+    let same = if matches!(new_value, Material::Opaque(_)) { 0 } else { same };
     Ok(Difference { from, to, may_reveal: !is_open && !rows.is_empty(), rows, same })
 }
 
@@ -258,27 +260,27 @@ mod tests {
     }
 
     #[test]
-    fn one_key_is_opened_and_the_others_stay_sealed() {
-        let Content::Several(values) = content(&map(r#"{"A":"1","B":2}"#), Open::Key("B")).unwrap() else {
-            unreachable!("pairs are several")
+    fn reveals_only_selected_key() {
+        let Content::Multiple(values) = content(&map(r#"{"A":"1","B":2}"#), Open::Key("B")).unwrap() else {
+            unreachable!("expected multiple values")
         };
-        let open: Vec<_> = values.iter().map(|value| matches!(value.shown, Shown::Open(_))).collect();
+        let open: Vec<_> = values.iter().map(|value| matches!(value.shown, DisplayValue::Open(_))).collect();
         assert_eq!(open, [false, true]);
     }
 
     #[test]
-    fn what_people_mostly_want_needs_no_key() {
+    fn empty_key_selects_default_value() {
         let login = Material::UserPass { username: b"u"[..].into(), password: b"p"[..].into() };
-        assert_eq!(text(&taken(&login, "").unwrap()), "p");
-        assert_eq!(text(&taken(&login, "username").unwrap()), "u");
-        assert_eq!(text(&taken(&map(r#"{"A":"1"}"#), "").unwrap()).trim(), "A=1");
-        assert!(taken(&map(r#"{"A":"1"}"#), "B").is_err());
+        assert_eq!(text(&select_value(&login, "").unwrap()), "p");
+        assert_eq!(text(&select_value(&login, "username").unwrap()), "u");
+        assert_eq!(text(&select_value(&map(r#"{"A":"1"}"#), "").unwrap()).trim(), "A=1");
+        assert!(select_value(&map(r#"{"A":"1"}"#), "B").is_err());
     }
 
     #[test]
-    fn pairs_are_a_file_of_variables_whatever_their_keys_are() {
+    fn exports_map_as_env_or_json() {
         let file = |json| {
-            let (ending, bytes) = whole(&map(json)).unwrap();
+            let (ending, bytes) = export_file(&map(json)).unwrap();
             (ending, text(&bytes).trim().to_owned())
         };
         assert_eq!(
@@ -287,16 +289,18 @@ mod tests {
         );
         // A key that cannot be a variable name forces JSON output.
         assert_eq!(file(r#"{"é":"1"}"#), (".json", r#"{"é":"1"}"#.to_owned()));
-        let taken = taken(&map(r#"{"A":"1","a-b":"2","A_B":"3"}"#), "").unwrap_err().to_string();
-        assert_eq!(taken, "both a-b and A_B would be the variable A_B");
+        let select_value =
+            select_value(&map(r#"{"A":"1","a-b":"2","A_B":"3"}"#), "").unwrap_err().to_string();
+        assert_eq!(select_value, "both a-b and A_B map to the variable A_B");
     }
 
     #[test]
-    fn a_difference_names_keys_and_shows_values_when_asked() {
-        let (was, is) = (map(r#"{"A":"1","B":"2","C":"3"}"#), map(r#"{"A":"1","B":"x","D":"4"}"#));
-        let sealed = difference((1, &was), (2, &is), false).unwrap();
-        let keys: Vec<_> = sealed.rows.iter().map(|row| row.key.as_str()).collect();
-        assert_eq!((keys.as_slice(), sealed.same, sealed.may_reveal), (&["B", "D", "C"][..], 1, true));
-        assert!(!sealed.is_open() && difference((1, &was), (2, &is), true).unwrap().is_open());
+    fn diff_masks_values_unless_revealed() {
+        let (old_value, new_value) =
+            (map(r#"{"A":"1","B":"2","C":"3"}"#), map(r#"{"A":"1","B":"x","D":"4"}"#));
+        let masked = difference((1, &old_value), (2, &new_value), false).unwrap();
+        let keys: Vec<_> = masked.rows.iter().map(|row| row.key.as_str()).collect();
+        assert_eq!((keys.as_slice(), masked.same, masked.may_reveal), (&["B", "D", "C"][..], 1, true));
+        assert!(!masked.is_open() && difference((1, &old_value), (2, &new_value), true).unwrap().is_open());
     }
 }

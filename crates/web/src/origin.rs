@@ -9,19 +9,19 @@ const ORIGIN: &str = "origin";
 ///
 /// Browsers send `Sec-Fetch-Site` over secure connections and `Origin` with every `POST`. A request with neither is
 /// rejected.
-pub(crate) fn is_own(headers: &HeaderMap, host: &str) -> bool {
+pub(crate) fn is_same_origin(headers: &HeaderMap, host: &str) -> bool {
     let text = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or_default());
     match (text(SEC_FETCH_SITE), text(ORIGIN)) {
         (Some(site), _) => site == "same-origin",
-        (None, Some(origin)) => origin
-            .split_once("://")
-            .is_some_and(|(_, of_page)| !of_page.is_empty() && of_page.eq_ignore_ascii_case(host)),
+        (None, Some(origin)) => origin.split_once("://").is_some_and(|(_, origin_host)| {
+            !origin_host.is_empty() && origin_host.eq_ignore_ascii_case(host)
+        }),
         (None, None) => false,
     }
 }
 
 /// Whether the request is cross-site, in which case the browser omits the session cookie.
-pub(crate) fn is_led_by_another_site(headers: &HeaderMap) -> bool {
+pub(crate) fn is_cross_site(headers: &HeaderMap) -> bool {
     headers.get(SEC_FETCH_SITE).is_some_and(|site| site == "cross-site")
 }
 
@@ -35,11 +35,11 @@ mod tests {
     fn own(headers: &[(&'static str, &str)]) -> bool {
         let headers =
             headers.iter().map(|(name, value)| (HeaderName::from_static(name), value.parse().unwrap()));
-        is_own(&headers.collect(), "vault.example:8200")
+        is_same_origin(&headers.collect(), "vault.example:8200")
     }
 
     #[test]
-    fn only_pages_of_the_same_origin_may_send_forms() {
+    fn accepts_only_same_origin() {
         assert!(own(&[("sec-fetch-site", "same-origin")]));
         assert!(own(&[("origin", "http://vault.example:8200")]));
         // A reverse proxy may rewrite the host.

@@ -23,7 +23,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_ends_in_a_slash_and_a_secret_does_not() {
+    fn trailing_slash_selects_folder() {
         assert_eq!(endpoint("GET", "/ui/secrets/"), (Endpoint::PageSecrets, String::new()));
         assert_eq!(endpoint("GET", "/ui/secrets/a/b/"), (Endpoint::PageSecretsIn, "a/b".to_owned()));
         assert_eq!(endpoint("GET", "/ui/secrets/a/b%20c"), (Endpoint::PageSecret, "a/b c".to_owned()));
@@ -31,7 +31,7 @@ mod tests {
     }
 
     #[test]
-    fn every_route_is_found_by_its_own_path_and_has_a_name_of_its_own() {
+    fn routes_resolve_and_have_unique_names() {
         for route in &ROUTES {
             assert_eq!(endpoint(route.method, &route.path.replace(PARAMETER, "x")).0, route.endpoint);
         }
@@ -40,7 +40,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_there_says_so() {
+    fn rejects_unknown_path_and_method() {
         assert!(matches!(resolve("GET", "/ui/nothing"), Err(RequestError::NoSuchPath)));
         assert!(matches!(resolve("GET", "/ui/secrets/%ff"), Err(RequestError::NoSuchPath)));
         assert!(matches!(resolve("GET", "/ui/sign-out"), Err(RequestError::Method(_))));

@@ -18,7 +18,7 @@ use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_pipeline::{Call, ShownToken};
 use zeroize::Zeroizing;
 
-use crate::failure::Failure;
+use crate::failure::HandlerError;
 use crate::form::Form;
 use crate::frontend::{Failures, Page};
 use crate::notice::{self, Notice};
@@ -29,12 +29,12 @@ const SESSION: &str = "vault_session";
 /// Maximum session lifetime: one working day.
 pub(crate) const SESSION_MAX: Seconds = Seconds::new(8 * 3_600);
 /// Prefix of a child token's display name.
-const MADE_TOKEN: &str = "token-";
+const CHILD_TOKEN_PREFIX: &str = "token-";
 /// Domain separator that keeps the CSRF token distinct from the stored token fingerprint.
 const FORM_DOMAIN: &[u8] = b"hyperion-vault form\0";
 
 /// The authenticated user of a request.
-pub(crate) struct Visitor {
+pub(crate) struct User {
     /// Carries the user's name instead of the session's, if it is a valid token name.
     pub(crate) principal: Principal,
     /// The actor name in audit records.
@@ -45,12 +45,12 @@ pub(crate) struct Visitor {
     failures: Failures,
 }
 
-/// The token in the session's cookie.
+/// Extracts the token from the session cookie.
 pub(crate) fn token(headers: &HeaderMap) -> Option<ShownToken> {
     cookie(headers, SESSION).filter(|token| !token.is_empty()).map(ShownToken::new)
 }
 
-/// The value of a cookie. Browsers may spread them over several headers.
+/// Looks up a cookie by name. Browsers may send several `Cookie` headers.
 pub(crate) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a [u8]> {
     let all = headers.get_all(COOKIE).iter().flat_map(|header| header.as_bytes().split(|byte| *byte == b';'));
     let mut named = all.map(<[u8]>::trim_ascii).filter_map(|pair| pair.strip_prefix(name.as_bytes()));
@@ -63,8 +63,8 @@ pub(crate) fn session_cookie(token: &str, is_secure: bool) -> Zeroizing<String> 
     Zeroizing::new(format!("{SESSION}={token}; HttpOnly; SameSite=Strict; Path=/ui{secure}"))
 }
 
-/// What takes it away.
-pub(crate) fn ended_cookie(is_secure: bool) -> Zeroizing<String> {
+/// Builds a `Set-Cookie` value that deletes the session cookie.
+pub(crate) fn removal_cookie(is_secure: bool) -> Zeroizing<String> {
     let mut cookie = session_cookie("", is_secure);
     cookie.push_str("; Max-Age=0");
     cookie
@@ -72,10 +72,10 @@ pub(crate) fn ended_cookie(is_secure: bool) -> Zeroizing<String> {
 
 impl Page {
     /// Authenticates the request from its session cookie.
-    pub(crate) fn visitor(&self, call: &mut Call) -> Result<Visitor, Failure> {
+    pub(crate) fn authenticate(&self, call: &mut Call) -> Result<User, HandlerError> {
         if !call.names_own_host() {
             call.audit.detail("foreign host name");
-            let message = "this isn't one of the vault's own host names: list it in VAULT_ALLOWED_HOSTS";
+            let message = "host name is not allowed: add it to VAULT_ALLOWED_HOSTS";
             return Err(AppError::Denied { message }.into());
         }
         let principal = call.principal()?;
@@ -84,17 +84,18 @@ impl Page {
         let bearer = self.service_tokens.find(&Which::Token(&token))?;
         let form_token = TokenFingerprint::of(&Zeroizing::new([FORM_DOMAIN, &*token].concat()));
         // The last use of a use-limited token has already removed its row.
-        let person = bearer.as_ref().and_then(person_of).or_else(|| call.used_token().and_then(holder_of));
-        let visitor = Visitor {
+        let person =
+            bearer.as_ref().and_then(user_name).or_else(|| call.used_token().and_then(token_identity));
+        let user = User {
             name: person.unwrap_or(principal.token.as_str()).to_owned(),
-            principal: named_after(person, principal),
+            principal: with_user_name(person, principal),
             now: self.service_tokens.now()?,
-            roles: bearer.as_ref().map(roles_of).unwrap_or_default(),
+            roles: bearer.as_ref().map(role_names).unwrap_or_default(),
             form_token,
             failures: self.failures.clone(),
         };
-        visitor.sign(call);
-        Ok(visitor)
+        user.set_audit_actor(call);
+        Ok(user)
     }
 
     /// Returns the session token for the holder of `token`: a short-lived child. A use-limited token is its own session, so
@@ -103,11 +104,11 @@ impl Page {
         &self,
         token: &[u8],
         call: &mut Call,
-    ) -> Result<Zeroizing<String>, Failure> {
+    ) -> Result<Zeroizing<String>, HandlerError> {
         let principal = call.principal()?;
         let unknown = AppError::Unauthenticated { detail: "unknown token", may_be_guess: false };
         let bearer = self.service_tokens.find(&Which::Token(token))?.ok_or(unknown)?;
-        let name = person_of(&bearer).unwrap_or(principal.token.as_str()).to_owned();
+        let name = user_name(&bearer).unwrap_or(principal.token.as_str()).to_owned();
         call.audit.actor(&name);
         call.audit.about(&name);
         if matches!(&bearer, Bearer::Service(token) if token.grant.uses_max.is_some()) {
@@ -117,44 +118,44 @@ impl Page {
     }
 
     /// Ends the current session on all nodes.
-    pub(crate) async fn end_session(&self, visitor: &Visitor, call: &mut Call) -> Result<(), Failure> {
-        Ok(self.service_tokens.end_session(&visitor.principal, &mut call.audit).await?)
+    pub(crate) async fn end_session(&self, user: &User, call: &mut Call) -> Result<(), HandlerError> {
+        Ok(self.service_tokens.end_session(&user.principal, &mut call.audit).await?)
     }
 }
 
-impl Visitor {
+impl User {
     pub(crate) fn name(&self) -> &str {
         &self.name
     }
 
     /// Reads the form and verifies its origin and CSRF token. Call this before changing or revealing anything.
-    pub(crate) async fn form(&self, call: &mut Call) -> Result<Form, Failure> {
+    pub(crate) async fn form(&self, call: &mut Call) -> Result<Form, HandlerError> {
         check_origin(call)?;
         let form = Form::read(call).await?;
-        if !self.gave(form.text("form_token")) {
+        if !self.is_valid_form_token(form.text("form_token")) {
             call.audit.detail("a form of another session");
-            return Err(Failure::Forged);
+            return Err(HandlerError::Csrf);
         }
         // Authenticate again: the session may have expired or been revoked while the body was being read.
         call.principal()?;
-        self.sign(call);
+        self.set_audit_actor(call);
         Ok(form)
     }
 
     /// Checks the IP allowlist and the user's permission to read `name`.
-    pub(crate) fn may_read(&self, name: &SecretName, call: &mut Call) -> Result<(), Failure> {
+    pub(crate) fn may_read(&self, name: &SecretName, call: &mut Call) -> Result<(), HandlerError> {
         self.reads_from_here(call)?;
         Ok(self.principal.authorize(Action::Read, name).map(|_| ())?)
     }
 
     /// Checks that the client's IP address is allowed to read secrets.
-    pub(crate) fn reads_from_here(&self, call: &mut Call) -> Result<(), Failure> {
+    pub(crate) fn reads_from_here(&self, call: &mut Call) -> Result<(), HandlerError> {
         if !call.reads_from_here() {
             call.audit.detail("address not allowed");
-            return Err(Failure::AddressNotAllowed);
+            return Err(HandlerError::AddressNotAllowed);
         }
         call.reader()?;
-        self.sign(call);
+        self.set_audit_actor(call);
         Ok(())
     }
 
@@ -194,12 +195,12 @@ impl Visitor {
     }
 
     /// Records the user, not the session token, as the audit actor.
-    fn sign(&self, call: &mut Call) {
+    fn set_audit_actor(&self, call: &mut Call) {
         call.audit.actor(self.name());
     }
 
     /// Verifies a submitted CSRF token in constant time.
-    fn gave(&self, form_token: &str) -> bool {
+    fn is_valid_form_token(&self, form_token: &str) -> bool {
         let mut bytes = [0; 32];
         let decoded = URL_SAFE_NO_PAD.decode_slice(form_token, &mut bytes);
         decoded == Ok(bytes.len()) && TokenFingerprint::from_bytes(bytes) == self.form_token
@@ -207,36 +208,36 @@ impl Visitor {
 }
 
 /// Rejects cross-origin requests.
-pub(crate) fn check_origin(call: &mut Call) -> Result<(), Failure> {
-    if origin::is_own(&call.headers, call.host()) {
+pub(crate) fn check_origin(call: &mut Call) -> Result<(), HandlerError> {
+    if origin::is_same_origin(&call.headers, call.host()) {
         return Ok(());
     }
     call.audit.detail("a form from another origin");
-    Err(Failure::Forged)
+    Err(HandlerError::Csrf)
 }
 
 /// Returns the user's name if `bearer` is a session or login token.
-fn person_of(bearer: &Bearer) -> Option<&str> {
-    if let Bearer::Service(token) = bearer { holder_of(token) } else { None }
+fn user_name(bearer: &Bearer) -> Option<&str> {
+    if let Bearer::Service(token) = bearer { token_identity(token) } else { None }
 }
 
 /// Returns the identity behind a session or login token, or `None` for other service tokens.
-pub(crate) fn holder_of(token: &ServiceToken) -> Option<&str> {
+pub(crate) fn token_identity(token: &ServiceToken) -> Option<&str> {
     let name = token.grant.display_name.as_str();
     if token.grant.path.as_str() == SESSION_PATH {
-        return Some(name.strip_prefix(MADE_TOKEN).unwrap_or(name));
+        return Some(name.strip_prefix(CHILD_TOKEN_PREFIX).unwrap_or(name));
     }
     token.grant.is_login.then(|| token.grant.identity.as_str())
 }
 
-fn named_after(person: Option<&str>, principal: Principal) -> Principal {
+fn with_user_name(person: Option<&str>, principal: Principal) -> Principal {
     match person.and_then(|name| TokenName::parse(name).ok()) {
         Some(token) => Principal { token, ..principal },
         None => principal,
     }
 }
 
-fn roles_of(bearer: &Bearer) -> Vec<String> {
+fn role_names(bearer: &Bearer) -> Vec<String> {
     match bearer {
         Bearer::Named(token) => vec![token.role.to_string()],
         Bearer::Service(token) => {
@@ -252,7 +253,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cookie_is_found_among_others() {
+    fn finds_cookie_across_headers() {
         let mut headers = HeaderMap::new();
         headers.append(COOKIE, "a=1; vault_session2=x;vault_session=hvt_a".parse().unwrap());
         headers.append(COOKIE, "vault_notice=b=c".parse().unwrap());
@@ -262,11 +263,11 @@ mod tests {
     }
 
     #[test]
-    fn the_sessions_cookie_is_for_the_page_alone() {
+    fn session_cookie_is_scoped_to_ui() {
         assert_eq!(
             *session_cookie("t", true),
             "vault_session=t; HttpOnly; SameSite=Strict; Path=/ui; Secure"
         );
-        assert!(ended_cookie(false).ends_with("Path=/ui; Max-Age=0"));
+        assert!(removal_cookie(false).ends_with("Path=/ui; Max-Age=0"));
     }
 }

@@ -8,6 +8,7 @@ mod audit;
 mod compare;
 mod difference;
 mod edit;
+mod error;
 mod field;
 mod frame;
 mod health;
@@ -21,44 +22,45 @@ mod sign_in;
 mod timeline;
 mod token;
 mod tree;
-mod trouble;
 mod value;
 
 pub use access::{
-    Access, Answer, Decision, Listing, ListingCounts, LoginRow, Machine, Person, Question, Reason, RoleRow,
-    TokenRow,
+    Access, AccessCheck, AccessResult, Decision, Listing, ListingCounts, LoginRow, Machine, Person, Reason,
+    RoleRow, TokenRow,
 };
-pub use attention::{Attention, Concern};
-pub use audit::{About, Audit, AuditFilter, AuditRecord, Ended, Proof, Trail};
-pub use compare::{Compare, Compared, ComparedFilter, ComparedRow, Comparison};
-pub use difference::{Difference, DifferenceRow, Part};
-pub use edit::{Alphabet, Edit, Edited, Entry, EnvLine, EnvLineFate, Format, Generated, Generator, Pair};
+pub use attention::{Alert, Attention};
+pub use audit::{Audit, AuditFilter, AuditOutcome, AuditRecord, AuditResource, Integrity, Trail};
+pub use compare::{Compare, Comparison, ComparisonFilter, ComparisonRow, DiffStatus};
+pub use difference::{Change, Difference, DifferenceRow};
+pub use edit::{
+    Alphabet, Edit, Entry, EnvLine, ExistingSecret, Format, Generated, Generator, ImportEffect, Pair,
+};
+pub use error::{ErrorKind, ErrorPage, StandaloneErrorPage};
 pub use field::Field;
 pub use frame::{Frame, Identity, Sections, Toast, Undo};
-pub use health::{Backups, Health, KeyManagement, Lockout, Node, NodeState, Rewrapping, Rotations};
+pub use health::{Backups, Health, KmsStatus, Lockout, Node, NodeState, Rewrapping, Rotations};
 pub use relocate::{Relocate, Relocation};
 pub use role::{Grants, Role, Rule};
 pub use secret::{
-    Deletion, Made, Reader, Reads, Reveal, Secret, SecretRead, SecretReads, SecretRights, Version,
-    VersionState,
+    Deletion, Reader, Reads, Reveal, Secret, SecretPermissions, SecretRead, SecretReads, Version,
+    VersionOrigin, VersionState,
 };
 pub use secrets::{
-    Copied, DeletedSecret, Folder, Holds, Place, Rotation, SecretFilter, SecretRow, Secrets, SecretsCounts,
-    UsedLast,
+    Copied, DeletedSecret, Folder, ListScope, RecentlyUsed, Rotation, SecretFilter, SecretRow, Secrets,
+    SecretsCounts, ValueFormat,
 };
-pub use share::{MadeLink, Receive, Received, Share};
-pub use sign_in::{Onward, SignIn, SignInProblem, SignInWith};
+pub use share::{Receive, Received, Share, ShareLink};
+pub use sign_in::{ClientRedirect, SignIn, SignInProblem, SignInWith};
 pub use token::{IssueToken, IssuedToken};
 pub use tree::Branch;
-pub use trouble::{Trouble, TroubleAlone, TroubleKind};
-pub use value::{Content, Plaintext, Shown, Value, ValueOf};
+pub use value::{Content, DisplayValue, Plaintext, Value, ValueFragment};
 
 /// Data that needs an audit search and is loaded lazily so that it does not delay the page.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Later<T> {
+pub enum Lazy<T> {
     /// The section is omitted.
     Hidden,
     /// The browser fetches the section after the page loads.
-    Asked,
-    Here(T),
+    Pending,
+    Loaded(T),
 }

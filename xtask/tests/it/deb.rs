@@ -99,7 +99,7 @@ fn the_debian_package_installs_and_goes_without_the_files_of_the_owner() {
         // What its pages lead to.
         "usr/share/doc/hyperion-vault/README.md",
         "usr/share/doc/hyperion-vault/docs/openapi.json",
-        "usr/share/doc/hyperion-vault/docs/images/page.png",
+        "usr/share/doc/hyperion-vault/docs/images/web-ui.png",
         "usr/share/doc/hyperion-vault/deploy/prometheus/alerts.yml",
     ] {
         assert!(fs::metadata(root.join(file)).unwrap().len() > 100, "{file}");

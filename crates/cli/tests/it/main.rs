@@ -38,7 +38,6 @@ mod master_key;
 mod matrix;
 mod openapi;
 mod operator;
-mod page;
 mod recover;
 mod refused_start;
 mod released;
@@ -59,5 +58,6 @@ mod validators;
 mod vault;
 mod vault_access;
 mod vault_clients;
+mod web_ui;
 
 use hyperion_vault_fixtures::{emulator, postgres_server};

@@ -9,55 +9,56 @@ use hyperion_vault_core::state::table::audit_heads::AnchoredHead;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_pipeline::Call;
 
-use crate::answer::{self, extent, screen};
-use crate::failure::{Answered, Failure};
+use crate::failure::{HandlerError, HandlerResult};
 use crate::frontend::Page;
-use crate::session::Visitor;
-use crate::view::{About, Audit, AuditFilter, AuditRecord, Ended, Proof, Trail};
+use crate::response::{self, render_mode, render_view};
+use crate::session::User;
+use crate::view::{Audit, AuditFilter, AuditOutcome, AuditRecord, AuditResource, Integrity, Trail};
 
 const SHOWN_RECORDS_MAX: usize = 50;
 const DOWNLOADED_RECORDS_MAX: usize = 10_000;
 const HOUR: u64 = 3_600;
 const DAY: u64 = 24 * HOUR;
 /// Number of hex digits in an abbreviated hash.
-const HASH_LETTERS: usize = 12;
+const HASH_DIGITS: usize = 12;
 
-pub(crate) async fn show(page: &Page, call: &mut Call) -> Answered {
-    let visitor = page.visitor(call)?;
-    let (filter, cursor) = asked(&visitor, call)?;
-    let query = query(&filter, visitor.now, SHOWN_RECORDS_MAX);
+pub(crate) async fn show(page: &Page, call: &mut Call) -> HandlerResult {
+    let user = page.authenticate(call)?;
+    let (filter, cursor) = parse_query(&user, call)?;
+    let query = query(&filter, user.now, SHOWN_RECORDS_MAX);
     let FoundRecords { records, next, silent } =
-        page.audit_trails.search(visitor.admin()?, &query, &cursor).await?;
-    let heads = page.audit_heads.all(visitor.admin()?)?;
+        page.audit_trails.search(user.admin()?, &query, &cursor).await?;
+    let heads = page.audit_heads.all(user.admin()?)?;
     let trails: Vec<Trail> = heads.iter().filter_map(|heads| trail(heads, page.node_id)).collect();
-    let own = trails.iter().find(|trail| trail.is_this_node);
-    let anchored = own.and_then(|own| Some(Proof::Anchored { up_to: own.last, at: own.confirmed_at? }));
+    let local = trails.iter().find(|trail| trail.is_this_node);
+    let anchored =
+        local.and_then(|local| Some(Integrity::Anchored { up_to: local.last, at: local.confirmed_at? }));
     let is_broken = page.audit_log.stats().breaks > 0;
-    let proof = if is_broken { Some(Proof::Broken { node: page.node_id }) } else { anchored };
+    let integrity = if is_broken { Some(Integrity::Broken { node: page.node_id }) } else { anchored };
     let audit = Audit {
-        frame: visitor.frame(call),
-        proof: proof.unwrap_or(Proof::Unconfirmed),
+        frame: user.frame(call),
+        integrity: integrity.unwrap_or(Integrity::Unconfirmed),
         records: records.iter().map(record).collect(),
         trails,
         silent,
         filter,
         before: next.map(|next| next.to_string()),
     };
-    screen(StatusCode::OK, &audit, extent(&call.headers))
+    render_view(StatusCode::OK, &audit, render_mode(&call.headers))
 }
 
 /// Exports the matching records as JSON Lines.
-pub(crate) async fn download(page: &Page, call: &mut Call) -> Answered {
-    let visitor = page.visitor(call)?;
-    let (filter, mut cursor) = asked(&visitor, call)?;
-    let query = query(&filter, visitor.now, PAGE_RECORDS_MAX);
+pub(crate) async fn download(page: &Page, call: &mut Call) -> HandlerResult {
+    let user = page.authenticate(call)?;
+    let (filter, mut cursor) = parse_query(&user, call)?;
+    let query = query(&filter, user.now, PAGE_RECORDS_MAX);
     let (mut lines, mut count) = (Vec::new(), 0);
     while count < DOWNLOADED_RECORDS_MAX {
-        let found = page.audit_trails.search(visitor.admin()?, &query, &cursor).await?;
+        let found = page.audit_trails.search(user.admin()?, &query, &cursor).await?;
         if let Some(silent) = found.silent.first() {
             return Err(AppError::unavailable(
-                "a part of the trail is missing",
-                format!("node {silent} is silent"),
+                "cannot export audit records while a node is unreachable",
+                format!("node {silent} is unreachable"),
             )
             .into());
         }
@@ -69,11 +70,11 @@ pub(crate) async fn download(page: &Page, call: &mut Call) -> Answered {
         let Some(next) = found.next else { break };
         cursor = next;
     }
-    Ok(answer::file("audit.jsonl", "application/jsonl", Body::from(lines)))
+    Ok(response::file("audit.jsonl", "application/jsonl", Body::from(lines)))
 }
 
-fn asked(visitor: &Visitor, call: &mut Call) -> Result<(AuditFilter, Cursor), Failure> {
-    visitor.admin()?;
+fn parse_query(user: &User, call: &mut Call) -> Result<(AuditFilter, Cursor), HandlerError> {
+    user.admin()?;
     let [name, actor, action, outcome, since, before] =
         call.query(["name", "actor", "action", "outcome", "since", "before"])?;
     let [name, actor, action, outcome, since] =
@@ -83,14 +84,14 @@ fn asked(visitor: &Visitor, call: &mut Call) -> Result<(AuditFilter, Cursor), Fa
 }
 
 fn query(filter: &AuditFilter, now: Timestamp, limit: usize) -> Query {
-    let of_kind = |action: &Action| kind_of(*action) == filter.action;
-    let ended_so = |outcome: &Outcome| ending_of(*outcome) == filter.outcome;
+    let matches_action = |action: &Action| action_category(*action) == filter.action;
+    let matches_outcome = |outcome: &Outcome| outcome_category(*outcome) == filter.outcome;
     Query {
         from: since(&filter.since, now),
         actor_part: filter.actor.clone(),
         about: filter.name.clone(),
-        actions: Action::ALL.iter().copied().filter(of_kind).collect(),
-        outcomes: Outcome::ALL.iter().copied().filter(ended_so).collect(),
+        actions: Action::ALL.iter().copied().filter(matches_action).collect(),
+        outcomes: Outcome::ALL.iter().copied().filter(matches_outcome).collect(),
         limit,
         ..Query::default()
     }
@@ -108,7 +109,7 @@ fn since(code: &str, now: Timestamp) -> Option<Timestamp> {
 }
 
 /// Maps an action to its category in [`AuditFilter::ACTIONS`].
-fn kind_of(action: Action) -> &'static str {
+fn action_category(action: Action) -> &'static str {
     match action {
         Action::SecretRead | Action::SecretBatchRead | Action::SecretVerify | Action::ShareOpen => "read",
         Action::SecretCreate
@@ -128,7 +129,7 @@ fn kind_of(action: Action) -> &'static str {
 }
 
 /// Maps an outcome to its category in [`AuditFilter::OUTCOMES`].
-fn ending_of(outcome: Outcome) -> &'static str {
+fn outcome_category(outcome: Outcome) -> &'static str {
     match outcome {
         Outcome::Ok => "done",
         Outcome::Unavailable | Outcome::Error => "failed",
@@ -136,18 +137,18 @@ fn ending_of(outcome: Outcome) -> &'static str {
     }
 }
 
-fn ended(record: &Record) -> Ended {
+fn outcome(record: &Record) -> AuditOutcome {
     let reason =
         || record.detail.as_deref().map_or_else(|| record.outcome.as_str().replace('_', " "), str::to_owned);
-    match ending_of(record.outcome) {
-        "done" => Ended::Done,
-        "failed" => Ended::Failed { reason: reason() },
-        _ => Ended::Refused { reason: reason() },
+    match outcome_category(record.outcome) {
+        "done" => AuditOutcome::Succeeded,
+        "failed" => AuditOutcome::Failed { reason: reason() },
+        _ => AuditOutcome::Rejected { reason: reason() },
     }
 }
 
 fn record(record: &Record) -> AuditRecord {
-    let among = || match record.secrets.as_slice() {
+    let batch_summary = || match record.secrets.as_slice() {
         [] => None,
         [one] => Some(one.name.clone()),
         [first, rest @ ..] => Some(format!("{} and {} more", first.name, rest.len())),
@@ -158,25 +159,25 @@ fn record(record: &Record) -> AuditRecord {
         actor: record.actor.clone(),
         action: record.action.as_str().to_owned(),
         about: match &record.name {
-            Some(name) if is_secret => About::Secret { name: name.clone(), version: record.version },
-            Some(name) => About::Other { name: name.clone() },
-            None => among().map_or(About::Nothing, |name| About::Other { name }),
+            Some(name) if is_secret => AuditResource::Secret { name: name.clone(), version: record.version },
+            Some(name) => AuditResource::Other { name: name.clone() },
+            None => batch_summary().map_or(AuditResource::Nothing, |name| AuditResource::Other { name }),
         },
-        ended: ended(record),
+        outcome: outcome(record),
         from: record.client.map(|client| client.to_string()).unwrap_or_default(),
     }
 }
 
 /// Summarizes a node's latest trail. `heads` is sorted oldest first.
-fn trail(heads: &[AnchoredHead], own: u64) -> Option<Trail> {
+fn trail(heads: &[AnchoredHead], local: u64) -> Option<Trail> {
     let last = heads.last()?;
     Some(Trail {
         node: last.node_id,
-        is_this_node: last.node_id == own,
+        is_this_node: last.node_id == local,
         first: last.begins_by(),
         last: last.seq,
         confirmed_at: Some(last.at),
-        head: hex::encode(last.hash).chars().take(HASH_LETTERS).collect(),
+        head: hex::encode(last.hash).chars().take(HASH_DIGITS).collect(),
     })
 }
 
@@ -187,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spans_are_counted_from_now() {
+    fn time_filters_are_relative_to_now() {
         let now = Timestamp::EPOCH.plus(Seconds::new(10 * DAY + HOUR));
         let at = |code| since(code, now).map(|at| at.as_unix_ms() / 1_000);
         assert_eq!(

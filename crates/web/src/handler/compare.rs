@@ -13,64 +13,64 @@ use hyperion_vault_pipeline::Call;
 use hyperion_vault_pipeline::query::parse_number;
 use zeroize::Zeroizing;
 
-use super::relocate::OFFERED_FOLDERS_MAX;
-use crate::answer::{extent, screen};
-use crate::failure::{Answered, Failure};
+use super::relocate::SUGGESTED_FOLDERS_MAX;
+use crate::failure::{HandlerError, HandlerResult};
 use crate::frontend::Page;
-use crate::listing::{LIST_SECRETS_MAX, all_folders, below};
+use crate::listing::{LIST_SECRETS_MAX, all_folders, relative_name};
 use crate::material::values;
-use crate::notice::{Done, Notice};
-use crate::session::Visitor;
-use crate::view::{Compare, Compared, ComparedFilter, ComparedRow, Comparison, Field, Relocation};
+use crate::notice::{Notice, NoticeKind};
+use crate::response::{render_mode, render_view};
+use crate::session::User;
+use crate::view::{Compare, Comparison, ComparisonFilter, ComparisonRow, DiffStatus, Field, Relocation};
 
 /// Limits the work per request: each name present in both folders requires decrypting two secrets.
 const COMMON_NAMES_MAX: usize = 2_000;
-const NAMES_AT_ONCE: usize = BATCH_NAMES_MAX / 2;
+const NAMES_PER_BATCH: usize = BATCH_NAMES_MAX / 2;
 
 /// A relative name present on both sides, with the full left and right names.
-type Common<'a> = (String, &'a SecretName, &'a SecretName);
+type CommonName<'a> = (String, &'a SecretName, &'a SecretName);
 
-pub(crate) async fn show(page: &Page, call: &mut Call) -> Answered {
-    let visitor = page.visitor(call)?;
+pub(crate) async fn show(page: &Page, call: &mut Call) -> HandlerResult {
+    let user = page.authenticate(call)?;
     let [left, right, show, after] = call.query(["left", "right", "show", "after"])?;
     let folder = |text: Option<String>| text.unwrap_or_default().trim().trim_matches('/').to_owned();
     let (left, right) = (folder(left), folder(right));
-    let mut secrets = page.visible(&visitor, "").await?;
+    let mut secrets = page.list_visible(&user, "").await?;
     // A secret that is given by name needs no `list`.
     for name in [&left, &right].into_iter().filter_map(|name| SecretName::parse(name).ok()) {
-        match page.secrets.find(&visitor.principal, Operation::Describe, &name) {
-            Ok(found) if !visitor.may(Operation::List, &name) => secrets.push(found.secret),
+        match page.secrets.find(&user.principal, Operation::Describe, &name) {
+            Ok(found) if !user.may(Operation::List, &name) => secrets.push(found.secret),
             Ok(_) | Err(AppError::NotFound(_)) => {}
             Err(error) => return Err(error.into()),
         }
     }
     let mut compare = Compare {
-        frame: visitor.frame(call),
-        folders: all_folders(&secrets, OFFERED_FOLDERS_MAX),
-        left: known(&left, &secrets),
-        right: known(&right, &secrets),
+        frame: user.frame(call),
+        folders: all_folders(&secrets, SUGGESTED_FOLDERS_MAX),
+        left: validate_path(&left, &secrets),
+        right: validate_path(&right, &secrets),
         comparison: None,
     };
-    let is_asked = !left.is_empty() && !right.is_empty();
-    if is_asked && compare.left.error.is_none() && compare.right.error.is_none() {
-        let compared = page.compared(&visitor, &secrets, (&left, &right), call).await;
+    let has_both_paths = !left.is_empty() && !right.is_empty();
+    if has_both_paths && compare.left.error.is_none() && compare.right.error.is_none() {
+        let compared = page.compare_paths(&user, &secrets, (&left, &right), call).await;
         match compared {
             Ok(rows) => {
                 let shown =
-                    show.as_deref().and_then(ComparedFilter::parse).unwrap_or(ComparedFilter::Unequal);
+                    show.as_deref().and_then(ComparisonFilter::parse).unwrap_or(ComparisonFilter::Unequal);
                 let after = after.as_deref().and_then(parse_number).unwrap_or(0);
-                let may_copy = may_copy(&visitor, &rows, &right);
+                let may_copy = may_copy(&user, &rows, &right);
                 compare.comparison = Some(comparison(rows, shown, after, may_copy));
             }
-            Err(failure) => compare.right.error = Some(failure.correctable()?),
+            Err(failure) => compare.right.error = Some(failure.into_form_message()?),
         }
     }
-    screen(StatusCode::OK, &compare, extent(&call.headers))
+    render_view(StatusCode::OK, &compare, render_mode(&call.headers))
 }
 
-pub(crate) async fn copy_over(page: &Page, call: &mut Call) -> Answered {
-    let visitor = page.visitor(call)?;
-    let form = visitor.form(call).await?;
+pub(crate) async fn copy_over(page: &Page, call: &mut Call) -> HandlerResult {
+    let user = page.authenticate(call)?;
+    let form = user.form(call).await?;
     let [left, right, _, _] = call.query(["left", "right", "show", "after"])?;
     let parse = |folder: &Option<String>| {
         let name =
@@ -78,89 +78,89 @@ pub(crate) async fn copy_over(page: &Page, call: &mut Call) -> Answered {
         SecretName::parse(&name).map_err(|_| AppError::NotFound("no such secret"))
     };
     let (from, to) = (parse(&left)?, parse(&right)?);
-    page.relocate(&visitor, (&from, &to), Relocation::Copy, call).await?;
+    page.relocate(&user, (&from, &to), Relocation::Copy, call).await?;
     let address = call.target().to_owned();
-    page.done(call, &Notice::new(Done::Copied, to.as_str()), &address)
+    page.redirect_with_notice(call, &Notice::new(NoticeKind::Copied, to.as_str()), &address)
 }
 
 /// If a folder and a secret have the same name, the folder takes precedence.
 fn is_folder(name: &str, secrets: &[Secret]) -> bool {
-    secrets.iter().any(|secret| below(secret.name.as_str(), name).is_some())
+    secrets.iter().any(|secret| relative_name(secret.name.as_str(), name).is_some())
 }
 
-fn known(folder: &str, secrets: &[Secret]) -> Field {
-    let is_there = is_folder(folder, secrets) || secrets.iter().any(|secret| secret.name.as_str() == folder);
-    if folder.is_empty() || is_there {
+fn validate_path(folder: &str, secrets: &[Secret]) -> Field {
+    let exists = is_folder(folder, secrets) || secrets.iter().any(|secret| secret.name.as_str() == folder);
+    if folder.is_empty() || exists {
         Field::new(folder)
     } else {
-        Field::wrong(folder, "There is no such folder, and no such secret.")
+        Field::with_error(folder, "Folder or secret not found.")
     }
 }
 
-fn may_copy(visitor: &Visitor, rows: &[ComparedRow], right: &str) -> bool {
-    let missing = rows.iter().find(|row| row.compared == Compared::OnlyLeft && row.key.is_empty());
+fn may_copy(user: &User, rows: &[ComparisonRow], right: &str) -> bool {
+    let missing = rows.iter().find(|row| row.compared == DiffStatus::OnlyLeft && row.key.is_empty());
     let target = missing.and_then(|row| SecretName::parse(&format!("{right}/{}", row.name)).ok());
-    target.is_some_and(|target| visitor.may(Action::Create, &target))
+    target.is_some_and(|target| user.may(Action::Create, &target))
 }
 
 impl Page {
     /// Compares both sides. A name present in both is omitted unless the user can read both secrets.
-    async fn compared(
+    async fn compare_paths(
         &self,
-        visitor: &Visitor,
+        user: &User,
         secrets: &[Secret],
         (left, right): (&str, &str),
         call: &mut Call,
-    ) -> Result<Vec<ComparedRow>, Failure> {
+    ) -> Result<Vec<ComparisonRow>, HandlerError> {
         let (mut rows, common) = match (is_folder(left, secrets), is_folder(right, secrets)) {
-            (true, true) => names_of(secrets, left, right),
+            (true, true) => partition_names(secrets, left, right),
             (false, false) => {
                 let named =
                     |name| secrets.iter().map(|secret| &secret.name).find(|known| known.as_str() == name);
                 let both = named(left).zip(named(right)).ok_or(AppError::NotFound("no such secret"))?;
-                if !visitor.may(Action::Read, both.0) || !visitor.may(Action::Read, both.1) {
+                if !user.may(Action::Read, both.0) || !user.may(Action::Read, both.1) {
                     return Err(
-                        AppError::Invalid("your roles don’t let you read both of them".to_owned()).into()
+                        AppError::Invalid("you need permission to read both secrets".to_owned()).into()
                     );
                 }
                 (Vec::new(), vec![(String::new(), both.0, both.1)])
             }
             _ => {
-                let reason = "one is a folder and the other a secret: name two folders, or two secrets";
+                let reason = "cannot compare a folder with a secret";
                 return Err(AppError::Invalid(reason.to_owned()).into());
             }
         };
-        rows.extend(self.opened_rows(visitor, common, call).await?);
+        rows.extend(self.compare_common(user, common, call).await?);
         rows.sort_by_key(|row| match row.compared {
-            Compared::OnlyLeft => 0,
-            Compared::OnlyRight => 1,
-            Compared::Different => 2,
-            Compared::Same => 3,
+            DiffStatus::OnlyLeft => 0,
+            DiffStatus::OnlyRight => 1,
+            DiffStatus::Different => 2,
+            DiffStatus::Same => 3,
         });
         Ok(rows)
     }
 
-    async fn opened_rows(
+    async fn compare_common(
         &self,
-        visitor: &Visitor,
-        mut common: Vec<Common<'_>>,
+        user: &User,
+        mut common: Vec<CommonName<'_>>,
         call: &mut Call,
-    ) -> Result<Vec<ComparedRow>, Failure> {
-        common.retain(|(_, left, right)| visitor.may(Action::Read, left) && visitor.may(Action::Read, right));
+    ) -> Result<Vec<ComparisonRow>, HandlerError> {
+        common.retain(|(_, left, right)| user.may(Action::Read, left) && user.may(Action::Read, right));
         if common.is_empty() {
             return Ok(Vec::new());
         }
         if common.len() > COMMON_NAMES_MAX {
             let reason = format!(
-                "these folders have more than {COMMON_NAMES_MAX} names in common: compare what is in them"
+                "these folders have more than {COMMON_NAMES_MAX} names in common: compare their subfolders instead"
             );
             return Err(AppError::Invalid(reason).into());
         }
-        visitor.reads_from_here(call)?;
+        user.reads_from_here(call)?;
         let mut rows = Vec::with_capacity(common.len());
-        for some in common.chunks(NAMES_AT_ONCE) {
-            self.open_and_compare(visitor, some, &mut rows, call).await?;
-            if common.len() > NAMES_AT_ONCE {
+        for batch in common.chunks(NAMES_PER_BATCH) {
+            self.open_and_compare(user, batch, &mut rows, call).await?;
+            if common.len() > NAMES_PER_BATCH {
                 // Write one audit record per batch. A single batch is covered by the request's own record.
                 call.audit.record_before_change().await.map_err(AppError::from)?;
             }
@@ -170,23 +170,23 @@ impl Page {
 
     async fn open_and_compare(
         &self,
-        visitor: &Visitor,
-        common: &[Common<'_>],
-        rows: &mut Vec<ComparedRow>,
+        user: &User,
+        common: &[CommonName<'_>],
+        rows: &mut Vec<ComparisonRow>,
         call: &mut Call,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), HandlerError> {
         let names: Vec<SecretName> =
             common.iter().flat_map(|(_, left, right)| [(*left).clone(), (*right).clone()]).collect();
         call.audit.about_all(&names);
         call.audit.detail("compared inside the vault: no value was shown");
-        let permits = names.iter().map(|name| visitor.principal.authorize(Action::Read, name));
+        let permits = names.iter().map(|name| user.principal.authorize(Action::Read, name));
         let opened = self.secrets.read_batch(permits.collect::<Result<_, _>>()?).await?;
         let mut opened = opened.into_iter().map(|opened| opened.map(|opened| opened.material));
         for (name, ..) in common {
             match (opened.next().flatten(), opened.next().flatten()) {
-                (Some(left), Some(right)) => rows.extend(rows_of(name, &left, &right)),
-                (None, None) => rows.push(row(name, "", Compared::Same)),
-                _ => rows.push(row(name, "", Compared::Different)),
+                (Some(left), Some(right)) => rows.extend(compare_values(name, &left, &right)),
+                (None, None) => rows.push(row(name, "", DiffStatus::Same)),
+                _ => rows.push(row(name, "", DiffStatus::Different)),
             }
         }
         Ok(())
@@ -194,13 +194,17 @@ impl Page {
 }
 
 /// Returns rows for names present in only one folder, and the names present in both.
-fn names_of<'a>(secrets: &'a [Secret], left: &str, right: &str) -> (Vec<ComparedRow>, Vec<Common<'a>>) {
+fn partition_names<'a>(
+    secrets: &'a [Secret],
+    left: &str,
+    right: &str,
+) -> (Vec<ComparisonRow>, Vec<CommonName<'a>>) {
     let mut names: BTreeMap<&str, (Option<&SecretName>, Option<&SecretName>)> = BTreeMap::new();
     for secret in secrets {
-        if let Some(name) = below(secret.name.as_str(), left) {
+        if let Some(name) = relative_name(secret.name.as_str(), left) {
             names.entry(name).or_default().0 = Some(&secret.name);
         }
-        if let Some(name) = below(secret.name.as_str(), right) {
+        if let Some(name) = relative_name(secret.name.as_str(), right) {
             names.entry(name).or_default().1 = Some(&secret.name);
         }
     }
@@ -208,22 +212,22 @@ fn names_of<'a>(secrets: &'a [Secret], left: &str, right: &str) -> (Vec<Compared
     for (name, found) in names {
         match found {
             (Some(left), Some(right)) => common.push((name.to_owned(), left, right)),
-            (Some(_), None) => rows.push(row(name, "", Compared::OnlyLeft)),
-            _ => rows.push(row(name, "", Compared::OnlyRight)),
+            (Some(_), None) => rows.push(row(name, "", DiffStatus::OnlyLeft)),
+            _ => rows.push(row(name, "", DiffStatus::OnlyRight)),
         }
     }
     (rows, common)
 }
 
-fn row(name: &str, key: &str, compared: Compared) -> ComparedRow {
-    ComparedRow { name: name.to_owned(), key: key.to_owned(), compared }
+fn row(name: &str, key: &str, compared: DiffStatus) -> ComparisonRow {
+    ComparisonRow { name: name.to_owned(), key: key.to_owned(), compared }
 }
 
 /// Compares two secrets key by key, ignoring key order. Returns a single row if they have no keys, or if they are equal
 /// in a folder comparison.
-fn rows_of(name: &str, left: &Material, right: &Material) -> Vec<ComparedRow> {
+fn compare_values(name: &str, left: &Material, right: &Material) -> Vec<ComparisonRow> {
     if left.format() != right.format() {
-        return vec![row(name, "", Compared::Different)];
+        return vec![row(name, "", DiffStatus::Different)];
     }
     let (left, right) = match (values(left), values(right)) {
         (Ok(left), Ok(right)) => (left, right),
@@ -234,36 +238,37 @@ fn rows_of(name: &str, left: &Material, right: &Material) -> Vec<ComparedRow> {
                 _ => None,
             };
             let is_same = json(left) == json(right);
-            return vec![row(name, "", if is_same { Compared::Same } else { Compared::Different })];
+            return vec![row(name, "", if is_same { DiffStatus::Same } else { DiffStatus::Different })];
         }
     };
     let (left, right): (BTreeMap<_, _>, BTreeMap<_, _>) =
         (left.into_iter().collect(), right.into_iter().collect());
     if left == right && !name.is_empty() {
-        return vec![row(name, "", Compared::Same)];
+        return vec![row(name, "", DiffStatus::Same)];
     }
     let keys: BTreeSet<&String> = left.keys().chain(right.keys()).collect();
     let compared = |key: &String| match (left.get(key), right.get(key)) {
-        (Some(left), Some(right)) if left == right => Compared::Same,
-        (Some(_), Some(_)) => Compared::Different,
-        (Some(_), None) => Compared::OnlyLeft,
-        _ => Compared::OnlyRight,
+        (Some(left), Some(right)) if left == right => DiffStatus::Same,
+        (Some(_), Some(_)) => DiffStatus::Different,
+        (Some(_), None) => DiffStatus::OnlyLeft,
+        _ => DiffStatus::OnlyRight,
     };
     keys.into_iter().map(|key| row(name, key, compared(key))).collect()
 }
 
-fn comparison(rows: Vec<ComparedRow>, shown: ComparedFilter, after: u64, may_copy: bool) -> Comparison {
+fn comparison(rows: Vec<ComparisonRow>, shown: ComparisonFilter, after: u64, may_copy: bool) -> Comparison {
     let count = |compared| rows.iter().filter(|row| row.compared == compared).count() as u64;
-    let counts = [Compared::OnlyLeft, Compared::OnlyRight, Compared::Different, Compared::Same].map(count);
+    let counts =
+        [DiffStatus::OnlyLeft, DiffStatus::OnlyRight, DiffStatus::Different, DiffStatus::Same].map(count);
     let [only_left, only_right, different, same] = counts;
-    let is_shown = |row: &ComparedRow| match shown {
-        ComparedFilter::Unequal => row.compared != Compared::Same,
-        ComparedFilter::OnlyLeft => row.compared == Compared::OnlyLeft,
-        ComparedFilter::OnlyRight => row.compared == Compared::OnlyRight,
-        ComparedFilter::Same => row.compared == Compared::Same,
+    let matches_filter = |row: &ComparisonRow| match shown {
+        ComparisonFilter::Unequal => row.compared != DiffStatus::Same,
+        ComparisonFilter::OnlyLeft => row.compared == DiffStatus::OnlyLeft,
+        ComparisonFilter::OnlyRight => row.compared == DiffStatus::OnlyRight,
+        ComparisonFilter::Same => row.compared == DiffStatus::Same,
     };
     let after = usize::try_from(after).unwrap_or(0);
-    let mut rows: Vec<_> = rows.into_iter().filter(is_shown).skip(after).collect();
+    let mut rows: Vec<_> = rows.into_iter().filter(matches_filter).skip(after).collect();
     let has_more = rows.len() > LIST_SECRETS_MAX;
     rows.truncate(LIST_SECRETS_MAX);
     let after = has_more.then(|| (after + LIST_SECRETS_MAX).to_string());
@@ -275,35 +280,35 @@ fn comparison(rows: Vec<ComparedRow>, shown: ComparedFilter, after: u64, may_cop
 mod tests {
     use super::*;
 
-    fn rows(name: &str, left: &Material, right: &Material) -> Vec<(String, Compared)> {
-        rows_of(name, left, right).into_iter().map(|row| (row.key, row.compared)).collect()
+    fn rows(name: &str, left: &Material, right: &Material) -> Vec<(String, DiffStatus)> {
+        compare_values(name, left, right).into_iter().map(|row| (row.key, row.compared)).collect()
     }
 
     #[test]
-    fn secrets_are_compared_key_by_key() {
+    fn compares_secrets_by_key() {
         let map = |json: &str| Material::Map(json.as_bytes().into());
         let (left, right) = (map(r#"{"A":"1","B":"2","C":"3"}"#), map(r#"{"D":"4","B":"2","A":"x"}"#));
         let all = [
-            ("A", Compared::Different),
-            ("B", Compared::Same),
-            ("C", Compared::OnlyLeft),
-            ("D", Compared::OnlyRight),
+            ("A", DiffStatus::Different),
+            ("B", DiffStatus::Same),
+            ("C", DiffStatus::OnlyLeft),
+            ("D", DiffStatus::OnlyRight),
         ];
         assert_eq!(rows("env", &left, &right), all.map(|(key, compared)| (key.to_owned(), compared)));
         let value = Material::Opaque(b"1"[..].into());
-        assert_eq!(rows("env", &left, &value), [(String::new(), Compared::Different)]);
-        assert_eq!(rows("", &value, &value), [(String::new(), Compared::Same)]);
+        assert_eq!(rows("env", &left, &value), [(String::new(), DiffStatus::Different)]);
+        assert_eq!(rows("", &value, &value), [(String::new(), DiffStatus::Same)]);
     }
 
     #[test]
-    fn the_order_of_pairs_makes_no_difference() {
+    fn ignores_key_order() {
         let map = |json: &str| Material::Map(json.as_bytes().into());
         let (left, right) = (map(r#"{"A":"1","B":"2"}"#), map(r#"{"B":"2","A":"1"}"#));
-        assert_eq!(rows("env", &left, &right), [(String::new(), Compared::Same)]);
+        assert_eq!(rows("env", &left, &right), [(String::new(), DiffStatus::Same)]);
         assert_eq!(rows("", &left, &right).len(), 2);
         // A map with an empty key cannot be displayed key by key.
         let (left, right) = (map(r#"{"":"1"}"#), map(r#"{"":"2"}"#));
-        assert_eq!(rows("env", &left, &left), [(String::new(), Compared::Same)]);
-        assert_eq!(rows("env", &left, &right), [(String::new(), Compared::Different)]);
+        assert_eq!(rows("env", &left, &left), [(String::new(), DiffStatus::Same)]);
+        assert_eq!(rows("env", &left, &right), [(String::new(), DiffStatus::Different)]);
     }
 }

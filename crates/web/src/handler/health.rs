@@ -9,7 +9,7 @@ use hyperion_vault_app::cluster::{ClusterOverview, NewNode, NodeId};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::{MemberStatus, Role};
 use hyperion_vault_app::rewrap::RewrapProgress;
-use hyperion_vault_audit::{Action as Deed, Outcome, Query};
+use hyperion_vault_audit::{Action as AuditAction, Outcome, Query};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::Action;
 use hyperion_vault_core::secret::{Secret, SecretKind};
@@ -17,117 +17,121 @@ use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_pipeline::Call;
 use hyperion_vault_pipeline::query::parse_number;
 
-use crate::answer::{self, extent, screen};
-use crate::failure::{Answered, Failure, sentence};
+use crate::failure::{HandlerError, HandlerResult, sentence};
 use crate::form::Form;
 use crate::frontend::Page;
-use crate::html::Extent;
-use crate::listing::rotation_of;
-use crate::notice::{Done, Notice};
-use crate::session::Visitor;
+use crate::html::RenderMode;
+use crate::listing::rotation_status;
+use crate::notice::{Notice, NoticeKind};
+use crate::response::{self, render_mode, render_view};
+use crate::session::User;
 use crate::view::{
-    Attention, Backups, Concern, Field, Health, KeyManagement, Lockout, Node, NodeState, Rewrapping,
-    Rotation, Rotations,
+    Alert, Attention, Backups, Field, Health, KmsStatus, Lockout, Node, NodeState, Rewrapping, Rotation,
+    Rotations,
 };
 
 const SEE_OTHER: u16 = 303;
-const HERE: &str = "/ui/health";
+const HEALTH_PATH: &str = "/ui/health";
 /// Clock skew above this threshold raises an alert.
 const SKEW_MS_MAX: u64 = 1_000;
 /// A token that expires within this period raises an alert.
-const SOON: Seconds = Seconds::new(7 * 86_400);
+const EXPIRY_WARNING_PERIOD: Seconds = Seconds::new(7 * 86_400);
 /// An older backup raises an alert. This applies to clusters too, because deletions replicate to every node.
 const BACKUP_AGE_MAX: Seconds = Seconds::new(7 * 86_400);
 
-pub(crate) async fn show(page: &Page, call: &mut Call) -> Answered {
-    let visitor = page.visitor(call)?;
-    let health = page.health(&visitor, call).await?;
-    screen(StatusCode::OK, &health, extent(&call.headers))
+pub(crate) async fn show(page: &Page, call: &mut Call) -> HandlerResult {
+    let user = page.authenticate(call)?;
+    let health = page.health(&user, call).await?;
+    render_view(StatusCode::OK, &health, render_mode(&call.headers))
 }
 
-pub(crate) async fn attention(page: &Page, call: &mut Call) -> Answered {
-    let visitor = page.visitor(call)?;
-    let Health { frame, concerns, may_back_up, .. } = page.health(&visitor, call).await?;
-    screen(StatusCode::OK, &Attention { frame, concerns, may_back_up }, Extent::Part)
+pub(crate) async fn attention(page: &Page, call: &mut Call) -> HandlerResult {
+    let user = page.authenticate(call)?;
+    let Health { frame, alerts, may_back_up, .. } = page.health(&user, call).await?;
+    render_view(StatusCode::OK, &Attention { frame, alerts, may_back_up }, RenderMode::Fragment)
 }
 
-pub(crate) async fn back_up(page: &Page, call: &mut Call) -> Answered {
-    let visitor = page.visitor(call)?;
-    visitor.form(call).await?;
-    let backup = page.backups.stream(visitor.admin()?)?;
+pub(crate) async fn back_up(page: &Page, call: &mut Call) -> HandlerResult {
+    let user = page.authenticate(call)?;
+    user.form(call).await?;
+    let backup = page.backups.stream(user.admin()?)?;
     let name = backup.file_name;
     let chunks =
         stream::unfold(backup.chunks, |mut chunks| async move { Some((chunks.recv().await?, chunks)) });
-    Ok(answer::file(&name, "application/octet-stream", Body::from_stream(chunks)))
+    Ok(response::file(&name, "application/octet-stream", Body::from_stream(chunks)))
 }
 
-pub(crate) async fn act(page: &Page, call: &mut Call) -> Answered {
-    let visitor = page.visitor(call)?;
-    let form = visitor.form(call).await?;
-    visitor.admin()?;
+pub(crate) async fn submit(page: &Page, call: &mut Call) -> HandlerResult {
+    let user = page.authenticate(call)?;
+    let form = user.form(call).await?;
+    user.admin()?;
     if form.button("add_node").is_some() {
-        return add_node(page, &visitor, &form, call).await;
+        return add_node(page, &user, &form, call).await;
     }
     let notice = if let Some(name) = form.button("retry") {
-        rotate(page, &visitor, name, call).await?
+        rotate(page, &user, name, call).await?
     } else if let Some(address) = form.button("lift") {
-        lift(page, &visitor, address, call).await?
+        lift(page, &user, address, call).await?
     } else if let Some(node) = form.button("promote") {
-        call.audit.asks(Deed::ClusterPromoteNode, SEE_OTHER);
-        page.cluster.promote(visitor.admin()?, parse_node(node, call)?, &mut call.audit).await?;
-        Notice::new(Done::Saved, &format!("node {node}"))
+        call.audit.asks(AuditAction::ClusterPromoteNode, SEE_OTHER);
+        page.cluster.promote(user.admin()?, parse_node(node, call)?, &mut call.audit).await?;
+        Notice::new(NoticeKind::Saved, &format!("node {node}"))
     } else if let Some(node) = form.button("remove") {
-        call.audit.asks(Deed::ClusterRemoveNode, SEE_OTHER);
-        page.cluster.remove(visitor.admin()?, parse_node(node, call)?, false, &mut call.audit).await?;
-        Notice::new(Done::Removed, &format!("node {node}"))
+        call.audit.asks(AuditAction::ClusterRemoveNode, SEE_OTHER);
+        page.cluster.remove(user.admin()?, parse_node(node, call)?, false, &mut call.audit).await?;
+        Notice::new(NoticeKind::Removed, &format!("node {node}"))
     } else if let Some(node) = form.button("step_down") {
-        call.audit.asks(Deed::ClusterStepDown, SEE_OTHER);
-        page.cluster.step_down(visitor.admin()?, &mut call.audit).await?;
-        Notice::new(Done::HandedOver, &format!("node {node}"))
+        call.audit.asks(AuditAction::ClusterStepDown, SEE_OTHER);
+        page.cluster.step_down(user.admin()?, &mut call.audit).await?;
+        Notice::new(NoticeKind::SteppedDown, &format!("node {node}"))
     } else if form.button("rewrap").is_some() {
-        call.audit.asks(Deed::KmsRewrap, SEE_OTHER);
-        page.rewrap_passes.force(visitor.admin()?, &mut call.audit).await?;
-        Notice::new(Done::Rewrapped, "the data keys")
+        call.audit.asks(AuditAction::KmsRewrap, SEE_OTHER);
+        page.rewrap_passes.force(user.admin()?, &mut call.audit).await?;
+        Notice::new(NoticeKind::Rewrapped, "the data keys")
     } else {
-        return Err(AppError::Invalid("the form says nothing to do".to_owned()).into());
+        return Err(AppError::Invalid("the form does not specify an action".to_owned()).into());
     };
-    page.done(call, &notice, HERE)
+    page.redirect_with_notice(call, &notice, HEALTH_PATH)
 }
 
-async fn rotate(page: &Page, visitor: &Visitor, name: &str, call: &mut Call) -> Result<Notice, Failure> {
-    call.audit.asks(Deed::SecretRotate, SEE_OTHER);
+async fn rotate(page: &Page, user: &User, name: &str, call: &mut Call) -> Result<Notice, HandlerError> {
+    call.audit.asks(AuditAction::SecretRotate, SEE_OTHER);
     call.audit.about(name);
     let name = SecretName::parse(name).map_err(|_| AppError::NotFound("no such secret"))?;
-    let permit = visitor.principal.authorize(Action::Rotate, &name)?;
+    let permit = user.principal.authorize(Action::Rotate, &name)?;
     page.secrets.rotate(permit, None, &mut call.audit).await?;
-    Ok(Notice::new(Done::Rotated, name.as_str()))
+    Ok(Notice::new(NoticeKind::Rotated, name.as_str()))
 }
 
 /// Lifts a lockout. `address` is an IP address or an IPv6 network in CIDR notation.
-async fn lift(page: &Page, visitor: &Visitor, address: &str, call: &mut Call) -> Result<Notice, Failure> {
-    call.audit.asks(Deed::LockoutLift, SEE_OTHER);
+async fn lift(page: &Page, user: &User, address: &str, call: &mut Call) -> Result<Notice, HandlerError> {
+    call.audit.asks(AuditAction::LockoutLift, SEE_OTHER);
     call.audit.about(address);
     let client: Option<IpAddr> = address.split('/').next().and_then(|address| address.parse().ok());
-    let client = client.ok_or(AppError::NotFound("no lockout of this address"))?;
-    page.lockouts.lift(visitor.admin()?, client, &mut call.audit).await.map_err(AppError::from)?;
-    Ok(Notice::new(Done::LetIn, address.split('/').next().unwrap_or_default()))
+    let client = client.ok_or(AppError::NotFound("this address is not locked out"))?;
+    page.lockouts.lift(user.admin()?, client, &mut call.audit).await.map_err(AppError::from)?;
+    Ok(Notice::new(NoticeKind::Unlocked, address.split('/').next().unwrap_or_default()))
 }
 
-async fn add_node(page: &Page, visitor: &Visitor, form: &Form, call: &mut Call) -> Answered {
-    call.audit.asks(Deed::ClusterAddNode, SEE_OTHER);
+async fn add_node(page: &Page, user: &User, form: &Form, call: &mut Call) -> HandlerResult {
+    call.audit.asks(AuditAction::ClusterAddNode, SEE_OTHER);
     let (id, address) = (form.text("id").trim(), form.text("address").trim());
     call.audit.about(id);
     let added = match NewNode::parse(parse_number(id).unwrap_or(0), address) {
-        Ok(new) => page.cluster.add(visitor.admin()?, new, &mut call.audit).await,
+        Ok(new) => page.cluster.add(user.admin()?, new, &mut call.audit).await,
         Err(error) => Err(error),
     };
     let Err(error) = added else {
-        return page.done(call, &Notice::new(Done::Added, &format!("node {id}")), HERE);
+        return page.redirect_with_notice(
+            call,
+            &Notice::new(NoticeKind::Added, &format!("node {id}")),
+            HEALTH_PATH,
+        );
     };
-    let mut health = page.health(visitor, call).await?;
+    let mut health = page.health(user, call).await?;
     health.new_node_id = Field::new(id);
-    health.new_node_address = Field::wrong(address, Failure::from(error).correctable()?);
-    screen(StatusCode::BAD_REQUEST, &health, extent(&call.headers))
+    health.new_node_address = Field::with_error(address, HandlerError::from(error).into_form_message()?);
+    render_view(StatusCode::BAD_REQUEST, &health, render_mode(&call.headers))
 }
 
 fn parse_node(text: &str, call: &mut Call) -> Result<NodeId, AppError> {
@@ -136,98 +140,98 @@ fn parse_node(text: &str, call: &mut Call) -> Result<NodeId, AppError> {
 }
 
 impl Page {
-    async fn health(&self, visitor: &Visitor, call: &mut Call) -> Result<Health, Failure> {
-        let ClusterOverview { status, has_policies, .. } = self.cluster.overview(visitor.admin()?)?;
-        let mut rotating = self.visible(visitor, "").await?;
+    async fn health(&self, user: &User, call: &mut Call) -> Result<Health, HandlerError> {
+        let ClusterOverview { status, has_policies, .. } = self.cluster.overview(user.admin()?)?;
+        let mut rotating = self.list_visible(user, "").await?;
         let has_secrets = !rotating.is_empty();
         rotating.retain(|secret| secret.kind == SecretKind::Automatic);
-        let backups = self.last_backup(visitor).await?;
-        let nodes: Vec<Node> = status.members.iter().map(|member| node(member, visitor.now)).collect();
-        let mut concerns = Vec::new();
+        let backups = self.last_backup(user).await?;
+        let nodes: Vec<Node> = status.members.iter().map(|member| node(member, user.now)).collect();
+        let mut alerts = Vec::new();
         if let Err(reason) = self.readiness.check().await {
-            concerns.push(Concern::NotReady { reason: sentence(&reason) });
+            alerts.push(Alert::NotReady { reason: sentence(&reason) });
         }
         if self.audit_log.stats().breaks > 0 {
-            concerns.push(Concern::AuditBroken { node: self.node_id });
+            alerts.push(Alert::AuditBroken { node: self.node_id });
         }
-        concerns.extend(rotating.iter().filter_map(failing));
-        concerns.extend(status.members.iter().filter_map(|member| troubled(member, visitor.now)));
+        alerts.extend(rotating.iter().filter_map(failing));
+        alerts.extend(status.members.iter().filter_map(|member| node_alert(member, user.now)));
         let voters = status.members.iter().filter(|member| member.voter);
-        let answering = voters.clone().filter(|member| member.reachable).count();
-        if voters.clone().count() > 1 && answering <= voters.count() / 2 + 1 && answering < nodes.len() {
-            concerns.push(Concern::NoneToSpare);
+        let reachable = voters.clone().filter(|member| member.reachable).count();
+        if voters.clone().count() > 1 && reachable <= voters.count() / 2 + 1 && reachable < nodes.len() {
+            alerts.push(Alert::QuorumAtRisk);
         }
         if has_policies && call.reads_without_token() {
-            concerns.push(Concern::TokenlessReads);
+            alerts.push(Alert::TokenlessReads);
         }
-        concerns.extend(self.ending_tokens(visitor)?);
-        concerns.extend(backup_old(&backups, visitor.now).filter(|_| has_secrets));
-        let lockouts = self.lockouts.list(visitor.admin()?).into_iter();
+        alerts.extend(self.expiring_tokens(user)?);
+        alerts.extend(stale_backup_alert(&backups, user.now).filter(|_| has_secrets));
+        let lockouts = self.lockouts.list(user.admin()?).into_iter();
         Ok(Health {
-            frame: visitor.frame(call),
-            concerns,
+            frame: user.frame(call),
+            alerts,
             may_back_up: true,
             nodes,
             new_node_id: Field::default(),
             new_node_address: Field::default(),
             rotations: rotations(&rotating),
             backups,
-            keys: keys(self.rewrap_passes.progress(visitor.admin()?).await?),
+            keys: keys(self.rewrap_passes.progress(user.admin()?).await?),
             lockouts: lockouts
                 .map(|lockout| Lockout { address: lockout.client.to_string(), until: lockout.until })
                 .collect(),
         })
     }
 
-    async fn last_backup(&self, visitor: &Visitor) -> Result<Backups, Failure> {
-        let taken = Query {
-            actions: vec![Deed::BackupTake],
+    async fn last_backup(&self, user: &User) -> Result<Backups, HandlerError> {
+        let backup = Query {
+            actions: vec![AuditAction::BackupTake],
             outcomes: vec![Outcome::Ok],
             limit: 1,
             ..Query::default()
         };
-        let found = self.audit_trails.found_lately(visitor.admin()?, &taken).await?;
+        let found = self.audit_trails.found_lately(user.admin()?, &backup).await?;
         let is_whole_trail = found.next.is_none() && found.silent.is_empty();
         let last = found.records.into_iter().next();
-        let last = last.map(|record| (record.time, crate::words::actor(&record.actor).to_owned()));
+        let last = last.map(|record| (record.time, crate::display::actor(&record.actor).to_owned()));
         Ok(Backups { last, is_whole_trail })
     }
 
-    fn ending_tokens(&self, visitor: &Visitor) -> Result<Vec<Concern>, Failure> {
-        let tokens = self.tokens.list(visitor.admin()?)?.into_iter().filter(|token| token.live(visitor.now));
-        let ending = tokens.filter_map(|token| {
-            let at = token.expires_at.filter(|at| *at < visitor.now.plus(SOON))?;
-            Some(Concern::TokenEnds { token: token.name.to_string(), at, used_at: token.last_used_at })
+    fn expiring_tokens(&self, user: &User) -> Result<Vec<Alert>, HandlerError> {
+        let tokens = self.tokens.list(user.admin()?)?.into_iter().filter(|token| token.live(user.now));
+        let expiring = tokens.filter_map(|token| {
+            let at = token.expires_at.filter(|at| *at < user.now.plus(EXPIRY_WARNING_PERIOD))?;
+            Some(Alert::TokenExpiring { token: token.name.to_string(), at, used_at: token.last_used_at })
         });
-        Ok(ending.collect())
+        Ok(expiring.collect())
     }
 }
 
 /// Reports a stale or missing backup. It counts as missing only if the whole audit trail was searched.
-fn backup_old(backups: &Backups, now: Timestamp) -> Option<Concern> {
+fn stale_backup_alert(backups: &Backups, now: Timestamp) -> Option<Alert> {
     let last_at = backups.last.as_ref().map(|(at, _)| *at);
     let is_old = last_at.map_or(backups.is_whole_trail, |at| at.plus(BACKUP_AGE_MAX) < now);
-    is_old.then_some(Concern::BackupOld { last_at })
+    is_old.then_some(Alert::BackupStale { last_at })
 }
 
-fn failing(secret: &Secret) -> Option<Concern> {
-    let Rotation::Failing { since, reason, next_attempt_at } = rotation_of(secret) else { return None };
-    Some(Concern::RotationFails { secret: secret.name.to_string(), reason, since, next_attempt_at })
+fn failing(secret: &Secret) -> Option<Alert> {
+    let Rotation::Failing { since, reason, next_attempt_at } = rotation_status(secret) else { return None };
+    Some(Alert::RotationFailing { secret: secret.name.to_string(), reason, since, next_attempt_at })
 }
 
-fn heard_at(member: &MemberStatus, now: Timestamp) -> Option<Timestamp> {
+fn last_contact_at(member: &MemberStatus, now: Timestamp) -> Option<Timestamp> {
     let ago_ms = u64::try_from(member.last_contact?.as_millis()).unwrap_or(u64::MAX);
     Some(Timestamp::from_unix_ms(now.as_unix_ms().saturating_sub(ago_ms)))
 }
 
-fn troubled(member: &MemberStatus, now: Timestamp) -> Option<Concern> {
+fn node_alert(member: &MemberStatus, now: Timestamp) -> Option<Alert> {
     let node = member.node_id;
     if !member.reachable {
-        let since = heard_at(member, now).unwrap_or(now);
-        return Some(Concern::NodeSilent { node, address: member.address.clone(), since });
+        let since = last_contact_at(member, now).unwrap_or(now);
+        return Some(Alert::NodeUnreachable { node, address: member.address.clone(), since });
     }
     let skew_ms = member.clock_skew_ms.filter(|skew| skew.unsigned_abs() > SKEW_MS_MAX)?;
-    Some(Concern::ClockOff { node, skew_ms })
+    Some(Alert::ClockSkew { node, skew_ms })
 }
 
 fn node(member: &MemberStatus, now: Timestamp) -> Node {
@@ -235,15 +239,15 @@ fn node(member: &MemberStatus, now: Timestamp) -> Node {
         id: member.node_id,
         address: member.address.clone(),
         state: match member.role {
-            _ if !member.reachable => NodeState::Silent,
-            Some(Role::Leader) => NodeState::Leads,
-            _ if !member.voter => NodeState::Learns,
-            _ => NodeState::Follows,
+            _ if !member.reachable => NodeState::Unreachable,
+            Some(Role::Leader) => NodeState::Leader,
+            _ if !member.voter => NodeState::Learner,
+            _ => NodeState::Follower,
         },
         behind: member.lag,
         clock_skew_ms: member.clock_skew_ms,
         version: member.version.clone(),
-        heard_at: heard_at(member, now),
+        last_contact_at: last_contact_at(member, now),
     }
 }
 
@@ -262,7 +266,7 @@ fn rotations(rotating: &[Secret]) -> Rotations {
     }
 }
 
-fn keys(progress: RewrapProgress) -> KeyManagement {
+fn keys(progress: RewrapProgress) -> KmsStatus {
     let RewrapProgress { enabled, agreed, pending, .. } = progress;
     let rewrapping = if pending.count() > 0 {
         Rewrapping::Pending {
@@ -275,10 +279,7 @@ fn keys(progress: RewrapProgress) -> KeyManagement {
     } else {
         Rewrapping::Off
     };
-    KeyManagement {
-        master_key: agreed.map(|agreed| agreed.target.kms_key_id).unwrap_or_default(),
-        rewrapping,
-    }
+    KmsStatus { master_key: agreed.map(|agreed| agreed.target.kms_key_id).unwrap_or_default(), rewrapping }
 }
 
 #[cfg(test)]
@@ -286,15 +287,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_vault_without_a_recent_backup_needs_attention() {
+    fn alerts_on_stale_or_missing_backup() {
         let now = Timestamp::from_unix_ms(90 * 86_400_000);
-        let taken = |days_ago: u64| {
+        let backup = |days_ago: u64| {
             let at = Timestamp::from_unix_ms((90 - days_ago) * 86_400_000);
             Backups { last: Some((at, "backup".to_owned())), is_whole_trail: false }
         };
-        assert_eq!(backup_old(&taken(6), now), None);
-        assert!(matches!(backup_old(&taken(8), now), Some(Concern::BackupOld { last_at: Some(_) })));
-        let none = |is_whole_trail| backup_old(&Backups { last: None, is_whole_trail }, now);
-        assert_eq!((none(true), none(false)), (Some(Concern::BackupOld { last_at: None }), None));
+        assert_eq!(stale_backup_alert(&backup(6), now), None);
+        assert!(matches!(stale_backup_alert(&backup(8), now), Some(Alert::BackupStale { last_at: Some(_) })));
+        let none = |is_whole_trail| stale_backup_alert(&Backups { last: None, is_whole_trail }, now);
+        assert_eq!((none(true), none(false)), (Some(Alert::BackupStale { last_at: None }), None));
     }
 }

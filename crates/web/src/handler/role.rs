@@ -3,86 +3,88 @@
 use axum::http::StatusCode;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::roles::NewRole;
-use hyperion_vault_audit::Action as Deed;
+use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{self, Action, PathPattern};
 use hyperion_vault_core::secret::Description;
 use hyperion_vault_pipeline::Call;
 
-use crate::answer::{address_of, extent, screen};
-use crate::failure::{Answered, Failure, sentence};
+use crate::failure::{HandlerError, HandlerResult, sentence};
 use crate::form::Form;
 use crate::frontend::Page;
-use crate::notice::{Done, Notice};
-use crate::session::Visitor;
+use crate::notice::{Notice, NoticeKind};
+use crate::response::{render_mode, render_view, resource_url};
+use crate::session::User;
 use crate::view::{Field, Grants, Role, Rule};
 
 const ROLES: &str = "/ui/access?show=roles";
 
-pub(crate) async fn new(page: &Page, call: &mut Call) -> Answered {
-    let visitor = page.visitor(call)?;
-    visitor.admin()?;
-    screen(StatusCode::OK, &blank(&visitor, vec![blank_rule()], call), extent(&call.headers))
+pub(crate) async fn new(page: &Page, call: &mut Call) -> HandlerResult {
+    let user = page.authenticate(call)?;
+    user.admin()?;
+    render_view(StatusCode::OK, &blank(&user, vec![blank_rule()], call), render_mode(&call.headers))
 }
 
-pub(crate) async fn create(page: &Page, call: &mut Call) -> Answered {
-    let visitor = page.visitor(call)?;
-    let form = visitor.form(call).await?;
-    visitor.admin()?;
-    let mut role = sent(&visitor, &form, call);
-    if press(&mut role, &form) {
-        call.audit.asks(Deed::RoleList, 200);
-        return screen(StatusCode::OK, &role, extent(&call.headers));
+pub(crate) async fn create(page: &Page, call: &mut Call) -> HandlerResult {
+    let user = page.authenticate(call)?;
+    let form = user.form(call).await?;
+    user.admin()?;
+    let mut role = from_form(&user, &form, call);
+    if handle_button(&mut role, &form) {
+        call.audit.asks(AuditAction::RoleList, 200);
+        return render_view(StatusCode::OK, &role, render_mode(&call.headers));
     }
     call.audit.about(form.text("name"));
-    let created = match (new_role(&mut role), visitor.admin()) {
+    let created = match (new_role(&mut role), user.admin()) {
         (Some(new), Ok(permit)) => page.roles.create(permit, new, &mut call.audit).await,
-        _ => return screen(StatusCode::BAD_REQUEST, &role, extent(&call.headers)),
+        _ => return render_view(StatusCode::BAD_REQUEST, &role, render_mode(&call.headers)),
     };
     match created {
-        Ok(created) => page.done(call, &Notice::new(Done::Created, created.name.as_str()), ROLES),
-        Err(error) => refused(role, error, call),
+        Ok(created) => {
+            page.redirect_with_notice(call, &Notice::new(NoticeKind::Created, created.name.as_str()), ROLES)
+        }
+        Err(error) => render_errors(role, error, call),
     }
 }
 
-pub(crate) async fn show(page: &Page, call: &mut Call) -> Answered {
-    let visitor = page.visitor(call)?;
-    let role = existing(page, &visitor, call)?;
-    screen(StatusCode::OK, &role, extent(&call.headers))
+pub(crate) async fn show(page: &Page, call: &mut Call) -> HandlerResult {
+    let user = page.authenticate(call)?;
+    let role = existing(page, &user, call)?;
+    render_view(StatusCode::OK, &role, render_mode(&call.headers))
 }
 
-pub(crate) async fn act(page: &Page, call: &mut Call) -> Answered {
-    let visitor = page.visitor(call)?;
-    let form = visitor.form(call).await?;
-    let existing = existing(page, &visitor, call)?;
+pub(crate) async fn submit(page: &Page, call: &mut Call) -> HandlerResult {
+    let user = page.authenticate(call)?;
+    let form = user.form(call).await?;
+    let existing = existing(page, &user, call)?;
     let name = parse_name(call)?;
     if form.button("delete").is_some() {
-        call.audit.asks(Deed::RoleDelete, 303);
-        page.roles.delete(visitor.admin()?, name.clone(), &mut call.audit).await?;
-        return page.done(call, &Notice::new(Done::Deleted, name.as_str()), ROLES);
+        call.audit.asks(AuditAction::RoleDelete, 303);
+        page.roles.delete(user.admin()?, name.clone(), &mut call.audit).await?;
+        return page.redirect_with_notice(call, &Notice::new(NoticeKind::Deleted, name.as_str()), ROLES);
     }
-    let mut role = Role { grants: sent(&visitor, &form, call).grants, ..existing };
-    if press(&mut role, &form) {
-        call.audit.asks(Deed::RoleRead, 200);
-        return screen(StatusCode::OK, &role, extent(&call.headers));
+    let mut role = Role { grants: from_form(&user, &form, call).grants, ..existing };
+    if handle_button(&mut role, &form) {
+        call.audit.asks(AuditAction::RoleRead, 200);
+        return render_view(StatusCode::OK, &role, render_mode(&call.headers));
     }
     let Some(rules) = rules(&mut role.grants) else {
-        return screen(StatusCode::BAD_REQUEST, &role, extent(&call.headers));
+        return render_view(StatusCode::BAD_REQUEST, &role, render_mode(&call.headers));
     };
-    match page.roles.set_rules(visitor.admin()?, name.clone(), rules, &mut call.audit).await {
-        Ok(_) => page.done(
+    match page.roles.set_rules(user.admin()?, name.clone(), rules, &mut call.audit).await {
+        Ok(_) => page.redirect_with_notice(
             call,
-            &Notice::new(Done::Saved, name.as_str()),
-            &address_of("/ui/roles/", name.as_str()),
+            &Notice::new(NoticeKind::Saved, name.as_str()),
+            &resource_url("/ui/roles/", name.as_str()),
         ),
-        Err(error) => refused(role, error, call),
+        Err(error) => render_errors(role, error, call),
     }
 }
 
 /// Renders the form again with the error.
-fn refused(role: Role, error: AppError, call: &Call) -> Answered {
-    let problem = Some(Failure::from(error).correctable()?);
-    screen(StatusCode::BAD_REQUEST, &Role { problem, ..role }, extent(&call.headers))
+fn render_errors(role: Role, error: AppError, call: &Call) -> HandlerResult {
+    let problem = Some(HandlerError::from(error).into_form_message()?);
+    render_view(StatusCode::BAD_REQUEST, &Role { problem, ..role }, render_mode(&call.headers))
 }
 
 fn parse_name(call: &mut Call) -> Result<RoleName, AppError> {
@@ -91,10 +93,10 @@ fn parse_name(call: &mut Call) -> Result<RoleName, AppError> {
     RoleName::parse(&name).map_err(|_| AppError::NotFound("no such role"))
 }
 
-fn existing(page: &Page, visitor: &Visitor, call: &mut Call) -> Result<Role, Failure> {
+fn existing(page: &Page, user: &User, call: &mut Call) -> Result<Role, HandlerError> {
     let name = parse_name(call)?;
-    let role = page.roles.read(visitor.admin()?, &name, &mut call.audit)?;
-    let mut tokens = page.tokens.list(visitor.admin()?)?;
+    let role = page.roles.read(user.admin()?, &name, &mut call.audit)?;
+    let mut tokens = page.tokens.list(user.admin()?)?;
     tokens.retain(|token| token.role == name && token.revoked_at.is_none());
     let rule = |rule: &policy::Rule| Rule {
         action: rule.action.as_str().to_owned(),
@@ -111,13 +113,13 @@ fn existing(page: &Page, visitor: &Visitor, call: &mut Call) -> Result<Role, Fai
         },
         holders: tokens.iter().map(|token| token.name.to_string()).collect(),
         may_change: !role.is_built_in(),
-        ..blank(visitor, Vec::new(), call)
+        ..blank(user, Vec::new(), call)
     })
 }
 
-fn blank(visitor: &Visitor, rules: Vec<Rule>, call: &Call) -> Role {
+fn blank(user: &User, rules: Vec<Rule>, call: &Call) -> Role {
     Role {
-        frame: visitor.frame(call),
+        frame: user.frame(call),
         existing: None,
         problem: None,
         warning: None,
@@ -133,18 +135,18 @@ fn blank_rule() -> Rule {
     Rule { action: Action::Read.as_str().to_owned(), path: Field::default() }
 }
 
-fn sent(visitor: &Visitor, form: &Form, call: &Call) -> Role {
+fn from_form(user: &User, form: &Form, call: &Call) -> Role {
     let rules = form.all("action").zip(form.all("path"));
     let rules = rules.map(|(action, path)| Rule { action: action.to_owned(), path: Field::new(path.trim()) });
     Role {
         name: Field::new(form.text("name").trim()),
         description: Field::new(form.text("description")),
-        ..blank(visitor, rules.collect(), call)
+        ..blank(user, rules.collect(), call)
     }
 }
 
 /// Handles the buttons that add or remove a rule. Returns `false` for any other button.
-fn press(role: &mut Role, form: &Form) -> bool {
+fn handle_button(role: &mut Role, form: &Form) -> bool {
     let Grants::Rules(rules) = &mut role.grants else { return false };
     if form.button("add").is_some() {
         rules.push(blank_rule());
@@ -161,7 +163,7 @@ fn press(role: &mut Role, form: &Form) -> bool {
 /// Validates the form. On failure, attaches errors to the fields and returns `None`.
 fn new_role(role: &mut Role) -> Option<NewRole> {
     let name = RoleName::parse(&role.name.value);
-    role.name.error = name.as_ref().err().map(|error| sentence(&format!("a name {error}")));
+    role.name.error = name.as_ref().err().map(|error| sentence(&format!("name {error}")));
     let description = Description::parse(&role.description.value);
     role.description.error = description.as_ref().err().map(|error| sentence(&error.to_string()));
     let rules = rules(&mut role.grants)?;
@@ -178,8 +180,8 @@ fn rules(grants: &mut Grants) -> Option<Vec<policy::Rule>> {
     for rule in rules.iter_mut() {
         match (Action::parse(&rule.action), PathPattern::parse(&rule.path.value)) {
             (Some(action), Ok(path)) => parsed.push(policy::Rule { action, path }),
-            (_, Err(error)) => rule.path.error = Some(sentence(&format!("a path {error}"))),
-            (None, Ok(_)) => rule.path.error = Some("Choose what may be done there.".to_owned()),
+            (_, Err(error)) => rule.path.error = Some(sentence(&format!("path {error}"))),
+            (None, Ok(_)) => rule.path.error = Some("Select an action.".to_owned()),
         }
     }
     (parsed.len() == rules.len()).then_some(parsed)
@@ -190,7 +192,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wrong_path_says_so_and_an_empty_one_is_no_rule() {
+    fn rejects_invalid_paths_and_skips_empty_ones() {
         let rule = |path: &str| Rule { action: "read".to_owned(), path: Field::new(path) };
         let mut grants = Grants::Rules(vec![rule("a/*"), rule("")]);
         assert_eq!(rules(&mut grants).map(|rules| rules.len()), Some(1));

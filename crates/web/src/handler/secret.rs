@@ -4,7 +4,7 @@ use axum::http::StatusCode;
 use axum::http::header::ACCEPT;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::{ExpectedVersion, ListedVersion, OpenedSecret, SecretChange};
-use hyperion_vault_audit::{Action as Deed, Outcome, Query, Record};
+use hyperion_vault_audit::{Action as AuditAction, Outcome, Query, Record};
 use hyperion_vault_core::history::{VersionState, VersionsMax};
 use hyperion_vault_core::name::{Author, SecretName};
 use hyperion_vault_core::policy::{Action, Operation, Role};
@@ -14,20 +14,20 @@ use hyperion_vault_pipeline::Call;
 use hyperion_vault_pipeline::query::parse_number;
 
 use super::secret_name;
-use crate::answer::{self, address_of, extent, screen};
-use crate::failure::{Answered, Failure};
+use crate::display;
+use crate::failure::{HandlerError, HandlerResult};
 use crate::form::Form;
 use crate::frontend::Page;
-use crate::html::Extent;
-use crate::listing::rotation_of;
-use crate::material::{self, Open, content, holds, sealed};
-use crate::notice::{Done, Notice};
-use crate::session::Visitor;
+use crate::html::RenderMode;
+use crate::listing::rotation_status;
+use crate::material::{self, Open, content, masked, value_format};
+use crate::notice::{Notice, NoticeKind};
+use crate::response::{self, render_mode, render_view, resource_url};
+use crate::session::User;
 use crate::view::{
-    self, Content, Deletion, Difference, Later, Made, Reader, Reads, Reveal, SecretRead, SecretReads,
-    SecretRights, ValueOf, Version,
+    self, Content, Deletion, Difference, Lazy, Reader, Reads, Reveal, SecretPermissions, SecretRead,
+    SecretReads, ValueFragment, Version, VersionOrigin,
 };
-use crate::words;
 
 /// Maximum number of policies evaluated for a secret's list of readers.
 const POLICIES_MAX: usize = 200;
@@ -39,108 +39,108 @@ const NAMES_MAX: usize = 4;
 const SEE_OTHER: u16 = 303;
 
 /// The values and version diff to display.
-struct Seen {
+struct DisplayedValues {
     content: Content,
     difference: Option<Difference>,
 }
 
-pub(crate) async fn show(page: &Page, call: &mut Call) -> Answered {
-    let visitor = page.visitor(call)?;
+pub(crate) async fn show(page: &Page, call: &mut Call) -> HandlerResult {
+    let user = page.authenticate(call)?;
     let name = secret_name(call)?;
     let [compare] = call.query(["compare"])?;
     let compare = compare.as_deref().and_then(parse_number).map(VersionNumber::new);
-    let (secret, is_readable) = match page.secrets.find(&visitor.principal, Operation::Describe, &name) {
+    let (secret, is_readable) = match page.secrets.find(&user.principal, Operation::Describe, &name) {
         Ok(found) => (found.secret, found.is_readable),
-        Err(missing) => return show_deleted(page, &visitor, &name, missing, call).await,
+        Err(missing) => return show_deleted(page, &user, &name, missing, call).await,
     };
-    let may_read = call.reads_from_here() && visitor.may(Action::Read, &name);
-    let mut seen = Seen { content: sealed(secret.format), difference: None };
+    let may_read = call.reads_from_here() && user.may(Action::Read, &name);
+    let mut seen = DisplayedValues { content: masked(secret.format), difference: None };
     // Listing keys or comparing versions requires decryption, although no value is displayed.
     if may_read && is_readable && (secret.format == SecretFormat::Map || compare.is_some()) {
         call.audit.detail("compared or listed inside the vault: no value was shown");
-        match opened(page, &visitor, &name, None, call).await {
+        match read_secret(page, &user, &name, None, call).await {
             Ok(current) => {
                 seen.content = content(&current.material, Open::None)?;
-                seen.difference = difference(page, &visitor, &current, compare, false, call).await?;
+                seen.difference = difference(page, &user, &current, compare, false, call).await?;
             }
             // Still display the metadata if the KMS is unavailable.
-            Err(Failure::Request(error)) if error.status().is_server_error() => {}
+            Err(HandlerError::Request(error)) if error.status().is_server_error() => {}
             Err(other) => return Err(other),
         }
     }
-    let secret = page.secret_screen(&visitor, &secret, seen, call)?;
-    screen(StatusCode::OK, &secret, extent(&call.headers))
+    let secret = page.secret_view(&user, &secret, seen, call)?;
+    render_view(StatusCode::OK, &secret, render_mode(&call.headers))
 }
 
 async fn show_deleted(
     page: &Page,
-    visitor: &Visitor,
+    user: &User,
     name: &SecretName,
     missing: AppError,
     call: &mut Call,
-) -> Answered {
-    let deleted = page.deleted(visitor, name.as_str()).await?;
+) -> HandlerResult {
+    let deleted = page.list_deleted(user, name.as_str()).await?;
     let secret = deleted.into_iter().find(|secret| secret.name.visible() == *name).ok_or(missing)?;
-    let seen = Seen { content: sealed(secret.format), difference: None };
-    let mut shown = page.secret_screen(visitor, &secret, seen, call)?;
+    let seen = DisplayedValues { content: masked(secret.format), difference: None };
+    let mut shown = page.secret_view(user, &secret, seen, call)?;
     shown.deletion = secret.hidden.as_ref().map(|hidden| Deletion {
         id: hex::encode(secret.id.as_bytes()),
         at: hidden.since,
-        by: hidden.by.as_ref().map(|by| words::actor(by.as_str()).to_owned()).unwrap_or_default(),
-        gone_at: hidden.until,
+        by: hidden.by.as_ref().map(|by| display::actor(by.as_str()).to_owned()).unwrap_or_default(),
+        purge_at: hidden.until,
     });
-    screen(StatusCode::OK, &shown, extent(&call.headers))
+    render_view(StatusCode::OK, &shown, render_mode(&call.headers))
 }
 
-pub(crate) async fn act(page: &Page, call: &mut Call) -> Answered {
-    let visitor = page.visitor(call)?;
+pub(crate) async fn submit(page: &Page, call: &mut Call) -> HandlerResult {
+    let user = page.authenticate(call)?;
     let name = secret_name(call)?;
-    let form = visitor.form(call).await?;
+    let form = user.form(call).await?;
     if let Some(key) = form.button("copy") {
-        return copy(page, &visitor, &name, key, call).await;
+        return copy(page, &user, &name, key, call).await;
     }
     if let Some(key) = form.button("reveal") {
-        return reveal(page, &visitor, &name, Open::Key(key), call).await;
+        return reveal(page, &user, &name, Open::Key(key), call).await;
     }
     if let Some(key) = form.button("hide") {
-        return hide(page, &visitor, &name, key, call).await;
+        return hide(page, &user, &name, key, call).await;
     }
     if let Some(version) = form.button("reveal_both") {
-        return reveal_both(page, &visitor, &name, parse_version(version)?, call).await;
+        return reveal_both(page, &user, &name, parse_version(version)?, call).await;
     }
     match form.text("do") {
-        "download" => return download(page, &visitor, &name, call).await,
-        "delete" => return delete(page, &visitor, &name, &form, call).await,
+        "download" => return download(page, &user, &name, call).await,
+        "delete" => return delete(page, &user, &name, &form, call).await,
         _ => {}
     }
     if let Some(version) = form.button("rollback") {
-        return roll_back(page, &visitor, &name, parse_version(version)?, &form, call).await;
+        return roll_back(page, &user, &name, parse_version(version)?, &form, call).await;
     }
     if let Some(version) = form.button("rotate") {
-        return rotate(page, &visitor, &name, parse_version(version)?, call).await;
+        return rotate(page, &user, &name, parse_version(version)?, call).await;
     }
     if let Some(id) = form.button("undelete") {
-        call.audit.asks(Deed::SecretUndelete, SEE_OTHER);
-        let permit = visitor.principal.authorize(Operation::Restore, &name)?;
+        call.audit.asks(AuditAction::SecretUndelete, SEE_OTHER);
+        let permit = user.principal.authorize(Operation::Restore, &name)?;
         page.secrets.undelete(permit, Some(parse_id(id)?), &mut call.audit).await?;
-        return page.done_with(&visitor, Done::Undeleted, &name, call);
+        return page.redirect_to_secret(&user, NoticeKind::Undeleted, &name, call);
     }
-    Err(AppError::Invalid("the form says nothing to do".to_owned()).into())
+    Err(AppError::Invalid("the form does not specify an action".to_owned()).into())
 }
 
 /// Authorizes the read, decrypts `version` (the current one if `None`) and adds its number to the audit record.
-pub(super) async fn opened(
+pub(super) async fn read_secret(
     page: &Page,
-    visitor: &Visitor,
+    user: &User,
     name: &SecretName,
     version: Option<VersionNumber>,
     call: &mut Call,
-) -> Result<OpenedSecret, Failure> {
-    visitor.reads_from_here(call)?;
-    let permit = visitor.principal.authorize(Action::Read, name)?;
+) -> Result<OpenedSecret, HandlerError> {
+    user.reads_from_here(call)?;
+    let permit = user.principal.authorize(Action::Read, name)?;
     let opened = match version {
         Some(number) if page.secrets.is_past(name, number)? => {
-            page.secrets.read_past(Some(&visitor.principal), name, number).await?
+            page.secrets.read_past(Some(&user.principal), name, number).await?
         }
         version => page.secrets.read(permit, version).await?,
     };
@@ -148,179 +148,188 @@ pub(super) async fn opened(
     Ok(opened)
 }
 
-async fn copy(page: &Page, visitor: &Visitor, name: &SecretName, key: &str, call: &mut Call) -> Answered {
+async fn copy(page: &Page, user: &User, name: &SecretName, key: &str, call: &mut Call) -> HandlerResult {
     if call.headers.get(ACCEPT).is_none_or(|accept| accept != "text/plain") {
         // Without JavaScript, reveal the value so that it can be copied manually.
         let open = if key.is_empty() { Open::All } else { Open::Key(key) };
-        return reveal(page, visitor, name, open, call).await;
+        return reveal(page, user, name, open, call).await;
     }
-    call.audit.asks(Deed::SecretRead, 200);
-    let opened = opened(page, visitor, name, None, call).await?;
-    Ok(answer::value(material::taken(&opened.material, key)?))
+    call.audit.asks(AuditAction::SecretRead, 200);
+    let opened = read_secret(page, user, name, None, call).await?;
+    Ok(response::value(material::select_value(&opened.material, key)?))
 }
 
 async fn reveal(
     page: &Page,
-    visitor: &Visitor,
+    user: &User,
     name: &SecretName,
     open: Open<'_>,
     call: &mut Call,
-) -> Answered {
-    call.audit.asks(Deed::SecretRead, 200);
-    let opened = opened(page, visitor, name, None, call).await?;
-    show_values(page, visitor, &opened, open, call)
+) -> HandlerResult {
+    call.audit.asks(AuditAction::SecretRead, 200);
+    let opened = read_secret(page, user, name, None, call).await?;
+    show_values(page, user, &opened, open, call)
 }
 
-async fn hide(page: &Page, visitor: &Visitor, name: &SecretName, key: &str, call: &mut Call) -> Answered {
-    call.audit.asks(Deed::SecretVersions, 200);
-    let secret = page.secrets.find(&visitor.principal, Operation::Describe, name)?.secret;
-    if extent(&call.headers) == Extent::Page {
-        return answer::see(&address_of("/ui/secrets/", name.as_str()));
+async fn hide(page: &Page, user: &User, name: &SecretName, key: &str, call: &mut Call) -> HandlerResult {
+    call.audit.asks(AuditAction::SecretVersions, 200);
+    let secret = page.secrets.find(&user.principal, Operation::Describe, name)?.secret;
+    if render_mode(&call.headers) == RenderMode::Page {
+        return response::redirect(&resource_url("/ui/secrets/", name.as_str()));
     }
     let content = match secret.format {
-        SecretFormat::Opaque => sealed(SecretFormat::Opaque),
-        _ => Content::Several(vec![view::Value { key: key.to_owned(), shown: view::Shown::Sealed }]),
+        SecretFormat::Opaque => masked(SecretFormat::Opaque),
+        _ => Content::Multiple(vec![view::Value { key: key.to_owned(), shown: view::DisplayValue::Masked }]),
     };
-    screen(StatusCode::OK, &ValueOf { frame: visitor.frame(call), content }, Extent::Part)
+    render_view(StatusCode::OK, &ValueFragment { frame: user.frame(call), content }, RenderMode::Fragment)
 }
 
 /// Renders the page with the selected values revealed, or only those values for an htmx request.
 fn show_values(
     page: &Page,
-    visitor: &Visitor,
+    user: &User,
     opened: &OpenedSecret,
     open: Open<'_>,
     call: &mut Call,
-) -> Answered {
+) -> HandlerResult {
     let mut content = content(&opened.material, open)?;
-    if extent(&call.headers) == Extent::Part {
-        if let (Content::Several(values), Open::Key(key)) = (&mut content, open) {
+    if render_mode(&call.headers) == RenderMode::Fragment {
+        if let (Content::Multiple(values), Open::Key(key)) = (&mut content, open) {
             values.retain(|value| value.key == key);
         }
-        return screen(StatusCode::OK, &ValueOf { frame: visitor.frame(call), content }, Extent::Part);
+        return render_view(
+            StatusCode::OK,
+            &ValueFragment { frame: user.frame(call), content },
+            RenderMode::Fragment,
+        );
     }
-    let seen = Seen { content, difference: None };
-    let secret = page.secret_screen(visitor, &opened.secret, seen, call)?;
-    screen(StatusCode::OK, &secret, Extent::Page)
+    let seen = DisplayedValues { content, difference: None };
+    let secret = page.secret_view(user, &opened.secret, seen, call)?;
+    render_view(StatusCode::OK, &secret, RenderMode::Page)
 }
 
 async fn reveal_both(
     page: &Page,
-    visitor: &Visitor,
+    user: &User,
     name: &SecretName,
     version: VersionNumber,
     call: &mut Call,
-) -> Answered {
-    call.audit.asks(Deed::SecretRead, 200);
-    let current = opened(page, visitor, name, None, call).await?;
-    let difference = difference(page, visitor, &current, Some(version), true, call).await?;
-    let seen = Seen { content: content(&current.material, Open::None)?, difference };
-    let secret = page.secret_screen(visitor, &current.secret, seen, call)?;
-    screen(StatusCode::OK, &secret, extent(&call.headers))
+) -> HandlerResult {
+    call.audit.asks(AuditAction::SecretRead, 200);
+    let current = read_secret(page, user, name, None, call).await?;
+    let difference = difference(page, user, &current, Some(version), true, call).await?;
+    let seen = DisplayedValues { content: content(&current.material, Open::None)?, difference };
+    let secret = page.secret_view(user, &current.secret, seen, call)?;
+    render_view(StatusCode::OK, &secret, render_mode(&call.headers))
 }
 
 async fn difference(
     page: &Page,
-    visitor: &Visitor,
+    user: &User,
     current: &OpenedSecret,
     from: Option<VersionNumber>,
     is_open: bool,
     call: &mut Call,
-) -> Result<Option<Difference>, Failure> {
+) -> Result<Option<Difference>, HandlerError> {
     let Some(from) = from.filter(|from| *from != current.version) else { return Ok(None) };
-    let before = opened(page, visitor, &current.secret.name, Some(from), call).await?;
+    let before = read_secret(page, user, &current.secret.name, Some(from), call).await?;
     let (was, is) = ((from.get(), &before.material), (current.version.get(), &current.material));
     Ok(Some(material::difference(was, is, is_open)?))
 }
 
-async fn download(page: &Page, visitor: &Visitor, name: &SecretName, call: &mut Call) -> Answered {
-    call.audit.asks(Deed::SecretRead, 200);
-    let opened = opened(page, visitor, name, None, call).await?;
-    let (ending, bytes) = material::whole(&opened.material)?;
-    Ok(answer::secret_file(&format!("{}{ending}", words::folder_and_name(name.as_str()).1), bytes))
+async fn download(page: &Page, user: &User, name: &SecretName, call: &mut Call) -> HandlerResult {
+    call.audit.asks(AuditAction::SecretRead, 200);
+    let opened = read_secret(page, user, name, None, call).await?;
+    let (extension, bytes) = material::export_file(&opened.material)?;
+    Ok(response::secret_file(&format!("{}{extension}", display::folder_and_name(name.as_str()).1), bytes))
 }
 
-async fn delete(page: &Page, visitor: &Visitor, name: &SecretName, form: &Form, call: &mut Call) -> Answered {
-    call.audit.asks(Deed::SecretDelete, SEE_OTHER);
+async fn delete(page: &Page, user: &User, name: &SecretName, form: &Form, call: &mut Call) -> HandlerResult {
+    call.audit.asks(AuditAction::SecretDelete, SEE_OTHER);
     call.audit.detail("recoverable");
-    let permit = visitor.principal.authorize_recoverable_delete(name)?;
-    let id = page.secrets.find(&visitor.principal, Operation::DeleteRecoverably, name)?.secret.id;
-    let author = Author::parse(visitor.name()).ok();
-    let expected = seen(form);
+    let permit = user.principal.authorize_recoverable_delete(name)?;
+    let id = page.secrets.find(&user.principal, Operation::DeleteRecoverably, name)?.secret.id;
+    let author = Author::parse(user.name()).ok();
+    let expected = expected_version(form);
     page.secrets.delete_recoverably(permit, expected.as_ref(), author, &mut call.audit).await?;
-    let mut notice = Notice::new(Done::Deleted, name.as_str());
-    if visitor.may(Operation::Restore, name) {
-        notice = notice.undone_by(&hex::encode(id.as_bytes()));
+    let mut notice = Notice::new(NoticeKind::Deleted, name.as_str());
+    if user.may(Operation::Restore, name) {
+        notice = notice.with_undo(&hex::encode(id.as_bytes()));
     }
-    page.done(call, &notice, &address_of("/ui/secrets/", words::folder_and_name(name.as_str()).0))
+    page.redirect_with_notice(
+        call,
+        &notice,
+        &resource_url("/ui/secrets/", display::folder_and_name(name.as_str()).0),
+    )
 }
 
 async fn roll_back(
     page: &Page,
-    visitor: &Visitor,
+    user: &User,
     name: &SecretName,
     to: VersionNumber,
     form: &Form,
     call: &mut Call,
-) -> Answered {
-    call.audit.asks(Deed::SecretRollBack, SEE_OTHER);
-    let permit = visitor.principal.authorize(Action::Update, name)?;
-    let before = page.secrets.find(&visitor.principal, Operation::Update, name)?.secret.current;
-    let change = SecretChange::roll_back(to, seen(form));
+) -> HandlerResult {
+    call.audit.asks(AuditAction::SecretRollBack, SEE_OTHER);
+    let permit = user.principal.authorize(Action::Update, name)?;
+    let before = page.secrets.find(&user.principal, Operation::Update, name)?.secret.current;
+    let change = SecretChange::roll_back(to, expected_version(form));
     page.secrets.update(permit, change, &mut call.audit).await?;
-    let notice = Notice::new(Done::RolledBack, name.as_str()).undone_by(&before.get());
-    page.done(call, &notice, &address_of("/ui/secrets/", name.as_str()))
+    let notice = Notice::new(NoticeKind::RolledBack, name.as_str()).with_undo(&before.get());
+    page.redirect_with_notice(call, &notice, &resource_url("/ui/secrets/", name.as_str()))
 }
 
 async fn rotate(
     page: &Page,
-    visitor: &Visitor,
+    user: &User,
     name: &SecretName,
     seen: VersionNumber,
     call: &mut Call,
-) -> Answered {
-    call.audit.asks(Deed::SecretRotate, SEE_OTHER);
-    let permit = visitor.principal.authorize(Action::Rotate, name)?;
+) -> HandlerResult {
+    call.audit.asks(AuditAction::SecretRotate, SEE_OTHER);
+    let permit = user.principal.authorize(Action::Rotate, name)?;
     let expected = ExpectedVersion::OneOf(vec![seen.into()]);
     page.secrets.rotate(permit, Some(&expected), &mut call.audit).await?;
-    page.done_with(visitor, Done::Rotated, name, call)
+    page.redirect_to_secret(user, NoticeKind::Rotated, name, call)
 }
 
 /// Lists the secret's recent readers from the audit trail. Requires an admin.
-pub(crate) async fn reads(page: &Page, call: &mut Call) -> Answered {
-    let visitor = page.visitor(call)?;
-    let permit = visitor.admin()?;
+pub(crate) async fn reads(page: &Page, call: &mut Call) -> HandlerResult {
+    let user = page.authenticate(call)?;
+    let permit = user.admin()?;
     let name = secret_name(call)?;
     let (mut last, mut own_records, mut until): (Vec<SecretRead>, _, _) = (Vec::new(), None, None);
-    let mut called = name.to_string();
+    let mut lookup_name = name.to_string();
     for _ in 0..NAMES_MAX {
         let query =
-            Query { name: Some(called.clone()), to: until, limit: READ_RECORDS_MAX, ..Query::default() };
+            Query { name: Some(lookup_name.clone()), to: until, limit: READ_RECORDS_MAX, ..Query::default() };
         let records = page.audit_trails.lately(permit.clone(), &query).await?;
         own_records.get_or_insert(records.len() as u64);
-        let rename = renamed_to(&called, &records);
+        let rename = find_rename(&lookup_name, &records);
         // Records under this name from before the rename belong to a different secret.
         let since = rename.map(|(_, at)| at);
-        let former_name = (called != name.as_str()).then_some(called.as_str());
-        let of_secret = records.iter().take_while(|record| since.is_none_or(|since| record.time >= since));
-        add_readers(&mut last, of_secret, former_name);
+        let former_name = (lookup_name != name.as_str()).then_some(lookup_name.as_str());
+        let secret_records =
+            records.iter().take_while(|record| since.is_none_or(|since| record.time >= since));
+        add_readers(&mut last, secret_records, former_name);
         let Some((former, at)) = rename else { break };
         // The upper bound is exclusive, so add 1 ms to include the time of the rename.
-        (called, until) = (former.to_owned(), Some(Timestamp::from_unix_ms(at.as_unix_ms() + 1)));
+        (lookup_name, until) = (former.to_owned(), Some(Timestamp::from_unix_ms(at.as_unix_ms() + 1)));
     }
     let reads = Reads { last, records: own_records.unwrap_or(0) };
-    screen(
+    render_view(
         StatusCode::OK,
-        &SecretReads { frame: visitor.frame(call), name: name.to_string(), reads },
-        Extent::Part,
+        &SecretReads { frame: user.frame(call), name: name.to_string(), reads },
+        RenderMode::Fragment,
     )
 }
 
 /// Returns the previous name and the time of the latest move to `name`.
-fn renamed_to<'a>(name: &str, records: &'a [Record]) -> Option<(&'a str, Timestamp)> {
+fn find_rename<'a>(name: &str, records: &'a [Record]) -> Option<(&'a str, Timestamp)> {
     records
         .iter()
-        .filter(|record| record.action == Deed::SecretMove && record.outcome == Outcome::Ok)
+        .filter(|record| record.action == AuditAction::SecretMove && record.outcome == Outcome::Ok)
         .find_map(|record| match record.secrets.as_slice() {
             [from, to] if to.name == name && from.name != name => Some((from.name.as_str(), record.time)),
             _ => None,
@@ -333,9 +342,9 @@ fn add_readers<'a>(
     records: impl Iterator<Item = &'a Record>,
     former_name: Option<&str>,
 ) {
-    let reads = [Deed::SecretRead, Deed::SecretBatchRead];
+    let reads = [AuditAction::SecretRead, AuditAction::SecretBatchRead];
     for record in records.filter(|record| reads.contains(&record.action) && record.status == Some(200)) {
-        let reader = words::actor(&record.actor);
+        let reader = display::actor(&record.actor);
         if last.len() < READERS_MAX && last.iter().all(|read| read.reader != reader) {
             last.push(SecretRead {
                 reader: reader.to_owned(),
@@ -349,40 +358,44 @@ fn add_readers<'a>(
 
 impl Page {
     /// Redirects to the secret's page, or to the list if the visitor may not open it.
-    pub(super) fn done_with(
+    pub(super) fn redirect_to_secret(
         &self,
-        visitor: &Visitor,
-        done: Done,
+        user: &User,
+        done: NoticeKind,
         name: &SecretName,
         call: &Call,
-    ) -> Answered {
-        let next = if visitor.may(Operation::Describe, name) { name.as_str() } else { "" };
-        self.done(call, &Notice::new(done, name.as_str()), &address_of("/ui/secrets/", next))
+    ) -> HandlerResult {
+        let next = if user.may(Operation::Describe, name) { name.as_str() } else { "" };
+        self.redirect_with_notice(
+            call,
+            &Notice::new(done, name.as_str()),
+            &resource_url("/ui/secrets/", next),
+        )
     }
 
-    fn secret_screen(
+    fn secret_view(
         &self,
-        visitor: &Visitor,
+        user: &User,
         secret: &Secret,
-        seen: Seen,
+        seen: DisplayedValues,
         call: &Call,
-    ) -> Result<view::Secret, Failure> {
+    ) -> Result<view::Secret, HandlerError> {
         let name = secret.name.visible();
         let described = self.secrets.describe(secret.clone())?;
         let versions_max = described.settings.versions_max.unwrap_or(VersionsMax::default_of(secret.kind));
         let mut versions = self.secrets.versions(&secret.name)?;
-        let may = rights(visitor, &name, call);
+        let may = permissions(user, &name, call);
         if !may.history {
             versions.retain(|listed| listed.metadata.number == secret.current);
         }
         let is_current_deleted = secret.hidden.is_none()
             && versions.last().is_some_and(|listed| listed.state == VersionState::Deleted);
         Ok(view::Secret {
-            frame: visitor.frame(call),
+            frame: user.frame(call),
             description: secret.description.as_ref().map(|text| text.as_str().to_owned()).unwrap_or_default(),
-            holds: holds(secret.format),
+            value_format: value_format(secret.format),
             content: seen.content,
-            rotation: rotation_of(secret),
+            rotation: rotation_status(secret),
             grace: secret.grace_period,
             has_target: secret.target.is_some(),
             versions: versions.iter().rev().map(|listed| version(secret.kind, listed)).collect(),
@@ -390,8 +403,8 @@ impl Page {
             difference: seen.difference,
             may,
             deleted_current: is_current_deleted.then(|| hex::encode(secret.id.as_bytes())),
-            readers: self.readers(visitor, &name, call)?,
-            reads: if visitor.is_admin() { Later::Asked } else { Later::Hidden },
+            readers: self.readers(user, &name, call)?,
+            reads: if user.is_admin() { Lazy::Pending } else { Lazy::Hidden },
             deletion: None,
             name: name.to_string(),
         })
@@ -400,11 +413,11 @@ impl Page {
     /// Lists who has read access: anonymous clients if allowed, then roles and policies. Returns `None` for non-admins.
     fn readers(
         &self,
-        visitor: &Visitor,
+        user: &User,
         name: &SecretName,
         call: &Call,
-    ) -> Result<Option<Vec<Reader>>, Failure> {
-        let Ok(permit) = visitor.admin() else { return Ok(None) };
+    ) -> Result<Option<Vec<Reader>>, HandlerError> {
+        let Ok(permit) = user.admin() else { return Ok(None) };
         let roles = self.roles.list(permit)?;
         let reader = |role: &Role| {
             let granting = role.rules.iter().find(|rule| {
@@ -414,11 +427,11 @@ impl Page {
             (role.is_admin || path.is_some())
                 .then(|| Reader::Role { name: role.name.to_string(), path: path.filter(|_| !role.is_admin) })
         };
-        let anybody = call.reads_without_token().then_some(Reader::Anybody);
-        let mut readers: Vec<Reader> = anybody.into_iter().chain(roles.iter().filter_map(reader)).collect();
-        let policies = self.policy_names(visitor)?;
+        let tokenless = call.reads_without_token().then_some(Reader::Tokenless);
+        let mut readers: Vec<Reader> = tokenless.into_iter().chain(roles.iter().filter_map(reader)).collect();
+        let policies = self.policy_names(user)?;
         for policy in policies.iter().take(POLICIES_MAX) {
-            if self.policy_grants(visitor, policy, Operation::Read, name)? {
+            if self.policy_grants(user, policy, Operation::Read, name)? {
                 readers.push(Reader::Policy { name: policy.clone() });
             }
         }
@@ -432,21 +445,21 @@ pub(super) fn covers(path: &str, name: &str) -> bool {
     path.strip_suffix('*').map_or(path == name, |prefix| name.starts_with(prefix))
 }
 
-fn rights(visitor: &Visitor, name: &SecretName, call: &Call) -> SecretRights {
-    let may_read = visitor.may(Action::Read, name);
-    SecretRights {
+fn permissions(user: &User, name: &SecretName, call: &Call) -> SecretPermissions {
+    let may_read = user.may(Action::Read, name);
+    SecretPermissions {
         reveal: match (may_read, call.reads_from_here()) {
             (false, _) => Reveal::NotGranted,
-            (true, false) => Reveal::NotFromHere,
+            (true, false) => Reveal::AddressNotAllowed,
             (true, true) => Reveal::Allowed,
         },
-        update: visitor.may(Action::Update, name),
-        rotate: visitor.may(Action::Rotate, name),
-        edit: super::edit::granted_operation(visitor, name).is_some(),
-        history: visitor.may(Operation::ReadMetadata, name),
-        delete: visitor.may(Operation::DeleteRecoverably, name),
-        restore: visitor.may(Operation::Restore, name),
-        relocate: may_read && call.reads_from_here() && visitor.principal.creates_somewhere(),
+        update: user.may(Action::Update, name),
+        rotate: user.may(Action::Rotate, name),
+        edit: super::edit::granted_operation(user, name).is_some(),
+        history: user.may(Operation::ReadMetadata, name),
+        delete: user.may(Operation::DeleteRecoverably, name),
+        restore: user.may(Operation::Restore, name),
+        relocate: may_read && call.reads_from_here() && user.principal.creates_somewhere(),
     }
 }
 
@@ -454,13 +467,13 @@ fn version(kind: SecretKind, ListedVersion { metadata, state }: &ListedVersion) 
     let author = metadata.author.as_ref().map(ToString::to_string).unwrap_or_default();
     Version {
         number: metadata.number.get(),
-        made: match kind {
-            _ if metadata.number == VersionNumber::FIRST => Made::Created,
-            SecretKind::Automatic => Made::Rotated,
-            SecretKind::Manual => Made::Changed,
+        origin: match kind {
+            _ if metadata.number == VersionNumber::FIRST => VersionOrigin::Created,
+            SecretKind::Automatic => VersionOrigin::Rotated,
+            SecretKind::Manual => VersionOrigin::Changed,
         },
-        made_at: metadata.created_at,
-        made_by: if author.is_empty() { "somebody".to_owned() } else { author },
+        created_at: metadata.created_at,
+        created_by: if author.is_empty() { "unknown".to_owned() } else { author },
         state: match state {
             VersionState::Current | VersionState::Pending => view::VersionState::Current,
             VersionState::InGrace => metadata
@@ -474,14 +487,14 @@ fn version(kind: SecretKind, ListedVersion { metadata, state }: &ListedVersion) 
 }
 
 /// Returns the version displayed in the form, for check-and-set.
-pub(super) fn seen(form: &Form) -> Option<ExpectedVersion> {
+pub(super) fn expected_version(form: &Form) -> Option<ExpectedVersion> {
     let seen = parse_number(form.text("seen")).filter(|_| !form.text("seen").is_empty())?;
     Some(ExpectedVersion::OneOf(vec![VersionNumber::new(seen).into()]))
 }
 
 fn parse_version(text: &str) -> Result<VersionNumber, AppError> {
     let number = parse_number(text).filter(|_| !text.is_empty());
-    number.map(VersionNumber::new).ok_or_else(|| AppError::Invalid("a version is a number".to_owned()))
+    number.map(VersionNumber::new).ok_or_else(|| AppError::Invalid("version must be a number".to_owned()))
 }
 
 pub(super) fn parse_id(text: &str) -> Result<SecretId, AppError> {

@@ -6,7 +6,7 @@ use axum::http::StatusCode;
 use axum::http::header::ACCEPT;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::DeletedQuery;
-use hyperion_vault_audit::Action as Deed;
+use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::limits::{BATCH_NAMES_MAX, PAGE_ITEMS_MAX};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, Operation};
@@ -15,57 +15,60 @@ use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_pipeline::Call;
 use hyperion_vault_pipeline::query::parse_number;
 
-use super::secret::{opened, parse_id};
-use crate::answer::{self, extent, screen};
-use crate::failure::{Answered, Failure};
+use super::secret::{parse_id, read_secret};
+use crate::display;
+use crate::failure::{HandlerError, HandlerResult};
 use crate::frontend::Page;
-use crate::listing::{LIST_SECRETS_MAX, fails, folders, is_right_in, is_shown, rotation_of, tree};
-use crate::material::{self, Open};
-use crate::notice::{Done, Notice};
-use crate::session::Visitor;
-use crate::view::{
-    Copied, DeletedSecret, Later, Place, SecretFilter, SecretRow, Secrets, SecretsCounts, UsedLast,
+use crate::listing::{
+    LIST_SECRETS_MAX, folders, is_direct_child, is_failing, matches_filter, rotation_status, tree,
 };
-use crate::words;
+use crate::material::{self, Open};
+use crate::notice::{Notice, NoticeKind};
+use crate::response::{self, render_mode, render_view};
+use crate::session::User;
+use crate::view::{
+    Copied, DeletedSecret, Lazy, ListScope, RecentlyUsed, SecretFilter, SecretRow, Secrets, SecretsCounts,
+};
 
 /// Maximum number of audit records searched for the "Recently used" list.
 const USED_RECORDS_MAX: usize = 200;
 const USED_SECRETS_MAX: usize = 5;
 
 /// Listing parameters parsed from the URL.
-struct Asked {
-    place: Place,
+struct ListQuery {
+    place: ListScope,
     filter: SecretFilter,
     /// Number of rows to skip.
     after: usize,
 }
 
-impl Asked {
+impl ListQuery {
     /// The current folder, or an empty string for the root.
     fn folder(&self) -> &str {
-        if let Place::Folder(folder) = &self.place { folder } else { "" }
+        if let ListScope::Folder(folder) = &self.place { folder } else { "" }
     }
 
     /// Whether there are few enough secrets to list them without folders.
     fn is_flat(&self, all: &[Secret]) -> bool {
-        all.len() <= LIST_SECRETS_MAX && self.place == Place::Everything
+        all.len() <= LIST_SECRETS_MAX && self.place == ListScope::Everything
     }
 
-    fn secrets_of<'a>(&self, all: &'a [Secret]) -> Vec<&'a Secret> {
+    fn select<'a>(&self, all: &'a [Secret]) -> Vec<&'a Secret> {
         let is_flat = self.is_flat(all);
-        let is_here = |secret: &&Secret| match &self.place {
-            Place::Found(query) => words::found(secret.name.as_str(), query).is_some(),
-            _ => is_flat || is_right_in(secret.name.as_str(), self.folder()),
+        let is_in_scope = |secret: &&Secret| match &self.place {
+            ListScope::Search(query) => display::split_at_match(secret.name.as_str(), query).is_some(),
+            _ => is_flat || is_direct_child(secret.name.as_str(), self.folder()),
         };
-        all.iter().filter(is_here).collect()
+        all.iter().filter(is_in_scope).collect()
     }
 
     /// Counts the secrets for each filter tab. Search results have no tabs.
-    fn counts(&self, here: &[&Secret], deleted: usize, now: Timestamp) -> Option<SecretsCounts> {
-        let count = |filter| here.iter().filter(|secret| is_shown(secret, filter, now)).count() as u64;
+    fn counts(&self, in_scope: &[&Secret], deleted: usize, now: Timestamp) -> Option<SecretsCounts> {
+        let count =
+            |filter| in_scope.iter().filter(|secret| matches_filter(secret, filter, now)).count() as u64;
         // A folder that contains only subfolders needs no tabs.
-        let has_any = !here.is_empty() || deleted > 0 || self.filter != SecretFilter::All;
-        (has_any && !matches!(self.place, Place::Found(_))).then(|| SecretsCounts {
+        let has_any = !in_scope.is_empty() || deleted > 0 || self.filter != SecretFilter::All;
+        (has_any && !matches!(self.place, ListScope::Search(_))).then(|| SecretsCounts {
             shown: self.filter,
             all: count(SecretFilter::All),
             failing: count(SecretFilter::Failing),
@@ -76,84 +79,88 @@ impl Asked {
     }
 }
 
-pub(crate) async fn show(page: &Page, call: &mut Call) -> Answered {
-    let visitor = page.visitor(call)?;
-    let asked = asked(call)?;
-    let secrets = page.listed(&visitor, asked, None, call).await?;
-    screen(StatusCode::OK, &secrets, extent(&call.headers))
+pub(crate) async fn show(page: &Page, call: &mut Call) -> HandlerResult {
+    let user = page.authenticate(call)?;
+    let params = parse_query(call)?;
+    let secrets = page.build_listing(&user, params, None, call).await?;
+    render_view(StatusCode::OK, &secrets, render_mode(&call.headers))
 }
 
 /// Copies a value, downloads the folder or undeletes a secret.
-pub(crate) async fn act(page: &Page, call: &mut Call) -> Answered {
-    let visitor = page.visitor(call)?;
-    let form = visitor.form(call).await?;
+pub(crate) async fn submit(page: &Page, call: &mut Call) -> HandlerResult {
+    let user = page.authenticate(call)?;
+    let form = user.form(call).await?;
     if let Some(id) = form.button("undelete") {
-        return undelete(page, &visitor, id, call).await;
+        return undelete(page, &user, id, call).await;
     }
     if form.text("do") == "download" {
-        return download(page, &visitor, call).await;
+        return download(page, &user, call).await;
     }
     let Some(name) = form.button("copy") else {
-        return Err(AppError::Invalid("the form says nothing to do".to_owned()).into());
+        return Err(AppError::Invalid("the form does not specify an action".to_owned()).into());
     };
     call.audit.about(name);
     let name = SecretName::parse(name).map_err(|_| AppError::NotFound("no such secret"))?;
-    let opened = opened(page, &visitor, &name, None, call).await?;
+    let opened = read_secret(page, &user, &name, None, call).await?;
     if call.headers.get(ACCEPT).is_some_and(|accept| accept == "text/plain") {
-        return Ok(answer::value(material::taken(&opened.material, "")?));
+        return Ok(response::value(material::select_value(&opened.material, "")?));
     }
     let content = material::content(&opened.material, Open::All)?;
     let copied = Copied { name: name.to_string(), content };
-    let asked = asked(call)?;
-    let secrets = page.listed(&visitor, asked, Some(copied), call).await?;
-    screen(StatusCode::OK, &secrets, extent(&call.headers))
+    let params = parse_query(call)?;
+    let secrets = page.build_listing(&user, params, Some(copied), call).await?;
+    render_view(StatusCode::OK, &secrets, render_mode(&call.headers))
 }
 
 /// Exports the secrets directly in a folder as a `.env` file.
-async fn download(page: &Page, visitor: &Visitor, call: &mut Call) -> Answered {
-    call.audit.asks(Deed::SecretBatchRead, 200);
+async fn download(page: &Page, user: &User, call: &mut Call) -> HandlerResult {
+    call.audit.asks(AuditAction::SecretBatchRead, 200);
     let folder = call.parameter.clone();
-    let secrets = page.visible(visitor, &format!("{folder}/")).await?;
-    let here = secrets.into_iter().map(|secret| secret.name);
-    let names: Vec<SecretName> =
-        here.filter(|name| is_right_in(name.as_str(), &folder) && visitor.may(Action::Read, name)).collect();
+    let secrets = page.list_visible(user, &format!("{folder}/")).await?;
+    let in_scope = secrets.into_iter().map(|secret| secret.name);
+    let names: Vec<SecretName> = in_scope
+        .filter(|name| is_direct_child(name.as_str(), &folder) && user.may(Action::Read, name))
+        .collect();
     if names.len() > BATCH_NAMES_MAX {
-        return Err(AppError::Invalid(format!("a file has at most {BATCH_NAMES_MAX} secrets")).into());
+        return Err(AppError::Invalid(format!(
+            "cannot download more than {BATCH_NAMES_MAX} secrets at once"
+        ))
+        .into());
     }
-    visitor.reads_from_here(call)?;
+    user.reads_from_here(call)?;
     call.audit.about_all(&names);
-    let permits = names.iter().map(|name| visitor.principal.authorize(Action::Read, name));
+    let permits = names.iter().map(|name| user.principal.authorize(Action::Read, name));
     let opened = page.secrets.read_batch(permits.collect::<Result<_, _>>()?).await?;
     call.audit.versions(opened.iter().map(|opened| Some(opened.as_ref()?.version.get())));
     let file = material::folder_as_env(opened.iter().flatten())?;
-    Ok(answer::secret_file(&format!("{}.env", words::folder_and_name(&folder).1), file))
+    Ok(response::secret_file(&format!("{}.env", display::folder_and_name(&folder).1), file))
 }
 
-async fn undelete(page: &Page, visitor: &Visitor, id: &str, call: &mut Call) -> Answered {
-    call.audit.asks(Deed::SecretUndelete, 303);
+async fn undelete(page: &Page, user: &User, id: &str, call: &mut Call) -> HandlerResult {
+    call.audit.asks(AuditAction::SecretUndelete, 303);
     let id = parse_id(id)?;
-    let deleted = page.deleted(visitor, "").await?;
+    let deleted = page.list_deleted(user, "").await?;
     let secret = deleted.into_iter().find(|secret| secret.id == id);
-    let name = secret.ok_or(AppError::NotFound("no deleted secret of this name is kept"))?.name.visible();
+    let name = secret.ok_or(AppError::NotFound("no such deleted secret"))?.name.visible();
     call.audit.about(name.as_str());
-    let permit = visitor.principal.authorize(Operation::Restore, &name)?;
+    let permit = user.principal.authorize(Operation::Restore, &name)?;
     page.secrets.undelete(permit, Some(id), &mut call.audit).await?;
-    page.done(
+    page.redirect_with_notice(
         call,
-        &Notice::new(Done::Undeleted, name.as_str()),
-        &answer::address_of("/ui/secrets/", name.as_str()),
+        &Notice::new(NoticeKind::Undeleted, name.as_str()),
+        &response::resource_url("/ui/secrets/", name.as_str()),
     )
 }
 
-fn asked(call: &mut Call) -> Result<Asked, Failure> {
+fn parse_query(call: &mut Call) -> Result<ListQuery, HandlerError> {
     let [query, show, after] = call.query(["q", "show", "after"])?;
     let folder = std::mem::take(&mut call.parameter);
     let query = query.unwrap_or_default();
-    Ok(Asked {
+    Ok(ListQuery {
         place: match (query.trim(), folder) {
-            ("", folder) if folder.is_empty() => Place::Everything,
-            ("", folder) => Place::Folder(folder),
-            (query, _) => Place::Found(query.to_owned()),
+            ("", folder) if folder.is_empty() => ListScope::Everything,
+            ("", folder) => ListScope::Folder(folder),
+            (query, _) => ListScope::Search(query.to_owned()),
         },
         filter: show.as_deref().and_then(SecretFilter::parse).unwrap_or(SecretFilter::All),
         after: after.as_deref().and_then(parse_number).and_then(|after| after.try_into().ok()).unwrap_or(0),
@@ -161,52 +168,56 @@ fn asked(call: &mut Call) -> Result<Asked, Failure> {
 }
 
 /// Lists the secrets that the user read most recently, according to the audit trail.
-pub(crate) async fn used_last(page: &Page, call: &mut Call) -> Answered {
-    let visitor = page.visitor(call)?;
-    let records = page.audit_trails.read_by(visitor.name(), USED_RECORDS_MAX).await?;
-    let mut used_last: Vec<SecretRow> = Vec::new();
+pub(crate) async fn recently_used(page: &Page, call: &mut Call) -> HandlerResult {
+    let user = page.authenticate(call)?;
+    let records = page.audit_trails.read_by(user.name(), USED_RECORDS_MAX).await?;
+    let mut recently_used: Vec<SecretRow> = Vec::new();
     for name in records.iter().filter_map(|record| record.name.as_deref()) {
-        if used_last.len() == USED_SECRETS_MAX {
+        if recently_used.len() == USED_SECRETS_MAX {
             break;
         }
-        if used_last.iter().any(|row| row.name == name) {
+        if recently_used.iter().any(|row| row.name == name) {
             continue;
         }
         let found = SecretName::parse(name)
             .ok()
-            .and_then(|name| page.secrets.find(&visitor.principal, Operation::Describe, &name).ok());
+            .and_then(|name| page.secrets.find(&user.principal, Operation::Describe, &name).ok());
         if let Some(found) = found {
-            used_last.push(page.row(&visitor, &found.secret, call));
+            recently_used.push(page.row(&user, &found.secret, call));
         }
     }
-    screen(StatusCode::OK, &UsedLast { frame: visitor.frame(call), used_last }, extent(&call.headers))
+    render_view(
+        StatusCode::OK,
+        &RecentlyUsed { frame: user.frame(call), recently_used },
+        render_mode(&call.headers),
+    )
 }
 
 impl Page {
     /// Returns the secrets under `prefix` that the user may list. A full listing by an admin also refreshes the cached
     /// failure count.
-    pub(crate) async fn visible(&self, visitor: &Visitor, prefix: &str) -> Result<Vec<Secret>, AppError> {
+    pub(crate) async fn list_visible(&self, user: &User, prefix: &str) -> Result<Vec<Secret>, AppError> {
         let (secrets, principal, prefix) =
-            (Arc::clone(&self.secrets), visitor.principal.clone(), prefix.to_owned());
+            (Arc::clone(&self.secrets), user.principal.clone(), prefix.to_owned());
         let is_all = prefix.is_empty();
         let visible = tokio::task::spawn_blocking(move || secrets.visible(&principal, &prefix));
         let visible = visible.await.map_err(AppError::internal)??;
-        if let Ok(permit) = visitor.admin()
+        if let Ok(permit) = user.admin()
             && is_all
         {
             let members = self.cluster.overview(permit)?.status.members;
             let silent = members.iter().filter(|member| !member.reachable).count();
             let is_broken = self.audit_log.stats().breaks > 0;
-            self.failures.note(
-                visible.iter().filter(|secret| fails(secret)).count() + silent + usize::from(is_broken),
+            self.failures.set(
+                visible.iter().filter(|secret| is_failing(secret)).count() + silent + usize::from(is_broken),
             );
         }
         Ok(visible)
     }
 
     /// Returns recoverable secrets, most recently deleted first.
-    pub(crate) async fn deleted(&self, visitor: &Visitor, prefix: &str) -> Result<Vec<Secret>, AppError> {
-        let (secrets, principal) = (Arc::clone(&self.secrets), visitor.principal.clone());
+    pub(crate) async fn list_deleted(&self, user: &User, prefix: &str) -> Result<Vec<Secret>, AppError> {
+        let (secrets, principal) = (Arc::clone(&self.secrets), user.principal.clone());
         let query = DeletedQuery { prefix: prefix.to_owned(), after: None, limit: PAGE_ITEMS_MAX };
         let deleted = tokio::task::spawn_blocking(move || secrets.list_deleted(&principal, &query));
         let mut deleted = deleted.await.map_err(AppError::internal)??.secrets;
@@ -214,46 +225,46 @@ impl Page {
         Ok(deleted)
     }
 
-    async fn listed(
+    async fn build_listing(
         &self,
-        visitor: &Visitor,
-        asked: Asked,
+        user: &User,
+        params: ListQuery,
         copied: Option<Copied>,
         call: &mut Call,
-    ) -> Result<Secrets, Failure> {
-        let all = self.visible(visitor, "").await?;
-        let here = asked.secrets_of(&all);
-        let deleted = match &asked.place {
-            Place::Found(_) => Vec::new(),
-            _ => self.deleted(visitor, asked.folder()).await?,
+    ) -> Result<Secrets, HandlerError> {
+        let all = self.list_visible(user, "").await?;
+        let in_scope = params.select(&all);
+        let deleted = match &params.place {
+            ListScope::Search(_) => Vec::new(),
+            _ => self.list_deleted(user, params.folder()).await?,
         };
-        let is_flat = asked.is_flat(&all);
+        let is_flat = params.is_flat(&all);
         let deleted =
-            deleted.iter().filter(|secret| is_flat || is_right_in(secret.name.as_str(), asked.folder()));
+            deleted.iter().filter(|secret| is_flat || is_direct_child(secret.name.as_str(), params.folder()));
         let deleted: Vec<&Secret> = deleted.collect();
-        let mut shown = here.clone();
-        shown.retain(|secret| is_shown(secret, asked.filter, visitor.now));
-        shown.sort_by_key(|secret| !fails(secret));
-        let lists_deleted = asked.filter == SecretFilter::Deleted;
+        let mut shown = in_scope.clone();
+        shown.retain(|secret| matches_filter(secret, params.filter, user.now));
+        shown.sort_by_key(|secret| !is_failing(secret));
+        let lists_deleted = params.filter == SecretFilter::Deleted;
         let total = if lists_deleted { deleted.len() } else { shown.len() };
-        let end = asked.after.saturating_add(LIST_SECRETS_MAX);
-        let may_read = here.iter().any(|secret| visitor.may(Action::Read, &secret.name));
+        let end = params.after.saturating_add(LIST_SECRETS_MAX);
+        let may_read = in_scope.iter().any(|secret| user.may(Action::Read, &secret.name));
         let is_short = all.len() <= LIST_SECRETS_MAX;
-        let has_folders = !is_flat && !matches!(asked.place, Place::Found(_));
+        let has_folders = !is_flat && !matches!(params.place, ListScope::Search(_));
         Ok(Secrets {
-            frame: visitor.frame(call),
-            tree: if is_short { Vec::new() } else { tree(&all, asked.folder()) },
-            seen: all.len() as u64,
-            used_last: if asked.place == Place::Everything && !is_short {
-                Later::Asked
+            frame: user.frame(call),
+            tree: if is_short { Vec::new() } else { tree(&all, params.folder()) },
+            visible_count: all.len() as u64,
+            recently_used: if params.place == ListScope::Everything && !is_short {
+                Lazy::Pending
             } else {
-                Later::Hidden
+                Lazy::Hidden
             },
-            folders: if has_folders { folders(&all, asked.folder()) } else { Vec::new() },
-            counts: asked.counts(&here, deleted.len(), visitor.now),
-            secrets: page_of(shown, asked.after).map(|secret| self.row(visitor, secret, call)).collect(),
+            folders: if has_folders { folders(&all, params.folder()) } else { Vec::new() },
+            counts: params.counts(&in_scope, deleted.len(), user.now),
+            secrets: paginate(shown, params.after).map(|secret| self.row(user, secret, call)).collect(),
             deleted: if lists_deleted {
-                page_of(deleted, asked.after).filter_map(|secret| row_of_deleted(visitor, secret)).collect()
+                paginate(deleted, params.after).filter_map(|secret| deleted_row(user, secret)).collect()
             } else {
                 Vec::new()
             },
@@ -261,39 +272,39 @@ impl Page {
             after: (total > end).then(|| end.to_string()),
             copied,
             may_download: may_read && call.reads_from_here(),
-            place: asked.place,
+            place: params.place,
         })
     }
 
-    pub(crate) fn row(&self, visitor: &Visitor, secret: &Secret, call: &Call) -> SecretRow {
+    pub(crate) fn row(&self, user: &User, secret: &Secret, call: &Call) -> SecretRow {
         let versions = self.secrets.versions(&secret.name).unwrap_or_default();
         let author = versions.last().and_then(|version| version.metadata.author.as_ref());
-        let author = author.filter(|_| visitor.may(Operation::ReadMetadata, &secret.name));
+        let author = author.filter(|_| user.may(Operation::ReadMetadata, &secret.name));
         SecretRow {
             name: secret.name.to_string(),
-            holds: material::holds(secret.format),
+            value_format: material::value_format(secret.format),
             changed_at: secret.updated_at,
             changed_by: author.map(ToString::to_string).unwrap_or_default(),
-            rotation: rotation_of(secret),
-            may_copy: call.reads_from_here() && visitor.may(Action::Read, &secret.name),
+            rotation: rotation_status(secret),
+            may_copy: call.reads_from_here() && user.may(Action::Read, &secret.name),
         }
     }
 }
 
 /// Returns one page of `list`, starting at offset `after`.
-fn page_of(list: Vec<&Secret>, after: usize) -> impl Iterator<Item = &Secret> {
+fn paginate(list: Vec<&Secret>, after: usize) -> impl Iterator<Item = &Secret> {
     list.into_iter().skip(after).take(LIST_SECRETS_MAX)
 }
 
-fn row_of_deleted(visitor: &Visitor, secret: &Secret) -> Option<DeletedSecret> {
+fn deleted_row(user: &User, secret: &Secret) -> Option<DeletedSecret> {
     let hidden = secret.hidden.as_ref()?;
     let name = secret.name.visible();
     Some(DeletedSecret {
         id: hex::encode(secret.id.as_bytes()),
         deleted_at: hidden.since,
         deleted_by: hidden.by.as_ref().map(ToString::to_string).unwrap_or_default(),
-        gone_at: hidden.until,
-        may_undelete: visitor.principal.authorize(Operation::Restore, &name).is_ok(),
+        purge_at: hidden.until,
+        may_undelete: user.principal.authorize(Operation::Restore, &name).is_ok(),
         name: name.to_string(),
     })
 }

@@ -3,109 +3,112 @@
 use axum::http::StatusCode;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::shares::{NewShare, parse_code};
-use hyperion_vault_audit::Action as Deed;
+use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_crypto::Plaintext as Bytes;
 use hyperion_vault_pipeline::{Call, RequestError};
 use zeroize::Zeroizing;
 
-use super::secret::opened;
-use crate::answer::{extent, screen};
-use crate::failure::{Answered, Failure, sentence};
+use super::secret::read_secret;
+use crate::failure::{HandlerError, HandlerResult, sentence};
 use crate::form::Form;
 use crate::frontend::Page;
-use crate::html::Extent;
-use crate::material::handed_over;
+use crate::html::RenderMode;
+use crate::material::share_payload;
 use crate::origin;
-use crate::session::Visitor;
-use crate::view::{Content, Field, MadeLink, Plaintext, Receive, Received, Share, Shown};
+use crate::response::{render_mode, render_view};
+use crate::session::User;
+use crate::view::{Content, DisplayValue, Field, Plaintext, Receive, Received, Share, ShareLink};
 
-const LIFE: Seconds = Seconds::new(86_400);
+const DEFAULT_LIFETIME: Seconds = Seconds::new(86_400);
 
-pub(crate) async fn ask(page: &Page, call: &mut Call) -> Answered {
-    let visitor = page.visitor(call)?;
+pub(crate) async fn show_form(page: &Page, call: &mut Call) -> HandlerResult {
+    let user = page.authenticate(call)?;
     let [secret] = call.query(["secret"])?;
-    show(&visitor, Field::new(secret.unwrap_or_default()), None, LIFE, None, call)
+    show(&user, Field::new(secret.unwrap_or_default()), None, DEFAULT_LIFETIME, None, call)
 }
 
-pub(crate) async fn make(page: &Page, call: &mut Call) -> Answered {
-    let visitor = page.visitor(call)?;
-    let form = visitor.form(call).await?;
-    let (secret, life) = (form.text("secret").trim(), form.seconds("life"));
-    match share(page, &visitor, &form, call).await {
-        Ok(made) => show(&visitor, Field::new(secret), None, life, Some(made), call),
+pub(crate) async fn create(page: &Page, call: &mut Call) -> HandlerResult {
+    let user = page.authenticate(call)?;
+    let form = user.form(call).await?;
+    let (secret, lifetime) = (form.text("secret").trim(), form.seconds("life"));
+    match share(page, &user, &form, call).await {
+        Ok(link) => show(&user, Field::new(secret), None, lifetime, Some(link), call),
         Err(failure) => {
             let reason = match failure {
-                Failure::Request(RequestError::App(AppError::NotFound(_))) => {
-                    "There is no such secret.".to_owned()
+                HandlerError::Request(RequestError::App(AppError::NotFound(_))) => {
+                    "Secret not found.".to_owned()
                 }
-                other => other.correctable()?,
+                other => other.into_form_message()?,
             };
-            let typed = Zeroizing::new(form.text("text").as_bytes().to_vec());
-            show(&visitor, Field::wrong(secret, reason), Some(Plaintext::new(typed)), life, None, call)
+            let input = Zeroizing::new(form.text("text").as_bytes().to_vec());
+            show(&user, Field::with_error(secret, reason), Some(Plaintext::new(input)), lifetime, None, call)
         }
     }
 }
 
-async fn share(page: &Page, visitor: &Visitor, form: &Form, call: &mut Call) -> Result<MadeLink, Failure> {
+async fn share(page: &Page, user: &User, form: &Form, call: &mut Call) -> Result<ShareLink, HandlerError> {
     let value = match form.text("secret").trim() {
         "" => Bytes::from(form.text("text").as_bytes()),
         name => {
             // Audit the read separately from the creation of the share.
             let name = SecretName::parse(name)
-                .map_err(|error| AppError::Invalid(sentence(&format!("a name {error}"))))?;
+                .map_err(|error| AppError::Invalid(sentence(&format!("name {error}"))))?;
             call.audit.about(name.as_str());
-            call.audit.asks(Deed::SecretRead, 200);
-            let opened = opened(page, visitor, &name, None, call).await?;
+            call.audit.asks(AuditAction::SecretRead, 200);
+            let opened = read_secret(page, user, &name, None, call).await?;
             call.audit.record_before_change().await.map_err(AppError::from)?;
-            Bytes::from(handed_over(&opened.material)?.as_slice())
+            Bytes::from(share_payload(&opened.material)?.as_slice())
         }
     };
     if value.is_empty() {
-        return Err(AppError::Invalid("name a secret, or type something".to_owned()).into());
+        return Err(AppError::Invalid(
+            "nothing to share: enter text or the name of a non-empty secret".to_owned(),
+        )
+        .into());
     }
-    call.audit.asks(Deed::ShareCreate, 200);
+    call.audit.asks(AuditAction::ShareCreate, 200);
     let new = NewShare::parse(value, Some(form.seconds("life")))?;
-    let share = page.shares.create(&visitor.principal, new, &mut call.audit).await?;
+    let share = page.shares.create(&user.principal, new, &mut call.audit).await?;
     let scheme = if page.is_secure(&call.headers) { "https" } else { "http" };
     let address = Zeroizing::new(format!("{scheme}://{}/ui/once#{}", call.host(), share.code.as_str()));
     let address = Plaintext::new(Zeroizing::new(address.as_bytes().to_vec()));
-    Ok(MadeLink { address, ends_at: share.expires_at })
+    Ok(ShareLink { address, expires_at: share.expires_at })
 }
 
 fn show(
-    visitor: &Visitor,
+    user: &User,
     secret: Field,
     text: Option<Plaintext>,
-    life: Seconds,
-    made: Option<MadeLink>,
+    lifetime: Seconds,
+    link: Option<ShareLink>,
     call: &Call,
-) -> Answered {
+) -> HandlerResult {
     let status = if secret.error.is_some() { StatusCode::BAD_REQUEST } else { StatusCode::OK };
     let vault = call.host().to_owned();
-    let share = Share { frame: visitor.frame(call), vault, secret, text, life, made };
-    screen(status, &share, extent(&call.headers))
+    let share = Share { frame: user.frame(call), vault, secret, text, lifetime, link };
+    render_view(status, &share, render_mode(&call.headers))
 }
 
-pub(crate) async fn receive(_: &Page, call: &mut Call) -> Answered {
-    screen(StatusCode::OK, &Receive { vault: call.host().to_owned(), error: None }, Extent::Page)
+pub(crate) async fn receive(_: &Page, call: &mut Call) -> HandlerResult {
+    render_view(StatusCode::OK, &Receive { vault: call.host().to_owned(), error: None }, RenderMode::Page)
 }
 
 /// Redeems a share code. No session is required.
-pub(crate) async fn open(page: &Page, call: &mut Call) -> Answered {
-    if !origin::is_own(&call.headers, call.host()) || !call.names_own_host() {
+pub(crate) async fn open(page: &Page, call: &mut Call) -> HandlerResult {
+    if !origin::is_same_origin(&call.headers, call.host()) || !call.names_own_host() {
         call.audit.detail("a form from another origin");
-        return Err(Failure::Forged);
+        return Err(HandlerError::Csrf);
     }
     let form = Form::read(call).await?;
-    let again = |status, reason: &str, call: &Call| {
+    let retry_page = |status, reason: &str, call: &Call| {
         let receive = Receive { vault: call.host().to_owned(), error: Some(reason.to_owned()) };
-        screen(status, &receive, Extent::Page)
+        render_view(status, &receive, RenderMode::Page)
     };
     let Ok(code) = parse_code(form.text("code")) else {
-        let reason = "This isn’t the code of a link. Copy all that stands after the #.";
-        return again(StatusCode::BAD_REQUEST, reason, call);
+        let reason = "Invalid code. Copy the part of the link after the #.";
+        return retry_page(StatusCode::BAD_REQUEST, reason, call);
     };
     let found = page.shares.find(&code).await?;
     call.judge_guess(found.is_some())?;
@@ -116,12 +119,16 @@ pub(crate) async fn open(page: &Page, call: &mut Call) -> Answered {
     match opened {
         Ok(value) => {
             let value = Plaintext::new(Zeroizing::new(value.expose().to_vec()));
-            screen(StatusCode::OK, &Received { content: Content::One(Shown::Open(value)) }, Extent::Page)
+            render_view(
+                StatusCode::OK,
+                &Received { content: Content::One(DisplayValue::Open(value)) },
+                RenderMode::Page,
+            )
         }
         Err(AppError::NotFound(_)) => {
-            let reason = "There is nothing to open any more: the link ended, or it was opened already. If that wasn’t \
-                          you, tell whoever sent it at once: the value has to be changed.";
-            again(StatusCode::NOT_FOUND, reason, call)
+            let reason = "This link is invalid, has expired or was already used. If you did not open it, \
+                          tell the sender immediately so that they can change the secret.";
+            retry_page(StatusCode::NOT_FOUND, reason, call)
         }
         Err(other) => Err(other.into()),
     }

@@ -11,61 +11,61 @@ use hyperion_vault_pipeline::{Call, RequestError, ShownToken};
 use zeroize::Zeroizing;
 
 use super::single_sign_on::CALLBACK;
-use crate::answer::{self, screen};
-use crate::failure::{Answered, Failure, sentence};
+use crate::failure::{HandlerError, HandlerResult, sentence};
 use crate::form::Form;
 use crate::frontend::Page;
-use crate::html::Extent;
+use crate::html::RenderMode;
 use crate::origin;
-use crate::session::{SESSION_MAX, check_origin, ended_cookie, session_cookie};
-use crate::view::{Onward, SignIn, SignInProblem, SignInWith, TroubleAlone};
+use crate::response::{self, render_view};
+use crate::session::{SESSION_MAX, check_origin, removal_cookie, session_cookie};
+use crate::view::{ClientRedirect, SignIn, SignInProblem, SignInWith, StandaloneErrorPage};
 
-const FIRST_PAGE: &str = "/ui/secrets/";
+const DEFAULT_PAGE: &str = "/ui/secrets/";
 const WITH_PASSWORD: &str = "password";
 
-pub(crate) async fn ask(page: &Page, call: &mut Call) -> Answered {
+pub(crate) async fn show_form(page: &Page, call: &mut Call) -> HandlerResult {
     let next = call.query(["next"]).map(|[next]| next.unwrap_or_default()).unwrap_or_default();
-    screen(StatusCode::OK, &page.sign_in(call.host(), own_page(&next), None), Extent::Page)
+    render_view(StatusCode::OK, &page.sign_in(call.host(), safe_redirect_path(&next), None), RenderMode::Page)
 }
 
-pub(crate) async fn enter(page: &Page, call: &mut Call) -> Answered {
+pub(crate) async fn submit(page: &Page, call: &mut Call) -> HandlerResult {
     // There is no CSRF token before sign-in, so rely on the origin check.
-    if !origin::is_own(&call.headers, call.host()) || !call.names_own_host() {
+    if !origin::is_same_origin(&call.headers, call.host()) || !call.names_own_host() {
         call.audit.detail("a form from another origin");
-        return Err(Failure::Forged);
+        return Err(HandlerError::Csrf);
     }
     let form = Form::read(call).await?;
-    let next = own_page(form.text("next")).to_owned();
+    let next = safe_redirect_path(form.text("next")).to_owned();
     // A one-time sign-in link fills the token field, which takes precedence over the selected method.
     if form.text("with") == WITH_PASSWORD && form.text("token").is_empty() {
-        return page.enter_by_password(&form, &next, call).await;
+        return page.sign_in_with_password(&form, &next, call).await;
     }
-    let token = page.token_of(form.text("token").trim(), call).await?;
+    let token = page.resolve_token(form.text("token").trim(), call).await?;
     call.shows(ShownToken::new(&token));
     match page.begin_session(&token, call).await {
         Ok(session) => {
             call.judge_guess(true)?;
-            let mut response = answer::see(first_page(&next))?;
-            answer::set_cookie(&mut response, &session_cookie(&session, page.is_secure(&call.headers)))?;
+            let mut response = response::redirect(landing_page(&next))?;
+            response::set_cookie(&mut response, &session_cookie(&session, page.is_secure(&call.headers)))?;
             Ok(response)
         }
-        Err(Failure::Request(RequestError::App(error @ AppError::Unauthenticated { .. }))) => {
+        Err(HandlerError::Request(RequestError::App(error @ AppError::Unauthenticated { .. }))) => {
             if error.may_be_guess() {
                 call.judge_guess(false)?;
             }
-            let again = page.sign_in(call.host(), &next, Some(SignInProblem::Token));
-            screen(StatusCode::UNAUTHORIZED, &again, Extent::Page)
+            let retry_page = page.sign_in(call.host(), &next, Some(SignInProblem::Token));
+            render_view(StatusCode::UNAUTHORIZED, &retry_page, RenderMode::Page)
         }
         Err(other) => Err(other),
     }
 }
 
-pub(crate) async fn leave(page: &Page, call: &mut Call) -> Answered {
-    let visitor = page.visitor(call)?;
-    visitor.form(call).await?;
-    page.end_session(&visitor, call).await?;
-    let mut response = answer::see("/ui/sign-in")?;
-    answer::set_cookie(&mut response, &ended_cookie(page.is_secure(&call.headers)))?;
+pub(crate) async fn sign_out(page: &Page, call: &mut Call) -> HandlerResult {
+    let user = page.authenticate(call)?;
+    user.form(call).await?;
+    page.end_session(&user, call).await?;
+    let mut response = response::redirect("/ui/sign-in")?;
+    response::set_cookie(&mut response, &removal_cookie(page.is_secure(&call.headers)))?;
     Ok(response)
 }
 
@@ -74,34 +74,35 @@ pub(crate) async fn leave(page: &Page, call: &mut Call) -> Answered {
 ///
 /// The request is audited as a token lookup. Only probe routes skip auditing, and they also bypass lockouts, which
 /// would allow unlimited guessing of session tokens.
-pub(crate) async fn form_token(page: &Page, call: &mut Call) -> Answered {
-    let visitor = page.visitor(call)?;
+pub(crate) async fn form_token(page: &Page, call: &mut Call) -> HandlerResult {
+    let user = page.authenticate(call)?;
     if let Err(refused) = check_origin(call) {
-        // What else is shown to somebody who is signed in has forms, and so has the token.
-        let alone = TroubleAlone { kind: refused.kind(), request_id: call.audit.request_id().to_owned() };
-        return screen(refused.status(), &alone, Extent::Page);
+        // Use the standalone error page because the signed-in layout contains the CSRF token.
+        let error_page =
+            StandaloneErrorPage { kind: refused.kind(), request_id: call.audit.request_id().to_owned() };
+        return render_view(refused.status(), &error_page, RenderMode::Page);
     }
-    Ok(answer::value(Zeroizing::new(visitor.form_token().into_bytes())))
+    Ok(response::value(Zeroizing::new(user.form_token().into_bytes())))
 }
 
 impl Page {
     /// Signs in with a password. The login token is unique and expires, so it serves directly as the session token.
-    async fn enter_by_password(&self, form: &Form, next: &str, call: &mut Call) -> Answered {
+    async fn sign_in_with_password(&self, form: &Form, next: &str, call: &mut Call) -> HandlerResult {
         let username = form.text("username").trim();
-        let made = match self.logins.for_passwords()? {
+        let issued = match self.logins.for_passwords()? {
             Some(mounted) => {
                 let path = format!("auth/{}/login/{username}", mounted.name());
                 let origin = Origin { path: &path, client: call.client, session_max: Some(SESSION_MAX) };
                 let password = Zeroizing::new(form.text("password").to_owned());
                 self.logins.log_in_by_password(&mounted, (username, password), origin, &mut call.audit).await
             }
-            None => Err(LoginError::UnknownRole("nobody signs in with a password here")),
+            None => Err(LoginError::UnknownRole("password sign-in is not enabled")),
         };
-        let problem = match made {
-            Ok(made) => {
+        let problem = match issued {
+            Ok(issued) => {
                 call.judge_guess(true)?;
-                let mut response = answer::see(first_page(next))?;
-                self.give_session(&mut response, &made, call)?;
+                let mut response = response::redirect(landing_page(next))?;
+                self.set_session_cookie(&mut response, &issued, call)?;
                 return Ok(response);
             }
             Err(LoginError::App(error)) => return Err(error.into()),
@@ -111,22 +112,22 @@ impl Page {
             }
             Err(other) => SignInProblem::SingleSignOn { reason: sentence(&other.to_string()) },
         };
-        let again = SignIn {
+        let retry_page = SignIn {
             with: SignInWith::Password,
             username: username.to_owned(),
             ..self.sign_in(call.host(), next, Some(problem))
         };
-        screen(StatusCode::UNAUTHORIZED, &again, Extent::Page)
+        render_view(StatusCode::UNAUTHORIZED, &retry_page, RenderMode::Page)
     }
 
     /// Stores the token in the session cookie.
-    pub(crate) fn give_session(
+    pub(crate) fn set_session_cookie(
         &self,
         response: &mut Response,
-        made: &MadeToken,
+        issued: &MadeToken,
         call: &Call,
-    ) -> Result<(), Failure> {
-        answer::set_cookie(response, &session_cookie(&made.token, self.is_secure(&call.headers)))
+    ) -> Result<(), HandlerError> {
+        response::set_cookie(response, &session_cookie(&issued.token, self.is_secure(&call.headers)))
     }
 
     /// Builds the sign-in page with the currently enabled auth methods.
@@ -148,47 +149,47 @@ impl Page {
         }
     }
 
-    /// The token that somebody signs in with: what was typed, or what a link has that signs in once.
-    async fn token_of(&self, typed: &str, call: &mut Call) -> Result<Zeroizing<Vec<u8>>, Failure> {
-        let own = || Zeroizing::new(typed.as_bytes().to_vec());
-        let Ok(code) = parse_code(typed) else { return Ok(own()) };
-        let Some(found) = self.shares.find(&code).await? else { return Ok(own()) };
+    /// Redeems the input if it is a one-time sign-in code. Otherwise, treats it as the token itself.
+    async fn resolve_token(&self, input: &str, call: &mut Call) -> Result<Zeroizing<Vec<u8>>, HandlerError> {
+        let as_token = || Zeroizing::new(input.as_bytes().to_vec());
+        let Ok(code) = parse_code(input) else { return Ok(as_token()) };
+        let Some(found) = self.shares.find(&code).await? else { return Ok(as_token()) };
         let token = self.shares.open(found, &mut call.audit).await?;
         Ok(Zeroizing::new(token.expose().to_vec()))
     }
 }
 
 /// Responds to an unauthenticated request for a page that requires a session.
-pub(crate) fn instead(page: &Page, call: &Call) -> Answered {
+pub(crate) fn require_sign_in(page: &Page, call: &Call) -> HandlerResult {
     let status = StatusCode::UNAUTHORIZED;
     if call.headers.contains_key("hx-request") {
         // Make htmx reload the full page, which is then handled below.
-        let mut response = screen(status, &page.sign_in(call.host(), "", None), Extent::Page)?;
+        let mut response = render_view(status, &page.sign_in(call.host(), "", None), RenderMode::Page)?;
         response.headers_mut().insert("hx-refresh", HeaderValue::from_static("true"));
         return Ok(response);
     }
-    let asked = own_page(call.target());
-    // Nor does a browser send the session with what another site's link asks for. What the page itself asks for, it does.
-    if !call.has_token() && origin::is_led_by_another_site(&call.headers) {
-        return screen(status, &Onward { address: asked.to_owned() }, Extent::Page);
+    let target = safe_redirect_path(call.target());
+    // Browsers omit the session cookie on cross-site navigation. Retry with a same-site redirect.
+    if !call.has_token() && origin::is_cross_site(&call.headers) {
+        return render_view(status, &ClientRedirect { address: target.to_owned() }, RenderMode::Page);
     }
     let problem = call.has_token().then_some(SignInProblem::Ended);
-    screen(status, &page.sign_in(call.host(), asked, problem), Extent::Page)
+    render_view(status, &page.sign_in(call.host(), target, problem), RenderMode::Page)
 }
 
 /// Returns the redirect target after sign-in.
-pub(crate) fn first_page(next: &str) -> &str {
-    if next.is_empty() { FIRST_PAGE } else { next }
+pub(crate) fn landing_page(next: &str) -> &str {
+    if next.is_empty() { DEFAULT_PAGE } else { next }
 }
 
 /// Returns `address` if it is a web UI path, or an empty string otherwise. Prevents open redirects.
-pub(crate) fn own_page(address: &str) -> &str {
-    let is_own = address.starts_with("/ui/") && address.bytes().all(|byte| byte.is_ascii_graphic());
-    if is_own { address } else { "" }
+pub(crate) fn safe_redirect_path(address: &str) -> &str {
+    let is_same_origin = address.starts_with("/ui/") && address.bytes().all(|byte| byte.is_ascii_graphic());
+    if is_same_origin { address } else { "" }
 }
 
 /// Renders the sign-in page for a locked-out client.
-pub(crate) fn locked_out(page: &Page, retry_after: Seconds) -> Answered {
+pub(crate) fn locked_out(page: &Page, retry_after: Seconds) -> HandlerResult {
     let problem = SignInProblem::LockedOut { until: Timestamp::EPOCH.plus(retry_after) };
-    screen(StatusCode::TOO_MANY_REQUESTS, &page.sign_in("", "", Some(problem)), Extent::Page)
+    render_view(StatusCode::TOO_MANY_REQUESTS, &page.sign_in("", "", Some(problem)), RenderMode::Page)
 }

@@ -10,126 +10,130 @@ use hyperion_vault_pipeline::{Call, RequestError};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use zeroize::Zeroizing;
 
-use super::sign_in::{first_page, own_page};
-use crate::answer::{self, screen};
-use crate::failure::{Answered, sentence};
+use super::sign_in::{landing_page, safe_redirect_path};
+use crate::failure::{HandlerResult, sentence};
 use crate::form::Form;
 use crate::frontend::Page;
-use crate::html::Extent;
+use crate::html::RenderMode;
+use crate::response::{self, render_view};
 use crate::session::{SESSION_MAX, cookie};
-use crate::view::{Onward, SignInProblem};
+use crate::view::{ClientRedirect, SignInProblem};
 
 /// Path of the OIDC redirect URI.
 pub(crate) const CALLBACK: &str = "/ui/signed-in";
 const COOKIE: &str = "vault_sign_on";
 /// Time allowed to complete a sign-in.
-const COOKIE_LIFE_SECONDS: u32 = 600;
+const COOKIE_MAX_AGE_SECONDS: u32 = 600;
 /// Length of the nonce that binds a sign-in to the browser that started it.
 const CLIENT_NONCE_BYTES: usize = 32;
 
 /// State stored in a cookie while the user is at the identity provider.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Kept {
+struct SignOnCookie {
     client_nonce: String,
     /// Redirect target after sign-in, or empty for the default.
     next: String,
 }
 
-impl Kept {
+impl SignOnCookie {
     /// Uses `SameSite=Lax` because the callback is a cross-site navigation. The cookie is scoped to the callback path.
-    fn cookie(&self, life_seconds: u32, is_secure: bool) -> Zeroizing<String> {
+    fn cookie(&self, max_age_seconds: u32, is_secure: bool) -> Zeroizing<String> {
         let (nonce, next) = (&self.client_nonce, utf8_percent_encode(&self.next, NON_ALPHANUMERIC));
         let secure = if is_secure { "; Secure" } else { "" };
         Zeroizing::new(format!(
-            "{COOKIE}={nonce}.{next}; HttpOnly; SameSite=Lax; Path={CALLBACK}; Max-Age={life_seconds}{secure}"
+            "{COOKIE}={nonce}.{next}; HttpOnly; SameSite=Lax; Path={CALLBACK}; Max-Age={max_age_seconds}{secure}"
         ))
     }
 
-    fn parse(cookie: &[u8]) -> Option<Kept> {
+    fn parse(cookie: &[u8]) -> Option<SignOnCookie> {
         let (nonce, next) = std::str::from_utf8(cookie).ok()?.split_once('.')?;
         let next = percent_decode_str(next).decode_utf8().ok()?;
-        let kept = Kept { client_nonce: nonce.to_owned(), next: own_page(&next).to_owned() };
-        Some(kept).filter(|kept| !kept.client_nonce.is_empty())
+        let state =
+            SignOnCookie { client_nonce: nonce.to_owned(), next: safe_redirect_path(&next).to_owned() };
+        Some(state).filter(|state| !state.client_nonce.is_empty())
     }
 }
 
-pub(crate) async fn lead_there(page: &Page, call: &mut Call) -> Answered {
+pub(crate) async fn start(page: &Page, call: &mut Call) -> HandlerResult {
     if !call.names_own_host() {
-        let message = "this isn't one of the vault's own host names: list it in VAULT_ALLOWED_HOSTS";
+        let message = "host name is not allowed: add it to VAULT_ALLOWED_HOSTS";
         return Err(AppError::Denied { message }.into());
     }
     let next = call.query(["next"]).map(|[next]| next.unwrap_or_default()).unwrap_or_default();
-    let next = own_page(&next).to_owned();
-    let way = page.logins.for_single_sign_on(call.host(), CALLBACK)?.ok_or(RequestError::NoSuchPath)?;
+    let next = safe_redirect_path(&next).to_owned();
+    let method = page.logins.for_single_sign_on(call.host(), CALLBACK)?.ok_or(RequestError::NoSuchPath)?;
     let mut nonce = [0; CLIENT_NONCE_BYTES];
     page.entropy.fill(&mut nonce);
-    let kept = Kept { client_nonce: URL_SAFE_NO_PAD.encode(nonce), next };
-    let asked = SignOn { role: "", redirect_uri: &way.redirect_uri, client_nonce: &kept.client_nonce };
-    match page.logins.begin_sign_on(&way.mounted, asked).await {
+    let state = SignOnCookie { client_nonce: URL_SAFE_NO_PAD.encode(nonce), next };
+    let request = SignOn { role: "", redirect_uri: &method.redirect_uri, client_nonce: &state.client_nonce };
+    match page.logins.begin_sign_on(&method.mounted, request).await {
         Ok(address) => {
-            let mut response = answer::see(&address)?;
-            let cookie = kept.cookie(COOKIE_LIFE_SECONDS, page.is_secure(&call.headers));
-            answer::set_cookie(&mut response, &cookie)?;
+            let mut response = response::redirect(&address)?;
+            let cookie = state.cookie(COOKIE_MAX_AGE_SECONDS, page.is_secure(&call.headers));
+            response::set_cookie(&mut response, &cookie)?;
             Ok(response)
         }
-        Err(error) => refuse(page, error, &kept.next, call),
+        Err(error) => render_login_error(page, error, &state.next, call),
     }
 }
 
-pub(crate) async fn come_back(page: &Page, call: &mut Call) -> Answered {
-    let kept = cookie(&call.headers, COOKIE).and_then(Kept::parse).unwrap_or_default();
-    let mut response = match page.finish(&kept, call).await {
-        Ok(made) => {
+pub(crate) async fn callback(page: &Page, call: &mut Call) -> HandlerResult {
+    let state = cookie(&call.headers, COOKIE).and_then(SignOnCookie::parse).unwrap_or_default();
+    let mut response = match page.finish(&state, call).await {
+        Ok(issued) => {
             // An HTTP redirect would still count as cross-site and omit the session cookie, so redirect from a page.
-            let onward = Onward { address: first_page(&kept.next).to_owned() };
-            let mut response = screen(StatusCode::OK, &onward, Extent::Page)?;
-            page.give_session(&mut response, &made, call)?;
+            let redirect = ClientRedirect { address: landing_page(&state.next).to_owned() };
+            let mut response = render_view(StatusCode::OK, &redirect, RenderMode::Page)?;
+            page.set_session_cookie(&mut response, &issued, call)?;
             response
         }
-        Err(error) => refuse(page, error, &kept.next, call)?,
+        Err(error) => render_login_error(page, error, &state.next, call)?,
     };
-    answer::set_cookie(&mut response, &Kept::default().cookie(0, page.is_secure(&call.headers)))?;
+    response::set_cookie(&mut response, &SignOnCookie::default().cookie(0, page.is_secure(&call.headers)))?;
     Ok(response)
 }
 
 impl Page {
-    async fn finish(&self, kept: &Kept, call: &mut Call) -> Result<MadeToken, LoginError> {
-        let brought = Form::parse(call.raw_query())?;
-        if let Some(error) = brought.button("error") {
-            return Err(LoginError::UnknownRole(told_by_issuer(error)));
+    async fn finish(&self, state: &SignOnCookie, call: &mut Call) -> Result<MadeToken, LoginError> {
+        let params = Form::parse(call.raw_query())?;
+        if let Some(error) = params.button("error") {
+            return Err(LoginError::UnknownRole(provider_error_message(error)));
         }
-        // Without what the browser that began was given, somebody could be signed in as somebody else.
-        let way = self.logins.for_single_sign_on(call.host(), CALLBACK)?;
-        let way = way.filter(|_| !kept.client_nonce.is_empty() && call.names_own_host());
-        let way =
-            way.ok_or(LoginError::UnknownRole("this browser didn't begin to sign in here: begin anew"))?;
-        let path = format!("auth/{}/oidc/callback", way.mounted.name());
+        // Require the nonce cookie to prevent login CSRF.
+        let method = self.logins.for_single_sign_on(call.host(), CALLBACK)?;
+        let method = method.filter(|_| !state.client_nonce.is_empty() && call.names_own_host());
+        let method = method.ok_or(LoginError::UnknownRole(
+            "no sign-in is in progress for this browser and host: start again",
+        ))?;
+        let path = format!("auth/{}/oidc/callback", method.mounted.name());
         let origin = Origin { path: &path, client: call.client, session_max: Some(SESSION_MAX) };
         let signed_on = SignedOn {
-            state: brought.text("state"),
-            code: Zeroizing::new(brought.text("code").to_owned()),
-            issuer: brought.button("iss"),
-            client_nonce: &kept.client_nonce,
+            state: params.text("state"),
+            code: Zeroizing::new(params.text("code").to_owned()),
+            issuer: params.button("iss"),
+            client_nonce: &state.client_nonce,
         };
-        self.logins.finish_sign_on(&way.mounted, signed_on, origin, &mut call.audit).await
+        self.logins.finish_sign_on(&method.mounted, signed_on, origin, &mut call.audit).await
     }
 }
 
 /// Maps the provider's error code to a fixed message. The query string is untrusted and must not be echoed.
-fn told_by_issuer(error: &str) -> &'static str {
+fn provider_error_message(error: &str) -> &'static str {
     match error {
-        "access_denied" => "you didn't sign in, or whoever knows you doesn't let you sign in here",
-        "temporarily_unavailable" => "nobody can be signed in now: try again in a minute",
-        _ => "you couldn't be signed in: ask whoever looks after this vault",
+        "access_denied" => "sign-in was cancelled or denied by the identity provider",
+        "temporarily_unavailable" => {
+            "the identity provider is temporarily unavailable: try again in a minute"
+        }
+        _ => "the identity provider returned an error: contact your administrator",
     }
 }
 
-fn refuse(page: &Page, error: LoginError, next: &str, call: &Call) -> Answered {
+fn render_login_error(page: &Page, error: LoginError, next: &str, call: &Call) -> HandlerResult {
     if let LoginError::App(error) = error {
         return Err(error.into());
     }
     let problem = SignInProblem::SingleSignOn { reason: sentence(&error.to_string()) };
-    screen(StatusCode::UNAUTHORIZED, &page.sign_in(call.host(), next, Some(problem)), Extent::Page)
+    render_view(StatusCode::UNAUTHORIZED, &page.sign_in(call.host(), next, Some(problem)), RenderMode::Page)
 }
 
 #[cfg(test)]
@@ -138,19 +142,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_browser_keeps_comes_back_and_leads_nowhere_else() {
-        let kept = |next: &str| Kept { client_nonce: "a-_Z".to_owned(), next: next.to_owned() };
-        let returned = |kept: &Kept| {
-            let cookie = kept.cookie(1, true);
+    fn cookie_round_trips_and_drops_external_redirect() {
+        let state = |next: &str| SignOnCookie { client_nonce: "a-_Z".to_owned(), next: next.to_owned() };
+        let returned = |state: &SignOnCookie| {
+            let cookie = state.cookie(1, true);
             let value = cookie.strip_prefix("vault_sign_on=").unwrap().split(';').next().unwrap();
-            Kept::parse(value.as_bytes())
+            SignOnCookie::parse(value.as_bytes())
         };
         for next in ["", "/ui/audit?actor=a;b&x=%20"] {
-            assert_eq!(returned(&kept(next)), Some(kept(next)));
+            assert_eq!(returned(&state(next)), Some(state(next)));
         }
-        assert_eq!(returned(&kept("https://attacker.example/ui/")), Some(kept("")));
-        assert_eq!(returned(&Kept::default()), None);
-        let cookie = kept("").cookie(600, true);
+        assert_eq!(returned(&state("https://attacker.example/ui/")), Some(state("")));
+        assert_eq!(returned(&SignOnCookie::default()), None);
+        let cookie = state("").cookie(600, true);
         assert!(cookie.ends_with("; HttpOnly; SameSite=Lax; Path=/ui/signed-in; Max-Age=600; Secure"));
     }
 }

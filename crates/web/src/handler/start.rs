@@ -2,17 +2,17 @@
 
 use hyperion_vault_pipeline::{Call, RequestError};
 
-use crate::answer;
 use crate::asset;
-use crate::failure::Answered;
+use crate::failure::HandlerResult;
 use crate::frontend::Page;
+use crate::response;
 
 /// Redirects to the secret list if a session cookie is present, or to sign-in. The target validates the session.
-pub(crate) async fn lead_on(_: &Page, call: &mut Call) -> Answered {
-    answer::see(if call.has_token() { "/ui/secrets/" } else { "/ui/sign-in" })
+pub(crate) async fn redirect_home(_: &Page, call: &mut Call) -> HandlerResult {
+    response::redirect(if call.has_token() { "/ui/secrets/" } else { "/ui/sign-in" })
 }
 
-pub(crate) async fn asset(_: &Page, call: &mut Call) -> Answered {
+pub(crate) async fn asset(_: &Page, call: &mut Call) -> HandlerResult {
     let found = asset::find(&format!("/ui/assets/{}", call.parameter)).ok_or(RequestError::NoSuchPath)?;
-    Ok(answer::asset(found))
+    Ok(response::asset(found))
 }

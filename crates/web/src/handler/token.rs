@@ -10,99 +10,99 @@ use hyperion_vault_core::time::Seconds;
 use hyperion_vault_pipeline::Call;
 use zeroize::Zeroizing;
 
-use crate::answer::{extent, screen};
-use crate::failure::{Answered, Failure, sentence};
+use crate::failure::{HandlerError, HandlerResult, sentence};
 use crate::form::Form;
 use crate::frontend::Page;
-use crate::session::Visitor;
+use crate::response::{render_mode, render_view};
+use crate::session::User;
 use crate::view::{Field, IssueToken, IssuedToken, Plaintext};
 
 /// Default lifetime, so that a non-expiring token requires an explicit choice.
-const LIFE: Seconds = Seconds::new(90 * 86_400);
+const DEFAULT_LIFETIME: Seconds = Seconds::new(90 * 86_400);
 
-pub(crate) async fn ask(page: &Page, call: &mut Call) -> Answered {
-    let visitor = page.visitor(call)?;
-    screen(StatusCode::OK, &blank(page, &visitor, call)?, extent(&call.headers))
+pub(crate) async fn show_form(page: &Page, call: &mut Call) -> HandlerResult {
+    let user = page.authenticate(call)?;
+    render_view(StatusCode::OK, &blank(page, &user, call)?, render_mode(&call.headers))
 }
 
-pub(crate) async fn issue(page: &Page, call: &mut Call) -> Answered {
-    let visitor = page.visitor(call)?;
-    let form = visitor.form(call).await?;
+pub(crate) async fn issue(page: &Page, call: &mut Call) -> HandlerResult {
+    let user = page.authenticate(call)?;
+    let form = user.form(call).await?;
     let mut issue = IssueToken {
         name: Field::new(form.text("name").trim()),
         role: Field::new(form.text("role")),
-        life: form.seconds("life"),
+        lifetime: form.seconds("life"),
         from: Field::new(form.text("from").trim()),
-        ..blank(page, &visitor, call)?
+        ..blank(page, &user, call)?
     };
     let name = match TokenName::parse(&issue.name.value) {
         Ok(name) => name,
         Err(error) => {
-            issue.name.error = Some(sentence(&format!("a name {error}")));
-            return screen(StatusCode::BAD_REQUEST, &issue, extent(&call.headers));
+            issue.name.error = Some(sentence(&format!("name {error}")));
+            return render_view(StatusCode::BAD_REQUEST, &issue, render_mode(&call.headers));
         }
     };
     call.audit.about(name.as_str());
-    if let Some(reason) = wrong_address(&issue.from.value) {
+    if let Some(reason) = address_error(&issue.from.value) {
         issue.from.error = Some(reason);
-        return screen(StatusCode::BAD_REQUEST, &issue, extent(&call.headers));
+        return render_view(StatusCode::BAD_REQUEST, &issue, render_mode(&call.headers));
     }
-    match issued(page, &visitor, name, &form, call).await {
+    match issue_token(page, &user, name, &form, call).await {
         Ok(issued) => {
             issue.issued = Some(issued);
-            screen(StatusCode::OK, &issue, extent(&call.headers))
+            render_view(StatusCode::OK, &issue, render_mode(&call.headers))
         }
         Err(failure) => {
-            issue.problem = Some(failure.correctable()?);
-            screen(StatusCode::BAD_REQUEST, &issue, extent(&call.headers))
+            issue.problem = Some(failure.into_form_message()?);
+            render_view(StatusCode::BAD_REQUEST, &issue, render_mode(&call.headers))
         }
     }
 }
 
 /// Splits a list of addresses on commas and whitespace.
-fn addresses(typed: &str) -> impl Iterator<Item = &str> {
-    typed.split([',', ' ', '\n', '\t']).filter(|range| !range.is_empty())
+fn addresses(input: &str) -> impl Iterator<Item = &str> {
+    input.split([',', ' ', '\n', '\t']).filter(|range| !range.is_empty())
 }
 
 /// Validates the address list. Unlike the API's error, the message does not refer to JSON fields.
-fn wrong_address(typed: &str) -> Option<String> {
-    if addresses(typed).count() > TOKEN_ALLOWED_IPS_MAX {
-        return Some(format!("At most {TOKEN_ALLOWED_IPS_MAX} addresses and networks."));
+fn address_error(input: &str) -> Option<String> {
+    if addresses(input).count() > TOKEN_ALLOWED_IPS_MAX {
+        return Some(format!("Enter at most {TOKEN_ALLOWED_IPS_MAX} addresses or networks."));
     }
-    let wrong = addresses(typed).find(|range| Allowlist::parse(range).is_err())?;
-    Some(format!("“{wrong}” is neither an address nor a network such as 10.4.0.0/16."))
+    let invalid = addresses(input).find(|range| Allowlist::parse(range).is_err())?;
+    Some(format!("“{invalid}” is not an IP address or a CIDR range such as 10.4.0.0/16."))
 }
 
-async fn issued(
+async fn issue_token(
     page: &Page,
-    visitor: &Visitor,
+    user: &User,
     name: TokenName,
     form: &Form,
     call: &mut Call,
-) -> Result<IssuedToken, Failure> {
-    let permit = visitor.admin()?;
+) -> Result<IssuedToken, HandlerError> {
+    let permit = user.admin()?;
     let role = RoleName::parse(form.text("role"));
     let role = role.map_err(|_| AppError::Invalid("choose a role".to_owned()))?;
     let from: Vec<String> = addresses(form.text("from")).map(str::to_owned).collect();
-    let life = Some(form.seconds("life")).filter(|life| *life > Seconds::ZERO);
-    let new = NewToken::parse(name.clone(), role, life, Some(from).filter(|from| !from.is_empty()))?;
+    let lifetime = Some(form.seconds("life")).filter(|lifetime| *lifetime > Seconds::ZERO);
+    let new = NewToken::parse(name.clone(), role, lifetime, Some(from).filter(|from| !from.is_empty()))?;
     let token = page.tokens.issue(permit, new, &mut call.audit).await?;
     let token = Plaintext::new(Zeroizing::new(token.as_bytes().to_vec()));
     Ok(IssuedToken { name: name.to_string(), token })
 }
 
-fn blank(page: &Page, visitor: &Visitor, call: &Call) -> Result<IssueToken, Failure> {
-    let roles = page.roles.list(visitor.admin()?)?;
+fn blank(page: &Page, user: &User, call: &Call) -> Result<IssueToken, HandlerError> {
+    let roles = page.roles.list(user.admin()?)?;
     let roles: Vec<String> = roles.iter().map(|role| role.name.to_string()).collect();
     // Never preselect the `admin` role.
     let first = roles.iter().find(|name| *name != "admin").cloned().unwrap_or_default();
     Ok(IssueToken {
-        frame: visitor.frame(call),
+        frame: user.frame(call),
         problem: None,
         name: Field::default(),
         role: Field::new(first),
         roles,
-        life: LIFE,
+        lifetime: DEFAULT_LIFETIME,
         from: Field::default(),
         issued: None,
     })
@@ -113,9 +113,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wrong_address_is_named_as_it_was_typed() {
-        assert_eq!(wrong_address("10.0.0.0/8, ::1\t10.9.0.3"), None);
-        let said = wrong_address("10.0.0.0/8 office").unwrap_or_default();
-        assert_eq!(said, "“office” is neither an address nor a network such as 10.4.0.0/16.");
+    fn error_quotes_invalid_address() {
+        assert_eq!(address_error("10.0.0.0/8, ::1\t10.9.0.3"), None);
+        let message = address_error("10.0.0.0/8 office").unwrap_or_default();
+        assert_eq!(message, "“office” is not an IP address or a CIDR range such as 10.4.0.0/16.");
     }
 }

@@ -7,10 +7,10 @@ use hyperion_vault_core::policy::Operation;
 use hyperion_vault_core::time::Timestamp;
 
 use super::Frame;
-use super::audit::query_of;
+use super::audit::query_string;
 use super::frame::{self, Framed, Section};
 use crate::filters;
-use crate::html::{Extent, Html, RenderError, Screen};
+use crate::html::{Html, RenderError, RenderMode, View};
 
 /// `GET /ui/access?show=<people|machines|roles|policies|tokens|logins>`. `who`, `action` and `path` run an access
 /// check, and `after` paginates.
@@ -20,8 +20,8 @@ use crate::html::{Extent, Html, RenderError, Screen};
 #[template(path = "access.html", blocks = ["part"])]
 pub struct Access {
     pub frame: Frame,
-    pub question: Question,
-    pub answer: Option<Answer>,
+    pub check: AccessCheck,
+    pub result: Option<AccessResult>,
     pub listing: Listing,
     pub counts: ListingCounts,
     pub after: Option<String>,
@@ -29,13 +29,13 @@ pub struct Access {
 
 /// Input of the access check.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Question {
+pub struct AccessCheck {
     /// Name of a role, token or policy.
-    pub who: String,
+    pub subject: String,
     pub action: String,
     pub path: String,
     /// Autocomplete suggestions for `who`.
-    pub known: Vec<String>,
+    pub subjects: Vec<String>,
 }
 
 /// The choices of the access check, by their name in the query.
@@ -54,7 +54,7 @@ const ACTIONS: [(&str, Operation); 12] = [
     ("update-metadata", Operation::UpdateMetadata),
 ];
 
-impl Question {
+impl AccessCheck {
     /// The selected operation. The form selects `read` if the query names none of the choices.
     pub(crate) fn operation(&self) -> Operation {
         ACTIONS
@@ -66,7 +66,7 @@ impl Question {
 
 /// The decision of an access check and the reasons for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Answer {
+pub struct AccessResult {
     pub decision: Decision,
     /// In evaluation order.
     pub reasons: Vec<Reason>,
@@ -80,14 +80,14 @@ pub enum Decision {
     NotGranted,
     AddressNotAllowed,
     /// No role, token or policy has this name.
-    NobodyKnown,
+    UnknownSubject,
 }
 
 /// One factor in an access decision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reason {
     /// Reads do not require a token.
-    Anybody,
+    Tokenless,
     Addresses {
         are_allowed: bool,
         ranges: String,
@@ -136,7 +136,7 @@ pub struct ListingCounts {
 pub struct Person {
     pub name: String,
     /// The auth method, with the group or username.
-    pub signs_in_by: String,
+    pub auth_method: String,
     pub roles: Vec<String>,
     pub last_at: Option<Timestamp>,
 }
@@ -168,7 +168,7 @@ pub struct TokenRow {
     pub name: String,
     pub role: String,
     pub used_at: Option<Timestamp>,
-    pub ends_at: Option<Timestamp>,
+    pub expires_at: Option<Timestamp>,
     /// Allowed IP ranges. Empty means unrestricted.
     pub from: Vec<String>,
     pub may_revoke: bool,
@@ -185,14 +185,14 @@ pub struct LoginRow {
     pub roles: Vec<String>,
     pub policies: Vec<String>,
     /// The path that created the token, such as `auth/github/login`.
-    pub made_by: String,
-    pub made_at: Timestamp,
-    pub ends_at: Option<Timestamp>,
+    pub creation_path: String,
+    pub created_at: Timestamp,
+    pub expires_at: Option<Timestamp>,
 }
 
 struct Tab {
     code: &'static str,
-    word: &'static str,
+    label: &'static str,
     count: u64,
     is_current: bool,
 }
@@ -216,7 +216,7 @@ impl Access {
     /// Returns the non-empty tabs, plus the current tab and Tokens.
     fn tabs(&self) -> Vec<Tab> {
         let ListingCounts { people, machines, roles, policies, tokens, logins } = self.counts;
-        let current = self.shown();
+        let current = self.current_tab();
         let tabs = [
             ("people", "People", people),
             ("machines", "Machines", machines),
@@ -225,11 +225,11 @@ impl Access {
             ("tokens", "Tokens", tokens),
             ("logins", "Logins", logins),
         ];
-        let tabs = tabs.map(|(code, word, count)| Tab { code, word, count, is_current: code == current });
+        let tabs = tabs.map(|(code, label, count)| Tab { code, label, count, is_current: code == current });
         tabs.into_iter().filter(|tab| tab.count > 0 || tab.is_current || tab.code == "tokens").collect()
     }
 
-    fn shown(&self) -> &'static str {
+    fn current_tab(&self) -> &'static str {
         match self.listing {
             Listing::People(_) => "people",
             Listing::Machines(_) => "machines",
@@ -240,8 +240,8 @@ impl Access {
         }
     }
 
-    fn address_of_more(&self, after: &str) -> String {
-        query_of(&[("show", self.shown()), ("after", after)])
+    fn next_page_url(&self, after: &str) -> String {
+        query_string(&[("show", self.current_tab()), ("after", after)])
     }
 }
 
@@ -253,8 +253,8 @@ impl Framed for Access {
     }
 }
 
-impl Screen for Access {
-    fn render(&self, extent: Extent) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), extent)
+impl View for Access {
+    fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
+        frame::render(self, self.as_part(), render_mode)
     }
 }

@@ -5,7 +5,7 @@ use hyperion_vault_core::time::Timestamp;
 
 use super::Frame;
 use crate::filters;
-use crate::html::{self, Extent, Html, RenderError, Screen};
+use crate::html::{self, Html, RenderError, RenderMode, View};
 
 /// `GET /ui/attention`, polled by the Health page every 30 seconds. Polling does not extend the session.
 #[derive(Template)]
@@ -13,34 +13,34 @@ use crate::html::{self, Extent, Html, RenderError, Screen};
 pub struct Attention {
     pub frame: Frame,
     /// Failures come before warnings.
-    pub concerns: Vec<Concern>,
+    pub alerts: Vec<Alert>,
     pub may_back_up: bool,
 }
 
 /// A condition that needs an operator's attention.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Concern {
-    RotationFails {
+pub enum Alert {
+    RotationFailing {
         secret: String,
         reason: String,
         since: Timestamp,
         next_attempt_at: Timestamp,
     },
-    TokenEnds {
+    TokenExpiring {
         token: String,
         at: Timestamp,
         used_at: Option<Timestamp>,
     },
-    NodeSilent {
+    NodeUnreachable {
         node: u64,
         address: String,
         since: Timestamp,
     },
     /// The cluster cannot lose another voter and still have a quorum.
-    NoneToSpare,
+    QuorumAtRisk,
     /// Policies exist, but the native API serves reads without a token.
     TokenlessReads,
-    ClockOff {
+    ClockSkew {
         node: u64,
         skew_ms: i64,
     },
@@ -48,7 +48,7 @@ pub enum Concern {
     NotReady {
         reason: String,
     },
-    BackupOld {
+    BackupStale {
         last_at: Option<Timestamp>,
     },
     AuditBroken {
@@ -56,16 +56,16 @@ pub enum Concern {
     },
 }
 
-impl Concern {
+impl Alert {
     /// Whether this is a failure rather than a warning.
-    pub(super) fn fails(&self) -> bool {
+    pub(super) fn is_failing(&self) -> bool {
         !matches!(
             self,
-            Concern::TokenEnds { .. }
-                | Concern::NoneToSpare
-                | Concern::TokenlessReads
-                | Concern::ClockOff { .. }
-                | Concern::BackupOld { .. }
+            Alert::TokenExpiring { .. }
+                | Alert::QuorumAtRisk
+                | Alert::TokenlessReads
+                | Alert::ClockSkew { .. }
+                | Alert::BackupStale { .. }
         )
     }
 }
@@ -73,19 +73,19 @@ impl Concern {
 pub(super) fn heading(count: usize) -> String {
     match count {
         0 => "Nothing needs attention".to_owned(),
-        1 => "1 thing needs attention".to_owned(),
-        many => format!("{many} things need attention"),
+        1 => "1 issue needs attention".to_owned(),
+        many => format!("{many} issues need attention"),
     }
 }
 
 impl Attention {
     fn heading(&self) -> String {
-        heading(self.concerns.len())
+        heading(self.alerts.len())
     }
 }
 
-impl Screen for Attention {
-    fn render(&self, _: Extent) -> Result<Html, RenderError> {
+impl View for Attention {
+    fn render(&self, _: RenderMode) -> Result<Html, RenderError> {
         html::html(self)
     }
 }

@@ -8,8 +8,8 @@ use hyperion_vault_core::time::Timestamp;
 
 use super::Frame;
 use super::frame::{self, Framed, Section};
-use crate::html::{Extent, Html, RenderError, Screen};
-use crate::{filters, words};
+use crate::html::{Html, RenderError, RenderMode, View};
+use crate::{display, filters};
 
 /// `GET /ui/audit`, with the fields of [`AuditFilter`] and `before` as query parameters. `GET /ui/audit.jsonl` accepts
 /// the same parameters and returns a download.
@@ -17,7 +17,7 @@ use crate::{filters, words};
 #[template(path = "audit.html", blocks = ["part"])]
 pub struct Audit {
     pub frame: Frame,
-    pub proof: Proof,
+    pub integrity: Integrity,
     pub trails: Vec<Trail>,
     pub filter: AuditFilter,
     /// Sorted newest first.
@@ -30,7 +30,7 @@ pub struct Audit {
 
 /// Integrity status of the audit trail.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Proof {
+pub enum Integrity {
     /// The hash of record `up_to` is replicated, so tampering with this node's copy is detectable.
     Anchored { up_to: u64, at: Timestamp },
     /// Records of that node are missing or were altered.
@@ -68,7 +68,7 @@ pub struct AuditFilter {
 impl AuditFilter {
     /// Query values and their labels.
     pub const ACTIONS: [(&'static str, &'static str); 7] = [
-        ("", "anything"),
+        ("", "any"),
         ("read", "read"),
         ("change", "change"),
         ("rotate", "rotate"),
@@ -77,7 +77,7 @@ impl AuditFilter {
         ("admin", "administration"),
     ];
     pub const OUTCOMES: [(&'static str, &'static str); 4] =
-        [("", "in any way"), ("done", "done"), ("refused", "refused"), ("failed", "failed")];
+        [("", "any"), ("done", "succeeded"), ("refused", "rejected"), ("failed", "failed")];
     pub const SPANS: [(&'static str, &'static str); 5] = [
         ("", "the beginning"),
         ("hour", "an hour ago"),
@@ -88,7 +88,7 @@ impl AuditFilter {
 
     fn address(&self, before: &str) -> String {
         let AuditFilter { name, actor, action, outcome, since } = self;
-        query_of(&[
+        query_string(&[
             ("name", name),
             ("actor", actor),
             ("action", action),
@@ -109,15 +109,15 @@ pub struct AuditRecord {
     pub at: Timestamp,
     pub actor: String,
     pub action: String,
-    pub about: About,
-    pub ended: Ended,
+    pub about: AuditResource,
+    pub outcome: AuditOutcome,
     /// The client's IP address, or empty for background operations.
     pub from: String,
 }
 
 /// The resource that an audit record refers to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum About {
+pub enum AuditResource {
     Nothing,
     Secret {
         name: String,
@@ -130,46 +130,46 @@ pub enum About {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Ended {
-    Done,
-    Refused { reason: String },
+pub enum AuditOutcome {
+    Succeeded,
+    Rejected { reason: String },
     Failed { reason: String },
 }
 
 impl AuditRecord {
     fn author(&self) -> &str {
-        words::actor(&self.actor)
+        display::actor(&self.actor)
     }
 
-    fn deed(&self) -> String {
-        words::action(&self.action)
+    fn action_label(&self) -> String {
+        display::action(&self.action)
     }
 
     fn time(&self) -> String {
-        words::clock(self.at).to_string()
+        display::clock(self.at).to_string()
     }
 }
 
 impl Audit {
     /// Returns a date heading if `record` is from a different day than the previous row.
     fn new_day(&self, index: &usize, record: &AuditRecord) -> Option<String> {
-        let day = words::day_name(record.at, self.frame.now);
+        let day = display::day_name(record.at, self.frame.now);
         let before = index.checked_sub(1).and_then(|before| self.records.get(before));
-        before.is_some_and(|before| words::day_name(before.at, self.frame.now) != day).then_some(day)
+        before.is_some_and(|before| display::day_name(before.at, self.frame.now) != day).then_some(day)
     }
 
     fn is_broken(&self) -> bool {
-        matches!(self.proof, Proof::Broken { .. })
+        matches!(self.integrity, Integrity::Broken { .. })
     }
 
-    fn address_of_older(&self, before: &str) -> String {
+    fn older_records_url(&self, before: &str) -> String {
         self.filter.address(before)
     }
 
     fn first_day(&self) -> String {
         self.records
             .first()
-            .map_or_else(|| "today".to_owned(), |first| words::day_name(first.at, self.frame.now))
+            .map_or_else(|| "today".to_owned(), |first| display::day_name(first.at, self.frame.now))
     }
 }
 
@@ -181,14 +181,14 @@ impl Framed for Audit {
     }
 }
 
-impl Screen for Audit {
-    fn render(&self, extent: Extent) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), extent)
+impl View for Audit {
+    fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
+        frame::render(self, self.as_part(), render_mode)
     }
 }
 
 /// Builds a query string from the non-empty parameters. Returns `?` if there are none.
-pub(super) fn query_of(parameters: &[(&str, &str)]) -> String {
+pub(super) fn query_string(parameters: &[(&str, &str)]) -> String {
     let mut query = String::from("?");
     for (name, value) in parameters.iter().filter(|(_, value)| !value.is_empty()) {
         if !query.ends_with('?') {
@@ -213,8 +213,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_query_holds_what_is_asked_for_and_no_more() {
-        assert_eq!(query_of(&[("a", ""), ("b", "x/ü&="), ("c", "1")]), "?b=x/%C3%BC%26%3D&c=1");
-        assert_eq!(query_of(&[("a", "")]), "?");
+    fn query_string_omits_empty_parameters() {
+        assert_eq!(query_string(&[("a", ""), ("b", "x/ü&="), ("c", "1")]), "?b=x/%C3%BC%26%3D&c=1");
+        assert_eq!(query_string(&[("a", "")]), "?");
     }
 }

@@ -4,16 +4,15 @@ use std::borrow::Cow;
 
 use askama::Template;
 
-use super::audit::query_of;
+use super::audit::query_string;
 use super::frame::{self, Framed, Section};
 use super::{Field, Frame};
-use crate::html::{Extent, Html, RenderError, Screen};
-use crate::{filters, words};
+use crate::html::{Html, RenderError, RenderMode, View};
+use crate::{display, filters};
 
 /// `GET /ui/compare?left=&right=`, with `show` and `after`.
 ///
-/// Sends to the same address `copy_over=<name within the folder>`: from the left to the right, done at once, with the
-/// way back in a toast.
+/// Posting `copy_over=<relative name>` to the same URL copies a secret from the left folder to the right.
 #[derive(Template)]
 #[template(path = "compare.html", blocks = ["part"])]
 pub struct Compare {
@@ -28,13 +27,13 @@ pub struct Compare {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Comparison {
-    pub shown: ComparedFilter,
+    pub shown: ComparisonFilter,
     pub only_left: u64,
     pub only_right: u64,
     pub different: u64,
     pub same: u64,
     /// Entries missing on one side come first.
-    pub rows: Vec<ComparedRow>,
+    pub rows: Vec<ComparisonRow>,
     pub after: Option<String>,
     /// Whether the user may create secrets in the right-hand folder.
     pub may_copy: bool,
@@ -42,7 +41,7 @@ pub struct Comparison {
 
 /// The row filter selected by `?show=`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ComparedFilter {
+pub enum ComparisonFilter {
     /// Missing or different entries.
     Unequal,
     OnlyLeft,
@@ -50,33 +49,33 @@ pub enum ComparedFilter {
     Same,
 }
 
-impl ComparedFilter {
+impl ComparisonFilter {
     /// Each filter and its query value.
-    pub const ALL: [(ComparedFilter, &'static str); 4] = [
-        (ComparedFilter::Unequal, ""),
-        (ComparedFilter::OnlyLeft, "left"),
-        (ComparedFilter::OnlyRight, "right"),
-        (ComparedFilter::Same, "same"),
+    pub const ALL: [(ComparisonFilter, &'static str); 4] = [
+        (ComparisonFilter::Unequal, ""),
+        (ComparisonFilter::OnlyLeft, "left"),
+        (ComparisonFilter::OnlyRight, "right"),
+        (ComparisonFilter::Same, "same"),
     ];
 
     #[must_use]
-    pub fn parse(text: &str) -> Option<ComparedFilter> {
-        ComparedFilter::ALL.iter().find(|(_, code)| *code == text).map(|(filter, _)| *filter)
+    pub fn parse(text: &str) -> Option<ComparisonFilter> {
+        ComparisonFilter::ALL.iter().find(|(_, code)| *code == text).map(|(filter, _)| *filter)
     }
 }
 
 /// A secret or key that exists on at least one side.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ComparedRow {
+pub struct ComparisonRow {
     /// Relative to the folder. Empty when comparing two secrets.
     pub name: String,
     /// The compared key, or empty if the row covers the whole secret.
     pub key: String,
-    pub compared: Compared,
+    pub compared: DiffStatus,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Compared {
+pub enum DiffStatus {
     OnlyLeft,
     OnlyRight,
     Different,
@@ -85,11 +84,11 @@ pub enum Compared {
 
 impl Comparison {
     fn is_unequal(&self) -> bool {
-        self.shown == ComparedFilter::Unequal
+        self.shown == ComparisonFilter::Unequal
     }
 }
 
-impl ComparedRow {
+impl ComparisonRow {
     fn label(&self) -> Cow<'_, str> {
         match (self.name.as_str(), self.key.as_str()) {
             ("", "") => "value".into(),
@@ -101,25 +100,25 @@ impl ComparedRow {
 
     /// Only whole secrets can be copied, not individual keys.
     fn can_be_copied(&self) -> bool {
-        self.compared == Compared::OnlyLeft && self.key.is_empty()
+        self.compared == DiffStatus::OnlyLeft && self.key.is_empty()
     }
 
-    fn is_at_left(&self) -> bool {
-        self.compared != Compared::OnlyRight
+    fn exists_on_left(&self) -> bool {
+        self.compared != DiffStatus::OnlyRight
     }
 
-    fn is_at_right(&self) -> bool {
-        self.compared != Compared::OnlyLeft
+    fn exists_on_right(&self) -> bool {
+        self.compared != DiffStatus::OnlyLeft
     }
 
     fn is_different(&self) -> bool {
-        self.compared == Compared::Different
+        self.compared == DiffStatus::Different
     }
 }
 
 struct Tab {
     address: String,
-    word: String,
+    label: String,
     count: u64,
     is_current: bool,
 }
@@ -128,29 +127,29 @@ impl Compare {
     /// Returns the column headings: the last path segments, or the full paths if those are equal.
     fn sides(&self) -> (&str, &str) {
         let (left, right) = (self.left.value.as_str(), self.right.value.as_str());
-        let (short_left, short_right) = (words::folder_and_name(left).1, words::folder_and_name(right).1);
+        let (short_left, short_right) = (display::folder_and_name(left).1, display::folder_and_name(right).1);
         if short_left == short_right { (left, right) } else { (short_left, short_right) }
     }
 
     fn tabs(&self, comparison: &Comparison) -> Vec<Tab> {
         let (left, right) = self.sides();
-        let tabs = ComparedFilter::ALL.into_iter().map(|(filter, code)| {
-            let (word, count) = match filter {
-                ComparedFilter::Unequal => (
+        let tabs = ComparisonFilter::ALL.into_iter().map(|(filter, code)| {
+            let (label, count) = match filter {
+                ComparisonFilter::Unequal => (
                     "Missing or different".to_owned(),
                     comparison.only_left + comparison.only_right + comparison.different,
                 ),
-                ComparedFilter::OnlyLeft => (format!("Not in {right}"), comparison.only_left),
-                ComparedFilter::OnlyRight => (format!("Not in {left}"), comparison.only_right),
-                ComparedFilter::Same => ("The same".to_owned(), comparison.same),
+                ComparisonFilter::OnlyLeft => (format!("Not in {right}"), comparison.only_left),
+                ComparisonFilter::OnlyRight => (format!("Not in {left}"), comparison.only_right),
+                ComparisonFilter::Same => ("Identical".to_owned(), comparison.same),
             };
-            Tab { address: self.address(code, ""), word, count, is_current: filter == comparison.shown }
+            Tab { address: self.address(code, ""), label, count, is_current: filter == comparison.shown }
         });
         tabs.collect()
     }
 
     fn address(&self, show: &str, after: &str) -> String {
-        query_of(&[
+        query_string(&[
             ("left", &self.left.value),
             ("right", &self.right.value),
             ("show", show),
@@ -158,19 +157,19 @@ impl Compare {
         ])
     }
 
-    fn address_of_more(&self, comparison: &Comparison, after: &str) -> String {
-        let show = ComparedFilter::ALL.iter().find(|(filter, _)| *filter == comparison.shown);
+    fn next_page_url(&self, comparison: &Comparison, after: &str) -> String {
+        let show = ComparisonFilter::ALL.iter().find(|(filter, _)| *filter == comparison.shown);
         self.address(show.map_or("", |(_, code)| code), after)
     }
 
     /// Returns the full name of the row's secret.
-    fn secret_of(&self, row: &ComparedRow) -> String {
-        let side = if row.is_at_left() { &self.left.value } else { &self.right.value };
+    fn secret_name(&self, row: &ComparisonRow) -> String {
+        let side = if row.exists_on_left() { &self.left.value } else { &self.right.value };
         if row.name.is_empty() { side.clone() } else { format!("{side}/{}", row.name) }
     }
 
-    fn address_swapped(&self) -> String {
-        query_of(&[("left", &self.right.value), ("right", &self.left.value)])
+    fn swapped_url(&self) -> String {
+        query_string(&[("left", &self.right.value), ("right", &self.left.value)])
     }
 }
 
@@ -182,8 +181,8 @@ impl Framed for Compare {
     }
 }
 
-impl Screen for Compare {
-    fn render(&self, extent: Extent) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), extent)
+impl View for Compare {
+    fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
+        frame::render(self, self.as_part(), render_mode)
     }
 }

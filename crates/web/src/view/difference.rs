@@ -1,6 +1,6 @@
 //! The diff between two versions of a secret.
 
-use super::Shown;
+use super::DisplayValue;
 
 pub struct Difference {
     pub from: u64,
@@ -15,20 +15,22 @@ pub struct Difference {
 /// A changed key, or the value of an opaque secret.
 pub struct DifferenceRow {
     pub key: String,
-    pub part: Part,
+    pub change: Change,
 }
 
-pub enum Part {
-    Added(Shown),
-    Removed(Shown),
-    Changed { was: Shown, is: Shown },
+pub enum Change {
+    Added(DisplayValue),
+    Removed(DisplayValue),
+    Changed { old_value: DisplayValue, new_value: DisplayValue },
 }
 
 impl Difference {
     pub(crate) fn is_open(&self) -> bool {
-        self.rows.iter().any(|row| match &row.part {
-            Part::Added(shown) | Part::Removed(shown) => matches!(shown, Shown::Open(_)),
-            Part::Changed { was, is } => matches!((was, is), (Shown::Open(_), _) | (_, Shown::Open(_))),
+        self.rows.iter().any(|row| match &row.change {
+            Change::Added(shown) | Change::Removed(shown) => matches!(shown, DisplayValue::Open(_)),
+            Change::Changed { old_value, new_value } => {
+                matches!((old_value, new_value), (DisplayValue::Open(_), _) | (_, DisplayValue::Open(_)))
+            }
         })
     }
 }

@@ -9,26 +9,28 @@ use super::frame::{self, Framed, Section};
 use super::periods::{self, Period};
 use super::tree::{self, Crumb};
 use super::{Field, Frame, Plaintext};
-use crate::html::{Extent, Html, RenderError, Screen};
-use crate::{filters, words};
+use crate::html::{Html, RenderError, RenderMode, View};
+use crate::{display, filters};
 
 /// `GET /ui/new?in=<folder>`, with `as=<format>`, and `GET /ui/edit/<name>`.
 ///
-/// One form, sent to the same address. It always holds `seen`, `had` once a key of the version that was seen, `name`,
-/// `format`, `description`, `interval`, `versions_max`, `grace`, `length`, `alphabet`, `generate_for`, `generated`, `env`,
-/// and each of
-/// - `value`, `username`, `password` with `value_kept` and so on,
-/// - `pair_key`, `pair_value`, `pair_value_kept`, once a pair and in its order,
+/// The form posts these fields to the same URL:
+/// - `seen` (the version being edited), and one `had` for each key in that version;
+/// - `name`, `format`, `description`, `interval`, `versions_max`, `grace` and `env`;
+/// - `length`, `alphabet`, `generate_for` and `generated` for the generator;
+/// - `value`, `username` and `password`, and one `pair_key` and `pair_value` per pair.
 ///
-/// where `…_kept` isn't empty if the value is the one that [`Entry::Kept`] stands for. The button says what to do, answered
-/// by this screen but for the first: `save`, `change=<label>`, `open=<label>`, `add`, `remove=<number>`, `preview`, `take`,
-/// `generate`, `use`, `leave`. The labels are `value`, `username`, `password`, or the number of a pair, from 0.
+/// Each value has a companion `…_kept` field, which is non-empty for [`Entry::Unchanged`].
+///
+/// The `save` button stores the secret. The others render the form again: `change=<label>`, `open=<label>`, `add`,
+/// `remove=<index>`, `preview`, `take`, `generate`, `use` and `leave`. A label is `value`, `username`, `password` or the
+/// zero-based index of a pair.
 #[derive(Template)]
 #[template(path = "edit.html", blocks = ["part"])]
 pub struct Edit {
     pub frame: Frame,
     /// `None` for a new secret.
-    pub edited: Option<Edited>,
+    pub edited: Option<ExistingSecret>,
     /// Form-level error message.
     pub problem: Option<String>,
     pub name: Field,
@@ -52,7 +54,7 @@ pub struct Edit {
 
 /// The existing secret being edited.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Edited {
+pub struct ExistingSecret {
     pub name: String,
     /// The current version when the editor was opened.
     pub version: u64,
@@ -76,20 +78,20 @@ pub enum Format {
 impl Format {
     /// Each format with its form value and label.
     pub const ALL: [(Format, &'static str, &'static str); 3] = [
-        (Format::One, "opaque", "One value"),
+        (Format::One, "opaque", "Single value"),
         (Format::Login, "userpass", "Login"),
-        (Format::Pairs, "map", "Pairs"),
+        (Format::Pairs, "map", "Key-value"),
     ];
 }
 
 /// A value in the form.
 pub enum Entry {
-    Typed {
+    Input {
         text: Plaintext,
         error: Option<String>,
     },
     /// An unchanged value that is not sent to the browser. `reference` identifies it in the stored version.
-    Kept {
+    Unchanged {
         reference: String,
     },
 }
@@ -97,7 +99,7 @@ pub enum Entry {
 impl Entry {
     #[must_use]
     pub fn blank() -> Entry {
-        Entry::Typed { text: Plaintext::from(String::new()), error: None }
+        Entry::Input { text: Plaintext::from(String::new()), error: None }
     }
 }
 
@@ -116,21 +118,21 @@ impl Pair {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EnvLine {
     pub key: String,
-    pub fate: EnvLineFate,
+    pub effect: ImportEffect,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum EnvLineFate {
+pub enum ImportEffect {
     New,
     /// The line replaces the value of an existing key.
-    Another,
+    Changed,
     Same,
 }
 
 /// State of the random value generator.
 pub struct Generator {
     /// Label of the target field, or `new` for a new pair.
-    pub used_for: String,
+    pub target_field: String,
     pub length: Field,
     pub alphabet: Alphabet,
     pub generated: Option<Generated>,
@@ -165,12 +167,12 @@ impl Edit {
         self.edited.as_ref().map_or_else(Vec::new, |edited| tree::crumbs(&edited.name))
     }
 
-    fn own_name(&self) -> &str {
-        self.edited.as_ref().map_or("", |edited| words::folder_and_name(&edited.name).1)
+    fn base_name(&self) -> &str {
+        self.edited.as_ref().map_or("", |edited| display::folder_and_name(&edited.name).1)
     }
 
     /// Returns the generator's possible targets as field label and display text.
-    fn generated_for(&self) -> Vec<(String, &str)> {
+    fn generator_targets(&self) -> Vec<(String, &str)> {
         match self.format {
             Format::One => vec![("value".to_owned(), "the value")],
             Format::Login => vec![("password".to_owned(), "the password")],
@@ -182,12 +184,12 @@ impl Edit {
         }
     }
 
-    fn holds(&self, format: &Format) -> bool {
+    fn has_format(&self, format: &Format) -> bool {
         self.format == *format
     }
 
     /// Whether to render the fields for `format`. A new secret has all of them, and CSS shows the selected set.
-    fn offers(&self, format: Format) -> bool {
+    fn shows_format(&self, format: Format) -> bool {
         self.edited.is_none() || self.format == format
     }
 
@@ -206,15 +208,15 @@ impl Edit {
     }
 
     /// Counts the `.env` lines that would add or replace a value.
-    fn taken(&self) -> usize {
+    fn import_count(&self) -> usize {
         self.env_lines
             .iter()
-            .filter(|line| matches!(line.fate, EnvLineFate::New | EnvLineFate::Another))
+            .filter(|line| matches!(line.effect, ImportEffect::New | ImportEffect::Changed))
             .count()
     }
 
-    fn graces(&self) -> Vec<Period> {
-        periods::choice(periods::GRACES, self.grace, "no longer")
+    fn grace_periods(&self) -> Vec<Period> {
+        periods::choice(periods::GRACE_PERIODS, self.grace, "none")
     }
 
     fn intervals(&self) -> Vec<Period> {
@@ -226,12 +228,12 @@ impl Framed for Edit {
     const SECTION: Section = Section::Secrets;
 
     fn title(&self) -> Cow<'_, str> {
-        if self.edited.is_some() { format!("Edit {}", self.own_name()).into() } else { "New secret".into() }
+        if self.edited.is_some() { format!("Edit {}", self.base_name()).into() } else { "New secret".into() }
     }
 }
 
-impl Screen for Edit {
-    fn render(&self, extent: Extent) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), extent)
+impl View for Edit {
+    fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
+        frame::render(self, self.as_part(), render_mode)
     }
 }

@@ -14,7 +14,7 @@ impl Field {
     }
 
     #[must_use]
-    pub fn wrong(value: impl Into<String>, error: impl Into<String>) -> Field {
+    pub fn with_error(value: impl Into<String>, error: impl Into<String>) -> Field {
         Field { value: value.into(), error: Some(error.into()) }
     }
 }

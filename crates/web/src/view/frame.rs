@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use askama::Template;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 
-use crate::html::{self, Extent, Html, RenderError};
-use crate::words;
+use crate::display;
+use crate::html::{self, Html, RenderError, RenderMode};
 
 /// Per-request data for the shared layout.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,7 +69,7 @@ pub(crate) enum Section {
 pub(crate) struct Entry {
     pub(crate) address: &'static str,
     pub(crate) icon: &'static str,
-    pub(crate) word: &'static str,
+    pub(crate) label: &'static str,
     pub(crate) is_current: bool,
     pub(crate) attention: u64,
 }
@@ -105,46 +105,46 @@ impl Frame {
             (health.is_some(), Section::Health, "/ui/health", "pulse", "Health"),
         ];
         let allowed = entries.into_iter().filter(|(is_allowed, ..)| *is_allowed);
-        let shown = allowed.map(|(_, own, address, icon, word)| {
+        let shown = allowed.map(|(_, own, address, icon, label)| {
             let attention = if own == Section::Health { health.unwrap_or(0) } else { 0 };
-            Entry { address, icon, word, is_current: own == section, attention }
+            Entry { address, icon, label, is_current: own == section, attention }
         });
         shown.collect()
     }
 
-    pub(crate) fn rights(&self) -> String {
-        if self.identity.is_admin { "may do everything".to_owned() } else { self.identity.roles.join(", ") }
+    pub(crate) fn role_summary(&self) -> String {
+        if self.identity.is_admin { "Administrator".to_owned() } else { self.identity.roles.join(", ") }
     }
 
     pub(crate) fn ago(&self, then: &Timestamp) -> String {
-        words::ago(*then, self.now)
+        display::ago(*then, self.now)
     }
 
     pub(crate) fn until(&self, then: &Timestamp) -> String {
-        words::until(*then, self.now)
+        display::until(*then, self.now)
     }
 
     pub(crate) fn at(&self, then: &Timestamp) -> String {
-        words::at(*then, self.now)
+        display::at(*then, self.now)
     }
 
     pub(crate) fn since(&self, then: &Timestamp) -> String {
-        words::since(*then, self.now)
+        display::since(*then, self.now)
     }
 
     /// Formats the time remaining until `then`, such as `9 minutes`.
     pub(crate) fn left(&self, then: &Timestamp) -> String {
-        words::span(Seconds::new(then.since(self.now).get().max(1)))
+        display::span(Seconds::new(then.since(self.now).get().max(1)))
     }
 
     /// Returns the percentage of the time from `start` to `end` that has elapsed.
-    pub(crate) fn gone(&self, start: &Timestamp, end: &Timestamp) -> u64 {
+    pub(crate) fn elapsed_percent(&self, start: &Timestamp, end: &Timestamp) -> u64 {
         let whole = end.ms_since(*start).max(1);
         (self.now.ms_since(*start).saturating_mul(100) / whole).min(100)
     }
 
     /// Whether a credential last used at `then` should be flagged as stale.
-    pub(crate) fn is_long_ago(&self, then: &Timestamp) -> bool {
+    pub(crate) fn is_stale(&self, then: &Timestamp) -> bool {
         self.now.since(*then).get() > 180 * 86_400
     }
 
@@ -156,12 +156,12 @@ impl Frame {
 
 /// Renders the full page, or its title and content fragment.
 pub(crate) fn render<S: Template + Framed>(
-    screen: &S,
+    view: &S,
     part: impl Template,
-    extent: Extent,
+    render_mode: RenderMode,
 ) -> Result<Html, RenderError> {
-    match extent {
-        Extent::Page => html::html(screen),
-        Extent::Part => html::titled(&screen.title(), &part),
+    match render_mode {
+        RenderMode::Page => html::html(view),
+        RenderMode::Fragment => html::render_with_title(&view.title(), &part),
     }
 }

@@ -6,9 +6,9 @@ use askama::Template;
 use hyperion_vault_core::time::Timestamp;
 
 use super::frame::{self, Framed, Section};
-use super::{Concern, Field, Frame, attention};
+use super::{Alert, Field, Frame, attention};
 use crate::filters;
-use crate::html::{Extent, Html, RenderError, Screen};
+use crate::html::{Html, RenderError, RenderMode, View};
 
 /// `GET /ui/health`.
 ///
@@ -19,7 +19,7 @@ use crate::html::{Extent, Html, RenderError, Screen};
 pub struct Health {
     pub frame: Frame,
     /// Failures come before warnings.
-    pub concerns: Vec<Concern>,
+    pub alerts: Vec<Alert>,
     pub may_back_up: bool,
     pub nodes: Vec<Node>,
     /// Part of the "Add a node" dialog, which reopens if a field has an error.
@@ -27,7 +27,7 @@ pub struct Health {
     pub new_node_address: Field,
     pub rotations: Rotations,
     pub backups: Backups,
-    pub keys: KeyManagement,
+    pub keys: KmsStatus,
     pub lockouts: Vec<Lockout>,
 }
 
@@ -41,16 +41,16 @@ pub struct Node {
     pub behind: Option<u64>,
     pub clock_skew_ms: Option<i64>,
     pub version: Option<String>,
-    pub heard_at: Option<Timestamp>,
+    pub last_contact_at: Option<Timestamp>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NodeState {
-    Leads,
-    Follows,
+    Leader,
+    Follower,
     /// Replicates the log but does not vote.
-    Learns,
-    Silent,
+    Learner,
+    Unreachable,
 }
 
 /// Summary of automatically rotated secrets.
@@ -73,7 +73,7 @@ pub struct Backups {
 
 /// Status of the KMS that wraps the data keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KeyManagement {
+pub struct KmsStatus {
     /// Empty if unknown.
     pub master_key: String,
     pub rewrapping: Rewrapping,
@@ -101,23 +101,23 @@ impl Node {
         Some(format!("{}{} ms", if skew < 0 { '−' } else { '+' }, skew.unsigned_abs()))
     }
 
-    fn word(&self) -> &'static str {
+    fn label(&self) -> &'static str {
         match self.state {
-            NodeState::Leads => "leads",
-            NodeState::Follows => "follows",
-            NodeState::Learns => "catches up",
-            NodeState::Silent => "doesn’t answer",
+            NodeState::Leader => "leader",
+            NodeState::Follower => "follower",
+            NodeState::Learner => "learner",
+            NodeState::Unreachable => "unreachable",
         }
     }
 
-    fn is_silent(&self) -> bool {
-        self.state == NodeState::Silent
+    fn is_unreachable(&self) -> bool {
+        self.state == NodeState::Unreachable
     }
 }
 
 impl Health {
     fn heading(&self) -> String {
-        attention::heading(self.concerns.len())
+        attention::heading(self.alerts.len())
     }
 
     fn is_adding(&self) -> bool {
@@ -133,8 +133,8 @@ impl Framed for Health {
     }
 }
 
-impl Screen for Health {
-    fn render(&self, extent: Extent) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), extent)
+impl View for Health {
+    fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
+        frame::render(self, self.as_part(), render_mode)
     }
 }

@@ -7,8 +7,8 @@ use askama::Template;
 use super::frame::{self, Framed, Section};
 use super::tree::{self, Crumb};
 use super::{Field, Frame};
-use crate::html::{Extent, Html, RenderError, Screen};
-use crate::{filters, words};
+use crate::html::{Html, RenderError, RenderMode, View};
+use crate::{display, filters};
 
 /// `GET /ui/move/<name>` and `GET /ui/copy/<name>`. Posts `to` to the same URL.
 #[derive(Template)]
@@ -38,8 +38,8 @@ impl Relocate {
         tree::crumbs(&self.name)
     }
 
-    fn own_name(&self) -> &str {
-        words::folder_and_name(&self.name).1
+    fn base_name(&self) -> &str {
+        display::folder_and_name(&self.name).1
     }
 }
 
@@ -47,12 +47,12 @@ impl Framed for Relocate {
     const SECTION: Section = Section::Secrets;
 
     fn title(&self) -> Cow<'_, str> {
-        format!("{} {}", if self.is_move() { "Move" } else { "Copy" }, self.own_name()).into()
+        format!("{} {}", if self.is_move() { "Move" } else { "Copy" }, self.base_name()).into()
     }
 }
 
-impl Screen for Relocate {
-    fn render(&self, extent: Extent) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), extent)
+impl View for Relocate {
+    fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
+        frame::render(self, self.as_part(), render_mode)
     }
 }

@@ -7,12 +7,12 @@ use askama::Template;
 use super::frame::{self, Framed, Section};
 use super::{Field, Frame};
 use crate::filters;
-use crate::html::{Extent, Html, RenderError, Screen};
+use crate::html::{Html, RenderError, RenderMode, View};
 
 /// `GET /ui/roles/<name>` and `GET /ui/new-role`, `GET /ui/policies/<name>` and `GET /ui/new-policy`.
 ///
-/// Sends to the same address `name`, `description`, and `action` and `path` once a rule, or `policy`. The button says
-/// what to do: `save`, `add`, `remove=<number of the rule>`, `delete`.
+/// Posts `name`, `description`, and either `policy` or one `action` and `path` per rule, to the same URL. The buttons
+/// are `save`, `add`, `remove=<rule index>` and `delete`.
 #[derive(Template)]
 #[template(path = "role.html", blocks = ["part"])]
 pub struct Role {
@@ -53,7 +53,7 @@ const ACTIONS: [(&str, &str); 6] = [
     ("update", "update"),
     ("rotate", "rotate"),
     ("delete", "delete"),
-    ("*", "do everything"),
+    ("*", "all actions"),
 ];
 
 impl Role {
@@ -75,8 +75,8 @@ impl Framed for Role {
     }
 }
 
-impl Screen for Role {
-    fn render(&self, extent: Extent) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), extent)
+impl View for Role {
+    fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
+        frame::render(self, self.as_part(), render_mode)
     }
 }

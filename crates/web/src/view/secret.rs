@@ -8,27 +8,26 @@ use hyperion_vault_core::time::{Seconds, Timestamp};
 use super::frame::{self, Framed, Section};
 use super::timeline::Timeline;
 use super::tree::{self, Crumb};
-use super::{Content, Difference, Frame, Holds, Later, Part, Rotation};
-use crate::html::{self, Extent, Html, RenderError, Screen};
-use crate::{filters, words};
+use super::{Change, Content, Difference, Frame, Lazy, Rotation, ValueFormat};
+use crate::html::{self, Html, RenderError, RenderMode, View};
+use crate::{display, filters};
 
 /// `GET /ui/secrets/<name>`, with `compare=<version>`.
 ///
-/// Sends to the same address, with `seen=<version>` where it changes something:
-/// - `reveal=<key>`, `hide=<key>` (an empty key: the one value), answered by this screen, or by [`super::ValueOf`]
-///   for a part;
-/// - `copy=<key>`, for `text/plain` alone by the bare value; an empty key stands for what people mostly want: the
-///   value, the password, all pairs as a `.env`;
-/// - `reveal_both=<version>`: the difference, open;
-/// - `rollback=<version>`, `rotate=<version>`, `undelete=<id>`;
-/// - `do=download`, a `.env` or a file, and `do=delete`, recoverably.
+/// Forms post to the same URL, with `seen=<version>` for check-and-set:
+/// - `reveal=<key>` and `hide=<key>` show or mask a value. An htmx request receives [`super::ValueFragment`].
+/// - `copy=<key>` returns the raw value if the request accepts only `text/plain`. An empty key selects the opaque
+///   value, the password, or the whole map as `.env` text.
+/// - `reveal_both=<version>` shows the diff with its values.
+/// - `rollback=<version>`, `rotate=<version>` and `undelete=<id>` modify the secret.
+/// - `do=download` downloads the secret, and `do=delete` deletes it recoverably.
 #[derive(Template)]
 #[template(path = "secret.html", blocks = ["part"])]
 pub struct Secret {
     pub frame: Frame,
     pub name: String,
     pub description: String,
-    pub holds: Holds,
+    pub value_format: ValueFormat,
     pub content: Content,
     pub rotation: Rotation,
     /// How long a version remains valid after it is replaced.
@@ -40,10 +39,10 @@ pub struct Secret {
     /// How many past versions are kept.
     pub past_versions_max: u64,
     pub difference: Option<Difference>,
-    pub may: SecretRights,
+    pub may: SecretPermissions,
     /// Roles and policies with read access, or `None` if the user may not see them.
     pub readers: Option<Vec<Reader>>,
-    pub reads: Later<Reads>,
+    pub reads: Lazy<Reads>,
     /// Set if the secret is deleted but recoverable.
     pub deletion: Option<Deletion>,
     /// The secret's id, if only its current version is deleted.
@@ -52,7 +51,7 @@ pub struct Secret {
 
 /// The user's permissions on a secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SecretRights {
+pub struct SecretPermissions {
     pub reveal: Reveal,
     pub update: bool,
     pub rotate: bool,
@@ -70,23 +69,23 @@ pub enum Reveal {
     Allowed,
     NotGranted,
     /// The client's IP address is not on the allowlist.
-    NotFromHere,
+    AddressNotAllowed,
 }
 
 /// An entry in the version history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Version {
     pub number: u64,
-    pub made: Made,
-    pub made_at: Timestamp,
+    pub origin: VersionOrigin,
+    pub created_at: Timestamp,
     /// The actor name used in the audit log.
-    pub made_by: String,
+    pub created_by: String,
     pub state: VersionState,
 }
 
 /// The operation that created a version.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Made {
+pub enum VersionOrigin {
     Created,
     Changed,
     Rotated,
@@ -107,7 +106,7 @@ pub enum VersionState {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reader {
     /// Any client at an allowed address, because reads do not require a token.
-    Anybody,
+    Tokenless,
     Role {
         name: String,
         /// The matching rule's path, or `None` for an admin role.
@@ -145,22 +144,22 @@ pub struct Deletion {
     pub at: Timestamp,
     pub by: String,
     /// End of the recovery window.
-    pub gone_at: Timestamp,
+    pub purge_at: Timestamp,
 }
 
 impl Version {
-    fn made_words(&self) -> Cow<'static, str> {
-        match &self.made {
-            Made::Created => "Created".into(),
-            Made::Changed => "Changed".into(),
-            Made::Rotated => "Rotated".into(),
-            Made::RolledBack { to } => format!("Rolled back to version {to}").into(),
-            Made::CopiedFrom { name } => format!("Copied from {name}").into(),
+    fn origin_label(&self) -> Cow<'static, str> {
+        match &self.origin {
+            VersionOrigin::Created => "Created".into(),
+            VersionOrigin::Changed => "Changed".into(),
+            VersionOrigin::Rotated => "Rotated".into(),
+            VersionOrigin::RolledBack { to } => format!("Rolled back to version {to}").into(),
+            VersionOrigin::CopiedFrom { name } => format!("Copied from {name}").into(),
         }
     }
 
     fn author(&self) -> &str {
-        words::actor(&self.made_by)
+        display::actor(&self.created_by)
     }
 
     fn is_current(&self) -> bool {
@@ -172,12 +171,12 @@ impl Version {
     }
 }
 
-impl SecretRights {
+impl SecretPermissions {
     fn read(&self) -> bool {
         self.reveal == Reveal::Allowed
     }
 
-    fn anything_rare(&self) -> bool {
+    fn has_menu_actions(&self) -> bool {
         self.relocate || self.delete || self.read()
     }
 }
@@ -187,8 +186,8 @@ impl Secret {
         tree::crumbs(&self.name)
     }
 
-    fn own_name(&self) -> &str {
-        words::folder_and_name(&self.name).1
+    fn base_name(&self) -> &str {
+        display::folder_and_name(&self.name).1
     }
 
     fn version(&self) -> u64 {
@@ -197,7 +196,7 @@ impl Secret {
 
     fn timeline(&self) -> Option<Timeline> {
         let next = if let Rotation::Next { at, .. } = self.rotation { Some(at) } else { None };
-        Timeline::of(&self.versions, next, self.frame.now)
+        Timeline::new(&self.versions, next, self.frame.now)
     }
 
     fn can_be_revealed(&self) -> bool {
@@ -205,15 +204,15 @@ impl Secret {
     }
 
     fn is_automatic(&self) -> bool {
-        self.rotation != Rotation::ByHand
+        self.rotation != Rotation::Manual
     }
 
-    fn holds_pairs(&self) -> bool {
-        self.holds == Holds::Pairs
+    fn is_map(&self) -> bool {
+        self.value_format == ValueFormat::Pairs
     }
 
-    fn grace_words(&self) -> Option<String> {
-        (self.grace > Seconds::ZERO).then(|| words::span(self.grace))
+    fn grace_label(&self) -> Option<String> {
+        (self.grace > Seconds::ZERO).then(|| display::span(self.grace))
     }
 
     fn can_be_rotated(&self) -> bool {
@@ -225,17 +224,17 @@ impl Framed for Secret {
     const SECTION: Section = Section::Secrets;
 
     fn title(&self) -> Cow<'_, str> {
-        self.own_name().into()
+        self.base_name().into()
     }
 
     fn folder(&self) -> &str {
-        words::folder_and_name(&self.name).0.trim_end_matches('/')
+        display::folder_and_name(&self.name).0.trim_end_matches('/')
     }
 }
 
-impl Screen for Secret {
-    fn render(&self, extent: Extent) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), extent)
+impl View for Secret {
+    fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
+        frame::render(self, self.as_part(), render_mode)
     }
 
     fn reveals(&self) -> bool {
@@ -252,8 +251,8 @@ pub struct SecretReads {
     pub reads: Reads,
 }
 
-impl Screen for SecretReads {
-    fn render(&self, _: Extent) -> Result<Html, RenderError> {
+impl View for SecretReads {
+    fn render(&self, _: RenderMode) -> Result<Html, RenderError> {
         html::html(self)
     }
 }

@@ -7,9 +7,9 @@ use hyperion_vault_core::time::Timestamp;
 
 use super::frame::{self, Framed, Section};
 use super::tree::{self, Branch, Crumb, TreeRow};
-use super::{Content, Frame, Later};
-use crate::html::{self, Extent, Html, RenderError, Screen};
-use crate::{filters, words};
+use super::{Content, Frame, Lazy};
+use crate::html::{self, Html, RenderError, RenderMode, View};
+use crate::{display, filters};
 
 /// `GET /ui/secrets/`, `/ui/secrets/<folder>/` and `/ui/secrets/?q=`, with optional `show` and `after`.
 ///
@@ -20,13 +20,13 @@ use crate::{filters, words};
 #[template(path = "secrets.html", blocks = ["part"])]
 pub struct Secrets {
     pub frame: Frame,
-    pub place: Place,
+    pub place: ListScope,
     /// The folder tree. Empty if there are at most 50 secrets.
     pub tree: Vec<Branch>,
     /// Total number of secrets visible to the user.
-    pub seen: u64,
+    pub visible_count: u64,
     /// The user's recently read secrets, displayed only at the root.
-    pub used_last: Later<Vec<SecretRow>>,
+    pub recently_used: Lazy<Vec<SecretRow>>,
     /// Direct subfolders of the current folder.
     pub folders: Vec<Folder>,
     /// `None` if there are no filter tabs, as in search results.
@@ -44,12 +44,12 @@ pub struct Secrets {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Place {
+pub enum ListScope {
     Everything,
     /// A folder path without a trailing slash.
     Folder(String),
     /// A substring search on secret names.
-    Found(String),
+    Search(String),
 }
 
 /// The filter selected by `?show=`.
@@ -95,7 +95,7 @@ pub struct SecretsCounts {
 pub struct SecretRow {
     /// Full path of the secret.
     pub name: String,
-    pub holds: Holds,
+    pub value_format: ValueFormat,
     pub changed_at: Timestamp,
     /// The actor name used in the audit log.
     pub changed_by: String,
@@ -104,7 +104,7 @@ pub struct SecretRow {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Holds {
+pub enum ValueFormat {
     One,
     Login,
     Pairs,
@@ -113,7 +113,7 @@ pub enum Holds {
 /// A secret's rotation status.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Rotation {
-    ByHand,
+    Manual,
     Next { last_at: Timestamp, at: Timestamp },
     Failing { since: Timestamp, reason: String, next_attempt_at: Timestamp },
 }
@@ -135,7 +135,7 @@ pub struct DeletedSecret {
     pub name: String,
     pub deleted_at: Timestamp,
     pub deleted_by: String,
-    pub gone_at: Timestamp,
+    pub purge_at: Timestamp,
     pub may_undelete: bool,
 }
 
@@ -147,55 +147,56 @@ pub struct Copied {
 
 /// `GET /ui/used-last`: the lazily loaded list of recently used secrets.
 #[derive(Template)]
-#[template(path = "used_last.html")]
-pub struct UsedLast {
+#[template(path = "recently_used.html")]
+pub struct RecentlyUsed {
     pub frame: Frame,
-    pub used_last: Vec<SecretRow>,
+    pub recently_used: Vec<SecretRow>,
 }
 
 impl SecretRow {
     fn icon(&self) -> &'static str {
-        match (&self.rotation, self.holds) {
+        match (&self.rotation, self.value_format) {
             (Rotation::Next { .. } | Rotation::Failing { .. }, _) => "turn",
-            (_, Holds::One) => "key",
-            (_, Holds::Login) => "user",
-            (_, Holds::Pairs) => "map",
+            (_, ValueFormat::One) => "key",
+            (_, ValueFormat::Login) => "user",
+            (_, ValueFormat::Pairs) => "map",
         }
     }
 
     fn kind(&self) -> &'static str {
-        match (&self.rotation, self.holds) {
-            (Rotation::Next { .. } | Rotation::Failing { .. }, _) => "rotates by itself",
-            (_, Holds::One) => "one value",
-            (_, Holds::Login) => "username and password",
-            (_, Holds::Pairs) => "pairs",
+        match (&self.rotation, self.value_format) {
+            (Rotation::Next { .. } | Rotation::Failing { .. }, _) => "rotates automatically",
+            (_, ValueFormat::One) => "single value",
+            (_, ValueFormat::Login) => "username and password",
+            (_, ValueFormat::Pairs) => "key-value pairs",
         }
     }
 
     /// Returns the secret's parent path relative to `folder`.
     fn path_below(&self, folder: &str) -> &str {
-        let path = words::folder_and_name(&self.name).0;
-        path.strip_prefix(folder).map_or(path, |below| below.strip_prefix('/').unwrap_or(below))
+        let path = display::folder_and_name(&self.name).0;
+        path.strip_prefix(folder)
+            .map_or(path, |relative_name| relative_name.strip_prefix('/').unwrap_or(relative_name))
     }
 
-    fn own_name(&self) -> &str {
-        words::folder_and_name(&self.name).1
+    fn base_name(&self) -> &str {
+        display::folder_and_name(&self.name).1
     }
 
     fn author(&self) -> &str {
-        words::actor(&self.changed_by)
+        display::actor(&self.changed_by)
     }
 }
 
 impl Folder {
     fn name(&self) -> &str {
-        words::folder_and_name(&self.path).1
+        display::folder_and_name(&self.path).1
     }
 }
 
 struct Tab {
     code: &'static str,
-    word: &'static str,
+    label: &'static str,
     count: u64,
     is_current: bool,
     is_bad: bool,
@@ -205,7 +206,7 @@ impl SecretsCounts {
     /// Returns the non-empty tabs, plus All and the current tab.
     fn tabs(&self) -> Vec<Tab> {
         let tabs = SecretFilter::ALL.into_iter().map(|(filter, code)| {
-            let (word, count) = match filter {
+            let (label, count) = match filter {
                 SecretFilter::All => ("All", self.all),
                 SecretFilter::Failing => ("Failing", self.failing),
                 SecretFilter::Soon => ("Rotates this week", self.soon),
@@ -213,7 +214,7 @@ impl SecretsCounts {
                 SecretFilter::Deleted => ("Deleted", self.deleted),
             };
             let is_bad = filter == SecretFilter::Failing && count > 0;
-            Tab { code, word, count, is_current: filter == self.shown, is_bad }
+            Tab { code, label, count, is_current: filter == self.shown, is_bad }
         });
         tabs.filter(|tab| tab.count > 0 || tab.is_current || tab.code.is_empty()).collect()
     }
@@ -229,33 +230,33 @@ impl Secrets {
     }
 
     /// Returns the last segment of the current folder's path.
-    fn own_name(&self) -> &str {
-        words::folder_and_name(self.folder()).1
+    fn base_name(&self) -> &str {
+        display::folder_and_name(self.folder()).1
     }
 
     /// Whether to display the empty state instead of a list.
     fn is_all_empty(&self) -> bool {
         let has_deleted = self.counts.is_some_and(|counts| counts.deleted > 0);
-        self.is_everything() && self.seen == 0 && !has_deleted
+        self.is_everything() && self.visible_count == 0 && !has_deleted
     }
 
     fn is_everything(&self) -> bool {
-        self.place == Place::Everything
+        self.place == ListScope::Everything
     }
 
-    fn seen_words(&self) -> String {
-        words::counted(self.seen, "secret")
+    fn count_label(&self) -> String {
+        display::pluralize(self.visible_count, "secret")
     }
 
     fn shows_all(&self) -> bool {
         self.counts.is_none_or(|counts| counts.shown == SecretFilter::All)
     }
 
-    fn heading_of_found(&self) -> String {
+    fn search_heading(&self) -> String {
         match self.total {
             0 => "No name contains".to_owned(),
             1 => "1 name contains".to_owned(),
-            many => format!("{} names contain", words::grouped(&many.to_string())),
+            many => format!("{} names contain", display::grouped(&many.to_string())),
         }
     }
 
@@ -263,12 +264,12 @@ impl Secrets {
         self.secrets.len() + self.deleted.len()
     }
 
-    fn address_of_more(&self, after: &str) -> String {
+    fn next_page_url(&self, after: &str) -> String {
         let show = self.counts.and_then(|counts| {
             SecretFilter::ALL.iter().find(|(filter, _)| *filter == counts.shown).map(|(_, code)| *code)
         });
         let parameters = [("q", self.query()), ("show", show.unwrap_or("")), ("after", after)];
-        super::audit::query_of(&parameters)
+        super::audit::query_string(&parameters)
     }
 }
 
@@ -278,24 +279,24 @@ impl Framed for Secrets {
 
     fn title(&self) -> Cow<'_, str> {
         match &self.place {
-            Place::Everything => "Secrets".into(),
-            Place::Folder(path) => path.into(),
-            Place::Found(query) => format!("“{query}”").into(),
+            ListScope::Everything => "Secrets".into(),
+            ListScope::Folder(path) => path.into(),
+            ListScope::Search(query) => format!("“{query}”").into(),
         }
     }
 
     fn query(&self) -> &str {
-        if let Place::Found(query) = &self.place { query } else { "" }
+        if let ListScope::Search(query) = &self.place { query } else { "" }
     }
 
     fn folder(&self) -> &str {
-        if let Place::Folder(path) = &self.place { path } else { "" }
+        if let ListScope::Folder(path) = &self.place { path } else { "" }
     }
 }
 
-impl Screen for Secrets {
-    fn render(&self, extent: Extent) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), extent)
+impl View for Secrets {
+    fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
+        frame::render(self, self.as_part(), render_mode)
     }
 
     fn reveals(&self) -> bool {
@@ -303,8 +304,8 @@ impl Screen for Secrets {
     }
 }
 
-impl Screen for UsedLast {
-    fn render(&self, _: Extent) -> Result<Html, RenderError> {
+impl View for RecentlyUsed {
+    fn render(&self, _: RenderMode) -> Result<Html, RenderError> {
         html::html(self)
     }
 }

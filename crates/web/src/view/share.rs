@@ -9,7 +9,7 @@ use super::frame::{self, Framed, Section};
 use super::periods::{self, Period};
 use super::{Content, Field, Frame, Plaintext};
 use crate::filters;
-use crate::html::{self, Extent, Html, RenderError, Screen};
+use crate::html::{self, Html, RenderError, RenderMode, View};
 
 /// `GET /ui/share?secret=`.
 ///
@@ -23,15 +23,15 @@ pub struct Share {
     pub secret: Field,
     /// The submitted text, preserved after a validation error.
     pub text: Option<Plaintext>,
-    pub life: Seconds,
-    pub made: Option<MadeLink>,
+    pub lifetime: Seconds,
+    pub link: Option<ShareLink>,
 }
 
 /// A newly created link, displayed only once.
-pub struct MadeLink {
+pub struct ShareLink {
     /// `https://<host>/ui/once#<code>`. Browsers do not send the fragment, so the code stays out of access logs.
     pub address: Plaintext,
-    pub ends_at: Timestamp,
+    pub expires_at: Timestamp,
 }
 
 /// `GET /ui/once`, which requires no session. Redeeming `code` takes a `POST`, so link previews cannot consume it.
@@ -52,8 +52,8 @@ pub struct Received {
 }
 
 impl Share {
-    fn lives(&self) -> Vec<Period> {
-        periods::choice(periods::LINK_LIVES, self.life, "")
+    fn lifetimes(&self) -> Vec<Period> {
+        periods::choice(periods::LINK_LIFETIMES, self.lifetime, "")
     }
 }
 
@@ -65,20 +65,20 @@ impl Framed for Share {
     }
 }
 
-impl Screen for Share {
-    fn render(&self, extent: Extent) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), extent)
+impl View for Share {
+    fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
+        frame::render(self, self.as_part(), render_mode)
     }
 }
 
-impl Screen for Receive {
-    fn render(&self, _: Extent) -> Result<Html, RenderError> {
+impl View for Receive {
+    fn render(&self, _: RenderMode) -> Result<Html, RenderError> {
         html::html(self)
     }
 }
 
-impl Screen for Received {
-    fn render(&self, _: Extent) -> Result<Html, RenderError> {
+impl View for Received {
+    fn render(&self, _: RenderMode) -> Result<Html, RenderError> {
         html::html(self)
     }
 }

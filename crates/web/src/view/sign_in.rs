@@ -3,8 +3,8 @@
 use askama::Template;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 
-use crate::html::{self, Extent, Html, RenderError, Screen};
-use crate::{filters, words};
+use crate::html::{self, Html, RenderError, RenderMode, View};
+use crate::{display, filters};
 
 /// `GET /ui/sign-in`.
 ///
@@ -60,21 +60,21 @@ impl SignIn {
         self.has_passwords && self.with == SignInWith::Password
     }
 
-    fn is_wrong(&self, problem: SignInProblem) -> bool {
+    fn has_error(&self, problem: SignInProblem) -> bool {
         self.problem.as_ref() == Some(&problem)
     }
 
     fn wait(&self, until: &Timestamp) -> String {
-        words::span(Seconds::new(until.since(self.now).get().max(1)))
+        display::span(Seconds::new(until.since(self.now).get().max(1)))
     }
 
-    fn session_words(&self) -> String {
-        words::span(self.session_max)
+    fn session_lifetime_label(&self) -> String {
+        display::span(self.session_max)
     }
 }
 
-impl Screen for SignIn {
-    fn render(&self, _: Extent) -> Result<Html, RenderError> {
+impl View for SignIn {
+    fn render(&self, _: RenderMode) -> Result<Html, RenderError> {
         html::html(self)
     }
 }
@@ -82,14 +82,14 @@ impl Screen for SignIn {
 /// A client-side redirect, used after cross-site links and the OIDC callback. It makes the next navigation same-site,
 /// so that the browser sends the session cookie.
 #[derive(Template)]
-#[template(path = "onward.html")]
-pub struct Onward {
+#[template(path = "redirect.html")]
+pub struct ClientRedirect {
     /// A path under `/ui/`.
     pub address: String,
 }
 
-impl Screen for Onward {
-    fn render(&self, _: Extent) -> Result<Html, RenderError> {
+impl View for ClientRedirect {
+    fn render(&self, _: RenderMode) -> Result<Html, RenderError> {
         html::html(self)
     }
 }

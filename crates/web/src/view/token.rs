@@ -9,7 +9,7 @@ use super::frame::{self, Framed, Section};
 use super::periods::{self, Period};
 use super::{Field, Frame, Plaintext};
 use crate::filters;
-use crate::html::{Extent, Html, RenderError, Screen};
+use crate::html::{Html, RenderError, RenderMode, View};
 
 /// `GET /ui/new-token`. Posts `name`, `role`, `life` (seconds, 0 for no expiry) and `from` (addresses separated by
 /// commas or spaces) to the same URL. The response displays the token.
@@ -21,7 +21,7 @@ pub struct IssueToken {
     pub name: Field,
     pub role: Field,
     pub roles: Vec<String>,
-    pub life: Seconds,
+    pub lifetime: Seconds,
     pub from: Field,
     pub issued: Option<IssuedToken>,
 }
@@ -33,12 +33,12 @@ pub struct IssuedToken {
 }
 
 impl IssueToken {
-    fn is_chosen(&self, role: &str) -> bool {
+    fn is_selected(&self, role: &str) -> bool {
         self.role.value == role
     }
 
-    fn lives(&self) -> Vec<Period> {
-        periods::choice(periods::LIVES, self.life, "never")
+    fn lifetimes(&self) -> Vec<Period> {
+        periods::choice(periods::TOKEN_LIFETIMES, self.lifetime, "never")
     }
 }
 
@@ -50,8 +50,8 @@ impl Framed for IssueToken {
     }
 }
 
-impl Screen for IssueToken {
-    fn render(&self, extent: Extent) -> Result<Html, RenderError> {
-        frame::render(self, self.as_part(), extent)
+impl View for IssueToken {
+    fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
+        frame::render(self, self.as_part(), render_mode)
     }
 }

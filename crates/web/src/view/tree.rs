@@ -1,6 +1,6 @@
 //! The folder tree and breadcrumbs.
 
-use crate::words;
+use crate::display;
 
 /// A folder in the tree. Branches are listed in pre-order, and only the path to the current folder is expanded.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -13,7 +13,7 @@ pub struct Branch {
     pub failing: u64,
 }
 
-/// A branch, and which lists begin and end after it.
+/// A branch and the nested `<ul>` elements to open or close after it.
 pub(crate) struct TreeRow<'a> {
     pub(crate) branch: &'a Branch,
     pub(crate) name: &'a str,
@@ -32,7 +32,12 @@ pub(crate) fn rows(branches: &[Branch]) -> Vec<TreeRow<'_>> {
             before.closes = depth.saturating_sub(own);
         }
         depth = own;
-        rows.push(TreeRow { branch, name: words::folder_and_name(&branch.path).1, opens: false, closes: 0 });
+        rows.push(TreeRow {
+            branch,
+            name: display::folder_and_name(&branch.path).1,
+            opens: false,
+            closes: 0,
+        });
     }
     if let Some(last) = rows.last_mut() {
         last.closes = depth;
@@ -49,7 +54,7 @@ pub(crate) struct Crumb<'a> {
 /// Returns the ancestors of `path`, outermost first.
 pub(crate) fn crumbs(path: &str) -> Vec<Crumb<'_>> {
     let parents = path.match_indices('/').filter_map(|(at, _)| path.split_at_checked(at));
-    parents.map(|(parent, _)| Crumb { path: parent, name: words::folder_and_name(parent).1 }).collect()
+    parents.map(|(parent, _)| Crumb { path: parent, name: display::folder_and_name(parent).1 }).collect()
 }
 
 #[cfg(test)]
@@ -63,14 +68,14 @@ mod tests {
     }
 
     #[test]
-    fn every_list_that_begins_ends() {
+    fn nested_lists_are_balanced() {
         assert_eq!(shape(&["a", "a/b", "a/b/c", "d"]), [(true, 0), (true, 0), (false, 2), (false, 0)]);
         assert_eq!(shape(&["a", "a/b"]), [(true, 0), (false, 1)]);
-        assert_eq!(shape(&["a/b/c", "a/b/c/d/e"]), [(true, 0), (false, 1)], "parents that are missing");
+        assert_eq!(shape(&["a/b/c", "a/b/c/d/e"]), [(true, 0), (false, 1)], "missing parent folders");
     }
 
     #[test]
-    fn crumbs_lead_to_the_folders_above() {
+    fn breadcrumbs_list_ancestors() {
         let crumbs: Vec<_> = crumbs("a/b/c").iter().map(|crumb| (crumb.path, crumb.name)).collect();
         assert_eq!(crumbs, [("a", "a"), ("a/b", "b")]);
     }

@@ -7,9 +7,9 @@ use base64::engine::general_purpose::STANDARD;
 use zeroize::Zeroizing;
 
 use super::Frame;
-use crate::escape::is_unseen;
+use crate::escape::is_invisible;
 use crate::filters;
-use crate::html::{self, Extent, Html, RenderError, Screen};
+use crate::html::{self, Html, RenderError, RenderMode, View};
 
 /// A secret value for display. It is zeroized on drop and cannot be formatted for logging.
 pub struct Plaintext(Zeroizing<Vec<u8>>);
@@ -23,7 +23,7 @@ impl Plaintext {
     /// Returns `None` if the value is not UTF-8 or contains control characters other than tab, CR and LF.
     pub(crate) fn text(&self) -> Option<&str> {
         let text = std::str::from_utf8(&self.0).ok()?;
-        (!text.chars().any(|char| char != '\r' && char.is_control() && is_unseen(char))).then_some(text)
+        (!text.chars().any(|char| char != '\r' && char.is_control() && is_invisible(char))).then_some(text)
     }
 
     pub(crate) fn base64(&self) -> Base64Display<'_, 'static, GeneralPurpose> {
@@ -31,7 +31,7 @@ impl Plaintext {
     }
 
     /// Returns form input as text, or an empty string if it is not UTF-8.
-    pub(crate) fn typed(&self) -> &str {
+    pub(crate) fn as_input(&self) -> &str {
         std::str::from_utf8(&self.0).unwrap_or_default()
     }
 }
@@ -42,8 +42,8 @@ impl From<String> for Plaintext {
     }
 }
 
-pub enum Shown {
-    Sealed,
+pub enum DisplayValue {
+    Masked,
     Open(Plaintext),
 }
 
@@ -51,20 +51,22 @@ pub enum Shown {
 pub struct Value {
     /// `username`, `password` or a map key.
     pub key: String,
-    pub shown: Shown,
+    pub shown: DisplayValue,
 }
 
 pub enum Content {
-    One(Shown),
+    One(DisplayValue),
     /// A username and password, or the entries of a map.
-    Several(Vec<Value>),
+    Multiple(Vec<Value>),
 }
 
 impl Content {
     pub(crate) fn is_open(&self) -> bool {
         match self {
-            Content::One(shown) => matches!(shown, Shown::Open(_)),
-            Content::Several(values) => values.iter().any(|value| matches!(value.shown, Shown::Open(_))),
+            Content::One(shown) => matches!(shown, DisplayValue::Open(_)),
+            Content::Multiple(values) => {
+                values.iter().any(|value| matches!(value.shown, DisplayValue::Open(_)))
+            }
         }
     }
 }
@@ -72,13 +74,13 @@ impl Content {
 /// The fragment returned to htmx for `reveal` and `hide`.
 #[derive(Template)]
 #[template(path = "value.html")]
-pub struct ValueOf {
+pub struct ValueFragment {
     pub frame: Frame,
     pub content: Content,
 }
 
-impl Screen for ValueOf {
-    fn render(&self, _: Extent) -> Result<Html, RenderError> {
+impl View for ValueFragment {
+    fn render(&self, _: RenderMode) -> Result<Html, RenderError> {
         html::html(self)
     }
 

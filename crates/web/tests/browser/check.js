@@ -1,19 +1,19 @@
-// Stands first in each page that the test shows. Holds the page against axe, and tells the test what was found, which answers with
-// the next one.
+// Injected at the start of each page under test. Runs axe and posts the results to the test server, which responds with the
+// next URL.
 'use strict'
-const found = []
-addEventListener('securitypolicyviolation', (event) => found.push(`refused by ${event.violatedDirective}: ${event.blockedURI || event.sample}`))
-addEventListener('error', (event) => found.push(event.message || `${event.target.outerHTML} can't be loaded`), true)
+const problems = []
+addEventListener('securitypolicyviolation', (event) => problems.push(`blocked by ${event.violatedDirective}: ${event.blockedURI || event.sample}`))
+addEventListener('error', (event) => problems.push(event.message || `${event.target.outerHTML} failed to load`), true)
 addEventListener('load', async () => {
   const elements = [...document.querySelectorAll('*')].map((element) => element.localName)
   const { violations } = await axe.run({ resultTypes: ['violations'], preload: false })
-  for (const { id, nodes } of violations) for (const node of nodes) found.push(`${id}: ${node.html}: ${node.failureSummary}`)
+  for (const { id, nodes } of violations) for (const node of nodes) problems.push(`${id}: ${node.html}: ${node.failureSummary}`)
   const width = document.documentElement.scrollWidth
   if (width > innerWidth) {
     const wide = [...document.body.querySelectorAll('*')].filter((element) => element.getBoundingClientRect().right > innerWidth)
-    found.push(`runs out to ${width} of ${innerWidth} pixels: ${wide.map((element) => element.cloneNode().outerHTML).join(' ')}`)
+    problems.push(`horizontal overflow: ${width} exceeds ${innerWidth} pixels: ${wide.map((element) => element.cloneNode().outerHTML).join(' ')}`)
   }
-  const answer = await fetch('/found' + location.pathname, { method: 'POST', body: JSON.stringify({ elements, found }) })
-  const next = await answer.text()
+  const response = await fetch('/found' + location.pathname, { method: 'POST', body: JSON.stringify({ elements, problems }) })
+  const next = await response.text()
   if (next) location.replace(next)
 })

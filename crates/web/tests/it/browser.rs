@@ -28,7 +28,7 @@ const NO_AXE: &str = "const axe = { run: async () => ({ violations: [] }) }";
 const FRAMES: &str = "<!DOCTYPE html><iframe width=1280 height=800 src=/wide/0></iframe>\
     <iframe width=360 height=740 src=/phone/0></iframe>";
 /// Generous limit, intended only to detect a hung browser.
-const PATIENCE: Duration = Duration::from_secs(110);
+const TIMEOUT: Duration = Duration::from_secs(110);
 
 const ARGUMENTS: &[&str] = &[
     "--headless=new",
@@ -45,96 +45,60 @@ const ARGUMENTS: &[&str] = &[
 
 /// The results that `check.js` posts for a page.
 #[derive(Deserialize)]
-struct Told {
+struct Report {
     elements: Vec<String>,
-    found: Vec<String>,
+    problems: Vec<String>,
 }
 
 /// The pages to visit and the problems found in each.
 struct Run {
     pages: Vec<(&'static str, String)>,
-    found: Mutex<HashMap<String, Vec<String>>>,
+    problems: Mutex<HashMap<String, Vec<String>>>,
     /// Gains a permit when an iframe finishes.
     done: Semaphore,
 }
 
 /// Loads about 130 pages, which takes at least 10 seconds.
 #[tokio::test(flavor = "multi_thread")]
-async fn every_page_is_for_everybody() {
+async fn all_pages_are_accessible() {
     let samples = samples::all(&|text| text.to_owned());
     // Skip fragments and the page that redirects immediately.
     let pages =
         samples.iter().filter(|sample| !sample.name.contains("fragment") && sample.name != "01-onward");
     let pages = pages.map(|sample| (sample.name, sample.render().unwrap().as_str().to_owned())).collect();
-    let run = Arc::new(Run { pages, found: Mutex::default(), done: Semaphore::new(0) });
+    let run = Arc::new(Run { pages, problems: Mutex::default(), done: Semaphore::new(0) });
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = format!("http://{}/frames", listener.local_addr().unwrap());
-    let router = Router::new().fallback(answer).with_state(Arc::clone(&run));
+    let router = Router::new().fallback(handle_request).with_state(Arc::clone(&run));
     let server = tokio::spawn(async move { axum::serve(listener, router).await });
     let profile = tempfile::tempdir().unwrap();
-    let mut browser = browser(profile.path(), &address);
+    let mut browser = launch_browser(profile.path(), &address);
     tokio::select! {
         done = run.done.acquire_many(2) => drop(done.unwrap()),
-        ended = browser.wait() => panic!("chromium ended by itself: {ended:?}"),
-        () = tokio::time::sleep(PATIENCE) => panic!("chromium hangs after {} pages", run.found.lock().unwrap().len()),
+        status = browser.wait() => panic!("Chromium exited unexpectedly: {status:?}"),
+        () = tokio::time::sleep(TIMEOUT) => panic!("Chromium timed out after {} pages", run.problems.lock().unwrap().len()),
     }
     browser.kill().await.unwrap();
     server.abort();
-    let found = run.found.lock().unwrap();
-    assert_eq!(found.len(), 2 * run.pages.len());
-    let found: Vec<_> = found
+    let problems = run.problems.lock().unwrap();
+    assert_eq!(problems.len(), 2 * run.pages.len());
+    let problems: Vec<_> = problems
         .iter()
-        .flat_map(|(page, found)| found.iter().map(move |what| format!("{page}: {what}")))
+        .flat_map(|(page, problems)| problems.iter().map(move |problem| format!("{page}: {problem}")))
         .collect();
-    assert!(found.is_empty(), "{}", found.join("\n\n"));
+    assert!(problems.is_empty(), "{}", problems.join("\n\n"));
 }
 
-/// The samples that the documents show, and the names of their pictures.
-const PICTURES: [(&str, &str); 1] = [("02-secrets", "page.png")];
-const DOCUMENTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/images");
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "writes files of the documents: cargo xtask pictures"]
-async fn the_pictures_of_the_documents() {
-    let samples = samples::all(&|text| text.to_owned());
-    for (name, file) in PICTURES {
-        let sample = samples.iter().find(|sample| sample.name == name).unwrap();
-        let html = sample.render().unwrap().as_str().to_owned();
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = format!("http://{}/", listener.local_addr().unwrap());
-        let answer = |uri: Uri| async move {
-            match asset::find(uri.path()) {
-                Some(asset) => ([("Content-Type", asset.content_type)], asset.bytes).into_response(),
-                None => Html(html).into_response(),
-            }
-        };
-        let server = tokio::spawn(async move { axum::serve(listener, Router::new().fallback(answer)).await });
-        let profile = tempfile::tempdir().unwrap();
-        let picture = format!("--screenshot={DOCUMENTS}/{file}");
-        let mut chromium = chromium(profile.path(), &address);
-        let done = chromium.args([&picture, "--window-size=1280,760", "--hide-scrollbars"]).status().await;
-        assert!(done.unwrap().success());
-        server.abort();
-    }
-}
-
-fn browser(profile: &Path, address: &str) -> Child {
-    // Without a way to be debugged it doesn't stay.
-    let mut chromium = chromium(profile, address);
-    chromium
-        .arg("--remote-debugging-port=0")
-        .spawn()
-        .expect("chromium is missing: cargo xtask setup installs it")
-}
-
-fn chromium(profile: &Path, address: &str) -> Command {
+fn launch_browser(profile: &Path, address: &str) -> Child {
     let mut chromium = Command::new("chromium");
     chromium.args(ARGUMENTS).arg(format!("--user-data-dir={}", profile.display())).arg(address);
+    // The debugging port keeps headless Chromium running after the page loads.
+    chromium.arg("--remote-debugging-port=0");
     chromium.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
-    chromium
+    chromium.spawn().expect("failed to start Chromium: run `cargo xtask setup`")
 }
 
-async fn answer(State(run): State<Arc<Run>>, method: Method, uri: Uri, body: String) -> Response {
+async fn handle_request(State(run): State<Arc<Run>>, method: Method, uri: Uri, body: String) -> Response {
     let path = uri.path();
     if let Some(asset) = asset::find(path) {
         return (
@@ -145,18 +109,18 @@ async fn answer(State(run): State<Arc<Run>>, method: Method, uri: Uri, body: Str
     }
     // Caching lets the browser reuse the compiled scripts.
     let script = [("Content-Type", "text/javascript"), ("Cache-Control", asset::CACHE_CONTROL)];
-    let words: Vec<&str> = path.trim_start_matches('/').split('/').collect();
-    match (method, words.as_slice()) {
+    let segments: Vec<&str> = path.trim_start_matches('/').split('/').collect();
+    match (method, segments.as_slice()) {
         (Method::GET, ["frames"]) => Html(FRAMES).into_response(),
         (Method::GET, ["axe.js"]) => {
-            (script, std::fs::read(AXE).expect("cargo xtask setup installs axe")).into_response()
+            (script, std::fs::read(AXE).expect("axe is missing: run `cargo xtask setup`")).into_response()
         }
         (Method::GET, ["no-axe.js"]) => (script, NO_AXE).into_response(),
         (Method::GET, ["check.js"]) => (script, include_str!("../browser/check.js")).into_response(),
         (Method::GET, [view @ ("wide" | "phone"), number]) => {
-            (headers(), Html(run.shown(view, number))).into_response()
+            (headers(), Html(run.instrumented_page(view, number))).into_response()
         }
-        (Method::POST, ["found", view, number]) => run.note(view, number, &body).into_response(),
+        (Method::POST, ["found", view, number]) => run.record_report(view, number, &body).into_response(),
         // Background requests from htmx.
         _ => StatusCode::NO_CONTENT.into_response(),
     }
@@ -173,7 +137,7 @@ fn headers() -> HeaderMap {
 
 impl Run {
     /// Injects the test scripts into a page. The phone run uses the dark theme and skips axe for variants.
-    fn shown(&self, view: &str, number: &str) -> String {
+    fn instrumented_page(&self, view: &str, number: &str) -> String {
         let (name, html) = &self.pages[number.parse::<usize>().unwrap()];
         let is_variant = self
             .pages
@@ -191,19 +155,18 @@ impl Run {
     }
 
     /// Records a report and returns the next URL, or an empty string after the last page.
-    fn note(&self, view: &str, number: &str, told: &str) -> String {
+    fn record_report(&self, view: &str, number: &str, body: &str) -> String {
         let number: usize = number.parse().unwrap();
         let (name, html) = &self.pages[number];
-        let Told { mut elements, mut found } = serde_json::from_str(told).unwrap();
+        let Report { mut elements, mut problems } = serde_json::from_str(body).unwrap();
         // Remove the two injected scripts, which follow `html` and `head`.
         elements.drain(2..4);
-        let written = parse(html);
-        let written =
-            written.descendants().filter(|node| node.is_element()).map(|node| node.tag_name().name());
-        if !written.eq(elements.iter().map(String::as_str)) {
-            found.push(format!("the browser reads other elements than were written: {elements:?}"));
+        let markup = parse(html);
+        let markup = markup.descendants().filter(|node| node.is_element()).map(|node| node.tag_name().name());
+        if !markup.eq(elements.iter().map(String::as_str)) {
+            problems.push(format!("parsed DOM differs from the markup: {elements:?}"));
         }
-        self.found.lock().unwrap().insert(format!("{name}, {view}"), found);
+        self.problems.lock().unwrap().insert(format!("{name}, {view}"), problems);
         if number + 1 < self.pages.len() {
             return format!("/{view}/{}", number + 1);
         }

@@ -1,6 +1,6 @@
 //! User input is escaped in every template.
 
-use hyperion_vault_web::Extent;
+use hyperion_vault_web::RenderMode;
 
 use super::markup::parse;
 use super::samples;
@@ -31,17 +31,17 @@ fn structure(html: &str) -> Vec<String> {
 }
 
 #[test]
-fn no_text_changes_what_a_page_is_made_of() {
+fn input_cannot_change_page_structure() {
     let (plain, hostile) = (samples::all(&|text| text.to_owned()), samples::all(&hostile));
     for (plain, hostile) in plain.iter().zip(&hostile) {
-        for extent in [Extent::Page, Extent::Part] {
+        for render_mode in [RenderMode::Page, RenderMode::Fragment] {
             let (plain, changed) =
-                (plain.screen.render(extent).unwrap(), hostile.screen.render(extent).unwrap());
+                (plain.view.render(render_mode).unwrap(), hostile.view.render(render_mode).unwrap());
             assert_eq!(structure(plain.as_str()), structure(changed.as_str()), "{}", hostile.name);
-            for unseen in ['\u{202e}', '\u{200f}', '\u{7}'] {
+            for invisible in ['\u{202e}', '\u{200f}', '\u{7}'] {
                 assert!(
-                    !changed.as_str().contains(unseen),
-                    "{}: {unseen:?} stands there as it is",
+                    !changed.as_str().contains(invisible),
+                    "{}: {invisible:?} is not escaped",
                     hostile.name
                 );
             }
@@ -50,7 +50,7 @@ fn no_text_changes_what_a_page_is_made_of() {
 }
 
 #[test]
-fn every_text_of_a_sample_can_be_hostile() {
+fn all_sample_strings_are_substitutable() {
     // Building a `String` directly from a literal would bypass the substitution function.
     for source in [
         include_str!("../samples/access.rs"),
@@ -61,10 +61,15 @@ fn every_text_of_a_sample_can_be_hostile() {
         include_str!("../samples/sharing.rs"),
         include_str!("../samples/signing_in.rs"),
     ] {
-        for way in
-            [".to_owned()", "String::from", "format!(", "Plaintext::from", "Field::new(\"", "Field::wrong(\""]
-        {
-            assert!(!source.contains(way), "{way} in a sample");
+        for pattern in [
+            ".to_owned()",
+            "String::from",
+            "format!(",
+            "Plaintext::from",
+            "Field::new(\"",
+            "Field::with_error(\"",
+        ] {
+            assert!(!source.contains(pattern), "{pattern} in a sample");
         }
     }
 }

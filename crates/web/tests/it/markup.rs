@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use hyperion_vault_web::{Extent, asset};
+use hyperion_vault_web::{RenderMode, asset};
 use roxmltree::{Document, Node, ParsingOptions};
 
 use super::samples::{self, Sample};
@@ -54,14 +54,14 @@ fn elements<'a>(document: &'a Document<'a>) -> impl Iterator<Item = Node<'a, 'a>
 }
 
 #[test]
-fn pages_are_small() {
+fn pages_fit_size_limit() {
     for_each(|sample, html, _| {
         assert!(html.len() <= PAGE_BYTES_MAX, "{} has {} bytes", sample.name, html.len());
     });
 }
 
 #[test]
-fn nothing_in_a_page_needs_more_than_its_security_policy_allows() {
+fn pages_comply_with_csp() {
     for_each(|sample, _, document| {
         for element in elements(document) {
             let name = element.tag_name().name();
@@ -75,14 +75,14 @@ fn nothing_in_a_page_needs_more_than_its_security_policy_allows() {
                 assert!(!is_inline, "{}: {} of <{name}>", sample.name, attribute.name());
             }
             for address in ["src", "href", "action"].iter().filter_map(|name| element.attribute(*name)) {
-                assert!(!address.contains("//"), "{}: {address} leads elsewhere", sample.name);
+                assert!(!address.contains("//"), "{}: {address} is an external URL", sample.name);
             }
         }
     });
 }
 
 #[test]
-fn every_file_that_a_page_refers_to_is_there() {
+fn referenced_assets_exist() {
     for_each(|_, _, document| {
         for address in elements(document)
             .flat_map(|element| [element.attribute("src"), element.attribute("href")])
@@ -103,13 +103,13 @@ fn every_file_that_a_page_refers_to_is_there() {
 }
 
 #[test]
-fn ids_are_unique_and_those_that_are_named_exist() {
+fn ids_are_unique_and_references_resolve() {
     const NAMING: [&str; 6] =
         ["for", "list", "commandfor", "aria-labelledby", "aria-describedby", "hx-target"];
     for_each(|sample, _, document| {
         let mut ids = HashSet::new();
         for id in elements(document).filter_map(|element| element.attribute("id")) {
-            assert!(ids.insert(id), "{}: {id} stands twice", sample.name);
+            assert!(ids.insert(id), "{}: duplicate id {id}", sample.name);
         }
         // A fragment may refer to ids in the enclosing page.
         if sample.name.contains("fragment") {
@@ -120,13 +120,13 @@ fn ids_are_unique_and_those_that_are_named_exist() {
         for id in
             named.map(|id| id.trim_start_matches('#')).filter(|id| !matches!(*id, "this" | "closest div"))
         {
-            assert!(ids.contains(id), "{}: there is no {id}", sample.name);
+            assert!(ids.contains(id), "{}: missing id {id}", sample.name);
         }
     });
 }
 
 #[test]
-fn every_change_shows_that_a_page_of_the_vault_sent_it() {
+fn post_forms_include_csrf_token() {
     for_each(|sample, _, document| {
         // These forms have no session and rely on the origin check.
         if ["01-sign-in", "09-receive"].iter().any(|name| sample.name.starts_with(name)) {
@@ -141,7 +141,7 @@ fn every_change_shows_that_a_page_of_the_vault_sent_it() {
 }
 
 #[test]
-fn links_and_forms_lead_to_known_addresses() {
+fn links_and_forms_target_known_routes() {
     for_each(|sample, _, document| {
         let addresses = elements(document)
             .flat_map(|element| ["href", "action", "hx-get", "hx-post"].map(|name| element.attribute(name)));
@@ -149,7 +149,7 @@ fn links_and_forms_lead_to_known_addresses() {
             let path = address.split(['?', '#']).next().unwrap();
             let is_known = path.is_empty()
                 || ADDRESSES.iter().any(|known| {
-                    known.strip_suffix('…').map_or(path == *known, |room| path.starts_with(room))
+                    known.strip_suffix('…').map_or(path == *known, |prefix| path.starts_with(prefix))
                 });
             assert!(is_known, "{}: {address}", sample.name);
         }
@@ -157,9 +157,9 @@ fn links_and_forms_lead_to_known_addresses() {
 }
 
 #[test]
-fn a_part_is_that_of_the_page_with_the_title_before_it() {
+fn fragment_matches_full_page() {
     for sample in samples::all(&|text| text.to_owned()) {
-        let (page, part) = (sample.render().unwrap(), sample.screen.render(Extent::Part).unwrap());
+        let (page, part) = (sample.render().unwrap(), sample.view.render(RenderMode::Fragment).unwrap());
         let Some((title, part)) = part.as_str().split_once("</title>") else { continue };
         if title.starts_with("<title>") {
             assert!(page.as_str().contains(&format!("{title}</title>")), "{}", sample.name);
@@ -169,10 +169,10 @@ fn a_part_is_that_of_the_page_with_the_title_before_it() {
 }
 
 #[test]
-fn pages_with_a_revealed_value_say_so() {
+fn views_report_revealed_values() {
     let revealing: Vec<_> = samples::all(&|text| text.to_owned())
         .iter()
-        .filter(|sample| sample.screen.reveals())
+        .filter(|sample| sample.view.reveals())
         .map(|sample| sample.name)
         .collect();
     assert_eq!(

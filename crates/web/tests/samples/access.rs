@@ -1,56 +1,56 @@
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_web::view::{
-    Access, Answer, Decision, Field, Grants, IssueToken, IssuedToken, Listing, ListingCounts, LoginRow,
-    Machine, Person, Question, Reason, Role, RoleRow, Rule, TokenRow,
+    Access, AccessCheck, AccessResult, Decision, Field, Grants, IssueToken, IssuedToken, Listing,
+    ListingCounts, LoginRow, Machine, Person, Reason, Role, RoleRow, Rule, TokenRow,
 };
 
-use super::{DAY, HOUR, MINUTE, Sample, Text, ago, ahead, all_of, frame, plain, readers_frame, sample};
+use super::{DAY, HOUR, MINUTE, Sample, Text, ago, ahead, frame, plain, readers_frame, sample, strings};
 
 const LONG: &str = "fulfilment-release-automation-for-all-carriers-in-the-eu-central-region-and-beyond";
 
 pub(super) fn samples(text: Text) -> Vec<Sample> {
-    let answer = |decision, reasons| Some(Answer { decision, reasons });
-    let granted = answer(Decision::Granted, vec![Reason::Admin { role: text("admin") }]);
+    let result = |decision, reasons| Some(AccessResult { decision, reasons });
+    let granted = result(Decision::Granted, vec![Reason::Admin { role: text("admin") }]);
     let addresses = Reason::Addresses { are_allowed: false, ranges: text("192.0.2.0/24") };
     vec![
         sample(
             "06-access",
             Access {
-                answer: answer(Decision::Denied, reasons(text)),
+                result: result(Decision::Denied, reasons(text)),
                 ..access(text, Listing::Tokens(tokens(text, 9)))
             },
         ),
         sample("06-access-40-tokens", access(text, Listing::Tokens(tokens(text, 40)))),
-        sample("06-access-people", Access { answer: granted, ..access(text, Listing::People(people(text))) }),
+        sample("06-access-people", Access { result: granted, ..access(text, Listing::People(people(text))) }),
         sample(
             "06-access-machines",
             Access {
-                answer: answer(Decision::AddressNotAllowed, vec![addresses]),
+                result: result(Decision::AddressNotAllowed, vec![addresses]),
                 ..access(text, Listing::Machines(machines(text)))
             },
         ),
         sample(
             "06-access-roles",
             Access {
-                answer: answer(Decision::NotGranted, Vec::new()),
+                result: result(Decision::NotGranted, Vec::new()),
                 ..access(text, Listing::Roles(roles(text)))
             },
         ),
         sample(
             "06-access-policies",
             Access {
-                answer: answer(
+                result: result(
                     Decision::Granted,
-                    vec![Reason::Policy { name: text("team"), grants: false }, Reason::Anybody],
+                    vec![Reason::Policy { name: text("team"), grants: false }, Reason::Tokenless],
                 ),
-                ..access(text, Listing::Policies(all_of(text, &["team", "default", LONG])))
+                ..access(text, Listing::Policies(strings(text, &["team", "default", LONG])))
             },
         ),
         sample("06-access-logins", access(text, Listing::Logins(logins(text)))),
         sample(
             "06-access-nobody",
             Access {
-                answer: answer(Decision::NobodyKnown, Vec::new()),
+                result: result(Decision::UnknownSubject, Vec::new()),
                 ..access(text, Listing::People(Vec::new()))
             },
         ),
@@ -60,14 +60,14 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
             Role {
                 existing: None,
                 holders: Vec::new(),
-                problem: Some(text("There is a role of this name already.")),
+                problem: Some(text("A role with this name already exists.")),
                 ..role(text)
             },
         ),
         sample(
             "06-role-policy",
             Role {
-                grants: Grants::Policy(Field::wrong(
+                grants: Grants::Policy(Field::with_error(
                     text("path \"secret/data/orders/*\" {\n  capabilities = [\"read\"]\n}\n"),
                     text("Line 2: no such capability."),
                 )),
@@ -95,13 +95,13 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
 fn access(text: Text, listing: Listing) -> Access {
     Access {
         frame: frame(text),
-        question: Question {
-            who: text("orders-service"),
+        check: AccessCheck {
+            subject: text("orders-service"),
             action: text("rotate"),
             path: text("payments/prod/STRIPE_SECRET_KEY"),
-            known: all_of(text, &["orders-service", "ci/deploy"]),
+            subjects: strings(text, &["orders-service", "ci/deploy"]),
         },
-        answer: None,
+        result: None,
         listing,
         counts: ListingCounts { people: 14, machines: 38, roles: 21, policies: 4, tokens: 9, logins: 28 },
         after: Some(text("webhook-dispatcher")),
@@ -139,8 +139,8 @@ fn tokens(text: Text, count: usize) -> Vec<TokenRow> {
         name: text(name),
         role: text("orders-service"),
         used_at: (number != 3).then(|| ago((number % 9).pow(3) * 9 * HOUR + MINUTE)),
-        ends_at: (number != 4).then(|| ahead((number % 9 * 23 + 2) * DAY)),
-        from: all_of(
+        expires_at: (number != 4).then(|| ahead((number % 9 * 23 + 2) * DAY)),
+        from: strings(
             text,
             ["10.7.4.0/24", "10.7.5.0/24", "10.9.0.3", "10.9.0.4"]
                 .get(..number as usize % 5)
@@ -153,14 +153,14 @@ fn tokens(text: Text, count: usize) -> Vec<TokenRow> {
 }
 
 fn logins(text: Text) -> Vec<LoginRow> {
-    let login = |holder: &str, roles: &[&str], policies: &[&str], made_by: &str, ends_at| LoginRow {
+    let login = |holder: &str, roles: &[&str], policies: &[&str], creation_path: &str, expires_at| LoginRow {
         accessor: text("7f3a0d5c9e1b48a2b6d4f0813c5e7a92"),
         holder: text(holder),
-        roles: all_of(text, roles),
-        policies: all_of(text, policies),
-        made_by: text(made_by),
-        made_at: ago(4 * MINUTE),
-        ends_at,
+        roles: strings(text, roles),
+        policies: strings(text, policies),
+        creation_path: text(creation_path),
+        created_at: ago(4 * MINUTE),
+        expires_at,
     };
     vec![
         login("bootstrap-admin", &["admin"], &[], "ui/sign-in", Some(ahead(7 * HOUR))),
@@ -171,8 +171,8 @@ fn logins(text: Text) -> Vec<LoginRow> {
 fn people(text: Text) -> Vec<Person> {
     let person = |name: &str, by: &str, roles: &[&str], last_at| Person {
         name: text(name),
-        signs_in_by: text(by),
-        roles: all_of(text, roles),
+        auth_method: text(by),
+        roles: strings(text, roles),
         last_at,
     };
     vec![
@@ -193,7 +193,7 @@ fn machines(text: Text) -> Vec<Machine> {
         name: text(name),
         login: text(login),
         bound_to: text(bound),
-        roles: all_of(text, &["orders-service"]),
+        roles: strings(text, &["orders-service"]),
         last_at: Some(ago(4 * MINUTE)),
     };
     vec![
@@ -216,26 +216,26 @@ fn roles(text: Text) -> Vec<RoleRow> {
     };
     vec![
         role("admin", "", true, 2),
-        role("orders-service", "What the orders service reads", false, 14),
+        role("orders-service", "Read access for the orders service", false, 14),
         role(LONG, "", false, 0),
     ]
 }
 
 fn role(text: Text) -> Role {
     let rule = |action: &str, path| Rule { action: text(action), path };
-    let wrong = Field::wrong(text("shared/*/smtp"), text("A “*” stands at the end only."));
+    let wrong = Field::with_error(text("shared/*/smtp"), text("“*” is only allowed at the end."));
     Role {
         frame: frame(text),
         existing: Some(text("orders-service")),
         problem: None,
         warning: None,
         name: Field::new(text("orders-service")),
-        description: Field::new(text("What the orders service reads")),
+        description: Field::new(text("Read access for the orders service")),
         grants: Grants::Rules(vec![
             rule("read", Field::new(text("orders-api/prod/*"))),
             rule("rotate", wrong),
         ]),
-        holders: all_of(text, &["orders-api", "ci/deploy"]),
+        holders: strings(text, &["orders-api", "ci/deploy"]),
         may_change: true,
     }
 }
@@ -244,13 +244,10 @@ fn token(text: Text, issued: Option<IssuedToken>) -> IssueToken {
     IssueToken {
         frame: frame(text),
         problem: None,
-        name: Field::wrong(
-            text("backup-nightly"),
-            text("There is a token of this name. Revoke it first, or take another."),
-        ),
+        name: Field::with_error(text("backup-nightly"), text("A token with this name already exists.")),
         role: Field::new(text("backup")),
-        roles: all_of(text, &["admin", "backup", "orders-service"]),
-        life: Seconds::new(90 * DAY),
+        roles: strings(text, &["admin", "backup", "orders-service"]),
+        lifetime: Seconds::new(90 * DAY),
         from: Field::new(text("10.9.0.3")),
         issued,
     }

@@ -1,30 +1,28 @@
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_web::view::{
-    Alphabet, Compare, Compared, ComparedFilter, ComparedRow, Comparison, Edit, Edited, Entry, EnvLine,
-    EnvLineFate, Field, Format, Frame, Generated, Generator, Pair,
+    Alphabet, Compare, Comparison, ComparisonFilter, ComparisonRow, DiffStatus, Edit, Entry, EnvLine,
+    ExistingSecret, Field, Format, Frame, Generated, Generator, ImportEffect, Pair,
 };
 
-use super::{DAY, Sample, Text, all_of, frame, plain, sample, toast};
+use super::{DAY, Sample, Text, frame, plain, sample, strings, toast};
 
 const ENV: &str = "# orders-api, production\nDATABASE_POOL_SIZE=32\nSENTRY_DSN=\"https://0f3a@errors.internal/41\"\nexport QUEUE_URL=amqps://queue.internal/orders\nWORKERS 8\nSTRIPE_RESTRICTED_KEY=rk_made_up";
 const LONG_KEY: &str = "CARRIER_LABEL_RENDERING_SERVICE_FALLBACK_ACCOUNT_OAUTH_CLIENT_SECRET_EU_CENTRAL_1";
 
 pub(super) fn samples(text: Text) -> Vec<Sample> {
     let entry =
-        |value: &str, error: &str| Entry::Typed { text: plain(text, value), error: Some(text(error)) };
+        |value: &str, error: &str| Entry::Input { text: plain(text, value), error: Some(text(error)) };
     let login = Edit {
-        problem: Some(text(
-            "Version 9 was saved by ci/deploy while you were typing. Save again to put yours after it.",
-        )),
-        name: Field::wrong(text("orders-api//smtp"), text("A name has no empty part between two slashes.")),
+        problem: Some(text("Version 9 was saved by ci/deploy while you were editing.")),
+        name: Field::with_error(text("orders-api//smtp"), text("Name must not contain an empty segment.")),
         format: Format::Login,
         username: entry("relay", "A username has at most 65,536 bytes."),
         password: entry("", "A password can’t be empty."),
-        description: Field::wrong(text("Mail"), text("A description has at most 1,024 characters.")),
+        description: Field::with_error(text("Mail"), text("A description has at most 1,024 characters.")),
         interval: Seconds::new(14 * DAY),
         ..new(text)
     };
-    let edited = Edited {
+    let edited = ExistingSecret {
         name: text("orders-api/prod/orders-db"),
         version: 3,
         keys: Vec::new(),
@@ -32,13 +30,13 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
         has_target: true,
         may_open: true,
     };
-    let of_database =
+    let with_target =
         Edit { edited: Some(edited), format: Format::Login, interval: Seconds::new(DAY), ..new(text) };
     vec![
         sample("04-new", new(text)),
         sample("04-new-refused", login),
         sample("04-edit", edit(text)),
-        sample("04-edit-target", of_database),
+        sample("04-edit-target", with_target),
         sample("05-compare", compare(text, Some(comparison(text)))),
         sample("05-compare-nothing-asked", compare(text, None)),
         sample(
@@ -63,7 +61,7 @@ fn new(text: Text) -> Edit {
         env_error: None,
         env_lines: Vec::new(),
         generator: Generator {
-            used_for: text("value"),
+            target_field: text("value"),
             length: Field::new(text("43")),
             alphabet: Alphabet::UrlSafe,
             generated: None,
@@ -76,20 +74,21 @@ fn new(text: Text) -> Edit {
 }
 
 fn edit(text: Text) -> Edit {
-    let kept = |key: &str| Pair { key: Field::new(text(key)), value: Entry::Kept { reference: text(key) } };
+    let kept =
+        |key: &str| Pair { key: Field::new(text(key)), value: Entry::Unchanged { reference: text(key) } };
     let typed = |key: &str, value: &str| Pair {
         key: Field::new(text(key)),
-        value: Entry::Typed { text: plain(text, value), error: None },
+        value: Entry::Input { text: plain(text, value), error: None },
     };
-    let line = |key: &str, fate| EnvLine { key: text(key), fate };
-    let twice = Field::wrong(text("SENTRY_DSN"), text("There are two of this name."));
+    let line = |key: &str, effect| EnvLine { key: text(key), effect };
+    let twice = Field::with_error(text("SENTRY_DSN"), text("Duplicate key."));
     let generated =
         Generated { value: plain(text, "tJ0v-mDq3_Wk8RzX1pYcB7hNfLs5GuEa9iToQ2xVd4K"), entropy_bits: 258 };
     Edit {
-        edited: Some(Edited {
+        edited: Some(ExistingSecret {
             name: text("orders-api/prod/env"),
             version: 8,
-            keys: all_of(text, &["DATABASE_URL"]),
+            keys: strings(text, &["DATABASE_URL"]),
             changes: 2,
             has_target: false,
             may_open: true,
@@ -104,13 +103,13 @@ fn edit(text: Text) -> Edit {
             Pair { key: twice, value: Entry::blank() },
         ],
         env: Some(plain(text, ENV)),
-        env_error: Some(text("Line 5: no = behind a key. Nothing is taken until that is mended.")),
+        env_error: Some(text("Line 5: expected = after the key. Nothing was imported.")),
         env_lines: vec![
-            line("QUEUE_URL", EnvLineFate::New),
-            line("DATABASE_POOL_SIZE", EnvLineFate::Another),
-            line("SENTRY_DSN", EnvLineFate::Same),
+            line("QUEUE_URL", ImportEffect::New),
+            line("DATABASE_POOL_SIZE", ImportEffect::Changed),
+            line("SENTRY_DSN", ImportEffect::Same),
         ],
-        generator: Generator { generated: Some(generated), used_for: text("new"), ..new(text).generator },
+        generator: Generator { generated: Some(generated), target_field: text("new"), ..new(text).generator },
         description: Field::new(text("Environment of the orders service")),
         grace: Seconds::new(5_400),
         ..new(text)
@@ -124,35 +123,38 @@ fn compare(text: Text, comparison: Option<Comparison>) -> Compare {
         right: if comparison.is_some() {
             Field::new(text("orders-api/prod"))
         } else {
-            Field::wrong(text("orders-api/pord"), text("There is no such folder."))
+            Field::with_error(text("orders-api/pord"), text("There is no such folder."))
         },
-        folders: all_of(text, &["orders-api/dev", "orders-api/staging", "orders-api/prod"]),
+        folders: strings(text, &["orders-api/dev", "orders-api/staging", "orders-api/prod"]),
         comparison,
     }
 }
 
 fn comparison(text: Text) -> Comparison {
-    let row = |(name, compared): (&str, Compared)| {
+    let row = |(name, compared): (&str, DiffStatus)| {
         let (name, key) = name.split_once('#').unwrap_or((name, ""));
-        ComparedRow {
+        ComparisonRow {
             name: text(name),
             key: if key.is_empty() { String::new() } else { text(key) },
             compared,
         }
     };
     let rows = [
-        ("QUEUE_PREFETCH", Compared::OnlyLeft),
-        ("RETURNS_PORTAL_FALLBACK_CARRIER_ACCOUNT_OAUTH_CLIENT_SECRET_FOR_EU_CENTRAL_1", Compared::OnlyLeft),
-        ("LEGACY_IMPORT_PASSWORD", Compared::OnlyRight),
-        ("tls/orders.internal.pem", Compared::OnlyRight),
-        ("ANALYTICS_WRITE_KEY", Compared::Different),
-        ("orders-db", Compared::Different),
-        ("env#DATABASE_URL", Compared::Different),
-        ("env#SENTRY_DSN", Compared::OnlyLeft),
-        ("smtp-relay", Compared::Same),
+        ("QUEUE_PREFETCH", DiffStatus::OnlyLeft),
+        (
+            "RETURNS_PORTAL_FALLBACK_CARRIER_ACCOUNT_OAUTH_CLIENT_SECRET_FOR_EU_CENTRAL_1",
+            DiffStatus::OnlyLeft,
+        ),
+        ("LEGACY_IMPORT_PASSWORD", DiffStatus::OnlyRight),
+        ("tls/orders.internal.pem", DiffStatus::OnlyRight),
+        ("ANALYTICS_WRITE_KEY", DiffStatus::Different),
+        ("orders-db", DiffStatus::Different),
+        ("env#DATABASE_URL", DiffStatus::Different),
+        ("env#SENTRY_DSN", DiffStatus::OnlyLeft),
+        ("smtp-relay", DiffStatus::Same),
     ];
     Comparison {
-        shown: ComparedFilter::Unequal,
+        shown: ComparisonFilter::Unequal,
         only_left: 2,
         only_right: 2,
         different: 2,

@@ -14,7 +14,7 @@ mod signing_in;
 
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_web::view::{Frame, Identity, Plaintext, Sections, Toast, Undo};
-use hyperion_vault_web::{Extent, Html, RenderError, Screen};
+use hyperion_vault_web::{Html, RenderError, RenderMode, View};
 
 /// Transforms each string in a sample.
 pub(crate) type Text<'a> = &'a dyn Fn(&str) -> String;
@@ -28,12 +28,12 @@ pub(crate) const DAY: u64 = 24 * HOUR;
 /// A sample view and its file name.
 pub(crate) struct Sample {
     pub(crate) name: &'static str,
-    pub(crate) screen: Box<dyn Screen>,
+    pub(crate) view: Box<dyn View>,
 }
 
 impl Sample {
     pub(crate) fn render(&self) -> Result<Html, RenderError> {
-        self.screen.render(Extent::Page)
+        self.view.render(RenderMode::Page)
     }
 }
 
@@ -48,8 +48,8 @@ pub(crate) fn all(text: Text) -> Vec<Sample> {
     all
 }
 
-fn sample(name: &'static str, screen: impl Screen + 'static) -> Sample {
-    Sample { name, screen: Box::new(screen) }
+fn sample(name: &'static str, view: impl View + 'static) -> Sample {
+    Sample { name, view: Box::new(view) }
 }
 
 fn ago(seconds: u64) -> Timestamp {
@@ -64,7 +64,7 @@ fn plain(text: Text, value: &str) -> Plaintext {
     Plaintext::from(text(value))
 }
 
-fn all_of(text: Text, names: &[&str]) -> Vec<String> {
+fn strings(text: Text, names: &[&str]) -> Vec<String> {
     names.iter().map(|name| text(name)).collect()
 }
 
@@ -72,7 +72,11 @@ fn all_of(text: Text, names: &[&str]) -> Vec<String> {
 fn frame(text: Text) -> Frame {
     Frame {
         now: NOW,
-        identity: Identity { name: text("platform-oncall"), is_admin: true, roles: all_of(text, &["admin"]) },
+        identity: Identity {
+            name: text("platform-oncall"),
+            is_admin: true,
+            roles: strings(text, &["admin"]),
+        },
         sections: Sections { create: true, share: true, access: true, audit: true, health: Some(2) },
         form_token: text("g0Hn3VjX2mQ9"),
         toast: None,
@@ -84,15 +88,15 @@ fn readers_frame(text: Text) -> Frame {
     let identity = Identity {
         name: text("support-tier2"),
         is_admin: false,
-        roles: all_of(text, &["support", "orders-reader"]),
+        roles: strings(text, &["support", "orders-reader"]),
     };
     Frame { identity, sections: Sections::default(), ..frame(text) }
 }
 
-fn toast(text: Text, said: &str) -> Option<Toast> {
+fn toast(text: Text, message: &str) -> Option<Toast> {
     let fields = vec![(text("undelete"), text("7f3a"))];
     Some(Toast {
-        text: text(said),
+        text: text(message),
         undo: Some(Undo { address: text("/ui/secrets/orders-api/prod/env"), fields }),
     })
 }

@@ -1,28 +1,28 @@
 use hyperion_vault_web::view::{
-    About, Attention, Audit, AuditFilter, AuditRecord, Backups, Concern, Ended, Field, Health, KeyManagement,
-    Lockout, Node, NodeState, Proof, Rewrapping, Rotations, Trail,
+    Alert, Attention, Audit, AuditFilter, AuditOutcome, AuditRecord, AuditResource, Backups, Field, Health,
+    Integrity, KmsStatus, Lockout, Node, NodeState, Rewrapping, Rotations, Trail,
 };
 
 use super::{DAY, HOUR, MINUTE, Sample, Text, ago, ahead, frame, sample};
 
 pub(super) fn samples(text: Text) -> Vec<Sample> {
-    let asked = AuditFilter {
+    let filter = AuditFilter {
         name: text("db"),
         actor: text("ci/deploy"),
         action: text("read"),
         outcome: text("done"),
         since: text("week"),
     };
-    let nothing_wrong = Health {
-        concerns: Vec::new(),
+    let healthy = Health {
+        alerts: Vec::new(),
         lockouts: Vec::new(),
         rotations: Rotations::default(),
         backups: Backups::default(),
         ..health(text)
     };
     let adding = Health {
-        new_node_id: Field::wrong(text("3"), text("There is a node 3.")),
-        keys: KeyManagement {
+        new_node_id: Field::with_error(text("3"), text("Node 3 already exists.")),
+        keys: KmsStatus {
             master_key: text("local"),
             rewrapping: Rewrapping::Done { at: Some(ago(9 * DAY)) },
         },
@@ -35,20 +35,20 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
             Audit {
                 records: Vec::new(),
                 before: None,
-                filter: asked,
-                proof: Proof::Unconfirmed,
+                filter,
+                integrity: Integrity::Unconfirmed,
                 ..audit(text, 0)
             },
         ),
-        sample("07-audit-broken", Audit { proof: Proof::Broken { node: 3 }, ..audit(text, 6) }),
+        sample("07-audit-broken", Audit { integrity: Integrity::Broken { node: 3 }, ..audit(text, 6) }),
         sample("07-audit-silent", Audit { silent: vec![2, 3], ..audit(text, 6) }),
         sample("08-health", health(text)),
-        sample("08-health-well", nothing_wrong),
-        sample("08-health-bad", Health { concerns: concerns(text), ..health(text) }),
+        sample("08-health-well", healthy),
+        sample("08-health-bad", Health { alerts: alerts(text), ..health(text) }),
         sample("08-health-adding", adding),
         sample(
             "08-fragment-attention",
-            Attention { frame: frame(text), concerns: concerns(text), may_back_up: true },
+            Attention { frame: frame(text), alerts: alerts(text), may_back_up: true },
         ),
     ]
 }
@@ -64,7 +64,7 @@ fn audit(text: Text, count: usize) -> Audit {
     };
     Audit {
         frame: frame(text),
-        proof: Proof::Anchored { up_to: 412_903, at: ago(12) },
+        integrity: Integrity::Anchored { up_to: 412_903, at: ago(12) },
         trails: vec![
             trail(1, 1, 412_903, "9f2c 41d0 77ab e3b8"),
             trail(2, 1, 398_117, "04be c95a 1f60 2d7e"),
@@ -78,14 +78,14 @@ fn audit(text: Text, count: usize) -> Audit {
 }
 
 fn record(text: Text, number: u64) -> AuditRecord {
-    let secret = |name: &str, version| About::Secret { name: text(name), version };
-    let refused = |reason: &str| Ended::Refused { reason: text(reason) };
-    let (actor, action, about, ended, from) = match number % 8 {
+    let secret = |name: &str, version| AuditResource::Secret { name: text(name), version };
+    let refused = |reason: &str| AuditOutcome::Rejected { reason: text(reason) };
+    let (actor, action, about, outcome, from) = match number % 8 {
         0 => (
             "orders-api",
             "secret.read",
             secret("orders-api/prod/orders-db", Some(14)),
-            Ended::Done,
+            AuditOutcome::Succeeded,
             "10.4.1.17",
         ),
         1 => (
@@ -95,7 +95,13 @@ fn record(text: Text, number: u64) -> AuditRecord {
             refused("no rule grants it"),
             "10.9.3.2",
         ),
-        2 => ("ci/deploy", "secret.update", secret("orders-api/prod/env", Some(8)), Ended::Done, "10.7.0.12"),
+        2 => (
+            "ci/deploy",
+            "secret.update",
+            secret("orders-api/prod/env", Some(8)),
+            AuditOutcome::Succeeded,
+            "10.7.0.12",
+        ),
         3 => (
             "anonymous",
             "secret.read",
@@ -107,14 +113,14 @@ fn record(text: Text, number: u64) -> AuditRecord {
             "system:rotation",
             "secret.rotate",
             secret("orders-api/prod/orders-db-reporting", None),
-            Ended::Failed { reason: text("the database doesn’t answer") },
+            AuditOutcome::Failed { reason: text("the database is unreachable") },
             "",
         ),
         5 => (
             "platform-oncall",
             "token.issue",
-            About::Other { name: text("backup-nightly") },
-            Ended::Done,
+            AuditResource::Other { name: text("backup-nightly") },
+            AuditOutcome::Succeeded,
             "10.9.0.14",
         ),
         6 => (
@@ -124,43 +130,43 @@ fn record(text: Text, number: u64) -> AuditRecord {
                 "data-platform/airflow/connections/read-only-replica-for-quarterly-finance-exports",
                 Some(3),
             ),
-            Ended::Done,
+            AuditOutcome::Succeeded,
             "2001:db8:4:17:0:12ff:fe34:5678",
         ),
-        _ => ("platform-oncall", "audit.read", About::Nothing, Ended::Done, "10.9.0.14"),
+        _ => ("platform-oncall", "audit.read", AuditResource::Nothing, AuditOutcome::Succeeded, "10.9.0.14"),
     };
     AuditRecord {
         at: ago(number * 23 * MINUTE + 38),
         actor: text(actor),
         action: text(action),
         about,
-        ended,
+        outcome,
         from: text(from),
     }
 }
 
-fn concerns(text: Text) -> Vec<Concern> {
-    let reason = || text("KMS answers “access denied”");
-    let fails = Concern::RotationFails {
+fn alerts(text: Text) -> Vec<Alert> {
+    let reason = || text("KMS returned “access denied”");
+    let is_failing = Alert::RotationFailing {
         secret: text("orders-api/prod/orders-db-reporting"),
-        reason: text("The database at reporting-db.internal:5432 doesn’t answer"),
+        reason: text("The database at reporting-db.internal:5432 is unreachable"),
         since: ago(3 * HOUR + 30 * MINUTE),
         next_attempt_at: ahead(14 * MINUTE),
     };
     vec![
-        fails,
-        Concern::NotReady { reason: reason() },
-        Concern::AuditBroken { node: 3 },
-        Concern::NodeSilent { node: 2, address: text("vault-2.internal:8201"), since: ago(5 * MINUTE) },
-        Concern::NoneToSpare,
-        Concern::TokenlessReads,
-        Concern::TokenEnds {
+        is_failing,
+        Alert::NotReady { reason: reason() },
+        Alert::AuditBroken { node: 3 },
+        Alert::NodeUnreachable { node: 2, address: text("vault-2.internal:8201"), since: ago(5 * MINUTE) },
+        Alert::QuorumAtRisk,
+        Alert::TokenlessReads,
+        Alert::TokenExpiring {
             token: text("webhook-dispatcher"),
             at: ahead(2 * DAY),
             used_at: Some(ago(11 * MINUTE)),
         },
-        Concern::ClockOff { node: 3, skew_ms: 61_000 },
-        Concern::BackupOld { last_at: None },
+        Alert::ClockSkew { node: 3, skew_ms: 61_000 },
+        Alert::BackupStale { last_at: None },
     ]
 }
 
@@ -176,21 +182,21 @@ fn health(text: Text) -> Health {
             ][id as usize],
         ),
         state,
-        behind: (state != NodeState::Silent).then_some(id - 1),
+        behind: (state != NodeState::Unreachable).then_some(id - 1),
         clock_skew_ms,
         version: Some(text("1.4.0")),
-        heard_at: Some(ago(if state == NodeState::Silent { HOUR } else { 0 })),
+        last_contact_at: Some(ago(if state == NodeState::Unreachable { HOUR } else { 0 })),
     };
-    let mut concerns = concerns(text);
-    concerns.retain(|concern| matches!(concern, Concern::RotationFails { .. } | Concern::TokenEnds { .. }));
+    let mut alerts = alerts(text);
+    alerts.retain(|alert| matches!(alert, Alert::RotationFailing { .. } | Alert::TokenExpiring { .. }));
     Health {
         frame: frame(text),
-        concerns,
+        alerts,
         may_back_up: true,
         nodes: vec![
-            node(1, NodeState::Leads, Some(2)),
-            node(2, NodeState::Silent, None),
-            node(3, NodeState::Learns, Some(-11)),
+            node(1, NodeState::Leader, Some(2)),
+            node(2, NodeState::Unreachable, None),
+            node(3, NodeState::Learner, Some(-11)),
         ],
         new_node_id: Field::default(),
         new_node_address: Field::default(),
@@ -201,7 +207,7 @@ fn health(text: Text) -> Health {
             failing: 1,
         },
         backups: Backups { last: Some((ago(6 * HOUR), text("backup-nightly"))), is_whole_trail: true },
-        keys: KeyManagement {
+        keys: KmsStatus {
             master_key: text("alias/vault-production"),
             rewrapping: Rewrapping::Pending { done: 6_420, versions: 9_874, is_running: false },
         },

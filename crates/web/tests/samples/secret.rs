@@ -1,17 +1,17 @@
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_web::view::{
-    Content, Deletion, Difference, DifferenceRow, Field, Frame, Holds, Later, Made, Part, Plaintext, Reader,
-    Reads, Relocate, Relocation, Reveal, Rotation, Secret, SecretRead, SecretReads, SecretRights, Shown,
-    Value, ValueOf, Version, VersionState,
+    Change, Content, Deletion, Difference, DifferenceRow, DisplayValue, Field, Frame, Lazy, Plaintext,
+    Reader, Reads, Relocate, Relocation, Reveal, Rotation, Secret, SecretPermissions, SecretRead,
+    SecretReads, Value, ValueFormat, ValueFragment, Version, VersionOrigin, VersionState,
 };
 
 use super::{
-    DAY, HOUR, MINUTE, Sample, Text, ago, ahead, all_of, frame, plain, readers_frame, sample, toast,
+    DAY, HOUR, MINUTE, Sample, Text, ago, ahead, frame, plain, readers_frame, sample, strings, toast,
 };
 
 const LONG_KEY: &str = "CARRIER_LABEL_RENDERING_SERVICE_FALLBACK_ACCOUNT_OAUTH_CLIENT_SECRET_EU_CENTRAL_1";
 const CERTIFICATE: &str = "-----BEGIN CERTIFICATE-----\nMIIBkTCCATegAwIBAgIUK3v0H1dY8QnMZ2p7mJx4bT9cWqAwCgYIKoZIzj0EAwIw\n-----END CERTIFICATE-----";
-const EVERYTHING: SecretRights = SecretRights {
+const EVERYTHING: SecretPermissions = SecretPermissions {
     reveal: Reveal::Allowed,
     update: true,
     rotate: true,
@@ -21,7 +21,7 @@ const EVERYTHING: SecretRights = SecretRights {
     restore: true,
     relocate: true,
 };
-const NOTHING: SecretRights = SecretRights {
+const NOTHING: SecretPermissions = SecretPermissions {
     reveal: Reveal::NotGranted,
     update: false,
     rotate: false,
@@ -33,18 +33,21 @@ const NOTHING: SecretRights = SecretRights {
 };
 
 pub(super) fn samples(text: Text) -> Vec<Sample> {
-    let open = || Content::One(Shown::Open(plain(text, "whsec_made-up_pTz4XhQ8sNc1YbJ6kV7")));
-    let reason = text("the database at reporting-db.internal:5432 doesn’t answer");
+    let open = || Content::One(DisplayValue::Open(plain(text, "whsec_made-up_pTz4XhQ8sNc1YbJ6kV7")));
+    let reason = text("the database at reporting-db.internal:5432 is unreachable");
     let failing = Rotation::Failing { since: ago(3 * HOUR), reason, next_attempt_at: ahead(14 * MINUTE) };
     let deletion =
-        Deletion { id: text("7f3a"), at: ago(DAY), by: text("orders-release"), gone_at: ahead(29 * DAY) };
-    let bytes = Content::One(Shown::Open(Plaintext::new(vec![0, 159, 146, 150, 7].into())));
+        Deletion { id: text("7f3a"), at: ago(DAY), by: text("orders-release"), purge_at: ahead(29 * DAY) };
+    let bytes = Content::One(DisplayValue::Open(Plaintext::new(vec![0, 159, 146, 150, 7].into())));
     let relocate = |relocation| Relocate {
         frame: frame(text),
         name: text("orders-api/prod/env"),
         relocation,
-        to: Field::wrong(text("orders-api/staging/env"), text("There is a secret of this name already.")),
-        folders: all_of(text, &["orders-api/dev", "orders-api/staging"]),
+        to: Field::with_error(
+            text("orders-api/staging/env"),
+            text("A secret with this name already exists."),
+        ),
+        folders: strings(text, &["orders-api/dev", "orders-api/staging"]),
     };
     vec![
         sample("03-secret", signing_key(text)),
@@ -56,7 +59,7 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
                 ..signing_key(text)
             },
         ),
-        sample("03-secret-bytes", Secret { content: bytes, rotation: Rotation::ByHand, ..signing_key(text) }),
+        sample("03-secret-bytes", Secret { content: bytes, rotation: Rotation::Manual, ..signing_key(text) }),
         sample("03-secret-failing", Secret { rotation: failing, has_target: true, ..login(text) }),
         sample("03-secret-login", login(text)),
         sample("03-secret-pairs", pairs(text)),
@@ -67,17 +70,20 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
                 frame: readers_frame(text),
                 may: NOTHING,
                 readers: None,
-                reads: Later::Hidden,
+                reads: Lazy::Hidden,
                 ..pairs(text)
             },
         ),
         sample(
             "03-secret-not-from-here",
-            Secret { may: SecretRights { reveal: Reveal::NotFromHere, ..EVERYTHING }, ..signing_key(text) },
+            Secret {
+                may: SecretPermissions { reveal: Reveal::AddressNotAllowed, ..EVERYTHING },
+                ..signing_key(text)
+            },
         ),
         sample("03-secret-move", relocate(Relocation::Move)),
         sample("03-secret-copy", relocate(Relocation::Copy)),
-        sample("03-fragment-value", ValueOf { frame: frame(text), content: open() }),
+        sample("03-fragment-value", ValueFragment { frame: frame(text), content: open() }),
         sample(
             "03-fragment-reads",
             SecretReads { frame: frame(text), name: text("shop/db"), reads: reads(text) },
@@ -86,11 +92,11 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
 }
 
 fn signing_key(text: Text) -> Secret {
-    let version = |number, made, days, by: &str, state| Version {
+    let version = |number, origin, days, by: &str, state| Version {
         number,
-        made,
-        made_at: ago(days * DAY),
-        made_by: text(by),
+        origin,
+        created_at: ago(days * DAY),
+        created_by: text(by),
         state,
     };
     let long = "fulfilment-release-automation-for-all-carriers-in-the-eu-central-region-and-beyond";
@@ -98,19 +104,25 @@ fn signing_key(text: Text) -> Secret {
         frame: frame(text),
         name: text("orders-api/prod/webhook-signing-key"),
         description: text("Signs the callbacks that shops get about their orders."),
-        holds: Holds::One,
-        content: Content::One(Shown::Sealed),
+        value_format: ValueFormat::One,
+        content: Content::One(DisplayValue::Masked),
         rotation: Rotation::Next { last_at: ago(DAY), at: ahead(6 * DAY) },
         grace: Seconds::new(2 * DAY),
         has_target: false,
         versions: vec![
-            version(14, Made::Rotated, 1, "system:rotation", VersionState::Current),
-            version(13, Made::Rotated, 8, "system:rotation", VersionState::InGrace { until: ahead(DAY) }),
-            version(12, Made::RolledBack { to: 10 }, 9, "platform-oncall", VersionState::Past),
-            version(11, Made::Changed, 9, long, VersionState::Past),
+            version(14, VersionOrigin::Rotated, 1, "system:rotation", VersionState::Current),
+            version(
+                13,
+                VersionOrigin::Rotated,
+                8,
+                "system:rotation",
+                VersionState::InGrace { until: ahead(DAY) },
+            ),
+            version(12, VersionOrigin::RolledBack { to: 10 }, 9, "platform-oncall", VersionState::Past),
+            version(11, VersionOrigin::Changed, 9, long, VersionState::Past),
             version(
                 10,
-                Made::CopiedFrom { name: text("orders-api/staging/webhook-signing-key") },
+                VersionOrigin::CopiedFrom { name: text("orders-api/staging/webhook-signing-key") },
                 14,
                 "system:rotation",
                 VersionState::Destroyed,
@@ -120,7 +132,7 @@ fn signing_key(text: Text) -> Secret {
         difference: None,
         may: EVERYTHING,
         readers: Some(vec![
-            Reader::Anybody,
+            Reader::Tokenless,
             Reader::Role { name: text("orders-service"), path: Some(text("orders-api/prod/*")) },
             Reader::Role {
                 name: text("webhook-dispatcher"),
@@ -130,7 +142,7 @@ fn signing_key(text: Text) -> Secret {
             Reader::Policy { name: text("ci/deploy") },
             Reader::Others,
         ]),
-        reads: Later::Here(reads(text)),
+        reads: Lazy::Loaded(reads(text)),
         deletion: None,
         deleted_current: None,
     }
@@ -154,52 +166,55 @@ fn reads(text: Text) -> Reads {
 }
 
 fn login(text: Text) -> Secret {
-    let value = |key: &str| Value { key: text(key), shown: Shown::Sealed };
+    let value = |key: &str| Value { key: text(key), shown: DisplayValue::Masked };
     Secret {
         name: text("orders-api/prod/orders-db-reporting"),
         description: text(""),
-        holds: Holds::Login,
-        content: Content::Several(vec![value("username"), value("password")]),
-        reads: Later::Asked,
+        value_format: ValueFormat::Login,
+        content: Content::Multiple(vec![value("username"), value("password")]),
+        reads: Lazy::Pending,
         ..signing_key(text)
     }
 }
 
 fn pairs(text: Text) -> Secret {
     let value = |key: &str, shown| Value { key: text(key), shown };
-    let open = |value: &str| Shown::Open(plain(text, value));
-    let row = |key: &str, part| DifferenceRow { key: text(key), part };
-    let changed = Part::Changed { was: open("16"), is: open("24") };
+    let open = |value: &str| DisplayValue::Open(plain(text, value));
+    let row = |key: &str, change| DifferenceRow { key: text(key), change };
+    let changed = Change::Changed { old_value: open("16"), new_value: open("24") };
     let rows = vec![
-        row("LEGACY_IMPORT_PASSWORD", Part::Removed(Shown::Sealed)),
+        row("LEGACY_IMPORT_PASSWORD", Change::Removed(DisplayValue::Masked)),
         row("DATABASE_POOL_SIZE", changed),
-        row("DATABASE_URL", Part::Changed { was: Shown::Sealed, is: Shown::Sealed }),
-        row("SENTRY_DSN", Part::Added(Shown::Sealed)),
+        row(
+            "DATABASE_URL",
+            Change::Changed { old_value: DisplayValue::Masked, new_value: DisplayValue::Masked },
+        ),
+        row("SENTRY_DSN", Change::Added(DisplayValue::Masked)),
     ];
-    let version = |number, made, days, by: &str, state| Version {
+    let version = |number, origin, days, by: &str, state| Version {
         number,
-        made,
-        made_at: ago(days * DAY),
-        made_by: text(by),
+        origin,
+        created_at: ago(days * DAY),
+        created_by: text(by),
         state,
     };
     Secret {
         name: text("orders-api/prod/env"),
         description: text("Environment of the orders service."),
-        holds: Holds::Pairs,
-        content: Content::Several(vec![
+        value_format: ValueFormat::Pairs,
+        content: Content::Multiple(vec![
             value("DATABASE_POOL_SIZE", open("24")),
-            value("DATABASE_URL", Shown::Sealed),
-            value(LONG_KEY, Shown::Sealed),
+            value("DATABASE_URL", DisplayValue::Masked),
+            value(LONG_KEY, DisplayValue::Masked),
             value("ORDERS_TLS_CERTIFICATE", open(CERTIFICATE)),
-            value("SENTRY_DSN", Shown::Sealed),
+            value("SENTRY_DSN", DisplayValue::Masked),
         ]),
-        rotation: Rotation::ByHand,
+        rotation: Rotation::Manual,
         grace: Seconds::ZERO,
         versions: vec![
-            version(8, Made::Changed, 1, "ci/deploy", VersionState::Current),
-            version(7, Made::Changed, 30, "payments-lead", VersionState::Past),
-            version(6, Made::Created, 311, "platform-oncall", VersionState::Past),
+            version(8, VersionOrigin::Changed, 1, "ci/deploy", VersionState::Current),
+            version(7, VersionOrigin::Changed, 30, "payments-lead", VersionState::Past),
+            version(6, VersionOrigin::Created, 311, "platform-oncall", VersionState::Past),
         ],
         past_versions_max: 10,
         difference: Some(Difference { from: 7, to: 8, rows, same: 4, may_reveal: true }),

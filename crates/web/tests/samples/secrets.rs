@@ -1,7 +1,7 @@
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_web::view::{
-    Branch, Content, Copied, DeletedSecret, Folder, Holds, Later, Place, Rotation, SecretFilter, SecretRow,
-    Secrets, SecretsCounts, Shown, UsedLast,
+    Branch, Content, Copied, DeletedSecret, DisplayValue, Folder, Lazy, ListScope, RecentlyUsed, Rotation,
+    SecretFilter, SecretRow, Secrets, SecretsCounts, ValueFormat,
 };
 
 use super::{DAY, HOUR, MINUTE, Sample, Text, ago, ahead, frame, plain, readers_frame, sample, toast};
@@ -23,40 +23,43 @@ const AUTHORS: [&str; 4] = ["ci/deploy", "platform-oncall", "orders-release", "p
 pub(super) fn samples(text: Text) -> Vec<Sample> {
     let prod = || text("orders-api/prod");
     let search = |query: &str, secrets: Vec<SecretRow>| Secrets {
-        place: Place::Found(text(query)),
+        place: ListScope::Search(text(query)),
         total: secrets.len() as u64,
         secrets,
-        ..nothing(text)
+        ..empty_list(text)
     };
     let few: Vec<_> = rows(text, "storefront/", 5).into_iter().chain(rows(text, "", 2)).collect();
     let long: Vec<_> =
         (0..40).map(|number| row(text, &[LONG, "-", &number.to_string()].concat(), number)).collect();
     vec![
-        sample("02-secrets-empty", nothing(text)),
-        sample("02-secrets-none-for-you", Secrets { frame: readers_frame(text), ..nothing(text) }),
-        sample("02-secrets-few", Secrets { seen: 7, total: 7, secrets: few, ..nothing(text) }),
+        sample("02-secrets-empty", empty_list(text)),
+        sample("02-secrets-none-for-you", Secrets { frame: readers_frame(text), ..empty_list(text) }),
+        sample("02-secrets-few", Secrets { visible_count: 7, total: 7, secrets: few, ..empty_list(text) }),
         sample(
             "02-secrets-root",
-            Secrets { used_last: Later::Here(rows(text, "orders-api/prod/", 4)), ..root(text) },
+            Secrets { recently_used: Lazy::Loaded(rows(text, "orders-api/prod/", 4)), ..root(text) },
         ),
-        sample("02-secrets-root-asking", Secrets { used_last: Later::Asked, ..root(text) }),
+        sample("02-secrets-root-asking", Secrets { recently_used: Lazy::Pending, ..root(text) }),
         sample("02-secrets", folder(text, prod(), rows(text, "orders-api/prod/", 50))),
         sample("02-secrets-long-names", folder(text, prod(), long)),
         sample("02-secrets-search", search("db", rows(text, "orders-api/prod/", 5))),
         sample("02-secrets-search-none", search("no-such", Vec::new())),
         sample("02-secrets-deleted", deleted(text)),
         sample("02-secrets-copied", copied(text)),
-        sample("02-fragment-used-last", UsedLast { frame: frame(text), used_last: rows(text, "shared/", 3) }),
+        sample(
+            "02-fragment-used-last",
+            RecentlyUsed { frame: frame(text), recently_used: rows(text, "shared/", 3) },
+        ),
     ]
 }
 
-fn nothing(text: Text) -> Secrets {
+fn empty_list(text: Text) -> Secrets {
     Secrets {
         frame: frame(text),
-        place: Place::Everything,
+        place: ListScope::Everything,
         tree: Vec::new(),
-        seen: 0,
-        used_last: Later::Hidden,
+        visible_count: 0,
+        recently_used: Lazy::Hidden,
         folders: Vec::new(),
         counts: None,
         secrets: Vec::new(),
@@ -77,21 +80,21 @@ fn root(text: Text) -> Secrets {
         next_rotation_at: (number % 4 != 0).then(|| ahead(number * 14 * MINUTE)),
         failing: branch.failing,
     });
-    Secrets { tree: tree(text), seen: 5_012, folders: folders.collect(), ..nothing(text) }
+    Secrets { tree: tree(text), visible_count: 5_012, folders: folders.collect(), ..empty_list(text) }
 }
 
 fn folder(text: Text, path: String, secrets: Vec<SecretRow>) -> Secrets {
     let counts =
         SecretsCounts { shown: SecretFilter::All, all: 54, failing: 1, soon: 4, today: 3, deleted: 2 };
     Secrets {
-        place: Place::Folder(path),
+        place: ListScope::Folder(path),
         tree: tree(text),
-        seen: 5_012,
+        visible_count: 5_012,
         counts: Some(counts),
         secrets,
         total: 54,
         after: Some(text("zones-db")),
-        ..nothing(text)
+        ..empty_list(text)
     }
 }
 
@@ -101,7 +104,7 @@ fn deleted(text: Text) -> Secrets {
         name: text(name),
         deleted_at: ago(days * DAY),
         deleted_by: text("orders-release"),
-        gone_at: ahead((30 - days) * DAY),
+        purge_at: ahead((30 - days) * DAY),
         may_undelete: true,
     };
     let mut folder = folder(text, text("orders-api/prod"), Vec::new());
@@ -113,7 +116,7 @@ fn deleted(text: Text) -> Secrets {
 }
 
 fn copied(text: Text) -> Secrets {
-    let content = Content::One(Shown::Open(plain(text, "kV7-made-up-0uRr2Lw9_pTz4XhQ8sNc1YbJ6")));
+    let content = Content::One(DisplayValue::Open(plain(text, "kV7-made-up-0uRr2Lw9_pTz4XhQ8sNc1YbJ6")));
     let copied = Some(Copied { name: text("orders-api/prod/SENTRY_DSN"), content });
     Secrets { copied, ..folder(text, text("orders-api/prod"), rows(text, "orders-api/prod/", 8)) }
 }
@@ -159,22 +162,22 @@ fn rows(text: Text, folder: &str, count: usize) -> Vec<SecretRow> {
 fn row(text: Text, name: &str, number: u64) -> SecretRow {
     let changed_at: Timestamp = ago(number * number * 7 * HOUR + 2 * HOUR);
     let rotation = if name.ends_with('!') {
-        let reason = text("the database doesn’t answer");
+        let reason = text("the database is unreachable");
         Rotation::Failing { since: ago(3 * HOUR + 30 * MINUTE), reason, next_attempt_at: ahead(14 * MINUTE) }
     } else if name.ends_with('~') {
         Rotation::Next { last_at: ago(3 * DAY), at: ahead((number % 9 + 1) * 17 * HOUR) }
     } else {
-        Rotation::ByHand
+        Rotation::Manual
     };
-    let author = if rotation == Rotation::ByHand { AUTHORS[number as usize % 4] } else { "system:rotation" };
+    let author = if rotation == Rotation::Manual { AUTHORS[number as usize % 4] } else { "system:rotation" };
     SecretRow {
         name: text(name.trim_end_matches(['!', '~'])),
-        holds: if name.ends_with("env") {
-            Holds::Pairs
+        value_format: if name.ends_with("env") {
+            ValueFormat::Pairs
         } else if name.contains("smtp") {
-            Holds::Login
+            ValueFormat::Login
         } else {
-            Holds::One
+            ValueFormat::One
         },
         changed_at,
         changed_by: text(author),

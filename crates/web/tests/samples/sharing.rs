@@ -1,12 +1,13 @@
 use hyperion_vault_core::time::Seconds;
-use hyperion_vault_web::view::{Content, Field, MadeLink, Receive, Received, Share, Shown, Value};
+use hyperion_vault_web::view::{Content, DisplayValue, Field, Receive, Received, Share, ShareLink, Value};
 
 use super::{DAY, Sample, Text, ahead, frame, plain, sample};
 
 pub(super) fn samples(text: Text) -> Vec<Sample> {
     let address = plain(text, "https://vault.internal/ui/once#dR4hTz0bWc8sYfL1nPq6uJ3e");
-    let value = |key: &str, value: &str| Value { key: text(key), shown: Shown::Open(plain(text, value)) };
-    let login = Content::Several(vec![
+    let value =
+        |key: &str, value: &str| Value { key: text(key), shown: DisplayValue::Open(plain(text, value)) };
+    let login = Content::Multiple(vec![
         value("username", "relay-orders"),
         value("password", "kV7-made-up-0uRr2Lw9_pTz4XhQ8sNc1YbJ6"),
     ]);
@@ -16,32 +17,32 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
         sample(
             "09-share-refused",
             Share {
-                secret: Field::wrong(text("shared/smtp-rely"), text("There is no such secret.")),
+                secret: Field::with_error(text("shared/smtp-rely"), text("Secret not found.")),
                 text: Some(plain(text, "typed")),
                 ..share(text, None)
             },
         ),
-        sample("09-shared", share(text, Some(MadeLink { address, ends_at: ahead(DAY) }))),
+        sample("09-shared", share(text, Some(ShareLink { address, expires_at: ahead(DAY) }))),
         sample("09-receive", receive(None)),
         sample(
             "09-receive-refused",
-            receive(Some(text("This isn’t the code of the link. Copy all that stands after the #."))),
+            receive(Some(text("Invalid code. Copy the part of the link after the #."))),
         ),
         sample("09-received", Received { content: login }),
         sample(
             "09-received-one",
-            Received { content: Content::One(Shown::Open(plain(text, "typed text\nof two lines"))) },
+            Received { content: Content::One(DisplayValue::Open(plain(text, "typed text\nof two lines"))) },
         ),
     ]
 }
 
-fn share(text: Text, made: Option<MadeLink>) -> Share {
+fn share(text: Text, link: Option<ShareLink>) -> Share {
     Share {
         frame: frame(text),
         vault: text("vault.internal"),
         secret: Field::new(text("shared/smtp-relay")),
         text: None,
-        life: Seconds::new(DAY),
-        made,
+        lifetime: Seconds::new(DAY),
+        link,
     }
 }

@@ -1,6 +1,6 @@
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_web::view::{
-    Onward, SignIn, SignInProblem, SignInWith, Trouble, TroubleAlone, TroubleKind,
+    ClientRedirect, ErrorKind, ErrorPage, SignIn, SignInProblem, SignInWith, StandaloneErrorPage,
 };
 
 use super::{HOUR, MINUTE, NOW, Sample, Text, ahead, frame, sample};
@@ -34,27 +34,27 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
             sign_in(
                 text,
                 Some(SignInProblem::SingleSignOn {
-                    reason: text("None of your groups has a role here. Ask whoever looks after this vault."),
+                    reason: text("None of your groups has a role here. Contact your administrator."),
                 }),
             ),
         ),
         sample("01-sign-in-ended", sign_in(text, Some(SignInProblem::Ended))),
-        sample("01-onward", Onward { address: text("/ui/secrets/") }),
+        sample("01-onward", ClientRedirect { address: text("/ui/secrets/") }),
         sample(
             "10-not-found",
-            Trouble { frame: frame(text), kind: TroubleKind::NotFound, request_id: text("4be0d1") },
+            ErrorPage { frame: frame(text), kind: ErrorKind::NotFound, request_id: text("4be0d1") },
         ),
         sample(
             "10-unavailable",
-            Trouble {
+            ErrorPage {
                 frame: frame(text),
-                kind: TroubleKind::Unavailable { reason: reason() },
+                kind: ErrorKind::Unavailable { reason: reason() },
                 request_id: text("4be0d1"),
             },
         ),
         sample(
             "10-form-refused",
-            TroubleAlone { kind: TroubleKind::FormRefused, request_id: text("4be0d1") },
+            StandaloneErrorPage { kind: ErrorKind::CsrfRejected, request_id: text("4be0d1") },
         ),
     ]
 }

@@ -40,12 +40,12 @@ async fn web_ui_merges_audit_logs() {
     for id in 1..=3 {
         assert!(html.contains(&format!("/ui/secrets/made-at-{id}\"")), "node {id}: {html}");
     }
-    assert!(!html.contains("answer.</b>"), "{html}");
+    assert!(!html.contains("is unreachable.</b>"), "{html}");
     let health = cluster.page(1, "/ui/health", &cookie).await;
     assert!(!health.contains("<dt>Last</dt><dd>never</dd>"), "node 2 made a backup: {health}");
 
     cluster.kill(3);
     let html = cluster.page(1, "/ui/audit?action=change", &cookie).await;
-    assert!(html.contains("Node 3 doesn’t answer"), "{html}");
+    assert!(html.contains("Node 3 is unreachable"), "{html}");
     assert!(html.contains("made-at-2") && !html.contains("made-at-3"), "{html}");
 }

@@ -7,17 +7,17 @@ use hyperion_vault_crypto::generated_from;
 use hyperion_vault_formats::{Entries, InputFormat, read};
 use hyperion_vault_pipeline::query::parse_number;
 
-use super::draft::{blank_pair, typed};
-use super::save::changed_meanwhile;
+use super::draft::{blank_pair, to_plaintext};
+use super::save::conflict_message;
 use crate::failure::sentence;
 use crate::form::Form;
-use crate::material::taken;
-use crate::view::{Alphabet, Edit, Entry, EnvLine, EnvLineFate, Field, Format, Generated, Pair, Plaintext};
+use crate::material::select_value;
+use crate::view::{Alphabet, Edit, Entry, EnvLine, Field, Format, Generated, ImportEffect, Pair, Plaintext};
 
 /// Applies the submitted button's action. Returns `false` if the caller must handle the button.
-pub(super) fn press(edit: &mut Edit, form: &Form, entropy: &dyn Entropy) -> bool {
+pub(super) fn handle_button(edit: &mut Edit, form: &Form, entropy: &dyn Entropy) -> bool {
     if let Some(label) = form.button("change") {
-        put(edit, label, Entry::blank());
+        set_entry(edit, label, Entry::blank());
     } else if form.button("add").is_some() {
         edit.pairs.push(blank_pair());
     } else if let Some(number) = form.button("remove") {
@@ -34,8 +34,8 @@ pub(super) fn press(edit: &mut Edit, form: &Form, entropy: &dyn Entropy) -> bool
         edit.generator.generated = None;
     } else if form.button("use").is_some() {
         if let Some(generated) = edit.generator.generated.take() {
-            let label = edit.generator.used_for.clone();
-            put(edit, &label, Entry::Typed { text: generated.value, error: None });
+            let label = edit.generator.target_field.clone();
+            set_entry(edit, &label, Entry::Input { text: generated.value, error: None });
         }
     } else {
         return false;
@@ -46,76 +46,75 @@ pub(super) fn press(edit: &mut Edit, form: &Form, entropy: &dyn Entropy) -> bool
 
 /// Loads the stored value into its field for editing, or returns an error message for the user.
 pub(super) fn open(edit: &mut Edit, label: &str, opened: &OpenedSecret) -> Result<(), String> {
-    let Some(Entry::Kept { reference }) = entry_of(edit, label) else { return Ok(()) };
+    let Some(Entry::Unchanged { reference }) = find_entry(edit, label) else { return Ok(()) };
     let seen = edit.edited.as_ref().map_or(0, |edited| edited.version);
     if opened.version.get() != seen {
-        return Err(changed_meanwhile(opened.version.get()));
+        return Err(conflict_message(opened.version.get()));
     }
-    let value = taken(&opened.material, reference).map_err(|error| sentence(&error.to_string()))?;
+    let value = select_value(&opened.material, reference).map_err(|error| sentence(&error.to_string()))?;
     // A textarea cannot preserve CR or NUL.
     let text = std::str::from_utf8(&value).ok().filter(|text| !text.contains(['\r', '\0'])).ok_or(
-        "A field of a page can’t hold this value as it is: it is no text, or has the line ends of Windows. Download it, \
+        "This value cannot be edited in the browser because it contains binary data or carriage returns. Download it \
          and replace it.",
     )?;
-    put(edit, label, Entry::Typed { text: typed(text), error: None });
+    set_entry(edit, label, Entry::Input { text: to_plaintext(text), error: None });
     count(edit);
     Ok(())
 }
 
 /// Imports pending `.env` text before saving. Fails if it is invalid or conflicts with a typed value, or if a generated
 /// value is unused.
-pub(super) fn settle(edit: &mut Edit) -> Result<(), Option<String>> {
-    let has_text = edit.env.as_ref().is_some_and(|env| !env.typed().trim().is_empty());
+pub(super) fn prepare_save(edit: &mut Edit) -> Result<(), Option<String>> {
+    let has_text = edit.env.as_ref().is_some_and(|env| !env.as_input().trim().is_empty());
     if edit.format == Format::Pairs && has_text {
         preview(edit);
         if edit.env_error.is_some() {
             return Err(None);
         }
-        let others = edit.env_lines.iter().filter(|line| line.fate == EnvLineFate::Another);
-        let typed = others.filter(|line| is_typed(edit, &line.key)).map(|line| line.key.as_str());
+        let others = edit.env_lines.iter().filter(|line| line.effect == ImportEffect::Changed);
+        let typed = others.filter(|line| has_input_for(edit, &line.key)).map(|line| line.key.as_str());
         let typed: Vec<_> = typed.collect();
         if !typed.is_empty() {
             let keys = typed.join(", ");
             edit.env_error = Some(format!(
-                "You typed another value above for {keys}. Take these lines, or remove them: nothing was saved."
+                "Not saved: the .env text conflicts with the value entered for {keys}. Import or remove these lines."
             ));
             return Err(None);
         }
         take(edit);
     }
-    if has_unused(edit) {
+    if has_unused_generated_value(edit) {
         let problem =
-            "Nothing was saved: a value was generated, and isn’t used. Choose “Use it” or “Leave it”.";
+            "Not saved: the generated value has not been used. Choose “Use value” or “Discard value”.";
         return Err(Some(problem.to_owned()));
     }
     Ok(())
 }
 
 /// Whether the user entered a value for `key`.
-fn is_typed(edit: &Edit, key: &str) -> bool {
-    let mut typed = edit.pairs.iter().filter(|pair| has_typed(&pair.value));
+fn has_input_for(edit: &Edit, key: &str) -> bool {
+    let mut typed = edit.pairs.iter().filter(|pair| has_input(&pair.value));
     typed.any(|pair| pair.key.value == key)
 }
 
-fn has_typed(entry: &Entry) -> bool {
-    matches!(entry, Entry::Typed { text, .. } if !text.typed().is_empty())
+fn has_input(entry: &Entry) -> bool {
+    matches!(entry, Entry::Input { text, .. } if !text.as_input().is_empty())
 }
 
 /// Whether a generated value is unused and its target field has no input.
-fn has_unused(edit: &Edit) -> bool {
+fn has_unused_generated_value(edit: &Edit) -> bool {
     let Some(generated) = &edit.generator.generated else { return false };
-    let is_it =
-        |entry: &Entry| matches!(entry, Entry::Typed { text, .. } if text.typed() == generated.value.typed());
+    let is_generated = |entry: &Entry| matches!(entry, Entry::Input { text, .. } if text.as_input() == generated.value.as_input());
     let pairs = edit.pairs.iter().map(|pair| &pair.value);
-    let is_used = [&edit.value, &edit.username, &edit.password].into_iter().chain(pairs).any(is_it);
-    !is_used && !entry_of(edit, &edit.generator.used_for).is_some_and(has_typed)
+    let is_used = [&edit.value, &edit.username, &edit.password].into_iter().chain(pairs).any(is_generated);
+    !is_used && !find_entry(edit, &edit.generator.target_field).is_some_and(has_input)
 }
 
 /// Updates the number of changed values and the entropy of the generated value.
 pub(super) fn count(edit: &mut Edit) {
     // The generated value is resubmitted with the form, but its entropy is not.
     if let Some(generated) = &mut edit.generator.generated {
-        let length = generated.value.typed().len();
+        let length = generated.value.as_input().len();
         generated.entropy_bits = entropy_bits(edit.generator.alphabet, length);
     }
     let changes = changes(edit);
@@ -127,15 +126,15 @@ pub(super) fn count(edit: &mut Edit) {
 /// How many values a save would change.
 fn changes(edit: &Edit) -> u64 {
     let Some(edited) = &edit.edited else { return 0 };
-    let kept = edit.pairs.iter().filter(|pair| matches!(pair.value, Entry::Kept { .. })).count();
-    let typed = edit.pairs.iter().filter(|pair| !pair.key.value.is_empty() && has_typed(&pair.value)).count();
+    let kept = edit.pairs.iter().filter(|pair| matches!(pair.value, Entry::Unchanged { .. })).count();
+    let typed = edit.pairs.iter().filter(|pair| !pair.key.value.is_empty() && has_input(&pair.value)).count();
     let singles =
-        [&edit.value, &edit.username, &edit.password].into_iter().filter(|entry| has_typed(entry)).count();
+        [&edit.value, &edit.username, &edit.password].into_iter().filter(|entry| has_input(entry)).count();
     let removed = edited.keys.len().saturating_sub(kept + typed);
     (singles + typed + removed) as u64
 }
 
-fn entry_of<'a>(edit: &'a Edit, label: &str) -> Option<&'a Entry> {
+fn find_entry<'a>(edit: &'a Edit, label: &str) -> Option<&'a Entry> {
     match label {
         "value" => Some(&edit.value),
         "username" => Some(&edit.username),
@@ -144,7 +143,7 @@ fn entry_of<'a>(edit: &'a Edit, label: &str) -> Option<&'a Entry> {
     }
 }
 
-fn put(edit: &mut Edit, label: &str, entry: Entry) {
+fn set_entry(edit: &mut Edit, label: &str, entry: Entry) {
     match label {
         "value" => edit.value = entry,
         "username" => edit.username = entry,
@@ -160,12 +159,12 @@ fn put(edit: &mut Edit, label: &str, entry: Entry) {
 
 /// Parses the pasted `.env` text. One invalid line rejects the whole input.
 fn env(edit: &Edit) -> Result<Entries, String> {
-    let text = edit.env.as_ref().map(Plaintext::typed).unwrap_or_default();
+    let text = edit.env.as_ref().map(Plaintext::as_input).unwrap_or_default();
     let entries = read(text.as_bytes(), Some(InputFormat::Env)).map_err(|error| {
         let whole = if error.line.is_none() && error.key.is_none() { "the text " } else { "" };
-        format!("{} Nothing is taken until that is mended.", sentence(&format!("{whole}{error}")))
+        format!("{} Nothing was imported.", sentence(&format!("{whole}{error}")))
     })?;
-    if entries.is_empty() { Err("There is no line of KEY=value in it.".to_owned()) } else { Ok(entries) }
+    if entries.is_empty() { Err("The text contains no KEY=value lines.".to_owned()) } else { Ok(entries) }
 }
 
 fn preview(edit: &mut Edit) {
@@ -177,24 +176,24 @@ fn preview(edit: &mut Edit) {
             return;
         }
     };
-    let fate = |key: &str, text: &str| match edit.pairs.iter().find(|pair| pair.key.value == key) {
-        None => EnvLineFate::New,
-        Some(Pair { value: Entry::Typed { text: there, .. }, .. }) if there.typed() == text => {
-            EnvLineFate::Same
+    let effect = |key: &str, text: &str| match edit.pairs.iter().find(|pair| pair.key.value == key) {
+        None => ImportEffect::New,
+        Some(Pair { value: Entry::Input { text: existing, .. }, .. }) if existing.as_input() == text => {
+            ImportEffect::Same
         }
-        Some(_) => EnvLineFate::Another,
+        Some(_) => ImportEffect::Changed,
     };
     let lines =
-        entries.iter().map(|(key, entry)| EnvLine { key: key.to_owned(), fate: fate(key, entry.text()) });
+        entries.iter().map(|(key, entry)| EnvLine { key: key.to_owned(), effect: effect(key, entry.text()) });
     edit.env_lines = lines.collect();
 }
 
 fn take(edit: &mut Edit) {
     let Ok(entries) = env(edit) else { return preview(edit) };
-    let is_blank = |entry: &Entry| matches!(entry, Entry::Typed { text, .. } if text.typed().is_empty());
+    let is_blank = |entry: &Entry| matches!(entry, Entry::Input { text, .. } if text.as_input().is_empty());
     edit.pairs.retain(|pair| !pair.key.value.is_empty() || !is_blank(&pair.value));
     for (key, entry) in entries.iter() {
-        let value = Entry::Typed { text: typed(entry.text()), error: None };
+        let value = Entry::Input { text: to_plaintext(entry.text()), error: None };
         match edit.pairs.iter_mut().find(|pair| pair.key.value == key) {
             Some(pair) => pair.value = value,
             None => edit.pairs.push(Pair { key: Field::new(key), value }),
@@ -203,36 +202,36 @@ fn take(edit: &mut Edit) {
     (edit.env, edit.env_lines) = (None, Vec::new());
 }
 
-fn letters(alphabet: Alphabet) -> String {
+fn charset(alphabet: Alphabet) -> String {
     let all = (b'!'..=b'~').map(char::from);
-    let is_of = |letter: &char| match alphabet {
+    let is_allowed = |letter: &char| match alphabet {
         Alphabet::UrlSafe => letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_'),
         Alphabet::Alphanumeric => letter.is_ascii_alphanumeric(),
         Alphabet::Digits => letter.is_ascii_digit(),
         Alphabet::Printable => true,
     };
-    all.filter(is_of).collect()
+    all.filter(is_allowed).collect()
 }
 
 #[expect(
     clippy::cast_precision_loss,
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
-    reason = "small figures"
+    reason = "the values are small and non-negative"
 )]
 fn entropy_bits(alphabet: Alphabet, length: usize) -> u64 {
-    (length as f64 * (letters(alphabet).len() as f64).log2()) as u64
+    (length as f64 * (charset(alphabet).len() as f64).log2()) as u64
 }
 
 fn generate(edit: &mut Edit, entropy: &dyn Entropy) {
-    let letters = letters(edit.generator.alphabet);
+    let charset = charset(edit.generator.alphabet);
     let length =
         parse_number(edit.generator.length.value.trim()).and_then(|length| u32::try_from(length).ok());
     edit.generator.generated = None;
-    match Rule::new(length.unwrap_or(0), &letters) {
+    match Rule::new(length.unwrap_or(0), &charset) {
         Ok(rule) => {
             let length = usize::try_from(rule.length()).unwrap_or(0);
-            let value = generated_from(letters.as_bytes(), length, |bytes| entropy.fill(bytes));
+            let value = generated_from(charset.as_bytes(), length, |bytes| entropy.fill(bytes));
             let value = Plaintext::new(zeroize::Zeroizing::new(value.expose().to_vec()));
             edit.generator.generated = Some(Generated { value, entropy_bits: 0 });
         }
@@ -250,9 +249,9 @@ mod tests {
     use super::*;
     use crate::view::{Format, Frame, Identity, Sections};
 
-    struct Sevens;
+    struct FixedEntropy;
 
-    impl Entropy for Sevens {
+    impl Entropy for FixedEntropy {
         fn fill(&self, bytes: &mut [u8]) {
             bytes.fill(7);
         }
@@ -274,57 +273,58 @@ mod tests {
     }
 
     #[test]
-    fn pasted_lines_become_pairs_and_a_wrong_one_is_named() {
+    fn imports_env_and_reports_invalid_line() {
         let mut edit = edit();
-        edit.env = Some(typed("A=1\nexport B='x y'\n"));
+        edit.env = Some(to_plaintext("A=1\nexport B='x y'\n"));
         preview(&mut edit);
-        assert!(edit.env_lines.iter().all(|line| line.fate == EnvLineFate::New));
+        assert!(edit.env_lines.iter().all(|line| line.effect == ImportEffect::New));
         take(&mut edit);
         assert_eq!(keys(&edit), ["A", "B"]);
-        edit.env = Some(typed("A=1\nwhat\n"));
+        edit.env = Some(to_plaintext("A=1\nwhat\n"));
         preview(&mut edit);
         assert!(edit.env_lines.is_empty() && edit.env_error.unwrap().starts_with("Line 2: "));
     }
 
     #[test]
-    fn what_was_pasted_is_saved_with_the_rest() {
+    fn save_imports_pending_env_text() {
         let mut edit = edit();
-        edit.pairs = vec![Pair { key: Field::new("B"), value: Entry::Kept { reference: "B".to_owned() } }];
-        edit.env = Some(typed("A=1\nB=2\n"));
-        assert_eq!(settle(&mut edit), Ok(()));
+        edit.pairs =
+            vec![Pair { key: Field::new("B"), value: Entry::Unchanged { reference: "B".to_owned() } }];
+        edit.env = Some(to_plaintext("A=1\nB=2\n"));
+        assert_eq!(prepare_save(&mut edit), Ok(()));
         assert_eq!(keys(&edit), ["B", "A"]);
-        assert!(edit.pairs.iter().all(|pair| has_typed(&pair.value)) && edit.env.is_none());
-        // What can't be taken is told, and stays where it is.
-        for (pasted, said) in
-            [("A=1\nwhat\n", "Line 2: "), ("# none\n", "no line"), ("A=3", "another value above for A.")]
+        assert!(edit.pairs.iter().all(|pair| has_input(&pair.value)) && edit.env.is_none());
+        // Rejected input produces an error and stays in the form.
+        for (pasted, message) in
+            [("A=1\nwhat\n", "Line 2: "), ("# none\n", "no KEY=value lines"), ("A=3", "value entered for A.")]
         {
-            edit.env = Some(typed(pasted));
-            assert_eq!(settle(&mut edit), Err(None));
-            assert!(edit.env_error.as_ref().unwrap().contains(said) && edit.env.is_some(), "{pasted}");
+            edit.env = Some(to_plaintext(pasted));
+            assert_eq!(prepare_save(&mut edit), Err(None));
+            assert!(edit.env_error.as_ref().unwrap().contains(message) && edit.env.is_some(), "{pasted}");
         }
     }
 
     #[test]
-    fn what_was_made_up_is_used_or_left_before_anything_is_saved() {
+    fn unused_generated_value_blocks_save() {
         let mut edit = edit();
         edit.format = Format::One;
-        edit.generator.used_for = "value".to_owned();
-        edit.value = Entry::Kept { reference: "value".to_owned() };
-        generate(&mut edit, &Sevens);
-        assert!(matches!(settle(&mut edit), Err(Some(_))));
-        edit.value = Entry::Typed { text: typed("one of theirs"), error: None };
-        assert_eq!(settle(&mut edit), Ok(()));
+        edit.generator.target_field = "value".to_owned();
+        edit.value = Entry::Unchanged { reference: "value".to_owned() };
+        generate(&mut edit, &FixedEntropy);
+        assert!(matches!(prepare_save(&mut edit), Err(Some(_))));
+        edit.value = Entry::Input { text: to_plaintext("one of theirs"), error: None };
+        assert_eq!(prepare_save(&mut edit), Ok(()));
     }
 
     #[test]
-    fn a_value_that_can_be_guessed_is_not_made() {
+    fn rejects_weak_generator_settings() {
         let mut edit = edit();
         edit.generator.alphabet = Alphabet::Digits;
         edit.generator.length = Field::new("8");
-        generate(&mut edit, &Sevens);
+        generate(&mut edit, &FixedEntropy);
         assert!(edit.generator.generated.is_none() && edit.generator.length.error.is_some());
         edit.generator.length = Field::new("24");
-        generate(&mut edit, &Sevens);
-        assert_eq!(edit.generator.generated.unwrap().value.typed().len(), 24);
+        generate(&mut edit, &FixedEntropy);
+        assert_eq!(edit.generator.generated.unwrap().value.as_input().len(), 24);
     }
 }

@@ -5,10 +5,10 @@ use hyperion_vault_core::history::VersionsMax;
 use hyperion_vault_core::time::Seconds;
 use zeroize::Zeroizing;
 
-use super::format_of;
+use super::editor_format;
 use crate::form::Form;
 use crate::view::{
-    Alphabet, Edit, Edited, Entry, Field, Format, Frame, Generated, Generator, Pair, Plaintext,
+    Alphabet, Edit, Entry, ExistingSecret, Field, Format, Frame, Generated, Generator, Pair, Plaintext,
 };
 
 const LENGTH: &str = "32";
@@ -32,7 +32,7 @@ pub(super) fn blank(frame: Frame, folder: &str, format: Format) -> Edit {
         env_error: None,
         env_lines: Vec::new(),
         generator: Generator {
-            used_for: String::new(),
+            target_field: String::new(),
             length: Field::new(LENGTH),
             alphabet: Alphabet::UrlSafe,
             generated: None,
@@ -48,14 +48,14 @@ pub(super) fn blank_pair() -> Pair {
     Pair { key: Field::default(), value: Entry::blank() }
 }
 
-pub(super) fn of_secret(
+pub(super) fn from_secret(
     frame: Frame,
     described: &DescribedSecret,
     keys: Vec<String>,
     may_open: bool,
 ) -> Edit {
     let secret = &described.secret;
-    let kept = |reference: &str| Entry::Kept { reference: reference.to_owned() };
+    let kept = |reference: &str| Entry::Unchanged { reference: reference.to_owned() };
     let pair = |key: &String| Pair { key: Field::new(key.as_str()), value: kept(key) };
     let versions_max = described.settings.versions_max.map(VersionsMax::get);
     Edit {
@@ -67,7 +67,7 @@ pub(super) fn of_secret(
         interval: secret.rotation_interval.unwrap_or_default(),
         versions_max: Field::new(versions_max.map(|number| number.to_string()).unwrap_or_default()),
         grace: secret.grace_period,
-        edited: Some(Edited {
+        edited: Some(ExistingSecret {
             name: secret.name.to_string(),
             version: secret.current.get(),
             keys,
@@ -75,11 +75,11 @@ pub(super) fn of_secret(
             has_target: secret.target.is_some(),
             may_open,
         }),
-        ..blank(frame, secret.name.as_str(), format_of(secret.format))
+        ..blank(frame, secret.name.as_str(), editor_format(secret.format))
     }
 }
 
-pub(super) fn sent(frame: Frame, form: &Form, edited: Option<Edited>) -> Edit {
+pub(super) fn from_form(frame: Frame, form: &Form, edited: Option<ExistingSecret>) -> Edit {
     let pairs = form.all("pair_key").zip(form.all("pair_value").zip(form.all("pair_value_kept")));
     let generated = Some(form.text("generated")).filter(|value| !value.is_empty());
     let alphabet = Alphabet::ALL.iter().find(|(_, code, _)| *code == form.text("alphabet"));
@@ -92,12 +92,12 @@ pub(super) fn sent(frame: Frame, form: &Form, edited: Option<Edited>) -> Edit {
         pairs: pairs
             .map(|(key, (value, kept))| Pair { key: Field::new(key.trim()), value: entry(value, kept) })
             .collect(),
-        env: Some(form.text("env")).filter(|env| !env.is_empty()).map(typed),
+        env: Some(form.text("env")).filter(|env| !env.is_empty()).map(to_plaintext),
         generator: Generator {
-            used_for: form.text("generate_for").to_owned(),
+            target_field: form.text("generate_for").to_owned(),
             length: Field::new(form.text("length")),
             alphabet: alphabet.map_or(Alphabet::UrlSafe, |(alphabet, ..)| *alphabet),
-            generated: generated.map(|value| Generated { value: typed(value), entropy_bits: 0 }),
+            generated: generated.map(|value| Generated { value: to_plaintext(value), entropy_bits: 0 }),
         },
         description: Field::new(form.text("description")),
         interval: form.seconds("interval"),
@@ -109,12 +109,12 @@ pub(super) fn sent(frame: Frame, form: &Form, edited: Option<Edited>) -> Edit {
 
 fn entry(value: &str, kept: &str) -> Entry {
     if kept.is_empty() {
-        Entry::Typed { text: typed(value), error: None }
+        Entry::Input { text: to_plaintext(value), error: None }
     } else {
-        Entry::Kept { reference: kept.to_owned() }
+        Entry::Unchanged { reference: kept.to_owned() }
     }
 }
 
-pub(super) fn typed(text: &str) -> Plaintext {
+pub(super) fn to_plaintext(text: &str) -> Plaintext {
     Plaintext::new(Zeroizing::new(text.as_bytes().to_vec()))
 }

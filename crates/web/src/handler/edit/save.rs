@@ -6,7 +6,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::{
     DescribedSecret, ExpectedVersion, NewMaterial, NewSecret, SecretChange, SecretMap,
 };
-use hyperion_vault_audit::Action as Deed;
+use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::history::VersionsMax;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, Operation};
@@ -18,83 +18,86 @@ use hyperion_vault_pipeline::query::parse_number;
 use hyperion_vault_pipeline::{Call, RequestError};
 use zeroize::Zeroizing;
 
-use super::super::secret::opened;
-use crate::failure::{Failure, sentence};
+use super::super::secret::read_secret;
+use crate::failure::{HandlerError, sentence};
 use crate::frontend::Page;
-use crate::material::taken;
-use crate::session::Visitor;
+use crate::material::select_value;
+use crate::session::User;
 use crate::view::{Edit, Entry, Field, Format};
 
-pub(super) enum Unsaved {
+pub(super) enum SaveError {
     /// Validation failed. Holds a form-level message, or `None` if the error is attached to a field.
-    Refused(Option<String>),
-    Failed(Failure),
+    Rejected(Option<String>),
+    Failed(HandlerError),
 }
 
-impl<E: Into<Failure>> From<E> for Unsaved {
+impl<E: Into<HandlerError>> From<E> for SaveError {
     /// Converts user-correctable errors to form messages.
-    fn from(error: E) -> Unsaved {
+    fn from(error: E) -> SaveError {
         match error.into() {
-            Failure::Request(RequestError::App(AppError::OtherVersion { current })) => {
-                Unsaved::Refused(Some(changed_meanwhile(current)))
+            HandlerError::Request(RequestError::App(AppError::OtherVersion { current })) => {
+                SaveError::Rejected(Some(conflict_message(current)))
             }
-            other => match other.correctable() {
-                Ok(problem) => Unsaved::Refused(Some(problem)),
-                Err(other) => Unsaved::Failed(other),
+            other => match other.into_form_message() {
+                Ok(problem) => SaveError::Rejected(Some(problem)),
+                Err(other) => SaveError::Failed(other),
             },
         }
     }
 }
 
-pub(super) fn changed_meanwhile(current: impl std::fmt::Display) -> String {
+pub(super) fn conflict_message(current: impl std::fmt::Display) -> String {
     format!(
-        "Version {current} was saved while you were typing. Open the secret anew, and take over what is yours."
+        "Version {current} was saved while you were editing. Reopen the secret and apply your changes again."
     )
 }
 
 /// Creates the secret and returns its name.
 pub(super) async fn create(
     page: &Page,
-    visitor: &Visitor,
+    user: &User,
     edit: &mut Edit,
     call: &mut Call,
-) -> Result<SecretName, Unsaved> {
+) -> Result<SecretName, SaveError> {
     let parsed = SecretName::parse(edit.name.value.trim());
-    let name = parsed.map_err(|error| wrong(&mut edit.name, sentence(&format!("a name {error}"))))?;
+    let name = parsed.map_err(|error| field_error(&mut edit.name, sentence(&format!("name {error}"))))?;
     call.audit.about(name.as_str());
-    let permit = visitor.principal.authorize(Action::Create, &name);
+    let permit = user.principal.authorize(Action::Create, &name);
     permit.map_err(|_| {
-        wrong(&mut edit.name, "Your roles don’t let you create a secret of this name.".to_owned())
+        field_error(
+            &mut edit.name,
+            "You do not have permission to create a secret with this name.".to_owned(),
+        )
     })?;
     let new = new_secret(edit)?;
-    let permit = visitor.principal.authorize_all(new.operations(), &name)?;
+    let permit = user.principal.authorize_all(new.operations(), &name)?;
     page.secrets.create(permit, new, &mut call.audit).await?;
     Ok(name)
 }
 
-fn wrong(field: &mut Field, reason: String) -> Unsaved {
+fn field_error(field: &mut Field, reason: String) -> SaveError {
     field.error = Some(reason);
-    Unsaved::Refused(None)
+    SaveError::Rejected(None)
 }
 
-fn new_secret(edit: &mut Edit) -> Result<NewSecret, Unsaved> {
+fn new_secret(edit: &mut Edit) -> Result<NewSecret, SaveError> {
     let is_automatic = edit.interval > Seconds::ZERO && edit.format != Format::Pairs;
     let kind = if is_automatic { SecretKind::Automatic } else { SecretKind::Manual };
     let material = match edit.format {
         Format::One => {
-            let value = value_of(&edit.value);
+            let value = input_bytes(&edit.value);
             if value.is_none() && !is_automatic {
-                return Err(refuse(&mut edit.value, "Type a value, or have one generated."));
+                return Err(entry_error(&mut edit.value, "Enter or generate a value."));
             }
             NewMaterial::parse(value, None, None)?
         }
         Format::Login => {
-            let (username, password) = (value_of(&edit.username), value_of(&edit.password));
+            let (username, password) = (input_bytes(&edit.username), input_bytes(&edit.password));
             if username.is_none() {
-                return Err(refuse(&mut edit.username, "A username can’t be empty."));
+                return Err(entry_error(&mut edit.username, "Enter a username."));
             }
             if password.is_none() && !is_automatic {
-                return Err(refuse(&mut edit.password, "Type a password, or have one generated."));
+                return Err(entry_error(&mut edit.password, "Enter or generate a password."));
             }
             NewMaterial::parse(None, username, password)?
         }
@@ -102,9 +105,11 @@ fn new_secret(edit: &mut Edit) -> Result<NewSecret, Unsaved> {
             check_keys(edit)?;
             let pairs = edit.pairs.iter().filter(|pair| !pair.key.value.is_empty());
             let pairs: Vec<_> =
-                pairs.map(|pair| (pair.key.value.as_str(), Some(text_of(&pair.value)))).collect();
+                pairs.map(|pair| (pair.key.value.as_str(), Some(input_text(&pair.value)))).collect();
             if pairs.is_empty() {
-                return Err(Unsaved::Refused(Some("Add a pair, or paste a .env.".to_owned())));
+                return Err(SaveError::Rejected(Some(
+                    "Add a key-value pair or import a .env file.".to_owned(),
+                )));
             }
             Some(NewMaterial::Map(parse_map(&pairs)?))
         }
@@ -118,22 +123,22 @@ fn new_secret(edit: &mut Edit) -> Result<NewSecret, Unsaved> {
 /// Saves all changes of the form in one command. Returns whether there were any.
 pub(super) async fn update(
     page: &Page,
-    visitor: &Visitor,
+    user: &User,
     described: &DescribedSecret,
     edit: &mut Edit,
     call: &mut Call,
-) -> Result<bool, Unsaved> {
+) -> Result<bool, SaveError> {
     let name = &described.secret.name;
     let seen = VersionNumber::new(edit.edited.as_ref().map_or(0, |edited| edited.version));
     let expected = ExpectedVersion::OneOf(vec![seen.into()]);
     let patch = match edit.format {
-        Format::Pairs => patch(page, visitor, name, edit, call).await?,
+        Format::Pairs => patch(page, user, name, edit, call).await?,
         _ => None,
     };
     let (material, patch) = match edit.format {
-        Format::One => (NewMaterial::parse(value_of(&edit.value), None, None)?, None),
+        Format::One => (NewMaterial::parse(input_bytes(&edit.value), None, None)?, None),
         Format::Login => {
-            (NewMaterial::parse(None, value_of(&edit.username), value_of(&edit.password))?, None)
+            (NewMaterial::parse(None, input_bytes(&edit.username), input_bytes(&edit.password))?, None)
         }
         // The editor was opened on a deleted version, so there are no keys to keep.
         Format::Pairs
@@ -146,17 +151,17 @@ pub(super) async fn update(
     };
     let mut change = change(described, material, edit, expected)?;
     if let Some(patch) = patch {
-        call.audit.asks(Deed::SecretPatch, 303);
+        call.audit.asks(AuditAction::SecretPatch, 303);
         change = change.with_keys(patch);
     }
-    if described.is_readable && !visitor.may(Operation::Update, name) {
+    if described.is_readable && !user.may(Operation::Update, name) {
         change = change.into_patch();
     }
     let operations = change.operations();
     if operations.is_empty() {
         return Ok(false);
     }
-    let permit = visitor.principal.authorize_all(&operations, name)?;
+    let permit = user.principal.authorize_all(&operations, name)?;
     page.secrets.update(permit, change, &mut call.audit).await?;
     Ok(true)
 }
@@ -167,15 +172,16 @@ fn change(
     material: Option<NewMaterial>,
     edit: &mut Edit,
     expected: ExpectedVersion,
-) -> Result<SecretChange, Unsaved> {
+) -> Result<SecretChange, SaveError> {
     let (secret, keeps) = (&described.secret, described.settings.versions_max);
     let description = secret.description.as_ref().map(|text| text.as_str()).unwrap_or_default();
     let description = Some(edit.description.value.as_str()).filter(|text| *text != description);
-    let own_interval = secret.rotation_interval.unwrap_or_default();
-    let interval = Some(edit.interval).filter(|interval| *interval != own_interval);
+    let stored_interval = secret.rotation_interval.unwrap_or_default();
+    let interval = Some(edit.interval).filter(|interval| *interval != stored_interval);
     if interval == Some(Seconds::ZERO) {
-        let reason = "A secret that changes by itself goes on doing so. Make a new one for a value of yours.";
-        return Err(Unsaved::Refused(Some(reason.to_owned())));
+        let reason =
+            "Automatic rotation cannot be disabled. Create a new secret to manage the value manually.";
+        return Err(SaveError::Rejected(Some(reason.to_owned())));
     }
     let grace = Some(edit.grace).filter(|grace| *grace != secret.grace_period);
     let versions_max = versions_max(&mut edit.versions_max)?;
@@ -187,27 +193,29 @@ fn change(
 /// Builds a merge patch from the form's key-value pairs. Returns `None` if nothing changed.
 async fn patch(
     page: &Page,
-    visitor: &Visitor,
+    user: &User,
     name: &SecretName,
     edit: &mut Edit,
     call: &mut Call,
-) -> Result<Option<SecretMap>, Unsaved> {
+) -> Result<Option<SecretMap>, SaveError> {
     check_keys(edit)?;
-    let had = edit.edited.as_ref().map(|edited| edited.keys.clone()).unwrap_or_default();
-    let mut left: BTreeSet<&str> = had.iter().map(String::as_str).collect();
+    let original_keys = edit.edited.as_ref().map(|edited| edited.keys.clone()).unwrap_or_default();
+    let mut left: BTreeSet<&str> = original_keys.iter().map(String::as_str).collect();
     let mut changes: Vec<(&str, Option<Zeroizing<String>>)> = Vec::new();
     for pair in edit.pairs.iter().filter(|pair| !pair.key.value.is_empty()) {
         let key = pair.key.value.as_str();
         left.remove(key);
         match &pair.value {
-            Entry::Kept { reference } if reference == key => {}
+            Entry::Unchanged { reference } if reference == key => {}
             // The key was renamed without a new value, so read the stored one.
-            Entry::Kept { reference } => {
-                let current = opened(page, visitor, name, None, call).await?;
-                let text = String::from_utf8_lossy(&taken(&current.material, reference)?).into_owned();
+            Entry::Unchanged { reference } => {
+                let current = read_secret(page, user, name, None, call).await?;
+                let text = String::from_utf8_lossy(&select_value(&current.material, reference)?).into_owned();
                 changes.push((key, Some(Zeroizing::new(text))));
             }
-            Entry::Typed { text, .. } => changes.push((key, Some(Zeroizing::new(text.typed().to_owned())))),
+            Entry::Input { text, .. } => {
+                changes.push((key, Some(Zeroizing::new(text.as_input().to_owned()))))
+            }
         }
     }
     changes.extend(left.into_iter().map(|key| (key, None)));
@@ -220,21 +228,21 @@ async fn patch(
 }
 
 /// Checks that keys are unique and that every value has a key.
-fn check_keys(edit: &mut Edit) -> Result<(), Unsaved> {
+fn check_keys(edit: &mut Edit) -> Result<(), SaveError> {
     let mut known = BTreeSet::new();
-    let mut is_wrong = false;
+    let mut has_errors = false;
     for pair in &mut edit.pairs {
-        let is_empty = matches!(&pair.value, Entry::Typed { text, .. } if text.typed().is_empty());
+        let is_empty = matches!(&pair.value, Entry::Input { text, .. } if text.as_input().is_empty());
         let error = match pair.key.value.as_str() {
-            "" if !is_empty => Some("Give it a key."),
+            "" if !is_empty => Some("Enter a key."),
             "" => None,
-            key if !known.insert(key.to_owned()) => Some("There are two of this name."),
+            key if !known.insert(key.to_owned()) => Some("Duplicate key."),
             _ => None,
         };
-        is_wrong |= error.is_some();
+        has_errors |= error.is_some();
         pair.key.error = error.map(str::to_owned);
     }
-    if is_wrong { Err(Unsaved::Refused(None)) } else { Ok(()) }
+    if has_errors { Err(SaveError::Rejected(None)) } else { Ok(()) }
 }
 
 /// Builds a JSON map of strings. `None` becomes `null`, which removes the key in a patch.
@@ -253,37 +261,37 @@ fn parse_map(pairs: &[(&str, Option<&str>)]) -> Result<SecretMap, AppError> {
     }
     json.push(b'}');
     let json = std::str::from_utf8(&json).map_err(AppError::internal)?;
-    SecretMap::parse(json).map_err(|error| AppError::Invalid(format!("the pairs: {error}")))
+    SecretMap::parse(json).map_err(|error| AppError::Invalid(format!("invalid key-value pairs: {error}")))
 }
 
-fn versions_max(field: &mut Field) -> Result<Option<VersionsMax>, Unsaved> {
+fn versions_max(field: &mut Field) -> Result<Option<VersionsMax>, SaveError> {
     if field.value.is_empty() {
         return Ok(None);
     }
     let parsed = parse_number(&field.value).and_then(|number| VersionsMax::parse(number).ok());
     if parsed.is_none() {
-        return Err(wrong(field, "A number up to 100.".to_owned()));
+        return Err(field_error(field, "Enter a number from 0 to 100.".to_owned()));
     }
     Ok(parsed)
 }
 
 /// Returns the entered value, or `None` if the field is empty or unchanged.
-fn value_of(entry: &Entry) -> Option<Bytes> {
-    Some(text_of(entry)).filter(|text| !text.is_empty()).map(|text| Bytes::from(text.as_bytes()))
+fn input_bytes(entry: &Entry) -> Option<Bytes> {
+    Some(input_text(entry)).filter(|text| !text.is_empty()).map(|text| Bytes::from(text.as_bytes()))
 }
 
-fn text_of(entry: &Entry) -> &str {
+fn input_text(entry: &Entry) -> &str {
     match entry {
-        Entry::Typed { text, .. } => text.typed(),
-        Entry::Kept { .. } => "",
+        Entry::Input { text, .. } => text.as_input(),
+        Entry::Unchanged { .. } => "",
     }
 }
 
-fn refuse(entry: &mut Entry, reason: &str) -> Unsaved {
-    if let Entry::Typed { error, .. } = entry {
+fn entry_error(entry: &mut Entry, reason: &str) -> SaveError {
+    if let Entry::Input { error, .. } = entry {
         *error = Some(reason.to_owned());
     }
-    Unsaved::Refused(None)
+    SaveError::Rejected(None)
 }
 
 #[cfg(test)]
@@ -292,7 +300,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pairs_are_a_map_whatever_is_in_them() {
+    fn escapes_pairs_as_json() {
         let map = parse_map(&[("A", Some("x\"\n\u{1}ü")), ("B", None)]).unwrap();
         assert_eq!(map.json().expose(), "{\"A\":\"x\\\"\\n\\u0001ü\",\"B\":null}".as_bytes());
     }

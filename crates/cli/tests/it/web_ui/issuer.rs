@@ -31,13 +31,14 @@ impl Issuer {
         let script = root().join("crates/cli/tests/oidc-provider/provider.mjs");
         let mut command = Command::new("node");
         command.arg(script).arg(root().join("target/tools/oidc-provider")).arg(&port).args(redirects);
-        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("node is there");
-        let mut said = BufReader::new(child.stdout.take().unwrap()).lines();
-        let is_there = said.any(|line| line.is_ok_and(|line| line == "listening"));
-        assert!(is_there, "the provider doesn't start: run `cargo xtask setup`");
-        // It goes on saying things, which somebody has to read.
-        #[expect(clippy::disallowed_methods, reason = "a thread of its own")]
-        std::thread::spawn(move || said.for_each(drop));
+        let mut child =
+            command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("failed to start Node.js");
+        let mut output = BufReader::new(child.stdout.take().unwrap()).lines();
+        let is_listening = output.any(|line| line.is_ok_and(|line| line == "listening"));
+        assert!(is_listening, "OIDC provider failed to start: run `cargo xtask setup`");
+        // Drain stdout so that the provider does not block on a full pipe.
+        #[expect(clippy::disallowed_methods, reason = "blocking reads need a dedicated thread")]
+        std::thread::spawn(move || output.for_each(drop));
         Issuer { child, address: format!("http://127.0.0.1:{port}") }
     }
 
@@ -66,37 +67,37 @@ impl Issuer {
 
     /// Makes `claim` invalid in subsequent tokens. `key` selects a wrong signing key, and an empty string clears the
     /// fault.
-    pub(super) async fn err_in(&self, claim: &str) {
-        let said = Client::new().put(format!("{}/wrong/{claim}", self.address)).send().await.unwrap();
-        assert_eq!(said.status(), 204);
+    pub(super) async fn corrupt_claim(&self, claim: &str) {
+        let output = Client::new().put(format!("{}/wrong/{claim}", self.address)).send().await.unwrap();
+        assert_eq!(output.status(), 204);
     }
 }
 
 /// An HTTP client that stores cookies and can follow redirects step by step.
-pub(super) struct Wanderer {
+pub(super) struct UserAgent {
     http: Client,
     cookies: BTreeMap<String, String>,
 }
 
-impl Wanderer {
-    pub(super) fn new() -> Wanderer {
+impl UserAgent {
+    pub(super) fn new() -> UserAgent {
         let http = Client::builder().redirect(redirect::Policy::none()).build().unwrap();
-        Wanderer { http, cookies: BTreeMap::new() }
+        UserAgent { http, cookies: BTreeMap::new() }
     }
 
     pub(super) fn cookie(&self, name: &str) -> Option<&str> {
         self.cookies.get(name).map(String::as_str)
     }
 
-    pub(super) fn forget(&mut self) {
+    pub(super) fn clear_cookies(&mut self) {
         self.cookies.clear();
     }
 
     pub(super) async fn open(&mut self, address: &str) -> Response {
         let cookies = self.cookies.iter().map(|(name, value)| format!("{name}={value}"));
         let cookies = cookies.collect::<Vec<_>>().join("; ");
-        let answer = self.http.get(address).header("cookie", cookies).send().await.unwrap();
-        for cookie in answer.headers().get_all("set-cookie") {
+        let response = self.http.get(address).header("cookie", cookies).send().await.unwrap();
+        for cookie in response.headers().get_all("set-cookie") {
             let (pair, rest) = cookie.to_str().unwrap().split_once(';').unwrap();
             let (name, value) = pair.split_once('=').unwrap();
             if rest.contains("Max-Age=0") {
@@ -105,28 +106,28 @@ impl Wanderer {
                 self.cookies.insert(name.to_owned(), value.to_owned());
             }
         }
-        answer
+        response
     }
 
     /// Follows redirects until a URL contains `end`, and returns that URL without requesting it.
-    pub(super) async fn led_to(&mut self, address: &str, end: &str) -> String {
+    pub(super) async fn follow_redirects(&mut self, address: &str, end: &str) -> String {
         let mut address = address.to_owned();
         for _ in 0..8 {
-            let answer = self.open(&address).await;
-            let Some(next) = answer.headers().get("location") else {
-                panic!("{address} leads nowhere: {} {}", answer.status(), answer.text().await.unwrap())
+            let response = self.open(&address).await;
+            let Some(next) = response.headers().get("location") else {
+                panic!("{address} did not redirect: {} {}", response.status(), response.text().await.unwrap())
             };
-            address = answer.url().join(next.to_str().unwrap()).unwrap().to_string();
+            address = response.url().join(next.to_str().unwrap()).unwrap().to_string();
             if address.contains(end) {
                 return address;
             }
         }
-        panic!("led in circles to {address}")
+        panic!("too many redirects, ending at {address}")
     }
 }
 
 /// Posts `body` to the API and returns the response status and JSON body.
-pub(super) async fn status_of(vault: &Vault, path: &str, body: Value) -> (u16, Value) {
-    let answer = vault.request(Method::POST, path).json(&body).send().await.unwrap();
-    (answer.status().as_u16(), answer.json().await.unwrap())
+pub(super) async fn post_json(vault: &Vault, path: &str, body: Value) -> (u16, Value) {
+    let response = vault.request(Method::POST, path).json(&body).send().await.unwrap();
+    (response.status().as_u16(), response.json().await.unwrap())
 }

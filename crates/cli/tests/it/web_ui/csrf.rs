@@ -12,12 +12,12 @@ pub(super) async fn session(vault: &Vault) -> (Client, String, String) {
     let client = Client::builder().redirect(redirect::Policy::none()).build().unwrap();
     let base = format!("http://{}", vault.address());
     let request = client.post(format!("{base}/ui/sign-in")).header("origin", &base);
-    let answer = form(request, &format!("with=token&token={ADMIN}")).send().await.unwrap();
+    let response = form(request, &format!("with=token&token={ADMIN}")).send().await.unwrap();
     assert_eq!(
-        (answer.status().as_u16(), &answer.headers()["location"]),
+        (response.status().as_u16(), &response.headers()["location"]),
         (303, &"/ui/secrets/".parse().unwrap())
     );
-    let cookie = answer.headers()["set-cookie"].to_str().unwrap().to_owned();
+    let cookie = response.headers()["set-cookie"].to_str().unwrap().to_owned();
     for part in ["HttpOnly", "SameSite=Strict", "Path=/ui"] {
         assert!(cookie.contains(part), "{cookie}");
     }
@@ -37,13 +37,13 @@ pub(super) fn form(request: RequestBuilder, body: &str) -> RequestBuilder {
 }
 
 #[tokio::test]
-async fn only_forms_of_the_session_are_listened_to() {
+async fn rejects_forged_forms() {
     let vault = Vault::start(&[]);
     let secret = json!({"name": "a", "kind": "manual", "value": "CANARY"});
     vault.expect(Method::POST, "/v1/secrets", secret, 201).await;
     let (client, cookie, token) = session(&vault).await;
     let base = format!("http://{}", vault.address());
-    let ask = |headers: &[(&str, &str)], body: &str| {
+    let send_request = |headers: &[(&str, &str)], body: &str| {
         let request = client.post(format!("{base}/ui/secrets/a")).header("cookie", &cookie);
         form(headers.iter().fold(request, |request, (name, value)| request.header(*name, *value)), body)
             .send()
@@ -57,20 +57,20 @@ async fn only_forms_of_the_session_are_listened_to() {
         (&[("origin", &base)], "reveal="),
         (&[("origin", &base)], &format!("form_token={}&reveal=", token.replace(|_: char| true, "A"))),
     ] {
-        let answer = ask(headers, body).await.unwrap();
-        let (status, text) = (answer.status().as_u16(), answer.text().await.unwrap());
+        let response = send_request(headers, body).await.unwrap();
+        let (status, text) = (response.status().as_u16(), response.text().await.unwrap());
         assert!(status == 403 && !text.contains("CANARY"), "{headers:?} {body}: {status}");
     }
-    let answer = ask(&[("origin", &base)], &own).await.unwrap();
-    assert_eq!(answer.headers()["cache-control"], "no-store");
-    assert!(answer.text().await.unwrap().contains("CANARY"));
+    let response = send_request(&[("origin", &base)], &own).await.unwrap();
+    assert_eq!(response.headers()["cache-control"], "no-store");
+    assert!(response.text().await.unwrap().contains("CANARY"));
     // The API does not accept the web UI's session cookie.
     let request = vault.request(Method::GET, "/v1/secrets").header("cookie", &cookie);
     assert_eq!(request.send().await.unwrap().status(), 401);
 }
 
 #[tokio::test]
-async fn every_page_takes_a_session_and_every_form_its_token() {
+async fn routes_require_session_and_csrf_token() {
     let vault = Vault::start(&[]);
     let (client, cookie, _) = session(&vault).await;
     let base = format!("http://{}", vault.address());
@@ -80,18 +80,18 @@ async fn every_page_takes_a_session_and_every_form_its_token() {
     for route in ROUTES.iter().filter(|route| !route.is_probe() && !is_open(route.endpoint)) {
         let address = format!("{base}{}", route.path.replace("{name}", "a"));
         let method = Method::from_bytes(route.method.as_bytes()).unwrap();
-        let ask = || form(client.request(method.clone(), &address).header("origin", &base), "");
-        assert_eq!(ask().send().await.unwrap().status(), 401, "{}", route.name);
+        let send_request = || form(client.request(method.clone(), &address).header("origin", &base), "");
+        assert_eq!(send_request().send().await.unwrap().status(), 401, "{}", route.name);
         // The endpoint that returns the CSRF token cannot require it.
         if method == Method::POST && route.endpoint != Endpoint::PageFormToken {
-            let answer = ask().header("cookie", &cookie).send().await.unwrap();
-            assert_eq!(answer.status(), 403, "{}", route.name);
+            let response = send_request().header("cookie", &cookie).send().await.unwrap();
+            assert_eq!(response.status(), 403, "{}", route.name);
         }
     }
 }
 
 #[tokio::test]
-async fn what_a_form_has_of_the_session_is_told_to_a_page_of_the_vault_alone() {
+async fn csrf_token_endpoint_requires_same_origin() {
     let vault = Vault::start(&[]);
     let (client, cookie, token) = session(&vault).await;
     let base = format!("http://{}", vault.address());
@@ -105,19 +105,19 @@ async fn what_a_form_has_of_the_session_is_told_to_a_page_of_the_vault_alone() {
     ] {
         let request = client.post(format!("{base}/ui/form-token"));
         let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
-        let answer = request.send().await.unwrap();
-        assert_eq!(answer.status(), status, "{headers:?}");
-        assert_eq!(answer.headers()["cache-control"], "no-store");
-        let text = answer.text().await.unwrap();
-        let is_told = status == 200;
-        assert_eq!((text.contains(&token), text == token), (is_told, is_told), "{headers:?}: {text}");
+        let response = request.send().await.unwrap();
+        assert_eq!(response.status(), status, "{headers:?}");
+        assert_eq!(response.headers()["cache-control"], "no-store");
+        let text = response.text().await.unwrap();
+        let has_token = status == 200;
+        assert_eq!((text.contains(&token), text == token), (has_token, has_token), "{headers:?}: {text}");
     }
     let last = records(&vault).pop().unwrap();
     assert_eq!((&last["action"], &last["actor"]), (&json!("token.read"), &json!("bootstrap-admin")));
 }
 
 #[tokio::test]
-async fn wrong_tokens_lock_out_and_a_value_takes_an_allowed_address() {
+async fn enforces_lockout_and_ip_allowlist() {
     let vault = Vault::start(&[("VAULT_ALLOWED_IPS", ""), ("VAULT_AUTH_MAX_FAILURES", "2")]);
     let secret = json!({"name": "a", "kind": "manual", "value": "CANARY"});
     vault.expect(Method::POST, "/v1/secrets", secret, 201).await;
@@ -125,13 +125,13 @@ async fn wrong_tokens_lock_out_and_a_value_takes_an_allowed_address() {
     let base = format!("http://{}", vault.address());
     let reveal =
         client.post(format!("{base}/ui/secrets/a")).header("cookie", &cookie).header("origin", &base);
-    let answer = form(reveal, &format!("form_token={token}&reveal=")).send().await.unwrap();
-    assert_eq!(answer.status(), 403);
-    assert!(answer.text().await.unwrap().contains("Not from your address"));
+    let response = form(reveal, &format!("form_token={token}&reveal=")).send().await.unwrap();
+    assert_eq!(response.status(), 403);
+    assert!(response.text().await.unwrap().contains("IP address not allowed"));
     for status in [401, 401, 429] {
         let guess = client.post(format!("{base}/ui/sign-in")).header("origin", &base);
-        let answer = form(guess, "with=token&token=a-guess").send().await.unwrap();
-        assert_eq!(answer.status().as_u16(), status);
+        let response = form(guess, "with=token&token=a-guess").send().await.unwrap();
+        assert_eq!(response.status().as_u16(), status);
     }
     // A lockout does not affect existing sessions.
     let page = client.get(format!("{base}/ui/secrets/")).header("cookie", &cookie).send().await.unwrap();

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::browser::Browser;
-use super::{put, sign_in, value_of};
+use super::{put, read_secret, sign_in};
 use crate::trail::records;
 use crate::vault::{ADMIN, Vault};
 
@@ -30,14 +30,14 @@ fn paste(browser: &mut Browser, selector: &str, text: &str) -> Value {
 }
 
 #[tokio::test]
-async fn files_and_lines_are_taken_as_they_are_meant() {
+async fn decodes_files_and_trims_pasted_newline() {
     let vault = Vault::start(&[]);
     let mut browser = Browser::start(1280, 800);
     sign_in(&mut browser, &vault, ADMIN);
     browser.open(&format!("http://{}/ui/new?as=map", vault.address()));
     // Regression test: a Latin-1 `é` was stored as U+FFFD.
     choose_file(&mut browser, b"A=caf\xe9");
-    browser.wait_for_text("prod.env isn’t UTF-8 text");
+    browser.wait_for_text("prod.env is not valid UTF-8");
     assert_eq!(browser.eval("document.querySelector('#paste').value"), "");
     choose_file(&mut browser, b"\xff\xfeA\0=\0\xe9\0");
     browser.wait_for("document.querySelector('#paste').value === 'A=é'");
@@ -47,7 +47,7 @@ async fn files_and_lines_are_taken_as_they_are_meant() {
 }
 
 #[tokio::test]
-async fn a_form_outlives_the_session_that_it_was_typed_in() {
+async fn form_input_survives_sign_out() {
     let vault = Vault::start(&[]);
     put(&vault, "shop/conf", "first\nsecond").await;
     let mut browser = Browser::start(360, 740);
@@ -55,7 +55,7 @@ async fn a_form_outlives_the_session_that_it_was_typed_in() {
     browser.open(&format!("http://{}/ui/edit/shop/conf", vault.address()));
     browser.click("Edit Value");
     browser.wait_for("document.querySelector('[name=value]').value === 'first\\nsecond'");
-    assert_eq!(browser.eval(super::IS_WITHIN), true);
+    assert_eq!(browser.eval(super::FITS_VIEWPORT), true);
     // There is no gap between the save bar and the navigation bar.
     let gap = "document.querySelector('.side').getBoundingClientRect().top \
                - document.querySelector('.save').getBoundingClientRect().bottom < 1";
@@ -71,15 +71,15 @@ async fn a_form_outlives_the_session_that_it_was_typed_in() {
     let sign_out = send("/ui/sign-out", "{ form_token: document.querySelector('[name=form_token]').value }");
     assert_eq!(browser.eval(&sign_out), true);
     browser.click("Save");
-    browser.wait_for_text("You were signed out, and nothing was sent");
-    assert_eq!(value_of(&vault, "shop/conf").await, "first\nsecond");
+    browser.wait_for_text("The form was not submitted because your session has ended");
+    assert_eq!(read_secret(&vault, "shop/conf").await, "first\nsecond");
     assert_eq!(
         browser.eval(&send("/ui/sign-in", &json!({"with": "token", "token": ADMIN}).to_string())),
         true
     );
     browser.click("Save");
     browser.wait_for_text("conf saved");
-    assert_eq!(value_of(&vault, "shop/conf").await, "first\nthird");
+    assert_eq!(read_secret(&vault, "shop/conf").await, "first\nthird");
     // Regression test: refreshing the CSRF token was audited as a list operation.
     let records = records(&vault);
     let saved = records.iter().position(|record| record["action"] == "secret.update").unwrap();
@@ -89,5 +89,5 @@ async fn a_form_outlives_the_session_that_it_was_typed_in() {
     browser.open(&format!("http://{}/ui/new?as=map", vault.address()));
     browser.eval("document.querySelector('#paste').value = 'A=' + 'x'.repeat(2 << 20)");
     browser.click("Create");
-    browser.wait_for_text("more than the 2 MiB");
+    browser.wait_for_text("exceeds the 2 MiB limit");
 }

@@ -6,6 +6,8 @@ use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::time::Instant;
@@ -15,12 +17,12 @@ const LAUNCH: &str = "exec timeout 100 chromium --headless=new --no-sandbox --di
     --no-first-run --disable-background-networking --disable-component-update --disable-default-apps --disable-sync \
     --remote-debugging-pipe --user-data-dir=\"$1/profile\" about:blank 3<\"$1/in\" 4>\"$1/out\"";
 /// Long enough for a page to load on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(super) struct Browser {
     child: Child,
     commands: File,
-    answers: BufReader<File>,
+    responses: BufReader<File>,
     last_id: u64,
     session: Option<String>,
     _home: TempDir,
@@ -37,8 +39,8 @@ impl Browser {
         let child = shell.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         // Opening a FIFO blocks until its other end is open, so use the same order as the shell.
         let commands = OpenOptions::new().write(true).open(&pipes[0]).unwrap();
-        let answers = BufReader::new(File::open(&pipes[1]).unwrap());
-        let mut browser = Browser { child, commands, answers, last_id: 0, session: None, _home: home };
+        let responses = BufReader::new(File::open(&pipes[1]).unwrap());
+        let mut browser = Browser { child, commands, responses, last_id: 0, session: None, _home: home };
         let target = browser.call("Target.createTarget", json!({"url": "about:blank"}))["targetId"].clone();
         let attached = browser.call("Target.attachToTarget", json!({"targetId": target, "flatten": true}));
         browser.session = Some(attached["sessionId"].as_str().unwrap().to_owned());
@@ -49,13 +51,13 @@ impl Browser {
 
     /// Sends a command and waits for its response, ignoring events.
     fn call(&mut self, method: &str, parameters: Value) -> Value {
-        match self.ask(method, parameters) {
+        match self.send_request(method, parameters) {
             Ok(result) => result,
             Err(error) => panic!("{method}: {error}"),
         }
     }
 
-    fn ask(&mut self, method: &str, parameters: Value) -> Result<Value, Value> {
+    fn send_request(&mut self, method: &str, parameters: Value) -> Result<Value, Value> {
         self.last_id += 1;
         let mut message = json!({"id": self.last_id, "method": method, "params": parameters});
         if let Some(session) = &self.session {
@@ -63,15 +65,15 @@ impl Browser {
         }
         self.commands.write_all(format!("{message}\0").as_bytes()).unwrap();
         loop {
-            let mut answer = Vec::new();
-            self.answers.read_until(0, &mut answer).unwrap();
-            assert!(answer.pop().is_some(), "chromium is gone: cargo xtask setup installs it");
-            let answer: Value = serde_json::from_slice(&answer).unwrap();
-            if answer["id"] == self.last_id {
-                return if answer["error"].is_null() {
-                    Ok(answer["result"].clone())
+            let mut response = Vec::new();
+            self.responses.read_until(0, &mut response).unwrap();
+            assert!(response.pop().is_some(), "Chromium exited or is not installed: run `cargo xtask setup`");
+            let response: Value = serde_json::from_slice(&response).unwrap();
+            if response["id"] == self.last_id {
+                return if response["error"].is_null() {
+                    Ok(response["result"].clone())
                 } else {
-                    Err(answer["error"].clone())
+                    Err(response["error"].clone())
                 };
             }
         }
@@ -82,26 +84,33 @@ impl Browser {
         self.wait_for("document.readyState === 'complete' && location.href !== 'about:blank'");
     }
 
-    pub(super) fn without_scripts(&mut self) {
+    pub(super) fn disable_scripts(&mut self) {
         self.call("Emulation.setScriptExecutionDisabled", json!({"value": true}));
     }
 
     /// Evaluates a JavaScript expression. Returns null if a navigation interrupts it.
     pub(super) fn eval(&mut self, expression: &str) -> Value {
-        let asked = json!({"expression": expression, "returnByValue": true, "awaitPromise": true});
-        let Ok(answer) = self.ask("Runtime.evaluate", asked) else { return Value::Null };
-        answer["result"]["value"].clone()
+        let parameters = json!({"expression": expression, "returnByValue": true, "awaitPromise": true});
+        let Ok(response) = self.send_request("Runtime.evaluate", parameters) else { return Value::Null };
+        response["result"]["value"].clone()
+    }
+
+    /// Captures the viewport as a PNG, without scrollbars.
+    pub(super) fn screenshot(&mut self) -> Vec<u8> {
+        self.call("Emulation.setScrollbarsHidden", json!({"hidden": true}));
+        let result = self.call("Page.captureScreenshot", json!({"format": "png"}));
+        STANDARD.decode(result["data"].as_str().unwrap()).unwrap()
     }
 
     /// Waits until an expression is true.
     pub(super) fn wait_for(&mut self, expression: &str) {
-        let begun = Instant::now();
+        let started = Instant::now();
         while self.eval(expression) != true {
-            if begun.elapsed() > PATIENCE {
+            if started.elapsed() > TIMEOUT {
                 let page = self.eval("location.href + '\\n' + document.body.innerText");
-                panic!("{expression} never came true at {}", page.as_str().unwrap_or_default());
+                panic!("timed out waiting for {expression} at {}", page.as_str().unwrap_or_default());
             }
-            #[expect(clippy::disallowed_methods, reason = "a test that waits for a process")]
+            #[expect(clippy::disallowed_methods, reason = "the test polls an external process")]
             std::thread::sleep(Duration::from_millis(10));
         }
     }

@@ -1,11 +1,12 @@
 //! End-to-end tests of the web UI, using Chromium and the server binary.
 
 mod browser;
-mod forgery;
+mod csrf;
 mod forms;
+mod input;
 mod issuer;
-mod people;
-mod typed;
+mod login;
+mod screenshots;
 
 use browser::Browser;
 use reqwest::Method;
@@ -21,7 +22,7 @@ const AXE: &str =
 const RUN_AXE: &str = "axe.run().then((found) => found.violations.map((one) => \
     `${one.id}: ${one.nodes.map((node) => node.html).join(' ')}`).join('\\n'))";
 /// True if the page has no horizontal overflow.
-const IS_WITHIN: &str = "document.documentElement.scrollWidth <= innerWidth";
+const FITS_VIEWPORT: &str = "document.documentElement.scrollWidth <= innerWidth";
 
 async fn put(vault: &Vault, name: &str, value: &str) {
     let secret = json!({"name": name, "kind": "manual", "value": value});
@@ -35,22 +36,22 @@ fn sign_in(browser: &mut Browser, vault: &Vault, token: &str) {
     browser.wait_for("location.pathname === '/ui/secrets/'");
 }
 
-fn look(browser: &mut Browser) {
-    browser.eval(&std::fs::read_to_string(AXE).expect("cargo xtask setup installs axe"));
+fn assert_accessible(browser: &mut Browser) {
+    browser.eval(&std::fs::read_to_string(AXE).expect("axe is missing: run `cargo xtask setup`"));
     let found = browser.eval(RUN_AXE);
     assert_eq!(found, "", "{}", browser.eval("location.href"));
-    assert_eq!(browser.eval(IS_WITHIN), true, "{}", browser.eval("location.href"));
+    assert_eq!(browser.eval(FITS_VIEWPORT), true, "{}", browser.eval("location.href"));
 }
 
 /// Covers the common workflows at desktop size.
 #[tokio::test]
-async fn the_daily_chores() {
+async fn desktop_workflows() {
     let vault = Vault::start(&[]);
     put(&vault, "shop/db", "first").await;
     let mut browser = Browser::start(1280, 800);
     let base = format!("http://{}", vault.address());
     sign_in(&mut browser, &vault, ADMIN);
-    look(&mut browser);
+    assert_accessible(&mut browser);
 
     // Search and reveal with keyboard shortcuts.
     browser.press("/");
@@ -58,7 +59,7 @@ async fn the_daily_chores() {
     browser.fill("[type=search]", "DB");
     browser.wait_for_text("1 name contains");
     browser.open(&format!("{base}/ui/secrets/shop/db"));
-    look(&mut browser);
+    assert_accessible(&mut browser);
     browser.press("r");
     browser.wait_for("document.querySelector('.open')?.textContent === 'first'");
     // Navigating back must not restore the revealed value.
@@ -77,10 +78,10 @@ async fn the_daily_chores() {
     browser.wait_for_text("db saved");
     browser.click("Roll back");
     browser.wait_for_text("db rolled back");
-    assert_eq!(value_of(&vault, "shop/db").await, "first");
+    assert_eq!(read_secret(&vault, "shop/db").await, "first");
     browser.click("Undo");
     browser.wait_for("document.querySelector('.timeline b').textContent === 'Version 4'");
-    assert_eq!(value_of(&vault, "shop/db").await, "second");
+    assert_eq!(read_secret(&vault, "shop/db").await, "second");
     browser.click("Compare with version 1");
     browser.wait_for_text("From version 1 to version 4");
     browser.click("Reveal both");
@@ -91,10 +92,10 @@ async fn the_daily_chores() {
     browser.click("Delete");
     browser.wait_for_text("db deleted");
     browser.click("Undo");
-    browser.wait_for_text("db brought back");
+    browser.wait_for_text("db restored");
 
-    pairs_of_an_env(&mut browser, &vault, &base).await;
-    others(&mut browser, &base);
+    import_env_file(&mut browser, &vault, &base).await;
+    visit_admin_pages(&mut browser, &base);
 
     browser.click("Sign out");
     browser.wait_for("location.pathname === '/ui/sign-in'");
@@ -109,20 +110,20 @@ async fn the_daily_chores() {
     assert!(readers.len() >= 2 && readers.iter().all(|actor| **actor == "bootstrap-admin"), "{readers:?}");
 }
 
-async fn pairs_of_an_env(browser: &mut Browser, vault: &Vault, base: &str) {
+async fn import_env_file(browser: &mut Browser, vault: &Vault, base: &str) {
     browser.open(&format!("{base}/ui/new?as=map"));
-    look(browser);
+    assert_accessible(browser);
     browser.fill("#name", "shop/env");
     browser.fill("#paste", "POOL=24\nexport DSN='https://a b'\n");
     browser.click("Preview");
-    browser.wait_for_text("What it would change");
-    browser.click("Take these 2");
+    browser.wait_for_text("Import preview");
+    browser.click("Import 2 keys");
     browser.wait_for("document.querySelectorAll('[name=pair_key]').length === 2");
     browser.click("Generate");
-    browser.wait_for_text("Nobody guesses it");
+    browser.wait_for_text("This is a strong value");
     browser.click("Create");
-    browser.wait_for_text("a value was generated, and isn’t used");
-    browser.click("Leave it");
+    browser.wait_for_text("the generated value has not been used");
+    browser.click("Discard value");
     browser.wait_for("!document.querySelector('[name=generated]')");
     browser.click("Create");
     browser.wait_for_text("env created");
@@ -133,7 +134,7 @@ async fn pairs_of_an_env(browser: &mut Browser, vault: &Vault, base: &str) {
 }
 
 /// Exercises the role, token, access, audit, health, copy and compare pages.
-fn others(browser: &mut Browser, base: &str) {
+fn visit_admin_pages(browser: &mut Browser, base: &str) {
     browser.open(&format!("{base}/ui/new-role"));
     browser.fill("#name", "shop");
     browser.fill("[name=path]", "shop/*");
@@ -141,64 +142,64 @@ fn others(browser: &mut Browser, base: &str) {
     browser.wait_for_text("shop created");
     browser.open(&format!("{base}/ui/new-token"));
     browser.fill("#name", "shop-1");
-    browser.click("Issue it");
+    browser.click("Issue token");
     browser.wait_for("document.querySelector('.open')?.textContent.startsWith('hvt_')");
     browser.open(&format!("{base}/ui/access?who=shop-1&action=read&path=shop/db"));
     browser.wait_for_text("Yes.");
-    look(browser);
+    assert_accessible(browser);
     browser.open(&format!("{base}/ui/audit?name=shop&action=change"));
     browser.wait_for_text("shop/env");
-    look(browser);
+    assert_accessible(browser);
     browser.open(&format!("{base}/ui/health"));
     browser.wait_for_text("Nodes");
-    look(browser);
+    assert_accessible(browser);
     browser.open(&format!("{base}/ui/copy/shop/db"));
     browser.fill("#to", "lab/db");
     browser.press("Enter");
     browser.wait_for_text("db copied");
     browser.open(&format!("{base}/ui/compare?left=shop&right=lab"));
     browser.wait_for_text("not in lab");
-    look(browser);
+    assert_accessible(browser);
     browser.click("Copy to lab");
-    browser.wait_for_text("Both hold the same");
+    browser.wait_for_text("No differences");
 }
 
-async fn value_of(vault: &Vault, name: &str) -> Value {
+async fn read_secret(vault: &Vault, name: &str) -> Value {
     vault.expect(Method::GET, &format!("/v1/secrets/{name}"), Value::Null, 200).await["value"].clone()
 }
 
 /// A read-only user on a phone without JavaScript copies a secret and shares it by one-time link.
 #[tokio::test]
-async fn on_a_phone_and_without_scripts() {
+async fn works_on_phone_without_javascript() {
     let vault = Vault::start(&[]);
-    put(&vault, "shop/db", "the value").await;
-    put(&vault, "bank/db", "not for them").await;
+    put(&vault, "shop/db", "shop-password").await;
+    put(&vault, "bank/db", "bank-password").await;
     let token = token_granted(&vault, "seller", &[("read", "shop/*")]).await;
     let mut browser = Browser::start(360, 740);
-    browser.without_scripts();
+    browser.disable_scripts();
     let base = format!("http://{}", vault.address());
     sign_in(&mut browser, &vault, &token);
     browser.wait_for_text("db");
     assert_eq!(browser.eval("document.body.innerText.includes('bank')"), false);
-    assert_eq!(browser.eval(IS_WITHIN), true);
+    assert_eq!(browser.eval(FITS_VIEWPORT), true);
     browser.open(&format!("{base}/ui/secrets/bank/db"));
-    browser.wait_for_text("There is nothing here");
+    browser.wait_for_text("Not found");
     browser.open(&format!("{base}/ui/secrets/shop/db"));
     assert_eq!(browser.eval("document.body.innerText.includes('Edit')"), false);
-    assert_eq!(browser.eval(IS_WITHIN), true);
+    assert_eq!(browser.eval(FITS_VIEWPORT), true);
     browser.click("Copy");
-    browser.wait_for_text("the value");
+    browser.wait_for_text("shop-password");
 
     browser.open(&format!("{base}/ui/share?secret=shop/db"));
-    browser.click("Make the link");
+    browser.click("Create link");
     browser.wait_for("document.querySelector('.open')?.textContent.includes('#')");
     let link = browser.eval("document.querySelector('.open').textContent");
     let (address, code) = link.as_str().unwrap().split_once('#').unwrap();
-    for (code, said) in [(code, "the value"), (code, "There is nothing to open any more")] {
+    for (code, expected) in [(code, "shop-password"), (code, "has expired or was already used")] {
         browser.open(address);
-        assert_eq!(browser.eval(IS_WITHIN), true);
+        assert_eq!(browser.eval(FITS_VIEWPORT), true);
         browser.fill("#code", code);
-        browser.click("Open it");
-        browser.wait_for_text(said);
+        browser.click("Reveal secret");
+        browser.wait_for_text(expected);
     }
 }

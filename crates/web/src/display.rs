@@ -1,4 +1,4 @@
-//! Times, spans, numbers and names in words. Times are UTC.
+//! Formats times, durations, numbers and names for display. Times are UTC.
 
 use std::fmt::Display;
 
@@ -9,12 +9,12 @@ use jiff::tz::TimeZone;
 const MINUTE: u64 = 60;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
-/// Up to here days are counted; then comes the date.
+/// Older times are displayed as dates.
 const COUNTED_DAYS_AGO_MAX: u64 = 13;
-/// And ahead; then come months.
+/// Times further ahead are displayed in months.
 const COUNTED_DAYS_AHEAD_MAX: u64 = 90;
 
-/// `4 min ago`, `yesterday`, `12 Nov`.
+/// Formats a past time, such as `4 min ago`, `yesterday` or `12 Nov`.
 pub(crate) fn ago(then: Timestamp, now: Timestamp) -> String {
     let seconds = now.since(then).get();
     match (seconds, day(now).saturating_sub(day(then))) {
@@ -27,7 +27,7 @@ pub(crate) fn ago(then: Timestamp, now: Timestamp) -> String {
     }
 }
 
-/// `in 14 min`, `tomorrow`, `in 5 months`; `now` for what is due.
+/// Formats a future time, such as `in 14 min` or `tomorrow`. Returns `now` if it has passed.
 pub(crate) fn until(then: Timestamp, now: Timestamp) -> String {
     let seconds = then.since(now).get();
     match (seconds, day(then).saturating_sub(day(now))) {
@@ -40,22 +40,22 @@ pub(crate) fn until(then: Timestamp, now: Timestamp) -> String {
     }
 }
 
-/// `today, 03:30`, `tomorrow, 16:41`, `10 December, 16:41`.
+/// Formats a day and time, such as `today, 03:30` or `10 December, 16:41`.
 pub(crate) fn at(then: Timestamp, now: Timestamp) -> String {
     format!("{}, {}", day_name(then, now), civil(then).strftime("%H:%M"))
 }
 
-/// `06:12` of today, else the day.
+/// Returns the time of day if `then` is today, and the day otherwise.
 pub(crate) fn since(then: Timestamp, now: Timestamp) -> String {
     if day(then) == day(now) { civil(then).strftime("%H:%M").to_string() } else { day_name(then, now) }
 }
 
-/// `09:41:22`.
+/// Formats the time of day, such as `09:41:22`.
 pub(crate) fn clock(then: Timestamp) -> impl Display {
     civil(then).strftime("%H:%M:%S")
 }
 
-/// `today`, `yesterday`, `tomorrow`, `10 December`.
+/// Returns `today`, `yesterday`, `tomorrow` or a date such as `10 December`.
 pub(crate) fn day_name(then: Timestamp, now: Timestamp) -> String {
     let (then_day, today) = (day(then), day(now));
     if then_day == today {
@@ -69,24 +69,25 @@ pub(crate) fn day_name(then: Timestamp, now: Timestamp) -> String {
     }
 }
 
-/// `2 days`, `1 hour`: in the largest unit that tells it exactly, else in the largest of which there are two.
+/// Formats a duration in whole days, hours or minutes if possible. Otherwise, rounds down to the largest unit that fits
+/// at least twice.
 pub(crate) fn span(span: Seconds) -> String {
     let seconds = span.get();
     let units = [(DAY, "day"), (HOUR, "hour"), (MINUTE, "minute"), (1, "second")];
     let exact = units.into_iter().find(|(unit, _)| seconds >= *unit && seconds.is_multiple_of(*unit));
     let rough = units.into_iter().find(|(unit, _)| seconds >= 2 * unit);
     match exact.filter(|(unit, _)| *unit > 1).or(rough) {
-        Some((unit, word)) => counted(seconds / unit, word),
-        None => counted(seconds, "second"),
+        Some((unit, word)) => pluralize(seconds / unit, word),
+        None => pluralize(seconds, "second"),
     }
 }
 
-/// `1 secret`, `2 secrets`.
-pub(crate) fn counted(count: u64, word: &str) -> String {
+/// Formats a count with its noun, such as `1 secret` or `2 secrets`.
+pub(crate) fn pluralize(count: u64, word: &str) -> String {
     format!("{} {word}{}", grouped(&count.to_string()), if count == 1 { "" } else { "s" })
 }
 
-/// Digits in groups of three.
+/// Inserts thousands separators.
 pub(crate) fn grouped(digits: &str) -> String {
     let mut text = String::with_capacity(digits.len() * 4 / 3);
     for (place, digit) in (0..digits.len()).rev().zip(digits.chars()) {
@@ -98,12 +99,12 @@ pub(crate) fn grouped(digits: &str) -> String {
     text
 }
 
-/// Whoever did something, as the audit log has it: `system:rotation` is `rotation`.
+/// Strips the `system:` prefix from an audit actor.
 pub(crate) fn actor(name: &str) -> &str {
     name.strip_prefix("system:").unwrap_or(name)
 }
 
-/// An action of the audit log: `secret.update` is `change`, `token.issue` is `issue token`.
+/// Returns the label of an audit action, such as `issue token` for `token.issue`.
 pub(crate) fn action(code: &str) -> String {
     let (of, verb) = code.split_once('.').unwrap_or(("", code));
     let verb = if verb == "update" { "change" } else { verb }.replace('_', " ");
@@ -114,19 +115,19 @@ pub(crate) fn action(code: &str) -> String {
     }
 }
 
-/// What stands before, at and after the first place where `query` is found, in either case of ASCII letters.
-pub(crate) fn found<'a>(text: &'a str, query: &str) -> Option<(&'a str, &'a str, &'a str)> {
+/// Splits `text` around the first match of `query`, ignoring ASCII case.
+pub(crate) fn split_at_match<'a>(text: &'a str, query: &str) -> Option<(&'a str, &'a str, &'a str)> {
     if query.is_empty() {
         return None;
     }
-    // Of equal length, so that a place in one is the same place in the other.
+    // ASCII lowercasing preserves byte offsets.
     let at = text.to_ascii_lowercase().find(&query.to_ascii_lowercase())?;
     let (before, rest) = text.split_at_checked(at)?;
     let (found, after) = rest.split_at_checked(query.len())?;
     Some((before, found, after))
 }
 
-/// The folders of a name with the `/` at their end, and what it is called in them.
+/// Splits a path into its folder, including the trailing slash, and its last segment.
 pub(crate) fn folder_and_name(name: &str) -> (&str, &str) {
     name.rfind('/').and_then(|at| name.split_at_checked(at + 1)).unwrap_or(("", name))
 }
@@ -162,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn the_past_is_told_in_the_unit_that_says_most() {
+    fn formats_past_times() {
         for (seconds, text) in [
             (0, "now"),
             (240, "4 min ago"),
@@ -175,11 +176,11 @@ mod tests {
         ] {
             assert_eq!(ago(before(seconds), NOW), text);
         }
-        assert_eq!(ago(after(60), NOW), "now", "a clock that is ahead");
+        assert_eq!(ago(after(60), NOW), "now", "timestamp in the future");
     }
 
     #[test]
-    fn so_is_the_future() {
+    fn formats_future_times() {
         for (seconds, text) in [
             (0, "now"),
             (30, "in 1 min"),
@@ -194,19 +195,19 @@ mod tests {
     }
 
     #[test]
-    fn moments_have_their_day_and_time() {
+    fn formats_day_and_time() {
         assert_eq!(at(NOW, NOW), "today, 09:42");
         assert_eq!(at(before(DAY), NOW), "yesterday, 09:42");
         assert_eq!(at(after(DAY), NOW), "tomorrow, 09:42");
         assert_eq!(at(before(2 * DAY), NOW), "10 December, 09:42");
         assert_eq!(at(after(60 * DAY), NOW), "10 February 2027, 09:42");
-        assert!(at(Timestamp::from_unix_ms(u64::MAX), NOW).contains("9999"), "past the end of all calendars");
+        assert!(at(Timestamp::from_unix_ms(u64::MAX), NOW).contains("9999"), "timestamp should be clamped");
         assert_eq!(since(before(HOUR), NOW), "08:42");
         assert_eq!(clock(NOW).to_string(), "09:42:00");
     }
 
     #[test]
-    fn spans_are_exact_where_a_unit_is() {
+    fn formats_durations() {
         for (seconds, text) in [
             (0, "0 seconds"),
             (1, "1 second"),
@@ -221,14 +222,14 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_grouped() {
+    fn groups_digits() {
         for (digits, text) in [("7", "7"), ("512", "512"), ("5012", "5,012"), ("1234567", "1,234,567")] {
             assert_eq!(grouped(digits), text);
         }
     }
 
     #[test]
-    fn the_audit_log_is_told_in_words() {
+    fn formats_audit_labels() {
         assert_eq!(action("secret.update"), "change");
         assert_eq!(action("token.issue"), "issue token");
         assert_eq!(action("cluster.step_down"), "step down");
@@ -237,9 +238,9 @@ mod tests {
     }
 
     #[test]
-    fn letters_of_other_scripts_are_never_cut_in_two() {
-        assert_eq!(found("Ärger-DB", "db"), Some(("Ärger-", "DB", "")));
-        assert_eq!(found("Ä", "ä"), None);
+    fn splits_on_character_boundaries() {
+        assert_eq!(split_at_match("Ärger-DB", "db"), Some(("Ärger-", "DB", "")));
+        assert_eq!(split_at_match("Ä", "ä"), None);
         assert_eq!(folder_and_name("a/b/ü"), ("a/b/", "ü"));
     }
 }

@@ -1,0 +1,103 @@
+//! View models for error pages.
+
+use std::borrow::Cow;
+
+use askama::Template;
+
+use super::Frame;
+use super::frame::{self, Framed, Section};
+use crate::filters;
+use crate::html::{self, Html, RenderError, RenderMode, View};
+
+/// An error page within the signed-in layout.
+#[derive(Template)]
+#[template(path = "error.html", blocks = ["part"])]
+pub struct ErrorPage {
+    pub frame: Frame,
+    pub kind: ErrorKind,
+    /// Identifies the request in the audit and server logs.
+    pub request_id: String,
+}
+
+/// An error page that requires no session.
+#[derive(Template)]
+#[template(path = "error_standalone.html")]
+pub struct StandaloneErrorPage {
+    pub kind: ErrorKind,
+    /// Empty if the id is only available in the response header.
+    pub request_id: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ErrorKind {
+    /// The resource does not exist or is hidden from the user.
+    NotFound,
+    NotAllowed,
+    /// The client's IP address is not allowed to read secrets.
+    AddressNotAllowed,
+    /// A check-and-set precondition failed or is missing.
+    Changed,
+    /// The request failed the origin or CSRF token check.
+    CsrfRejected,
+    /// A validation error that cannot be displayed in a form.
+    Invalid {
+        reason: String,
+    },
+    /// The server cannot currently handle the request.
+    Unavailable {
+        reason: String,
+    },
+    Internal,
+}
+
+impl ErrorKind {
+    fn heading(&self) -> &'static str {
+        match self {
+            ErrorKind::NotFound => "Not found",
+            ErrorKind::NotAllowed => "Permission denied",
+            ErrorKind::AddressNotAllowed => "IP address not allowed",
+            ErrorKind::Changed => "Version conflict",
+            ErrorKind::CsrfRejected => "The form could not be verified",
+            ErrorKind::Invalid { .. } => "Invalid request",
+            ErrorKind::Unavailable { .. } => "Service unavailable",
+            ErrorKind::Internal => "Internal server error",
+        }
+    }
+
+    fn text(&self) -> &str {
+        match self {
+            ErrorKind::NotFound => "This resource does not exist, or you do not have permission to view it.",
+            ErrorKind::NotAllowed => "This request is not allowed. Contact your administrator for access.",
+            ErrorKind::AddressNotAllowed => {
+                "Your IP address is not on the allowlist for reading secrets. \
+                 Connect from an allowed network or contact your administrator."
+            }
+            ErrorKind::Changed => "No changes were made. Review the current version and try again.",
+            ErrorKind::CsrfRejected => "No changes were made. Reload the page and try again.",
+            ErrorKind::Invalid { reason } | ErrorKind::Unavailable { reason } => reason,
+            ErrorKind::Internal => {
+                "The request failed. Contact your administrator and include the request ID, if shown."
+            }
+        }
+    }
+}
+
+impl Framed for ErrorPage {
+    const SECTION: Section = Section::Secrets;
+
+    fn title(&self) -> Cow<'_, str> {
+        self.kind.heading().into()
+    }
+}
+
+impl View for ErrorPage {
+    fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
+        frame::render(self, self.as_part(), render_mode)
+    }
+}
+
+impl View for StandaloneErrorPage {
+    fn render(&self, _: RenderMode) -> Result<Html, RenderError> {
+        html::html(self)
+    }
+}
