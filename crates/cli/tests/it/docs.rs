@@ -13,7 +13,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use dev_vault::DevVault;
-use examples::{examples, run};
+use examples::{examples, examples_with_setup, run};
 use hyperion_vault_audit::{Action, Outcome};
 use hyperion_vault_fixtures::port::free_port;
 use hyperion_vault_fixtures::prerequisite::has;
@@ -58,7 +58,7 @@ fn run_against_a_dev_vault(tours: &[(&str, &str)]) {
     ];
     for (page, section) in tours {
         std::fs::create_dir_all(&demo).unwrap();
-        run(&examples(&document(page), section), home.path(), &variables);
+        run(&examples_with_setup(&document(page), section), home.path(), &variables);
     }
     // The output of the vault is the tests' own, and so is the folder where a tour doesn't ask for one.
     assert_git_passes_over(home.path(), &["stdout", "stderr", "demo"]);
@@ -71,7 +71,7 @@ fn run_in_a_demo_folder(document: &str, section: &str, variables: &[(&str, &str)
     std::fs::create_dir(&demo).unwrap();
     let mut variables = variables.to_vec();
     variables.extend([("PATH", path.as_str()), ("DEMO", demo.to_str().unwrap())]);
-    run(&examples(document, section), home.path(), &variables);
+    run(&examples_with_setup(document, section), home.path(), &variables);
     assert_eq!(std::fs::read_dir(home.path()).unwrap().count(), 0, "the last commands clean up");
 }
 

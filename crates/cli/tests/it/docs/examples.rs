@@ -83,6 +83,20 @@ pub(crate) fn examples(document: &str, section: &str) -> Vec<Example> {
     found
 }
 
+/// Like [`examples`], preceded by the parts of the shared setup that the page links to.
+pub(crate) fn examples_with_setup(page: &str, section: &str) -> Vec<Example> {
+    let setup = super::document("docs/examples.md");
+    [
+        ("](examples.md", "## Working directory"),
+        ("](examples.md#development-server)", "## Development server"),
+    ]
+    .into_iter()
+    .filter(|(link, _)| page.contains(*link))
+    .flat_map(|(_, heading)| examples(&setup, heading))
+    .chain(examples(page, section))
+    .collect()
+}
+
 fn blocks(document: &str, section: &str) -> Vec<Block> {
     let mut found = Vec::new();
     let (mut inside, mut open) = (section.is_empty(), None::<Block>);
