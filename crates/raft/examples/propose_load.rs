@@ -1,4 +1,4 @@
-//! How fast proposals are committed and applied, beside what the disk itself can do, and what it leaves on disk.
+//! Measures proposal throughput, latency and file sizes, and compares throughput with the disk's sync rate.
 //!
 //! ```text
 //! cargo run --release -p hyperion-vault-raft --example propose_load -- [proposers] [proposals] [directory]
@@ -26,7 +26,7 @@ use hyperion_vault_fixtures::clock::SetClock;
 use hyperion_vault_raft::{DataDir, Node, NodeConfig};
 
 fn create(number: u64) -> Command {
-    // Spread over the name space, as names of people are.
+    // Spread the names across the key space, as in a real workload.
     let spread = number.wrapping_mul(0x9E37_79B9_7F4A_7C15);
     let sealed = SealedVersion {
         envelope_format: 1,
@@ -52,7 +52,7 @@ fn create(number: u64) -> Command {
     })
 }
 
-/// What a loop of write and fdatasync reaches in this directory, a second.
+/// Measures the rate of write and fdatasync pairs in `directory`.
 fn syncs_per_second(directory: &Path) -> f64 {
     let path = directory.join("fdatasync-probe");
     let mut file = std::fs::File::create(&path).unwrap();
@@ -115,8 +115,8 @@ fn row_bytes(node: &Node) -> u64 {
 #[tokio::main]
 async fn main() {
     let mut arguments = std::env::args().skip(1);
-    let proposers: u64 = arguments.next().map_or(32, |given| given.parse().unwrap());
-    let proposals: u64 = arguments.next().map_or(20_000, |given| given.parse().unwrap());
+    let proposers: u64 = arguments.next().map_or(32, |argument| argument.parse().unwrap());
+    let proposals: u64 = arguments.next().map_or(20_000, |argument| argument.parse().unwrap());
     let directory = arguments.next().map_or_else(|| PathBuf::from("propose-load"), PathBuf::from);
     let disk = Arc::new(DataDir::open(&directory).unwrap());
     let syncs = syncs_per_second(&directory);

@@ -1,4 +1,4 @@
-//! What a node is told when it starts.
+//! Node configuration.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -11,31 +11,31 @@ use crate::identity::LineageId;
 use crate::network::CallNetwork;
 use crate::tls::TransportSecurity;
 
-/// How a node is set up. [`NodeConfig::new`] gives what production uses.
+/// Node settings. [`NodeConfig::new`] returns the production defaults.
 #[derive(Debug, Clone)]
 pub struct NodeConfig {
     /// This node's id in the cluster.
     pub node_id: u64,
-    /// `host:port` under which other members would reach this one.
+    /// The `host:port` advertised to other members.
     pub address: String,
-    /// What this start needs of randomness.
+    /// Random identifiers for this boot.
     pub random_ids: RandomIds,
-    /// Where this node listens for its peers; `None` where it can't have any.
+    /// Listen address for peer connections, or `None` for a standalone node.
     pub listen: Option<SocketAddr>,
-    /// `host:port` of the members that form the cluster, by their ids, this node among them. With fewer than two
-    /// a new node forms a cluster of its own.
+    /// The `host:port` of each initial member, including this node. With fewer than two, a new node forms a
+    /// single-node cluster.
     pub peers: BTreeMap<u64, String>,
     /// How connections between nodes are protected.
     pub security: TransportSecurity,
     /// Carries the calls between nodes in place of gRPC. `None` in production.
     pub network: Option<Arc<dyn CallNetwork>>,
-    /// The highest level of commands that this build can apply; lower only to stand for an earlier build.
+    /// The highest supported feature level. Lower it only to emulate an earlier release.
     pub feature_level: u32,
-    /// Applied entries are durable in the state file after this much time at the latest.
+    /// Interval between checkpoints of the state file.
     pub checkpoint_interval: Duration,
-    /// ... or when what they changed takes this many bytes of memory.
+    /// A checkpoint also starts when unflushed changes reach this size.
     pub checkpoint_bytes_max: usize,
-    /// A snapshot is taken after this many entries, or a multiple while they are few beside the state.
+    /// Entries between snapshots. A snapshot is postponed while the log is small relative to the state.
     pub snapshot_every_entries: u64,
     /// A snapshot is also taken after this many bytes of log, or the size of the last snapshot if that is larger. At
     /// most half as many stay in the log behind it.
@@ -46,28 +46,28 @@ pub struct NodeConfig {
     pub scrub_interval: Duration,
     /// How long a member with unrepairable files waits for healthy peers before it refuses to start.
     pub rebuild_wait: Duration,
-    /// Entries that stay in the log behind a snapshot, for members that are a little late.
+    /// Entries retained after a snapshot, so that lagging members can catch up from the log.
     pub log_entries_kept: u64,
-    /// Pages of the state that are kept in memory.
+    /// Size of the state file's page cache.
     pub state_cache_bytes: usize,
 }
 
-/// Random ids, made by the caller that starts the node.
+/// Random identifiers supplied by the caller that starts the node.
 #[derive(Debug, Clone, Copy)]
 pub struct RandomIds {
-    /// Names the pair of files if this start makes them.
+    /// Identifies the data files, if this boot creates them.
     pub disk_id: [u8; 16],
-    /// Tells this start from any other.
+    /// Distinguishes this boot from all others.
     pub boot_nonce: u64,
-    /// Names the line of history if this start forms a cluster.
+    /// Identifies the cluster lineage, if this boot forms a cluster.
     pub lineage_id: [u8; 16],
 }
 
-/// What [`RandomIds::from_bytes`] takes.
+/// Input length of [`RandomIds::from_bytes`].
 pub const RANDOM_ID_BYTES: usize = 40;
 
 impl RandomIds {
-    /// Of random bytes.
+    /// Splits random bytes into identifiers.
     #[must_use]
     pub fn from_bytes(random: [u8; RANDOM_ID_BYTES]) -> RandomIds {
         let (disk_id, rest) = random.split_first_chunk().unwrap_or((&[0; 16], &[]));
@@ -78,7 +78,7 @@ impl RandomIds {
 }
 
 impl NodeConfig {
-    /// The defaults of a node without peers.
+    /// Returns the defaults for a standalone node.
     #[must_use]
     pub fn new(node_id: u64, random: [u8; RANDOM_ID_BYTES]) -> NodeConfig {
         NodeConfig {
@@ -102,7 +102,7 @@ impl NodeConfig {
         }
     }
 
-    /// The line of history that this start begins if it forms a cluster.
+    /// The lineage ID to use if this node forms a cluster.
     pub(crate) fn new_lineage_id(&self) -> LineageId {
         LineageId(self.random_ids.lineage_id)
     }

@@ -1,4 +1,4 @@
-//! The handle on consensus, and the leader as far as this node knows.
+//! The openraft handle and leadership tracking.
 
 mod progress;
 
@@ -16,10 +16,10 @@ use crate::types::{StoredMembership, TypeConfig};
 
 pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
-/// The leader, as far as this node knows.
+/// This node's view of the current leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Leadership {
-    /// This node.
+    /// The local node's ID.
     pub node_id: u64,
     /// The latest term it has seen.
     pub term: u64,
@@ -28,18 +28,18 @@ pub struct Leadership {
 }
 
 impl Leadership {
-    /// Whether this node leads.
+    /// Whether this node is the leader.
     #[must_use]
     pub fn is_here(&self) -> bool {
         self.leader == Some(self.node_id)
     }
 
-    fn of(metrics: &RaftServerMetrics<TypeConfig>) -> Leadership {
+    fn from_metrics(metrics: &RaftServerMetrics<TypeConfig>) -> Leadership {
         Leadership { node_id: metrics.id, term: metrics.vote.leader_id.term, leader: metrics.current_leader }
     }
 }
 
-/// This node's part in consensus, running or ended.
+/// Handle to the local Raft instance, which may have stopped.
 #[derive(Clone)]
 pub(crate) struct Consensus {
     pub(crate) raft: Raft,
@@ -50,13 +50,13 @@ pub(crate) struct Consensus {
 }
 
 impl Consensus {
-    /// Spawns into `tasks` what keeps the leadership in step.
+    /// Spawns a task in `tasks` that tracks leadership changes.
     pub(crate) fn new(raft: Raft, latch: Arc<FaultLatch>, tasks: &mut TaskSet) -> Consensus {
         let mut metrics = raft.server_metrics();
-        let (sender, leadership) = watch::channel(Leadership::of(&metrics.borrow_watched()));
+        let (sender, leadership) = watch::channel(Leadership::from_metrics(&metrics.borrow_watched()));
         tasks.spawn(async move {
             while metrics.changed().await.is_ok() {
-                let current = Leadership::of(&metrics.borrow_and_update());
+                let current = Leadership::from_metrics(&metrics.borrow_and_update());
                 sender.send_if_modified(|known| std::mem::replace(known, current) != current);
             }
         });
@@ -67,12 +67,12 @@ impl Consensus {
         *self.raft.node_id()
     }
 
-    /// Follows the leadership.
+    /// Subscribes to leadership changes.
     pub(crate) fn leadership(&self) -> watch::Receiver<Leadership> {
         self.leadership.clone()
     }
 
-    /// The leadership as it is known now. Outlives consensus.
+    /// Returns the last known leadership, even after Raft has stopped.
     pub(crate) fn known_leadership(&self) -> Leadership {
         *self.leadership.borrow()
     }
@@ -81,12 +81,12 @@ impl Consensus {
         self.latch.first().is_none() && self.leadership.has_changed().is_ok()
     }
 
-    /// Whether this node leads, as far as it knows.
+    /// Whether this node believes that it is the leader. Does not contact a quorum.
     pub(crate) fn is_leader(&self) -> bool {
         self.is_running() && self.known_leadership().is_here()
     }
 
-    /// The first fault of this node, after which it doesn't go on.
+    /// Returns the fault that halted this node, if any.
     pub(crate) fn fault(&self) -> Option<&Fault> {
         self.latch.first()
     }
@@ -98,8 +98,8 @@ impl Consensus {
     }
 }
 
-/// Waits until consensus ends, for whatever reason, and answers it.
-pub(crate) async fn end_of_consensus(raft: &Raft) -> String {
+/// Waits until Raft stops, and returns the reason.
+pub(crate) async fn wait_for_stop(raft: &Raft) -> String {
     let mut metrics = raft.metrics();
     loop {
         if let Err(fatal) = &metrics.borrow_and_update().running_state {

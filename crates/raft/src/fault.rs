@@ -1,13 +1,12 @@
-//! What stops a node for good, and how the process learns of it.
+//! Fatal errors and their reporting.
 
 use std::io;
 use std::sync::Arc;
 
 use hyperion_vault_core::state::StorageFault;
 
-/// A failure after which this node must not go on: what is on its disk, or what it would answer, is no longer
-/// known. Never retried: after a failed sync the kernel may have dropped the very pages that a second sync
-/// would then report as written.
+/// A fatal error that leaves the node's state uncertain. The operation is never retried: after a failed sync, the
+/// kernel may drop the dirty pages and report a second sync as successful.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Fault {
     /// The Raft log couldn't be written or read.
@@ -16,19 +15,18 @@ pub enum Fault {
     /// The replicated state couldn't be written or read.
     #[error("replicated state: {0}")]
     State(String),
-    /// A committed entry can't be applied: its command is unknown to this version, or the state it meets is
-    /// damaged. Skipping it would make this node differ from the others.
+    /// A committed entry has an unknown command or reads corrupt state. Skipping it would make this node diverge.
     #[error("entry {index} can't be applied: {reason}")]
     Apply {
         /// Index of the entry in the log.
         index: u64,
-        /// What is wrong with it.
+        /// The cause of the failure.
         reason: String,
     },
     /// A snapshot couldn't be written, read or installed.
     #[error("snapshot: {0}")]
     Snapshot(String),
-    /// Consensus ended without being stopped.
+    /// Raft stopped unexpectedly.
     #[error("consensus: {0}")]
     Consensus(String),
 }
@@ -47,13 +45,12 @@ impl Fault {
     }
 }
 
-/// Reports a failure of redb through the port of the state machine.
+/// Converts a redb error to the state machine's error type.
 pub(crate) fn storage_fault(error: impl Into<redb::Error>) -> StorageFault {
     StorageFault(error.into().to_string())
 }
 
-/// Called once with the first [`Fault`], from whatever thread met it. In production it logs and ends the
-/// process; nothing is acknowledged after it was called.
+/// Called once with the first [`Fault`], on the thread that raised it. In production it logs the fault and exits.
 pub type OnFault = Arc<dyn Fn(&Fault) + Send + Sync>;
 
 /// Remembers the first fault of a node and reports it once.
@@ -67,12 +64,12 @@ impl FaultLatch {
         Arc::new(FaultLatch { first: std::sync::OnceLock::new(), on_fault })
     }
 
-    /// Latches `fault`, reports it if it is the first, and hands it back.
+    /// Records and reports `fault` if it is the first, then returns it.
     pub(crate) fn raise(&self, fault: Fault) -> Fault {
         if self.first.set(fault.clone()).is_ok() {
-            // Before it is logged: tracing panics where stderr can't be written, and the process must end even then.
+            // Run the callback first: tracing panics if stderr is unwritable, and the process must still exit.
             (self.on_fault)(&fault);
-            tracing::error!(%fault, "this node halts");
+            tracing::error!(%fault, "halting this node");
         }
         fault
     }
@@ -90,7 +87,7 @@ mod tests {
 
     use super::*;
 
-    /// Writes its events as a full disk or a closed pipe would let it.
+    /// Panics on every event, like logging to a full disk or a closed pipe.
     struct PanickingSubscriber;
 
     impl tracing::Subscriber for PanickingSubscriber {
@@ -110,16 +107,16 @@ mod tests {
     }
 
     #[test]
-    fn the_process_learns_of_a_fault_once_even_if_it_cannot_be_logged() {
+    fn reports_fault_once_when_logging_panics() {
         let reports = Arc::new(AtomicU64::new(0));
         let seen = Arc::clone(&reports);
         let latch = FaultLatch::new(Arc::new(move |_| {
             seen.fetch_add(1, Ordering::SeqCst);
         }));
-        let raise = || latch.raise(Fault::Log("the disk is gone".to_owned()));
+        let raise = || latch.raise(Fault::Log("injected disk failure".to_owned()));
         let first =
             catch_unwind(AssertUnwindSafe(|| tracing::subscriber::with_default(PanickingSubscriber, raise)));
-        assert!(first.is_err(), "the log worked; the test shows nothing");
+        assert!(first.is_err(), "logging should have panicked");
         raise();
         assert_eq!(reports.load(Ordering::SeqCst), 1);
     }

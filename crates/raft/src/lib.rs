@@ -1,36 +1,34 @@
-//! Order and durability: the Raft log, the replicated state and their snapshots on this node's disk, and the
-//! consensus that orders commands.
+//! Raft consensus and durable storage for the log, the replicated state and snapshots.
 //!
-//! A command is proposed as bytes, made durable in the log of a quorum, and applied by the state machine of
-//! [`hyperion_vault_core::state`]. This crate knows nothing of secrets: what it stores is sealed. Always Raft: one
-//! node is a cluster of one voter.
+//! A command is encoded, persisted by a quorum, and applied by the state machine in [`hyperion_vault_core::state`].
+//! This crate never sees plaintext secrets. A standalone node runs as a cluster with one voter.
 //!
 //! ```text
 //! propose ─▶ consensus ─▶ log_store (one sync a batch) ─▶ state (no sync; checkpoints) ─▶ view ─▶ reads
 //!                                                           └─▶ snapshot (file)
 //! ```
 //!
-//! What is promised, and where: an acknowledged command is on disk (`log_store/writer.rs`); a batch is applied
-//! whole or not at all (`state/file.rs`); the log keeps what the state hasn't made durable (`log_store/mod.rs`,
-//! `PurgeGate`); a failed sync ends the node (`fault.rs`).
+//! Invariants: an acknowledged command is on disk (`log_store/writer.rs`); batches are applied atomically
+//! (`state/file.rs`); entries stay in the log until they are durable in the state file (`PurgeGate`); a failed sync
+//! halts the node (`fault.rs`).
 //!
-//! A module knows only those below it; `cargo xtask tidy` holds that. From the top:
+//! Each module depends only on those below it, which `cargo xtask tidy` enforces:
 //!
 //! ```text
-//! node          what other crates use, and the start that puts everything together
-//! membership    forming the cluster, changing its members
-//! proposal      what any node may ask of the leader
-//! peers         what this node knows of the others
-//! consensus     the handle on the consensus library
-//! transport     how nodes reach each other
-//! storage       all files of a node together
+//! node          public API and startup
+//! membership    cluster formation and membership changes
+//! proposal      proposals and read indexes
+//! peers         peer tracking and admission
+//! consensus     the openraft handle
+//! transport     gRPC between nodes
+//! storage       opening, checking and repairing the data files
 //! state, snapshot, log_store, disk      each kind of file
-//! message, encoding                     what is sent, what is stored
+//! message, encoding                     wire and disk formats
 //! executor, network                     ports for the simulation
 //! ```
 //!
-//! An error that ends in `Error` says why something wasn't done; a [`Fault`] ends the node; a `Rejection` is what a
-//! peer answers to a call that it doesn't take.
+//! Types named `*Error` report a failed operation, a [`Fault`] halts the node, and a `Rejection` is a peer's response
+//! to a request that it refuses.
 
 mod config;
 mod consensus;

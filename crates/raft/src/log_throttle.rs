@@ -1,36 +1,36 @@
-//! Keeps what happens again and again from filling the log.
+//! Rate limiting for repeated log messages.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Lets one line through in each interval, and counts those between.
+/// Allows one message per interval and counts the suppressed ones.
 pub(crate) struct LogThrottle {
     interval: Duration,
-    omitted: Mutex<Omitted>,
+    state: Mutex<ThrottleState>,
 }
 
 #[derive(Default)]
-struct Omitted {
+struct ThrottleState {
     count: u64,
     logged_at: Option<Instant>,
 }
 
 impl LogThrottle {
     pub(crate) fn new(interval: Duration) -> LogThrottle {
-        LogThrottle { interval, omitted: Mutex::default() }
+        LogThrottle { interval, state: Mutex::default() }
     }
 
-    /// When it is time for another line: how many were left out since the last.
+    /// If a message may be logged now, returns the number suppressed since the last one.
     pub(crate) fn next(&self) -> Option<u64> {
-        let mut omitted = self.omitted.lock().unwrap_or_else(PoisonError::into_inner);
-        if omitted.logged_at.is_some_and(|at| at.elapsed() < self.interval) {
-            omitted.count = omitted.count.saturating_add(1);
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        if state.logged_at.is_some_and(|at| at.elapsed() < self.interval) {
+            state.count = state.count.saturating_add(1);
             return None;
         }
-        omitted.logged_at = Some(Instant::now());
-        Some(std::mem::take(&mut omitted.count))
+        state.logged_at = Some(Instant::now());
+        Some(std::mem::take(&mut state.count))
     }
 }
 
@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_flood_is_one_line_in_an_interval() {
+    async fn allows_one_message_per_interval() {
         let interval = Duration::from_secs(10);
         let throttle = LogThrottle::new(interval);
         assert_eq!(throttle.next(), Some(0));

@@ -1,4 +1,4 @@
-//! A running node: everything that other crates do with this one goes through it.
+//! The public API of a running node.
 
 mod catch_up;
 mod clock_stall;
@@ -33,7 +33,7 @@ use crate::fault::{Fault, OnFault};
 use crate::limits::PROPOSE_TIMEOUT;
 use crate::log_store::LogWriter;
 use crate::membership::MembershipChanger;
-use crate::message::{MemberChange, MembershipError, Question};
+use crate::message::{AppRequest, MemberChange, MembershipError};
 use crate::peers::{ClusterClock, ClusterStatus};
 use crate::proposal::{ProposeError, Proposer, ReadIndex};
 use crate::snapshot::SnapshotDir;
@@ -43,8 +43,8 @@ use peer_service::LocalPeerService;
 
 /// One member of the cluster, running in this process.
 ///
-/// What reaches into consensus answers a boxed future: the code of an async function is made in the crate that calls
-/// it, so that each user of this one would compile all of consensus anew.
+/// Methods that call openraft return boxed futures. An `async fn` is instantiated in the calling crate, so every
+/// dependant would otherwise compile openraft again.
 pub struct Node {
     consensus: Consensus,
     state: StateHandle,
@@ -58,23 +58,22 @@ pub struct Node {
     running: Mutex<Option<Running>>,
 }
 
-/// What a shutdown ends.
+/// Resources released at shutdown.
 struct Running {
     tasks: TaskSet,
-    /// The one task that calls the end of consensus a fault.
+    /// The task that raises a fault if Raft stops.
     guard: TaskSet,
     snapshots: Arc<SnapshotDir>,
     log: LogWriter,
     state: StateWriter,
-    /// Held, and with it the lock on the data directory, until the files are closed.
+    /// Keeps the data directory locked until the files are closed.
     _disk: Arc<dyn Disk>,
 }
 
 impl Node {
-    /// Opens the files and resumes from them. Where this node is the only voter it stands for election at once;
-    /// empty files of a node without peers become a cluster of one, those of a node with peers wait until the
-    /// cluster is formed or lets it in. `clock` is this node's own; `on_fault` learns of the first failure that
-    /// this node can't go on after.
+    /// Opens the data files and starts the node. A new standalone node forms a single-node cluster; a new node with
+    /// peers waits to form or join one. `clock` is the local wall clock, and `on_fault` receives the first fatal
+    /// error.
     ///
     /// # Errors
     /// [`StartError`]; nothing is acknowledged or served before this returns.
@@ -87,9 +86,9 @@ impl Node {
         Box::pin(start::start(config, disk, clock, on_fault))
     }
 
-    /// Has a command committed and applied, by way of the leader where that is another node, and once however
-    /// often it has to be sent. When this returns, it is durable on a quorum and [`Node::view`] shows it. Dropping
-    /// the future doesn't take the command back.
+    /// Commits and applies a command, forwarding it to the leader if necessary. Retries never apply it twice. On
+    /// success, it is durable on a quorum and visible in [`Node::view`]. Dropping the future does not cancel the
+    /// command.
     ///
     /// # Errors
     /// [`ProposeError`], within [`PROPOSE_TIMEOUT`].
@@ -153,15 +152,15 @@ impl Node {
         if self.is_alone() { Ok(()) } else { self.consensus.progress.check_replication() }
     }
 
-    /// Makes the next [`Node::view`] linearizable: waits until this node has applied everything that was
-    /// acknowledged, by whichever node, before this was called. Answers the index that this is.
+    /// Makes the next [`Node::view`] linearizable by waiting until this node has applied every previously
+    /// acknowledged change. Returns the read index.
     ///
     /// # Errors
-    /// [`ProposeError`], within [`PROPOSE_TIMEOUT`] and a little.
+    /// [`ProposeError`], within [`PROPOSE_TIMEOUT`].
     pub fn barrier(&self) -> BoxFuture<'_, Result<u64, ProposeError>> {
         let reached = async {
             let index = self.read_index.get().await?;
-            if self.applies(index).await { Ok(index) } else { Err(ProposeError::Halted) }
+            if self.wait_for_index(index).await { Ok(index) } else { Err(ProposeError::Halted) }
         };
         Box::pin(async { timeout(PROPOSE_TIMEOUT, reached).await.unwrap_or(Err(ProposeError::NoQuorum)) })
     }
@@ -171,51 +170,51 @@ impl Node {
     /// # Errors
     /// [`NotReadyError`] after `limit`, or at once when the node has halted.
     pub async fn wait_applied(&self, index: u64, limit: Duration) -> Result<(), NotReadyError> {
-        match timeout(limit, self.applies(index)).await {
+        match timeout(limit, self.wait_for_index(index)).await {
             Ok(true) => Ok(()),
             _ => Err(NotReadyError { waited: limit }),
         }
     }
 
-    /// Waits until this node has applied the entry at `index`; `false` when it never will.
-    async fn applies(&self, index: u64) -> bool {
+    /// Waits until the entry at `index` is applied. Returns `false` if the state machine stops first.
+    async fn wait_for_index(&self, index: u64) -> bool {
         let mut applied = self.state.applied();
         applied.wait_for(|applied| *applied >= Some(index)).await.is_ok()
     }
 
-    /// Index of the last entry that views show; 0 before the first.
+    /// Index of the last applied entry, or 0 if there is none.
     #[must_use]
     pub fn applied_index(&self) -> u64 {
         self.view().applied_index().unwrap_or(0)
     }
 
-    /// The state as it is now on this node: costs no disk access and opens no transaction.
+    /// Returns the current local state without accessing the disk or opening a transaction.
     #[must_use]
     pub fn view(&self) -> Arc<StateView> {
         self.state.view()
     }
 
-    /// The time of the cluster: the median of its members' clocks.
+    /// The cluster clock, which is the median of the members' clocks.
     #[must_use]
     pub fn cluster_clock(&self) -> Arc<dyn Clock> {
         Arc::clone(&self.clock) as Arc<dyn Clock>
     }
 
-    /// Where this node stands.
+    /// Returns this node's Raft status.
     #[must_use]
     pub fn status(&self) -> NodeStatus {
         NodeStatus::new(&self.consensus, &self.state)
     }
 
-    /// All members as this node sees them.
+    /// Returns this node's view of all members.
     #[must_use]
     pub fn cluster(&self) -> ClusterStatus {
         let (membership, leadership) = (self.consensus.membership(), self.consensus.known_leadership());
-        let own = self.peer_service.own_heartbeat();
+        let own = self.peer_service.local_heartbeat();
         self.peer_service.peers.cluster_status(membership.membership(), leadership, own)
     }
 
-    /// Changes the members, by way of the leader.
+    /// Changes the membership through the leader.
     ///
     /// # Errors
     /// [`MembershipError`].
@@ -229,47 +228,50 @@ impl Node {
         self.consensus.node_id()
     }
 
-    /// Says who answers the questions of other nodes; until then, none is. A second call does nothing.
-    pub fn answer_peers(&self, answerer: Arc<dyn AnswerPeers>) {
-        let _ = self.peer_service.answerer.set(answerer);
+    /// Registers the handler for application requests from peers. Only the first call has an effect.
+    pub fn answer_peers(&self, app_handler: Arc<dyn AnswerPeers>) {
+        let _ = self.peer_service.app_handler.set(app_handler);
     }
 
-    /// Asks another member what its [`Node::answer_peers`] can answer.
+    /// Sends an application request to the handler that `peer` registered with [`Node::answer_peers`].
     ///
     /// # Errors
-    /// Why there is no answer, for people.
+    /// A human-readable description of the failure.
     pub fn ask_peer(
         &self,
         peer: u64,
-        question: Vec<u8>,
+        request: Vec<u8>,
         limit: Duration,
     ) -> BoxFuture<'_, Result<Vec<u8>, String>> {
         Box::pin(async move {
             let route = self.peer_service.peers.route(peer).map_err(|error| error.to_string())?;
-            let question = Question { bytes: question };
-            let reply = route.connection.ask_vault(route.caller, question, limit).await;
-            reply.map_err(|error| error.to_string())?.bytes.ok_or_else(|| "it has no answer".to_owned())
+            let request = AppRequest { bytes: request };
+            let reply = route.connection.app_request(route.caller, request, limit).await;
+            reply
+                .map_err(|error| error.to_string())?
+                .bytes
+                .ok_or_else(|| "the peer can't serve the request".to_owned())
         })
     }
 
-    /// Gives the leadership away, if this node has it, and waits until another leads; for a planned stop.
+    /// Transfers leadership before a planned shutdown, and waits for the new leader. Does nothing on a follower.
     pub fn hand_over(&self, within: Duration) -> BoxFuture<'_, ()> {
         Box::pin(self.changer.hand_over(within))
     }
 
-    /// Whether this node leads, as far as it knows.
+    /// Whether this node believes that it is the leader. Does not contact a quorum.
     #[must_use]
     pub fn is_leader(&self) -> bool {
         self.consensus.is_leader()
     }
 
-    /// The leadership; changes as soon as this node learns of it. For work that only the leader may do.
+    /// Subscribes to leadership changes, for tasks that run only on the leader.
     #[must_use]
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.consensus.leadership()
     }
 
-    /// Whether this node has a state to answer from, and why not.
+    /// Returns this node's progress in catching up after startup.
     #[must_use]
     pub fn catch_up_status(&self) -> CatchUpStatus {
         self.catch_up.borrow().clone()
@@ -282,20 +284,20 @@ impl Node {
         self.consensus.is_running() && leader_known && *self.catch_up.borrow() == CatchUpStatus::Ready
     }
 
-    /// Whether this node's disk is nearly full, so that it takes no change where it leads.
+    /// Whether this node's disk is nearly full. As the leader, it then accepts only deletions.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.proposer.free_space.is_full()
     }
 
-    /// Whether its disk is nearly full while another voter has room: clients are better off there.
+    /// Whether this node's disk is nearly full while another voter has free space.
     #[must_use]
     pub fn is_fuller_than_others(&self) -> bool {
         self.proposer.successor_with_free_space().is_some()
     }
 
-    /// How far the cluster's time is ahead of its members' clocks: something was changed while most of them were ahead.
-    /// Time stands still until they have caught up.
+    /// How far the last committed timestamp is ahead of the cluster clock. Cluster time stalls until the clock
+    /// catches up.
     #[must_use]
     pub fn time_ahead(&self) -> Duration {
         clock_stall::time_ahead(&self.state, &self.clock)
@@ -317,13 +319,13 @@ impl Node {
         }
     }
 
-    /// What the storage did so far.
+    /// Returns the storage statistics.
     #[must_use]
     pub fn stats(&self) -> &StorageStats {
         &self.stats
     }
 
-    /// Takes a snapshot now, whatever the policy; returns before it is finished.
+    /// Triggers a snapshot without waiting for it to finish.
     ///
     /// # Errors
     /// [`ProposeError::Halted`].
@@ -331,11 +333,11 @@ impl Node {
         Box::pin(async { self.consensus.raft.trigger().snapshot().await.map_err(|_| ProposeError::Halted) })
     }
 
-    /// Stops, makes everything durable and closes the files. Proposals still under way are answered
-    /// [`ProposeError::Halted`] or not at all. A second call does nothing.
+    /// Stops the node, flushes its state and closes the files. In-flight proposals may fail with
+    /// [`ProposeError::Halted`]. Only the first call has an effect.
     ///
     /// # Errors
-    /// The fault that a file met, now or before.
+    /// The node's first fault, or an error closing the files.
     pub fn shutdown(&self) -> BoxFuture<'_, Result<(), Fault>> {
         Box::pin(self.stop())
     }
@@ -343,10 +345,10 @@ impl Node {
     async fn stop(&self) -> Result<(), Fault> {
         let running = self.running.lock().unwrap_or_else(PoisonError::into_inner).take();
         let Some(mut running) = running else { return Ok(()) };
-        // Until it has ended, it may still see consensus go and call a clean stop a fault.
+        // Stop the guard first, or it would report the clean shutdown as a fault.
         running.guard.shutdown().await;
         if self.consensus.raft.shutdown().await.is_err() {
-            tracing::warn!("consensus ended by a panic");
+            tracing::warn!("the Raft task panicked");
         }
         running.tasks.shutdown().await;
         running.snapshots.stop().await;

@@ -1,15 +1,14 @@
-//! Arithmetic of majorities.
+//! Quorum calculations.
 
 use std::collections::BTreeSet;
 
 use crate::types::Membership;
 
-/// The least number that is more than half of `of`.
-pub(crate) fn majority(of: usize) -> usize {
-    of / 2 + 1
+pub(crate) fn majority(total: usize) -> usize {
+    total / 2 + 1
 }
 
-/// Whether the member votes, by any set of a joint membership.
+/// Whether the member is a voter in either set of a possibly joint membership.
 pub(crate) fn is_voter(membership: &Membership, id: u64) -> bool {
     membership.voter_ids().any(|voter| voter == id)
 }
@@ -24,21 +23,20 @@ fn holds_majority(voters: &BTreeSet<u64>, present: &BTreeSet<u64>) -> bool {
     voters.intersection(present).count() >= majority(voters.len())
 }
 
-/// Whether the cluster can remove `removed` and go on without it: the voters of before must agree to it, and
-/// those that are left must be able to commit. `present`: the voters that can be reached now.
+/// Checks that the reachable voters in `present` form a majority both before and after the removal.
 ///
 /// # Errors
-/// The voters whose absence is in the way; none where no voter would be left.
+/// The remaining voters that are unreachable, which may be none.
 pub(crate) fn check_removal(
     voters: &BTreeSet<u64>,
     removed: u64,
     present: &BTreeSet<u64>,
 ) -> Result<(), BTreeSet<u64>> {
-    let left: BTreeSet<u64> = voters.iter().copied().filter(|id| *id != removed).collect();
-    if !left.is_empty() && holds_majority(voters, present) && holds_majority(&left, present) {
+    let remaining: BTreeSet<u64> = voters.iter().copied().filter(|id| *id != removed).collect();
+    if !remaining.is_empty() && holds_majority(voters, present) && holds_majority(&remaining, present) {
         return Ok(());
     }
-    Err(left.difference(present).copied().collect())
+    Err(remaining.difference(present).copied().collect())
 }
 
 #[cfg(test)]
@@ -52,40 +50,40 @@ mod tests {
     }
 
     #[test]
-    fn a_majority_is_more_than_half() {
+    fn majority_is_more_than_half() {
         assert_eq!([1, 2, 3, 4, 5].map(majority), [1, 2, 2, 3, 3]);
     }
 
     #[test]
-    fn a_removal_must_leave_a_quorum() {
+    fn removal_must_leave_a_quorum() {
         let three = ids(&[1, 2, 3]);
         assert_eq!(check_removal(&three, 3, &ids(&[1, 2, 3])), Ok(()));
-        assert_eq!(check_removal(&three, 3, &ids(&[1, 2])), Ok(()), "the one that is down is removed");
+        assert_eq!(check_removal(&three, 3, &ids(&[1, 2])), Ok(()), "removing the unreachable voter");
         assert_eq!(
             check_removal(&three, 2, &ids(&[1, 2])),
             Err(ids(&[3])),
-            "1 alone is no majority of 1 and 3"
+            "node 1 is not a majority of nodes 1 and 3"
         );
         assert_eq!(check_removal(&three, 3, &ids(&[1])), Err(ids(&[2])));
-        assert_eq!(check_removal(&ids(&[1]), 1, &ids(&[1])), Err(ids(&[])), "nobody would be left");
+        assert_eq!(check_removal(&ids(&[1]), 1, &ids(&[1])), Err(ids(&[])), "no voter would remain");
         assert_eq!(
             check_removal(&ids(&[1, 2]), 2, &ids(&[1])),
             Err(ids(&[])),
-            "2 itself would have to agree"
+            "node 2 is needed to commit its removal"
         );
     }
 
     proptest! {
         #[test]
-        fn what_is_allowed_leaves_a_majority_of_those_left(
+        fn allowed_removal_preserves_majority(
             voters in prop::collection::btree_set(1_u64..8, 1..7),
             present in prop::collection::btree_set(1_u64..8, 0..7),
             removed in 1_u64..8,
         ) {
             if check_removal(&voters, removed, &present).is_ok() {
-                let left: BTreeSet<u64> = voters.iter().copied().filter(|id| *id != removed).collect();
-                let there = left.intersection(&present).count();
-                prop_assert!(there * 2 > left.len());
+                let remaining: BTreeSet<u64> = voters.iter().copied().filter(|id| *id != removed).collect();
+                let reachable = remaining.intersection(&present).count();
+                prop_assert!(reachable * 2 > remaining.len());
             }
         }
     }

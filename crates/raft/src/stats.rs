@@ -1,14 +1,14 @@
-//! Counters of what the storage did, for metrics and for tests that hold a promise to a number.
+//! Storage statistics for metrics and tests.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// One count that only grows.
+/// A monotonic counter.
 #[derive(Debug, Default)]
 pub struct Counter(AtomicU64);
 
 impl Counter {
-    /// The count so far.
+    /// Returns the current count.
     #[must_use]
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
@@ -23,12 +23,12 @@ impl Counter {
     }
 }
 
-/// Time spent at something, which only grows.
+/// A monotonic total of elapsed time.
 #[derive(Debug, Default)]
 pub struct DurationCounter(AtomicU64);
 
 impl DurationCounter {
-    /// All of it so far.
+    /// Returns the total.
     #[must_use]
     pub fn get(&self) -> Duration {
         Duration::from_nanos(self.0.load(Ordering::Relaxed))
@@ -39,12 +39,12 @@ impl DurationCounter {
     }
 }
 
-/// A size as it is now.
+/// A value that can rise and fall.
 #[derive(Debug, Default)]
 pub struct Gauge(AtomicU64);
 
 impl Gauge {
-    /// The size now.
+    /// Returns the current value.
     #[must_use]
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
@@ -55,26 +55,26 @@ impl Gauge {
     }
 }
 
-/// What the storage of this node did since it was opened.
+/// Storage activity since the node started.
 #[derive(Debug, Default)]
 pub struct StorageStats {
-    /// Times the log file was synced to the disk, for whatever reason.
+    /// Syncs of the log file.
     pub log_syncs: Counter,
-    /// Time that those took.
+    /// Total time spent syncing the log file.
     pub log_sync_time: DurationCounter,
-    /// Times the state file was synced to the disk, for whatever reason.
+    /// Syncs of the state file.
     pub state_syncs: Counter,
-    /// Transactions on the log; each makes everything that waited for it durable.
+    /// Group commits to the log.
     pub log_batches: Counter,
     /// Entries appended to the log.
     pub entries_appended: Counter,
-    /// Transactions that applied entries to the state.
+    /// Batches applied to the state.
     pub batches_applied: Counter,
     /// Entries applied to the state.
     pub entries_applied: Counter,
-    /// Times the view that readers share was replaced.
+    /// Views published to readers.
     pub views_published: Counter,
-    /// Times the applied state was made durable.
+    /// Flushes of the state file.
     pub checkpoints: Counter,
     /// Snapshots built.
     pub snapshots: Counter,

@@ -1,5 +1,4 @@
-//! The types that consensus is told to carry: what an entry holds, what applying it answers, and what every node
-//! knows of a member.
+//! openraft's type configuration and the application types that it carries.
 
 use std::fmt;
 
@@ -10,8 +9,8 @@ use crate::executor::ConsensusRuntime;
 use crate::identity::Boot;
 
 openraft::declare_raft_types!(
-    /// The vault's choice of openraft's types. Node ids are `u64`, and several
-    /// candidates may lead within one term (the higher node id wins), which spares a split vote a new term.
+    /// Uses openraft's default leader ID, under which the higher node ID wins within a term. A split vote therefore
+    /// doesn't need a new term.
     pub(crate) TypeConfig:
         D = EncodedProposal,
         R = Response,
@@ -29,15 +28,15 @@ pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Type
 pub(crate) type StoredMembership = openraft::type_config::alias::StoredMembershipOf<TypeConfig>;
 pub(crate) type Vote = openraft::type_config::alias::VoteOf<TypeConfig>;
 
-/// Whether the entry was made by the leader of `vote` or one before it.
+/// Whether the entry was proposed by the leader of `vote` or an earlier one.
 pub(crate) fn is_within(entry: &LogId, vote: &Vote) -> bool {
     (entry.leader_id.term, entry.leader_id.node_id) <= (vote.leader_id.term, vote.leader_id.node_id)
 }
 
-/// What an entry takes in memory besides its proposal.
+/// Estimated memory per entry, excluding its proposal.
 const ENTRY_OVERHEAD_BYTES: usize = 128;
 
-/// Bytes that an entry takes in memory, near enough to bound them.
+/// Estimates an entry's memory use.
 pub(crate) fn entry_bytes(entry: &Entry) -> usize {
     let payload = match &entry.payload {
         EntryPayload::Normal(proposal) => proposal.0.len(),
@@ -46,20 +45,20 @@ pub(crate) fn entry_bytes(entry: &Entry) -> usize {
     payload.saturating_add(ENTRY_OVERHEAD_BYTES)
 }
 
-/// What the cluster remembers of a member. Part of the membership itself, so that it changes only with it.
+/// A member's record. It is part of the Raft membership, so the two change atomically.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct MemberNode {
-    /// `host:port` of its Raft listener; empty where it has none.
+    /// The Raft `host:port`, or empty if the member has no listener.
     pub(crate) address: String,
-    /// Its last start that was let in; absent before it was ever reached.
+    /// The last admitted boot, or `None` if the member has never been reached.
     pub(crate) boot: Option<Boot>,
-    /// It is a voter, or will be as soon as it has caught up.
+    /// Whether the member is a voter or awaits promotion.
     pub(crate) votes: bool,
 }
 
-/// A proposal as it is stored and sent: encoded once by the leader, never decoded before it is applied.
+/// A proposal that the leader has encoded. It is decoded only when applied.
 ///
-/// Its `Debug` and `Display` tell its length only.
+/// `Debug` and `Display` show only its length.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct EncodedProposal(pub(crate) Bytes);
 
@@ -75,15 +74,14 @@ impl fmt::Display for EncodedProposal {
     }
 }
 
-/// What applying an entry answers.
+/// The result of applying an entry.
 #[derive(Debug, Clone)]
 pub(crate) struct Response {
     pub(crate) log_index: u64,
-    /// Absent for an entry of consensus itself: a new leader's blank one, a change of the members.
+    /// `None` for blank and membership entries.
     pub(crate) proposal: Option<AppliedProposal>,
 }
 
-/// What came of a proposal.
 #[derive(Debug, Clone)]
 pub(crate) struct AppliedProposal {
     pub(crate) origin: Option<Origin>,

@@ -1,4 +1,4 @@
-//! Opens the files of a node on storage whose syncs and length are observed, and closes a redb database small.
+//! Instrumented storage backends, and opening and closing of redb databases.
 
 use std::io;
 use std::ops::Bound;
@@ -7,10 +7,9 @@ use std::sync::Arc;
 use redb::{BackendError, CompactionError, Database, DatabaseError, StorageBackend};
 use tokio::time::Instant;
 
-use super::{DataDirError, DatabaseFile, Disk, Pace};
+use super::{DataDirError, DatabaseFile, Disk, WriteThrottle};
 use crate::stats::StorageStats;
 
-/// Opens the storage of one of the files.
 pub(crate) fn open_storage(
     disk: &dyn Disk,
     file: DatabaseFile,
@@ -34,16 +33,16 @@ pub(crate) fn open_database(
     })
 }
 
-/// A file longer than this is closed as it is. redb doubles a file when it is full, so that up to half of it can
-/// be unused; compacting this much takes well under a second, and a stop must not take longer.
+/// Larger files are not compacted on close, to keep shutdown fast. redb doubles a full file, so up to half of it can
+/// be unused.
 const COMPACTED_BYTES_MAX: u64 = 128 * 1024 * 1024;
 
-/// Closes a database, and gives back what its file doesn't need if that is quickly done.
+/// Closes a database, compacting it first if it is small enough.
 pub(crate) fn close_database(mut database: Database, file_bytes: u64) -> Result<(), redb::Error> {
     if file_bytes <= COMPACTED_BYTES_MAX {
         match database.compact() {
             Ok(_) => {}
-            // A view is still held somewhere. The next stop may have more luck.
+            // A view is still open, so skip compaction.
             Err(CompactionError::TransactionInProgress) => {}
             Err(error) => return Err(error.into()),
         }
@@ -51,12 +50,12 @@ pub(crate) fn close_database(mut database: Database, file_bytes: u64) -> Result<
     Ok(database.close()?)
 }
 
-/// Forwards to the storage proper, counts its syncs and keeps its length.
+/// Wraps a backend to record sync counts and the file length.
 #[derive(Debug)]
 pub(crate) struct CountedBackend {
     inner: Box<dyn StorageBackend>,
     file: DatabaseFile,
-    pace: Arc<Pace>,
+    throttle: Arc<WriteThrottle>,
     stats: Arc<StorageStats>,
 }
 
@@ -66,14 +65,14 @@ impl CountedBackend {
         file: DatabaseFile,
         stats: Arc<StorageStats>,
     ) -> io::Result<CountedBackend> {
-        let backend = CountedBackend { inner, file, pace: Arc::default(), stats };
+        let backend = CountedBackend { inner, file, throttle: Arc::default(), stats };
         backend.note_length()?;
         Ok(backend)
     }
 
-    /// How much of the machine its writes may take, which others say.
-    pub(crate) fn pace(&self) -> Arc<Pace> {
-        Arc::clone(&self.pace)
+    /// Returns the shared throttle for writes to this file.
+    pub(crate) fn throttle(&self) -> Arc<WriteThrottle> {
+        Arc::clone(&self.throttle)
     }
 
     fn note_length(&self) -> io::Result<()> {
@@ -104,9 +103,9 @@ impl StorageBackend for CountedBackend {
         match self.file {
             DatabaseFile::Log => {
                 self.stats.log_syncs.increment();
-                let begun = Instant::now();
+                let started = Instant::now();
                 let synced = self.inner.sync_data();
-                self.stats.log_sync_time.add(begun.elapsed());
+                self.stats.log_sync_time.add(started.elapsed());
                 synced
             }
             DatabaseFile::State => {
@@ -120,7 +119,7 @@ impl StorageBackend for CountedBackend {
         self.inner.write(offset, data)?;
         match self.file {
             DatabaseFile::Log => Ok(()),
-            DatabaseFile::State => self.pace.written(data.len(), || self.sync_data()),
+            DatabaseFile::State => self.throttle.record_write(data.len(), || self.sync_data()),
         }
     }
 

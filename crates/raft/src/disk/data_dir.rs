@@ -1,5 +1,4 @@
-//! The files of a node in production. All are named after the state's, so that two nodes can share a
-//! directory.
+//! The data directory. All file names derive from the state file's, so two nodes can share a directory.
 //!
 //! ```text
 //! <dir>/               0700
@@ -26,10 +25,10 @@ use super::{DataDirError, DatabaseFile, Disk, OverlayBackend, PresenceCheck, Qua
 
 const DIRECTORY_MODE: u32 = 0o700;
 const FILE_MODE: u32 = 0o600;
-/// The name of the state's file where only a directory is given.
+/// Default name of the state file.
 const STATE_FILE: &str = "vault.redb";
 const LOG_EXTENSION: &str = "raft.log";
-/// The log of format 1.
+/// Extension of the legacy log (format 1).
 const LOG_1_EXTENSION: &str = "raft.redb";
 const SNAPSHOTS_EXTENSION: &str = "snapshots";
 const MARK_EXTENSION: &str = "raft.mark";
@@ -38,33 +37,32 @@ const QUARANTINE_EXTENSION: &str = "damaged";
 /// A disk that has needed this many repairs needs an operator.
 const QUARANTINES_MAX: u32 = 8;
 const LOCK_EXTENSION: &str = "lock";
-/// A database file under construction; never opened as one.
+/// Suffix of a database file that is still being created.
 const UNFINISHED_SUFFIX: &str = "new";
 
-/// Files that belong to this process for as long as the value lives.
+/// A node's data files, exclusively locked until this value is dropped.
 #[derive(Debug)]
 pub struct DataDir {
     state_file: PathBuf,
     snapshots: PathBuf,
-    /// Locked; the operating system lets go of it when the process ends, however it ends.
+    /// The operating system releases the lock when the process exits, even after a crash.
     _lock: File,
 }
 
 impl DataDir {
-    /// The files in `directory`, under their usual names.
+    /// Opens `directory` with the default file names.
     ///
     /// # Errors
-    /// As [`DataDir::beside`].
+    /// See [`DataDir::beside`].
     pub fn open(directory: &Path) -> Result<DataDir, DataDirError> {
         DataDir::beside(&directory.join(STATE_FILE))
     }
 
-    /// The files around this state file. Makes its directory if it isn't there and takes the files for this
-    /// process.
+    /// Locks the data files that belong to `state_file`, creating the directory if needed.
     ///
     /// # Errors
-    /// [`DataDirError::InUse`] when another process has them, [`DataDirError::Io`] when the directory can't
-    /// be made.
+    /// [`DataDirError::InUse`] if another process holds the lock, or [`DataDirError::Io`] if the directory is
+    /// inaccessible.
     pub fn beside(state_file: &Path) -> Result<DataDir, DataDirError> {
         let directory = parent(state_file);
         let failed = |source| DataDirError::Io { path: directory.to_owned(), source };
@@ -294,8 +292,7 @@ fn create_empty(path: &Path) -> io::Result<()> {
     sync_directory(parent(path))
 }
 
-/// Makes an empty database under another name and renames it, so that a crash leaves either none or a whole
-/// one: redb takes a half-made file for damage.
+/// Creates an empty database atomically, because redb treats a partially created file as corrupt.
 fn create_database(path: &Path) -> io::Result<()> {
     let unfinished = path.with_extension(UNFINISHED_SUFFIX);
     let file = private_file().create(true).truncate(true).open(&unfinished)?;
@@ -314,13 +311,12 @@ pub(crate) fn private_file() -> OpenOptions {
     options
 }
 
-/// Makes a directory, and those above it, that only their owner may enter, and makes their names durable; one
-/// that exists stays as it is.
+/// Durably creates a directory and its parents with mode 0700. Existing directories are left unchanged.
 pub(crate) fn create_directory(path: &Path) -> io::Result<()> {
     let missing: Vec<&Path> = path.ancestors().take_while(|path| !path.exists()).collect();
     DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(path)?;
-    for made in missing {
-        sync_directory(parent(made))?;
+    for directory in missing {
+        sync_directory(parent(directory))?;
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Why the files of a node can't be used.
+//! Data directory errors.
 
 use std::io;
 use std::path::PathBuf;
@@ -6,18 +6,18 @@ use std::path::PathBuf;
 use super::DatabaseFile;
 use crate::fault::Fault;
 
-/// The files of a node can't be used as they are found. Nothing was changed.
+/// An error opening a node's data files.
 #[derive(Debug, thiserror::Error)]
 pub enum DataDirError {
-    /// The data directory can't be made, read or synced.
+    /// The data directory can't be created, read or synced.
     #[error("data directory {}: {source}", path.display())]
     Io {
         /// The directory or the file in it.
         path: PathBuf,
-        /// What the operating system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// Another process, or another node of this one, has these files open.
+    /// Another process, or another node in this process, holds the lock.
     #[error("the data in {} is in use by another process", path.display())]
     InUse {
         /// The data directory.
@@ -26,33 +26,33 @@ pub enum DataDirError {
     /// A database file can't be opened, or isn't a database.
     #[error("{file} can't be opened: {reason}")]
     Unreadable {
-        /// Which of the two.
+        /// The affected file.
         file: DatabaseFile,
         /// The storage engine's message.
         reason: String,
     },
-    /// The file is a database, but not one of this product.
-    #[error("{file} is not a file of this vault")]
+    /// The file lacks the expected header.
+    #[error("{file} has an unrecognized format")]
     Foreign {
-        /// Which of the two.
+        /// The affected file.
         file: DatabaseFile,
     },
     /// The file was written by a later version.
     #[error("{file} has format {found}; this version reads up to {supported}")]
     Newer {
-        /// Which of the two.
+        /// The affected file.
         file: DatabaseFile,
-        /// The format number it carries.
+        /// The file's format version.
         found: u32,
         /// The latest format number that this version reads.
         supported: u32,
     },
-    /// A record in the file isn't what was written.
+    /// A record in the file is corrupt.
     #[error("{file} is damaged: {reason}")]
     Damaged {
-        /// Which of the two.
+        /// The affected file.
         file: DatabaseFile,
-        /// The record and what is wrong with it.
+        /// A description of the corruption.
         reason: String,
     },
     /// Acknowledged data is damaged or missing, and this node has no second copy of it.
@@ -72,11 +72,13 @@ pub enum DataDirError {
         /// The node id in the configuration.
         configured: u64,
     },
-    /// The two files were not made together.
+    /// The log and the state file have different disk identities.
     #[error("the Raft log and the state come from different disks")]
     OtherDisk,
-    /// The state is there, its log is not. A node that forgot its vote could vote twice, so it must not start.
-    #[error("the Raft log is missing beside an existing state; restore it, or start with an empty directory")]
+    /// The state exists without its log. The node must not start, because it has lost its vote and could vote twice.
+    #[error(
+        "the Raft log is missing but the state exists; restore the log, or start with an empty directory"
+    )]
     LogMissing,
     /// Reading or writing the files failed.
     #[error(transparent)]

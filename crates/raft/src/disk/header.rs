@@ -1,7 +1,7 @@
-//! The first record of each file: the node and the disk that it belongs to, and its format.
+//! File headers, which identify the format, node and disk.
 //!
-//! Bytes: 8 of magic, the format version as `u32` little-endian, then the [`DiskIdentity`] as a stored record.
-//! Magic and version keep this place and shape in all formats to come.
+//! Layout: 8 magic bytes, the format version as a little-endian `u32`, then the [`DiskIdentity`] as a stored record.
+//! The magic and version fields must stay the same in future formats.
 
 use minicbor::{Decode, Encode};
 use redb::{Database, ReadableDatabase, TableDefinition, WriteTransaction};
@@ -14,7 +14,7 @@ const MAGIC_BYTES: usize = 8;
 const LOG_MAGIC: [u8; MAGIC_BYTES] = *b"hv-log\r\n";
 const STATE_MAGIC: [u8; MAGIC_BYTES] = *b"hv-sta\r\n";
 
-/// Facts of this node, in the state and in a log of format 1: small records by name.
+/// Node metadata by name, in the state file and in format 1 logs.
 pub(crate) const NODE_TABLE: TableDefinition<&str, &[u8]> = TableDefinition::new("node");
 const HEADER_KEY: &str = "header";
 
@@ -23,7 +23,7 @@ const HEADER_KEY: &str = "header";
 pub(crate) struct DiskIdentity {
     #[n(0)]
     pub(crate) node_id: u64,
-    /// Drawn once for the pair of files, so that files of different disks are not taken together.
+    /// Generated once for both files, to detect a log and a state file from different disks.
     #[n(1)]
     #[cbor(with = "minicbor::bytes")]
     pub(crate) disk_id: [u8; 16],
@@ -43,7 +43,7 @@ impl Stored for DiskIdentity {
     }
 }
 
-/// The latest format of a file. Format 1 of the log was a redb database, as the state still is.
+/// The current format version. Log format 1 was a redb database.
 fn format(file: DatabaseFile) -> u32 {
     match file {
         DatabaseFile::Log => 2,
@@ -80,7 +80,7 @@ pub(crate) fn decode(file: DatabaseFile, bytes: &[u8]) -> Result<DiskIdentity, D
         .map_err(|damaged| DataDirError::Damaged { file, reason: damaged.to_string() })
 }
 
-/// The identity in a database; absent in one that holds nothing yet.
+/// Reads the disk identity. Returns `None` if the database is empty.
 pub(crate) fn read(database: &Database, file: DatabaseFile) -> Result<Option<DiskIdentity>, DataDirError> {
     let unreadable = |error: redb::Error| DataDirError::Unreadable { file, reason: error.to_string() };
     let transaction = database.begin_read().map_err(|error| unreadable(error.into()))?;
@@ -94,7 +94,7 @@ pub(crate) fn read(database: &Database, file: DatabaseFile) -> Result<Option<Dis
     }
 }
 
-/// Writes the header of a new state, in the transaction that makes its tables.
+/// Writes the header of a new state file, in the transaction that creates its tables.
 pub(crate) fn write(transaction: &WriteTransaction, identity: &DiskIdentity) -> Result<(), Fault> {
     let mut table = transaction.open_table(NODE_TABLE).map_err(Fault::state)?;
     let header = encode(DatabaseFile::State, identity).map_err(|error| Fault::State(error.to_string()))?;
@@ -110,7 +110,7 @@ mod tests {
     const IDENTITY: DiskIdentity = DiskIdentity { node_id: 3, disk_id: *b"0123456789abcdef" };
 
     #[test]
-    fn headers_are_these_bytes() {
+    fn headers_match_golden_bytes() {
         let log = include_str!("../../tests/vectors/log_header_2.hex").trim();
         let state = include_str!("../../tests/vectors/state_header_1.hex").trim();
         assert_eq!(hex::encode(encode(DatabaseFile::Log, &IDENTITY).unwrap()), log);
@@ -120,19 +120,19 @@ mod tests {
     }
 
     #[test]
-    fn the_header_of_a_log_of_format_1_is_still_read() {
+    fn decodes_v1_log_header() {
         let log = hex::decode(include_str!("../../tests/vectors/log_header_1.hex").trim()).unwrap();
         assert_eq!(decode(DatabaseFile::Log, &log).unwrap(), IDENTITY);
     }
 
     #[test]
-    fn one_file_is_not_taken_for_the_other() {
+    fn rejects_wrong_file_type() {
         let state = encode(DatabaseFile::State, &IDENTITY).unwrap();
         assert!(matches!(decode(DatabaseFile::Log, &state), Err(DataDirError::Foreign { .. })));
     }
 
     #[test]
-    fn a_later_format_is_refused_by_number() {
+    fn rejects_newer_format() {
         let mut later = encode(DatabaseFile::Log, &IDENTITY).unwrap();
         later[MAGIC_BYTES] = 3;
         let refusal = decode(DatabaseFile::Log, &later).unwrap_err();
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_identity_is_refused() {
+    fn rejects_corrupt_identity() {
         let mut damaged = encode(DatabaseFile::Log, &IDENTITY).unwrap();
         *damaged.last_mut().unwrap() ^= 1;
         assert!(matches!(decode(DatabaseFile::Log, &damaged), Err(DataDirError::Damaged { .. })));

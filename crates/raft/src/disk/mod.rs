@@ -1,4 +1,4 @@
-//! The two files of a node, and how they are told from others.
+//! Access to a node's log and state files.
 //!
 //! The log is small and synced for each group of entries; the state holds all replicated rows, is a redb database and is
 //! synced at checkpoints. Both begin with a [header].
@@ -9,8 +9,8 @@ mod error;
 mod file_system;
 pub(crate) mod header;
 mod overlay;
-mod pace;
 mod space;
+mod throttle;
 
 use std::fmt;
 use std::io;
@@ -22,8 +22,8 @@ pub use error::DataDirError;
 pub(crate) use file_system::os_file_system;
 pub use file_system::{FileSystem, OpenFile};
 pub(crate) use overlay::{OverlayBackend, read_padded};
-pub(crate) use pace::{Breaks, Pace, PacedFile};
 use redb::StorageBackend;
+pub(crate) use throttle::{CpuThrottle, ThrottledFile, WriteThrottle};
 
 pub(crate) use backend::{CountedBackend, close_database, open_database, open_storage};
 
@@ -32,7 +32,7 @@ pub(crate) use backend::{CountedBackend, close_database, open_database, open_sto
 pub enum DatabaseFile {
     /// The Raft log, the vote, the committed index.
     Log,
-    /// All replicated rows, and how far the log is applied to them.
+    /// All replicated rows and the applied index.
     State,
 }
 
@@ -57,26 +57,26 @@ pub enum Quarantine {
 /// Fails once a data file has been deleted or replaced, or the log file is shorter than the given length.
 pub type PresenceCheck = Box<dyn Fn(u64) -> io::Result<()> + Send + Sync>;
 
-/// Where a node's files lie. [`DataDir`] in production; tests bring one that records what is written.
+/// Storage for a node's files. Production uses [`DataDir`]; tests substitute in-memory implementations.
 pub trait Disk: Send + Sync {
-    /// Opens a file's storage: the log may be empty, the state also an initialised redb database.
+    /// Opens a file. A new log is empty; a new state file is empty or an initialised redb database.
     ///
     /// # Errors
-    /// What the operating system said.
+    /// The underlying I/O error.
     fn open(&self, file: DatabaseFile) -> io::Result<Box<dyn StorageBackend>>;
 
     /// Opens the redb database that was the log before format 2, if there is one.
     ///
     /// # Errors
-    /// What the operating system said.
+    /// The underlying I/O error.
     fn open_log_1(&self) -> io::Result<Option<Box<dyn StorageBackend>>> {
         Ok(None)
     }
 
-    /// Removes that database, durably; nothing happens where there is none.
+    /// Durably removes the format 1 log, if it exists.
     ///
     /// # Errors
-    /// What the operating system said.
+    /// The underlying I/O error.
     fn remove_log_1(&self) -> io::Result<()> {
         Ok(())
     }
@@ -119,10 +119,10 @@ pub trait Disk: Send + Sync {
         true
     }
 
-    /// The directory of the files, for messages.
+    /// The data directory, for use in error messages.
     fn directory(&self) -> &Path;
 
-    /// The directory for snapshots; made when it isn't there.
+    /// The snapshot directory, which is created on demand.
     fn snapshots(&self) -> &Path;
 
     /// The file system that holds [`Disk::snapshots`].
@@ -130,10 +130,9 @@ pub trait Disk: Send + Sync {
         os_file_system()
     }
 
-    /// Bytes that their file system still takes; `u64::MAX` where there is no bound. Asks the
-    /// kernel what it has in memory, and so may be called where nothing may block.
+    /// Returns the free space, or `u64::MAX` if it is unlimited. Must not block, because async tasks call it.
     ///
     /// # Errors
-    /// What the operating system said.
+    /// The underlying I/O error.
     fn free_bytes(&self) -> io::Result<u64>;
 }

@@ -1,10 +1,10 @@
-//! How much a file system still takes.
+//! Free disk space.
 
 use std::io;
 use std::path::Path;
 
-/// Bytes that this process may still write on the file system of `path`; `u64::MAX` where it has no bound of its
-/// own (a tmpfs without a size, some network file systems).
+/// Returns the bytes available to this process at `path`, or `u64::MAX` if the file system reports no size (an
+/// unbounded tmpfs, some network file systems).
 pub(crate) fn free_bytes(path: &Path) -> io::Result<u64> {
     let file_system = rustix::fs::statvfs(path)?;
     Ok(match file_system.f_blocks {

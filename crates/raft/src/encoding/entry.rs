@@ -1,4 +1,4 @@
-//! An entry of the log.
+//! Encoding of log entries.
 
 use bytes::Bytes;
 use minicbor::{Decode, Encode};
@@ -21,10 +21,10 @@ enum PayloadRecord {
     /// A new leader's first entry.
     #[n(0)]
     Blank,
-    /// A proposal, as it was encoded when it was made.
+    /// A proposal, as encoded by the leader.
     #[n(1)]
     Proposal(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
-    /// A change of the members.
+    /// A membership change.
     #[n(2)]
     Membership(#[n(0)] MembershipRecord),
 }

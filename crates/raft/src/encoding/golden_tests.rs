@@ -1,4 +1,4 @@
-//! The stored bytes of each record, as files: a change of one is a change of what is on disks already.
+//! Golden tests for stored records. Changing a vector breaks compatibility with existing data.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,9 +22,9 @@ fn membership() -> Membership {
     Membership::new(vec![BTreeSet::from([1, 2])], BTreeMap::from(nodes)).unwrap()
 }
 
-fn assert_golden<T: Stored + PartialEq + Debug>(value: &T, place: u64, golden: &str) {
-    assert_eq!(hex::encode(value.store(place).unwrap()), golden.trim());
-    assert_eq!(&T::load(&hex::decode(golden.trim()).unwrap(), place).unwrap(), value);
+fn assert_golden<T: Stored + PartialEq + Debug>(value: &T, index: u64, golden: &str) {
+    assert_eq!(hex::encode(value.store(index).unwrap()), golden.trim());
+    assert_eq!(&T::load(&hex::decode(golden.trim()).unwrap(), index).unwrap(), value);
 }
 
 fn entry(payload: EntryPayload) -> Entry {
@@ -32,24 +32,24 @@ fn entry(payload: EntryPayload) -> Entry {
 }
 
 #[test]
-fn a_log_id_is_these_bytes() {
+fn log_id_encoding() {
     assert_golden(&log_id(3, 1, 300), 0, include_str!("../../tests/vectors/log_id_1.hex"));
 }
 
 #[test]
-fn a_vote_is_these_bytes() {
+fn vote_encoding() {
     assert_golden(&Vote::new_committed(7, 2), 0, include_str!("../../tests/vectors/vote_1.hex"));
 }
 
 #[test]
-fn a_membership_is_these_bytes() {
+fn membership_encoding() {
     let stored = StoredMembership::new(Some(log_id(3, 1, 9)), membership());
     assert_golden(&stored, 0, include_str!("../../tests/vectors/membership_2.hex"));
 }
 
-/// Written before members had starts: each voter is one that votes, no other member will be.
+/// Older records lack `boot` and `votes`. The latter defaults to whether the member is a voter.
 #[test]
-fn a_membership_without_starts_is_still_read() {
+fn decodes_legacy_membership() {
     let stored = include_str!("../../tests/vectors/membership_1.hex").trim();
     let stored = StoredMembership::load(&hex::decode(stored).unwrap(), 0).unwrap();
     let member = |id: u64| stored.membership().get_node(&id).unwrap().clone();
@@ -62,38 +62,38 @@ fn a_membership_without_starts_is_still_read() {
 }
 
 #[test]
-fn a_membership_before_the_cluster_is_formed_comes_back() {
+fn empty_membership_round_trips() {
     let none = StoredMembership::default();
     assert_eq!(StoredMembership::load(&none.store(0).unwrap(), 0).unwrap(), none);
 }
 
 #[test]
-fn a_blank_entry_is_these_bytes() {
+fn blank_entry_encoding() {
     assert_golden(&entry(EntryPayload::Blank), 42, include_str!("../../tests/vectors/entry_blank_1.hex"));
 }
 
 #[test]
-fn an_entry_with_a_proposal_is_these_bytes() {
+fn proposal_entry_encoding() {
     let proposal = EncodedProposal(Bytes::from_static(b"proposal"));
     let golden = include_str!("../../tests/vectors/entry_proposal_1.hex");
     assert_golden(&entry(EntryPayload::Normal(proposal)), 42, golden);
 }
 
 #[test]
-fn an_entry_with_a_membership_is_these_bytes() {
+fn membership_entry_encoding() {
     let golden = include_str!("../../tests/vectors/entry_membership_2.hex");
     assert_golden(&entry(EntryPayload::Membership(membership())), 42, golden);
 }
 
 #[test]
-fn snapshot_meta_is_these_bytes() {
+fn snapshot_meta_encoding() {
     let last_membership = StoredMembership::new(Some(log_id(3, 1, 9)), membership());
     let meta = SnapshotMeta { last_log_id: Some(log_id(3, 1, 42)), last_membership };
     assert_golden(&meta, 0, include_str!("../../tests/vectors/snapshot_meta_2.hex"));
 }
 
 #[test]
-fn every_flipped_bit_of_a_record_is_an_error() {
+fn detects_every_bit_flip() {
     let stored = entry(EntryPayload::Membership(membership())).store(42).unwrap();
     for bit in 0..stored.len() * 8 {
         let mut flipped = stored.clone();
@@ -103,7 +103,7 @@ fn every_flipped_bit_of_a_record_is_an_error() {
 }
 
 #[test]
-fn a_shortened_record_is_an_error() {
+fn rejects_truncated_record() {
     let stored = log_id(3, 1, 42).store(0).unwrap();
     for len in 0..stored.len() {
         assert!(LogId::load(&stored[..len], 0).is_err(), "{len} bytes");
@@ -111,11 +111,11 @@ fn a_shortened_record_is_an_error() {
 }
 
 #[test]
-fn an_entry_under_the_index_of_another_is_an_error() {
+fn rejects_entry_at_wrong_index() {
     assert!(Entry::load(&entry(EntryPayload::Blank).store(42).unwrap(), 43).is_err());
 }
 
 #[test]
-fn a_record_of_another_kind_is_an_error() {
+fn rejects_wrong_record_kind() {
     assert!(Vote::load(&log_id(3, 1, 1).store(0).unwrap(), 0).is_err());
 }

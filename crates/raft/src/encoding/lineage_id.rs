@@ -1,4 +1,4 @@
-//! The line of history that a log belongs to.
+//! Encoding of the cluster lineage ID.
 
 use minicbor::{Decode, Encode};
 

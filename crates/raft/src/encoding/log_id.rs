@@ -1,4 +1,4 @@
-//! The id of a log entry: which leader proposed it, and where it stands.
+//! Encoding of log IDs: term, leader and index.
 
 use minicbor::{Decode, Decoder, Encode, decode};
 

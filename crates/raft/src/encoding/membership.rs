@@ -1,4 +1,4 @@
-//! The members of the cluster, as stored with an entry, with the applied state and in a snapshot.
+//! Encoding of the cluster membership in log entries, the state file and snapshots.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,10 +12,10 @@ use crate::types::{Membership, StoredMembership};
 
 #[derive(Debug, Encode, Decode)]
 pub(crate) struct MembershipRecord {
-    /// One set of voters, or two while a change is under way.
+    /// One voter set, or two during joint consensus.
     #[n(0)]
     voters: Vec<Vec<u64>>,
-    /// All members, the learners too.
+    /// All members, including learners.
     #[n(1)]
     members: Vec<MemberRecord>,
 }
@@ -27,16 +27,16 @@ struct MemberRecord {
     /// `host:port` of the member's Raft listener.
     #[n(1)]
     address: String,
-    /// Its last start that was let in.
+    /// The member's last admitted boot.
     #[n(2)]
     boot: Option<Boot>,
-    /// Whether it votes or will; absent where a member that votes is a voter and no other will be.
+    /// Whether the member is a voter or awaits promotion. Absent in older records.
     #[n(3)]
     votes: Option<bool>,
 }
 
 impl MemberRecord {
-    fn of(id: u64, node: &MemberNode) -> MemberRecord {
+    fn new(id: u64, node: &MemberNode) -> MemberRecord {
         MemberRecord { id, address: node.address.clone(), boot: node.boot, votes: Some(node.votes) }
     }
 }
@@ -44,7 +44,7 @@ impl MemberRecord {
 impl From<&Membership> for MembershipRecord {
     fn from(membership: &Membership) -> MembershipRecord {
         let voters = membership.get_joint_config().iter().map(|set| set.iter().copied().collect());
-        let members = membership.nodes().map(|(id, node)| MemberRecord::of(*id, node));
+        let members = membership.nodes().map(|(id, node)| MemberRecord::new(*id, node));
         MembershipRecord { voters: voters.collect(), members: members.collect() }
     }
 }
@@ -54,7 +54,7 @@ impl TryFrom<MembershipRecord> for Membership {
 
     fn try_from(record: MembershipRecord) -> Result<Membership, &'static str> {
         if record.voters.is_empty() && record.members.is_empty() {
-            // Before the cluster is formed; `Membership::new` would refuse it.
+            // `Membership::new` rejects the empty membership that precedes cluster formation.
             return Ok(Membership::default());
         }
         let voters: Vec<BTreeSet<u64>> = record.voters.into_iter().map(BTreeSet::from_iter).collect();
@@ -63,13 +63,13 @@ impl TryFrom<MembershipRecord> for Membership {
             (member.id, MemberNode { address: member.address, boot: member.boot, votes })
         });
         let members = BTreeMap::from_iter(members);
-        Membership::new(voters, members).map_err(|_| "a voter without an address")
+        Membership::new(voters, members).map_err(|_| "invalid voter set")
     }
 }
 
 #[derive(Debug, Encode, Decode)]
 pub(crate) struct StoredMembershipRecord {
-    /// The entry that brought it; absent before there was one.
+    /// The entry that introduced this membership, if any.
     #[n(0)]
     log_id: Option<LogIdRecord>,
     #[n(1)]

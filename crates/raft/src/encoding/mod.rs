@@ -1,11 +1,10 @@
-//! Everything this crate stores, byte by byte. Nothing of openraft's own serialization is ever on disk: its
-//! formats change between versions.
+//! On-disk record formats. openraft's own serialization is never stored, because it changes between versions.
 //!
-//! A stored record is one byte of format, the record as CBOR with explicit field indices, and eight bytes of
-//! XXH3-64 over all before, seeded with the record's place, so that a flipped bit or a record under another's
-//! key is an error. Adding an optional field keeps the format; anything else is a new format number.
-//! `tests/vectors/` holds the bytes of each.
+//! A record is a format byte, CBOR with explicit field indices, and an XXH3-64 checksum of both. The checksum is
+//! seeded with the record's kind and index, so misplaced records are detected too. Any change other than a new
+//! optional field needs a new format number. Golden vectors are in `tests/vectors/`.
 
+mod boot_count;
 mod entry;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
@@ -14,12 +13,11 @@ mod log_id;
 mod membership;
 mod row;
 mod snapshot_meta;
-mod start_count;
 mod vote;
 
+pub(crate) use boot_count::BootCount;
 pub(crate) use log_id::LogIdRecord;
 pub(crate) use row::{DamagedRow, verify_row};
-pub(crate) use start_count::StartCount;
 pub(crate) use vote::VoteRecord;
 
 use minicbor::{Decode, Encode};
@@ -29,39 +27,39 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 const RECORD_FORMAT: u8 = 1;
 const CHECKSUM_BYTES: usize = 8;
 
-/// A stored record isn't what was written there.
+/// An error encoding or decoding a stored record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("damaged {record}: {what}")]
+#[error("damaged {record}: {reason}")]
 pub(crate) struct RecordError {
     pub(crate) record: &'static str,
-    pub(crate) what: &'static str,
+    pub(crate) reason: &'static str,
 }
 
-/// A value that this crate stores. `NAME` stands in errors; `KIND` keeps records of two kinds apart.
+/// A value with a stable on-disk encoding. `NAME` appears in error messages.
 pub(crate) trait Stored: Sized {
     type Record: Encode<()> + for<'b> Decode<'b, ()>;
     const NAME: &'static str;
-    /// Part of the checksum's seed; one number for each kind of record, never used again.
+    /// Part of the checksum seed. Unique per record type, and never reused.
     const KIND: u32;
 
     fn to_record(&self) -> Self::Record;
     fn from_record(record: Self::Record) -> Result<Self, &'static str>;
 
-    /// The stored bytes; `place` is the index of a log entry, 0 for records of which there is one.
-    fn store(&self, place: u64) -> Result<Vec<u8>, RecordError> {
+    /// Encodes the record. `index` is the log index for entries, and 0 for other records.
+    fn store(&self, index: u64) -> Result<Vec<u8>, RecordError> {
         let mut bytes = vec![RECORD_FORMAT];
         minicbor::encode(self.to_record(), &mut bytes)
-            .map_err(|_| RecordError { record: Self::NAME, what: "record can't be encoded" })?;
-        let sum = xxh3_64_with_seed(&bytes, seed(Self::KIND, place));
+            .map_err(|_| RecordError { record: Self::NAME, reason: "record can't be encoded" })?;
+        let sum = xxh3_64_with_seed(&bytes, seed(Self::KIND, index));
         bytes.extend_from_slice(&sum.to_le_bytes());
         Ok(bytes)
     }
 
-    fn load(bytes: &[u8], place: u64) -> Result<Self, RecordError> {
-        let damaged = |what| RecordError { record: Self::NAME, what };
+    fn load(bytes: &[u8], index: u64) -> Result<Self, RecordError> {
+        let damaged = |reason| RecordError { record: Self::NAME, reason };
         let (body, sum) = bytes.split_last_chunk::<CHECKSUM_BYTES>().ok_or(damaged("too short"))?;
-        if u64::from_le_bytes(*sum) != xxh3_64_with_seed(body, seed(Self::KIND, place)) {
-            return Err(damaged("checksum"));
+        if u64::from_le_bytes(*sum) != xxh3_64_with_seed(body, seed(Self::KIND, index)) {
+            return Err(damaged("checksum mismatch"));
         }
         let (format, cbor) = body.split_first().ok_or(damaged("too short"))?;
         if *format != RECORD_FORMAT {
@@ -72,8 +70,8 @@ pub(crate) trait Stored: Sized {
     }
 }
 
-fn seed(kind: u32, place: u64) -> u64 {
-    (u64::from(kind) << 56) ^ place
+fn seed(kind: u32, index: u64) -> u64 {
+    (u64::from(kind) << 56) ^ index
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! What the header of a snapshot tells of its content.
+//! Encoding of snapshot metadata.
 
 use minicbor::{Decode, Encode};
 
@@ -9,7 +9,7 @@ use crate::types::SnapshotMeta;
 
 #[derive(Debug, Encode, Decode)]
 pub(crate) struct SnapshotMetaRecord {
-    /// The last entry whose effect the rows hold.
+    /// The last entry included in the snapshot.
     #[n(0)]
     last_log_id: Option<LogIdRecord>,
     #[n(1)]

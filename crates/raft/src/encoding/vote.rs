@@ -1,4 +1,4 @@
-//! The vote: the candidate that this node follows in a term, and whether a quorum granted it.
+//! Encoding of the Raft vote.
 
 use minicbor::{Decode, Encode};
 

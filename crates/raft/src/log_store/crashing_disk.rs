@@ -1,4 +1,4 @@
-//! A disk in memory that stops working after so many writes and syncs, and can then say what a crash leaves.
+//! An in-memory disk that fails after a set number of operations and simulates crashes.
 
 use std::io;
 use std::path::Path;
@@ -15,20 +15,20 @@ const LINE_BYTES: usize = 32;
 
 #[derive(Debug, Default)]
 struct Files {
-    /// The log as the system shows it, and as a sync last left it.
+    /// The current contents, including unsynced writes.
     log: Vec<u8>,
     synced: Vec<u8>,
-    /// What was written since, to be lost by a power cut or not.
+    /// Writes since the last sync, which a power failure may lose.
     unsynced: Vec<(usize, Vec<u8>)>,
-    /// The log of format 1.
+    /// The legacy log (format 1).
     log_1: Option<Vec<u8>>,
     /// The sync mark. It survives every crash, which is the strictest case for the log.
     mark: Option<CrashingDisk>,
-    /// Changes that still succeed.
+    /// Operations remaining before the injected failure.
     changes_left: Option<u64>,
 }
 
-/// Clones are the same disk.
+/// Clones share the same contents.
 #[derive(Debug, Default, Clone)]
 pub(super) struct CrashingDisk(Arc<Mutex<Files>>);
 
@@ -53,13 +53,13 @@ impl CrashingDisk {
         self.0.lock().unwrap().changes_left = Some(changes);
     }
 
-    /// What is there after the process was killed.
+    /// Returns the disk as a killed process would leave it.
     pub(super) fn after_kill(&self) -> CrashingDisk {
         let files = self.0.lock().unwrap();
-        CrashingDisk::holding(files.log.clone(), &files)
+        CrashingDisk::with_contents(files.log.clone(), &files)
     }
 
-    /// What is there after a power cut, which loses the sectors of unsynced writes that `is_lost` names.
+    /// Returns the disk after a power failure. `is_lost` is called for each unsynced sector.
     pub(super) fn after_power_cut(&self, mut is_lost: impl FnMut() -> bool) -> CrashingDisk {
         let files = self.0.lock().unwrap();
         let mut log = files.synced.clone();
@@ -75,21 +75,21 @@ impl CrashingDisk {
                 from = to;
             }
         }
-        CrashingDisk::holding(log, &files)
+        CrashingDisk::with_contents(log, &files)
     }
 
-    /// Changes a byte of the log.
+    /// Flips one bit of the log.
     pub(super) fn damage(&self, offset: usize) {
         self.0.lock().unwrap().log[offset] ^= 1;
     }
 
-    /// Offsets in the log where `bytes` lie.
+    /// Returns every offset at which `bytes` occurs in the log.
     pub(super) fn find(&self, bytes: &[u8]) -> Vec<usize> {
         let files = self.0.lock().unwrap();
         (0..files.log.len()).filter(|offset| files.log[*offset..].starts_with(bytes)).collect()
     }
 
-    /// The log in lines of 32 bytes, each after its offset, without those that are zero.
+    /// Returns a hex dump with 32 bytes per line, omitting all-zero lines.
     #[cfg(test)]
     pub(super) fn hex_without_zeros(&self) -> String {
         let files = self.0.lock().unwrap();
@@ -106,14 +106,14 @@ impl CrashingDisk {
             let (offset, bytes) = (usize::from_str_radix(offset, 16).unwrap(), hex::decode(bytes).unwrap());
             log[offset..offset + bytes.len()].copy_from_slice(&bytes);
         }
-        CrashingDisk::holding(log, &Files::default())
+        CrashingDisk::with_contents(log, &Files::default())
     }
 
     pub(super) fn has_log_1(&self) -> bool {
         self.0.lock().unwrap().log_1.is_some()
     }
 
-    fn holding(log: Vec<u8>, before: &Files) -> CrashingDisk {
+    fn with_contents(log: Vec<u8>, before: &Files) -> CrashingDisk {
         let (log_1, mark) = (before.log_1.clone(), before.mark.as_ref().map(CrashingDisk::after_kill));
         let files = Files { synced: log.clone(), log, log_1, mark, ..Files::default() };
         CrashingDisk(Arc::new(Mutex::new(files)))
@@ -184,7 +184,7 @@ impl StorageBackend for CrashingDisk {
         files.change()?;
         let length = usize::try_from(length).unwrap();
         files.log.resize(length, 0);
-        // The file system keeps the order of a cut and what is written after it.
+        // The file system orders a truncation before subsequent writes.
         if files.synced.len() > length {
             files.synced.truncate(length);
             files.unsynced.retain(|(offset, data)| offset + data.len() <= length);

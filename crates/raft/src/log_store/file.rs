@@ -1,6 +1,6 @@
-//! The file of the log: groups, one after the other, in a stream of segments. Everything here blocks.
+//! The log file: a sequence of write groups stored in segments. All operations block.
 //!
-//! One value writes; any number of readers share the entries with it.
+//! There is one writer and any number of concurrent readers.
 
 use std::ops::Range;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -8,13 +8,13 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use redb::StorageBackend;
 
 use super::file_header;
-use super::group::{ChecksumSeed, LogFacts, NewGroup};
+use super::group::{ChecksumSeed, LogMetadata, NewGroup};
 use super::index::EntryIndex;
 use super::mark::SyncMark;
+use super::migration;
 use super::recovery::{self, LogDamage};
-use super::segments::{Segments, io_fault, next_segment_start, segment_of, start_of};
+use super::segments::{Segments, io_fault, next_segment_start, segment_number, segment_start};
 use super::tail::after;
-use super::takeover;
 use crate::disk::header::DiskIdentity;
 use crate::disk::{DataDirError, DatabaseFile, Disk, PresenceCheck, open_storage};
 use crate::encoding::Stored;
@@ -26,7 +26,6 @@ use crate::types::{Entry, LogId, Vote};
 /// An empty log returns its space to the file system if at least this many segments are free.
 const SHRINK_SEGMENTS_MIN: usize = 4;
 
-/// One change of the log.
 pub(crate) enum LogWrite<'a> {
     Append(&'a [Entry]),
     Vote(Vote),
@@ -36,7 +35,7 @@ pub(crate) enum LogWrite<'a> {
     Lineage(LineageId),
 }
 
-/// What a log holds when it is opened.
+/// Log metadata read at startup.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct RecoveredLog {
     pub(crate) vote: Option<Vote>,
@@ -48,11 +47,11 @@ pub(crate) struct RecoveredLog {
     pub(crate) first_entry: Option<u64>,
 }
 
-/// The open file, as its one writer has it.
+/// The write handle of the log file.
 pub(crate) struct LogFile {
     entries: Arc<StoredEntries>,
-    facts: LogFacts,
-    /// Where the next group begins.
+    metadata: LogMetadata,
+    /// Stream position of the next group.
     end: u64,
     seed: ChecksumSeed,
     mark: Option<Box<dyn StorageBackend>>,
@@ -60,13 +59,13 @@ pub(crate) struct LogFile {
     damage: LogDamage,
 }
 
-/// The entries in the file.
+/// Shared read access to the stored entries.
 pub(crate) struct StoredEntries {
     storage: Box<dyn StorageBackend>,
     layout: RwLock<Layout>,
 }
 
-/// Where the entries are. What a reader has looked up stays where it is for as long as the reader holds the lock.
+/// Maps entries to file offsets. A location stays valid while the reader holds the lock.
 #[derive(Debug, Default)]
 pub(super) struct Layout {
     pub(super) index: EntryIndex,
@@ -101,9 +100,9 @@ impl LogFile {
                 log.recover_from_disk(&identity)?;
                 Some(identity)
             }
-            None => takeover::take_over(disk, &mut log)?,
+            None => migration::migrate(disk, &mut log)?,
         };
-        // Only now is what it was taken over from no longer needed.
+        // The legacy log can be removed only after its migration is durable.
         disk.remove_log_1().map_err(failed)?;
         Ok((log, identity))
     }
@@ -111,7 +110,7 @@ impl LogFile {
     fn new(storage: Box<dyn StorageBackend>, mark: Option<Box<dyn StorageBackend>>) -> LogFile {
         LogFile {
             entries: Arc::new(StoredEntries { storage, layout: RwLock::default() }),
-            facts: LogFacts::default(),
+            metadata: LogMetadata::default(),
             end: 0,
             seed: ChecksumSeed::default(),
             mark,
@@ -124,7 +123,7 @@ impl LogFile {
         // After a process crash, the last group may exist only in the page cache. A power loss must not tear it once
         // another group follows, because that looks like damage.
         self.entries.storage.sync_data().map_err(io_fault)?;
-        let seed = ChecksumSeed::of(identity);
+        let seed = ChecksumSeed::new(identity);
         let mark = self.mark.as_deref().map(|file| SyncMark::read(file, seed)).transpose()?.flatten();
         let found = recovery::read_log(&*self.entries.storage, seed, mark).map_err(|fault| match fault {
             Fault::Log(reason) => DataDirError::Damaged { file: DatabaseFile::Log, reason },
@@ -132,7 +131,7 @@ impl LogFile {
         })?;
         *self.entries.layout_mut() =
             Layout { index: found.index, segments: found.segments, is_closed: false };
-        (self.facts, self.end, self.seed, self.damage) = (found.facts, found.end, seed, found.damage);
+        (self.metadata, self.end, self.seed, self.damage) = (found.metadata, found.end, seed, found.damage);
         Ok(())
     }
 
@@ -155,30 +154,30 @@ impl LogFile {
         self.presence = presence;
     }
 
-    /// Makes a new log, in the place of one whose making was cut short. It isn't one before [`LogFile::finish`].
-    pub(super) fn begin(&mut self, identity: &DiskIdentity, facts: LogFacts) -> Result<(), Fault> {
+    /// Starts a new log, discarding any partial one. The log is not valid until [`LogFile::finish`].
+    pub(super) fn begin(&mut self, identity: &DiskIdentity, metadata: LogMetadata) -> Result<(), Fault> {
         self.entries.storage.set_len(0).map_err(io_fault)?;
         *self.entries.layout_mut() = Layout::default();
-        (self.facts, self.end, self.seed) = (facts, 0, ChecksumSeed::of(identity));
+        (self.metadata, self.end, self.seed) = (metadata, 0, ChecksumSeed::new(identity));
         self.commit([].into_iter())
     }
 
-    /// Makes the log one that is opened from now on.
+    /// Writes the file header, which marks the log as complete.
     pub(super) fn finish(&self, identity: &DiskIdentity) -> Result<(), Fault> {
         file_header::write(&*self.entries.storage, identity)
     }
 
-    /// Makes a new log that holds nothing.
+    /// Creates an empty log.
     pub(crate) fn initialise(&mut self, identity: &DiskIdentity) -> Result<(), Fault> {
-        self.begin(identity, LogFacts::default())?;
+        self.begin(identity, LogMetadata::default())?;
         self.finish(identity)
     }
 
-    /// Counts this start, durably, and answers how many there were with it.
-    pub(crate) fn count_start(&mut self) -> Result<u64, Fault> {
-        self.facts.starts = self.facts.starts.saturating_add(1);
+    /// Durably increments the boot count and returns the new value.
+    pub(crate) fn increment_boot_count(&mut self) -> Result<u64, Fault> {
+        self.metadata.boot_count = self.metadata.boot_count.saturating_add(1);
         self.commit([].into_iter())?;
-        Ok(self.facts.starts)
+        Ok(self.metadata.boot_count)
     }
 
     pub(crate) fn recover(&self) -> Result<RecoveredLog, Fault> {
@@ -190,17 +189,16 @@ impl LogFile {
             Some(_) => self.read(end.saturating_sub(1)..end, usize::MAX)?.pop(),
             None => None,
         };
-        let LogFacts { vote, committed, purged, lineage_id, .. } = self.facts;
+        let LogMetadata { vote, committed, purged, lineage_id, .. } = self.metadata;
         let last = last.map(|entry| entry.log_id).max(purged);
         Ok(RecoveredLog { vote, committed, purged, last, lineage_id, first_entry })
     }
 
     #[cfg(test)]
-    pub(super) fn starts(&self) -> u64 {
-        self.facts.starts
+    pub(super) fn boot_count(&self) -> u64 {
+        self.metadata.boot_count
     }
 
-    /// For readers.
     pub(crate) fn entries(&self) -> Arc<StoredEntries> {
         Arc::clone(&self.entries)
     }
@@ -209,11 +207,12 @@ impl LogFile {
         self.entries.read(range, bytes_max)
     }
 
-    /// Makes all `writes` durable, in their order, with one sync; none of them if it fails.
+    /// Persists `writes` atomically and in order, with one sync.
     pub(crate) fn commit<'a>(&mut self, writes: impl Iterator<Item = LogWrite<'a>>) -> Result<(), Fault> {
-        let mut group = NewGroup { facts: self.facts.clone(), truncated_from: None, entries: Vec::new() };
+        let mut group =
+            NewGroup { metadata: self.metadata.clone(), truncated_from: None, entries: Vec::new() };
         writes.for_each(|write| write.add_to(&mut group));
-        let purges = group.facts.purged != self.facts.purged;
+        let purges = group.metadata.purged != self.metadata.purged;
         self.write_group(group)?;
         if purges { self.shrink_if_empty() } else { Ok(()) }
     }
@@ -242,26 +241,28 @@ impl LogFile {
             return Err(Fault::Log(gap.to_string()));
         }
         let (storage, position) = (&*self.entries.storage, self.end);
-        let needed = self.entries.layout().index.first_group(group.facts.purged, group.truncated_from);
-        let oldest_segment = segment_of(needed.unwrap_or(position));
+        let needed = self.entries.layout().index.first_group(group.metadata.purged, group.truncated_from);
+        let oldest_segment = segment_number(needed.unwrap_or(position));
         let (bytes, written) = group.encode(oldest_segment, position, self.seed)?;
         let end = position.saturating_add(written.bytes);
         // A write that reaches a segment boundary could restore the length of a truncated file.
-        if segment_of(position.saturating_sub(1)) != segment_of(end) {
+        if segment_number(position.saturating_sub(1)) != segment_number(end) {
             self.check_presence()?;
         }
 
-        let (entered, pieces) = {
+        let (allocated, extents) = {
             let mut layout = self.entries.layout_mut();
             layout.segments.repair(storage)?;
-            (layout.segments.enter(position..end), layout.segments.pieces(position..end)?)
+            (layout.segments.allocate(position..end), layout.segments.extents(position..end)?)
         };
-        for segment in entered {
-            let first_group = if start_of(segment.number) == position { position } else { end };
+        for segment in allocated {
+            let first_group = if segment_start(segment.number) == position { position } else { end };
             segment.write(storage, first_group)?;
         }
-        for piece in pieces {
-            storage.write(piece.file_offset, bytes.get(piece.bytes).unwrap_or_default()).map_err(io_fault)?;
+        for extent in extents {
+            storage
+                .write(extent.file_offset, bytes.get(extent.bytes).unwrap_or_default())
+                .map_err(io_fault)?;
         }
         storage.sync_data().map_err(io_fault)?;
         self.check_presence()?;
@@ -269,14 +270,14 @@ impl LogFile {
         let mut layout = self.entries.layout_mut();
         layout.index.add(position, &written)?;
         layout.segments.release_before(oldest_segment);
-        let next_index = layout.index.end().max(after(group.facts.purged));
+        let next_index = layout.index.end().max(after(group.metadata.purged));
         drop(layout);
-        (self.facts, self.end) = (group.facts, end);
-        let mark = SyncMark { end, next_index, facts: self.facts.clone() };
+        (self.metadata, self.end) = (group.metadata, end);
+        let mark = SyncMark { end, next_index, metadata: self.metadata.clone() };
         self.mark.as_deref().map_or(Ok(()), |file| mark.write(file, self.seed))
     }
 
-    /// Closes the file and gives back the end of it that nothing is in; whoever still reads is refused.
+    /// Truncates unused trailing segments and closes the file. Subsequent reads fail.
     pub(crate) fn close(&mut self) -> Result<(), Fault> {
         let mut layout = self.entries.layout_mut();
         if !std::mem::replace(&mut layout.is_closed, true) {
@@ -310,7 +311,7 @@ impl StoredEntries {
         self.layout().index.purge_point(to, bytes)
     }
 
-    /// The entries of `range`, without a gap; no more than `bytes_max` of records, but at least one.
+    /// Reads consecutive entries from `range`, up to `bytes_max`. The first entry is exempt from the limit.
     pub(crate) fn read(&self, range: Range<u64>, bytes_max: usize) -> Result<Vec<Entry>, Fault> {
         let layout = self.layout();
         if layout.is_closed {
@@ -319,14 +320,14 @@ impl StoredEntries {
         let mut entries = Vec::new();
         let mut bytes_read = 0_usize;
         for index in range.start..range.end.min(layout.index.end()) {
-            let place = layout.index.get(index);
-            let place = place.ok_or_else(|| Fault::Log(format!("entry {index} is missing")))?;
-            bytes_read = bytes_read.saturating_add(place.bytes as usize);
+            let location = layout.index.get(index);
+            let location = location.ok_or_else(|| Fault::Log(format!("entry {index} is missing")))?;
+            bytes_read = bytes_read.saturating_add(location.bytes as usize);
             if bytes_read > bytes_max && !entries.is_empty() {
                 break;
             }
-            let end = place.position().saturating_add(u64::from(place.bytes));
-            let record = layout.segments.read_stream(&*self.storage, place.position()..end)?;
+            let end = location.position().saturating_add(u64::from(location.bytes));
+            let record = layout.segments.read_stream(&*self.storage, location.position()..end)?;
             let entry = Entry::load(&record, index);
             let entry = entry.map_err(|damaged| Fault::Log(format!("entry {index}: {damaged}")))?;
             if entry.log_id.index != index {
@@ -342,10 +343,10 @@ impl<'a> LogWrite<'a> {
     fn add_to(self, group: &mut NewGroup<'a>) {
         match self {
             LogWrite::Append(appended) => group.entries.extend(appended),
-            LogWrite::Vote(vote) => group.facts.vote = Some(vote),
-            LogWrite::Purged(id) => group.facts.purged = group.facts.purged.max(Some(id)),
-            LogWrite::Committed(id) => group.facts.committed = Some(id),
-            LogWrite::Lineage(lineage_id) => group.facts.lineage_id = Some(lineage_id),
+            LogWrite::Vote(vote) => group.metadata.vote = Some(vote),
+            LogWrite::Purged(id) => group.metadata.purged = group.metadata.purged.max(Some(id)),
+            LogWrite::Committed(id) => group.metadata.committed = Some(id),
+            LogWrite::Lineage(lineage_id) => group.metadata.lineage_id = Some(lineage_id),
             LogWrite::TruncateFrom(from) => {
                 group.entries.retain(|entry| entry.log_id.index < from);
                 group.truncated_from = Some(group.truncated_from.map_or(from, |before| before.min(from)));

@@ -1,4 +1,4 @@
-//! The first sector of the log's file: written last when a log is made, and never changed.
+//! The log file's first sector. It is written last during creation and never modified.
 
 use redb::StorageBackend;
 
@@ -7,10 +7,10 @@ use crate::disk::header::{self, DiskIdentity};
 use crate::disk::{DataDirError, DatabaseFile};
 use crate::fault::Fault;
 
-/// A power cut leaves all of it or nothing. Its last byte is the length of the header, which begins it.
+/// Sector writes are atomic. The sector starts with the header and ends with a byte that holds its length.
 const SECTOR_BYTES: usize = 512;
 
-/// The identity in the header; absent in a file that isn't a whole log yet.
+/// Reads the disk identity. Returns `None` if the log was never fully created.
 pub(super) fn read(storage: &dyn StorageBackend) -> Result<Option<DiskIdentity>, DataDirError> {
     let mut sector = [0; SECTOR_BYTES];
     if storage.len().map_err(io_fault)? < SECTOR_BYTES as u64 {
@@ -24,7 +24,7 @@ pub(super) fn read(storage: &dyn StorageBackend) -> Result<Option<DiskIdentity>,
     header::decode(DatabaseFile::Log, sector.get(..length).unwrap_or(&sector)).map(Some)
 }
 
-/// Makes what the file holds a log, durably.
+/// Writes and syncs the header.
 pub(super) fn write(storage: &dyn StorageBackend, identity: &DiskIdentity) -> Result<(), Fault> {
     let mut sector = header::encode(DatabaseFile::Log, identity).map_err(io_fault)?;
     let length = u8::try_from(sector.len()).map_err(|_| Fault::Log("the header is too long".to_owned()))?;

@@ -1,4 +1,4 @@
-//! The file against a plain map, through crashes; damage that is refused; bytes that stay as they are.
+//! Model, corruption and golden tests for the log file.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,22 +40,22 @@ fn open(disk: &CrashingDisk) -> LogFile {
     log
 }
 
-/// What a log should hold.
+/// The expected contents of the log.
 #[derive(Debug, Clone, Default, PartialEq)]
 struct Model {
     entries: BTreeMap<u64, Entry>,
     vote: Option<Vote>,
     committed: Option<LogId>,
     purged: Option<LogId>,
-    starts: u64,
+    boot_count: u64,
 }
 
 impl Model {
-    fn of(log: &LogFile) -> Model {
+    fn from_log(log: &LogFile) -> Model {
         let RecoveredLog { vote, committed, purged, first_entry, .. } = log.recover().unwrap();
         let entries = log.read(first_entry.unwrap_or(0)..u64::MAX, usize::MAX).unwrap();
         let entries = entries.into_iter().map(|entry| (entry.log_id.index, entry)).collect();
-        Model { entries, vote, committed, purged, starts: log.starts() }
+        Model { entries, vote, committed, purged, boot_count: log.boot_count() }
     }
 
     fn end(&self) -> u64 {
@@ -76,7 +76,7 @@ enum Step {
         bytes: usize,
     },
     PurgeAllBut(u64),
-    /// As after a snapshot that is further than the log.
+    /// Simulates installing a snapshot that is ahead of the log.
     SkipTo(u64),
     Vote(u64),
     Start,
@@ -94,7 +94,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Does `step`, the number of which is its term, to the log and to the model; whether the log took it.
+/// Applies `step` to the log and the model. Returns whether the write succeeded.
 fn perform(step: &Step, term: u64, log: &mut LogFile, model: &mut Model) -> bool {
     let end = model.end();
     let committed = LogWrite::Committed(log_id(term, end));
@@ -129,15 +129,15 @@ fn perform(step: &Step, term: u64, log: &mut LogFile, model: &mut Model) -> bool
         }
         Step::PurgeAllBut(_) | Step::Start => {
             model.committed = log.recover().unwrap().committed;
-            model.starts += 1;
-            log.count_start().map(drop)
+            model.boot_count += 1;
+            log.increment_boot_count().map(drop)
         }
     };
     written.is_ok()
 }
 
 /// xorshift64
-fn chances(seed: u64) -> impl FnMut() -> bool {
+fn seeded_rng(seed: u64) -> impl FnMut() -> bool {
     let mut state = seed | 1;
     move || {
         state ^= state << 13;
@@ -150,16 +150,16 @@ fn chances(seed: u64) -> impl FnMut() -> bool {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 60, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Whatever a crash interrupts, the log is as it was before that group or after it, and goes on from there.
+    /// After a crash, the interrupted group is either complete or absent, and the log remains writable.
     #[test]
-    fn the_log_is_the_map_that_its_groups_make(
-        lives in prop::collection::vec((prop::collection::vec(step(), 1..12), 1..60_u64, any::<u64>()), 1..5),
+    fn log_matches_model_across_crashes(
+        runs in prop::collection::vec((prop::collection::vec(step(), 1..12), 1..60_u64, any::<u64>()), 1..5),
     ) {
         let (mut disk, mut model, mut term) = (CrashingDisk::with_mark(), Model::default(), 1);
         open(&disk);
-        for (steps, changes, seed) in lives {
+        for (steps, changes, seed) in runs {
             let mut log = open(&disk);
-            prop_assert_eq!(&Model::of(&log), &model);
+            prop_assert_eq!(&Model::from_log(&log), &model);
             disk.fail_after(changes);
             let mut before = model.clone();
             for step in &steps {
@@ -168,17 +168,17 @@ proptest! {
                 if !perform(step, term, &mut log, &mut model) {
                     break;
                 }
-                prop_assert_eq!(&Model::of(&log), &model);
+                prop_assert_eq!(&Model::from_log(&log), &model);
             }
-            disk = if seed % 2 == 0 { disk.after_kill() } else { disk.after_power_cut(chances(seed)) };
-            let found = Model::of(&open(&disk));
-            prop_assert!(found == model || found == before, "neither before nor after the last group");
+            disk = if seed % 2 == 0 { disk.after_kill() } else { disk.after_power_cut(seeded_rng(seed)) };
+            let found = Model::from_log(&open(&disk));
+            prop_assert!(found == model || found == before, "the last group was not atomic");
             model = found;
         }
     }
 }
 
-/// A log of five groups with an entry each, whose bytes can be found.
+/// Creates a log of five groups, each with one recognizable entry.
 fn five_groups() -> CrashingDisk {
     let disk = CrashingDisk::default();
     let mut log = open(&disk);
@@ -189,18 +189,18 @@ fn five_groups() -> CrashingDisk {
 }
 
 #[test]
-fn what_breaks_in_the_middle_is_refused_and_not_taken_for_the_end() {
+fn rejects_corruption_before_tail() {
     for index in 1..=4 {
         let disk = five_groups();
         disk.damage(disk.find(&[index; 100])[0]);
-        let refused = try_open(&disk).err().expect("opened");
+        let refused = try_open(&disk).err().expect("opening should fail");
         assert!(matches!(refused, DataDirError::Damaged { .. }), "{refused}");
         assert!(refused.to_string().contains("is broken"), "{refused}");
     }
 }
 
 #[test]
-fn a_last_group_that_is_not_whole_was_never_acknowledged_and_is_left_out() {
+fn discards_torn_last_group() {
     let disk = five_groups();
     disk.damage(disk.find(&[5; 100])[0]);
     let mut log = open(&disk);
@@ -211,22 +211,22 @@ fn a_last_group_that_is_not_whole_was_never_acknowledged_and_is_left_out() {
 }
 
 #[test]
-fn a_broken_file_header_is_refused() {
+fn rejects_corrupt_file_header() {
     for offset in [0, 9, 20, 511] {
         let disk = five_groups();
         disk.damage(offset);
-        assert!(try_open(&disk).is_err(), "opened with another byte at {offset}");
+        assert!(try_open(&disk).is_err(), "accepted a corrupt byte at {offset}");
     }
 }
 
 #[test]
-fn a_broken_segment_header_is_reconstructed() {
+fn reconstructs_corrupt_segment_header() {
     let disk = five_groups();
-    let (intact, offset) = (Model::of(&open(&disk)), usize::try_from(FILE_HEADER_BYTES).unwrap());
+    let (intact, offset) = (Model::from_log(&open(&disk)), usize::try_from(FILE_HEADER_BYTES).unwrap());
     disk.damage(offset);
     let mut log = open(&disk);
-    assert_eq!((Model::of(&log), log.damage().repairable.len()), (intact, 1));
-    log.count_start().unwrap();
+    assert_eq!((Model::from_log(&log), log.damage().repairable.len()), (intact, 1));
+    log.increment_boot_count().unwrap();
     assert!(open(&disk).damage().repairable.is_empty());
 }
 
@@ -239,18 +239,18 @@ fn any_two_lost_segment_headers_are_reconstructed() {
         let purge = (index >= 14).then(|| LogWrite::Purged(log_id(1, index - 1)));
         log.commit([LogWrite::Append(&[entry(1, index, 400_000)])].into_iter().chain(purge)).unwrap();
     }
-    let (intact, slots) = (Model::of(&log), disk.len().unwrap() / SEGMENT_BYTES);
+    let (intact, slots) = (Model::from_log(&log), disk.len().unwrap() / SEGMENT_BYTES);
     for lost in (0..slots).flat_map(|first| (first..slots).map(move |second| [first, second])) {
         let disk = disk.after_kill();
         for slot in lost {
             disk.write(FILE_HEADER_BYTES + slot * SEGMENT_BYTES, &[0; 512]).unwrap();
         }
-        assert!(Model::of(&open(&disk)) == intact, "slots {lost:?}");
+        assert!(Model::from_log(&open(&disk)) == intact, "slots {lost:?}");
     }
 }
 
 #[test]
-fn an_inconsistent_group_with_a_valid_checksum_is_refused() {
+fn rejects_inconsistent_group_with_valid_checksum() {
     let assert_refused = |edit: fn(&mut GroupHead), reason: &str| {
         let disk = forged::disk_with([forged::body(&entry(1, 1, 5), edit)]);
         let error = try_open(&disk).and_then(|(log, _)| Ok(log.recover()?)).unwrap_err();
@@ -262,10 +262,10 @@ fn an_inconsistent_group_with_a_valid_checksum_is_refused() {
 }
 
 #[test]
-fn a_log_of_format_2_is_these_bytes() {
+fn v2_log_matches_golden_bytes() {
     let disk = CrashingDisk::default();
     let mut log = open(&disk);
-    log.count_start().unwrap();
+    log.increment_boot_count().unwrap();
     let writes = [
         LogWrite::Lineage(LineageId([7; 16])),
         LogWrite::Vote(Vote::new_committed(2, 3)),
@@ -279,11 +279,11 @@ fn a_log_of_format_2_is_these_bytes() {
     let written = disk.hex_without_zeros();
     assert_eq!(written, golden, "the file is now\n{written}");
     let reopened = open(&CrashingDisk::from_hex_without_zeros(golden));
-    assert_eq!(Model::of(&reopened), Model::of(&log));
+    assert_eq!(Model::from_log(&reopened), Model::from_log(&log));
 }
 
 #[test]
-fn a_sync_mark_is_these_bytes() {
+fn sync_mark_matches_golden_bytes() {
     let disk = CrashingDisk::with_mark();
     let writes = [LogWrite::Vote(Vote::new_committed(2, 3)), LogWrite::Append(&[entry(2, 1, 5)])];
     open(&disk).commit(writes.into_iter()).unwrap();
@@ -292,7 +292,7 @@ fn a_sync_mark_is_these_bytes() {
 }
 
 #[test]
-fn a_power_loss_during_the_start_after_a_crash_is_not_damage() {
+fn survives_power_loss_during_crash_recovery() {
     for changes in 0..4 {
         let disk = CrashingDisk::with_mark();
         let mut log = open(&disk);
@@ -300,7 +300,7 @@ fn a_power_loss_during_the_start_after_a_crash_is_not_damage() {
         disk.fail_after(1);
         log.commit([LogWrite::Append(&[entry(1, 0, 2_000)])].into_iter()).unwrap_err();
         disk.fail_after(changes);
-        let _interrupted = try_open(&disk).map(|(mut log, _)| log.count_start());
+        let _interrupted = try_open(&disk).map(|(mut log, _)| log.increment_boot_count());
         let mut is_first_sector = true;
         let disk = disk.after_power_cut(|| std::mem::take(&mut is_first_sector));
         assert_eq!(try_open(&disk).err().map(|error| error.to_string()), None, "after {changes} changes");

@@ -1,4 +1,4 @@
-//! A group: what one sync makes durable, as bytes of the stream. It counts whole or not at all.
+//! Encoding of groups. A group is the atomic set of changes that one sync persists.
 //!
 //! ```text
 //! "hvlg"    4 bytes
@@ -8,8 +8,8 @@
 //! zeros     up to the next multiple of 64 bytes
 //! ```
 //!
-//! The checksum is seeded with the group's place in the stream and with the disk's random id, so that neither what a
-//! segment held before nor what a client had written to the log is taken for a group.
+//! The checksum is seeded with the stream position and the random disk ID, so neither stale segment contents nor
+//! client data can be mistaken for a group.
 
 use std::num::TryFromIntError;
 use std::ops::Range;
@@ -24,27 +24,27 @@ use crate::identity::LineageId;
 use crate::types::{Entry, LogId, Vote};
 
 const MAGIC: [u8; 4] = *b"hvlg";
-/// What comes before the body.
+/// Size of the magic, length and checksum.
 const FRAME_BYTES: usize = 16;
-/// Groups begin at multiples of this, where a damaged log is searched for them.
+/// Groups are aligned so that recovery can scan a damaged log for them.
 pub(super) const ALIGNMENT: usize = 64;
 
-/// What the log says beside its entries.
+/// Log state other than the entries.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct LogFacts {
-    /// How often the node was started on this disk.
-    pub(super) starts: u64,
+pub(super) struct LogMetadata {
+    /// The number of boots on this disk.
+    pub(super) boot_count: u64,
     pub(super) vote: Option<Vote>,
     pub(super) committed: Option<LogId>,
     pub(super) purged: Option<LogId>,
     pub(super) lineage_id: Option<LineageId>,
 }
 
-/// What a group says of the log, as it is with it.
+/// The log's metadata as of this group, and the layout of the group's entries.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(super) struct GroupHead {
     #[n(0)]
-    starts: u64,
+    boot_count: u64,
     #[n(1)]
     vote: Option<VoteRecord>,
     #[n(2)]
@@ -62,33 +62,32 @@ pub(super) struct GroupHead {
     /// Index of the first entry of this group.
     #[n(7)]
     pub(super) first_index: u64,
-    /// Length of the record of each entry.
+    /// Encoded length of each entry.
     #[n(8)]
     pub(super) record_bytes: Vec<u32>,
 }
 
-/// Changes of the log that are about to be written.
+/// A group that has not been written yet.
 pub(super) struct NewGroup<'a> {
-    pub(super) facts: LogFacts,
+    pub(super) metadata: LogMetadata,
     pub(super) truncated_from: Option<u64>,
     pub(super) entries: Vec<&'a Entry>,
 }
 
-/// A group that was read.
 pub(super) struct StoredGroup {
     pub(super) head: GroupHead,
-    /// Where the first record begins, from the start of the group.
+    /// Offset of the first entry record within the group.
     pub(super) records_offset: u32,
-    /// Length with all that belongs to it.
+    /// Total length, including framing and padding.
     pub(super) bytes: u64,
 }
 
-/// Tells the groups of one disk from those of others.
+/// Binds checksums to one disk.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct ChecksumSeed(u64);
 
 impl ChecksumSeed {
-    pub(super) fn of(identity: &DiskIdentity) -> ChecksumSeed {
+    pub(super) fn new(identity: &DiskIdentity) -> ChecksumSeed {
         ChecksumSeed(xxh3_64_with_seed(&identity.disk_id, identity.node_id))
     }
 
@@ -111,9 +110,9 @@ impl GroupHead {
         end.map(drop).ok_or("log index out of range")
     }
 
-    pub(super) fn facts(&self) -> LogFacts {
-        LogFacts {
-            starts: self.starts,
+    pub(super) fn metadata(&self) -> LogMetadata {
+        LogMetadata {
+            boot_count: self.boot_count,
             vote: self.vote.and_then(|record| Vote::from_record(record).ok()),
             committed: self.committed.map(LogId::from),
             purged: self.purged.map(LogId::from),
@@ -123,7 +122,7 @@ impl GroupHead {
 }
 
 impl NewGroup<'_> {
-    /// The bytes of this group at `position`, and what it says.
+    /// Encodes the group for `position`, and returns its bytes and layout.
     pub(super) fn encode(
         &self,
         oldest_segment: u64,
@@ -133,14 +132,14 @@ impl NewGroup<'_> {
         let records: Result<Vec<Vec<u8>>, _> =
             self.entries.iter().map(|entry| entry.store(entry.log_id.index)).collect();
         let records = records.map_err(|error| Fault::Log(error.to_string()))?;
-        let too_long = |_| Fault::Log("more is written at once than a group takes".to_owned());
+        let too_long = |_| Fault::Log("write group exceeds the maximum size".to_owned());
         let lengths: Result<Vec<u32>, _> = records.iter().map(|record| u32::try_from(record.len())).collect();
         let head = GroupHead {
-            starts: self.facts.starts,
-            vote: self.facts.vote.map(|vote| vote.to_record()),
-            committed: self.facts.committed.as_ref().map(LogIdRecord::from),
-            purged: self.facts.purged.as_ref().map(LogIdRecord::from),
-            lineage_id: self.facts.lineage_id,
+            boot_count: self.metadata.boot_count,
+            vote: self.metadata.vote.map(|vote| vote.to_record()),
+            committed: self.metadata.committed.as_ref().map(LogIdRecord::from),
+            purged: self.metadata.purged.as_ref().map(LogIdRecord::from),
+            lineage_id: self.metadata.lineage_id,
             oldest_segment,
             truncated_from: self.truncated_from,
             first_index: self.entries.first().map_or(0, |entry| entry.log_id.index),
@@ -169,7 +168,8 @@ pub(super) fn frame(body: &[u8], position: u64, seed: ChecksumSeed) -> Result<Ve
     Ok(bytes)
 }
 
-/// Reads the group at `position`; `None` where there is none. `read` gives a range of the stream, or `None` past its end.
+/// Reads the group at `position`, if a valid one exists. `read` returns a range of the stream, or `None` past its
+/// end.
 pub(super) fn read_group(
     position: u64,
     seed: ChecksumSeed,
@@ -202,18 +202,17 @@ pub(super) fn read_group(
     }))
 }
 
-/// Whether a group may begin with these bytes.
-pub(super) fn may_begin(bytes: &[u8]) -> bool {
+pub(super) fn has_magic(bytes: &[u8]) -> bool {
     bytes.starts_with(&MAGIC)
 }
 
 /// Whether `bytes`, which failed verification, start a group written since `oldest_segment` became the oldest. A reused
 /// segment still holds groups from before that.
 pub(super) fn is_torn(bytes: &[u8], oldest_segment: u64) -> bool {
-    may_begin(bytes) && unverified_head(bytes).is_none_or(|head| head.oldest_segment >= oldest_segment)
+    has_magic(bytes) && unverified_head(bytes).is_none_or(|head| head.oldest_segment >= oldest_segment)
 }
 
 /// Decodes the head of the group that `bytes` start with, without verifying its checksum.
 pub(super) fn unverified_head(bytes: &[u8]) -> Option<GroupHead> {
-    minicbor::decode(bytes.get(FRAME_BYTES..).filter(|_| may_begin(bytes))?).ok()
+    minicbor::decode(bytes.get(FRAME_BYTES..).filter(|_| has_magic(bytes))?).ok()
 }

@@ -1,4 +1,4 @@
-//! Where each entry of the log lies in the stream.
+//! In-memory index from log index to stream position.
 
 use std::collections::VecDeque;
 
@@ -7,16 +7,16 @@ use super::tail::after;
 use crate::fault::Fault;
 use crate::types::LogId;
 
-/// The record of an entry: 16 bytes of memory for each entry of the log.
+/// The location of an entry's record. Uses 16 bytes of memory per entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Place {
-    /// Position of the group that it came with.
+pub(super) struct EntryLocation {
+    /// Stream position of the containing group.
     group: u64,
     offset: u32,
     pub(super) bytes: u32,
 }
 
-impl Place {
+impl EntryLocation {
     fn end(self) -> u64 {
         self.position().saturating_add(u64::from(self.bytes))
     }
@@ -26,33 +26,33 @@ impl Place {
     }
 }
 
-/// The entries that are part of the log, without a gap.
+/// Locations of the log's consecutive entries.
 #[derive(Debug, Default)]
 pub(super) struct EntryIndex {
     first: u64,
-    places: VecDeque<Place>,
+    locations: VecDeque<EntryLocation>,
 }
 
 impl EntryIndex {
     /// Index of the first entry, if there is any.
     pub(super) fn first(&self) -> Option<u64> {
-        (!self.places.is_empty()).then_some(self.first)
+        (!self.locations.is_empty()).then_some(self.first)
     }
 
-    /// The index after that of the last entry; 0 where there is none.
+    /// One past the last index, or 0 if the log is empty.
     pub(super) fn end(&self) -> u64 {
-        self.first().map_or(0, |first| first.saturating_add(self.places.len() as u64))
+        self.first().map_or(0, |first| first.saturating_add(self.locations.len() as u64))
     }
 
-    pub(super) fn get(&self, index: u64) -> Option<Place> {
-        self.places.get(usize::try_from(index.checked_sub(self.first)?).ok()?).copied()
+    pub(super) fn get(&self, index: u64) -> Option<EntryLocation> {
+        self.locations.get(usize::try_from(index.checked_sub(self.first)?).ok()?).copied()
     }
 
-    /// Position of the first group that is needed once what is purged and truncated is gone.
+    /// Position of the first group that is still needed after the given purge and truncation.
     pub(super) fn first_group(&self, purged: Option<LogId>, truncated_from: Option<u64>) -> Option<u64> {
         let first = self.first.max(after(purged));
         let kept = truncated_from.is_none_or(|from| first < from);
-        self.get(first).filter(|_| kept).map(|place| place.group)
+        self.get(first).filter(|_| kept).map(|location| location.group)
     }
 
     /// Bytes of the stream taken by the entries from `from` through `to`.
@@ -66,22 +66,22 @@ impl EntryIndex {
     /// The last entry to purge so that the rest, through `to`, takes at most `bytes`.
     pub(super) fn purge_point(&self, to: u64, bytes: u64) -> Option<u64> {
         let kept_from = self.get(to)?.end().saturating_sub(bytes);
-        let purged = self.places.partition_point(|place| place.position() < kept_from) as u64;
+        let purged = self.locations.partition_point(|location| location.position() < kept_from) as u64;
         Some(self.first.saturating_add(purged.checked_sub(1)?))
     }
 
-    /// Follows a group at `position` that is on the disk.
+    /// Updates the index for a group stored at `position`.
     pub(super) fn add(&mut self, position: u64, group: &StoredGroup) -> Result<(), Fault> {
         let StoredGroup { head, records_offset, .. } = group;
         if let Some(from) = head.truncated_from {
             let kept = usize::try_from(from.saturating_sub(self.first)).unwrap_or(usize::MAX);
-            self.places.truncate(kept);
+            self.locations.truncate(kept);
         }
-        let first = after(head.facts().purged);
+        let first = after(head.metadata().purged);
         self.drop_below(first);
-        for (index, place) in places(position, *records_offset, head) {
+        for (index, location) in locations(position, *records_offset, head) {
             if index >= first {
-                self.push(index, place)?;
+                self.push(index, location)?;
             }
         }
         Ok(())
@@ -89,27 +89,27 @@ impl EntryIndex {
 
     fn drop_below(&mut self, index: u64) {
         let dropped = usize::try_from(index.saturating_sub(self.first)).unwrap_or(usize::MAX);
-        let dropped = dropped.min(self.places.len());
-        self.places.drain(..dropped);
+        let dropped = dropped.min(self.locations.len());
+        self.locations.drain(..dropped);
         self.first = self.first.saturating_add(dropped as u64);
     }
 
-    fn push(&mut self, index: u64, place: Place) -> Result<(), Fault> {
-        if self.places.is_empty() {
+    fn push(&mut self, index: u64, location: EntryLocation) -> Result<(), Fault> {
+        if self.locations.is_empty() {
             self.first = index;
         } else if index != self.end() {
             return Err(Fault::Log(format!("entry {index} follows entry {}", self.end().saturating_sub(1))));
         }
-        self.places.push_back(place);
+        self.locations.push_back(location);
         Ok(())
     }
 }
 
-fn places(group: u64, mut offset: u32, head: &GroupHead) -> impl Iterator<Item = (u64, Place)> {
+fn locations(group: u64, mut offset: u32, head: &GroupHead) -> impl Iterator<Item = (u64, EntryLocation)> {
     let records = head.record_bytes.iter().map(move |&bytes| {
-        let place = Place { group, offset, bytes };
+        let location = EntryLocation { group, offset, bytes };
         offset = offset.saturating_add(bytes);
-        place
+        location
     });
     (head.first_index..u64::MAX).zip(records)
 }

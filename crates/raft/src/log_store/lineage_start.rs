@@ -1,4 +1,4 @@
-//! The beginning of a new line of history at the end of a log.
+//! Starts a new cluster lineage during recovery from quorum loss.
 
 use super::file::{LogFile, LogWrite};
 use crate::fault::Fault;
@@ -6,9 +6,8 @@ use crate::identity::LineageId;
 use crate::types::{Entry, LogId, Vote};
 
 impl LogFile {
-    /// Appends `entry`, which follows `last`, as written by its own leader in a term in which only that leader
-    /// voted, and takes the log over into `lineage_id`: all of it with one sync, or nothing. Where the state is
-    /// further than the log, the log begins after it.
+    /// Atomically appends `entry` after `last`, records a committed vote for its leader, and sets `lineage_id`. If
+    /// the state is ahead of the log, the log is first purged through `last`.
     pub(crate) fn begin_lineage(
         &mut self,
         last: LogId,
@@ -17,8 +16,8 @@ impl LogFile {
     ) -> Result<(), Fault> {
         let leader = entry.log_id.leader_id;
         let vote = Vote::new_committed(leader.term, leader.node_id);
-        let state_is_further = self.recover()?.last < Some(last);
-        let purged = state_is_further.then_some(LogWrite::Purged(last));
+        let state_is_ahead = self.recover()?.last < Some(last);
+        let purged = state_is_ahead.then_some(LogWrite::Purged(last));
         let appended = [
             LogWrite::Append(std::slice::from_ref(entry)),
             LogWrite::Vote(vote),
@@ -63,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn the_log_goes_on_in_a_term_and_a_line_of_its_own() {
+    fn begins_new_term_and_lineage() {
         let (mut log, _directory) = log();
         log.begin_lineage(id(2, 5), &blank(3, 6), NEW).unwrap();
         let recovered = log.recover().unwrap();
@@ -73,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn where_the_state_is_further_the_log_begins_after_it() {
+    fn purges_log_when_state_is_ahead() {
         let (mut log, _directory) = log();
         log.begin_lineage(id(2, 8), &blank(3, 9), NEW).unwrap();
         let recovered = log.recover().unwrap();

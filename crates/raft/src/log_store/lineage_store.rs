@@ -1,4 +1,4 @@
-//! The line of history that the log belongs to: set once, when the node joins a cluster.
+//! Stores the cluster lineage ID, which is set once when the node joins a cluster.
 
 use std::sync::{Arc, OnceLock};
 
@@ -8,12 +8,12 @@ use super::writer::LogCommand;
 use crate::fault::Fault;
 use crate::identity::LineageId;
 
-/// Shared by all that calls peers or is called by them.
+/// A shared handle to the lineage ID.
 #[derive(Clone)]
 pub(crate) struct LineageStore {
     current: Arc<OnceLock<LineageId>>,
     commands: mpsc::Sender<LogCommand>,
-    /// Held while it is written, so that a node never joins two.
+    /// Serializes joins, so that a node never joins two clusters.
     joining: Arc<Mutex<()>>,
 }
 
@@ -23,21 +23,21 @@ impl LineageStore {
         LineageStore { current, commands, joining: Arc::default() }
     }
 
-    /// Absent while this node belongs to no cluster.
+    /// Returns `None` until this node joins a cluster.
     pub(crate) fn current(&self) -> Option<LineageId> {
         self.current.get().copied()
     }
 
-    /// Joins the line, durably, unless this node belongs to one; answers the one it belongs to then.
+    /// Persists `lineage_id` unless one is already set. Returns the ID in effect.
     ///
     /// # Errors
-    /// The fault that ended the writing thread.
+    /// Fails if the writer thread has stopped.
     pub(crate) async fn adopt(&self, lineage_id: LineageId) -> Result<LineageId, Fault> {
         let _lock = self.joining.lock().await;
         if let Some(current) = self.current() {
             return Ok(current);
         }
-        let stopped = || Fault::Log("the writing thread has stopped".to_owned());
+        let stopped = || Fault::Log("the writer thread has stopped".to_owned());
         let (done, waiting) = oneshot::channel();
         self.commands.send(LogCommand::Lineage { lineage_id, done }).await.map_err(|_| stopped())?;
         waiting.await.map_err(|_| stopped())?;
@@ -47,8 +47,8 @@ impl LineageStore {
 
 #[cfg(test)]
 impl LineageStore {
-    /// Of no log.
-    pub(crate) fn of(lineage_id: Option<LineageId>) -> LineageStore {
+    /// Creates a store that is not backed by a log.
+    pub(crate) fn detached(lineage_id: Option<LineageId>) -> LineageStore {
         LineageStore::new(lineage_id, mpsc::channel(1).0)
     }
 }

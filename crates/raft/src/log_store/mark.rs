@@ -13,7 +13,7 @@
 use redb::StorageBackend;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::group::{ChecksumSeed, LogFacts, NewGroup, read_group};
+use super::group::{ChecksumSeed, LogMetadata, NewGroup, read_group};
 use super::segments::io_fault;
 use crate::disk::read_padded;
 use crate::fault::Fault;
@@ -24,7 +24,7 @@ const MARK_BYTES: usize = 512;
 pub(super) struct SyncMark {
     pub(super) end: u64,
     pub(super) next_index: u64,
-    pub(super) facts: LogFacts,
+    pub(super) metadata: LogMetadata,
 }
 
 impl SyncMark {
@@ -40,13 +40,13 @@ impl SyncMark {
         Ok(group.map(|group| SyncMark {
             end: u64::from_le_bytes(*end),
             next_index: u64::from_le_bytes(*next_index),
-            facts: group.head.facts(),
+            metadata: group.head.metadata(),
         }))
     }
 
     pub(super) fn write(self, file: &dyn StorageBackend, seed: ChecksumSeed) -> Result<(), Fault> {
         let mut bytes = [self.end.to_le_bytes(), self.next_index.to_le_bytes()].concat();
-        let group = NewGroup { facts: self.facts, truncated_from: None, entries: Vec::new() };
+        let group = NewGroup { metadata: self.metadata, truncated_from: None, entries: Vec::new() };
         let (group, _) = group.encode(0, 0, seed.salted(xxh3_64(&bytes)))?;
         bytes.extend_from_slice(&group);
         file.write(0, &bytes).map_err(io_fault)

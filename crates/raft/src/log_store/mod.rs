@@ -1,8 +1,7 @@
-//! The Raft log: entries, vote, committed and purged index, in one file that is only appended to.
+//! The append-only Raft log, which also stores the vote and the committed and purged indexes.
 //!
-//! A dedicated thread writes. It takes everything that waits for it into one group with one sync and only
-//! then reports the entries as durable, so that proposals which arrive while a sync is under way share the next.
-//! What was appended is readable at once, from memory.
+//! A dedicated thread performs group commit: it writes all queued commands with one sync, then reports them as
+//! durable. Appended entries are immediately readable from memory.
 
 mod file;
 mod file_header;
@@ -13,12 +12,12 @@ mod index;
 mod lineage_start;
 mod lineage_store;
 mod mark;
+mod migration;
 mod reader;
 mod recovery;
 mod segments;
 mod stream;
 mod tail;
-mod takeover;
 mod writer;
 
 #[cfg(any(test, feature = "fuzzing"))]
@@ -29,11 +28,11 @@ mod crashing_disk;
 #[allow(clippy::unwrap_used, clippy::panic)]
 mod file_tests;
 #[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod migration_tests;
+#[cfg(test)]
 #[allow(clippy::unwrap_used, clippy::panic)]
 mod suite_tests;
-#[cfg(test)]
-#[allow(clippy::unwrap_used)]
-mod takeover_tests;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, clippy::await_holding_lock)]
 mod tests;
@@ -57,19 +56,19 @@ use crate::identity::LineageId;
 use crate::stats::StorageStats;
 use crate::types::{Entry, LogId, TypeConfig, Vote};
 
-/// Commands that may wait for the writing thread; past it, consensus waits.
-const WAITING_COMMANDS_MAX: usize = 1_024;
+/// Capacity of the writer's queue. A full queue applies backpressure to Raft.
+const QUEUE_CAPACITY: usize = 1_024;
 
-/// Tells how much of the log the state has made durable; what it hasn't must stay in the log.
+/// Prevents purging entries that are not yet durable in the state file.
 pub(crate) trait PurgeGate: Send + Sync + 'static {
-    /// Makes the state durable up to `index` if it isn't, and answers whether it now is.
-    fn admits(&self, index: u64) -> impl Future<Output = Result<bool, Fault>> + Send;
+    /// Checkpoints the state if needed, and returns whether it is durable through `index`.
+    fn can_purge(&self, index: u64) -> impl Future<Output = Result<bool, Fault>> + Send;
 
-    /// Index of the last entry whose effect the state has.
+    /// Index of the last applied entry.
     fn applied(&self) -> Option<u64>;
 }
 
-/// The log as consensus writes it. One exists for each open log; readers are cloned from it.
+/// Implements openraft's log storage.
 pub(crate) struct LogStore<G> {
     reader: LogReader,
     commands: mpsc::Sender<LogCommand>,
@@ -78,10 +77,10 @@ pub(crate) struct LogStore<G> {
 }
 
 impl<G: PurgeGate> LogStore<G> {
-    /// Starts the writing thread on an opened file.
+    /// Starts the writer thread.
     ///
     /// # Errors
-    /// When the operating system gives no thread.
+    /// Fails if the thread can't be spawned.
     pub(crate) fn start(
         file: LogFile,
         recovered: RecoveredLog,
@@ -91,7 +90,7 @@ impl<G: PurgeGate> LogStore<G> {
     ) -> io::Result<(LogStore<G>, LogWriter)> {
         let entries = file.entries();
         let memory = Arc::new(LogMemory::new(&recovered));
-        let (commands, waiting) = mpsc::channel(WAITING_COMMANDS_MAX);
+        let (commands, waiting) = mpsc::channel(QUEUE_CAPACITY);
         let writer = LogWriter::spawn(
             writer::WriteLoop::new(file, Arc::clone(&memory), &recovered, stats, Arc::clone(&latch)),
             commands.clone(),
@@ -101,7 +100,6 @@ impl<G: PurgeGate> LogStore<G> {
         Ok((LogStore { reader, commands, gate, latch }, writer))
     }
 
-    /// The line of history of this log, and the way to set it.
     pub(crate) fn lineage_store(&self, recovered: Option<LineageId>) -> LineageStore {
         LineageStore::new(recovered, self.commands.clone())
     }
@@ -119,7 +117,7 @@ impl<G: PurgeGate> LogStore<G> {
 }
 
 fn stopped() -> io::Error {
-    Fault::Log("the writing thread has stopped".to_owned()).into_io()
+    Fault::Log("the writer thread has stopped".to_owned()).into_io()
 }
 
 impl<G: PurgeGate> RaftLogStorage<TypeConfig> for LogStore<G> {
@@ -140,8 +138,8 @@ impl<G: PurgeGate> RaftLogStorage<TypeConfig> for LogStore<G> {
         Ok(())
     }
 
-    /// Costs no sync: it is written with whatever is written next. Until then a restart finds an older one, and
-    /// the entries past it are committed anew by the next leader before the node calls itself ready.
+    /// Persisted with the next write, to avoid a sync. A restart may therefore see an older value, but the node is
+    /// not ready until a leader has committed the remaining entries again.
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         self.reader.memory().set_committed(committed);
         Ok(())
@@ -161,22 +159,24 @@ impl<G: PurgeGate> RaftLogStorage<TypeConfig> for LogStore<G> {
         self.send(LogCommand::Append { entries, flushed }).await
     }
 
-    /// Never below what is applied: a leader that asks for that has another history, and this node would go on with
-    /// a state that differs from that of all others.
+    /// Halts the node if this would remove applied entries, because its state has then diverged from the leader's.
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         let from = tail::after(last);
         if self.gate.applied() >= Some(from) {
-            let fault = Fault::Log(format!("the cluster has another entry {from} than the one applied here"));
+            let fault = Fault::Log(format!("applied entry {from} conflicts with the leader's log"));
             return Err(self.latch.raise(fault).into_io());
         }
         self.reader.memory().truncate(last);
         self.send_durable(|done| LogCommand::Truncate { from, done }).await
     }
 
-    /// Returns at once.
+    /// Does not wait for the purge to become durable.
     async fn purge(&mut self, up_to: LogId) -> io::Result<()> {
-        if !self.gate.admits(up_to.index).await.map_err(Fault::into_io)? {
-            tracing::warn!(index = up_to.index, "log kept: the applied state is not durable that far");
+        if !self.gate.can_purge(up_to.index).await.map_err(Fault::into_io)? {
+            tracing::warn!(
+                index = up_to.index,
+                "skipping log purge: the entries are not yet durable in the state file"
+            );
             return Ok(());
         }
         self.reader.memory().purge(up_to);

@@ -1,4 +1,4 @@
-//! Reading the log: the end of it from memory, the rest from the file.
+//! Reads recent log entries from memory and older ones from the file.
 
 use std::fmt::Debug;
 use std::io;
@@ -15,11 +15,11 @@ use crate::executor::blocking;
 use crate::fault::{Fault, FaultLatch};
 use crate::types::{Entry, TypeConfig, Vote, entry_bytes};
 
-/// Entries that a stream reads at a time, and their bytes.
+/// Limits on each batch that a stream reads.
 const STREAM_ENTRIES_MAX: u64 = 256;
 const STREAM_BYTES_MAX: usize = 2 * 1024 * 1024;
 
-/// A handle to read the log with; as many as wanted.
+/// A cloneable read handle for the log.
 #[derive(Clone)]
 pub(crate) struct LogReader {
     file: Arc<StoredEntries>,
@@ -36,8 +36,7 @@ impl LogReader {
         &self.memory
     }
 
-    /// The entries of `range` that the log holds. With a limit, perhaps only the first of them. What can't be read
-    /// ends the node: consensus doesn't go on without it.
+    /// Reads the entries in `range`, or a prefix if `bytes_max` is set. A read error halts the node.
     async fn read(&self, range: Range<u64>, bytes_max: Option<usize>) -> io::Result<Vec<Entry>> {
         self.try_read(range, bytes_max).await.map_err(|fault| self.latch.raise(fault).into_io())
     }
@@ -45,25 +44,25 @@ impl LogReader {
     async fn try_read(&self, range: Range<u64>, bytes_max: Option<usize>) -> Result<Vec<Entry>, Fault> {
         let (in_file, in_memory) = self.memory.read(range);
         if in_file.is_empty() {
-            return Ok(first_of(in_memory, bytes_max));
+            return Ok(limit_bytes(in_memory, bytes_max));
         }
         let expected = in_file.end.saturating_sub(in_file.start);
         let file = Arc::clone(&self.file);
         let read = move || file.read(in_file, bytes_max.unwrap_or(usize::MAX));
         let read = blocking(read).await;
         let mut entries = read.map_err(|error| Fault::Log(error.to_string()))??;
-        let whole = entries.len() as u64 == expected;
-        if whole {
+        let is_complete = entries.len() as u64 == expected;
+        if is_complete {
             entries.extend(in_memory);
         } else if bytes_max.is_none() {
             return Err(Fault::Log("entries are missing".to_owned()));
         }
-        Ok(first_of(entries, bytes_max))
+        Ok(limit_bytes(entries, bytes_max))
     }
 }
 
-/// As many of the first entries as stay within the bytes, but at least one.
-fn first_of(mut entries: Vec<Entry>, bytes_max: Option<usize>) -> Vec<Entry> {
+/// Truncates `entries` to fit in `bytes_max`, keeping at least one.
+fn limit_bytes(mut entries: Vec<Entry>, bytes_max: Option<usize>) -> Vec<Entry> {
     if let Some(bytes_max) = bytes_max {
         let mut bytes = 0_usize;
         let fit = entries.iter().take_while(|entry| {
@@ -113,7 +112,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
             };
             Some((stream::iter(chunk), (reader, rest)))
         });
-        // Fused: a reader that takes entries in batches asks once more after the last.
+        // Fuse the stream, because batching consumers poll it again after it ends.
         Box::pin(chunks.flatten().fuse())
     }
 

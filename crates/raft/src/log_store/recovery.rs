@@ -9,18 +9,18 @@ use std::collections::BTreeMap;
 
 use redb::StorageBackend;
 
-use super::group::{ALIGNMENT, ChecksumSeed, GroupHead, LogFacts, is_torn};
+use super::group::{ALIGNMENT, ChecksumSeed, GroupHead, LogMetadata, is_torn};
 use super::index::EntryIndex;
 use super::mark::SyncMark;
-use super::segments::{Segments, next_segment_start, segment_of, start_of};
+use super::segments::{Segments, next_segment_start, segment_number, segment_start};
 use super::stream::StreamReader;
 use super::tail::after;
 use crate::fault::Fault;
 use crate::types::LogId;
 
 /// The intact contents of the log.
-pub(super) struct FoundLog {
-    pub(super) facts: LogFacts,
+pub(super) struct LogScan {
+    pub(super) metadata: LogMetadata,
     pub(super) index: EntryIndex,
     pub(super) segments: Segments,
     /// Position of the next group.
@@ -62,7 +62,7 @@ pub(super) fn read_log(
     storage: &dyn StorageBackend,
     seed: ChecksumSeed,
     mark: Option<SyncMark>,
-) -> Result<FoundLog, Fault> {
+) -> Result<LogScan, Fault> {
     let (mut segments, mut first_groups) = Segments::read(storage)?;
     lost_headers::identify_segments(storage, seed, &mut segments, &mut first_groups)?;
     if let (None, Some(slot)) = (&mark, segments.unidentified_slot()) {
@@ -74,7 +74,7 @@ pub(super) fn read_log(
     let mut run = last_run(&mut stream, last.oldest_segment, &first_groups, end)?;
 
     let mut damage = LogDamage { repairable: segments.damage(), torn_tail, gap: None };
-    let (mut facts, mut next) = (last.facts(), end);
+    let (mut metadata, mut next) = (last.metadata(), end);
     let is_at_end = mark.as_ref().is_some_and(|mark| mark.end > end);
     if is_at_end {
         run = Run { broken_at: Some(end), ..Run::default() };
@@ -85,18 +85,18 @@ pub(super) fn read_log(
             (Some(index), _) => index,
             (None, Some(mark)) if mark.end >= end => {
                 // Continuing in a new segment leaves the damaged ones behind.
-                (facts, next) = (mark.facts, next_segment_start(mark.end));
+                (metadata, next) = (mark.metadata, next_segment_start(mark.end));
                 mark.next_index
             }
             (None, _) => {
                 return Err(Fault::Log(format!("the synced group at position {position} is broken")));
             }
         };
-        let is_needed = is_at_end || intact_from > after(facts.purged);
+        let is_needed = is_at_end || intact_from > after(metadata.purged);
         damage.gap = is_needed.then_some(LogGap { position, intact_from, is_at_end });
     }
     segments.release_before(last.oldest_segment);
-    Ok(FoundLog { facts, index: run.index, segments, end: next, damage })
+    Ok(LogScan { metadata, index: run.index, segments, end: next, damage })
 }
 
 /// The last intact group and its end.
@@ -105,7 +105,7 @@ fn last_group(
     first_groups: &BTreeMap<u64, u64>,
 ) -> Result<(GroupHead, u64), Fault> {
     for number in first_groups.keys().rev() {
-        let (mut last, mut next) = (None, stream.search_segment(start_of(*number))?);
+        let (mut last, mut next) = (None, stream.search_segment(segment_start(*number))?);
         while let Some((position, group)) = next {
             let end = position.saturating_add(group.bytes);
             (last, next) = (Some((group.head, end)), stream.next_group(end)?);
@@ -114,7 +114,7 @@ fn last_group(
             return Ok(last);
         }
     }
-    Err(Fault::Log("no part of it can be read".to_owned()))
+    Err(Fault::Log("no intact write group was found".to_owned()))
 }
 
 /// Returns the position of a torn group after `last`. Fails if a truncation at `cut` may have removed groups.
@@ -127,7 +127,7 @@ fn check_tail(
     let rest = stream.read(end..next_segment_start(end))?;
     let is_torn = rest.is_some_and(|rest| is_torn(&rest, last.oldest_segment));
     // A segment has its full length before any group in it is synced, so no crash explains this cut.
-    let cut = cut.filter(|cut| segment_of(*cut) == segment_of(end.saturating_sub(1)));
+    let cut = cut.filter(|cut| segment_number(*cut) == segment_number(end.saturating_sub(1)));
     if cut.is_some_and(|cut| is_torn || cut < end.saturating_add(ALIGNMENT as u64)) {
         return Err(Fault::Log(format!(
             "the file was truncated, and entries after position {end} may be missing"
@@ -154,9 +154,9 @@ fn last_run(
     end: u64,
 ) -> Result<Run, Fault> {
     let mut run = Run::default();
-    let start = first_groups.get(&oldest_segment).copied().unwrap_or(start_of(oldest_segment));
+    let start = first_groups.get(&oldest_segment).copied().unwrap_or(segment_start(oldest_segment));
     // A header whose rewrite was torn can point past the first group of its segment.
-    let first = stream.next_group(start_of(oldest_segment))?;
+    let first = stream.next_group(segment_start(oldest_segment))?;
     let mut expected = first.map_or(start, |(position, _)| position.min(start));
     while expected < end
         && let Some((position, group)) = stream.next_group(expected)?

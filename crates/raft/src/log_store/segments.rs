@@ -1,12 +1,12 @@
-//! An endless stream of bytes in a file of segments, which are used again once what they hold is no longer needed.
+//! Maps an unbounded byte stream onto reusable file segments.
 //!
 //! ```text
 //! file      4 KiB of header, then segments of 1 MiB, in any order
 //! segment   its own header in the first sector, then a part of the stream
 //! ```
 //!
-//! The number of a segment says which part of the stream it holds, its slot where in the file that is. A segment is
-//! filled with zeros when the file grows by it: from then on, a sync has to write data alone.
+//! A segment's number gives its position in the stream, and its slot gives its position in the file. New segments are
+//! zero-filled, so later syncs don't have to update file metadata.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -17,17 +17,17 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use crate::disk::read_padded;
 use crate::fault::Fault;
 
-/// Before the first segment.
+/// Space reserved before the first segment.
 pub(super) const FILE_HEADER_BYTES: u64 = 4_096;
 /// One page under cargo-fuzz, so that small inputs span and reuse segments.
 pub(super) const SEGMENT_BYTES: u64 = if cfg!(fuzzing) { PAGE_BYTES as u64 } else { 1024 * 1024 };
 const PAGE_BYTES: usize = 4_096;
-/// One sector: a power cut leaves the old header or the new one.
+/// One sector, so header writes are atomic.
 pub(super) const HEADER_BYTES: u64 = 512;
-/// What a segment holds of the stream.
+/// Stream bytes per segment.
 const BODY_BYTES: u64 = SEGMENT_BYTES - HEADER_BYTES;
 
-/// What a segment begins with: three numbers, little-endian, of which the third is the checksum of the others.
+/// Stored as three little-endian integers: these two fields and their checksum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct SegmentHeader {
     number: u64,
@@ -60,36 +60,35 @@ impl SegmentHeader {
 }
 
 /// The number of the segment that holds this position of the stream.
-pub(super) fn segment_of(position: u64) -> u64 {
+pub(super) fn segment_number(position: u64) -> u64 {
     position / BODY_BYTES
 }
 
-/// Where the part of the stream begins that a segment holds.
-pub(super) fn start_of(segment: u64) -> u64 {
+/// Returns the stream position at which `segment` starts.
+pub(super) fn segment_start(segment: u64) -> u64 {
     segment.saturating_mul(BODY_BYTES)
 }
 
 /// The start of the segment after the one that holds `position`.
 pub(super) fn next_segment_start(position: u64) -> u64 {
-    start_of(segment_of(position).saturating_add(1))
+    segment_start(segment_number(position).saturating_add(1))
 }
 
-/// A part of the stream that lies in the file without a gap.
+/// A part of the stream that is contiguous in the file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Piece {
+pub(super) struct Extent {
     pub(super) file_offset: u64,
-    /// Its bytes within those that were asked for.
+    /// The corresponding range of the caller's buffer.
     pub(super) bytes: Range<usize>,
 }
 
-/// Which segments there are, and where.
+/// The segment allocation table.
 #[derive(Debug, Default)]
 pub(super) struct Segments {
     /// The slot of each segment in use, by its number.
     slots: BTreeMap<u64, u64>,
-    /// Slots to be used again: the first ones first, so that the end of the file is free when it is closed.
+    /// Reusable slots. The lowest is used first, so that the file can be truncated on close.
     free: BTreeSet<u64>,
-    /// Slots in the file.
     slot_count: u64,
     /// The file's length, if it ends inside a segment. The missing bytes read as zeros.
     short_length: Option<u64>,
@@ -97,26 +96,26 @@ pub(super) struct Segments {
     header_repairs: BTreeMap<u64, Option<SegmentHeader>>,
 }
 
-/// A segment that a write enters.
+/// A segment allocated for a pending write.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct EnteredSegment {
+pub(super) struct AllocatedSegment {
     pub(super) number: u64,
     slot: u64,
-    /// The file grows by it.
+    /// Whether the segment extends the file.
     is_new: bool,
 }
 
 impl Segments {
-    /// Reads the headers of a file; the segments with the first groups that begin in them, by their numbers.
+    /// Reads all segment headers. Also returns the position of the first group of each segment, by segment number.
     pub(super) fn read(storage: &dyn StorageBackend) -> Result<(Segments, BTreeMap<u64, u64>), Fault> {
         let length = storage.len().map_err(io_fault)?;
         let slot_count = length.saturating_sub(FILE_HEADER_BYTES).div_ceil(SEGMENT_BYTES);
-        let short_length = (length < offset_of(slot_count)).then_some(length);
+        let short_length = (length < slot_offset(slot_count)).then_some(length);
         let mut segments = Segments { slot_count, short_length, ..Segments::default() };
         let mut first_groups = BTreeMap::new();
         for slot in 0..slot_count {
             let mut header = [0; 24];
-            read_padded(storage, length, offset_of(slot), &mut header).map_err(io_fault)?;
+            read_padded(storage, length, slot_offset(slot), &mut header).map_err(io_fault)?;
             match SegmentHeader::decode(header, slot) {
                 None => {
                     segments.free.insert(slot);
@@ -126,7 +125,7 @@ impl Segments {
                 }
                 Some(header) => {
                     if segments.slots.insert(header.number, slot).is_some() {
-                        return Err(Fault::Log(format!("segment {} is there twice", header.number)));
+                        return Err(Fault::Log(format!("duplicate segment {}", header.number)));
                     }
                     first_groups.insert(header.number, header.first_group);
                 }
@@ -137,7 +136,7 @@ impl Segments {
 
     /// The expected length of the file.
     pub(super) fn file_bytes(&self) -> u64 {
-        self.short_length.unwrap_or(offset_of(self.slot_count))
+        self.short_length.unwrap_or(slot_offset(self.slot_count))
     }
 
     pub(super) fn free_slots(&self) -> &BTreeSet<u64> {
@@ -151,7 +150,7 @@ impl Segments {
     /// Reads the body of a slot, whichever segment it holds.
     pub(super) fn read_slot(&self, storage: &dyn StorageBackend, slot: u64) -> Result<Vec<u8>, Fault> {
         let mut body = vec![0; length(0, BODY_BYTES)];
-        let offset = offset_of(slot).saturating_add(HEADER_BYTES);
+        let offset = slot_offset(slot).saturating_add(HEADER_BYTES);
         read_padded(storage, self.short_length.unwrap_or(u64::MAX), offset, &mut body).map_err(io_fault)?;
         Ok(body)
     }
@@ -190,46 +189,46 @@ impl Segments {
     pub(super) fn cut(&self) -> Option<u64> {
         let (length, last) = (self.short_length?, self.slot_count.checked_sub(1)?);
         let (number, _) = self.slots.iter().find(|(_, slot)| **slot == last)?;
-        Some(start_of(*number).saturating_add(length.saturating_sub(offset_of(last) + HEADER_BYTES)))
+        Some(segment_start(*number).saturating_add(length.saturating_sub(slot_offset(last) + HEADER_BYTES)))
     }
 
     /// Describes the damage that [`Segments::repair`] fixes.
     pub(super) fn damage(&self) -> Vec<String> {
-        let missing = self.short_length.map(|length| offset_of(self.slot_count).saturating_sub(length));
+        let missing = self.short_length.map(|length| slot_offset(self.slot_count).saturating_sub(length));
         let short = missing.map(|bytes| format!("the file is {bytes} bytes too short"));
-        let header = |slot: &u64| format!("invalid segment header at offset {}", offset_of(*slot));
+        let header = |slot: &u64| format!("invalid segment header at offset {}", slot_offset(*slot));
         short.into_iter().chain(self.header_repairs.keys().map(header)).collect()
     }
 
     /// Restores the file's length and its segment headers. The caller syncs.
     pub(super) fn repair(&mut self, storage: &dyn StorageBackend) -> Result<(), Fault> {
         if self.short_length.take().is_some() {
-            storage.set_len(offset_of(self.slot_count)).map_err(io_fault)?;
+            storage.set_len(slot_offset(self.slot_count)).map_err(io_fault)?;
         }
         while let Some((slot, header)) = self.header_repairs.pop_first() {
             let bytes = header.map_or([0; 24], |header| header.encode(slot));
-            storage.write(offset_of(slot), &bytes).map_err(io_fault)?;
+            storage.write(slot_offset(slot), &bytes).map_err(io_fault)?;
         }
         Ok(())
     }
 
-    /// Where the stream's `range` lies.
-    pub(super) fn pieces(&self, range: Range<u64>) -> Result<Vec<Piece>, Fault> {
-        let mut pieces = Vec::with_capacity(1);
+    /// Maps a stream range to file extents.
+    pub(super) fn extents(&self, range: Range<u64>) -> Result<Vec<Extent>, Fault> {
+        let mut extents = Vec::with_capacity(1);
         let mut position = range.start;
         while position < range.end {
-            let number = segment_of(position);
+            let number = segment_number(position);
             let slot = self.slots.get(&number);
             let slot = slot.ok_or_else(|| Fault::Log(format!("segment {number} is missing")))?;
-            let end = start_of(number.saturating_add(1)).min(range.end);
-            let within = HEADER_BYTES.saturating_add(position.saturating_sub(start_of(number)));
-            pieces.push(Piece {
-                file_offset: offset_of(*slot).saturating_add(within),
+            let end = segment_start(number.saturating_add(1)).min(range.end);
+            let within = HEADER_BYTES.saturating_add(position.saturating_sub(segment_start(number)));
+            extents.push(Extent {
+                file_offset: slot_offset(*slot).saturating_add(within),
                 bytes: length(range.start, position)..length(range.start, end),
             });
             position = end;
         }
-        Ok(pieces)
+        Ok(extents)
     }
 
     pub(super) fn read_stream(
@@ -238,20 +237,20 @@ impl Segments {
         range: Range<u64>,
     ) -> Result<Vec<u8>, Fault> {
         let mut bytes = vec![0; length(range.start, range.end)];
-        for piece in self.pieces(range)? {
-            let part = bytes.get_mut(piece.bytes).unwrap_or_default();
-            read_padded(storage, self.short_length.unwrap_or(u64::MAX), piece.file_offset, part)
+        for extent in self.extents(range)? {
+            let part = bytes.get_mut(extent.bytes).unwrap_or_default();
+            read_padded(storage, self.short_length.unwrap_or(u64::MAX), extent.file_offset, part)
                 .map_err(io_fault)?;
         }
         Ok(bytes)
     }
 
-    /// Finds a place for each segment that begins within `range`.
-    pub(super) fn enter(&mut self, range: Range<u64>) -> Vec<EnteredSegment> {
-        let first = segment_of(range.start.saturating_add(BODY_BYTES - 1));
-        let last = segment_of(range.end.saturating_sub(1));
-        let entered = (first..=last).map(|number| {
-            // A write that a crash cut short may have entered it before.
+    /// Allocates a slot for each segment that starts within `range`.
+    pub(super) fn allocate(&mut self, range: Range<u64>) -> Vec<AllocatedSegment> {
+        let first = segment_number(range.start.saturating_add(BODY_BYTES - 1));
+        let last = segment_number(range.end.saturating_sub(1));
+        let allocated = (first..=last).map(|number| {
+            // A write interrupted by a crash may have allocated it already.
             let slot = self.slots.get(&number).copied().or_else(|| self.free.pop_first());
             let is_new = slot.is_none();
             let slot = slot.unwrap_or_else(|| {
@@ -259,12 +258,12 @@ impl Segments {
                 self.slot_count.saturating_sub(1)
             });
             self.slots.insert(number, slot);
-            EnteredSegment { number, slot, is_new }
+            AllocatedSegment { number, slot, is_new }
         });
-        entered.collect()
+        allocated.collect()
     }
 
-    /// Lets the segments before `oldest` be used again.
+    /// Frees the segments before `oldest` for reuse.
     pub(super) fn release_before(&mut self, oldest: u64) {
         while let Some(segment) = self.slots.first_entry()
             && *segment.key() < oldest
@@ -273,28 +272,29 @@ impl Segments {
         }
     }
 
-    pub(super) fn contain(&self, segment: u64) -> bool {
+    pub(super) fn contains(&self, segment: u64) -> bool {
         self.slots.contains_key(&segment)
     }
 
-    /// Forgets the free slots at the end of the file, and says how long it is without them.
+    /// Drops trailing free slots and returns the resulting file length.
     pub(super) fn trim(&mut self) -> u64 {
         while let Some(last) = self.slot_count.checked_sub(1)
             && self.free.remove(&last)
         {
             self.slot_count = last;
         }
-        offset_of(self.slot_count)
+        slot_offset(self.slot_count)
     }
 }
 
-impl EnteredSegment {
-    /// Writes the header, and before it the zeros of a segment that is new.
+impl AllocatedSegment {
+    /// Writes the header, zero-filling the segment first if it is new.
     pub(super) fn write(self, storage: &dyn StorageBackend, first_group: u64) -> Result<(), Fault> {
-        let offset = offset_of(self.slot);
+        let offset = slot_offset(self.slot);
         if self.is_new {
             storage.set_len(offset.saturating_add(SEGMENT_BYTES)).map_err(io_fault)?;
-            // By pages: a kernel that keeps what is written at once together also counts it as written together again.
+            // Write page by page. One large write can create a large folio, which the kernel later dirties as a
+            // whole.
             for page in (offset..offset.saturating_add(SEGMENT_BYTES)).step_by(PAGE_BYTES) {
                 storage.write(page, &[0; PAGE_BYTES]).map_err(io_fault)?;
             }
@@ -304,11 +304,11 @@ impl EnteredSegment {
     }
 }
 
-fn offset_of(slot: u64) -> u64 {
+fn slot_offset(slot: u64) -> u64 {
     FILE_HEADER_BYTES.saturating_add(slot.saturating_mul(SEGMENT_BYTES))
 }
 
-/// Bytes between two positions that lie in one write or read, which fits into memory.
+/// Distance between two positions within one in-memory buffer.
 fn length(from: u64, to: u64) -> usize {
     usize::try_from(to.saturating_sub(from)).unwrap_or(usize::MAX)
 }

@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use redb::StorageBackend;
 
-use super::group::{ALIGNMENT, ChecksumSeed, StoredGroup, may_begin, read_group};
-use super::segments::{Segments, next_segment_start, segment_of, start_of};
+use super::group::{ALIGNMENT, ChecksumSeed, StoredGroup, has_magic, read_group};
+use super::segments::{Segments, next_segment_start, segment_number, segment_start};
 use crate::fault::Fault;
 
 /// Reads the stream forwards, a segment at a time.
@@ -32,8 +32,8 @@ impl<'a> StreamReader<'a> {
         if let Some(group) = self.group(position)? {
             return Ok(Some((position, group)));
         }
-        for number in self.segments.numbers_from(segment_of(position)) {
-            if let Some(found) = self.search_segment(position.max(start_of(number)))? {
+        for number in self.segments.numbers_from(segment_number(position)) {
+            if let Some(found) = self.search_segment(position.max(segment_start(number)))? {
                 return Ok(Some(found));
             }
         }
@@ -44,7 +44,7 @@ impl<'a> StreamReader<'a> {
     pub(super) fn search_segment(&mut self, from: u64) -> Result<Option<(u64, StoredGroup)>, Fault> {
         let Some(bytes) = self.read(from..next_segment_start(from))? else { return Ok(None) };
         for (position, bytes) in (from..u64::MAX).step_by(ALIGNMENT).zip(bytes.chunks(ALIGNMENT)) {
-            if may_begin(bytes)
+            if has_magic(bytes)
                 && let Some(group) = self.group(position)?
             {
                 return Ok(Some((position, group)));
@@ -53,17 +53,18 @@ impl<'a> StreamReader<'a> {
         Ok(None)
     }
 
-    /// `None` where a part of the range is in no segment.
+    /// Returns `None` if the range is empty or includes a missing segment.
     pub(super) fn read(&mut self, range: Range<u64>) -> Result<Option<Vec<u8>>, Fault> {
-        let last = segment_of(range.end.saturating_sub(1));
-        if range.is_empty() || !(segment_of(range.start)..=last).all(|segment| self.segments.contain(segment))
+        let last = segment_number(range.end.saturating_sub(1));
+        if range.is_empty()
+            || !(segment_number(range.start)..=last).all(|segment| self.segments.contains(segment))
         {
             return Ok(None);
         }
         let loaded = self.start..self.start.saturating_add(self.bytes.len() as u64);
         if range.start < loaded.start || loaded.end < range.end {
             self.start = range.start;
-            let end = start_of(last.saturating_add(1));
+            let end = segment_start(last.saturating_add(1));
             self.bytes = self.segments.read_stream(self.storage, range.start..end)?;
         }
         let at = |position: u64| usize::try_from(position.saturating_sub(self.start)).unwrap_or(usize::MAX);

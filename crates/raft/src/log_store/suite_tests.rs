@@ -1,4 +1,4 @@
-//! openraft's own suite, over the real log and the real state.
+//! Runs openraft's storage test suite against the log and state machine.
 
 use std::sync::Arc;
 
@@ -15,11 +15,11 @@ use crate::stats::StorageStats;
 use crate::storage::Storage;
 use crate::types::TypeConfig;
 
-/// The suite purges logs of which nothing was applied.
+/// The suite purges entries that were never applied.
 struct PurgeAlways;
 
 impl PurgeGate for PurgeAlways {
-    async fn admits(&self, _index: u64) -> Result<bool, Fault> {
+    async fn can_purge(&self, _index: u64) -> Result<bool, Fault> {
         Ok(true)
     }
 
@@ -56,6 +56,6 @@ impl StoreBuilder<TypeConfig, LogStore<PurgeAlways>, StateMachine, Guard> for On
 }
 
 #[tokio::test]
-async fn the_storage_passes_the_suite_of_openraft() {
+async fn passes_openraft_storage_suite() {
     Suite::test_all(OnDisk).await.unwrap();
 }

@@ -1,4 +1,4 @@
-//! What the log knows without reading its file: the facts about it, and its last entries.
+//! In-memory cache of the log's metadata and most recent entries.
 
 use std::collections::VecDeque;
 use std::io;
@@ -10,26 +10,26 @@ use openraft::storage::LogState;
 use super::file::RecoveredLog;
 use crate::types::{Entry, LogId, TypeConfig, Vote, entry_bytes};
 
-/// Flushed entries stay in memory up to this much, so that what was just committed is applied without reading
-/// it back. Entries not yet flushed stay whatever their size.
+/// Flushed entries are cached up to this size, so applying them needs no disk read. Unflushed entries are never
+/// evicted.
 const TAIL_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// Shared by the store, its readers and its writing thread. Each call is one short critical section.
-pub(super) struct LogMemory(Mutex<Facts>);
+pub(super) struct LogMemory(Mutex<CachedLog>);
 
-struct Facts {
+struct CachedLog {
     vote: Option<Vote>,
     committed: Option<LogId>,
     purged: Option<LogId>,
     last: Option<LogId>,
-    /// Index of the first entry that isn't purged, or that the next one will have.
+    /// Index of the first unpurged entry, or of the next entry if the log is empty.
     first: u64,
     tail: Tail,
 }
 
 impl LogMemory {
     pub(super) fn new(recovered: &RecoveredLog) -> LogMemory {
-        LogMemory(Mutex::new(Facts {
+        LogMemory(Mutex::new(CachedLog {
             vote: recovered.vote,
             committed: recovered.committed,
             purged: recovered.purged,
@@ -39,87 +39,87 @@ impl LogMemory {
         }))
     }
 
-    fn facts(&self) -> MutexGuard<'_, Facts> {
+    fn metadata(&self) -> MutexGuard<'_, CachedLog> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn log_state(&self) -> LogState<TypeConfig> {
-        let facts = self.facts();
-        LogState { last_purged_log_id: facts.purged, last_log_id: facts.last.max(facts.purged) }
+        let metadata = self.metadata();
+        LogState { last_purged_log_id: metadata.purged, last_log_id: metadata.last.max(metadata.purged) }
     }
 
     pub(super) fn vote(&self) -> Option<Vote> {
-        self.facts().vote
+        self.metadata().vote
     }
 
     pub(super) fn set_vote(&self, vote: Vote) {
-        self.facts().vote = Some(vote);
+        self.metadata().vote = Some(vote);
     }
 
     pub(super) fn committed(&self) -> Option<LogId> {
-        self.facts().committed
+        self.metadata().committed
     }
 
     pub(super) fn set_committed(&self, committed: Option<LogId>) {
-        self.facts().committed = committed;
+        self.metadata().committed = committed;
     }
 
     pub(super) fn append(&self, entries: &[Entry]) -> io::Result<()> {
-        let mut facts = self.facts();
+        let mut metadata = self.metadata();
         for entry in entries {
-            if facts.last == facts.purged {
-                facts.first = entry.log_id.index;
+            if metadata.last == metadata.purged {
+                metadata.first = entry.log_id.index;
             }
-            facts.tail.push(entry.clone())?;
-            facts.last = Some(entry.log_id);
+            metadata.tail.push(entry.clone())?;
+            metadata.last = Some(entry.log_id);
         }
         Ok(())
     }
 
     pub(super) fn truncate(&self, last: Option<LogId>) {
-        let mut facts = self.facts();
-        facts.tail.truncate_from(after(last));
-        facts.last = facts.last.min(last).max(facts.purged);
+        let mut metadata = self.metadata();
+        metadata.tail.truncate_from(after(last));
+        metadata.last = metadata.last.min(last).max(metadata.purged);
     }
 
     pub(super) fn purge(&self, up_to: LogId) {
-        let mut facts = self.facts();
-        facts.tail.drop_through(up_to.index);
-        facts.purged = facts.purged.max(Some(up_to));
-        facts.last = facts.last.max(Some(up_to));
-        facts.first = facts.first.max(after(Some(up_to)));
+        let mut metadata = self.metadata();
+        metadata.tail.drop_through(up_to.index);
+        metadata.purged = metadata.purged.max(Some(up_to));
+        metadata.last = metadata.last.max(Some(up_to));
+        metadata.first = metadata.first.max(after(Some(up_to)));
     }
 
-    /// The entries through `index` are on disk and need no longer stay in memory.
+    /// Allows the entries through `index` to be evicted.
     pub(super) fn mark_flushed(&self, index: u64) {
-        self.facts().tail.mark_flushed(index);
+        self.metadata().tail.mark_flushed(index);
     }
 
-    /// The file no longer holds entries from `index` on; what memory holds there came later.
+    /// Records that the file was truncated at `index`. Cached entries from there on are newer and not yet flushed.
     pub(super) fn mark_truncated(&self, index: u64) {
-        let mut facts = self.facts();
-        facts.tail.unflushed_from = facts.tail.unflushed_from.min(index);
+        let mut metadata = self.metadata();
+        metadata.tail.unflushed_from = metadata.tail.unflushed_from.min(index);
     }
 
-    /// Splits a range at what memory holds: the part to read from the file, and the entries after it.
+    /// Returns the part of `range` that must be read from the file, and the cached entries that follow it.
     pub(super) fn read(&self, range: Range<u64>) -> (Range<u64>, Vec<Entry>) {
-        let facts = self.facts();
-        let end = after(facts.last);
-        let range = range.start.max(facts.first)..range.end.min(end);
+        let metadata = self.metadata();
+        let end = after(metadata.last);
+        let range = range.start.max(metadata.first)..range.end.min(end);
         if range.is_empty() {
             return (range, Vec::new());
         }
-        let in_memory = facts.tail.first_index().unwrap_or(end).clamp(range.start, range.end);
-        (range.start..in_memory, facts.tail.read(in_memory..range.end))
+        let in_memory = metadata.tail.first_index().unwrap_or(end).clamp(range.start, range.end);
+        (range.start..in_memory, metadata.tail.read(in_memory..range.end))
     }
 }
 
-/// The index that follows.
+/// Returns the index after `id`, or 0 for `None`.
 pub(super) fn after(id: Option<LogId>) -> u64 {
     id.map_or(0, |id| id.index.saturating_add(1))
 }
 
-/// The last entries of the log, without a gap.
+/// A contiguous suffix of the log.
 #[derive(Default)]
 struct Tail {
     entries: VecDeque<Entry>,
@@ -136,7 +136,7 @@ impl Tail {
     fn push(&mut self, entry: Entry) -> io::Result<()> {
         let expected = self.entries.back().map(|last| last.log_id.index.saturating_add(1));
         if expected.is_some_and(|expected| expected != entry.log_id.index) {
-            return Err(io::Error::other("entries appended to the log must follow each other"));
+            return Err(io::Error::other("appended log entries must be consecutive"));
         }
         self.bytes = self.bytes.saturating_add(entry_bytes(&entry));
         self.entries.push_back(entry);
@@ -145,14 +145,14 @@ impl Tail {
 
     fn truncate_from(&mut self, index: u64) {
         while self.entries.back().is_some_and(|entry| entry.log_id.index >= index) {
-            self.forget_last();
+            self.pop_back();
         }
         self.unflushed_from = self.unflushed_from.min(index);
     }
 
     fn drop_through(&mut self, index: u64) {
         while self.entries.front().is_some_and(|entry| entry.log_id.index <= index) {
-            self.forget_first();
+            self.pop_front();
         }
     }
 
@@ -161,7 +161,7 @@ impl Tail {
         while self.bytes > TAIL_BYTES_MAX
             && self.first_index().is_some_and(|first| first < self.unflushed_from)
         {
-            self.forget_first();
+            self.pop_front();
         }
     }
 
@@ -172,13 +172,13 @@ impl Tail {
         self.entries.iter().skip(position(range.start)).take(count).cloned().collect()
     }
 
-    fn forget_first(&mut self) {
+    fn pop_front(&mut self) {
         if let Some(entry) = self.entries.pop_front() {
             self.bytes = self.bytes.saturating_sub(entry_bytes(&entry));
         }
     }
 
-    fn forget_last(&mut self) {
+    fn pop_back(&mut self) {
         if let Some(entry) = self.entries.pop_back() {
             self.bytes = self.bytes.saturating_sub(entry_bytes(&entry));
         }

@@ -1,4 +1,4 @@
-//! What the log promises beyond the suite: sharing of syncs, memory, purging in steps, faults.
+//! Tests for group commit, caching, purging and fault handling.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,7 +17,7 @@ use crate::disk::header::DiskIdentity;
 use crate::disk::{DatabaseFile, Disk};
 use crate::types::{CommittedLeaderId, EncodedProposal, EntryPayload};
 
-/// A disk in memory whose syncs can be held up or made to fail. Opening it again finds what was written.
+/// An in-memory disk whose syncs can be blocked or made to fail. Its contents survive reopening.
 #[derive(Debug, Default, Clone)]
 struct MemoryDisk {
     bytes: Arc<InMemoryBackend>,
@@ -61,7 +61,7 @@ impl StorageBackend for MemoryDisk {
     fn sync_data(&self) -> io::Result<()> {
         let _released = self.syncing.lock();
         if self.failing.load(Ordering::SeqCst) {
-            return Err(io::Error::other("the disk is gone"));
+            return Err(io::Error::other("injected disk failure"));
         }
         self.bytes.sync_data()
     }
@@ -70,11 +70,11 @@ impl StorageBackend for MemoryDisk {
     }
 }
 
-/// Admits what the state is said to have made durable.
+/// Allows purges up to a fixed index.
 struct DurableTo(u64);
 
 impl PurgeGate for DurableTo {
-    async fn admits(&self, index: u64) -> Result<bool, Fault> {
+    async fn can_purge(&self, index: u64) -> Result<bool, Fault> {
         Ok(index <= self.0)
     }
 
@@ -139,19 +139,19 @@ fn indices(entries: &[Entry]) -> Vec<u64> {
 }
 
 #[tokio::test]
-async fn what_was_appended_is_readable_before_it_is_durable() {
+async fn entries_are_readable_before_sync() {
     let mut log = open(0);
     let syncing = Arc::clone(&log.disk.syncing);
     let held = syncing.lock().unwrap();
     let mut flushed = log.append((1..=3).map(|index| entry(index, 10))).await;
     assert_eq!(indices(&log.read(0..10).await), [1, 2, 3]);
-    assert!(flushed.try_recv().is_err(), "acknowledged before the disk had it");
+    assert!(flushed.try_recv().is_err(), "acknowledged before the sync");
     drop(held);
     flushed.await.unwrap().unwrap();
 }
 
 #[tokio::test]
-async fn appends_that_wait_for_the_disk_share_its_next_sync() {
+async fn queued_appends_share_one_sync() {
     let mut log = open(0);
     let syncing = Arc::clone(&log.disk.syncing);
     let held = syncing.lock().unwrap();
@@ -163,13 +163,13 @@ async fn appends_that_wait_for_the_disk_share_its_next_sync() {
     for flushed in waiting {
         flushed.await.unwrap().unwrap();
     }
-    // One for what the thread had taken when the disk was held up, one for all that came after.
+    // One batch was in progress when the disk was blocked. The remaining appends share a second.
     assert!(log.stats.log_batches.get() <= 2, "{} batches", log.stats.log_batches.get());
     assert_eq!(log.stats.entries_appended.get(), 64);
 }
 
 #[tokio::test]
-async fn a_batch_costs_one_sync() {
+async fn batch_costs_one_sync() {
     let mut log = open(0);
     log.append([entry(1, 10)]).await.await.unwrap().unwrap();
     let before = log.stats.log_syncs.get();
@@ -178,20 +178,20 @@ async fn a_batch_costs_one_sync() {
 }
 
 #[tokio::test]
-async fn a_failed_sync_halts_the_node_and_acknowledges_nothing() {
+async fn failed_sync_halts_without_acknowledging() {
     let mut log = open(0);
     log.append([entry(1, 10)]).await.await.unwrap().unwrap();
     log.disk.failing.store(true, Ordering::SeqCst);
     log.append([entry(2, 10)]).await.await.unwrap().unwrap_err();
-    assert!(log.halted.load(Ordering::SeqCst), "nobody was told");
+    assert!(log.halted.load(Ordering::SeqCst), "the fault was not reported");
 
     log.disk.failing.store(false, Ordering::SeqCst);
-    assert!(log.store.save_vote(&Vote::new(2, 1)).await.is_err(), "went on after a failed sync");
+    assert!(log.store.save_vote(&Vote::new(2, 1)).await.is_err(), "accepted a write after a failed sync");
     assert!(log.writer.stop().await.is_err());
 }
 
 #[tokio::test]
-async fn the_committed_index_costs_no_sync_and_is_there_after_a_restart() {
+async fn committed_index_persists_without_extra_sync() {
     let mut log = open(0);
     log.append((1..=5).map(|index| entry(index, 10))).await.await.unwrap().unwrap();
     let before = log.stats.log_syncs.get();
@@ -204,7 +204,7 @@ async fn the_committed_index_costs_no_sync_and_is_there_after_a_restart() {
 }
 
 #[tokio::test]
-async fn the_committed_index_on_disk_never_passes_the_entries_on_disk() {
+async fn stored_commit_index_never_exceeds_stored_entries() {
     let mut log = open(0);
     log.append([entry(1, 10)]).await.await.unwrap().unwrap();
     log.store.save_committed(Some(log_id(9))).await.unwrap();
@@ -213,7 +213,7 @@ async fn the_committed_index_on_disk_never_passes_the_entries_on_disk() {
 }
 
 #[tokio::test]
-async fn the_vote_is_there_after_a_restart() {
+async fn vote_survives_restart() {
     let mut log = open(0);
     log.store.save_vote(&Vote::new_committed(3, 1)).await.unwrap();
     log.writer.stop().await.unwrap();
@@ -222,14 +222,14 @@ async fn the_vote_is_there_after_a_restart() {
 }
 
 #[tokio::test]
-async fn a_log_longer_than_memory_reads_without_a_seam() {
+async fn reads_across_file_and_cache() {
     let mut log = open(0);
     let entries: Vec<Entry> = (1..=200).map(|index| entry(index, 100_000)).collect();
     for chunk in entries.chunks(10) {
         log.append(chunk.to_vec()).await.await.unwrap().unwrap();
     }
     let (in_file, in_memory) = log.store.reader.memory().read(1..201);
-    assert!(!in_file.is_empty() && !in_memory.is_empty(), "the test reads one source only");
+    assert!(!in_file.is_empty() && !in_memory.is_empty(), "the range should span the file and the cache");
     assert_eq!(log.read(1..201).await, entries);
 
     let mut reader = log.store.reader.clone();
@@ -238,9 +238,9 @@ async fn a_log_longer_than_memory_reads_without_a_seam() {
     assert_eq!(streamed, entries);
 }
 
-/// What is sent to a follower at once is bounded, whether it is read from the file or was just appended.
+/// The size limit applies to both cached and stored entries.
 #[tokio::test]
-async fn entries_read_at_once_are_bounded_in_bytes_and_never_none() {
+async fn limited_reads_are_bounded_and_non_empty() {
     const ENTRY_BYTES: usize = 600 * 1024;
     let mut log = open(0);
     log.append((1..=20).map(|index| entry(index, ENTRY_BYTES))).await.await.unwrap().unwrap();
@@ -255,18 +255,18 @@ async fn entries_read_at_once_are_bounded_in_bytes_and_never_none() {
 }
 
 #[tokio::test]
-async fn a_log_that_cannot_be_read_halts_the_node() {
+async fn read_error_halts_node() {
     let mut log = open(0);
     for index in 1..=200 {
         log.append([entry(index, 100_000)]).await.await.unwrap().unwrap();
     }
     log.disk.unreadable.store(true, Ordering::SeqCst);
     assert!(log.store.reader.clone().try_get_log_entries(1..201).await.is_err());
-    assert!(log.halted.load(Ordering::SeqCst), "nobody was told");
+    assert!(log.halted.load(Ordering::SeqCst), "the fault was not reported");
 }
 
 #[tokio::test]
-async fn what_the_state_has_not_made_durable_stays_in_the_log() {
+async fn purge_requires_durable_state() {
     let mut log = open(5);
     log.append((1..=10).map(|index| entry(index, 10))).await.await.unwrap().unwrap();
     log.store.purge(log_id(6)).await.unwrap();
@@ -276,7 +276,7 @@ async fn what_the_state_has_not_made_durable_stays_in_the_log() {
 }
 
 #[tokio::test]
-async fn a_purge_is_there_after_a_restart_and_its_space_is_used_again() {
+async fn purge_persists_and_frees_space() {
     let mut log = open(u64::MAX);
     for index in 1..=40 {
         log.append([entry(index, 200_000)]).await.await.unwrap().unwrap();
@@ -296,7 +296,7 @@ async fn a_purge_is_there_after_a_restart_and_its_space_is_used_again() {
 }
 
 #[tokio::test]
-async fn a_conflicting_end_is_replaced() {
+async fn replaces_conflicting_suffix() {
     let mut log = open(0);
     log.append((1..=5).map(|index| entry(index, 10))).await.await.unwrap().unwrap();
     log.store.truncate_after(Some(log_id(2))).await.unwrap();
@@ -309,7 +309,7 @@ async fn a_conflicting_end_is_replaced() {
 }
 
 #[tokio::test]
-async fn entries_with_a_gap_are_refused() {
+async fn rejects_non_consecutive_entries() {
     let mut log = open(0);
     log.append([entry(1, 10)]).await.await.unwrap().unwrap();
     let (flushed, _waiting) = TypeConfig::oneshot();

@@ -1,4 +1,4 @@
-//! The thread that writes the log, a group of commands at a time.
+//! The log writer thread, which performs group commit.
 
 use std::io;
 use std::ops::ControlFlow;
@@ -15,11 +15,11 @@ use crate::identity::LineageId;
 use crate::stats::StorageStats;
 use crate::types::{Entry, LogId, TypeConfig, Vote, entry_bytes};
 
-/// What one group takes at most; past it, a sync would keep too many callers waiting.
+/// Limits on the size of a group, which bound the latency of its sync.
 const GROUP_COMMANDS_MAX: usize = 1_024;
 const GROUP_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// A change of the log, and a sender that is used when it is durable. One that is dropped unused stands for a fault.
+/// A command for the writer. Its sender is notified once the change is durable; a dropped sender indicates a fault.
 pub(super) enum LogCommand {
     Append { entries: Vec<Entry>, flushed: IOFlushed<TypeConfig> },
     Vote { vote: Vote, done: oneshot::Sender<()> },
@@ -29,7 +29,7 @@ pub(super) enum LogCommand {
     Stop { done: oneshot::Sender<Result<(), Fault>> },
 }
 
-/// The running thread; it ends when it is stopped, when a write fails, or when all senders are gone.
+/// Handle to the writer thread, which exits when stopped, when a write fails, or when all senders are dropped.
 pub(crate) struct LogWriter {
     commands: mpsc::Sender<LogCommand>,
     worker: Worker,
@@ -45,12 +45,12 @@ impl LogWriter {
         Ok(LogWriter { commands, worker })
     }
 
-    /// Writes what waits, the committed index too, and closes the file.
+    /// Writes the queued commands and the committed index, then closes the file.
     ///
     /// # Errors
-    /// The fault that ended the thread, or that closing met.
+    /// Fails if the thread has already stopped or the file can't be closed.
     pub(crate) async fn stop(self) -> Result<(), Fault> {
-        let ended = || Fault::Log("the writing thread has stopped".to_owned());
+        let ended = || Fault::Log("the writer thread has stopped".to_owned());
         let (done, waiting) = oneshot::channel();
         self.commands.send(LogCommand::Stop { done }).await.map_err(|_| ended())?;
         let result = waiting.await.map_err(|_| ended())?;
@@ -58,7 +58,6 @@ impl LogWriter {
     }
 }
 
-/// The state of the writing thread.
 pub(super) struct WriteLoop {
     file: LogFile,
     memory: Arc<LogMemory>,
@@ -69,7 +68,7 @@ pub(super) struct WriteLoop {
     committed_on_disk: Option<LogId>,
 }
 
-/// Commands that share a sync, and the one to stop after it.
+/// Commands that share a sync, optionally followed by a stop request.
 #[derive(Default)]
 struct Group {
     commands: Vec<LogCommand>,
@@ -130,7 +129,7 @@ impl WriteLoop {
         Ok(())
     }
 
-    /// Keeps what this thread knows of the file in step with a command that is about to be written.
+    /// Updates `last_on_disk` for a command that is about to be written.
     fn track(&mut self, command: &LogCommand) {
         match command {
             LogCommand::Append { entries, .. } => {
@@ -146,8 +145,8 @@ impl WriteLoop {
         }
     }
 
-    /// The committed index, if the file doesn't say it yet. Never past the entries of the file: a restart applies
-    /// all that is committed, and must find it.
+    /// Returns the committed ID if it needs saving. It must not exceed the stored entries, because a restart replays
+    /// the log up to it.
     fn unsaved_committed(&self) -> Option<LogId> {
         let committed = self.memory.committed()?;
         let in_file = self.last_on_disk >= Some(committed.index);
@@ -164,7 +163,7 @@ impl WriteLoop {
                     }
                     flushed.io_completed(Ok(()));
                 }
-                // A waiter that went away needs no answer.
+                // The receiver may have been dropped.
                 LogCommand::Vote { done, .. } | LogCommand::Lineage { done, .. } => {
                     let _ = done.send(());
                 }
@@ -199,7 +198,7 @@ impl Group {
         }
     }
 
-    /// Answers all that wait that nothing of this group is durable.
+    /// Reports the failure to all waiting callers.
     fn fail(self, fault: &Fault) {
         for command in self.commands {
             if let LogCommand::Append { flushed, .. } = command {

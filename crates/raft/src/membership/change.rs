@@ -1,4 +1,4 @@
-//! Changes of the members that an operator asked for: made by the leader, one at a time, whichever node was asked.
+//! Membership changes requested by an operator. Any node accepts them, and the leader applies them one at a time.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,28 +18,25 @@ use crate::types::MemberNode;
 
 /// How long a change waits until a leader is known.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
-/// Between two tries to find the leader.
+/// Delay between attempts to reach the leader.
 const LEADER_RETRY_PAUSE: Duration = Duration::from_millis(50);
-/// The leader answers within this: a learner may take so long to catch up before it is made a voter, and a change of
-/// voters takes two entries.
+/// Timeout for a forwarded change. Allows for a learner to catch up and for both joint consensus entries to commit.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(45);
-/// A change waits so long for the one before it.
+/// How long a change waits for the previous one.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
-/// A change is committed within this, or it isn't known whether it will be.
+/// After this timeout, the outcome of a change is unknown.
 pub(super) const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
-/// A node that is to be added answers within this.
-const REACH_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a learner may take to catch up before its promotion is answered with "later".
+/// How long to wait for a new node's first heartbeat response.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a promotion waits for the learner to catch up.
 const PROMOTE_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long the node that the leader hands over to has to be elected.
-const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(3);
-/// Between two checks whether a learner was promoted.
+/// How long a leadership transfer waits for a new leader.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 const PROMOTION_CHECK_INTERVAL: Duration = Duration::from_millis(25);
 
-/// A change that the leader was asked for wasn't made.
 enum ChangeError {
     Refused(MembershipError),
-    /// This node doesn't lead, or no longer; the next leader is to be asked.
+    /// This node is not the leader. The caller should retry on the current one.
     NotLeader,
 }
 
@@ -49,12 +46,12 @@ impl From<MembershipError> for ChangeError {
     }
 }
 
-/// Makes changes of the members, itself or by way of the leader.
+/// Applies membership changes, or forwards them to the leader.
 pub(crate) struct MembershipChanger {
     consensus: Consensus,
     peers: Arc<PeerTable>,
     proposer: Arc<Proposer>,
-    /// Held while the members are changed.
+    /// Serializes membership changes.
     lock: Mutex<()>,
 }
 
@@ -69,10 +66,10 @@ impl MembershipChanger {
 
     /// See [`Node::change_members`](crate::Node::change_members).
     pub(crate) async fn change(&self, change: MemberChange) -> Result<(), MembershipError> {
-        let leader_by = Instant::now() + LEADER_TIMEOUT;
+        let deadline = Instant::now() + LEADER_TIMEOUT;
         let mut leadership = self.consensus.leadership();
         loop {
-            let known = timeout_at(leader_by, leadership.wait_for(|now| now.leader.is_some())).await;
+            let known = timeout_at(deadline, leadership.wait_for(|now| now.leader.is_some())).await;
             let Ok(Ok(now)) = known.map(|known| known.map(|now| *now)) else {
                 return Err(MembershipError::NoLeader);
             };
@@ -86,7 +83,7 @@ impl MembershipChanger {
                 MemberChangeResponse::Unavailable(_) => return Err(MembershipError::Unconfirmed),
                 MemberChangeResponse::NotLeader { .. } => {}
             }
-            if Instant::now() >= leader_by {
+            if Instant::now() >= deadline {
                 return Err(MembershipError::NoLeader);
             }
             sleep(LEADER_RETRY_PAUSE).await;
@@ -107,16 +104,16 @@ impl MembershipChanger {
             return;
         }
         match timeout(within, self.change_as_leader(MemberChange::StepDown { to: None })).await {
-            Ok(MemberChangeResponse::Done) => tracing::info!("handed the leadership over"),
-            Ok(answer) => tracing::warn!(?answer, "the leadership could not be handed over"),
-            Err(_) => tracing::warn!("nobody took the leadership over in time"),
+            Ok(MemberChangeResponse::Done) => tracing::info!("transferred leadership"),
+            Ok(answer) => tracing::warn!(?answer, "failed to transfer leadership"),
+            Err(_) => tracing::warn!("leadership transfer timed out"),
         }
     }
 
-    /// Makes a change of the members, if this node leads.
+    /// Applies a membership change if this node is the leader.
     pub(crate) async fn change_as_leader(&self, change: MemberChange) -> MemberChangeResponse {
         let changed =
-            if self.consensus.is_leader() { self.make(change).await } else { Err(ChangeError::NotLeader) };
+            if self.consensus.is_leader() { self.apply(change).await } else { Err(ChangeError::NotLeader) };
         match changed {
             Ok(()) => MemberChangeResponse::Done,
             Err(ChangeError::Refused(error)) => MemberChangeResponse::Refused(error),
@@ -128,7 +125,7 @@ impl MembershipChanger {
         }
     }
 
-    async fn make(&self, change: MemberChange) -> Result<(), ChangeError> {
+    async fn apply(&self, change: MemberChange) -> Result<(), ChangeError> {
         match change {
             MemberChange::Add { node_id, address } => self.add(node_id, address).await,
             MemberChange::Promote { node_id } => self.promote(node_id).await,
@@ -137,7 +134,7 @@ impl MembershipChanger {
         }
     }
 
-    /// Adds a node as a learner that stays one until it is promoted.
+    /// Adds a learner, which is not promoted automatically.
     async fn add(&self, node_id: u64, address: String) -> Result<(), ChangeError> {
         let _lock = self.lock().await?;
         if self.member(node_id).is_some() || node_id == self.consensus.node_id() {
@@ -145,7 +142,8 @@ impl MembershipChanger {
         }
         let _probe = self.peers.probe(node_id, address.clone());
         let unreachable = MembershipError::Unreachable { node_id, address: address.clone() };
-        let observed = timeout(REACH_TIMEOUT, self.observed(node_id)).await.map_err(|_| unreachable)?;
+        let observed =
+            timeout(PROBE_TIMEOUT, self.wait_for_heartbeat(node_id)).await.map_err(|_| unreachable)?;
         let heartbeat = observed.heartbeat;
         if heartbeat.lineage_id.is_some() && heartbeat.lineage_id != self.peers.lineage_id() {
             return Err(MembershipError::OtherCluster(node_id).into());
@@ -158,7 +156,7 @@ impl MembershipChanger {
         self.commit(ChangeMembers::AddNodes([(node_id, member)].into()), true).await
     }
 
-    /// Marks a learner as one that is to vote, and waits until the reconciler has found it caught up.
+    /// Marks a learner for promotion, and waits for the reconciler to promote it.
     async fn promote(&self, node_id: u64) -> Result<(), ChangeError> {
         let member = self.member(node_id).ok_or(MembershipError::NotAMember(node_id))?;
         if !member.votes {
@@ -178,7 +176,7 @@ impl MembershipChanger {
         }
     }
 
-    /// Removes a member. A leader that is to be removed hands over, and the next one removes it.
+    /// Removes a member. To remove itself, the leader transfers leadership and lets its successor do it.
     async fn remove(&self, node_id: u64, force: bool) -> Result<(), ChangeError> {
         let member = self.member(node_id).ok_or(MembershipError::NotAMember(node_id))?;
         tracing::info!(node_id, address = member.address, force, "removing a member");
@@ -192,7 +190,8 @@ impl MembershipChanger {
         let _lock = self.lock().await?;
         let removed = BTreeSet::from([node_id]);
         if self.peers.is_voter(node_id) {
-            // First, so that it isn't promoted anew should the change end half-way.
+            // Clear the flag first, so that the reconciler doesn't promote the node again if the removal is
+            // interrupted.
             let member = MemberNode { votes: false, ..member };
             self.commit(ChangeMembers::SetNodes([(node_id, member)].into()), true).await?;
             return self.commit(ChangeMembers::RemoveVoters(removed), false).await;
@@ -212,20 +211,20 @@ impl MembershipChanger {
         }
     }
 
-    /// Hands the leadership over, and returns once another node leads.
+    /// Transfers leadership and waits for the new leader.
     async fn step_down(&self, to: Option<u64>) -> Result<(), ChangeError> {
         let successor = match to {
             Some(to) if to == self.consensus.node_id() => return Ok(()),
             Some(to) => self.successor(to)?,
             None => self.peers.most_advanced_voter(|_| true).ok_or(MembershipError::NoSuccessor)?,
         };
-        // Not while a change of the members is under way, which would be lost half-way.
+        // A transfer would interrupt a membership change in progress.
         let _lock = self.lock().await?;
         let trigger = self.consensus.raft.trigger();
         trigger.transfer_leader(successor).await.map_err(|_| ChangeError::NotLeader)?;
         let (mut leadership, own_id) = (self.consensus.leadership(), self.consensus.node_id());
-        let taken_over = leadership.wait_for(|now| now.leader.is_some_and(|leader| leader != own_id));
-        match timeout(HAND_OVER_TIMEOUT, taken_over).await {
+        let new_leader = leadership.wait_for(|now| now.leader.is_some_and(|leader| leader != own_id));
+        match timeout(TRANSFER_TIMEOUT, new_leader).await {
             Ok(_) => Ok(()),
             Err(_) => Err(MembershipError::NotTakenOver(successor).into()),
         }
@@ -242,15 +241,18 @@ impl MembershipChanger {
         Ok(to)
     }
 
-    /// Hands over to a node with free space, in the place of this one, whose disk is nearly full.
-    pub(super) async fn hand_over_for_space(&self, successor: u64) {
-        tracing::warn!(successor, "the disk is nearly full: a node with room is to lead");
+    /// Transfers leadership because the local disk is nearly full.
+    pub(super) async fn transfer_for_disk_space(&self, successor: u64) {
+        tracing::warn!(
+            successor,
+            "the disk is nearly full; transferring leadership to a node with free space"
+        );
         if let Err(ChangeError::Refused(error)) = self.step_down(Some(successor)).await {
-            tracing::warn!(successor, "the leadership is not handed over yet: {error}");
+            tracing::warn!(successor, "failed to transfer leadership: {error}");
         }
     }
 
-    /// The right to change the members, if no other change is under way.
+    /// Acquires the membership lock unless another change is in progress.
     pub(super) fn try_lock(&self) -> Option<MutexGuard<'_, ()>> {
         self.lock.try_lock().ok()
     }
@@ -259,14 +261,14 @@ impl MembershipChanger {
         timeout(LOCK_TIMEOUT, self.lock.lock()).await.map_err(|_| MembershipError::AnotherChange)
     }
 
-    /// Waits until a node answers under this id.
-    async fn observed(&self, node_id: u64) -> Observation {
+    /// Waits for a heartbeat response from the node.
+    async fn wait_for_heartbeat(&self, node_id: u64) -> Observation {
         let mut changes = self.peers.changes();
         loop {
             if let Some(observation) = self.peers.reachable().remove(&node_id) {
                 return observation;
             }
-            // It can't fail: the table, which this node holds, has the sender.
+            // This can't fail, because `self.peers` owns the sender.
             let _ = changes.changed().await;
         }
     }
@@ -278,7 +280,7 @@ impl MembershipChanger {
             Ok(Err(error)) => error,
             Err(_) => return Err(MembershipError::Unconfirmed.into()),
         };
-        tracing::warn!(%error, "the members were not changed");
+        tracing::warn!(%error, "membership change failed");
         Err(match error {
             RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => ChangeError::NotLeader,
             RaftError::APIError(ClientWriteError::ChangeMembershipError(

@@ -1,11 +1,11 @@
-//! Whether this node may stand for election.
+//! Decides whether this node may start an election.
 //!
-//! A node that lost its disk replays the log from its beginning, and with it memberships of the past. One of them
-//! may name it as the only voter: electing itself under that, it would be a second leader. The past names it on
-//! the disk that it lost, though, so that a node stands only under a membership that knows its own.
+//! A node that lost its disk replays old memberships, and one of them may list it as the only voter. Electing itself
+//! would then create a second leader. Old memberships record the lost disk, so a node campaigns only if the
+//! membership records its current one.
 //!
-//! An older copy of the right disk is known by it. Such a node needs the votes of others, who know better; unless
-//! the copy is of a time when it was alone. Then the others' votes show that the cluster went on.
+//! A rolled-back disk passes that check, but still needs votes from its peers. If the copy dates from a single-node
+//! cluster, newer votes in the peers' heartbeats reveal that it is stale.
 
 use openraft::async_runtime::watch::WatchReceiver;
 
@@ -15,7 +15,7 @@ use crate::message::HeartbeatResponse;
 use crate::peers::PeerTable;
 use crate::types::{StoredMembership, Vote};
 
-/// Lets this node stand for election, or not, by what it knows now; answers which.
+/// Enables or disables elections on this node, and returns whether they are enabled.
 pub(crate) fn update_eligibility(consensus: &Consensus, peers: &PeerTable) -> bool {
     let own_vote = consensus.raft.server_metrics().borrow_watched().vote;
     let eligible = is_eligible(peers, own_vote);
@@ -34,22 +34,22 @@ fn is_eligible(peers: &PeerTable, own_vote: Vote) -> bool {
     !is_outvoted(local.node_id, own_vote, peers.lineage_id(), &membership, heartbeats)
 }
 
-/// Whether `membership` names node `node_id` on the disk of this start.
+/// Whether `membership` records this node with its current disk.
 fn is_recorded(node_id: u64, boot: &Boot, membership: &StoredMembership) -> bool {
     let member = membership.membership().get_node(&node_id);
     member.and_then(|member| member.boot).is_some_and(|known| known.continues_as(boot))
 }
 
-/// Whether `membership` is that of a cluster of one from before starts were recorded. A node without peers that
-/// lost its disk forms a new cluster, so that it never meets one by replaying another's log.
+/// Whether `membership` is a single-node cluster that predates boot records. Trusting it is safe on a standalone
+/// node, which never replays another node's log.
 fn is_unrecorded_single(node_id: u64, membership: &StoredMembership) -> bool {
     let mut nodes = membership.membership().nodes();
     let alone = nodes.next().is_some_and(|(id, member)| *id == node_id && member.boot.is_none());
     alone && nodes.next().is_none()
 }
 
-/// Whether node `node_id`, by whose log it is the only voter, was alone in the past only: another node of its
-/// line of history has voted, later than this one, for another candidate.
+/// Whether this node's log lists it as the only voter, although a peer of the same lineage has a newer vote for
+/// another candidate.
 fn is_outvoted<'a>(
     node_id: u64,
     own_vote: Vote,
@@ -70,33 +70,33 @@ mod tests {
     use crate::message::fixture::{CLUSTER, OTHER_CLUSTER, boot, heartbeat, member, members, stored};
 
     #[test]
-    fn only_the_disk_that_the_membership_names_stands() {
+    fn requires_recorded_disk() {
         let membership = members(&[1], &[]);
         assert!(is_recorded(1, &boot(1, 1), &membership));
-        assert!(is_recorded(1, &boot(1, 7), &membership), "started again");
-        assert!(!is_recorded(1, &boot(2, 1), &membership), "the membership is of the disk that was lost");
+        assert!(is_recorded(1, &boot(1, 7), &membership), "restarted");
+        assert!(!is_recorded(1, &boot(2, 1), &membership), "the membership records the lost disk");
         assert!(!is_recorded(2, &boot(2, 1), &membership), "not a member");
         assert!(!is_recorded(1, &boot(1, 1), &StoredMembership::default()), "not part of a cluster");
     }
 
     #[test]
-    fn a_copy_of_when_it_was_alone_is_told_from_a_cluster_of_one() {
+    fn detects_stale_single_node_membership() {
         let outvoted = |voters: &[u64], peer: HeartbeatResponse| {
             let own_vote = Vote::new_committed(3, 1);
             is_outvoted(1, own_vote, Some(CLUSTER), &members(voters, &[]), [&peer])
         };
         let voted = |vote| HeartbeatResponse { vote, ..heartbeat(2) };
         assert!(outvoted(&[1], voted(Vote::new_committed(4, 2))), "node 2 leads a later term");
-        assert!(outvoted(&[1], voted(Vote::new(3, 2))), "of one term, the higher id is the later");
+        assert!(outvoted(&[1], voted(Vote::new(3, 2))), "the higher ID wins within a term");
         assert!(!outvoted(&[1], voted(Vote::new_committed(9, 1))), "its own learner");
-        assert!(!outvoted(&[1], voted(Vote::new(2, 2))), "a member of before that was removed");
+        assert!(!outvoted(&[1], voted(Vote::new(2, 2))), "removed member");
         let foreign = HeartbeatResponse { lineage_id: Some(OTHER_CLUSTER), ..voted(Vote::new(9, 2)) };
         assert!(!outvoted(&[1], foreign));
         assert!(!outvoted(&[1, 2, 3], voted(Vote::new(9, 2))), "the others' votes decide");
     }
 
     #[test]
-    fn a_cluster_of_one_from_before_starts_were_recorded_is_known() {
+    fn recognizes_legacy_single_node_cluster() {
         let unrecorded = stored(&[&[1]], [(1, member("", None))].into());
         assert!(is_unrecorded_single(1, &unrecorded));
         assert!(!is_unrecorded_single(2, &unrecorded));

@@ -1,8 +1,8 @@
-//! How a cluster begins: once, though its members start in whatever order and however late.
+//! Forms a cluster exactly once, regardless of the order in which its nodes start.
 //!
-//! Of the nodes that are configured together, the one with the lowest id founds the cluster, and only when itself
-//! and a majority of the others have said that they belong to none. Were there a cluster already, most of its
-//! members would have to have lost their disks at once for that to be so. The others wait until it calls them.
+//! The configured node with the lowest ID forms the cluster once a majority of the others report that they belong to
+//! none. An existing cluster could be missed only if most of its members lost their disks at once. The other nodes
+//! wait to be contacted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,20 +19,20 @@ use crate::peers::PeerTable;
 use crate::quorum::majority;
 use crate::types::MemberNode;
 
-/// A node that waits looks at the heartbeats this often, if nothing is learned before.
+/// Maximum interval between checks of the peers' heartbeats.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// What a node that is part of no cluster is to do.
+/// The next action for a node that has not joined a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Decision {
-    /// Found the cluster, with these voters. A node that was not reached is added as soon as there is a leader.
-    Found {
+    /// Form the cluster with these voters. The leader adds unreachable nodes later.
+    Form {
         voters: BTreeMap<u64, MemberNode>,
     },
     Wait(WaitReason),
 }
 
-/// What it waits for; `Display` tells people.
+/// The reason for waiting, as shown to operators.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 enum WaitReason {
     #[error("waiting for {} to form the cluster", node_list(.0))]
@@ -43,8 +43,7 @@ enum WaitReason {
     ToBeAdmitted,
 }
 
-/// `configured`: the addresses of all nodes that are to form the cluster, this one's too. `heartbeats`: those of the
-/// others that are reachable.
+/// `configured` lists all initial members, including this node. `heartbeats` covers the reachable peers.
 fn decide(
     own_id: u64,
     own_boot: Boot,
@@ -69,34 +68,34 @@ fn decide(
         let member = MemberNode { address: address.clone(), boot: Some(boot(*id)?), votes: true };
         Some((*id, member))
     };
-    Decision::Found { voters: configured.iter().filter_map(voter).collect() }
+    Decision::Form { voters: configured.iter().filter_map(voter).collect() }
 }
 
-/// Founds the cluster, as `lineage_id`, if that falls to this node, and returns once it is a member of one. Keeps in
-/// `waits_for` what it waits for, for people.
+/// Forms the cluster or waits to be added, and returns once the membership is known. Publishes its status in
+/// `wait_reason`.
 pub(crate) async fn form(
     consensus: Consensus,
     peers: Arc<PeerTable>,
     lineage: LineageStore,
     lineage_id: LineageId,
-    waits_for: watch::Sender<String>,
+    wait_reason: watch::Sender<String>,
 ) {
     let mut changes = peers.changes();
     while !peers.knows_members() {
         let observed = peers.reachable().into_iter();
         let heartbeats = observed.map(|(id, peer)| (id, peer.heartbeat)).collect();
         match decide(peers.local.node_id, peers.local.boot, &peers.local.configured, &heartbeats) {
-            Decision::Found { voters } => found(&consensus, &lineage, lineage_id, voters).await,
-            Decision::Wait(reason) => set_reason(&waits_for, reason.to_string()),
+            Decision::Form { voters } => initialize(&consensus, &lineage, lineage_id, voters).await,
+            Decision::Wait(reason) => set_reason(&wait_reason, reason.to_string()),
         }
         let _ = timeout(CHECK_INTERVAL, changes.changed()).await;
     }
-    set_reason(&waits_for, "no leader".to_owned());
+    set_reason(&wait_reason, "no leader".to_owned());
 }
 
-/// The line of history first: without one this node could call no other. A crash between the two leaves a node
-/// that belongs to a cluster which no other node knows, and that founds it when it starts again.
-async fn found(
+/// Stores the lineage ID first, because peers reject Raft requests without one. After a crash between the two steps,
+/// the node repeats the formation.
+async fn initialize(
     consensus: &Consensus,
     lineage: &LineageStore,
     lineage_id: LineageId,
@@ -110,12 +109,12 @@ async fn found(
         Ok(()) => tracing::info!(members = node_list(&ids), "formed the cluster"),
         Err(error) => tracing::warn!(%error, "the cluster could not be formed"),
     }
-    // The membership shows in the peer table a moment later.
+    // Give the peer table time to receive the new membership.
     sleep(CHECK_INTERVAL).await;
 }
 
-fn set_reason(waits_for: &watch::Sender<String>, reason: String) {
-    waits_for.send_if_modified(|known| {
+fn set_reason(wait_reason: &watch::Sender<String>, reason: String) {
+    wait_reason.send_if_modified(|known| {
         let changed = *known != reason;
         if changed {
             tracing::info!("{reason}");

@@ -1,6 +1,4 @@
-//! Who the members are, and how that changes: the cluster is formed once (`formation`), an operator adds, promotes and
-//! removes members (`change`), and the leader keeps the membership in step with what it sees (`reconciler`). Which node
-//! may stand for election follows from the membership (`eligibility`).
+//! Cluster membership: initial formation, operator changes, reconciliation by the leader, and election eligibility.
 
 mod change;
 mod eligibility;

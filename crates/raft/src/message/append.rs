@@ -1,4 +1,4 @@
-//! Entries on their way to a follower, and what became of them.
+//! Encoding of append requests and responses.
 
 use minicbor::decode::{Decode, Decoder, Error as DecodeError};
 use minicbor::encode::{Encode, Encoder, Error as EncodeError, Write};
@@ -21,8 +21,7 @@ pub(crate) struct AppendRecord {
     entries: Entries,
 }
 
-/// Each entry as it is stored, with its checksum, so that it is whole from the memory of one node to that of
-/// another. Its index is part of it; the place of all is 0.
+/// Entries use their checksummed storage encoding for end-to-end integrity. The checksum is seeded with index 0.
 struct Entries(Vec<Entry>);
 
 impl<C> Encode<C> for Entries {
@@ -38,8 +37,8 @@ impl<C> Encode<C> for Entries {
 impl<'b, C> Decode<'b, C> for Entries {
     fn decode(d: &mut Decoder<'b>, _: &mut C) -> Result<Entries, DecodeError> {
         let count = d.array()?.filter(|count| *count <= MESSAGE_ENTRIES_MAX);
-        let count = count.ok_or_else(|| DecodeError::message("more entries than are sent at once"))?;
-        let entry = |_| Entry::load(d.bytes()?, 0).map_err(|damaged| DecodeError::message(damaged.what));
+        let count = count.ok_or_else(|| DecodeError::message("invalid entry count"))?;
+        let entry = |_| Entry::load(d.bytes()?, 0).map_err(|damaged| DecodeError::message(damaged.reason));
         (0..count).map(entry).collect::<Result<_, _>>().map(Entries)
     }
 }
@@ -59,10 +58,10 @@ impl WireMessage for AppendEntriesRequest<TypeConfig> {
     fn from_record(record: AppendRecord) -> Result<Self, &'static str> {
         let entries = record.entries.0;
         let prev_log_id: Option<LogId> = record.prev_log_id.map(Into::into);
-        // Consensus relies on it, and would panic.
+        // openraft panics on non-consecutive entries.
         let first = prev_log_id.map_or(0, |id| id.index.saturating_add(1));
         if !entries.iter().map(|entry| entry.log_id.index).eq((first..u64::MAX).take(entries.len())) {
-            return Err("entries that don't follow each other");
+            return Err("non-consecutive entries");
         }
         let vote = Vote::from_record(record.vote)?;
         let leader_commit = record.leader_commit.map(Into::into);
@@ -71,14 +70,14 @@ impl WireMessage for AppendEntriesRequest<TypeConfig> {
             || !ids.clone().is_sorted()
             || !ids.chain(&leader_commit).all(|id| is_within(id, &vote))
         {
-            return Err("entries that no leader of this term can send");
+            return Err("append is inconsistent with the sender's vote");
         }
         Ok(AppendEntriesRequest { vote, prev_log_id, leader_commit, entries })
     }
 }
 
 #[derive(minicbor::Encode, minicbor::Decode)]
-pub(crate) enum AppendedRecord {
+pub(crate) enum AppendResultRecord {
     /// The last entry of the append, or the one before it if it had none.
     #[n(0)]
     Matching(#[n(0)] Option<LogIdRecord>),
@@ -89,21 +88,23 @@ pub(crate) enum AppendedRecord {
 }
 
 impl WireMessage for StreamAppendResult<TypeConfig> {
-    type Record = AppendedRecord;
+    type Record = AppendResultRecord;
 
-    fn into_record(self) -> AppendedRecord {
+    fn into_record(self) -> AppendResultRecord {
         match self {
-            Ok(matching) => AppendedRecord::Matching(matching.as_ref().map(LogIdRecord::from)),
-            Err(StreamAppendError::Conflict(at)) => AppendedRecord::Conflict((&at).into()),
-            Err(StreamAppendError::HigherVote(vote)) => AppendedRecord::HigherVote(vote.to_record()),
+            Ok(matching) => AppendResultRecord::Matching(matching.as_ref().map(LogIdRecord::from)),
+            Err(StreamAppendError::Conflict(at)) => AppendResultRecord::Conflict((&at).into()),
+            Err(StreamAppendError::HigherVote(vote)) => AppendResultRecord::HigherVote(vote.to_record()),
         }
     }
 
-    fn from_record(record: AppendedRecord) -> Result<Self, &'static str> {
+    fn from_record(record: AppendResultRecord) -> Result<Self, &'static str> {
         Ok(match record {
-            AppendedRecord::Matching(matching) => Ok(matching.map(Into::into)),
-            AppendedRecord::Conflict(at) => Err(StreamAppendError::Conflict(at.into())),
-            AppendedRecord::HigherVote(vote) => Err(StreamAppendError::HigherVote(Vote::from_record(vote)?)),
+            AppendResultRecord::Matching(matching) => Ok(matching.map(Into::into)),
+            AppendResultRecord::Conflict(at) => Err(StreamAppendError::Conflict(at.into())),
+            AppendResultRecord::HigherVote(vote) => {
+                Err(StreamAppendError::HigherVote(Vote::from_record(vote)?))
+            }
         })
     }
 }

@@ -1,15 +1,15 @@
-//! The calls between nodes, and who makes them.
+//! RPC methods and caller identification.
 
 use minicbor::{Decode, Encode};
 
 use crate::identity::{Boot, LineageId};
 
-/// What one node may ask of another.
+/// An RPC method between nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Call {
     Heartbeat,
     Vote,
-    /// Whether the caller would get a vote.
+    /// Checks whether a vote would be granted.
     PreVote,
     Append,
     Snapshot,
@@ -17,8 +17,8 @@ pub(crate) enum Call {
     Propose,
     ReadIndex,
     ChangeMembers,
-    /// A question of the vault's own.
-    Ask,
+    /// An opaque application request.
+    App,
 }
 
 impl Call {
@@ -32,10 +32,10 @@ impl Call {
         Call::Propose,
         Call::ReadIndex,
         Call::ChangeMembers,
-        Call::Ask,
+        Call::App,
     ];
 
-    /// The path of its HTTP/2 request. Part of the wire format.
+    /// The HTTP/2 request path. Part of the wire format.
     pub(crate) const fn path(self) -> &'static str {
         match self {
             Call::Heartbeat => "/hyperion.vault.Node/Beat",
@@ -47,19 +47,19 @@ impl Call {
             Call::Propose => "/hyperion.vault.Node/Propose",
             Call::ReadIndex => "/hyperion.vault.Node/ReadIndex",
             Call::ChangeMembers => "/hyperion.vault.Node/ChangeMembers",
-            Call::Ask => "/hyperion.vault.Node/Ask",
+            Call::App => "/hyperion.vault.Node/Ask",
         }
     }
 
-    pub(crate) fn of_path(path: &str) -> Option<Call> {
+    pub(crate) fn from_path(path: &str) -> Option<Call> {
         Call::ALL.into_iter().find(|call| call.path() == path)
     }
 }
 
-/// Who calls whom: stands before every call.
+/// Identifies the sender and the target at the start of every call.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Caller {
-    /// The line of history that the caller belongs to, if any.
+    /// The sender's cluster lineage, if it has one.
     #[n(0)]
     pub(crate) lineage_id: Option<LineageId>,
     #[n(1)]
@@ -68,7 +68,7 @@ pub(crate) struct Caller {
     pub(crate) boot: Boot,
     #[n(3)]
     pub(crate) to: u64,
-    /// The start of the callee that is meant; absent in a heartbeat, whose answer tells it.
+    /// The target's expected boot. Absent in heartbeats, which are used to discover it.
     #[n(4)]
     pub(crate) to_boot: Option<Boot>,
 }

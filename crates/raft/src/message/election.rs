@@ -1,4 +1,4 @@
-//! Elections, and the hand-over of leadership.
+//! Encoding of vote and leadership transfer messages.
 
 use minicbor::{Decode, Encode};
 use openraft::raft::{
@@ -25,7 +25,7 @@ impl WireMessage for VoteRequest<TypeConfig> {
     fn into_record(self) -> VoteRequestRecord {
         VoteRequestRecord {
             vote: self.vote.to_record(),
-            last_log_id: record_of(self.last_log_id),
+            last_log_id: log_id_record(self.last_log_id),
             leadership_transfer: self.leadership_transfer,
         }
     }
@@ -56,7 +56,7 @@ impl WireMessage for VoteResponse<TypeConfig> {
         VoteResponseRecord {
             vote: self.vote.to_record(),
             granted: self.vote_granted,
-            last_log_id: record_of(self.last_log_id),
+            last_log_id: log_id_record(self.last_log_id),
         }
     }
 
@@ -75,7 +75,7 @@ pub(crate) struct TransferRequestRecord {
     from_leader: VoteRecord,
     #[n(1)]
     to_node_id: u64,
-    /// What the next leader must have in its log.
+    /// The entry that the successor's log must contain.
     #[n(2)]
     last_log_id: Option<LogIdRecord>,
 }
@@ -131,8 +131,8 @@ impl WireMessage for TransferLeaderResponse<TypeConfig> {
             }
             Err(TransferLeaderError::LogNotFlushed { expected, actual }) => {
                 TransferResponseRecord::LogNotFlushed {
-                    expected: record_of(expected),
-                    actual: record_of(actual),
+                    expected: log_id_record(expected),
+                    actual: log_id_record(actual),
                 }
             }
         }
@@ -157,6 +157,6 @@ impl WireMessage for TransferLeaderResponse<TypeConfig> {
     }
 }
 
-fn record_of(id: Option<LogId>) -> Option<LogIdRecord> {
+fn log_id_record(id: Option<LogId>) -> Option<LogIdRecord> {
     id.as_ref().map(LogIdRecord::from)
 }

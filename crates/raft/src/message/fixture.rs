@@ -11,17 +11,16 @@ use crate::types::{CommittedLeaderId, LogId, MemberNode, Membership, StoredMembe
 pub(crate) const CLUSTER: LineageId = LineageId([7; 16]);
 pub(crate) const OTHER_CLUSTER: LineageId = LineageId([8; 16]);
 
-/// The start number `count` of a disk.
 pub(crate) fn boot(disk: u8, count: u64) -> Boot {
     Boot { disk_id: [disk; 16], count, nonce: count.wrapping_mul(1_000).wrapping_add(u64::from(disk)) }
 }
 
-/// The start that [`heartbeat`] and [`members`] give node `id`: the first of its disk.
-pub(crate) fn boot_of(id: u64) -> Boot {
+/// The boot that [`heartbeat`] and [`members`] use for node `id`.
+pub(crate) fn node_boot(id: u64) -> Boot {
     boot(u8::try_from(id).unwrap(), 1)
 }
 
-/// Of the leader that node 1 is in every term.
+/// A log ID with node 1 as the leader.
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {
     LogId { leader_id: CommittedLeaderId { term, node_id: 1 }, index }
 }
@@ -30,7 +29,7 @@ pub(crate) fn member(address: &str, boot: Option<Boot>) -> MemberNode {
     MemberNode { address: address.to_owned(), boot, votes: true }
 }
 
-pub(crate) fn address_of(id: u64) -> String {
+pub(crate) fn node_address(id: u64) -> String {
     format!("node-{id}:7000")
 }
 
@@ -38,7 +37,7 @@ pub(crate) fn address_of(id: u64) -> String {
 pub(crate) fn heartbeat(node_id: u64) -> HeartbeatResponse {
     HeartbeatResponse {
         node_id,
-        boot: boot_of(node_id),
+        boot: node_boot(node_id),
         lineage_id: Some(CLUSTER),
         clock: Timestamp::from_unix_ms(1_000_000),
         role: Role::Follower,
@@ -65,22 +64,22 @@ pub(crate) fn fresh(node_id: u64) -> HeartbeatResponse {
     }
 }
 
-/// From `from` to `to`, both at the starts that [`boot_of`] gives.
+/// A caller header that uses [`node_boot`] for both nodes.
 pub(crate) fn caller(from: u64, to: u64) -> Caller {
-    Caller { lineage_id: Some(CLUSTER), from, boot: boot_of(from), to, to_boot: Some(boot_of(to)) }
+    Caller { lineage_id: Some(CLUSTER), from, boot: node_boot(from), to, to_boot: Some(node_boot(to)) }
 }
 
-/// Voters and learners, each at the start that [`boot_of`] gives; all of them are to vote.
+/// A membership that uses [`node_boot`] for each node. All learners are marked for promotion.
 pub(crate) fn members(voters: &[u64], learners: &[u64]) -> StoredMembership {
     let nodes: BTreeMap<u64, MemberNode> = voters
         .iter()
         .chain(learners)
-        .map(|&id| (id, MemberNode { address: address_of(id), boot: Some(boot_of(id)), votes: true }))
+        .map(|&id| (id, MemberNode { address: node_address(id), boot: Some(node_boot(id)), votes: true }))
         .collect();
     stored(&[voters], nodes)
 }
 
-/// One set of voters, or two.
+/// Pass two voter sets for a joint membership.
 pub(crate) fn stored(voters: &[&[u64]], nodes: BTreeMap<u64, MemberNode>) -> StoredMembership {
     let voters = voters.iter().map(|set| BTreeSet::from_iter(set.iter().copied())).collect();
     StoredMembership::new(Some(log_id(1, 5)), Membership::new(voters, nodes).unwrap())

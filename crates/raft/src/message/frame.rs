@@ -1,4 +1,4 @@
-//! Frames: how each message becomes bytes, and is read back.
+//! Frame encoding and decoding.
 
 use bytes::Bytes;
 use minicbor::{Decode, Decoder, Encode};
@@ -8,7 +8,7 @@ use super::{Caller, Rejection};
 /// Frame format 1: CBOR by `minicbor`.
 pub(super) const FRAME_FORMAT: u8 = 1;
 
-/// A message, and the record with a stable encoding that it is sent as.
+/// Converts a message to and from a record with a stable wire encoding.
 pub(crate) trait WireMessage: Sized {
     type Record: Encode<()> + for<'b> Decode<'b, ()>;
 
@@ -16,8 +16,8 @@ pub(crate) trait WireMessage: Sized {
     fn from_record(record: Self::Record) -> Result<Self, &'static str>;
 }
 
-/// For messages that are their own records.
-macro_rules! sent_as_it_is {
+/// Implements `WireMessage` for types that are encoded directly.
+macro_rules! impl_wire_message {
     ($($message:ty),+ $(,)?) => {
         $(
             impl $crate::message::frame::WireMessage for $message {
@@ -34,18 +34,18 @@ macro_rules! sent_as_it_is {
         )+
     };
 }
-pub(super) use sent_as_it_is;
+pub(super) use impl_wire_message;
 
-sent_as_it_is!(());
+impl_wire_message!(());
 
 /// A frame can't be decoded or encoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct FrameError(pub(crate) &'static str);
 
-/// A frame that should hold an answer holds none.
+/// A response frame is malformed or contains a rejection.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum AnswerError {
+pub(crate) enum ResponseError {
     #[error(transparent)]
     Rejected(#[from] Rejection),
     #[error(transparent)]
@@ -61,14 +61,14 @@ struct CallRecord<T> {
 }
 
 #[derive(Encode, Decode)]
-enum AnswerRecord<T> {
+enum ResponseRecord<T> {
     #[n(0)]
-    Answered(#[n(0)] T),
+    Accepted(#[n(0)] T),
     #[n(1)]
     Rejected(#[n(0)] Rejection),
 }
 
-/// The first frame of a call; the only one of most.
+/// Encodes the first frame of a call, which is the only one in a unary call.
 pub(crate) fn call<T: WireMessage>(caller: Caller, body: T) -> Result<Bytes, FrameError> {
     encode(&CallRecord { caller, body: body.into_record() })
 }
@@ -78,21 +78,21 @@ pub(crate) fn read_call<T: WireMessage>(frame: &[u8]) -> Result<(Caller, T), Fra
     Ok((record.caller, T::from_record(record.body).map_err(FrameError)?))
 }
 
-pub(crate) fn answer<T: WireMessage>(answer: Result<T, Rejection>) -> Result<Bytes, FrameError> {
-    encode(&match answer {
-        Ok(body) => AnswerRecord::Answered(body.into_record()),
-        Err(rejection) => AnswerRecord::Rejected(rejection),
+pub(crate) fn response<T: WireMessage>(response: Result<T, Rejection>) -> Result<Bytes, FrameError> {
+    encode(&match response {
+        Ok(body) => ResponseRecord::Accepted(body.into_record()),
+        Err(rejection) => ResponseRecord::Rejected(rejection),
     })
 }
 
-pub(crate) fn read_answer<T: WireMessage>(frame: &[u8]) -> Result<T, AnswerError> {
-    match decode::<AnswerRecord<T::Record>>(frame)? {
-        AnswerRecord::Answered(body) => Ok(T::from_record(body).map_err(FrameError)?),
-        AnswerRecord::Rejected(rejection) => Err(rejection.into()),
+pub(crate) fn read_response<T: WireMessage>(frame: &[u8]) -> Result<T, ResponseError> {
+    match decode::<ResponseRecord<T::Record>>(frame)? {
+        ResponseRecord::Accepted(body) => Ok(T::from_record(body).map_err(FrameError)?),
+        ResponseRecord::Rejected(rejection) => Err(rejection.into()),
     }
 }
 
-/// A frame that follows the first.
+/// Encodes a subsequent frame of a streaming call.
 pub(crate) fn message<T: WireMessage>(message: T) -> Result<Bytes, FrameError> {
     encode(&message.into_record())
 }
@@ -112,7 +112,11 @@ fn decode<'b, T: Decode<'b, ()>>(frame: &'b [u8]) -> Result<T, FrameError> {
         Some((&FRAME_FORMAT, cbor)) => {
             let mut decoder = Decoder::new(cbor);
             let record = decoder.decode().map_err(|_| FrameError("unreadable frame"))?;
-            if decoder.position() == cbor.len() { Ok(record) } else { Err(FrameError("bytes after a frame")) }
+            if decoder.position() == cbor.len() {
+                Ok(record)
+            } else {
+                Err(FrameError("trailing bytes after the frame"))
+            }
         }
         Some(_) => Err(FrameError("unknown frame format")),
         None => Err(FrameError("empty frame")),

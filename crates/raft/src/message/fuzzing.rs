@@ -8,10 +8,10 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
-use super::frame::{self, AnswerError, WireMessage};
+use super::frame::{self, ResponseError, WireMessage};
 use super::{
-    ForwardedCommand, HeartbeatResponse, LeaderResponse, MemberChange, MemberChangeResponse, Question, Reply,
-    SnapshotHeader,
+    AppRequest, AppResponse, ForwardedCommand, HeartbeatResponse, LeaderResponse, MemberChange,
+    MemberChangeResponse, SnapshotHeader,
 };
 use crate::encoding::fuzzing::repair_record;
 use crate::types::{Entry, TypeConfig};
@@ -28,7 +28,7 @@ pub fn check(input: &[u8]) -> bool {
         request::<ForwardedCommand>,
         request::<MemberChange>,
         request::<SnapshotHeader>,
-        request::<Question>,
+        request::<AppRequest>,
         response::<()>,
         response::<HeartbeatResponse>,
         response::<VoteResponse<TypeConfig>>,
@@ -37,7 +37,7 @@ pub fn check(input: &[u8]) -> bool {
         response::<SnapshotResponse<TypeConfig>>,
         response::<LeaderResponse<u64>>,
         response::<MemberChangeResponse>,
-        response::<Reply>,
+        response::<AppResponse>,
     ];
     let mut is_accepted = false;
     for reencode in codecs {
@@ -56,12 +56,12 @@ fn request<T: WireMessage>(input: &[u8]) -> Option<Bytes> {
 }
 
 fn response<T: WireMessage>(input: &[u8]) -> Option<Bytes> {
-    let response = match frame::read_answer::<T>(input) {
+    let response = match frame::read_response::<T>(input) {
         Ok(body) => Ok(body),
-        Err(AnswerError::Rejected(rejection)) => Err(rejection),
-        Err(AnswerError::Unreadable(_)) => return None,
+        Err(ResponseError::Rejected(rejection)) => Err(rejection),
+        Err(ResponseError::Unreadable(_)) => return None,
     };
-    Some(frame::answer(response).unwrap())
+    Some(frame::response(response).unwrap())
 }
 
 /// Also asserts the preconditions of openraft, which panics if they don't hold.

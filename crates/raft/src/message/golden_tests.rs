@@ -1,4 +1,4 @@
-//! The bytes of each message, as files: after a change of one, nodes of two versions don't understand each other.
+//! Golden tests for wire messages. Changing a vector breaks mixed-version clusters.
 
 use std::fmt::Debug;
 
@@ -67,17 +67,17 @@ fn heartbeat() -> HeartbeatResponse {
     }
 }
 
-/// The call with this body is the golden bytes, and they are the call.
-fn assert_call<T: WireMessage + Clone + Debug + PartialEq>(body: T, golden: &str) {
+/// Asserts that the request matches the golden bytes and round-trips.
+fn assert_golden_request<T: WireMessage + Clone + Debug + PartialEq>(body: T, golden: &str) {
     let frame = call(caller(), body.clone()).unwrap();
     assert_eq!(hex::encode(&frame), golden.trim());
     assert_eq!(read_call::<T>(&frame).unwrap(), (caller(), body));
 }
 
-fn assert_answer<T: WireMessage + Clone + Debug + PartialEq>(body: T, golden: &str) {
-    let frame = answer(Ok(body.clone())).unwrap();
+fn assert_golden_response<T: WireMessage + Clone + Debug + PartialEq>(body: T, golden: &str) {
+    let frame = response(Ok(body.clone())).unwrap();
     assert_eq!(hex::encode(&frame), golden.trim());
-    assert_eq!(read_answer::<T>(&frame), Ok(body));
+    assert_eq!(read_response::<T>(&frame), Ok(body));
 }
 
 macro_rules! golden {
@@ -87,12 +87,12 @@ macro_rules! golden {
 }
 
 #[test]
-fn a_call_without_a_body_is_these_bytes() {
-    assert_call((), golden!("call_1"));
+fn empty_request_encoding() {
+    assert_golden_request((), golden!("call_1"));
 }
 
 #[test]
-fn the_call_of_a_node_that_belongs_to_no_cluster_is_these_bytes() {
+fn request_without_lineage_encoding() {
     let fresh = Caller { lineage_id: None, to_boot: None, ..caller() };
     let frame = call(fresh.clone(), ()).unwrap();
     assert_eq!(hex::encode(&frame), golden!("call_fresh_1").trim());
@@ -100,26 +100,29 @@ fn the_call_of_a_node_that_belongs_to_no_cluster_is_these_bytes() {
 }
 
 #[test]
-fn a_beat_is_these_bytes() {
-    assert_answer(heartbeat(), golden!("beat_1"));
+fn heartbeat_encoding() {
+    assert_golden_response(heartbeat(), golden!("beat_1"));
 }
 
 #[test]
-fn a_vote_is_these_bytes() {
+fn vote_encoding() {
     let mut request = VoteRequest::new(Vote::new(4, 2), Some(log_id(42)));
     request.leadership_transfer = true;
-    assert_call(request, golden!("vote_request_1"));
-    assert_answer(VoteResponse::<TypeConfig>::new(Vote::new(4, 2), None, true), golden!("vote_response_1"));
+    assert_golden_request(request, golden!("vote_request_1"));
+    assert_golden_response(
+        VoteResponse::<TypeConfig>::new(Vote::new(4, 2), None, true),
+        golden!("vote_response_1"),
+    );
 }
 
 #[test]
-fn a_question_and_its_reply_are_these_bytes() {
-    assert_call(Question { bytes: b"audit".to_vec() }, golden!("question_1"));
-    assert_answer(Reply { bytes: Some(b"audit".to_vec()) }, golden!("reply_1"));
+fn app_message_encoding() {
+    assert_golden_request(AppRequest { bytes: b"audit".to_vec() }, golden!("question_1"));
+    assert_golden_response(AppResponse { bytes: Some(b"audit".to_vec()) }, golden!("reply_1"));
 }
 
 #[test]
-fn an_append_is_these_bytes() {
+fn append_request_encoding() {
     let request = append(two_entries());
     let frame = message(request.clone()).unwrap();
     assert_eq!(hex::encode(&frame), golden!("append_1").trim());
@@ -129,28 +132,29 @@ fn an_append_is_these_bytes() {
 }
 
 #[test]
-fn what_became_of_an_append_is_these_bytes() {
-    let assert_result = |result: StreamAppendResult<TypeConfig>, golden| assert_answer(result, golden);
+fn append_response_encoding() {
+    let assert_result =
+        |result: StreamAppendResult<TypeConfig>, golden| assert_golden_response(result, golden);
     assert_result(Ok(Some(log_id(43))), golden!("appended_1"));
     assert_result(Err(StreamAppendError::Conflict(log_id(41))), golden!("append_conflict_1"));
     assert_result(Err(StreamAppendError::HigherVote(Vote::new(4, 2))), golden!("append_higher_vote_1"));
 }
 
 #[test]
-fn a_snapshot_is_announced_and_answered_by_these_bytes() {
+fn snapshot_message_encoding() {
     let header = SnapshotHeader { vote: Vote::new_committed(3, 1), bytes: 100_000_000 };
-    assert_call(header, golden!("snapshot_1"));
+    assert_golden_request(header, golden!("snapshot_1"));
     let response = SnapshotResponse::<TypeConfig>::new(Vote::new_committed(3, 1));
-    assert_answer(response, golden!("snapshot_response_1"));
+    assert_golden_response(response, golden!("snapshot_response_1"));
 }
 
 #[test]
-fn a_hand_over_is_these_bytes() {
+fn leadership_transfer_encoding() {
     let vote = Vote::new_committed(3, 1);
     let request = TransferLeaderRequest::<TypeConfig>::new(vote, 2, Some(log_id(43)));
-    assert_call(request, golden!("transfer_1"));
+    assert_golden_request(request, golden!("transfer_1"));
     let assert_response =
-        |response: TransferLeaderResponse<TypeConfig>, golden| assert_answer(response, golden);
+        |response: TransferLeaderResponse<TypeConfig>, golden| assert_golden_response(response, golden);
     assert_response(Ok(()), golden!("transfer_accepted_1"));
     let (expected, actual) = (vote, Vote::new(4, 3));
     assert_response(
@@ -165,33 +169,45 @@ fn a_hand_over_is_these_bytes() {
 }
 
 #[test]
-fn a_forwarded_command_is_these_bytes() {
+fn forwarded_command_encoding() {
     let origin = Origin { node_id: 1, session: 9, sequence: 5 };
-    assert_call(ForwardedCommand { command: Bytes::from_static(b"command"), origin }, golden!("forwarded_1"));
+    assert_golden_request(
+        ForwardedCommand { command: Bytes::from_static(b"command"), origin },
+        golden!("forwarded_1"),
+    );
 }
 
 #[test]
-fn the_answers_of_a_leader_are_these_bytes() {
-    assert_answer(LeaderResponse::Done(42_u64), golden!("leader_done_1"));
-    assert_answer(MemberChangeResponse::Done, golden!("leader_done_nothing_1"));
-    assert_answer(LeaderResponse::<u64>::NotLeader { leader: Some(3) }, golden!("leader_not_here_1"));
-    assert_answer(MemberChangeResponse::Unavailable("busy".to_owned()), golden!("leader_unavailable_1"));
-    assert_answer(LeaderResponse::<u64>::Refused("no".to_owned()), golden!("leader_refused_1"));
+fn leader_response_encoding() {
+    assert_golden_response(LeaderResponse::Done(42_u64), golden!("leader_done_1"));
+    assert_golden_response(MemberChangeResponse::Done, golden!("leader_done_nothing_1"));
+    assert_golden_response(
+        LeaderResponse::<u64>::NotLeader { leader: Some(3) },
+        golden!("leader_not_here_1"),
+    );
+    assert_golden_response(
+        MemberChangeResponse::Unavailable("busy".to_owned()),
+        golden!("leader_unavailable_1"),
+    );
+    assert_golden_response(LeaderResponse::<u64>::Refused("no".to_owned()), golden!("leader_refused_1"));
 }
 
 #[test]
-fn changes_of_the_members_are_these_bytes() {
-    assert_call(MemberChange::Add { node_id: 4, address: "d:4".to_owned() }, golden!("member_add_1"));
-    assert_call(MemberChange::Promote { node_id: 4 }, golden!("member_promote_1"));
-    assert_call(MemberChange::Remove { node_id: 4, force: true }, golden!("member_remove_1"));
-    assert_call(MemberChange::StepDown { to: None }, golden!("step_down_1"));
+fn member_change_encoding() {
+    assert_golden_request(
+        MemberChange::Add { node_id: 4, address: "d:4".to_owned() },
+        golden!("member_add_1"),
+    );
+    assert_golden_request(MemberChange::Promote { node_id: 4 }, golden!("member_promote_1"));
+    assert_golden_request(MemberChange::Remove { node_id: 4, force: true }, golden!("member_remove_1"));
+    assert_golden_request(MemberChange::StepDown { to: None }, golden!("step_down_1"));
 }
 
 #[test]
-fn rejections_are_these_bytes() {
+fn rejection_encoding() {
     let rejections = [
         (Rejection::Certificate { claimed: 7 }, golden!("rejected_certificate_1")),
-        (Rejection::OtherNode { here: 1, meant: 2 }, golden!("rejected_other_node_1")),
+        (Rejection::OtherNode { actual: 1, target: 2 }, golden!("rejected_other_node_1")),
         (Rejection::OtherBoot, golden!("rejected_other_boot_1")),
         (Rejection::OtherLineage, golden!("rejected_other_lineage_1")),
         (Rejection::NotAMember(7), golden!("rejected_not_a_member_1")),
@@ -201,21 +217,21 @@ fn rejections_are_these_bytes() {
         (Rejection::DiskFull, golden!("rejected_no_room_1")),
     ];
     for (rejection, golden) in rejections {
-        let frame = answer::<()>(Err(rejection.clone())).unwrap();
+        let frame = response::<()>(Err(rejection.clone())).unwrap();
         assert_eq!(hex::encode(&frame), golden.trim(), "{rejection}");
-        assert_eq!(read_answer::<()>(&frame), Err(AnswerError::Rejected(rejection)));
+        assert_eq!(read_response::<()>(&frame), Err(ResponseError::Rejected(rejection)));
     }
 }
 
 #[test]
-fn the_reason_of_another_node_is_not_repeated() {
-    let frame = answer::<()>(Err(Rejection::Malformed("a reason"))).unwrap();
+fn discards_remote_rejection_text() {
+    let frame = response::<()>(Err(Rejection::Malformed("a reason"))).unwrap();
     let rejection = Rejection::Malformed("the callee can't read it");
-    assert_eq!(read_answer::<()>(&frame), Err(rejection.into()));
+    assert_eq!(read_response::<()>(&frame), Err(rejection.into()));
 }
 
 #[test]
-fn a_frame_of_another_format_says_nothing() {
+fn rejects_unknown_frame_format() {
     let mut frame = call(caller(), ()).unwrap().to_vec();
     frame[0] = 2;
     assert_eq!(read_call::<()>(&frame), Err(FrameError("unknown frame format")));
@@ -223,29 +239,29 @@ fn a_frame_of_another_format_says_nothing() {
 }
 
 #[test]
-fn bytes_after_a_frame_are_refused() {
+fn rejects_trailing_bytes() {
     let mut frame = call(caller(), ()).unwrap().to_vec();
     frame.push(0);
-    assert_eq!(read_call::<()>(&frame), Err(FrameError("bytes after a frame")));
+    assert_eq!(read_call::<()>(&frame), Err(FrameError("trailing bytes after the frame")));
 }
 
-/// Consensus would panic on entries with a gap.
+/// openraft panics on non-consecutive entries.
 #[test]
-fn entries_that_do_not_follow_each_other_are_refused() {
+fn rejects_non_consecutive_entries() {
     let read = |entries| {
         let read = read_message::<AppendEntriesRequest<TypeConfig>>(&message(append(entries)).unwrap());
         read.map(drop)
     };
     let [first, second] = two_entries().try_into().unwrap();
     assert_eq!(read(vec![first.clone(), second.clone()]), Ok(()));
-    let refused = Err(FrameError("entries that don't follow each other"));
+    let refused = Err(FrameError("non-consecutive entries"));
     assert_eq!(read(vec![second.clone()]), refused);
     assert_eq!(read(vec![first.clone(), first.clone()]), refused);
     assert_eq!(read(vec![second, first]), refused);
 }
 
 #[test]
-fn more_entries_than_are_sent_at_once_are_refused() {
+fn rejects_too_many_entries() {
     let blank = |index| Entry { log_id: log_id(index), payload: EntryPayload::Blank };
     let read = |count: u64| {
         let entries = (42..42 + count).map(blank).collect();
@@ -257,7 +273,7 @@ fn more_entries_than_are_sent_at_once_are_refused() {
 }
 
 #[test]
-fn every_flipped_bit_of_an_entry_is_found() {
+fn detects_every_bit_flip_in_entry() {
     let whole = message(append(two_entries())).unwrap();
     let entry = two_entries()[1].store(0).unwrap();
     let at = whole.windows(entry.len()).position(|window| window == entry).unwrap();
@@ -268,24 +284,24 @@ fn every_flipped_bit_of_an_entry_is_found() {
     }
 }
 
-/// A length in a frame that is larger than the frame must not be believed: memory is taken as bytes are read.
+/// Decoders must not allocate based on an untrusted length.
 #[test]
-fn a_length_beyond_the_frame_takes_no_memory() {
+fn rejects_oversized_length_without_allocating() {
     // An append whose entries claim to be 2^60, and a version that claims to be 2^60 bytes long.
     for claim in [[0x9b, 0x10, 0, 0, 0, 0, 0, 0, 0], [0x7b, 0x10, 0, 0, 0, 0, 0, 0, 0]] {
-        for frame in [message(append(two_entries())).unwrap(), answer(Ok(heartbeat())).unwrap()] {
+        for frame in [message(append(two_entries())).unwrap(), response(Ok(heartbeat())).unwrap()] {
             for at in 1..frame.len() {
                 let mut hostile = frame[..at].to_vec();
                 hostile.extend_from_slice(&claim);
                 assert!(read_message::<AppendEntriesRequest<TypeConfig>>(&hostile).is_err());
-                assert!(read_answer::<HeartbeatResponse>(&hostile).is_err());
+                assert!(read_response::<HeartbeatResponse>(&hostile).is_err());
             }
         }
     }
 }
 
 #[test]
-fn a_log_index_without_a_successor_is_refused() {
+fn rejects_max_log_index() {
     let is_accepted = |previous, index: Option<u64>| {
         let entry = index.map(|index| Entry { log_id: log_id(index), payload: EntryPayload::Blank });
         let mut request = append(Vec::from_iter(entry));
@@ -300,7 +316,7 @@ fn a_log_index_without_a_successor_is_refused() {
 
 proptest! {
     #[test]
-    fn no_bytes_make_a_decoder_panic(mut frame in prop::collection::vec(any::<u8>(), 0..400)) {
+    fn random_input_does_not_panic(mut frame in prop::collection::vec(any::<u8>(), 0..400)) {
         fuzzing::check(&frame);
         if let Some(format) = frame.first_mut() {
             *format = FRAME_FORMAT;
@@ -309,16 +325,16 @@ proptest! {
     }
 
     #[test]
-    fn no_damage_makes_a_decoder_panic(
+    fn corrupt_frames_do_not_panic(
         which in 0..4_usize,
         damage in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..4),
         cut in any::<prop::sample::Index>(),
     ) {
         let frames = [
             message(append(two_entries())).unwrap(),
-            answer(Ok(heartbeat())).unwrap(),
+            response(Ok(heartbeat())).unwrap(),
             call(caller(), MemberChange::Add { node_id: 4, address: "d:4".to_owned() }).unwrap(),
-            answer::<()>(Err(Rejection::OtherNode { here: 1, meant: 2 })).unwrap(),
+            response::<()>(Err(Rejection::OtherNode { actual: 1, target: 2 })).unwrap(),
         ];
         let mut frame = frames[which].to_vec();
         for (at, byte) in damage {

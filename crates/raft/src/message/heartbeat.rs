@@ -1,6 +1,7 @@
-//! Heartbeats: what a node says of itself when another asks, several times a second.
+//! Heartbeat responses, in which a node reports its status.
 //!
-//! They are this crate's own, between all nodes, members or not. The leader's heartbeats of Raft are empty appends.
+//! All nodes exchange these, including non-members. They are separate from Raft's heartbeats, which are empty
+//! appends.
 
 use hyperion_vault_core::time::Timestamp;
 use minicbor::{Decode, Encode};
@@ -11,18 +12,18 @@ use crate::encoding::{LogIdRecord, Stored, VoteRecord};
 use crate::identity::{Boot, LineageId};
 use crate::types::{LogId, Vote};
 
-/// What a node does in the cluster.
+/// A node's Raft role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// Follows the log without a vote.
+    /// Replicates the log but does not vote.
     Learner,
     /// Follows a leader, or waits for one.
     Follower,
-    /// Stands for election.
+    /// Requests votes in an election.
     Candidate,
-    /// Leads.
+    /// Accepts proposals and replicates them.
     Leader,
-    /// Has stopped.
+    /// Has shut down.
     Stopped,
 }
 
@@ -38,28 +39,27 @@ impl From<ServerState> for Role {
     }
 }
 
-/// What a node says of itself.
+/// A node's self-reported status.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct HeartbeatResponse {
     pub(crate) node_id: u64,
     pub(crate) boot: Boot,
     pub(crate) lineage_id: Option<LineageId>,
-    /// Its own wall clock.
+    /// The node's local wall clock.
     pub(crate) clock: Timestamp,
     pub(crate) role: Role,
     pub(crate) leader: Option<u64>,
     pub(crate) vote: Vote,
     pub(crate) last_log_id: Option<LogId>,
     pub(crate) applied_index: Option<u64>,
-    /// The highest level of commands that it can apply.
+    /// The highest feature level that the node supports.
     pub(crate) feature_level: u32,
-    /// The build's version, for people; at most [`VERSION_BYTES_MAX`].
+    /// The release version, for display. At most [`VERSION_BYTES_MAX`] long.
     pub(crate) version: String,
-    /// Whether its disk is nearly full, so that it would take no change if it led.
+    /// Whether the node's disk is nearly full.
     pub(crate) is_full: bool,
 }
 
-/// Longest version that a heartbeat carries.
 const VERSION_BYTES_MAX: usize = 64;
 
 #[derive(Encode, Decode)]
@@ -86,7 +86,7 @@ pub(crate) struct HeartbeatRecord {
     feature_level: u32,
     #[n(10)]
     version: String,
-    /// Absent: it isn't, or the node is of a version that doesn't say.
+    /// Omitted when false, and by older releases.
     #[n(11)]
     is_full: Option<bool>,
 }
@@ -152,7 +152,7 @@ impl WireMessage for HeartbeatResponse {
 
     fn from_record(record: HeartbeatRecord) -> Result<HeartbeatResponse, &'static str> {
         if record.version.len() > VERSION_BYTES_MAX {
-            return Err("a version longer than any");
+            return Err("version string is too long");
         }
         Ok(HeartbeatResponse {
             node_id: record.node_id,

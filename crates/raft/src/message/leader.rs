@@ -1,12 +1,12 @@
-//! What only the leader can do, and what it answers.
+//! Messages for requests that only the leader handles.
 
 use bytes::Bytes;
 use hyperion_vault_core::state::Origin;
 use minicbor::{Decode, Encode};
 
-use super::frame::sent_as_it_is;
+use super::frame::impl_wire_message;
 
-/// A command on its way to the leader, which stamps it.
+/// A command forwarded to the leader, which adds the timestamp.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ForwardedCommand {
     /// Encoded [`hyperion_vault_core::state::Command`].
@@ -34,23 +34,23 @@ mod command_bytes {
     }
 }
 
-/// What became of a call that only the leader can answer.
+/// The response to a leader-only request.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum LeaderResponse<T> {
     #[n(0)]
     Done(#[n(0)] T),
-    /// The callee doesn't lead; it may know the leader. Nothing was done.
+    /// The target is not the leader, so the request had no effect.
     #[n(1)]
     NotLeader {
         #[n(0)]
         leader: Option<u64>,
     },
-    /// The leader can't do it now; whether it was or will be done is not known.
+    /// A temporary failure. The outcome is unknown.
     #[n(2)]
     Unavailable(#[n(0)] String),
-    /// The leader won't do it, and says why.
+    /// The leader refused the request for the given reason.
     #[n(3)]
     Refused(#[n(0)] String),
 }
 
-sent_as_it_is!(ForwardedCommand, LeaderResponse<u64>);
+impl_wire_message!(ForwardedCommand, LeaderResponse<u64>);

@@ -1,16 +1,16 @@
-//! Changes of the members that a node asks the leader for, and what becomes of them.
+//! Membership change requests, responses and errors.
 
 use std::collections::BTreeSet;
 
 use minicbor::{Decode, Encode};
 
-use super::frame::{WireMessage, sent_as_it_is};
+use super::frame::{WireMessage, impl_wire_message};
 use super::leader::LeaderResponse;
 
-/// A change of the members that a node asks the leader for.
+/// A requested membership change.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum MemberChange {
-    /// A new member, as a learner.
+    /// Adds a learner.
     #[n(0)]
     Add {
         #[n(0)]
@@ -31,7 +31,7 @@ pub enum MemberChange {
         #[n(1)]
         force: bool,
     },
-    /// The leader hands over, to this node or to the voter that has most of the log.
+    /// Transfers leadership to the given node, or by default to the most up-to-date voter.
     #[n(3)]
     StepDown {
         #[n(0)]
@@ -39,85 +39,85 @@ pub enum MemberChange {
     },
 }
 
-sent_as_it_is!(MemberChange);
+impl_wire_message!(MemberChange);
 
-/// Why the members were not changed. Travels between nodes: an index is never used for something else.
+/// A failed membership change. Sent between nodes, so variant indices must never be reused.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, thiserror::Error)]
 pub enum MembershipError {
-    /// No node leads, or this one doesn't know which.
+    /// No leader is known.
     #[n(0)]
     #[error("no leader")]
     NoLeader,
-    /// The answer was lost, or the change wasn't committed in time.
+    /// The response was lost, or the change wasn't committed in time.
     #[n(1)]
-    #[error("not confirmed in time; whether it was or will be done is not known")]
+    #[error("the change was not confirmed in time and may still take effect")]
     Unconfirmed,
-    /// The node to add is one.
+    /// The node is already a member.
     #[n(2)]
-    #[error("node {0} is a member already")]
+    #[error("node {0} is already a member")]
     AlreadyMember(#[n(0)] u64),
     /// There is no such member.
     #[n(3)]
     #[error("node {0} is not a member")]
     NotAMember(#[n(0)] u64),
-    /// The leadership can't go to a learner.
+    /// Leadership can't be transferred to a learner.
     #[n(4)]
     #[error("node {0} is not a voter")]
     NotAVoter(#[n(0)] u64),
-    /// No node of this id, of this cluster's identity, answers at the address.
+    /// No node with this ID and valid credentials responds at the address.
     #[n(5)]
-    #[error("node {node_id} doesn't answer at {address}")]
+    #[error("node {node_id} is unreachable at {address}")]
     Unreachable {
-        /// The node.
+        /// The node's ID.
         #[n(0)]
         node_id: u64,
-        /// Where it was looked for.
+        /// The address that was tried.
         #[n(1)]
         address: String,
     },
-    /// It has the data of another cluster, or of this one before it was recovered.
+    /// The node has data from another cluster, or from this one before a recovery.
     #[n(6)]
     #[error("node {0} belongs to another cluster: start it with an empty data directory")]
     OtherCluster(#[n(0)] u64),
-    /// Its build can't apply the cluster's commands.
+    /// The node's release doesn't support the cluster's feature level.
     #[n(7)]
     #[error(
-        "node {node_id} knows feature level {level} at most and the cluster is at {needed}: upgrade it first"
+        "node {node_id} supports feature level {level} at most and the cluster is at {needed}: upgrade it first"
     )]
     FeatureLevelTooLow {
-        /// The node.
+        /// The node's ID.
         #[n(0)]
         node_id: u64,
-        /// What it knows.
+        /// The highest level that the node supports.
         #[n(1)]
         level: u32,
-        /// What the cluster uses.
+        /// The cluster's current level.
         #[n(2)]
         needed: u32,
     },
-    /// One at a time.
+    /// Only one change can run at a time.
     #[n(8)]
-    #[error("another change of the members is under way")]
+    #[error("another membership change is in progress")]
     AnotherChange,
-    /// The voters that would be left couldn't commit anything.
+    /// The reachable voters would not form a quorum.
     #[n(9)]
-    #[error("it would cost the quorum: {}", missing_voters(.unreachable))]
+    #[error("the cluster would lose its quorum: {}", missing_voters(.unreachable))]
     WouldLoseQuorum {
-        /// The voters that would be needed and don't answer; none where no voter would be left.
+        /// The remaining voters that are unreachable. Empty if too few voters would remain.
         #[n(0)]
         unreachable: Vec<u64>,
     },
-    /// It will be promoted as soon as it has caught up.
+    /// The learner will be promoted once it has caught up.
     #[n(10)]
-    #[error("node {0} is still catching up; it will vote as soon as it has")]
+    #[error("node {0} is still catching up and will be promoted automatically")]
     StillCatchingUp(#[n(0)] u64),
-    /// No other voter could take the leadership.
+    /// No other voter is reachable.
     #[n(11)]
-    #[error("no other voter is there to lead")]
+    #[error("no other voter is available to become the leader")]
     NoSuccessor,
-    /// It wasn't elected in time.
+    /// The successor wasn't elected in time.
     #[n(12)]
-    #[error("node {0} has not taken the leadership over in time")]
+    #[error("leadership transfer to node {0} timed out")]
     NotTakenOver(#[n(0)] u64),
 }
 
@@ -128,26 +128,25 @@ fn missing_voters(unreachable: &[u64]) -> String {
     format!("{} can't be reached", node_list(&unreachable.iter().copied().collect()))
 }
 
-/// For people: `node 2`, `nodes 2, 3`.
+/// Formats IDs as `node 2` or `nodes 2, 3`.
 pub(crate) fn node_list(ids: &BTreeSet<u64>) -> String {
     let listed: Vec<String> = ids.iter().map(u64::to_string).collect();
     format!("node{} {}", if listed.len() == 1 { "" } else { "s" }, listed.join(", "))
 }
 
-/// What became of a change that the leader was asked for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum MemberChangeResponse {
     Done,
     Refused(MembershipError),
-    /// The callee doesn't lead; it may know the leader. Nothing was done.
+    /// The target is not the leader, so the request had no effect.
     NotLeader {
         leader: Option<u64>,
     },
-    /// Whether it was or will be done is not known.
+    /// The outcome is unknown.
     Unavailable(String),
 }
 
-/// On the wire a refusal is a result within the leader's answer.
+/// On the wire, a refusal is an `Err` inside `LeaderResponse::Done`.
 impl WireMessage for MemberChangeResponse {
     type Record = LeaderResponse<Result<(), MembershipError>>;
 
@@ -165,7 +164,7 @@ impl WireMessage for MemberChangeResponse {
             LeaderResponse::Done(Ok(())) => MemberChangeResponse::Done,
             LeaderResponse::Done(Err(error)) => MemberChangeResponse::Refused(error),
             LeaderResponse::NotLeader { leader } => MemberChangeResponse::NotLeader { leader },
-            // The latter is said of a command alone; of a change it would say as little.
+            // `Refused` is sent only for proposals, so treat it as an unknown outcome here.
             LeaderResponse::Unavailable(reason) | LeaderResponse::Refused(reason) => {
                 MemberChangeResponse::Unavailable(reason)
             }

@@ -1,19 +1,19 @@
-//! What nodes say to each other, and the bytes of it.
+//! Messages between nodes and their wire format.
 //!
-//! A frame is one byte of format and one CBOR value with explicit field indices; it is carried as a gRPC message,
-//! which says its length. Adding an optional field keeps the format; anything else is a new format number, or a
-//! new call. `tests/vectors/wire_*.hex` holds the bytes of each.
+//! A frame is a format byte and one CBOR value with explicit field indices, carried as a gRPC message. Any change
+//! other than a new optional field needs a new format number or method. Golden vectors are in
+//! `tests/vectors/wire_*.hex`.
 //!
 //! ```text
-//! one answer    call: {0: caller, 1: body}            answer: [0, [body]] or [1, [rejection]]
-//! append        call: {0: caller}, append ...         answer, for each append
-//! snapshot      call: {0: caller, 1: vote and length}, that many bytes of the file in pieces      answer
+//! unary      request: {0: caller, 1: body}                          response: [0, [body]] or [1, [rejection]]
+//! append     request: {0: caller}, append ...                       one response per append
+//! snapshot   request: {0: caller, 1: vote and length}, chunk ...    one response
 //! ```
 //!
-//! The vault's own messages are encoded as they are. Those of the consensus library have records of their own, since
-//! its types change between versions.
+//! openraft's types change between versions, so they are converted to dedicated records.
 
 mod append;
+mod application;
 mod call;
 mod election;
 pub(crate) mod frame;
@@ -22,7 +22,6 @@ pub mod fuzzing;
 mod heartbeat;
 mod leader;
 mod membership;
-mod question;
 mod rejection;
 mod snapshot;
 
@@ -30,13 +29,13 @@ mod snapshot;
 #[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 mod golden_tests;
 
+pub(crate) use application::{AppRequest, AppResponse};
 pub(crate) use call::{Call, Caller};
 pub(crate) use heartbeat::HeartbeatResponse;
 pub use heartbeat::Role;
 pub(crate) use leader::{ForwardedCommand, LeaderResponse};
 pub use membership::{MemberChange, MembershipError};
 pub(crate) use membership::{MemberChangeResponse, node_list};
-pub(crate) use question::{Question, Reply};
 pub(crate) use rejection::Rejection;
 pub(crate) use snapshot::SnapshotHeader;
 

@@ -1,26 +1,26 @@
-//! Why a node doesn't take a call.
+//! Reasons for rejecting a peer's request.
 
 use minicbor::{Decode, Encode};
 
-/// A node doesn't take a call at all. Nothing was done.
+/// The request was rejected without being processed.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, thiserror::Error)]
 pub(crate) enum Rejection {
-    #[error("the certificate is not that of node {claimed}")]
+    #[error("the certificate does not belong to node {claimed}")]
     #[n(0)]
     Certificate {
         #[n(0)]
         claimed: u64,
     },
-    #[error("this is node {here}, not node {meant}")]
+    #[error("this is node {actual}, not node {target}")]
     #[n(1)]
     OtherNode {
         #[n(0)]
-        here: u64,
+        actual: u64,
         #[n(1)]
-        meant: u64,
+        target: u64,
     },
-    /// The callee was started again, perhaps on another disk: the caller must ask it for a heartbeat first.
-    #[error("the call means another start of this node")]
+    /// The target has restarted, possibly on another disk. The caller must send a heartbeat first.
+    #[error("request targets a different boot of this node")]
     #[n(2)]
     OtherBoot,
     #[error("this node belongs to another cluster, or to this one before it was recovered")]
@@ -29,32 +29,32 @@ pub(crate) enum Rejection {
     #[error("node {0} is not a member")]
     #[n(4)]
     NotAMember(#[n(0)] u64),
-    #[error("node {0} is not on the disk that the cluster knows")]
+    #[error("the disk of node {0} does not match its membership record")]
     #[n(5)]
     OtherDisk(#[n(0)] u64),
-    /// It can't be read, or is larger than any that is sent. The reason stays with the callee.
-    #[error("malformed call: {0}")]
+    /// The request is invalid or too large. The caller discards the reason when decoding.
+    #[error("malformed request: {0}")]
     #[n(6)]
     Malformed(#[cbor(n(0), with = "malformed_reason")] StaticStr),
     #[error("this node has halted")]
     #[n(7)]
     Halted,
-    #[error("this node has no room for a snapshot")]
+    #[error("this node can't store the snapshot; check its disk space")]
     #[n(8)]
     DiskFull,
 }
 
-/// An alias, so that the derived decoder doesn't take it for a text borrowed from the frame.
+/// The alias stops the derived decoder from borrowing the string from the frame.
 type StaticStr = &'static str;
 
-/// Sent as text, and not read back: a node repeats no text of another.
+/// The reason is sent but replaced on decoding, so a node never logs a peer's text here.
 mod malformed_reason {
     use minicbor::decode::{Decoder, Error as DecodeError};
     use minicbor::encode::{Encoder, Error as EncodeError, Write};
 
     use super::StaticStr;
 
-    const AT_THE_CALLEE: StaticStr = "the callee can't read it";
+    const REMOTE_REASON: StaticStr = "the callee can't read it";
 
     pub(super) fn encode<C, W: Write>(
         reason: &StaticStr,
@@ -65,6 +65,6 @@ mod malformed_reason {
     }
 
     pub(super) fn decode<C>(d: &mut Decoder<'_>, _: &mut C) -> Result<StaticStr, DecodeError> {
-        d.str().map(|_| AT_THE_CALLEE)
+        d.str().map(|_| REMOTE_REASON)
     }
 }

@@ -1,4 +1,4 @@
-//! What stands before and after the bytes of a snapshot.
+//! Encoding of the snapshot transfer header and response.
 
 use minicbor::{Decode, Encode};
 use openraft::raft::SnapshotResponse;
@@ -7,7 +7,7 @@ use super::frame::WireMessage;
 use crate::encoding::{Stored, VoteRecord};
 use crate::types::{TypeConfig, Vote};
 
-/// Announces a snapshot; its file follows in pieces.
+/// Precedes the chunks of a snapshot file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct SnapshotHeader {
     /// The vote of the leader that sends it.
@@ -34,7 +34,7 @@ impl WireMessage for SnapshotHeader {
     fn from_record(record: SnapshotHeaderRecord) -> Result<SnapshotHeader, &'static str> {
         let vote = Vote::from_record(record.vote)?;
         if !vote.committed {
-            return Err("a snapshot of a node that doesn't lead");
+            return Err("the snapshot sender is not a leader");
         }
         Ok(SnapshotHeader { vote, bytes: record.bytes })
     }

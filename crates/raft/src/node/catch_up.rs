@@ -1,7 +1,7 @@
-//! Whether this node has a state to answer from.
+//! Tracks the initial catch-up after startup.
 //!
-//! A node that has just started may know less than it has shown before, and one that is new knows nothing: until
-//! it has caught up with a leader, once, it must not answer. From then on it answers, whichever node leads.
+//! A restarted node may have an older state than it served before, and a new node has none. It must catch up with a
+//! leader once before serving requests.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,29 +17,28 @@ use crate::state::StateHandle;
 /// How often a node that is behind checks whether it has caught up.
 const CHECK_INTERVAL: Duration = Duration::from_millis(25);
 
-/// Whether a node has a state to answer from, and why not.
+/// A node's progress in catching up after startup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CatchUpStatus {
-    /// It belongs to no cluster, or knows no leader; says what it waits for.
+    /// The node has no cluster or no leader. Contains the reason for waiting.
     Waiting(String),
-    /// It follows a leader and isn't there yet; says how far it is.
+    /// The node is behind the leader. Contains a progress message.
     CatchingUp(String),
-    /// It has caught up since it was started.
+    /// The node has caught up at least once since startup.
     Ready,
 }
 
-/// What tells how far this node has caught up.
 pub(super) struct CatchUp {
     pub(super) consensus: Consensus,
     pub(super) state: StateHandle,
     pub(super) peers: Arc<PeerTable>,
-    /// What this node waits for while it knows no leader.
-    pub(super) waits_for: watch::Receiver<String>,
+    /// The status message to report while no leader is known.
+    pub(super) wait_reason: watch::Receiver<String>,
 }
 
 impl CatchUp {
-    /// Keeps `status` in step until the node is ready, and then keeps the watch open as long as consensus runs: a
-    /// closed one would read as a node that has halted.
+    /// Updates `status` until the node is ready. It then keeps the channel open, because a closed one signals a
+    /// halted node.
     pub(super) async fn follow(self, status: watch::Sender<CatchUpStatus>) {
         let raft = self.consensus.raft.clone();
         let recovery = spawn(async move { raft.wait_for_recovery(None).await.is_ok() });
@@ -59,11 +58,11 @@ impl CatchUp {
         }
     }
 
-    /// `goal`: what a leader had applied when this node first heard of it.
+    /// `goal` is the first applied index that a leader reported to this node.
     fn check(&self, recovered: bool, goal: &mut Option<u64>) -> CatchUpStatus {
         let leadership = self.consensus.known_leadership();
         let Some(leader) = leadership.leader else {
-            return CatchUpStatus::Waiting(self.waits_for.borrow().clone());
+            return CatchUpStatus::Waiting(self.wait_reason.borrow().clone());
         };
         if leadership.is_here() {
             return if recovered { CatchUpStatus::Ready } else { behind("replaying the log") };
@@ -73,7 +72,7 @@ impl CatchUp {
         match *goal {
             Some(goal) if recovered && applied >= Some(goal) => CatchUpStatus::Ready,
             Some(goal) => behind(&format!("applied {} of {goal} entries", applied.unwrap_or(0))),
-            None => behind("nothing heard from the leader yet"),
+            None => behind("waiting for the leader's applied index"),
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Tells when the cluster's time stands still. A change that was stamped while most clocks were ahead took it there,
-//! and it never goes back: until the clocks have caught up, nothing expires and nothing is rotated.
+//! Detects stalled cluster time. Timestamps never decrease, so a write made while most clocks were ahead suspends
+//! expiry and rotation until the clocks catch up.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,8 +12,8 @@ use crate::peers::ClusterClock;
 use crate::state::StateHandle;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Clocks that are set a little now and then do no harm.
-const TOLERATED: Duration = Duration::from_secs(10);
+/// Small clock adjustments are harmless.
+const TOLERANCE: Duration = Duration::from_secs(10);
 
 /// See [`Node::time_ahead`](crate::Node::time_ahead).
 pub(super) fn time_ahead(state: &StateHandle, clock: &ClusterClock) -> Duration {
@@ -21,26 +21,26 @@ pub(super) fn time_ahead(state: &StateHandle, clock: &ClusterClock) -> Duration 
     Duration::from_millis(last.ms_since(clock.now()))
 }
 
-/// Logs when it begins and ends. Ends when it is dropped.
+/// Logs the start and end of each stall. Runs until dropped.
 pub(super) async fn watch(state: StateHandle, clock: Arc<ClusterClock>) {
     let (mut checks, mut was_stalled) = (interval(CHECK_INTERVAL), false);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         checks.tick().await;
-        // Before, the median may be of this node's clock alone.
+        // Without a majority, the median may reflect only the local clock.
         if !clock.knows_majority() {
             continue;
         }
         let ahead = time_ahead(&state, &clock);
-        let is_stalled = ahead > TOLERATED;
+        let is_stalled = ahead > TOLERANCE;
         if is_stalled && !was_stalled {
             tracing::error!(
                 ahead_secs = ahead.as_secs(),
-                "the cluster's time stands still: something was changed while most clocks were ahead; until they have \
-                 caught up nothing expires and nothing is rotated"
+                "cluster time is stalled because a write was made while most clocks were ahead; expiry and \
+                 rotation are suspended until the clocks catch up"
             );
         } else if was_stalled && !is_stalled {
-            tracing::info!("the cluster's time goes on");
+            tracing::info!("cluster time is advancing again");
         }
         was_stalled = is_stalled;
     }

@@ -1,4 +1,4 @@
-//! Why a node doesn't start, or isn't ready.
+//! Startup and readiness errors.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -6,21 +6,21 @@ use std::time::Duration;
 use crate::disk::DataDirError;
 use crate::fault::Fault;
 
-/// A node can't start.
+/// An error starting a node.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// Its files can't be used as they are found. Nothing was changed.
+    /// The data files are unusable.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
-    /// The configuration contradicts itself.
+    /// The Raft configuration is invalid.
     #[error("raft configuration: {0}")]
     Config(String),
-    /// The port for the other members can't be opened.
-    #[error("listening for other members on {address}: {reason}")]
+    /// The Raft port can't be bound.
+    #[error("failed to listen for other members on {address}: {reason}")]
     Listen {
-        /// The address.
+        /// The listen address.
         address: SocketAddr,
-        /// What the operating system said.
+        /// The underlying I/O error.
         reason: String,
     },
     /// Consensus couldn't resume from the files.
@@ -31,10 +31,10 @@ pub enum StartError {
     Fault(#[from] Fault),
 }
 
-/// The node isn't ready within the time given.
+/// The node did not become ready before the timeout.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("not ready after {waited:?}: no leader, or what was committed before the start is not applied yet")]
+#[error("not ready after {waited:?}: no leader, or committed entries are not applied yet")]
 pub struct NotReadyError {
-    /// The time given.
+    /// The timeout.
     pub waited: Duration,
 }

@@ -1,4 +1,4 @@
-//! This node as its peers call it.
+//! Handles requests from peers.
 
 use std::sync::{Arc, OnceLock};
 
@@ -16,18 +16,17 @@ use crate::fault::Fault;
 use crate::log_store::LineageStore;
 use crate::membership::MembershipChanger;
 use crate::message::{
-    Call, Caller, ForwardedCommand, HeartbeatResponse, LeaderResponse, MemberChange, MemberChangeResponse,
-    Question, Rejection, Reply,
+    AppRequest, AppResponse, Call, Caller, ForwardedCommand, HeartbeatResponse, LeaderResponse, MemberChange,
+    MemberChangeResponse, Rejection,
 };
 use crate::peers::{ClusterClock, PeerTable};
 use crate::proposal::{ProposeError, Proposer, ReadIndex, WriteResult};
 use crate::snapshot::{IncomingSnapshot, SnapshotDir, SnapshotFile};
 use crate::state::StateHandle;
 use crate::storage::FreeSpace;
-use crate::transport::peer_service::{Appended, Appends, PeerService};
+use crate::transport::peer_service::{AppendResultStream, AppendStream, PeerService};
 use crate::types::{LogId, TypeConfig, Vote, is_within};
 
-/// What a call of a peer may need.
 pub(super) struct LocalPeerService {
     pub(super) consensus: Consensus,
     pub(super) state: StateHandle,
@@ -39,19 +38,18 @@ pub(super) struct LocalPeerService {
     pub(super) proposer: Arc<Proposer>,
     pub(super) read_index: ReadIndex,
     pub(super) changer: Arc<MembershipChanger>,
-    pub(super) answerer: OnceLock<Arc<dyn AnswerPeers>>,
+    pub(super) app_handler: OnceLock<Arc<dyn AnswerPeers>>,
 }
 
-/// Answers what the vault on another node asks.
+/// Handles application requests from other nodes.
 #[async_trait]
 pub trait AnswerPeers: Send + Sync + 'static {
-    /// `None` where the question isn't known, or can't be answered now.
-    async fn answer(&self, question: Vec<u8>) -> Option<Vec<u8>>;
+    /// Returns `None` if the request is unsupported or can't be served now.
+    async fn answer(&self, request: Vec<u8>) -> Option<Vec<u8>>;
 }
 
 impl LocalPeerService {
-    /// What this node says of itself.
-    pub(super) fn own_heartbeat(&self) -> HeartbeatResponse {
+    pub(super) fn local_heartbeat(&self) -> HeartbeatResponse {
         let metrics = self.consensus.raft.metrics();
         let metrics = metrics.borrow_watched();
         let log = self.consensus.raft.data_metrics();
@@ -61,7 +59,7 @@ impl LocalPeerService {
             node_id: local.node_id,
             boot: local.boot,
             lineage_id: self.lineage.current(),
-            clock: self.clock.own(),
+            clock: self.clock.local_time(),
             role: metrics.state.into(),
             leader: metrics.current_leader,
             vote: metrics.vote,
@@ -73,12 +71,12 @@ impl LocalPeerService {
         }
     }
 
-    /// Admits a call, or not. A node that belongs to no cluster joins the caller's where it is sent a part of its
-    /// history; to grant a vote it needn't.
+    /// Checks that the caller may make this call. A node without a cluster joins the caller's on an append or a
+    /// snapshot, but not on a vote request.
     async fn admit(&self, caller: &Caller, call: Call) -> Result<(), Rejection> {
         let joined = self.peers.admit(caller, call)?;
-        let brings_history = matches!(call, Call::Append | Call::Snapshot);
-        if let Some(lineage_id) = joined.filter(|_| brings_history) {
+        let carries_entries = matches!(call, Call::Append | Call::Snapshot);
+        if let Some(lineage_id) = joined.filter(|_| carries_entries) {
             let own = self.lineage.adopt(lineage_id).await.map_err(|_| Rejection::Halted)?;
             if own != lineage_id {
                 return Err(Rejection::OtherLineage);
@@ -88,15 +86,16 @@ impl LocalPeerService {
         Ok(())
     }
 
-    /// Whether a snapshot can be of the history that a leader with this vote continues. Consensus panics at one that
-    /// isn't.
-    fn check_follows(&self, vote: &Vote, last: Option<LogId>) -> Result<(), Rejection> {
+    /// Rejects a snapshot that contradicts the sender's vote or the committed log, because openraft would panic on
+    /// it.
+    fn validate_snapshot(&self, vote: &Vote, last: Option<LogId>) -> Result<(), Rejection> {
         let metrics = self.consensus.raft.data_metrics();
         let committed = metrics.borrow_watched().local_committed;
         let beyond_vote = last.is_some_and(|last| !is_within(&last, vote));
-        let beside_committed = last > committed && last.map(|id| id.index) <= committed.map(|id| id.index);
-        if beyond_vote || beside_committed {
-            return Err(Rejection::Malformed("the snapshot is of another history"));
+        let conflicts_with_committed =
+            last > committed && last.map(|id| id.index) <= committed.map(|id| id.index);
+        if beyond_vote || conflicts_with_committed {
+            return Err(Rejection::Malformed("the snapshot conflicts with the vote or the committed log"));
         }
         Ok(())
     }
@@ -111,7 +110,7 @@ impl PeerService for LocalPeerService {
     async fn heartbeat(&self, caller: Caller) -> Result<HeartbeatResponse, Rejection> {
         self.admit(&caller, Call::Heartbeat).await?;
         self.peers.note_heartbeat_request(caller.from);
-        Ok(self.own_heartbeat())
+        Ok(self.local_heartbeat())
     }
 
     async fn vote(
@@ -132,7 +131,7 @@ impl PeerService for LocalPeerService {
         self.consensus.raft.pre_vote(request).await.map_err(|_| Rejection::Halted)
     }
 
-    async fn append(&self, caller: Caller, appends: Appends) -> Result<Appended, Rejection> {
+    async fn append(&self, caller: Caller, appends: AppendStream) -> Result<AppendResultStream, Rejection> {
         self.admit(&caller, Call::Append).await?;
         let progress = Arc::clone(&self.consensus.progress);
         let appended = self.consensus.raft.stream_append(appends).inspect(move |appended| {
@@ -146,7 +145,7 @@ impl PeerService for LocalPeerService {
     async fn begin_snapshot(&self, caller: &Caller) -> Result<IncomingSnapshot, Rejection> {
         self.admit(caller, Call::Snapshot).await?;
         self.snapshots.incoming().map_err(|error| {
-            tracing::error!(%error, "no file for a snapshot that is being sent");
+            tracing::error!(%error, "failed to create a file for an incoming snapshot");
             Rejection::Halted
         })
     }
@@ -159,7 +158,7 @@ impl PeerService for LocalPeerService {
     ) -> Result<SnapshotResponse<TypeConfig>, Rejection> {
         self.admit(&caller, Call::Snapshot).await?;
         let snapshot = open_received(received).await?;
-        self.check_follows(&vote, snapshot.meta.last_log_id)?;
+        self.validate_snapshot(&vote, snapshot.meta.last_log_id)?;
         self.consensus.raft.install_full_snapshot(vote, snapshot).await.map_err(|_| Rejection::Halted)
     }
 
@@ -179,7 +178,7 @@ impl PeerService for LocalPeerService {
     ) -> Result<LeaderResponse<u64>, Rejection> {
         self.admit(&caller, Call::Propose).await?;
         if forwarded.origin.node_id != caller.from {
-            return Err(Rejection::Malformed("the proposal is another node's"));
+            return Err(Rejection::Malformed("the proposal's origin does not match the caller"));
         }
         if !self.consensus.is_leader() {
             return Ok(self.not_leader());
@@ -198,8 +197,7 @@ impl PeerService for LocalPeerService {
         if !self.consensus.is_leader() {
             return Ok(self.not_leader());
         }
-        // Shared with this node's own reads. Should it lose its leadership meanwhile, the round asks the next
-        // leader, whose index is as good.
+        // Batched with local reads. If leadership changes meanwhile, the new leader's index is equally valid.
         Ok(match self.read_index.get().await {
             Ok(index) => LeaderResponse::Done(index),
             Err(error) => LeaderResponse::Unavailable(error.to_string()),
@@ -215,18 +213,17 @@ impl PeerService for LocalPeerService {
         Ok(self.changer.change_as_leader(change).await)
     }
 
-    async fn ask(&self, caller: Caller, question: Question) -> Result<Reply, Rejection> {
-        self.admit(&caller, Call::Ask).await?;
-        let bytes = match self.answerer.get() {
-            Some(answerer) => answerer.answer(question.bytes).await,
+    async fn app_request(&self, caller: Caller, request: AppRequest) -> Result<AppResponse, Rejection> {
+        self.admit(&caller, Call::App).await?;
+        let bytes = match self.app_handler.get() {
+            Some(app_handler) => app_handler.answer(request.bytes).await,
             None => None,
         };
-        Ok(Reply { bytes })
+        Ok(AppResponse { bytes })
     }
 }
 
-/// Reads the file whole: one that is damaged is refused here, where it ends a call. Met when it is installed, it
-/// would end the node.
+/// Verifies the whole file. Corruption found here fails the request; during installation it would halt the node.
 async fn open_received(
     received: IncomingSnapshot,
 ) -> Result<SnapshotOf<TypeConfig, SnapshotFile>, Rejection> {
@@ -241,7 +238,7 @@ async fn open_received(
     match opened.await {
         Ok(Ok(snapshot)) => Ok(snapshot),
         Ok(Err(fault)) => {
-            tracing::warn!(%fault, "a snapshot that was received is not used");
+            tracing::warn!(%fault, "rejected an incoming snapshot");
             Err(Rejection::Malformed("the snapshot is damaged"))
         }
         Err(_) => Err(Rejection::Halted),

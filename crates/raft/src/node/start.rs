@@ -1,4 +1,4 @@
-//! How a node starts: files, consensus, the way to its peers, and the tasks that run until it stops.
+//! Node startup: storage, Raft, networking and background tasks.
 
 mod compaction;
 
@@ -19,7 +19,7 @@ use super::consensus_config::consensus_config;
 use super::peer_service::LocalPeerService;
 use super::{Node, Running, StartError, clock_stall};
 use crate::config::NodeConfig;
-use crate::consensus::{Consensus, Raft, end_of_consensus};
+use crate::consensus::{Consensus, Raft, wait_for_stop};
 use crate::disk::Disk;
 use crate::executor::TaskSet;
 use crate::fault::{Fault, FaultLatch, OnFault};
@@ -44,7 +44,7 @@ pub(super) async fn start(
     clock: Arc<dyn Clock>,
     on_fault: OnFault,
 ) -> Result<Node, StartError> {
-    // Before the files are touched: what can't listen must not count as a start.
+    // Bind before opening the files, so that a failure doesn't increment the boot count.
     let listener = match config.listen {
         Some(address) => Some(listen(address).await?),
         None => None,
@@ -52,13 +52,13 @@ pub(super) async fn start(
     let (stats, latch) =
         (Arc::new(StorageStats::default()), FaultLatch::new(marking_suspect(&disk, on_fault)));
     let storage = open_or_rebuild(&config, &disk, &stats).await?;
-    // A vote alone, granted to a node that would found the cluster, is no part of its history.
+    // A stored vote alone doesn't mean that the node has joined a cluster.
     let has_history = storage.recovered.last.is_some();
     let mut tasks = TaskSet::default();
     let core = Core::start(&config, &*disk, storage, clock, (&stats, &latch), &mut tasks).await?;
-    let waits_for = form_or_resume(&core, &config, has_history, &mut tasks)
+    let wait_reason = form_or_resume(&core, &config, has_history, &mut tasks)
         .await
-        .map_err(|error| not_resumed(&latch, &*error))?;
+        .map_err(|error| start_error(&latch, &*error))?;
     let services = Services::new(&core, &mut tasks);
     if let Some(listener) = listener {
         let service = Arc::clone(&services.peer_service) as Arc<_>;
@@ -69,7 +69,7 @@ pub(super) async fn start(
             .spawn(network.serve(call_handler(Arc::clone(&services.peer_service) as Arc<_>, config.node_id)));
     }
     spawn_maintenance(&core, &services, &config, &disk, &mut tasks);
-    let catch_up = follow_catch_up(&core, waits_for, &mut tasks);
+    let catch_up = watch_catch_up(&core, wait_reason, &mut tasks);
     let mut guard = TaskSet::default();
     guard.spawn(guard_consensus(core.consensus.raft.clone(), latch));
     let (log, state) = (core.log_writer, core.state_writer);
@@ -93,7 +93,7 @@ async fn listen(address: SocketAddr) -> Result<Listener, StartError> {
     bound.map_err(|error| StartError::Listen { address, reason: error.to_string() })
 }
 
-/// Consensus, and what it runs on.
+/// The Raft instance and its dependencies.
 struct Core {
     consensus: Consensus,
     state: StateHandle,
@@ -121,15 +121,15 @@ impl Core {
         let free_space = Arc::new(FreeSpace::new(Arc::clone(stats)));
         free_space.measure(disk);
         let (health, entries) = (storage.state.health(), storage.log.entries());
-        let no_thread = |error: io::Error| StartError::Raft(error.to_string());
+        let spawn_error = |error: io::Error| StartError::Raft(error.to_string());
         let (state, state_writer) =
             StateWriter::start(storage.state, policy, Arc::clone(stats), Arc::clone(latch))
-                .map_err(no_thread)?;
+                .map_err(spawn_error)?;
         let (recovered, gate) = (storage.recovered, state.clone());
         let lineage_id = recovered.lineage_id;
         let (log, log_writer) =
             LogStore::start(storage.log, recovered, gate, Arc::clone(stats), Arc::clone(latch))
-                .map_err(no_thread)?;
+                .map_err(spawn_error)?;
         let lineage = log.lineage_store(lineage_id);
         let clock = Arc::new(ClusterClock::new(config.node_id, clock));
         let local = LocalNode::new(config, storage.boot);
@@ -142,10 +142,10 @@ impl Core {
         let network = Network::new(Arc::clone(&peers) as Arc<_>);
         let raft = Raft::new(config.node_id, consensus_config, network, log, machine)
             .await
-            .map_err(|error| not_resumed(latch, &error))?;
+            .map_err(|error| start_error(latch, &error))?;
         let consensus = Consensus::new(raft, Arc::clone(latch), tasks);
-        follow_membership(&consensus, &peers, tasks);
-        follow_log(&consensus, &peers, tasks);
+        watch_membership(&consensus, &peers, tasks);
+        watch_log(&consensus, &peers, tasks);
         let snapshots = storage.snapshots;
         tasks.spawn(scrubber.run(Arc::clone(latch)));
         let compaction = Compaction {
@@ -173,35 +173,34 @@ impl Core {
     }
 }
 
-fn not_resumed(latch: &FaultLatch, error: &dyn std::error::Error) -> StartError {
+fn start_error(latch: &FaultLatch, error: &dyn std::error::Error) -> StartError {
     match latch.first() {
         Some(fault) => StartError::Fault(fault.clone()),
         None => StartError::Raft(error.to_string()),
     }
 }
 
-/// Tells the peer table the members, now and whenever they change, and lets this node stand for election only while
-/// they know it on this disk.
-fn follow_membership(consensus: &Consensus, peers: &Arc<PeerTable>, tasks: &mut TaskSet) {
+/// Propagates membership changes to the peer table and updates election eligibility.
+fn watch_membership(consensus: &Consensus, peers: &Arc<PeerTable>, tasks: &mut TaskSet) {
     let mut members = consensus.raft.server_metrics();
     let (consensus, peers) = (consensus.clone(), Arc::clone(peers));
-    let take = move |membership: Arc<StoredMembership>| {
+    let apply = move |membership: Arc<StoredMembership>| {
         peers.set_membership(membership);
         update_eligibility(&consensus, &peers);
     };
-    // The watch must not be held while it is read again: a writer in between would wait for both.
+    // Release the watch guard before the callback borrows it again, or a concurrent writer would deadlock.
     let membership = Arc::clone(&members.borrow_watched().membership_config);
-    take(membership);
+    apply(membership);
     tasks.spawn(async move {
         while members.changed().await.is_ok() {
             let membership = Arc::clone(&members.borrow_and_update().membership_config);
-            take(membership);
+            apply(membership);
         }
     });
 }
 
-/// Tells the peer table how far the log of this node goes.
-fn follow_log(consensus: &Consensus, peers: &Arc<PeerTable>, tasks: &mut TaskSet) {
+/// Propagates the last log ID to the peer table.
+fn watch_log(consensus: &Consensus, peers: &Arc<PeerTable>, tasks: &mut TaskSet) {
     let mut log = consensus.raft.data_metrics();
     let peers = Arc::clone(peers);
     peers.set_last_log_id(log.borrow_watched().last_log);
@@ -212,11 +211,10 @@ fn follow_log(consensus: &Consensus, peers: &Arc<PeerTable>, tasks: &mut TaskSet
     });
 }
 
-/// Resumes, or forms a cluster of one where there are no peers, or begins to wait for those there are. Answers
-/// with what this node waits for, for people.
+/// Resumes an existing cluster, forms a single-node cluster, or starts formation with peers. Returns a channel with
+/// the reason for waiting.
 ///
-/// Where this node is the only voter there is no other to wait for, so it stands for election at once instead of
-/// after the election timeout.
+/// A standalone voter starts an election immediately instead of waiting for the timeout.
 async fn form_or_resume(
     core: &Core,
     config: &NodeConfig,
@@ -224,11 +222,12 @@ async fn form_or_resume(
     tasks: &mut TaskSet,
 ) -> Result<watch::Receiver<String>, Box<dyn std::error::Error + Send + Sync>> {
     let (raft, local) = (&core.consensus.raft, &core.peers.local);
-    let (waits_for, seen) = watch::channel("no leader".to_owned());
+    let (wait_reason, receiver) = watch::channel("no leader".to_owned());
     if has_history {
-        // Only files of before there were lines of history have none.
+        // Only files that predate lineage IDs lack one.
         core.lineage.adopt(config.new_lineage_id()).await?;
-        // With peers it may be an older copy of the disk that says it is the only voter: they are heard first.
+        // A node with peers must hear from them first, because its single-voter membership may come from a stale
+        // disk.
         if !local.has_peers()
             && update_eligibility(&core.consensus, &core.peers)
             && raft.voter_ids().eq([local.node_id])
@@ -237,16 +236,16 @@ async fn form_or_resume(
         }
     } else if !local.has_peers() {
         core.lineage.adopt(config.new_lineage_id()).await?;
-        let itself = MemberNode { address: local.address.clone(), boot: Some(local.boot), votes: true };
-        raft.initialize(BTreeMap::from([(local.node_id, itself)])).await?;
+        let member = MemberNode { address: local.address.clone(), boot: Some(local.boot), votes: true };
+        raft.initialize(BTreeMap::from([(local.node_id, member)])).await?;
     } else {
         let (peers, lineage) = (Arc::clone(&core.peers), core.lineage.clone());
-        tasks.spawn(form(core.consensus.clone(), peers, lineage, config.new_lineage_id(), waits_for));
+        tasks.spawn(form(core.consensus.clone(), peers, lineage, config.new_lineage_id(), wait_reason));
     }
-    Ok(seen)
+    Ok(receiver)
 }
 
-/// What the node does for its callers and its peers.
+/// Request handlers for local callers and peers.
 struct Services {
     proposer: Arc<Proposer>,
     read_index: ReadIndex,
@@ -280,13 +279,13 @@ impl Services {
             proposer: Arc::clone(&proposer),
             read_index: read_index.clone(),
             changer: Arc::clone(&changer),
-            answerer: OnceLock::new(),
+            app_handler: OnceLock::new(),
         });
         Services { proposer, read_index, changer, peer_service }
     }
 }
 
-/// Spawns what a node does of itself as long as it runs.
+/// Spawns the background tasks.
 fn spawn_maintenance(
     core: &Core,
     services: &Services,
@@ -306,23 +305,23 @@ fn spawn_maintenance(
     ));
     tasks.spawn(clock_stall::watch(core.state.clone(), Arc::clone(&core.clock)));
     tasks.spawn(checkpoint_at_intervals(core.state.clone(), config.checkpoint_interval));
-    tasks.spawn(Arc::clone(&core.free_space).keep_measuring(Arc::clone(disk)));
+    tasks.spawn(Arc::clone(&core.free_space).monitor(Arc::clone(disk)));
 }
 
-fn follow_catch_up(
+fn watch_catch_up(
     core: &Core,
-    waits_for: watch::Receiver<String>,
+    wait_reason: watch::Receiver<String>,
     tasks: &mut TaskSet,
 ) -> watch::Receiver<CatchUpStatus> {
-    let (status, seen) = watch::channel(CatchUpStatus::Waiting(waits_for.borrow().clone()));
+    let (status, receiver) = watch::channel(CatchUpStatus::Waiting(wait_reason.borrow().clone()));
     let (consensus, state, peers) = (core.consensus.clone(), core.state.clone(), Arc::clone(&core.peers));
-    tasks.spawn(CatchUp { consensus, state, peers, waits_for }.follow(status));
-    seen
+    tasks.spawn(CatchUp { consensus, state, peers, wait_reason }.follow(status));
+    receiver
 }
 
-/// Consensus that ends by itself takes the node with it: nothing else would notice.
+/// Halts the node if Raft stops unexpectedly.
 async fn guard_consensus(raft: Raft, latch: Arc<FaultLatch>) {
-    let reason = end_of_consensus(&raft).await;
+    let reason = wait_for_stop(&raft).await;
     latch.raise(Fault::Consensus(reason));
 }
 

@@ -1,4 +1,4 @@
-//! Where a node's own log and state stand, for operators.
+//! Local Raft status for operators.
 
 use openraft::async_runtime::watch::WatchReceiver;
 
@@ -7,30 +7,30 @@ use crate::fault::Fault;
 use crate::message::Role;
 use crate::state::StateHandle;
 
-/// Where a node stands. Indices are absent where there is no such entry yet.
+/// A node's Raft status. An index is `None` if no such entry exists yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeStatus {
-    /// This node.
+    /// The node's ID.
     pub node_id: u64,
     /// The latest term it has seen.
     pub term: u64,
-    /// What it does.
+    /// The node's Raft role.
     pub role: Role,
     /// The leader, if it knows one.
     pub leader: Option<u64>,
     /// The last entry in its log.
     pub last_log_index: Option<u64>,
-    /// The last entry it knows to be on a quorum.
+    /// The last entry known to be committed.
     pub committed_index: Option<u64>,
-    /// The last entry whose effect its views show.
+    /// The last applied entry.
     pub applied_index: Option<u64>,
-    /// The last entry whose effect is durable in its state file; the log holds the rest.
+    /// The last entry that is durable in the state file.
     pub durable_index: Option<u64>,
     /// The last entry that its snapshot covers.
     pub snapshot_index: Option<u64>,
-    /// The last entry that is gone from its log.
+    /// The last entry purged from the log.
     pub purged_index: Option<u64>,
-    /// Why it has halted, if it has.
+    /// The fault that halted the node, if any.
     pub fault: Option<String>,
 }
 

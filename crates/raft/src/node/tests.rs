@@ -1,4 +1,4 @@
-//! What is left of a node whose consensus ended by itself.
+//! Tests for halting and restarting a node.
 
 use hyperion_vault_fixtures::clock::SetClock;
 use tempfile::TempDir;
@@ -11,7 +11,7 @@ use crate::message::Caller;
 use crate::transport::peer_service::PeerService;
 use crate::types::{CommittedLeaderId, LogId, Vote};
 
-/// A node that is ready, and the faults it will report.
+/// Returns a ready node and a receiver for its faults.
 async fn start(directory: &TempDir) -> (Node, mpsc::UnboundedReceiver<String>) {
     let disk = Arc::new(DataDir::open(directory.path()).unwrap());
     let (report, faults) = mpsc::unbounded_channel();
@@ -34,7 +34,7 @@ async fn assert_halted(node: &Node, faults: &mut mpsc::UnboundedReceiver<String>
 }
 
 #[tokio::test]
-async fn a_panic_of_consensus_halts_the_node() {
+async fn raft_panic_halts_node() {
     let directory = tempfile::tempdir().unwrap();
     let (node, mut faults) = start(&directory).await;
     node.consensus.raft.external_request(|_| panic!("a bug")).await.unwrap();
@@ -42,7 +42,7 @@ async fn a_panic_of_consensus_halts_the_node() {
 }
 
 #[tokio::test]
-async fn consensus_that_stops_unasked_halts_the_node() {
+async fn unexpected_raft_stop_halts_node() {
     let directory = tempfile::tempdir().unwrap();
     let (node, mut faults) = start(&directory).await;
     node.consensus.raft.shutdown().await.unwrap();
@@ -50,7 +50,7 @@ async fn consensus_that_stops_unasked_halts_the_node() {
 }
 
 #[tokio::test]
-async fn a_stop_that_was_asked_for_is_no_fault() {
+async fn clean_shutdown_reports_no_fault() {
     let directory = tempfile::tempdir().unwrap();
     let (node, mut faults) = start(&directory).await;
     node.shutdown().await.unwrap();
@@ -58,10 +58,9 @@ async fn a_stop_that_was_asked_for_is_no_fault() {
     assert!(faults.try_recv().is_err());
 }
 
-/// It was taken for one with a history from before there were lines of it, and began a line of its own, in which
-/// it was alone.
+/// Regression: the node mistook its stored vote for legacy data and created its own lineage.
 #[tokio::test]
-async fn a_fresh_node_that_has_voted_is_still_fresh_after_a_restart() {
+async fn vote_alone_creates_no_lineage_on_restart() {
     let directory = tempfile::tempdir().unwrap();
     let start = async |draw: u8| {
         let mut config = NodeConfig::new(2, [draw; 40]);
@@ -79,8 +78,8 @@ async fn a_fresh_node_that_has_voted_is_still_fresh_after_a_restart() {
     };
     let first = LogId { leader_id: CommittedLeaderId { term: 0, node_id: 0 }, index: 0 };
     let request = openraft::raft::VoteRequest::new(Vote::new(1, 1), Some(first));
-    let answer = PeerService::vote(&*node.peer_service, caller, request).await.unwrap();
-    assert!(answer.vote_granted);
+    let response = PeerService::vote(&*node.peer_service, caller, request).await.unwrap();
+    assert!(response.vote_granted);
     node.shutdown().await.unwrap();
     drop(node);
     let node = start(8).await;

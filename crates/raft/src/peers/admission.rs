@@ -1,13 +1,13 @@
-//! Whose calls this node takes.
+//! Admission checks for peer requests.
 //!
-//! The listener has compared the certificate with the id that the caller claims. Here the caller is compared with
-//! the line of history, with the start of this node that it means, and with the membership.
+//! The listener has already matched the certificate to the caller's ID. This module checks the lineage, the target
+//! boot and the membership.
 
 use crate::identity::{Boot, LineageId};
 use crate::message::{Call, Caller, HeartbeatResponse, Rejection};
 use crate::types::{LogId, StoredMembership};
 
-/// This node, as far as a call concerns it.
+/// The local state needed to admit a request.
 pub(super) struct Callee<'a> {
     pub(super) node_id: u64,
     pub(super) boot: Boot,
@@ -17,16 +17,16 @@ pub(super) struct Callee<'a> {
     pub(super) last_log_id: Option<LogId>,
 }
 
-/// What heartbeats have told this node of the caller.
+/// Information about the caller from heartbeats.
 #[derive(Clone, Copy, Default)]
 pub(super) struct CallerObservation<'a> {
-    /// Its own last one.
+    /// The caller's last heartbeat response.
     pub(super) heartbeat: Option<&'a HeartbeatResponse>,
-    /// A recent one, of any peer, named it as the leader.
+    /// Whether any peer recently reported the caller as the leader.
     pub(super) is_named_leader: bool,
 }
 
-/// Admits a call, or not. Answers the line of history that this node, which belongs to none, joins with it.
+/// Checks a request. If this node has no lineage yet, returns the one to join.
 pub(super) fn admit(
     callee: &Callee<'_>,
     caller: &Caller,
@@ -34,7 +34,7 @@ pub(super) fn admit(
     observed: CallerObservation<'_>,
 ) -> Result<Option<LineageId>, Rejection> {
     if caller.to != callee.node_id {
-        return Err(Rejection::OtherNode { here: callee.node_id, meant: caller.to });
+        return Err(Rejection::OtherNode { actual: callee.node_id, target: caller.to });
     }
     if call == Call::Heartbeat {
         return Ok(None);
@@ -50,14 +50,13 @@ pub(super) fn admit(
         Call::Heartbeat => {}
         Call::Append | Call::Snapshot | Call::TransferLeader => check_leader(callee, caller, observed)?,
         Call::Vote | Call::PreVote => check_candidate(callee, caller, observed.heartbeat)?,
-        Call::Propose | Call::ReadIndex | Call::ChangeMembers | Call::Ask => check_member(callee, caller)?,
+        Call::Propose | Call::ReadIndex | Call::ChangeMembers | Call::App => check_member(callee, caller)?,
     }
     Ok(Some(lineage_id).filter(|_| callee.lineage_id.is_none()))
 }
 
-/// A node that can send a part of the log was elected by a quorum that compared logs, and its term says when. This node
-/// may be too far behind to know on which disk the leader is, or that it is a member at all; then the members that this
-/// node knows say whether it leads.
+/// This node may be too far behind to know the leader's disk, or even that it is a member. The disk is therefore not
+/// checked, and an unknown leader is accepted if a peer reports it.
 fn check_leader(
     callee: &Callee<'_>,
     caller: &Caller,
@@ -74,8 +73,8 @@ fn check_member(callee: &Callee<'_>, caller: &Caller) -> Result<(), Rejection> {
     }
 }
 
-/// A candidate must be the member that this node knows. One that is further than this node may have been let in
-/// by entries that this node lacks; whether it may be elected, the logs decide.
+/// A candidate must match its membership record, unless its log is ahead: entries that this node lacks may have
+/// admitted it.
 fn check_candidate(
     callee: &Callee<'_>,
     caller: &Caller,
@@ -90,9 +89,9 @@ fn check_candidate(
         Some(member) if member.boot.is_some_and(|known| known.continues_as(&caller.boot)) => return Ok(()),
         Some(_) => Rejection::OtherDisk(caller.from),
     };
-    let of_this_start = heartbeat
+    let same_boot = heartbeat
         .filter(|heartbeat| heartbeat.boot == caller.boot && heartbeat.lineage_id == callee.lineage_id);
-    match of_this_start {
+    match same_boot {
         Some(heartbeat) if heartbeat.last_log_id > callee.last_log_id => Ok(()),
         _ => Err(rejection),
     }

@@ -1,8 +1,7 @@
-//! The time of the cluster: the median of its members' clocks.
+//! The cluster clock, which is the median of the members' clocks.
 //!
-//! One member whose clock is wrong, the leader or not, moves it no further than to the next member's clock. Of
-//! each member this node keeps how far its wall clock stands from this node's monotonic one, so that between two
-//! heartbeats, and while no member answers, the time goes on at the pace of this machine.
+//! One wrong clock can move the median only as far as the next member's clock. Samples are stored as offsets from the
+//! local monotonic clock, so time advances between heartbeats and during outages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,36 +15,35 @@ use tokio::time::Instant;
 use crate::quorum::has_quorum;
 use crate::types::{Membership, StoredMembership};
 
-/// What was learned of a member's clock counts for so long. Two quartz clocks part by 0.4 seconds in it (100 ppm).
-const CLOCK_SAMPLE_LIFE: Duration = Duration::from_secs(3_600);
+/// How long a sample stays valid. At 100 ppm, two clocks drift about 0.4 seconds apart in this time.
+const CLOCK_SAMPLE_TTL: Duration = Duration::from_secs(3_600);
 
-/// The clock of this node's cluster. Tells this node's own wall time where it is the only member.
+/// In a single-node cluster, this equals the local wall clock.
 pub(crate) struct ClusterClock {
     node_id: u64,
     wall: Arc<dyn Clock>,
     started: Instant,
-    known: Mutex<KnownClocks>,
+    known: Mutex<ClockSamples>,
     has_majority: watch::Sender<bool>,
 }
 
-/// What is known of the members' clocks.
 #[derive(Default)]
-struct KnownClocks {
+struct ClockSamples {
     membership: Membership,
-    /// The last sample of each node that ever answered, member or not.
+    /// The latest sample from each node, including former members.
     samples: BTreeMap<u64, Sample>,
 }
 
-/// What one heartbeat says of a clock.
+/// A clock reading from one heartbeat.
 #[derive(Clone, Copy)]
 struct Sample {
-    /// From this node's monotonic clock to the member's wall clock.
+    /// The member's wall clock minus the local monotonic clock.
     offset_ms: i64,
-    taken: Instant,
+    sampled_at: Instant,
 }
 
 impl ClusterClock {
-    /// `wall`: this node's own clock.
+    /// `wall` is the local wall clock.
     pub(crate) fn new(node_id: u64, wall: Arc<dyn Clock>) -> ClusterClock {
         ClusterClock {
             node_id,
@@ -57,16 +55,15 @@ impl ClusterClock {
     }
 
     /// This node's own wall clock.
-    pub(crate) fn own(&self) -> Timestamp {
+    pub(crate) fn local_time(&self) -> Timestamp {
         self.wall.now()
     }
 
-    /// Takes in what a member's clock showed in a heartbeat: at the middle of the time between the question and the
-    /// answer, give or take half of that time.
-    pub(crate) fn add_sample(&self, peer: u64, showed: Timestamp, asked_at: Instant, received_at: Instant) {
-        let half_way = asked_at + received_at.saturating_duration_since(asked_at) / 2;
-        let offset_ms = signed(showed.as_unix_ms()).saturating_sub(self.monotonic_ms(half_way));
-        self.known().samples.insert(peer, Sample { offset_ms, taken: received_at });
+    /// Records a peer's clock reading, assuming that it was taken halfway through the round trip.
+    pub(crate) fn add_sample(&self, peer: u64, reading: Timestamp, sent_at: Instant, received_at: Instant) {
+        let midpoint = sent_at + received_at.saturating_duration_since(sent_at) / 2;
+        let offset_ms = signed(reading.as_unix_ms()).saturating_sub(self.monotonic_ms(midpoint));
+        self.known().samples.insert(peer, Sample { offset_ms, sampled_at: received_at });
         self.update_majority();
     }
 
@@ -75,7 +72,7 @@ impl ClusterClock {
         self.update_majority();
     }
 
-    /// Whether this node knows the clocks of a majority of the voters. Before, the median may be of one clock.
+    /// Whether a majority of the voters have valid samples. Until then, the median may reflect a single clock.
     pub(crate) fn knows_majority(&self) -> bool {
         self.update_majority()
     }
@@ -89,8 +86,7 @@ impl ClusterClock {
         }
     }
 
-    /// How far a member's clock is ahead of the cluster's, in milliseconds; this node's own by its own id. Absent
-    /// for a member whose clock isn't known.
+    /// How far a member's clock is ahead of the cluster clock. Returns `None` without a valid sample.
     pub(crate) fn skew_ms(&self, member: u64) -> Option<i64> {
         let now = Instant::now();
         let offsets = self.offsets(now);
@@ -98,11 +94,11 @@ impl ClusterClock {
         offsets.get(&member).map(|offset| offset.saturating_sub(median))
     }
 
-    /// Each known member's clock against this node's monotonic one.
+    /// Returns each sampled member's offset from the local monotonic clock.
     fn offsets(&self, now: Instant) -> BTreeMap<u64, i64> {
         let known = self.known();
         let member = |id: &u64| known.membership.get_node(id).is_some();
-        let others = known.samples.iter().filter(|(id, sample)| member(id) && sample.counts_at(now));
+        let others = known.samples.iter().filter(|(id, sample)| member(id) && sample.is_valid_at(now));
         let mut offsets: BTreeMap<u64, i64> = others.map(|(id, sample)| (*id, sample.offset_ms)).collect();
         let own = signed(self.wall.now().as_unix_ms()).saturating_sub(self.monotonic_ms(now));
         offsets.insert(self.node_id, own);
@@ -120,7 +116,7 @@ impl ClusterClock {
         i64::try_from(at.saturating_duration_since(self.started).as_millis()).unwrap_or(i64::MAX)
     }
 
-    fn known(&self) -> MutexGuard<'_, KnownClocks> {
+    fn known(&self) -> MutexGuard<'_, ClockSamples> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -135,12 +131,12 @@ impl Clock for ClusterClock {
 }
 
 impl Sample {
-    fn counts_at(&self, now: Instant) -> bool {
-        now.saturating_duration_since(self.taken) < CLOCK_SAMPLE_LIFE
+    fn is_valid_at(&self, now: Instant) -> bool {
+        now.saturating_duration_since(self.sampled_at) < CLOCK_SAMPLE_TTL
     }
 }
 
-/// The middle of the values; the lower of the two middles, so that of two clocks nothing expires early.
+/// For an even count, returns the lower middle value, so that one fast clock out of two can't cause early expiry.
 fn lower_median(values: impl Iterator<Item = i64>) -> Option<i64> {
     let mut values: Vec<i64> = values.collect();
     values.sort_unstable();

@@ -1,90 +1,89 @@
-//! Whether a peer that answers is the one that the cluster knows.
+//! Verifies a peer's disk and boot against its membership record.
 //!
-//! A member that lost its disk, or was given an older copy of it, forgot what it had acknowledged: counted as the
-//! member it was, it could help to elect a leader that lacks acknowledged entries.
+//! A member with a wiped or rolled-back disk has lost acknowledged entries. If it kept voting, it could help elect a
+//! leader that lacks them.
 
 use crate::identity::{Boot, LineageId};
 use crate::message::HeartbeatResponse;
 use crate::types::{LogId, MemberNode, Vote};
 
-/// What a peer is to this node, by its last heartbeat.
+/// The classification of a peer, based on its last heartbeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PeerIdentity {
-    /// The very start that the membership names.
+    /// The boot recorded in the membership.
     Same,
-    /// The same disk, started again since.
+    /// A later boot on the same disk.
     Restarted,
-    /// A member's id on a disk that lacks what the member had.
+    /// A member that has lost data.
     LostDisk(DiskLoss),
-    /// Not a member, or one that was never reached before; fresh, or of this node's line of history.
+    /// The membership records no boot for this peer. It has no lineage, or the same as this node.
     Unrecorded,
-    /// It belongs to another line of history, or this node belongs to none.
+    /// The peer has a different lineage, or this node has none.
     OtherCluster,
 }
 
 impl PeerIdentity {
-    /// Whether it may be called, and counted on.
+    /// Whether the peer may receive Raft requests and count towards a quorum.
     pub(crate) fn is_verified(self) -> bool {
         matches!(self, PeerIdentity::Same | PeerIdentity::Restarted)
     }
 }
 
-/// What became of a member's disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DiskLoss {
-    /// It is another one.
+    /// The disk ID has changed.
     Wiped,
-    /// It is an older copy.
+    /// The disk was replaced with an older copy.
     RolledBack,
 }
 
-/// What this node remembers of a peer's earlier starts, while it runs.
+/// An in-memory record of the state that a peer has persisted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct PeerHistory {
-    /// The last start that was verified.
+    /// The last verified boot.
     pub(super) boot: Option<Boot>,
-    /// The highest entry that it acknowledged to this node: durable on its disk.
+    /// The highest entry that the peer acknowledged to this node.
     pub(super) acknowledged: Option<LogId>,
-    /// Its highest vote: durable as well.
+    /// The peer's highest known vote.
     pub(super) vote: Option<Vote>,
 }
 
 impl PeerHistory {
-    /// Takes in a heartbeat of a peer that was identified.
+    /// Records a heartbeat from a classified peer.
     pub(super) fn update(&mut self, identity: PeerIdentity, heartbeat: &HeartbeatResponse) {
         match identity {
-            // The cluster let it in as it is: what an earlier start had is no longer expected of it.
+            // The cluster admitted this boot, so earlier acknowledgements no longer apply.
             PeerIdentity::Same if self.boot != Some(heartbeat.boot) => {
                 let (boot, vote) = (Some(heartbeat.boot), Some(heartbeat.vote));
                 *self = PeerHistory { boot, acknowledged: None, vote };
             }
             PeerIdentity::Same | PeerIdentity::Restarted => {
                 self.boot = Some(heartbeat.boot);
-                self.voted(&heartbeat.boot, heartbeat.vote);
+                self.record_vote(&heartbeat.boot, heartbeat.vote);
             }
             PeerIdentity::LostDisk(_) | PeerIdentity::Unrecorded | PeerIdentity::OtherCluster => {}
         }
     }
 
-    /// This start of the peer said that it has everything up to this entry on its disk.
-    pub(super) fn acknowledged(&mut self, boot: &Boot, log_id: Option<LogId>) {
+    /// Records that `boot` has persisted the log through `log_id`.
+    pub(super) fn record_ack(&mut self, boot: &Boot, log_id: Option<LogId>) {
         if self.boot == Some(*boot) {
             self.acknowledged = self.acknowledged.max(log_id);
         }
     }
 
-    pub(super) fn voted(&mut self, boot: &Boot, vote: Vote) {
+    pub(super) fn record_vote(&mut self, boot: &Boot, vote: Vote) {
         if self.boot == Some(*boot) && self.vote.is_none_or(|known| known < vote) {
             self.vote = Some(vote);
         }
     }
 
-    /// Index of the last entry that this start acknowledged.
+    /// Index of the last entry that `boot` acknowledged.
     pub(super) fn acknowledged_index(&self, boot: &Boot) -> Option<u64> {
         self.acknowledged.filter(|_| self.boot == Some(*boot)).map(|id| id.index)
     }
 
-    /// Whether another start, with this heartbeat, lacks what the remembered one had.
+    /// Whether `heartbeat` comes from a different boot that lacks previously persisted state.
     fn exceeds(&self, heartbeat: &HeartbeatResponse) -> bool {
         let Some(boot) = self.boot.filter(|boot| *boot != heartbeat.boot) else { return false };
         // A node may forget whether a quorum granted its vote.
@@ -93,7 +92,7 @@ impl PeerHistory {
     }
 }
 
-/// Identifies a peer by its heartbeat, what the membership records of it, and what this node remembers.
+/// Classifies a peer from its heartbeat, membership record and history.
 pub(super) fn identify(
     record: Option<&MemberNode>,
     history: &PeerHistory,

@@ -1,20 +1,20 @@
-//! This node as the others know it.
+//! The local node's identity and configured peers.
 
 use std::collections::BTreeMap;
 
 use crate::config::NodeConfig;
 use crate::identity::Boot;
 
-/// What this node is to the others. Stays the same while it runs.
+/// Immutable while the node runs.
 #[derive(Debug, Clone)]
 pub(crate) struct LocalNode {
     pub(crate) node_id: u64,
     pub(crate) boot: Boot,
-    /// `host:port` of its listener; empty where it has none.
+    /// The advertised `host:port`, or empty if the node has no listener.
     pub(crate) address: String,
-    /// The highest level of commands that its build can apply.
+    /// The highest supported feature level.
     pub(crate) feature_level: u32,
-    /// `host:port` of the nodes that were to form the cluster together, this one among them.
+    /// The `host:port` of each initial member, including this node.
     pub(crate) configured: BTreeMap<u64, String>,
 }
 
@@ -29,7 +29,7 @@ impl LocalNode {
         }
     }
 
-    /// Whether it was told of others to form a cluster with.
+    /// Whether any other nodes are configured.
     pub(crate) fn has_peers(&self) -> bool {
         self.configured.len() > 1
     }

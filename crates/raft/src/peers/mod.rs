@@ -1,9 +1,8 @@
-//! What this node knows of the others: how each is reached, which start of which disk runs there, and where it stands.
+//! Tracks the address, identity and status of each peer.
 //!
-//! Every node asks every other for a heartbeat, several times a second (`heartbeat`), and tells by the answer whether
-//! the peer is the one that the cluster knows (`identity`). The [`PeerTable`] keeps what was learned; it gives the way
-//! to the peers that may be called, and admits their calls (`admission`). From the same answers come the cluster's
-//! time (`clock`) and its status (`status`).
+//! Every node polls its peers (`heartbeat`) and verifies the responses against the membership (`identity`). The
+//! [`PeerTable`] stores the results, routes outgoing requests and checks incoming ones (`admission`). Heartbeats also
+//! feed the cluster clock (`clock`) and status report (`status`).
 
 mod admission;
 mod clock;

@@ -1,4 +1,4 @@
-//! What this node keeps of one other node.
+//! Per-peer state.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,28 +12,27 @@ use crate::message::HeartbeatResponse;
 use crate::transport::connection::Connection;
 use crate::types::{LogId, MemberNode, Vote};
 
-/// A peer that answered no longer ago than this is reachable: four heartbeats.
+/// A peer is reachable if it responded within four heartbeat intervals.
 pub(crate) const REACHABLE_WITHIN: Duration = Duration::from_secs(1);
 /// A peer can't reach this node if it responds to heartbeats for this long without sending any.
 const ONE_WAY_AFTER: Duration = Duration::from_secs(2);
 
-/// The way to a peer.
 #[derive(Clone)]
 pub(super) struct PeerLink {
     pub(super) connection: Arc<Connection>,
-    /// Has the peer asked for a heartbeat at once.
+    /// Triggers an immediate heartbeat request.
     pub(super) wake: Arc<Notify>,
 }
 
-/// The last heartbeat of a peer, and what it says of it.
+/// A peer's last heartbeat and its classification.
 #[derive(Debug, Clone)]
 pub(crate) struct Observation {
     pub(crate) heartbeat: HeartbeatResponse,
     pub(crate) received_at: Instant,
     pub(crate) identity: PeerIdentity,
-    /// Heartbeats in a row, this one included, that gave this identity to this start.
+    /// Consecutive heartbeats with this identity and boot, including this one.
     pub(crate) consecutive: u32,
-    /// Index of the last entry that this start acknowledged to this node.
+    /// Index of the last entry that this boot acknowledged to this node.
     pub(crate) acknowledged_index: Option<u64>,
 }
 
@@ -43,7 +42,6 @@ impl Observation {
     }
 }
 
-/// A node that this one asks for heartbeats.
 pub(super) struct Peer {
     pub(super) address: String,
     pub(super) link: PeerLink,
@@ -75,7 +73,7 @@ impl Peer {
         self.observation().filter(|observation| observation.is_within(limit, now))
     }
 
-    /// Takes in a heartbeat, and answers what the peer is by it. `record`: what the membership says of the peer.
+    /// Records a heartbeat and classifies the peer against its membership `record`.
     pub(super) fn observe(
         &mut self,
         heartbeat: HeartbeatResponse,
@@ -90,7 +88,7 @@ impl Peer {
         self.one_way_since = self.one_way_since.filter(|_| is_unbroken).or(Some(received_at));
         let before = self.observation.take();
         if before.as_ref().is_none_or(|before| before.identity != identity) {
-            tracing::info!(peer = heartbeat.node_id, ?identity, boot = ?heartbeat.boot, "a peer answers");
+            tracing::info!(peer = heartbeat.node_id, ?identity, boot = ?heartbeat.boot, "peer identified");
         }
         let same =
             |before: &Observation| before.identity == identity && before.heartbeat.boot == heartbeat.boot;
@@ -101,8 +99,8 @@ impl Peer {
         identity
     }
 
-    /// Identifies the peer anew by what it last said, after the membership has changed.
-    pub(super) fn identify_again(&mut self, record: Option<&MemberNode>, own_lineage_id: Option<LineageId>) {
+    /// Reclassifies the last heartbeat after a membership change.
+    pub(super) fn reclassify(&mut self, record: Option<&MemberNode>, own_lineage_id: Option<LineageId>) {
         let Some(observation) = &mut self.observation else { return };
         observation.identity = identify(record, &self.history, own_lineage_id, &observation.heartbeat);
         observation.consecutive = 0;
@@ -110,25 +108,25 @@ impl Peer {
         observation.acknowledged_index = self.history.acknowledged_index(&observation.heartbeat.boot);
     }
 
-    pub(super) fn acknowledged(&mut self, boot: &Boot, log_id: Option<LogId>) {
-        self.history.acknowledged(boot, log_id);
+    pub(super) fn record_ack(&mut self, boot: &Boot, log_id: Option<LogId>) {
+        self.history.record_ack(boot, log_id);
         if let Some(observation) = &mut self.observation {
             observation.acknowledged_index = self.history.acknowledged_index(&observation.heartbeat.boot);
         }
     }
 
-    pub(super) fn voted(&mut self, boot: &Boot, vote: Vote) {
-        self.history.voted(boot, vote);
+    pub(super) fn record_vote(&mut self, boot: &Boot, vote: Vote) {
+        self.history.record_vote(boot, vote);
     }
 
-    /// Forgets the last heartbeat and asks for another.
-    pub(super) fn observe_anew(&mut self) {
+    /// Discards the last heartbeat and requests a new one.
+    pub(super) fn reset_observation(&mut self) {
         self.observation = None;
         self.link.wake.notify_one();
     }
 
-    /// Asks for another heartbeat, and forgets the last if it was of this start.
-    pub(super) fn doubt(&mut self, boot: &Boot) {
+    /// Requests a new heartbeat, and discards the last one if it came from `boot`.
+    pub(super) fn invalidate(&mut self, boot: &Boot) {
         self.observation.take_if(|observation| observation.heartbeat.boot == *boot);
         self.link.wake.notify_one();
     }

@@ -1,11 +1,9 @@
-//! Tells when the other members look for this node where it isn't: its own address was changed, and what the
-//! cluster knows of it was not.
+//! Detects a mismatch between this node's configured address and its membership record.
 
 use super::local_node::LocalNode;
 use crate::types::StoredMembership;
 
-/// Warns when a change of the membership, or the first one that is known, shows another address of this node than its
-/// own. The same address isn't told again.
+/// Logs a warning unless the previous membership had the same stale address.
 pub(super) fn warn_of_stale_address(local: &LocalNode, before: &StoredMembership, now: &StoredMembership) {
     let (node_id, address) = (local.node_id, local.address.as_str());
     let Some(known) = stale_address(node_id, address, now) else { return };
@@ -14,14 +12,14 @@ pub(super) fn warn_of_stale_address(local: &LocalNode, before: &StoredMembership
     }
     let own = if address.is_empty() { "no address" } else { address };
     tracing::warn!(
-        "the cluster knows this node at {known}, and it listens at {own}: if the others don't reach it at \
-         {known}, start it with that address in its VAULT_PEERS again, or remove it from the cluster and add it \
+        "this node is registered at {known} but configured with {own}; if peers can't reach it at \
+         {known}, restore that address in VAULT_PEERS, or remove the node from the cluster and add it \
          at its new address"
     );
 }
 
-/// Where the other members look for this node, if that isn't `address`, its own. A node that is the only voter
-/// leads, and corrects its record by itself.
+/// Returns the recorded address if it differs from `address`. A sole voter is exempt, because it corrects its own
+/// record.
 fn stale_address<'a>(node_id: u64, address: &str, membership: &'a StoredMembership) -> Option<&'a str> {
     let members = membership.membership();
     let known = members.get_node(&node_id)?.address.as_str();
@@ -32,17 +30,17 @@ fn stale_address<'a>(node_id: u64, address: &str, membership: &'a StoredMembersh
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::message::fixture::{address_of, members};
+    use crate::message::fixture::{members, node_address};
 
     #[test]
-    fn a_member_that_was_moved_is_looked_for_at_its_old_address() {
+    fn detects_changed_address() {
         let three = members(&[1, 2, 3], &[]);
-        let old = address_of(3);
+        let old = node_address(3);
         assert_eq!(stale_address(3, "elsewhere:7000", &three), Some(old.as_str()));
-        assert_eq!(stale_address(3, "", &three), Some(old.as_str()), "it listens nowhere");
-        assert_eq!(stale_address(3, &old, &three), None, "it is where it was");
-        assert_eq!(stale_address(4, "elsewhere:7000", &three), None, "no member");
-        assert_eq!(stale_address(3, "elsewhere:7000", &members(&[3], &[1])), None, "it leads");
+        assert_eq!(stale_address(3, "", &three), Some(old.as_str()), "no listener");
+        assert_eq!(stale_address(3, &old, &three), None, "unchanged address");
+        assert_eq!(stale_address(4, "elsewhere:7000", &three), None, "not a member");
+        assert_eq!(stale_address(3, "elsewhere:7000", &members(&[3], &[1])), None, "sole voter");
         assert_eq!(stale_address(3, "elsewhere:7000", &members(&[1], &[3])), Some(old.as_str()), "a learner");
     }
 }

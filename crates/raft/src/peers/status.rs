@@ -1,4 +1,4 @@
-//! The cluster as one node sees it, for operators.
+//! One node's view of the cluster, for operators.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,57 +11,57 @@ use crate::message::{HeartbeatResponse, Role};
 use crate::quorum::{has_quorum, is_voter};
 use crate::types::{MemberNode, Membership};
 
-/// A voter counts for the quorum if it answered no longer ago than this: two time-outs of a heartbeat.
+/// A voter counts towards the quorum if it responded within two heartbeat timeouts.
 const QUORUM_WITHIN: Duration = Duration::from_secs(2);
 
-/// All members, and whether they can change anything.
+/// The status of the cluster and its members.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterStatus {
-    /// The line of history; absent while this node belongs to no cluster.
+    /// The cluster lineage, or `None` if this node has not joined a cluster.
     pub lineage_id: Option<LineageId>,
     /// The leader, if it is known.
     pub leader: Option<u64>,
     /// The latest term this node has seen.
     pub term: u64,
-    /// Whether a leader is known and a majority of the voters answered this node within the last two seconds.
+    /// Whether a leader is known and a majority of the voters responded within the last two seconds.
     pub quorum: bool,
-    /// In the order of their ids.
+    /// Sorted by node ID.
     pub members: Vec<MemberStatus>,
 }
 
-/// One member. What only it can tell is of its last heartbeat, and absent before the first.
+/// A member's status. Optional fields come from its last heartbeat, and are `None` before the first.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberStatus {
-    /// Its id.
+    /// The member's ID.
     pub node_id: u64,
-    /// `host:port` of its Raft listener; empty where it has none.
+    /// The Raft `host:port`, or empty if the member has no listener.
     pub address: String,
-    /// Whether it votes.
+    /// Whether the member is a voter.
     pub voter: bool,
-    /// Whether it answered within the last second.
+    /// Whether the member responded within the last second.
     pub reachable: bool,
-    /// What it does.
+    /// The member's Raft role.
     pub role: Option<Role>,
     /// The latest term it has seen.
     pub term: Option<u64>,
     /// The last entry in its log.
     pub last_log_index: Option<u64>,
-    /// The last entry whose effect its views show.
+    /// The last applied entry.
     pub applied_index: Option<u64>,
-    /// Entries that its log is behind the leader's.
+    /// The number of entries by which the member trails the leader.
     pub lag: Option<u64>,
-    /// Since its last answer.
+    /// Time since the last heartbeat response.
     pub last_contact: Option<Duration>,
     /// How far its clock is ahead of the cluster's, in milliseconds.
     pub clock_skew_ms: Option<i64>,
-    /// The highest level of commands that it can apply.
+    /// The highest supported feature level.
     pub feature_level: Option<u32>,
-    /// The version of its build.
+    /// The release version.
     pub version: Option<String>,
 }
 
 impl PeerTable {
-    /// The cluster as this node sees it. `own`: what this node would answer to a heartbeat now.
+    /// Builds the cluster status. `own` is the local node's current heartbeat response.
     pub(crate) fn cluster_status(
         &self,
         members: &Membership,
@@ -107,7 +107,7 @@ fn last_log_index(heartbeat: &HeartbeatResponse) -> Option<u64> {
     heartbeat.last_log_id.map(|id| id.index)
 }
 
-/// Entries that a log lacks of the leader's. An empty log lacks the entry at index 0 too.
+/// Returns the replication lag in entries. An empty log also lacks entry 0.
 fn lag(own: Option<u64>, leader: Option<u64>) -> Option<u64> {
     let entries = |last: Option<u64>| last.map_or(0, |last| last.saturating_add(1));
     Some(entries(Some(leader?)).saturating_sub(entries(own)))

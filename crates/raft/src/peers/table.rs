@@ -1,7 +1,7 @@
-//! This node's table of the others: how to reach each, what it last said, and what it is by that.
+//! The peer table: connections, latest heartbeats and verified identities.
 //!
-//! A peer is called only after a heartbeat has shown that it is the member that the cluster knows, and then only as
-//! the start that answered: should another disk have taken its place since, it rejects the call.
+//! Raft requests go only to peers that a heartbeat has verified. Each request names the verified boot, so a peer
+//! whose disk has since been replaced rejects it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -23,18 +23,17 @@ use crate::transport::connection::Connector;
 use crate::transport::network::{PeerRoutes, Route, RouteError};
 use crate::types::{LogId, MemberNode, StoredMembership, Vote};
 
-/// A verified peer is called for so long after its last heartbeat. Only so that calls to a peer that is gone fail at
-/// once; that the right one is called doesn't depend on it.
-const ROUTE_LIFE: Duration = Duration::from_secs(5);
+/// A route expires this long after the last heartbeat, so that requests to a dead peer fail fast. Safety doesn't
+/// depend on it.
+const ROUTE_TTL: Duration = Duration::from_secs(5);
 
-/// All that this node knows of its peers.
 pub(crate) struct PeerTable {
     pub(crate) local: LocalNode,
     pub(super) clock: Arc<ClusterClock>,
     lineage: LineageStore,
     connector: Connector,
     table: Mutex<Table>,
-    /// Counts what is learned.
+    /// Incremented on each heartbeat response or change to the set of peers.
     changes: watch::Sender<u64>,
 }
 
@@ -42,16 +41,16 @@ pub(crate) struct PeerTable {
 struct Table {
     membership: Arc<StoredMembership>,
     last_log_id: Option<LogId>,
-    /// Nodes that are to become members: asked for heartbeats first.
+    /// Prospective members, which are polled before they are added.
     probed: BTreeMap<u64, String>,
     peers: BTreeMap<u64, Peer>,
 }
 
 impl Table {
-    /// Whether a recent heartbeat of any peer names `id` as the leader of this line of history.
+    /// Whether any peer of this lineage recently reported `id` as the leader.
     fn is_named_leader(&self, id: u64, lineage_id: Option<LineageId>) -> bool {
         let now = Instant::now();
-        let mut recent = self.peers.values().filter_map(|peer| peer.observed_within(ROUTE_LIFE, now));
+        let mut recent = self.peers.values().filter_map(|peer| peer.observed_within(ROUTE_TTL, now));
         recent.any(|observation| {
             observation.heartbeat.lineage_id == lineage_id && observation.heartbeat.leader == Some(id)
         })
@@ -71,7 +70,7 @@ impl PeerTable {
         Arc::new(peers)
     }
 
-    /// Takes over the members, as soon as consensus knows them.
+    /// Applies the latest membership, committed or not.
     pub(crate) fn set_membership(&self, membership: Arc<StoredMembership>) {
         let before = self.membership();
         if before == membership {
@@ -80,14 +79,12 @@ impl PeerTable {
         warn_of_stale_address(&self.local, &before, &membership);
         self.clock.set_membership(&membership);
         self.update(|table| table.membership = membership);
-        // What the peers last said may mean something else now; what a restart is compared with begins with the next
-        // heartbeat.
+        // Request new heartbeats, so that peers are verified against the new membership.
         for peer in self.table().peers.values() {
             peer.link.wake.notify_one();
         }
     }
 
-    /// The last entry of this node's log.
     pub(crate) fn set_last_log_id(&self, last_log_id: Option<LogId>) {
         self.table().last_log_id = last_log_id;
     }
@@ -100,22 +97,22 @@ impl PeerTable {
         is_voter(self.membership().membership(), id)
     }
 
-    /// Whether this node knows of any members: it is part of a cluster then.
+    /// Whether this node has received a membership, and so belongs to a cluster.
     pub(crate) fn knows_members(&self) -> bool {
         self.membership().membership().nodes().next().is_some()
     }
 
-    /// The line of history that this node belongs to, if any.
+    /// This node's cluster lineage, if any.
     pub(crate) fn lineage_id(&self) -> Option<LineageId> {
         self.lineage.current()
     }
 
-    /// Changes with everything that is learned of a peer.
+    /// Subscribes to peer updates.
     pub(crate) fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
     }
 
-    /// Admits a call, or not. Answers the line of history that this node, which belongs to none, joins with it.
+    /// Checks a request. If this node has no lineage yet, returns the one to join.
     pub(crate) fn admit(&self, caller: &Caller, call: Call) -> Result<Option<LineageId>, Rejection> {
         let table = self.table();
         let callee = Callee {
@@ -133,31 +130,31 @@ impl PeerTable {
         admission::admit(&callee, caller, call, observed)
     }
 
-    /// The way to a peer that may be called, and counted on.
+    /// Returns a route if the peer is verified and has responded recently.
     pub(crate) fn route(&self, id: u64) -> Result<Route, RouteError> {
         let table = self.table();
-        let no_route = |why: &str| RouteError(format!("node {id} {why}"));
+        let no_route = |reason: &str| RouteError(format!("node {id} {reason}"));
         let peer = table.peers.get(&id).ok_or_else(|| no_route("is not known"))?;
-        let silent = || no_route(&format!("doesn't answer at {}", peer.address));
-        let observation = peer.observed_within(ROUTE_LIFE, Instant::now()).ok_or_else(silent)?;
+        let silent = || no_route(&format!("is unreachable at {}", peer.address));
+        let observation = peer.observed_within(ROUTE_TTL, Instant::now()).ok_or_else(silent)?;
         if !observation.identity.is_verified() {
-            return Err(no_route("is not the member that the cluster knows"));
+            return Err(no_route("does not match the cluster's membership records"));
         }
         let caller = self.caller(id, Some(observation.heartbeat.boot));
         Ok(Route { connection: Arc::clone(&peer.link.connection), caller })
     }
 
-    /// What a peer had applied by its last heartbeat.
+    /// The applied index from the peer's last heartbeat.
     pub(crate) fn applied_index(&self, id: u64) -> Option<u64> {
         self.table().peers.get(&id)?.observation()?.heartbeat.applied_index
     }
 
-    /// What is known of each peer that is reachable now.
+    /// Returns the observations of all reachable peers.
     pub(crate) fn reachable(&self) -> BTreeMap<u64, Observation> {
         self.observed_within(REACHABLE_WITHIN)
     }
 
-    /// What is known of each peer that answered within `limit`.
+    /// Returns the observations received within `limit`.
     pub(super) fn observed_within(&self, limit: Duration) -> BTreeMap<u64, Observation> {
         let (now, table) = (Instant::now(), self.table());
         let recent =
@@ -165,7 +162,7 @@ impl PeerTable {
         recent.map(|(id, observation)| (id, observation.clone())).collect()
     }
 
-    /// All verified peers that answered within `limit`, and this node.
+    /// Returns this node and all verified peers that responded within `limit`.
     pub(crate) fn verified_within(&self, limit: Duration) -> BTreeSet<u64> {
         let (now, table) = (Instant::now(), self.table());
         let is_verified = |peer: &Peer| {
@@ -188,28 +185,30 @@ impl PeerTable {
         has_quorum(table.membership.membership(), &one_way.collect())
     }
 
-    /// Of the other voters that are reachable and fit, the one that has most of the log.
-    pub(crate) fn most_advanced_voter(&self, fits: impl Fn(&HeartbeatResponse) -> bool) -> Option<u64> {
+    /// Returns the most up-to-date reachable voter, other than this node, that satisfies `predicate`.
+    pub(crate) fn most_advanced_voter(&self, predicate: impl Fn(&HeartbeatResponse) -> bool) -> Option<u64> {
         let membership = self.membership();
         let voters = self.reachable().into_iter().filter(|(id, peer)| {
-            is_voter(membership.membership(), *id) && peer.identity.is_verified() && fits(&peer.heartbeat)
+            is_voter(membership.membership(), *id)
+                && peer.identity.is_verified()
+                && predicate(&peer.heartbeat)
         });
         let furthest =
             voters.max_by_key(|(_, peer)| peer.acknowledged_index.max(peer.heartbeat.applied_index));
         furthest.map(|(id, _)| id)
     }
 
-    /// Asks a node that isn't a member for heartbeats, until the probe is dropped. What it said before is forgotten: it
-    /// may be of a disk that it no longer has.
+    /// Polls a non-member until the returned guard is dropped. Discards its last heartbeat, which may predate a disk
+    /// wipe.
     pub(crate) fn probe(self: &Arc<Self>, node_id: u64, address: String) -> Probe {
         self.update(|table| drop(table.probed.insert(node_id, address)));
         if let Some(peer) = self.table().peers.get_mut(&node_id) {
-            peer.observe_anew();
+            peer.reset_observation();
         }
         Probe { peers: Arc::clone(self), node_id }
     }
 
-    /// The ways to all peers that are to be asked for heartbeats.
+    /// Returns the links of all peers to poll.
     pub(super) fn links(&self) -> BTreeMap<u64, PeerLink> {
         self.table().peers.iter().map(|(id, peer)| (*id, peer.link.clone())).collect()
     }
@@ -218,8 +217,8 @@ impl PeerTable {
         Caller { lineage_id: self.lineage_id(), from: self.local.node_id, boot: self.local.boot, to, to_boot }
     }
 
-    /// Takes in the heartbeat that a peer was asked for at `asked_at`.
-    pub(super) fn observe(&self, id: u64, heartbeat: HeartbeatResponse, asked_at: Instant) {
+    /// Records the response to a heartbeat request sent at `sent_at`.
+    pub(super) fn observe(&self, id: u64, heartbeat: HeartbeatResponse, sent_at: Instant) {
         let received_at = Instant::now();
         let clock = heartbeat.clock;
         let mut table = self.table();
@@ -228,12 +227,12 @@ impl PeerTable {
         let identity = peer.observe(heartbeat, received_at, record(membership, id), self.lineage_id());
         drop(table);
         if identity.is_verified() {
-            self.clock.add_sample(id, clock, asked_at, received_at);
+            self.clock.add_sample(id, clock, sent_at, received_at);
         }
         self.changes.send_modify(|count| *count = count.wrapping_add(1));
     }
 
-    /// Changes the table, and with it the peers and how they are reached; identifies them all anew.
+    /// Applies `change`, then updates the connections and reclassifies all peers.
     fn update(&self, change: impl FnOnce(&mut Table)) {
         let mut table = self.table();
         change(&mut table);
@@ -247,13 +246,13 @@ impl PeerTable {
         }
         let Table { membership, peers, .. } = &mut *table;
         for (id, peer) in peers.iter_mut() {
-            peer.identify_again(record(membership, *id), self.lineage_id());
+            peer.reclassify(record(membership, *id), self.lineage_id());
         }
         drop(table);
         self.changes.send_modify(|count| *count = count.wrapping_add(1));
     }
 
-    /// All other nodes that are configured, members or probed. The address in the membership comes first.
+    /// Addresses of all configured, probed and member peers. The membership takes precedence.
     fn addresses(&self, table: &Table) -> BTreeMap<u64, String> {
         let mut addresses = self.local.configured.clone();
         addresses.extend(table.probed.clone());
@@ -278,21 +277,21 @@ impl PeerRoutes for PeerTable {
         PeerTable::route(self, peer)
     }
 
-    fn acknowledged(&self, peer: u64, boot: &Boot, log_id: Option<LogId>) {
+    fn record_ack(&self, peer: u64, boot: &Boot, log_id: Option<LogId>) {
         if let Some(peer) = self.table().peers.get_mut(&peer) {
-            peer.acknowledged(boot, log_id);
+            peer.record_ack(boot, log_id);
         }
     }
 
-    fn voted(&self, peer: u64, boot: &Boot, vote: Vote) {
+    fn record_vote(&self, peer: u64, boot: &Boot, vote: Vote) {
         if let Some(peer) = self.table().peers.get_mut(&peer) {
-            peer.voted(boot, vote);
+            peer.record_vote(boot, vote);
         }
     }
 
-    fn doubted(&self, peer: u64, boot: &Boot) {
+    fn invalidate(&self, peer: u64, boot: &Boot) {
         if let Some(peer) = self.table().peers.get_mut(&peer) {
-            peer.doubt(boot);
+            peer.invalidate(boot);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Why a command was not acknowledged.
+//! Proposal errors.
 
 /// A command was not acknowledged.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -6,8 +6,7 @@ pub enum ProposeError {
     /// No leader within [`PROPOSE_TIMEOUT`](crate::PROPOSE_TIMEOUT). Nothing was changed.
     #[error("no leader")]
     NoLeader,
-    /// The leader couldn't make it durable on a quorum in time, or lost its leadership meanwhile. The command
-    /// may still come to be applied.
+    /// The command was not confirmed in time, or leadership changed. It may still be applied.
     #[error("not acknowledged by a quorum in time")]
     NoQuorum,
     /// The encoded command is longer than [`PROPOSAL_BYTES_MAX`](crate::PROPOSAL_BYTES_MAX). Nothing was changed.
@@ -22,15 +21,15 @@ pub enum ProposeError {
     /// Not every member of the cluster can apply such a command yet. Nothing was changed.
     #[error("the cluster is at feature level {level}, and this change needs {needed}: upgrade all nodes")]
     NotYetSupported {
-        /// The level that the command is of.
+        /// The feature level that the command requires.
         needed: u32,
-        /// The cluster's.
+        /// The cluster's current feature level.
         level: u32,
     },
-    /// The disk is nearly full; what is left is for what is under way and for a restart. Nothing was changed.
+    /// The remaining disk space is reserved for in-flight writes and restarts. Nothing was changed.
     #[error("the disk is nearly full")]
     DiskFull,
-    /// This node met a [`Fault`](crate::Fault) or is shutting down.
+    /// This node has raised a [`Fault`](crate::Fault) or is shutting down.
     #[error("this node has halted")]
     Halted,
 }

@@ -1,4 +1,4 @@
-//! What any node may ask of the leader: to commit a command, and for the index that makes a read linearizable.
+//! Operations that go through the leader: proposals and read indexes.
 
 mod error;
 mod probe;
@@ -13,8 +13,8 @@ pub(crate) use read_index::ReadIndex;
 
 use crate::limits::PROPOSE_TIMEOUT;
 
-/// How long a node waits for the leader's answer to what it forwarded. The proposal's own deadline ends it earlier.
+/// Timeout for a forwarded request. The proposal's own deadline may expire first.
 const LEADER_CALL_TIMEOUT: Duration = PROPOSE_TIMEOUT;
 
-/// Between two tries of a proposal or a read index that another node had to answer, or whose answer was lost.
+/// Delay before retrying a proposal or a read index request.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);

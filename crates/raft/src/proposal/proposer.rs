@@ -1,5 +1,5 @@
-//! Has commands committed: written to this node's own log where it leads, else by way of the leader; again after an
-//! answer was lost, because the state machine applies one origin once.
+//! Commits commands locally or through the leader. Retrying after a lost response is safe, because the state machine
+//! deduplicates proposals by origin.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,33 +24,32 @@ use crate::storage::FreeSpace;
 use crate::transport::connection::CallError;
 use crate::types::EncodedProposal;
 
-/// What an encoded proposal has beside its command: stamp, origin and their framing.
+/// Allowance for a proposal's timestamp, origin and framing.
 const PROPOSAL_OVERHEAD_BYTES: usize = 64;
 
-/// What became of one try to have a command written.
+/// The result of one write attempt.
 pub(crate) enum WriteResult {
-    /// It is committed, as this entry. Its outcome follows when this node has applied it.
+    /// Committed at this index. The outcome is available once this node applies the entry.
     Committed(u64),
-    /// The node that was asked doesn't lead. Nothing was written.
+    /// The target is not the leader. Nothing was written.
     NotLeader,
-    /// Whether it was or will be written is not known.
+    /// The command may or may not be committed.
     Unknown,
-    /// It can't be written; trying again won't help.
+    /// A failure that is not retried.
     Failed(ProposeError),
 }
 
-/// One command on its way.
+/// An in-flight command.
 struct Submission {
     command: Command,
     encoded: Bytes,
     pending: PendingProposal,
-    /// It may stand in a log.
+    /// Whether an attempt may have reached a log.
     may_be_written: bool,
-    /// Writing it twice is harmless.
+    /// Whether the cluster deduplicates retries.
     is_repeatable: bool,
 }
 
-/// Has commands committed and applied.
 pub(crate) struct Proposer {
     pub(crate) consensus: Consensus,
     pub(crate) state: StateHandle,
@@ -75,7 +74,7 @@ impl Proposer {
         let applied = timeout(limit, self.submit(&mut submission)).await;
         match applied {
             Ok(Ok(Applied { outcome: Outcome::Refused(Refusal::AppliedBefore), .. })) => {
-                // Its first entry came with a snapshot: it was applied, but its outcome isn't known here.
+                // The original entry arrived in a snapshot, so its outcome is unknown here.
                 Err(ProposeError::NoQuorum)
             }
             Ok(result) => result,
@@ -99,12 +98,11 @@ impl Proposer {
         Ok(Submission { command, encoded, pending, may_be_written: false, is_repeatable })
     }
 
-    /// The level of commands that the cluster uses.
     fn cluster_level(&self) -> Result<u32, ProposeError> {
         meta::feature_level(&*self.state.view()).map_err(|_| ProposeError::Halted)
     }
 
-    /// The same; the first where the state can't tell, which halts the node elsewhere.
+    /// Falls back to the first level if the state is unreadable. That error halts the node elsewhere.
     pub(crate) fn cluster_level_or_first(&self) -> u32 {
         self.cluster_level().unwrap_or(FIRST_FEATURE_LEVEL)
     }
@@ -114,7 +112,7 @@ impl Proposer {
         loop {
             let now =
                 *leadership.wait_for(|now| now.leader.is_some()).await.map_err(|_| ProposeError::Halted)?;
-            // Once the answer to a try was lost, it may stand in a log whatever becomes of the next.
+            // If a response was lost, the command may be in a log regardless of later attempts.
             let was_maybe_written = std::mem::replace(&mut submission.may_be_written, true);
             let Submission { command, encoded, pending, .. } = submission;
             let origin = pending.origin;
@@ -122,7 +120,7 @@ impl Proposer {
                 biased;
                 applied = pending.applied() => return Ok(applied),
                 written = self.try_once(now, command, encoded, origin) => written,
-                // The leader that was asked may never answer.
+                // The previous leader may never respond.
                 _ = leadership.wait_for(|later| *later != now) => WriteResult::Unknown,
             };
             match written {
@@ -155,26 +153,26 @@ impl Proposer {
         }
     }
 
-    /// Writes a command that another node has forwarded to this one, which leads.
+    /// Writes a command that a peer has forwarded to this leader.
     pub(crate) async fn write_forwarded(
         &self,
         forwarded: ForwardedCommand,
     ) -> Result<WriteResult, Rejection> {
         let command: Command =
             minicbor::decode(&forwarded.command).map_err(|_| Rejection::Malformed("unknown command"))?;
-        // The leader raises it, which alone knows what every member can apply.
+        // Only the leader checks that all members support a level.
         if matches!(command, Command::RaiseFeatureLevel(_)) {
-            return Err(Rejection::Malformed("the feature level is the leader's to raise"));
+            return Err(Rejection::Malformed("only the leader may raise the feature level"));
         }
         if self.cluster_level().is_ok_and(|level| command.level() > level) {
-            return Err(Rejection::Malformed("a command above the level of the cluster"));
+            return Err(Rejection::Malformed("the command exceeds the cluster's feature level"));
         }
         Ok(self.write(command, forwarded.origin).await)
     }
 
-    /// Writes a command into the log of this node, which leads, and waits until it is applied here.
+    /// Appends a command as the leader, and waits until it is applied locally.
     async fn write(&self, command: Command, origin: Origin) -> WriteResult {
-        // The leader's stamp is the cluster's time, which one node alone doesn't know.
+        // The timestamp needs clock samples from a majority.
         self.clock.wait_for_majority().await;
         let proposal = Proposal { stamp: self.clock.now(), command, origin: Some(origin) };
         let Ok(encoded) = proposal.encode().inspect_err(|error| tracing::error!(%error, "proposal dropped"))
@@ -192,7 +190,7 @@ impl Proposer {
         }
         match self.consensus.raft.client_write(EncodedProposal(encoded.into())).await {
             Ok(written) => WriteResult::Committed(written.log_id.index),
-            // Refused before it was appended: this node doesn't lead, or not yet.
+            // Rejected before the append, because this node is not the leader.
             Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => WriteResult::NotLeader,
             Err(RaftError::APIError(_)) => WriteResult::Unknown,
             Err(RaftError::Fatal(_)) => WriteResult::Failed(ProposeError::Halted),
@@ -221,16 +219,16 @@ impl Proposer {
         }
     }
 
-    /// Has the level of the cluster's commands raised; the leader alone does, once every member can follow.
+    /// Raises the feature level. The leader calls this once all members support `level`.
     pub(crate) async fn raise_feature_level(&self, level: u32) -> Result<(), ProposeError> {
-        // Before the cluster has its identity there is no level to raise.
+        // An uninitialized cluster has no feature level to raise.
         if !meta::cluster(&*self.state.view()).is_ok_and(|cluster| cluster.is_some()) {
             return Ok(());
         }
         self.propose(Command::RaiseFeatureLevel(RaiseFeatureLevel { level })).await.map(drop)
     }
 
-    /// Where this node's disk is nearly full: the voter with most of the log whose disk isn't.
+    /// If the local disk is nearly full, returns the most up-to-date voter that has free space.
     pub(crate) fn successor_with_free_space(&self) -> Option<u64> {
         if !self.free_space.is_full() {
             return None;

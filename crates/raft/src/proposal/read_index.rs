@@ -1,6 +1,5 @@
-//! Linearizable reads by ReadIndex: before it reads, a node learns an index from a leader that a quorum has just
-//! confirmed, and waits until it has applied so much. Reads that come while a round is under way share the next
-//! one, so that a thousand readers cost no more than one.
+//! Linearizable reads with Raft's ReadIndex protocol. A node obtains an index from a leader that a quorum has just
+//! confirmed, and applies the log up to it. Reads that arrive during a round are batched into the next one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,14 +15,14 @@ use crate::limits::PROPOSE_TIMEOUT;
 use crate::message::LeaderResponse;
 use crate::peers::PeerTable;
 
-/// Reads that may wait for a round; past it, asking for one waits.
+/// Capacity of the request queue. Callers wait when it is full.
 const WAITING_READS_MAX: usize = 4_096;
-/// How long a leader waits for its quorum to confirm it. Several heartbeats.
+/// How long the leader waits for quorum confirmation. Spans several heartbeats.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 
 type IndexResult = Result<u64, ProposeError>;
 
-/// Where reads ask for an index.
+/// A handle for requesting read indexes.
 #[derive(Clone)]
 pub(crate) struct ReadIndex {
     requests: mpsc::Sender<oneshot::Sender<IndexResult>>,
@@ -42,20 +41,20 @@ impl ReadIndex {
 
     /// An index that covers everything acknowledged before this was called.
     pub(crate) async fn get(&self) -> IndexResult {
-        let (answer, waiting) = oneshot::channel();
-        self.requests.send(answer).await.map_err(|_| ProposeError::Halted)?;
+        let (sender, waiting) = oneshot::channel();
+        self.requests.send(sender).await.map_err(|_| ProposeError::Halted)?;
         waiting.await.map_err(|_| ProposeError::Halted)?
     }
 }
 
-/// Answers reads, round after round, until none can ask any more.
+/// Serves batches of requests until all senders are dropped.
 async fn serve(
     consensus: Consensus,
     peers: Arc<PeerTable>,
     mut waiting: mpsc::Receiver<oneshot::Sender<IndexResult>>,
 ) {
     while let Some(first) = waiting.recv().await {
-        // Reads that are about to ask do so now, and share the round.
+        // Let other runnable readers join this batch.
         tokio::task::yield_now().await;
         let mut reads = vec![first];
         while let Ok(read) = waiting.try_recv() {
@@ -63,7 +62,7 @@ async fn serve(
         }
         let index = next_index(&consensus, &peers).await;
         for read in reads {
-            // A read that was given up needs no answer.
+            // The read may have been cancelled.
             let _ = read.send(index.clone());
         }
     }
@@ -81,7 +80,7 @@ async fn next_index(consensus: &Consensus, peers: &PeerTable) -> IndexResult {
         };
         let index = tokio::select! {
             biased;
-            index = ask(consensus, peers, now.leader) => index,
+            index = request_index(consensus, peers, now.leader) => index,
             _ = leadership.wait_for(|later| *later != now) => None,
         };
         match index {
@@ -95,7 +94,7 @@ async fn next_index(consensus: &Consensus, peers: &PeerTable) -> IndexResult {
     }
 }
 
-async fn ask(consensus: &Consensus, peers: &PeerTable, leader: Option<u64>) -> Option<u64> {
+async fn request_index(consensus: &Consensus, peers: &PeerTable, leader: Option<u64>) -> Option<u64> {
     let leader = leader?;
     if leader == consensus.node_id() {
         return confirm_leadership(consensus).await;
@@ -107,7 +106,7 @@ async fn ask(consensus: &Consensus, peers: &PeerTable, leader: Option<u64>) -> O
     }
 }
 
-/// The index as the leader knows it, once a quorum has confirmed that it still leads.
+/// Confirms leadership with a quorum and returns the read index.
 async fn confirm_leadership(consensus: &Consensus) -> Option<u64> {
     let fresh = LinearizerOption::new(Some(Duration::ZERO), true).with_wait_timeout(CONFIRM_TIMEOUT);
     let linearizer = consensus.raft.get_read_linearizer(fresh).await.ok()?;

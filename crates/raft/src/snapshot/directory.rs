@@ -1,4 +1,4 @@
-//! The directory of a node's snapshots: at most one, and for a moment the one that takes its place.
+//! The snapshot directory. It holds one snapshot, and briefly two during a replacement.
 
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
@@ -12,19 +12,18 @@ use super::file::{SnapshotFile, VerifiedSnapshot};
 use super::format::SnapshotWriter;
 use super::incoming::IncomingSnapshot;
 use crate::disk::data_dir::if_found;
-use crate::disk::{FileSystem, OpenFile, PacedFile};
+use crate::disk::{FileSystem, OpenFile, ThrottledFile};
 use crate::fault::Fault;
 use crate::types::{LogId, SnapshotMeta};
 
 const EXTENSION: &str = "hvsnap";
-/// A file under construction; removed when the directory is opened.
+/// Extension of incomplete files, which are removed at startup.
 const PARTIAL_EXTENSION: &str = "partial";
 const WRITE_BUFFER_BYTES: usize = 256 * 1024;
 
-/// Visits a row, by its key and its value.
+/// A callback that receives each row's key and value.
 pub(crate) type VisitRow<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> Result<(), Fault>;
 
-/// Shared by what writes snapshots and what ends that.
 #[derive(Debug)]
 pub(crate) struct SnapshotDir {
     pub(super) file_system: Arc<dyn FileSystem>,
@@ -32,7 +31,7 @@ pub(crate) struct SnapshotDir {
     /// Held while a snapshot is written.
     writing: Arc<Mutex<()>>,
     stopping: AtomicBool,
-    /// Snapshots that were begun to be received; numbers their files.
+    /// Counter that gives incoming snapshots unique file names.
     incoming: AtomicU64,
     /// The log before this index may have been purged, so a snapshot must cover it.
     required_end: AtomicU64,
@@ -43,7 +42,7 @@ pub(crate) struct SnapshotDir {
 }
 
 impl SnapshotDir {
-    /// Makes the directory if it isn't there, and clears what a crash left half-written.
+    /// Creates the directory if needed, and removes partial files left by a crash.
     pub(crate) fn open(file_system: Arc<dyn FileSystem>, path: &Path) -> io::Result<SnapshotDir> {
         file_system.create_directory(path)?;
         let directory = SnapshotDir::at(file_system, path);
@@ -104,7 +103,7 @@ impl SnapshotDir {
         SnapshotFile::open(Arc::clone(&self.file_system), path)
     }
 
-    /// Ends the writing of snapshots, waiting for the one under way to be given up.
+    /// Cancels snapshot writing and waits for the current writer to exit.
     pub(crate) async fn stop(&self) {
         self.stopping.store(true, Ordering::Release);
         drop(self.writing.lock().await);
@@ -114,29 +113,29 @@ impl SnapshotDir {
         self.stopping.load(Ordering::Acquire)
     }
 
-    /// The right to write a snapshot. What is written with it fails once [`SnapshotDir::stop`] was called.
+    /// Acquires the lock for writing a snapshot. Writes fail after [`SnapshotDir::stop`].
     pub(crate) async fn lock(&self) -> OwnedMutexGuard<()> {
         Arc::clone(&self.writing).lock_owned().await
     }
 
-    /// Writes the rows that `for_each_row` visits, in order. Blocks; takes no more memory than a row and two buffers.
+    /// Streams the rows from `for_each_row` into a new snapshot. Blocks.
     pub(crate) fn write(
         &self,
         meta: &SnapshotMeta,
         for_each_row: impl FnOnce(VisitRow<'_>) -> Result<(), Fault>,
     ) -> Result<SnapshotFile, Fault> {
         self.create(meta, |file| {
-            let out = BufWriter::with_capacity(WRITE_BUFFER_BYTES, PacedFile::new(file));
+            let out = BufWriter::with_capacity(WRITE_BUFFER_BYTES, ThrottledFile::new(file));
             let mut writer = SnapshotWriter::begin(out, meta).map_err(failed)?;
             for_each_row(&mut |key, value| match self.is_stopping() {
-                true => Err(Fault::Snapshot("given up: the node stops".to_owned())),
+                true => Err(Fault::Snapshot("cancelled by shutdown".to_owned())),
                 false => writer.row(key, value).map_err(failed),
             })?;
             writer.finish().and_then(|mut out| out.flush()).map_err(failed)
         })
     }
 
-    /// A file of its own for a snapshot about to be received.
+    /// Creates a temporary file for an incoming snapshot.
     pub(crate) fn incoming(self: &Arc<Self>) -> io::Result<IncomingSnapshot> {
         self.file_system.create_directory(&self.path)?;
         let number = self.incoming.fetch_add(1, Ordering::Relaxed);
@@ -145,8 +144,7 @@ impl SnapshotDir {
         Ok(IncomingSnapshot::new(Arc::clone(self), file, path))
     }
 
-    /// Takes over a snapshot that was received, so that it is there after a restart. One that was received in this
-    /// directory only gets its name; any other is copied.
+    /// Persists a received snapshot. It is renamed if it is already in this directory, and copied otherwise.
     pub(crate) fn adopt(&self, received: VerifiedSnapshot) -> Result<VerifiedSnapshot, Fault> {
         if received.file().move_to(&self.file(received.meta())).map_err(failed)? {
             self.file_system.sync_directory(&self.path).map_err(failed)?;
@@ -154,7 +152,7 @@ impl SnapshotDir {
         }
         let mut source = received.file().reader();
         let file = self.create(received.meta(), |file| {
-            io::copy(&mut source, &mut PacedFile::new(file)).map(drop).map_err(failed)
+            io::copy(&mut source, &mut ThrottledFile::new(file)).map(drop).map_err(failed)
         })?;
         Ok(received.moved_to(file))
     }
@@ -165,24 +163,26 @@ impl SnapshotDir {
             let Some(file) = if_found(self.open_file(&path)).map_err(failed)? else { continue };
             match file.meta() {
                 Ok(meta) => return Ok(Some((meta, file))),
-                Err(error) => tracing::warn!(path = %path.display(), %error, "snapshot passed over"),
+                Err(error) => {
+                    tracing::warn!(path = %path.display(), %error, "skipping an unreadable snapshot")
+                }
             }
         }
         Ok(None)
     }
 
-    /// Length of the newest snapshot; 0 when there is none or it can't be told.
+    /// Size of the newest snapshot, or 0 if it is missing or unreadable.
     pub(crate) fn newest_bytes(&self) -> u64 {
         let newest = self.files(EXTENSION).ok().and_then(|files| files.into_iter().max());
         newest.and_then(|path| self.open_file(&path).ok()?.bytes().ok()).unwrap_or(0)
     }
 
-    /// Whether the file system takes `bytes` more. Where that isn't known, writing will tell.
+    /// Whether `bytes` are free. Returns `true` if the free space is unknown.
     pub(crate) fn has_space(&self, bytes: u64) -> bool {
         self.file_system.free_bytes(&self.path).map_or(true, |free| free >= bytes)
     }
 
-    /// Removes every snapshot but that of `meta`.
+    /// Removes all snapshots except the one described by `meta`.
     pub(crate) fn remove_all_but(&self, meta: &SnapshotMeta) -> Result<(), Fault> {
         self.require(meta.last_log_id);
         self.remove_except(Some(&self.file(meta)))
@@ -202,7 +202,7 @@ impl SnapshotDir {
         Ok(())
     }
 
-    /// Creates a snapshot's file so that either none or a whole one is ever found.
+    /// Creates a snapshot file atomically.
     fn create(
         &self,
         meta: &SnapshotMeta,
@@ -219,7 +219,7 @@ impl SnapshotDir {
         self.open_file(&path).map_err(failed)
     }
 
-    /// Named so that a later snapshot's name sorts after an earlier one's.
+    /// File names sort in log order.
     fn file(&self, meta: &SnapshotMeta) -> PathBuf {
         let (index, term) = meta.last_log_id.map_or((0, 0), |id| (id.index, id.leader_id.term));
         self.path.join(format!("{index:020}-{term:020}.{EXTENSION}"))

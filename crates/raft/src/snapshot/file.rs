@@ -1,4 +1,4 @@
-//! Handles on snapshot files.
+//! Snapshot file handles.
 
 use std::io::{self, BufReader, Read};
 use std::path::Path;
@@ -15,17 +15,17 @@ use crate::types::SnapshotMeta;
 
 const READ_BUFFER_BYTES: usize = 256 * 1024;
 
-/// A handle on a snapshot's file; it stays readable when a newer snapshot takes the file's place.
+/// An open snapshot. It stays readable after a newer snapshot replaces the file.
 #[derive(Debug, Clone)]
 pub(crate) struct SnapshotFile {
     file_system: Arc<dyn FileSystem>,
     file: Arc<dyn OpenFile>,
     path: Arc<Path>,
-    /// Where it was received and not yet adopted: the name that it then goes by.
+    /// The temporary file of a received snapshot.
     partial: Option<Arc<PartialFile>>,
 }
 
-/// A snapshot that was read to its end and found whole.
+/// A snapshot that has passed full verification.
 pub(crate) struct VerifiedSnapshot {
     meta: SnapshotMeta,
     file: SnapshotFile,
@@ -40,12 +40,11 @@ impl SnapshotFile {
         SnapshotFile { partial: Some(Arc::new(partial)), ..self }
     }
 
-    /// Length of the file.
     pub(crate) fn bytes(&self) -> io::Result<u64> {
         self.file.bytes()
     }
 
-    /// At most `bytes_max` from `position` on; fewer at the end of the file only. Blocks.
+    /// Reads `bytes_max` bytes at `position`, or fewer at the end of the file. Blocks.
     pub(crate) fn read_at(&self, position: u64, bytes_max: usize) -> io::Result<Bytes> {
         let mut bytes = Vec::with_capacity(bytes_max);
         let reader = PositionedReader { file: Arc::clone(&self.file), position };
@@ -53,8 +52,8 @@ impl SnapshotFile {
         Ok(Bytes::from(bytes))
     }
 
-    /// Makes a received file durable under this name, in the directory where it already is; `false` where it isn't
-    /// there, or has a name already.
+    /// Syncs a received file and renames it to `path`. Returns `false` unless it is a temporary file in the same
+    /// directory.
     pub(super) fn move_to(&self, path: &Path) -> io::Result<bool> {
         match &self.partial {
             Some(partial) if partial.path().parent() == path.parent() => {
@@ -113,7 +112,7 @@ impl VerifiedSnapshot {
         VerifiedSnapshot { meta: self.meta, file }
     }
 
-    /// Visits every row, and checks the file a second time on the way: it may have changed since.
+    /// Visits every row. Verifies the file again, because it may have changed.
     pub(crate) fn for_each_row(
         &self,
         mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), Fault>,
@@ -129,7 +128,7 @@ impl From<FormatError> for Fault {
     }
 }
 
-/// Reads a shared file from a position of its own.
+/// Reads a shared file with an independent cursor.
 struct PositionedReader {
     file: Arc<dyn OpenFile>,
     position: u64,

@@ -1,9 +1,9 @@
-//! The bytes of a snapshot, all integers little-endian:
+//! The snapshot file format. All integers are little-endian.
 //!
 //! ```text
 //! header   8 bytes of magic, u32 format version, u32 length of meta, meta (a stored record)
 //! row      u8 1, u32 length of key, u32 length of value, key, value     (ascending by key)
-//! trailer  u8 0, u64 number of rows, 32 bytes SHA-256 of all before the digest
+//! trailer  u8 0, u64 number of rows, 32 bytes SHA-256 of all preceding bytes
 //! ```
 
 use std::io::{self, Read, Write};
@@ -21,22 +21,22 @@ const ROW_TAG: u8 = 1;
 const TRAILER_TAG: u8 = 0;
 const DIGEST_BYTES: usize = 32;
 
-/// A damaged length must not make the reader take all memory. A row is a few secrets' worth at most.
+/// These limits stop a corrupt length from exhausting memory.
 const KEY_BYTES_MAX: usize = 64 * 1024;
 const VALUE_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// Some hundred bytes for each member of the cluster.
+/// Metadata needs a few hundred bytes per member.
 const META_BYTES_MAX: usize = 1024 * 1024;
 /// Lengths are read before any checksum covers them, so a buffer grows only as its data arrives.
 const READ_BYTES_MAX: usize = 64 * 1024;
 
-/// A file is no snapshot that can be used.
+/// An error reading a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FormatError {
     #[error(transparent)]
     Io(#[from] io::Error),
-    #[error("not a snapshot of this vault")]
+    #[error("not a snapshot file")]
     Foreign,
-    #[error("snapshot format {0} is newer than the {SNAPSHOT_FORMAT} that this version reads")]
+    #[error("snapshot format {0} is newer than the supported format {SNAPSHOT_FORMAT}")]
     Newer(u32),
     #[error("damaged snapshot: {0}")]
     Damaged(&'static str),
@@ -88,11 +88,11 @@ impl<W: Write> SnapshotWriter<W> {
 }
 
 fn length(bytes: &[u8]) -> io::Result<[u8; 4]> {
-    let length = u32::try_from(bytes.len()).map_err(|_| io::Error::other("longer than a row may be"))?;
+    let length = u32::try_from(bytes.len()).map_err(|_| io::Error::other("snapshot field exceeds 4 GiB"))?;
     Ok(length.to_le_bytes())
 }
 
-/// Reads a snapshot row by row. Only when the last row was read is it known that all of them were right.
+/// Reads a snapshot row by row. The digest is verified only after the last row.
 pub(crate) struct SnapshotReader<R> {
     input: R,
     digest: Sha256,
@@ -115,7 +115,7 @@ impl<R: Read> SnapshotReader<R> {
         }
         let length = read_length(&mut input, &mut digest, META_BYTES_MAX)?;
         let meta = read_bytes(&mut input, &mut digest, length)?;
-        let meta = SnapshotMeta::load(&meta, 0).map_err(|damaged| FormatError::Damaged(damaged.what))?;
+        let meta = SnapshotMeta::load(&meta, 0).map_err(|damaged| FormatError::Damaged(damaged.reason))?;
         Ok(SnapshotReader { input, digest, meta, rows: 0, last_key: None })
     }
 
@@ -174,18 +174,18 @@ impl<R: Read> SnapshotReader<R> {
         let mut stored = [0; DIGEST_BYTES];
         read_exact(&mut self.input, &mut stored)?;
         if stored.as_slice() != computed.as_slice() {
-            return Err(FormatError::Damaged("checksum"));
+            return Err(FormatError::Damaged("checksum mismatch"));
         }
         match self.input.read(&mut [0])? {
             0 => Ok(()),
-            _ => Err(FormatError::Damaged("bytes after its end")),
+            _ => Err(FormatError::Damaged("trailing bytes")),
         }
     }
 }
 
 fn read_exact(input: &mut impl Read, bytes: &mut [u8]) -> Result<(), FormatError> {
     input.read_exact(bytes).map_err(|error| match error.kind() {
-        io::ErrorKind::UnexpectedEof => FormatError::Damaged("cut short"),
+        io::ErrorKind::UnexpectedEof => FormatError::Damaged("unexpected end of file"),
         _ => FormatError::Io(error),
     })
 }
@@ -210,7 +210,7 @@ fn read_bytes(input: &mut impl Read, digest: &mut Sha256, length: usize) -> Resu
 
 fn read_length(input: &mut impl Read, digest: &mut Sha256, max: usize) -> Result<usize, FormatError> {
     let length = usize::try_from(u32::from_le_bytes(read_array(input, digest)?)).unwrap_or(usize::MAX);
-    if length <= max { Ok(length) } else { Err(FormatError::Damaged("a length out of bounds")) }
+    if length <= max { Ok(length) } else { Err(FormatError::Damaged("length out of bounds")) }
 }
 
 #[cfg(test)]
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_buffer_grows_only_as_its_data_arrives() {
+    fn buffer_grows_only_as_its_data_arrives() {
         let data = b"abc".repeat(50_000);
         let read = |length| read_bytes(&mut SmallReads(&data), &mut Sha256::new(), length);
         assert_eq!(read(data.len()).unwrap(), data);

@@ -1,4 +1,4 @@
-//! A snapshot while it is received.
+//! Receives a snapshot into a temporary file.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,12 +12,12 @@ use crate::disk::{FileSystem, OpenFile};
 use crate::executor::blocking;
 use crate::fault::Fault;
 
-/// A snapshot is written twice until it is installed: as its file, and as rows of the state.
-const WRITTEN_TIMES: u64 = 2;
-/// What must stay free beside a snapshot that is received: what the log and the state take meanwhile.
+/// Installation writes the data twice: to the snapshot file and to the state file.
+const WRITE_AMPLIFICATION: u64 = 2;
+/// Space reserved for log and state growth during the transfer.
 const RECEIVE_RESERVE_BYTES: u64 = 64 * 1024 * 1024;
 
-/// A file under construction. It is gone with this value, unless it is finished and then adopted.
+/// A partially received snapshot. Its file is deleted on drop.
 pub(crate) struct IncomingSnapshot {
     directory: Arc<SnapshotDir>,
     file: Arc<dyn OpenFile>,
@@ -39,19 +39,19 @@ impl IncomingSnapshot {
     /// # Errors
     /// [`io::ErrorKind::StorageFull`].
     pub(crate) fn check_space(&self, bytes: u64) -> io::Result<()> {
-        let needed = bytes.saturating_mul(WRITTEN_TIMES).saturating_add(RECEIVE_RESERVE_BYTES);
+        let needed = bytes.saturating_mul(WRITE_AMPLIFICATION).saturating_add(RECEIVE_RESERVE_BYTES);
         if self.directory.has_space(needed) { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) }
     }
 
-    /// Adds a piece, off the threads that consensus needs.
+    /// Appends a chunk on the blocking pool.
     ///
     /// # Errors
-    /// [`io::ErrorKind::StorageFull`] before the disk is full, and what the disk says.
-    pub(crate) async fn write(&mut self, piece: Bytes) -> io::Result<()> {
+    /// [`io::ErrorKind::StorageFull`] if free space is below the reserve, or the underlying I/O error.
+    pub(crate) async fn write(&mut self, chunk: Bytes) -> io::Result<()> {
         let (directory, file) = (Arc::clone(&self.directory), Arc::clone(&self.file));
         let written = blocking(move || {
             if directory.has_space(RECEIVE_RESERVE_BYTES) {
-                file.append(&piece)
+                file.append(&chunk)
             } else {
                 Err(io::ErrorKind::StorageFull.into())
             }
@@ -59,10 +59,10 @@ impl IncomingSnapshot {
         written.await?
     }
 
-    /// A handle on what was received. The file is removed with it and its clones, unless it is adopted before.
+    /// Opens the received file. Unless it is adopted, it is deleted when its last handle is dropped.
     ///
     /// # Errors
-    /// When the file can't be opened.
+    /// Fails if the file can't be opened.
     pub(crate) fn finish(self) -> Result<SnapshotFile, Fault> {
         let opened = self.directory.open_file(self.partial.path());
         let file = opened.map_err(|error| Fault::Snapshot(error.to_string()))?;
@@ -70,7 +70,7 @@ impl IncomingSnapshot {
     }
 }
 
-/// The name of a file that goes with this value, unless it was moved.
+/// A temporary file that is deleted on drop unless it has been renamed.
 #[derive(Debug)]
 pub(super) struct PartialFile {
     file_system: Arc<dyn FileSystem>,
@@ -87,7 +87,7 @@ impl PartialFile {
         &self.path
     }
 
-    /// Gives the file another name, once; `false` when it was given one before.
+    /// Renames the file. Returns `false` if it was already renamed.
     pub(super) fn move_to(&self, path: &Path) -> io::Result<bool> {
         let mut moved = self.moved.lock().unwrap_or_else(PoisonError::into_inner);
         if !*moved {
@@ -105,7 +105,7 @@ impl Drop for PartialFile {
             && let Err(error) = self.file_system.remove(&self.path)
         {
             // The next start removes it.
-            tracing::warn!(path = %self.path.display(), %error, "an unfinished snapshot is left behind");
+            tracing::warn!(path = %self.path.display(), %error, "failed to remove a partial snapshot");
         }
     }
 }

@@ -1,7 +1,6 @@
-//! Snapshots: the whole state of one moment in one file, to start a member from or to let the log go.
+//! Snapshots: point-in-time copies of the state, used to initialize members and to compact the log.
 //!
-//! A file is written under a temporary name, synced, renamed, and its directory synced; it is read back whole and
-//! verified before anything is replaced by it.
+//! A file is written under a temporary name, synced and durably renamed. It is fully verified before installation.
 
 mod directory;
 mod file;

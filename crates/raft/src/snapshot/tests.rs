@@ -1,4 +1,4 @@
-//! The format of snapshots, and that nothing but a whole one passes.
+//! Tests for the snapshot format and directory.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -43,13 +43,13 @@ fn verify(directory: &Path, bytes: &[u8]) -> Result<VerifiedSnapshot, Fault> {
 }
 
 #[test]
-fn a_snapshot_of_format_1_is_these_bytes() {
+fn v1_snapshot_matches_golden_bytes() {
     let bytes = snapshot(&[(b"a".to_vec(), b"1".to_vec()), (b"b".to_vec(), Vec::new())]);
     assert_eq!(hex::encode(bytes), include_str!("../../tests/vectors/snapshot_1.hex").trim());
 }
 
 #[test]
-fn what_was_written_is_read() {
+fn rows_round_trip() {
     let directory = tempfile::tempdir().unwrap();
     let verified = verify(directory.path(), &snapshot(&rows())).unwrap();
     assert_eq!(verified.meta(), &meta());
@@ -64,13 +64,13 @@ fn what_was_written_is_read() {
 }
 
 #[test]
-fn an_empty_state_has_a_snapshot() {
+fn accepts_empty_snapshot() {
     let directory = tempfile::tempdir().unwrap();
     assert!(verify(directory.path(), &snapshot(&[])).is_ok());
 }
 
 #[test]
-fn a_flipped_bit_anywhere_is_refused() {
+fn rejects_bit_flip_in_any_byte() {
     let directory = tempfile::tempdir().unwrap();
     let whole = snapshot(&rows());
     for byte in 0..whole.len() {
@@ -82,7 +82,7 @@ fn a_flipped_bit_anywhere_is_refused() {
 
 /// Regression: the digest covered a row that was already damaged, so a healthy node installed it.
 #[test]
-fn a_damaged_row_under_a_valid_digest_is_refused() {
+fn rejects_corrupt_row_with_valid_digest() {
     let directory = tempfile::tempdir().unwrap();
     let mut rows = rows();
     rows[5].1[0] ^= 1;
@@ -91,7 +91,7 @@ fn a_damaged_row_under_a_valid_digest_is_refused() {
 }
 
 #[test]
-fn a_snapshot_cut_short_anywhere_is_refused() {
+fn rejects_truncated_snapshot() {
     let directory = tempfile::tempdir().unwrap();
     let whole = snapshot(&rows());
     for length in 0..whole.len() {
@@ -100,7 +100,7 @@ fn a_snapshot_cut_short_anywhere_is_refused() {
 }
 
 #[test]
-fn bytes_after_the_end_are_refused() {
+fn rejects_trailing_bytes() {
     let directory = tempfile::tempdir().unwrap();
     let mut longer = snapshot(&rows());
     longer.push(0);
@@ -108,17 +108,17 @@ fn bytes_after_the_end_are_refused() {
 }
 
 #[test]
-fn a_length_out_of_bounds_takes_no_memory() {
+fn rejects_oversized_length() {
     let mut bytes = snapshot(&[(b"a".to_vec(), b"1".to_vec())]);
     let header = snapshot(&[]).len() - 1 - 8 - 32;
     bytes[header + 5..header + 9].copy_from_slice(&u32::MAX.to_le_bytes());
     let reader = SnapshotReader::begin(bytes.as_slice()).unwrap();
     let refusal = reader.for_each_row(|_, _| Ok::<(), format::FormatError>(())).unwrap_err();
-    assert_eq!(refusal.to_string(), "damaged snapshot: a length out of bounds");
+    assert_eq!(refusal.to_string(), "damaged snapshot: length out of bounds");
 }
 
 #[test]
-fn a_later_format_is_refused_by_number() {
+fn rejects_newer_format() {
     let directory = tempfile::tempdir().unwrap();
     let mut later = snapshot(&rows());
     later[8] = 2;
@@ -127,7 +127,7 @@ fn a_later_format_is_refused_by_number() {
 }
 
 #[test]
-fn what_a_crash_left_half_written_is_cleared() {
+fn open_removes_partial_files() {
     let directory = tempfile::tempdir().unwrap();
     SnapshotDir::open(os_file_system(), directory.path()).unwrap();
     let partial = directory.path().join("1-1.partial");
@@ -137,7 +137,7 @@ fn what_a_crash_left_half_written_is_cleared() {
 }
 
 #[test]
-fn an_unreadable_snapshot_is_passed_over_for_an_older_one() {
+fn skips_unreadable_snapshot() {
     let directory = tempfile::tempdir().unwrap();
     let snapshots = SnapshotDir::open(os_file_system(), directory.path()).unwrap();
     fs::write(directory.path().join("1.hvsnap"), snapshot(&rows())).unwrap();
@@ -153,15 +153,15 @@ fn names(directory: &Path) -> Vec<String> {
 
 async fn received(snapshots: &Arc<SnapshotDir>, bytes: Vec<u8>) -> SnapshotFile {
     let mut incoming = snapshots.incoming().unwrap();
-    for piece in bytes.chunks(100) {
-        incoming.write(Bytes::copy_from_slice(piece)).await.unwrap();
+    for chunk in bytes.chunks(100) {
+        incoming.write(Bytes::copy_from_slice(chunk)).await.unwrap();
     }
     incoming.finish().unwrap()
 }
 
-/// It isn't written a second time, and outlives the call that brought it.
+/// The file is not copied, and outlives its handle.
 #[tokio::test]
-async fn a_received_snapshot_is_adopted_by_its_name() {
+async fn adopts_received_snapshot_by_rename() {
     let directory = tempfile::tempdir().unwrap();
     let snapshots = Arc::new(SnapshotDir::open(os_file_system(), directory.path()).unwrap());
     let file = received(&snapshots, snapshot(&rows())).await;
@@ -178,7 +178,7 @@ async fn a_received_snapshot_is_adopted_by_its_name() {
 }
 
 #[tokio::test]
-async fn a_received_snapshot_that_is_not_adopted_leaves_nothing() {
+async fn removes_unadopted_snapshot() {
     let directory = tempfile::tempdir().unwrap();
     let snapshots = Arc::new(SnapshotDir::open(os_file_system(), directory.path()).unwrap());
     let mut unfinished = snapshots.incoming().unwrap();
@@ -191,7 +191,7 @@ async fn a_received_snapshot_that_is_not_adopted_leaves_nothing() {
 }
 
 #[tokio::test]
-async fn a_snapshot_adopted_twice_is_one_file() {
+async fn adopting_twice_keeps_one_file() {
     let directory = tempfile::tempdir().unwrap();
     let snapshots = Arc::new(SnapshotDir::open(os_file_system(), directory.path()).unwrap());
     for _ in 0..2 {

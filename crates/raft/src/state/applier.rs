@@ -1,38 +1,37 @@
-//! What changes the state: entries, snapshots, and the flushes that follow.
+//! Applies entries, installs snapshots and schedules flushes.
 
 use tokio::sync::{oneshot, watch};
 
 use super::file::DurableState;
-use super::flushes::Flushes;
+use super::flushes::Flusher;
 use super::live::LiveState;
 use crate::fault::Fault;
 use crate::snapshot::VerifiedSnapshot;
 use crate::types::{Entry, LogId, Response};
 
-/// When applied entries are written to the file without being asked to.
+/// Controls automatic flushes to the state file.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct FlushPolicy {
-    /// At this many bytes of changes in memory. With twice as many, applying waits for the file.
+    /// A flush starts when unflushed changes reach this size. At twice this size, applying blocks.
     pub(crate) changes_bytes_max: usize,
 }
 
-/// What a flush writes beyond the length of the file is at most this part of it, and within these bounds.
-const FLUSH_FILE_PART: u64 = 4;
+/// A flush is assumed to grow the file by its length divided by this, clamped to the bounds below.
+const FLUSH_FILE_DIVISOR: u64 = 4;
 const FLUSH_BYTES_MIN: u64 = 4 * 1024 * 1024;
 const FLUSH_BYTES_MAX: u64 = 64 * 1024 * 1024;
-/// A flush takes its time until this part of [`FlushPolicy::changes_bytes_max`] waits for the next one.
-const AWAITED_PART: usize = 4;
+/// A flush is throttled until new changes reach [`FlushPolicy::changes_bytes_max`] divided by this.
+const URGENT_DIVISOR: usize = 4;
 
-/// Bytes that the disk needs for the next flush of a file of this length.
+/// Estimates the free space that the next flush needs.
 pub(crate) fn flush_bytes_max(file_bytes: u64) -> u64 {
-    (file_bytes / FLUSH_FILE_PART).clamp(FLUSH_BYTES_MIN, FLUSH_BYTES_MAX)
+    (file_bytes / FLUSH_FILE_DIVISOR).clamp(FLUSH_BYTES_MIN, FLUSH_BYTES_MAX)
 }
 
-/// One exists for each open state.
 pub(super) struct Applier {
     live: LiveState,
-    flushes: Flushes,
-    /// Those who wait until what was applied when they asked is durable.
+    flushes: Flusher,
+    /// Checkpoint requests, each with the entry that must become durable.
     checkpoints: Vec<(Option<LogId>, oneshot::Sender<DurableState>)>,
     durable: watch::Sender<Option<u64>>,
     applied: watch::Sender<Option<u64>>,
@@ -42,19 +41,19 @@ pub(super) struct Applier {
 impl Applier {
     pub(super) fn new(
         live: LiveState,
-        flushes: Flushes,
+        flushes: Flusher,
         (durable, applied): (watch::Sender<Option<u64>>, watch::Sender<Option<u64>>),
         policy: FlushPolicy,
     ) -> Applier {
         Applier { live, flushes, checkpoints: Vec::new(), durable, applied, policy }
     }
 
-    /// Whether so much waits for the file that nothing more is applied before some of it is there.
+    /// Whether unflushed changes have reached the memory limit.
     pub(super) fn is_full(&self) -> bool {
         self.live.changes_bytes() >= self.policy.changes_bytes_max.saturating_mul(2)
     }
 
-    /// Waits until no more than that is in memory.
+    /// Flushes until the changes in memory are below the limit.
     pub(super) fn make_room(&mut self) -> Result<(), Fault> {
         while self.is_full() {
             self.finish_flush()?;
@@ -63,17 +62,17 @@ impl Applier {
         Ok(())
     }
 
-    /// Applies entries in memory: blocks for no sync.
+    /// Applies entries in memory, without waiting for a sync.
     pub(super) fn apply(&mut self, entries: &[Entry]) -> Result<Vec<Response>, Fault> {
         let responses = self.live.apply(entries)?;
         self.applied.send_replace(self.live.applied().map(|id| id.index));
-        let is_awaited = self.live.changes_bytes() >= self.policy.changes_bytes_max / AWAITED_PART;
-        self.flushes.set_awaited(is_awaited);
+        let is_urgent = self.live.changes_bytes() >= self.policy.changes_bytes_max / URGENT_DIVISOR;
+        self.flushes.set_urgent(is_urgent);
         self.flush_when_due()?;
         Ok(responses)
     }
 
-    /// Answers once what is applied now is durable.
+    /// Notifies `done` once the currently applied entries are durable.
     pub(super) fn checkpoint(&mut self, done: oneshot::Sender<DurableState>) -> Result<(), Fault> {
         self.checkpoints.push((self.live.applied(), done));
         self.flush_when_due()
@@ -83,18 +82,18 @@ impl Applier {
         self.finish_flush()?;
         let installed = self.flushes.install(snapshot)?;
         let index = installed.applied.map(|id| id.index);
-        self.live.replaced(installed)?;
+        self.live.reset(installed)?;
         self.durable.send_replace(index);
         self.applied.send_replace(index);
         self.flush_when_due()
     }
 
-    /// Takes up a flush that has ended, and begins the next one that is due.
+    /// Collects a completed flush, and starts the next if one is due.
     pub(super) fn flush_when_due(&mut self) -> Result<(), Fault> {
-        if let Some(durable) = self.flushes.ended()? {
-            self.flushed(durable)?;
+        if let Some(durable) = self.flushes.try_finish()? {
+            self.complete_flush(durable)?;
         }
-        self.answer_checkpoints();
+        self.complete_checkpoints();
         let is_due =
             !self.checkpoints.is_empty() || self.live.changes_bytes() >= self.policy.changes_bytes_max;
         if is_due && !self.flushes.is_running() {
@@ -110,28 +109,28 @@ impl Applier {
             self.flushes.begin(self.live.begin_flush())?;
             self.finish_flush()?;
         }
-        self.answer_checkpoints();
+        self.complete_checkpoints();
         self.live.close();
         self.flushes.close()
     }
 
-    /// Waits for the flush that is under way, if there is one.
+    /// Waits for the running flush, if any.
     fn finish_flush(&mut self) -> Result<(), Fault> {
-        self.flushes.set_awaited(true);
+        self.flushes.set_urgent(true);
         if let Some(durable) = self.flushes.finish()? {
-            self.flushed(durable)?;
+            self.complete_flush(durable)?;
         }
         Ok(())
     }
 
-    fn flushed(&mut self, durable: DurableState) -> Result<(), Fault> {
+    fn complete_flush(&mut self, durable: DurableState) -> Result<(), Fault> {
         let index = durable.applied.map(|id| id.index);
-        self.live.flushed(durable)?;
+        self.live.complete_flush(durable)?;
         self.durable.send_replace(index);
         Ok(())
     }
 
-    fn answer_checkpoints(&mut self) {
+    fn complete_checkpoints(&mut self) {
         let durable = self.live.durable();
         for (_, done) in self.checkpoints.extract_if(.., |(applied, _)| *applied <= durable.applied) {
             let _ = done.send(durable.clone());

@@ -1,6 +1,6 @@
-//! Changes of rows that are not in the state's file yet, each from the revision that made it.
+//! A multi-version map of row changes that have not been flushed.
 //!
-//! A view reads them as of its own revision, so that one map serves all views while it grows.
+//! Each view reads at its own revision, so all views can share the map while it grows.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -11,7 +11,7 @@ use hyperion_vault_core::state::ChangedRow;
 use crate::fault::Fault;
 use crate::types::LogId;
 
-/// How far the log is applied: one more than the index of the last entry.
+/// The last applied index plus one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub(super) struct Revision(u64);
 
@@ -23,16 +23,16 @@ impl Revision {
 
 #[derive(Default)]
 pub(super) struct Changes {
-    /// For each key its values, the latest last.
+    /// The versions of each key, oldest first.
     rows: RwLock<BTreeMap<Vec<u8>, Vec<Change>>>,
 }
 
 struct Change {
-    made: Revision,
+    revision: Revision,
     value: Option<Vec<u8>>,
 }
 
-/// What a change takes in memory beside its key and its value.
+/// Estimated memory per change, excluding its key and value.
 const CHANGE_OVERHEAD_BYTES: usize = 128;
 
 impl Changes {
@@ -40,8 +40,8 @@ impl Changes {
         self.rows.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds what one batch changed; answers what that takes in memory.
-    pub(super) fn add(&self, made: Revision, changed: impl IntoIterator<Item = ChangedRow>) -> usize {
+    /// Records a batch of changes and returns their estimated memory use.
+    pub(super) fn add(&self, revision: Revision, changed: impl IntoIterator<Item = ChangedRow>) -> usize {
         let mut rows = self.rows.write().unwrap_or_else(PoisonError::into_inner);
         let mut bytes = 0_usize;
         for (key, value) in changed {
@@ -50,22 +50,24 @@ impl Changes {
                 .saturating_add(key.len())
                 .saturating_add(value_bytes)
                 .saturating_add(CHANGE_OVERHEAD_BYTES);
-            rows.entry(key).or_default().push(Change { made, value });
+            rows.entry(key).or_default().push(Change { revision, value });
         }
         bytes
     }
 
-    /// The change of a row, as of a revision: `None` where there is none, `Some(None)` where the row was removed.
-    pub(super) fn get(&self, key: &[u8], seen: Revision) -> Option<Option<Vec<u8>>> {
-        self.rows().get(key).and_then(|changes| as_of(changes, seen)).cloned()
+    /// Looks up a row at a revision. Returns `None` if it is unchanged, and `Some(None)` if it was deleted.
+    pub(super) fn get(&self, key: &[u8], read_revision: Revision) -> Option<Option<Vec<u8>>> {
+        self.rows().get(key).and_then(|changes| as_of(changes, read_revision)).cloned()
     }
 
     /// The rows that changed from `from` to `to`, as of a revision.
-    pub(super) fn range(&self, from: &[u8], to: Option<&[u8]>, seen: Revision) -> Vec<ChangedRow> {
+    pub(super) fn range(&self, from: &[u8], to: Option<&[u8]>, read_revision: Revision) -> Vec<ChangedRow> {
         let end = to.map_or(Bound::Unbounded, Bound::Excluded);
         let rows = self.rows();
         let changed = rows.range::<[u8], _>((Bound::Included(from), end));
-        changed.filter_map(|(key, changes)| Some((key.clone(), as_of(changes, seen)?.clone()))).collect()
+        changed
+            .filter_map(|(key, changes)| Some((key.clone(), as_of(changes, read_revision)?.clone())))
+            .collect()
     }
 
     /// Visits each changed row once, in order, with its last value.
@@ -79,6 +81,6 @@ impl Changes {
     }
 }
 
-fn as_of(changes: &[Change], seen: Revision) -> Option<&Option<Vec<u8>>> {
-    changes.iter().rev().find(|change| change.made <= seen).map(|change| &change.value)
+fn as_of(changes: &[Change], read_revision: Revision) -> Option<&Option<Vec<u8>>> {
+    changes.iter().rev().find(|change| change.revision <= read_revision).map(|change| &change.value)
 }

@@ -1,4 +1,4 @@
-//! The file of the state: all rows as of the last flush. Everything here blocks.
+//! The state file, which holds all rows as of the last flush. All operations block.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use super::rows::ROWS_TABLE;
 use super::view::{StateView, StoredRows};
 use crate::disk::header::{self, DiskIdentity, NODE_TABLE};
 use crate::disk::{
-    Breaks, DataDirError, DatabaseFile, Disk, Pace, close_database, open_database, open_storage,
+    CpuThrottle, DataDirError, DatabaseFile, Disk, WriteThrottle, close_database, open_database, open_storage,
 };
 use crate::encoding::{RecordError, Stored};
 use crate::fault::Fault;
@@ -22,23 +22,22 @@ use crate::types::{LogId, SnapshotMeta, StoredMembership};
 const APPLIED_KEY: &str = "applied";
 const MEMBERSHIP_KEY: &str = "membership";
 
-/// The open file, before its identity was compared with that of the log.
-pub(crate) struct UnopenedState {
+/// A state file whose applied index and membership have not been loaded yet.
+pub(crate) struct UnrecoveredState {
     database: Database,
-    pace: Arc<Pace>,
+    throttle: Arc<WriteThrottle>,
     stats: Arc<StorageStats>,
 }
 
-/// The open state.
 pub(crate) struct StateFile {
     database: Database,
-    pace: Arc<Pace>,
+    throttle: Arc<WriteThrottle>,
     stats: Arc<StorageStats>,
     durable: DurableState,
     health: Arc<StateHealth>,
 }
 
-/// What a crash can't undo.
+/// A read-only view of the state as of the last flush.
 #[derive(Clone)]
 pub(crate) struct DurableState {
     pub(super) table: Arc<FileRows>,
@@ -47,20 +46,19 @@ pub(crate) struct DurableState {
 }
 
 impl StateFile {
-    /// Opens the file; without an identity, it holds nothing yet.
+    /// Opens the file. The identity is `None` if the file is new.
     pub(crate) fn open(
         disk: &dyn Disk,
         cache_bytes: usize,
         stats: &Arc<StorageStats>,
-    ) -> Result<(UnopenedState, Option<DiskIdentity>), DataDirError> {
+    ) -> Result<(UnrecoveredState, Option<DiskIdentity>), DataDirError> {
         let storage = open_storage(disk, DatabaseFile::State, stats)?;
-        let pace = storage.pace();
+        let throttle = storage.throttle();
         let database = open_database(disk, DatabaseFile::State, storage, cache_bytes)?;
         let identity = header::read(&database, DatabaseFile::State)?;
-        Ok((UnopenedState { database, pace, stats: Arc::clone(stats) }, identity))
+        Ok((UnrecoveredState { database, throttle, stats: Arc::clone(stats) }, identity))
     }
 
-    /// What the file holds.
     pub(crate) fn durable(&self) -> &DurableState {
         &self.durable
     }
@@ -69,12 +67,12 @@ impl StateFile {
         Arc::clone(&self.health)
     }
 
-    /// How much of the machine its flushes may take.
-    pub(super) fn pace(&self) -> Arc<Pace> {
-        Arc::clone(&self.pace)
+    /// Returns the write throttle for flushes.
+    pub(super) fn throttle(&self) -> Arc<WriteThrottle> {
+        Arc::clone(&self.throttle)
     }
 
-    /// Writes what changed up to `applied`, durably and in one transaction.
+    /// Persists the changes through `applied` in one transaction.
     pub(super) fn flush(
         &mut self,
         changes: &Changes,
@@ -85,9 +83,9 @@ impl StateFile {
         let _writing = health.lock_file();
         let transaction = self.begin()?;
         let mut table = transaction.open_table(ROWS_TABLE).map_err(Fault::state)?;
-        let mut breaks = Breaks::new(&self.pace);
+        let mut cpu_throttle = CpuThrottle::new(&self.throttle);
         changes.for_each(|key, value| {
-            breaks.take_when_due();
+            cpu_throttle.pause_if_due();
             match value {
                 Some(value) => drop(table.insert(key, value).map_err(Fault::state)?),
                 None => drop(table.remove(key).map_err(Fault::state)?),
@@ -100,7 +98,7 @@ impl StateFile {
         Ok(())
     }
 
-    /// Replaces the whole state by that of a snapshot, durably and in one transaction.
+    /// Replaces the state with a snapshot in one durable transaction.
     pub(super) fn install(&mut self, snapshot: VerifiedSnapshot) -> Result<(), Fault> {
         let SnapshotMeta { last_log_id, last_membership } = snapshot.meta().clone();
         let health = self.health();
@@ -116,7 +114,7 @@ impl StateFile {
         self.commit(transaction, last_log_id, last_membership)
     }
 
-    /// Closes the file and lets go of its lock; views that are still held can't read any more.
+    /// Closes and unlocks the file. Reads through remaining views fail.
     pub(crate) fn close(self) -> Result<(), Fault> {
         let StateFile { database, stats, durable, health, .. } = self;
         *health.lock_file() = true;
@@ -127,7 +125,7 @@ impl StateFile {
     fn begin(&self) -> Result<WriteTransaction, Fault> {
         let mut transaction = self.database.begin_write().map_err(Fault::state)?;
         transaction.set_durability(Durability::Immediate).map_err(Fault::state)?;
-        // So that opening after a crash doesn't walk the whole file.
+        // Avoids a full scan of the file after a crash.
         transaction.set_quick_repair(true);
         Ok(transaction)
     }
@@ -145,8 +143,8 @@ impl StateFile {
     }
 }
 
-impl UnopenedState {
-    /// Writes header and tables of a new state.
+impl UnrecoveredState {
+    /// Creates the header and tables of a new state file.
     pub(crate) fn initialise(&self, identity: &DiskIdentity) -> Result<(), Fault> {
         let transaction = self.database.begin_write().map_err(Fault::state)?;
         header::write(&transaction, identity)?;
@@ -154,17 +152,17 @@ impl UnopenedState {
         transaction.commit().map_err(Fault::state)
     }
 
-    /// Reads how far the log is applied.
+    /// Loads the applied index and the membership.
     pub(crate) fn recover(self) -> Result<StateFile, Fault> {
         let (applied, membership) = read_progress(&self.database)?;
         let health = Arc::default();
         let durable = DurableState { table: open_rows(&self.database, &health)?, applied, membership };
-        Ok(StateFile { database: self.database, pace: self.pace, stats: self.stats, durable, health })
+        Ok(StateFile { database: self.database, throttle: self.throttle, stats: self.stats, durable, health })
     }
 }
 
 impl DurableState {
-    /// The state without anything that came later.
+    /// Returns a view that excludes unflushed changes.
     pub(crate) fn view(&self) -> Result<StateView, Fault> {
         let rows = StoredRows { table: Some(Arc::clone(&self.table)), changes: Vec::new() };
         StateView::new(rows, self.applied, self.membership.clone())
@@ -174,7 +172,7 @@ impl DurableState {
         SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() }
     }
 
-    /// All rows as they are stored, in order, to copy them without holding more than one.
+    /// Streams all raw rows in key order.
     pub(crate) fn for_each_row<E: From<Fault>>(
         &self,
         visit: impl FnMut(&[u8], &[u8]) -> Result<(), E>,

@@ -1,6 +1,6 @@
-//! The rows of the state's file as of one flush, shared by all readers.
+//! Shared read access to the state file as of one flush.
 //!
-//! A look into the file goes down a tree. Rows that nearly every request needs are kept beside it until the next flush.
+//! Frequently read rows are cached until the next flush, to avoid B-tree lookups.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -14,19 +14,19 @@ use super::rows;
 use crate::encoding::verify_row;
 use crate::fault::Fault;
 
-/// Bytes that are kept beside the file. What comes after that is looked up each time.
-const KEPT_BYTES_MAX: usize = 1024 * 1024;
+/// Cache capacity. Once it is full, further rows are not cached.
+const CACHE_BYTES_MAX: usize = 1024 * 1024;
 
 pub(super) struct FileRows {
-    /// Of a read transaction, opened once.
+    /// Keeps one read transaction open.
     table: ReadOnlyTable<&'static [u8], &'static [u8]>,
-    kept: RwLock<KeptRows>,
+    cache: RwLock<RowCache>,
     health: Arc<StateHealth>,
 }
 
 #[derive(Default)]
-struct KeptRows {
-    /// Only rows that are there: a client could ask for any number of others.
+struct RowCache {
+    /// Misses are not cached, because clients can request arbitrary keys.
     rows: BTreeMap<Vec<u8>, Vec<u8>>,
     bytes: usize,
 }
@@ -36,20 +36,20 @@ impl FileRows {
         table: ReadOnlyTable<&'static [u8], &'static [u8]>,
         health: Arc<StateHealth>,
     ) -> FileRows {
-        FileRows { table, kept: RwLock::default(), health }
+        FileRows { table, cache: RwLock::default(), health }
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFault> {
         if !is_read_often(key) {
             return self.read(key);
         }
-        let kept = self.kept.read().unwrap_or_else(PoisonError::into_inner).rows.get(key).cloned();
-        if kept.is_some() {
-            return Ok(kept);
+        let cache = self.cache.read().unwrap_or_else(PoisonError::into_inner).rows.get(key).cloned();
+        if cache.is_some() {
+            return Ok(cache);
         }
         let found = self.read(key)?;
         if let Some(value) = &found {
-            self.kept.write().unwrap_or_else(PoisonError::into_inner).add(key, value);
+            self.cache.write().unwrap_or_else(PoisonError::into_inner).add(key, value);
         }
         Ok(found)
     }
@@ -93,10 +93,10 @@ impl FileRows {
     }
 }
 
-impl KeptRows {
+impl RowCache {
     fn add(&mut self, key: &[u8], value: &[u8]) {
         let bytes = self.bytes.saturating_add(key.len()).saturating_add(value.len());
-        if bytes <= KEPT_BYTES_MAX {
+        if bytes <= CACHE_BYTES_MAX {
             self.bytes = bytes;
             self.rows.insert(key.to_vec(), value.to_vec());
         }
@@ -109,13 +109,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_more_is_kept_than_there_is_room_for() {
-        let mut kept = KeptRows::default();
+    fn cache_respects_capacity() {
+        let mut cache = RowCache::default();
         for number in 0..200_u8 {
-            kept.add(&[number], &[0; 10_000]);
+            cache.add(&[number], &[0; 10_000]);
         }
-        assert_eq!(kept.rows.len(), KEPT_BYTES_MAX / 10_001);
-        kept.add(b"a", b"b");
-        assert!(kept.bytes <= KEPT_BYTES_MAX && kept.rows.contains_key(b"a".as_slice()));
+        assert_eq!(cache.rows.len(), CACHE_BYTES_MAX / 10_001);
+        cache.add(b"a", b"b");
+        assert!(cache.bytes <= CACHE_BYTES_MAX && cache.rows.contains_key(b"a".as_slice()));
     }
 }

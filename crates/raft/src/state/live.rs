@@ -1,4 +1,4 @@
-//! The state as it is now: the file as of its last flush, and in memory what was applied since.
+//! The current state: the last flush plus the changes in memory.
 
 use std::sync::Arc;
 
@@ -14,20 +14,18 @@ use crate::types::{
     AppliedProposal, EncodedProposal, Entry, EntryPayload, LogId, Response, StoredMembership,
 };
 
-/// Changed by applying entries, by one thread.
 pub(super) struct LiveState {
     view: Arc<ArcSwap<StateView>>,
     durable: DurableState,
-    /// What is being written to the file.
+    /// Changes that the running flush is writing.
     flushing: Option<Arc<Changes>>,
-    /// What came after that.
+    /// Changes applied since the last flush started.
     changes: Arc<Changes>,
     changes_bytes: usize,
     stats: Arc<StorageStats>,
 }
 
-/// What a flush writes.
-pub(super) struct Unflushed {
+pub(super) struct FlushBatch {
     pub(super) changes: Arc<Changes>,
     pub(super) applied: Option<LogId>,
     pub(super) membership: StoredMembership,
@@ -49,17 +47,16 @@ impl LiveState {
         self.view.load().applied()
     }
 
-    /// What a crash can't undo.
     pub(super) fn durable(&self) -> &DurableState {
         &self.durable
     }
 
-    /// What is in memory and not being written yet.
+    /// Size of the changes that are waiting for the next flush.
     pub(super) fn changes_bytes(&self) -> usize {
         self.changes_bytes
     }
 
-    /// Applies entries and publishes the state after them: all of them or, at a fault, none.
+    /// Applies entries atomically and publishes a new view.
     pub(super) fn apply(&mut self, entries: &[Entry]) -> Result<Vec<Response>, Fault> {
         let before = self.view.load_full();
         let (mut applied, mut membership) = (before.applied(), before.membership().clone());
@@ -68,7 +65,7 @@ impl LiveState {
         let mut responses = Vec::with_capacity(entries.len());
         for entry in entries {
             if applied.is_some_and(|applied| applied.index >= entry.log_id.index) {
-                return Err(unappliable(entry, "it was applied before"));
+                return Err(apply_fault(entry, "already applied"));
             }
             responses.push(apply_entry(entry, &mut rows)?);
             if let EntryPayload::Membership(members) = &entry.payload {
@@ -84,31 +81,31 @@ impl LiveState {
         Ok(responses)
     }
 
-    /// What the file doesn't have yet, to be written; it stays readable until [`LiveState::flushed`].
-    pub(super) fn begin_flush(&mut self) -> Unflushed {
+    /// Returns the changes to flush. They stay readable from memory until [`LiveState::complete_flush`].
+    pub(super) fn begin_flush(&mut self) -> FlushBatch {
         let changes = std::mem::take(&mut self.changes);
         self.changes_bytes = 0;
         self.flushing = Some(Arc::clone(&changes));
         let view = self.view.load();
-        Unflushed { changes, applied: view.applied(), membership: view.membership().clone() }
+        FlushBatch { changes, applied: view.applied(), membership: view.membership().clone() }
     }
 
-    /// Goes on from the file as a flush left it.
-    pub(super) fn flushed(&mut self, durable: DurableState) -> Result<(), Fault> {
+    /// Switches to the flushed file and drops the changes that it now contains.
+    pub(super) fn complete_flush(&mut self, durable: DurableState) -> Result<(), Fault> {
         (self.durable, self.flushing) = (durable, None);
         let view = self.view.load_full();
         self.publish(view.applied(), view.membership().clone())
     }
 
-    /// Goes on from another state, which the file holds now.
-    pub(super) fn replaced(&mut self, durable: DurableState) -> Result<(), Fault> {
+    /// Switches to an installed snapshot and drops all changes in memory.
+    pub(super) fn reset(&mut self, durable: DurableState) -> Result<(), Fault> {
         let (applied, membership) = (durable.applied, durable.membership.clone());
         (self.durable, self.flushing) = (durable, None);
         (self.changes, self.changes_bytes) = (Arc::default(), 0);
         self.publish(applied, membership)
     }
 
-    /// Lets go of the file. What is read from now on is refused.
+    /// Releases the file. Subsequent reads fail.
     pub(super) fn close(self) {
         let closed = self.view.load().closed();
         self.view.store(Arc::new(closed));
@@ -127,14 +124,14 @@ fn apply_entry(entry: &Entry, rows: &mut impl RowsMut) -> Result<Response, Fault
     let proposal = match &entry.payload {
         EntryPayload::Blank | EntryPayload::Membership(_) => None,
         EntryPayload::Normal(EncodedProposal(bytes)) => {
-            let proposal = Proposal::decode(bytes).map_err(|error| unappliable(entry, error))?;
-            let outcome = state::apply(&proposal, rows).map_err(|error| unappliable(entry, error))?;
+            let proposal = Proposal::decode(bytes).map_err(|error| apply_fault(entry, error))?;
+            let outcome = state::apply(&proposal, rows).map_err(|error| apply_fault(entry, error))?;
             Some(AppliedProposal { origin: proposal.origin, outcome })
         }
     };
     Ok(Response { log_index: entry.log_id.index, proposal })
 }
 
-fn unappliable(entry: &Entry, reason: impl ToString) -> Fault {
+fn apply_fault(entry: &Entry, reason: impl ToString) -> Fault {
     Fault::Apply { index: entry.log_id.index, reason: reason.to_string() }
 }

@@ -1,4 +1,4 @@
-//! The state as consensus drives it.
+//! Implements openraft's state machine and snapshot builder.
 
 use std::io;
 use std::sync::Arc;
@@ -20,15 +20,14 @@ use crate::types::{
 
 type StateSnapshot = SnapshotOf<TypeConfig, SnapshotFile>;
 
-/// What is applied at once at most. The bound in entries keeps a batch, and with it the next answer, to some
-/// tens of milliseconds; that in bytes bounds memory.
+/// Batch limits. The entry limit keeps latency to tens of milliseconds, and the byte limit bounds memory.
 const BATCH_ENTRIES_MAX: usize = 512;
 const BATCH_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// A snapshot is due when the log since the last is this part of it.
-const SNAPSHOT_LOG_PART: u64 = 4;
+/// A snapshot is worthwhile once the new log reaches the previous snapshot's size divided by this.
+const SNAPSHOT_LOG_DIVISOR: u64 = 4;
 
-/// What must be free beside a snapshot about to be written: what the log and the state take meanwhile.
+/// Space reserved for log and state growth while a snapshot is written.
 const SNAPSHOT_RESERVE_BYTES: u64 = 64 * 1024 * 1024;
 
 /// Applies committed entries, builds and installs snapshots.
@@ -40,7 +39,7 @@ pub(crate) struct StateMachine {
     pending: Arc<PendingProposals>,
     /// Bytes of the entries applied since the last snapshot was begun.
     bytes_since_snapshot: u64,
-    /// The last snapshot that was due found no room; logged once until there is room.
+    /// Whether the last snapshot was postponed for lack of space. Suppresses repeated warnings.
     lacks_space: bool,
 }
 
@@ -71,12 +70,16 @@ impl StateMachine {
         }
     }
 
-    /// Whether a snapshot will fit on the disk. One that doesn't would end the node, while the log can go on.
+    /// Whether a snapshot fits on the disk. A failed write would halt the node, whereas postponing only grows the
+    /// log.
     fn has_space(&mut self) -> bool {
         let needed = self.snapshots.measured_bytes().unwrap_or_else(|| space_needed(&self.stats));
         let lacks_space = !self.snapshots.has_space(needed);
         if lacks_space && !self.lacks_space {
-            tracing::warn!(needed_bytes = needed, "no room for a snapshot: it is put off, and the log grows");
+            tracing::warn!(
+                needed_bytes = needed,
+                "not enough disk space for a snapshot; postponing log compaction"
+            );
         }
         self.lacks_space = lacks_space;
         !lacks_space
@@ -89,7 +92,7 @@ fn space_needed(stats: &StorageStats) -> u64 {
     state_bytes.saturating_add(state_bytes.min(SNAPSHOT_RESERVE_BYTES))
 }
 
-/// Entries that are applied together, and what waits for each.
+/// Entries that are applied together, with their responders.
 #[derive(Default)]
 struct Batch {
     entries: Vec<Entry>,
@@ -108,7 +111,7 @@ impl Batch {
         self.entries.len() >= BATCH_ENTRIES_MAX || self.bytes >= BATCH_BYTES_MAX
     }
 
-    /// The next entry and all that can be had with it without waiting; empty at the end of the stream.
+    /// Waits for one entry, then adds those that are ready. Returns an empty batch at the end of the stream.
     async fn next<S>(entries: &mut S) -> io::Result<Batch>
     where
         S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin,
@@ -154,13 +157,13 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         }
     }
 
-    /// Writing a snapshot costs its size, and gains the size of the log that may then go. Unless it is forced, it
-    /// is put off until that is worth it, so that a large state isn't written anew for a handful of entries, and
-    /// until there is room for it.
+    /// Unless forced, postpones the snapshot until it fits on the disk and frees enough log to justify rewriting the
+    /// state.
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
-        let worth_it = self.snapshots.take_due()
-            || self.bytes_since_snapshot.saturating_mul(SNAPSHOT_LOG_PART) >= self.snapshots.newest_bytes();
-        let wanted = force || (worth_it && !self.state.health.is_degraded() && self.has_space());
+        let is_due = self.snapshots.take_due()
+            || self.bytes_since_snapshot.saturating_mul(SNAPSHOT_LOG_DIVISOR)
+                >= self.snapshots.newest_bytes();
+        let wanted = force || (is_due && !self.state.health.is_degraded() && self.has_space());
         if !wanted {
             return None;
         }
@@ -178,7 +181,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let adopt = move || {
             let verified = received.verify()?;
             if *verified.meta() != expected {
-                return Err(Fault::Snapshot("its file is of another moment than announced".to_owned()));
+                return Err(Fault::Snapshot("the file does not match the expected metadata".to_owned()));
             }
             snapshots.adopt(verified)
         };
@@ -192,7 +195,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 }
 
-/// Writes the state of one moment to a file, off the path of applying.
+/// Writes snapshots without blocking the application of entries.
 pub(crate) struct SnapshotBuilder {
     state: StateHandle,
     snapshots: Arc<SnapshotDir>,
@@ -230,7 +233,7 @@ impl SnapshotBuilder {
         self.snapshots.is_sufficient(snapshot.and_then(|snapshot| snapshot.meta.last_log_id))
     }
 
-    /// A snapshot that can't be written ends the node; one that was given up for the node's end doesn't.
+    /// A write failure halts the node, unless it is already shutting down.
     fn failed(&self, fault: Fault) -> io::Error {
         if self.snapshots.is_stopping() { fault.into_io() } else { self.latch.raise(fault).into_io() }
     }
@@ -241,7 +244,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
 
     async fn build_snapshot(&mut self) -> io::Result<StateSnapshot> {
         let lock = self.snapshots.lock().await;
-        // Once there is a snapshot, the log before it may go: what the snapshot covers must be durable here too.
+        // The snapshot allows the log to be purged, so its entries must be durable in the state file too.
         let state = self.state.checkpoint().await.map_err(Fault::into_io)?;
         let snapshots = Arc::clone(&self.snapshots);
         let written = blocking(move || {

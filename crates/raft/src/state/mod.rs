@@ -1,8 +1,7 @@
-//! The replicated state: all rows in one redb file, and in memory what has changed since they were written there.
+//! The replicated state, stored in one redb file with recent changes in memory.
 //!
-//! A dedicated thread applies the log. It lays what a batch changes over the rows, then publishes the view that all
-//! readers share; from time to time a flush writes the changes to the file. Until then the log holds what a crash
-//! would lose.
+//! Each applied batch updates an in-memory overlay and publishes a new view for readers. Periodic flushes write the
+//! overlay to the file. After a crash, unflushed changes are replayed from the log.
 
 mod applier;
 mod changes;

@@ -1,4 +1,4 @@
-//! The state on disk against a plain map, across checkpoints, crashes, snapshots and installs.
+//! Compares the state store with a map across checkpoints, crashes and snapshots.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -30,8 +30,8 @@ use crate::types::{CommittedLeaderId, EncodedProposal, Entry, EntryPayload, LogI
 
 type Model = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// A state in a directory of its own.
-struct OnDisk {
+/// A state store in a temporary directory.
+struct TestStore {
     directory: TempDir,
     state: StateHandle,
     machine: StateMachine,
@@ -39,7 +39,7 @@ struct OnDisk {
     stats: Arc<StorageStats>,
 }
 
-fn open(directory: TempDir) -> OnDisk {
+fn open(directory: TempDir) -> TestStore {
     let disk = DataDir::open(directory.path()).unwrap();
     let stats = Arc::new(StorageStats::default());
     let storage = Storage::open(&disk, &NodeConfig::new(1, [7; 40]), &stats).unwrap();
@@ -49,11 +49,11 @@ fn open(directory: TempDir) -> OnDisk {
         StateWriter::start(storage.state, policy, Arc::clone(&stats), Arc::clone(&latch)).unwrap();
     let (snapshots, pending) = (storage.snapshots, PendingProposals::new(1, 1));
     let machine = StateMachine::new(state.clone(), snapshots, Arc::clone(&stats), latch, pending);
-    OnDisk { directory, state, machine, writer, stats }
+    TestStore { directory, state, machine, writer, stats }
 }
 
-impl OnDisk {
-    fn fresh() -> OnDisk {
+impl TestStore {
+    fn fresh() -> TestStore {
         open(tempfile::tempdir().unwrap())
     }
 
@@ -61,8 +61,8 @@ impl OnDisk {
         self.state.view().scan(&[], None, usize::MAX).unwrap().into_iter().collect()
     }
 
-    /// The same files as a `kill -9` would leave them now.
-    fn crash(self) -> OnDisk {
+    /// Reopens a copy of the files, as `kill -9` would leave them.
+    fn crash(self) -> TestStore {
         let after = tempfile::tempdir().unwrap();
         for name in ["vault.raft.log", "vault.redb"] {
             fs::copy(self.directory.path().join(name), after.path().join(name)).unwrap();
@@ -71,7 +71,7 @@ impl OnDisk {
     }
 
     async fn stop(self) -> TempDir {
-        let OnDisk { directory, writer, .. } = self;
+        let TestStore { directory, writer, .. } = self;
         writer.stop().await.unwrap();
         directory
     }
@@ -133,12 +133,12 @@ fn any_command() -> impl Strategy<Value = Command> {
         2 => (0..12_u8).prop_map(|number| Command::DeleteSecret(DeleteSecret { name: name(number) })),
         1 => any::<[u8; 16]>().prop_map(|cluster_id| Command::InitializeCluster(InitializeCluster { cluster_id })),
         1 => Just(Command::Bootstrap(Bootstrap { fingerprint: TokenFingerprint::of(b"a"), mac: None })),
-        5 => any_command_of_a_restore(),
+        5 => any_restore_command(),
     ]
 }
 
-/// Of one and the same restore, or of the next.
-fn any_command_of_a_restore() -> impl Strategy<Value = Command> {
+/// Uses two restore IDs, so that commands can match or conflict.
+fn any_restore_command() -> impl Strategy<Value = Command> {
     let begin = BeginRestore { id: [0; 16], prefix: None, revive_tokens: true };
     prop_oneof![
         2 => (0..2_u8).prop_map(move |id| Command::BeginRestore(BeginRestore { id: [id; 16], ..begin.clone() })),
@@ -162,7 +162,7 @@ enum Step {
     /// Everything since the last checkpoint is lost and replayed from the log.
     Crash,
     Restart,
-    /// The state goes on in another directory, from a snapshot.
+    /// Installs a snapshot in a new directory and continues there.
     Move,
 }
 
@@ -176,9 +176,9 @@ fn any_step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// The log of a run with what each entry must come to, the map it makes, and the state that must equal it.
+/// The store under test, its model, and the log with each entry's expected outcome.
 struct Run {
-    on_disk: OnDisk,
+    store: TestStore,
     model: Model,
     log: Vec<Entry>,
     outcomes: Vec<Outcome>,
@@ -186,7 +186,7 @@ struct Run {
 
 impl Run {
     fn new() -> Run {
-        Run { on_disk: OnDisk::fresh(), model: Model::new(), log: Vec::new(), outcomes: Vec::new() }
+        Run { store: TestStore::fresh(), model: Model::new(), log: Vec::new(), outcomes: Vec::new() }
     }
 
     fn append(&mut self, stamp: u64, command: Command) {
@@ -198,15 +198,14 @@ impl Run {
         self.log.push(Entry { log_id, payload });
     }
 
-    /// Applies what the state doesn't have of the log. An entry that had been applied in part before would come
-    /// to something else now.
+    /// Applies the missing entries. A partially applied entry would produce a different outcome.
     async fn catch_up(&mut self) {
-        let applied = self.on_disk.state.view().applied_index();
+        let applied = self.store.state.view().applied_index();
         let from = applied.map_or(0, |index| usize::try_from(index).unwrap() + 1);
         if from == self.log.len() {
             return;
         }
-        let responses = self.on_disk.state.apply(self.log[from..].to_vec()).await.unwrap();
+        let responses = self.store.state.apply(self.log[from..].to_vec()).await.unwrap();
         let outcomes: Vec<_> =
             responses.into_iter().map(|response| response.proposal.unwrap().outcome).collect();
         assert_eq!(outcomes, self.outcomes[from..]);
@@ -220,29 +219,29 @@ impl Run {
                 }
                 self.catch_up().await;
             }
-            Step::Checkpoint => drop(self.on_disk.state.checkpoint().await.unwrap()),
+            Step::Checkpoint => drop(self.store.state.checkpoint().await.unwrap()),
             Step::Crash => {
-                self.on_disk = self.on_disk.crash();
+                self.store = self.store.crash();
                 self.catch_up().await;
             }
-            Step::Restart => self.on_disk = open(self.on_disk.stop().await),
-            Step::Move => self.on_disk = moved(self.on_disk).await,
+            Step::Restart => self.store = open(self.store.stop().await),
+            Step::Move => self.store = transfer_snapshot(self.store).await,
         }
-        let bank = Slot::in_use(&self.model).unwrap();
-        let model: Model = bank.seen(self.model.clone().into_iter().collect()).into_iter().collect();
-        assert_eq!(self.on_disk.rows(), model);
+        let slot = Slot::in_use(&self.model).unwrap();
+        let model: Model = slot.seen(self.model.clone().into_iter().collect()).into_iter().collect();
+        assert_eq!(self.store.rows(), model);
         self
     }
 }
 
-async fn moved(mut from: OnDisk) -> OnDisk {
+async fn transfer_snapshot(mut from: TestStore) -> TestStore {
     let snapshot = from.machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
-    let mut to = OnDisk::fresh();
+    let mut to = TestStore::fresh();
     to.state.apply(vec![blank(0)]).await.unwrap();
     to.machine.install_snapshot(&snapshot.meta, snapshot.snapshot).await.unwrap();
     let current = to.machine.get_current_snapshot().await.unwrap().unwrap();
     assert_eq!(current.meta, snapshot.meta);
-    // An install is durable by itself.
+    // Installation must be durable without a checkpoint.
     to.crash()
 }
 
@@ -255,7 +254,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 24, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_state_is_the_map_that_the_commands_make(steps in prop::collection::vec(any_step(), 1..20)) {
+    fn state_matches_model(steps in prop::collection::vec(any_step(), 1..20)) {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {
             let mut run = Run::new();
@@ -266,24 +265,24 @@ proptest! {
     }
 }
 
-async fn with_some_rows() -> OnDisk {
+async fn with_some_rows() -> TestStore {
     let mut run = Run::new();
     for number in 0..10 {
         run.append(1, create(number, number));
     }
     run.catch_up().await;
-    run.on_disk
+    run.store
 }
 
 #[tokio::test]
-async fn a_damaged_snapshot_is_refused_and_changes_nothing() {
+async fn corrupt_snapshot_leaves_state_unchanged() {
     let mut from = with_some_rows().await;
     let snapshot = from.machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
     let file =
         fs::read_dir(from.directory.path().join("vault.snapshots")).unwrap().next().unwrap().unwrap().path();
     let whole = fs::read(&file).unwrap();
 
-    let mut to = OnDisk::fresh();
+    let mut to = TestStore::fresh();
     to.state.apply(vec![blank(0)]).await.unwrap();
     let before = to.rows();
     for byte in (0..whole.len()).step_by(97) {
@@ -299,66 +298,66 @@ async fn a_damaged_snapshot_is_refused_and_changes_nothing() {
 }
 
 #[tokio::test]
-async fn a_snapshot_of_another_moment_than_announced_is_refused() {
+async fn rejects_snapshot_with_mismatched_metadata() {
     let mut from = with_some_rows().await;
     let snapshot = from.machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
     let mut announced = snapshot.meta.clone();
     announced.last_log_id = Some(blank(99).log_id);
-    let mut to = OnDisk::fresh();
+    let mut to = TestStore::fresh();
     assert!(to.machine.install_snapshot(&announced, snapshot.snapshot).await.is_err());
     assert_eq!(to.rows(), Model::new());
 }
 
 #[tokio::test]
-async fn a_snapshot_that_finds_no_room_is_put_off_until_there_is_some() {
-    // It was begun all the same, met the end of the disk and ended the node.
-    let mut on_disk = with_some_rows().await;
-    let state_bytes = on_disk.stats.state_file_bytes.get();
-    on_disk.stats.state_file_bytes.set(u64::MAX / 2);
-    assert!(on_disk.machine.try_create_snapshot_builder(false).await.is_none());
-    assert!(on_disk.machine.try_create_snapshot_builder(true).await.is_some());
-    on_disk.stats.state_file_bytes.set(state_bytes);
-    assert!(on_disk.machine.try_create_snapshot_builder(false).await.is_some());
+async fn postpones_snapshot_without_free_space() {
+    // Regression: the snapshot filled the disk and halted the node.
+    let mut store = with_some_rows().await;
+    let state_bytes = store.stats.state_file_bytes.get();
+    store.stats.state_file_bytes.set(u64::MAX / 2);
+    assert!(store.machine.try_create_snapshot_builder(false).await.is_none());
+    assert!(store.machine.try_create_snapshot_builder(true).await.is_some());
+    store.stats.state_file_bytes.set(state_bytes);
+    assert!(store.machine.try_create_snapshot_builder(false).await.is_some());
 }
 
 #[tokio::test]
-async fn a_view_keeps_its_moment() {
-    let on_disk = with_some_rows().await;
-    let (view, before) = (on_disk.state.view(), on_disk.rows());
+async fn view_is_isolated_from_later_writes() {
+    let store = with_some_rows().await;
+    let (view, before) = (store.state.view(), store.rows());
     let delete = Command::DeleteSecret(DeleteSecret { name: name(3) });
     let proposal = Proposal { stamp: Timestamp::from_unix_ms(2), command: delete, origin: None };
     let payload = EntryPayload::Normal(EncodedProposal(proposal.encode().unwrap().into()));
-    on_disk.state.apply(vec![Entry { log_id: blank(10).log_id, payload }]).await.unwrap();
-    on_disk.state.checkpoint().await.unwrap();
+    store.state.apply(vec![Entry { log_id: blank(10).log_id, payload }]).await.unwrap();
+    store.state.checkpoint().await.unwrap();
 
     let seen: Model = view.scan(&[], None, usize::MAX).unwrap().into_iter().collect();
     assert_eq!(seen, before);
-    assert_ne!(on_disk.rows(), before);
+    assert_ne!(store.rows(), before);
 }
 
 #[tokio::test]
-async fn an_entry_is_not_applied_twice() {
-    let on_disk = OnDisk::fresh();
-    on_disk.state.apply(vec![blank(0), blank(1)]).await.unwrap();
-    assert!(on_disk.state.apply(vec![blank(1)]).await.is_err());
+async fn entry_is_not_applied_twice() {
+    let store = TestStore::fresh();
+    store.state.apply(vec![blank(0), blank(1)]).await.unwrap();
+    assert!(store.state.apply(vec![blank(1)]).await.is_err());
 }
 
 #[tokio::test]
-async fn a_command_that_this_version_does_not_know_halts_the_node_and_is_not_skipped() {
-    let on_disk = with_some_rows().await;
-    let before = on_disk.rows();
+async fn unknown_command_halts_node() {
+    let store = with_some_rows().await;
+    let before = store.rows();
     let unknown = EntryPayload::Normal(EncodedProposal(b"\x82\x00\x82\x19\xff\xff\x80".as_slice().into()));
     let entries = vec![Entry { log_id: blank(10).log_id, payload: unknown }, blank(11)];
-    assert!(on_disk.state.apply(entries).await.is_err());
-    assert_eq!(on_disk.rows(), before);
-    assert_eq!(on_disk.state.view().applied_index(), Some(9));
+    assert!(store.state.apply(entries).await.is_err());
+    assert_eq!(store.rows(), before);
+    assert_eq!(store.state.view().applied_index(), Some(9));
 }
 
 #[tokio::test]
-async fn after_closing_a_view_says_so() {
-    let on_disk = with_some_rows().await;
-    let state = on_disk.state.clone();
-    on_disk.stop().await;
+async fn reads_fail_after_close() {
+    let store = with_some_rows().await;
+    let state = store.state.clone();
+    store.stop().await;
     assert!(state.view().get(b"x").is_err());
     assert_eq!(state.view().applied_index(), Some(9));
 }

@@ -1,7 +1,7 @@
-//! Proposals of this node whose outcome is waited for.
+//! Tracks local proposals that are waiting for their outcome.
 //!
-//! A proposal may reach the log by way of another node, and more than once. Its outcome is that of its first
-//! entry, as *this* node applies it: a caller that waited for it then reads its own write here.
+//! A forwarded proposal may enter the log more than once. The caller receives the outcome of the first entry when
+//! this node applies it, which guarantees read-your-writes.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,25 +13,25 @@ use tokio::sync::oneshot;
 /// A command that was committed by a quorum and applied on this node.
 #[derive(Debug, Clone)]
 pub struct Applied {
-    /// Its place in the log.
+    /// The index of the command's log entry.
     pub log_index: u64,
-    /// What came of it.
+    /// The state machine's result.
     pub outcome: Outcome,
 }
 
-/// By the sequence number of the proposal.
-type Waiting = BTreeMap<u64, oneshot::Sender<Applied>>;
+/// Waiters by proposal sequence number.
+type Waiters = BTreeMap<u64, oneshot::Sender<Applied>>;
 
-/// All proposals of this start of this node that are waited for.
+/// The pending proposals of the current boot.
 pub(crate) struct PendingProposals {
     node_id: u64,
-    /// This start of the node; sequences begin anew with each.
+    /// Identifies the boot. Sequence numbers restart in each session.
     session: u64,
     last_sequence: AtomicU64,
-    waiting: Mutex<Waiting>,
+    waiting: Mutex<Waiters>,
 }
 
-/// One of them; no longer waited for when it is dropped.
+/// A pending proposal, which is unregistered on drop.
 pub(crate) struct PendingProposal {
     all: Arc<PendingProposals>,
     pub(crate) origin: Origin,
@@ -44,7 +44,7 @@ impl PendingProposals {
         Arc::new(PendingProposals { node_id, session, last_sequence, waiting })
     }
 
-    /// Gives a new proposal its origin.
+    /// Registers a proposal and assigns its origin.
     pub(crate) fn add(self: &Arc<PendingProposals>) -> PendingProposal {
         let sequence = self.last_sequence.fetch_add(1, Ordering::Relaxed).saturating_add(1);
         let (applied, outcome) = oneshot::channel();
@@ -53,24 +53,24 @@ impl PendingProposals {
         PendingProposal { all: Arc::clone(self), origin, outcome }
     }
 
-    /// Hands over the outcome, if the proposal is of this start of this node. Called in the order of the log.
+    /// Delivers the outcome if the proposal came from this node and boot. Must be called in log order.
     pub(super) fn complete(&self, origin: Origin, applied: Applied) {
         if origin.node_id == self.node_id
             && origin.session == self.session
             && let Some(waiting) = self.waiting().remove(&origin.sequence)
         {
-            // A caller that went away needs no answer.
+            // The caller may have been cancelled.
             let _ = waiting.send(applied);
         }
     }
 
-    fn waiting(&self) -> MutexGuard<'_, Waiting> {
+    fn waiting(&self) -> MutexGuard<'_, Waiters> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl PendingProposal {
-    /// What came of it, once this node has applied it. Pending for ever if that never happens.
+    /// Waits for this node to apply the proposal. Has no timeout.
     pub(crate) async fn applied(&mut self) -> Applied {
         match (&mut self.outcome).await {
             Ok(applied) => applied,
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn each_proposal_gets_its_own_outcome_and_that_of_its_first_entry_only() {
+    fn delivers_only_first_outcome() {
         let pending = PendingProposals::new(1, 7);
         let (mut first, mut second) = (pending.add(), pending.add());
         pending.complete(second.origin, applied(10));
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proposal_of_another_node_or_another_start_completes_none_here() {
+    fn ignores_other_nodes_and_sessions() {
         let pending = PendingProposals::new(1, 7);
         let mut proposal = pending.add();
         pending.complete(Origin { node_id: 2, ..proposal.origin }, applied(1));
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proposal_that_is_given_up_leaves_nothing_behind() {
+    fn drop_unregisters_proposal() {
         let pending = PendingProposals::new(1, 7);
         drop(pending.add());
         assert!(pending.waiting().is_empty());

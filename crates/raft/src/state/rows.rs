@@ -1,4 +1,4 @@
-//! The table of all replicated rows in the state's file.
+//! The redb table of replicated rows.
 
 use std::ops::Bound;
 

@@ -1,4 +1,4 @@
-//! A moment of the state, for readers.
+//! Point-in-time views of the state.
 
 use std::sync::Arc;
 
@@ -9,23 +9,22 @@ use super::file_rows::FileRows;
 use crate::fault::Fault;
 use crate::types::{LogId, StoredMembership};
 
-/// The state as it was after some entry.
+/// An immutable view of the state at one log index.
 ///
-/// Hold it for a request, not longer: as long as it lives, the pages it can reach are not used again and the
-/// file grows instead.
+/// Hold it for one request only. A live view prevents page reuse, so the file grows.
 pub struct StateView {
     rows: StoredRows,
-    /// The bank that the content is read from.
-    bank: Slot,
+    /// The active content slot.
+    slot: Slot,
     applied: Option<LogId>,
     membership: StoredMembership,
 }
 
-/// The rows as they are stored, whatever bank is in use: those of the file, and what changed since.
+/// The raw rows of both slots: the file plus unflushed changes.
 pub(super) struct StoredRows {
-    /// Absent when the state is closed.
+    /// `None` when the state is closed.
     pub(super) table: Option<Arc<FileRows>>,
-    /// The older first.
+    /// Oldest first.
     pub(super) changes: Vec<Arc<Changes>>,
 }
 
@@ -35,24 +34,23 @@ impl StateView {
         applied: Option<LogId>,
         membership: StoredMembership,
     ) -> Result<StateView, Fault> {
-        let bank = Slot::in_use(&rows.as_of(applied));
-        let bank = bank.map_err(|fault: StateFault| Fault::State(fault.to_string()))?;
-        Ok(StateView { rows, bank, applied, membership })
+        let slot = Slot::in_use(&rows.as_of(applied));
+        let slot = slot.map_err(|fault: StateFault| Fault::State(fault.to_string()))?;
+        Ok(StateView { rows, slot, applied, membership })
     }
 
-    /// What is published when the state closes, so that nothing keeps the file open: it knows where the state
-    /// stood and has no rows to read.
+    /// Returns a view with the same metadata but no rows, so that it doesn't keep the file open.
     pub(super) fn closed(&self) -> StateView {
         let rows = StoredRows { table: None, changes: Vec::new() };
-        StateView { rows, bank: self.bank, applied: self.applied, membership: self.membership.clone() }
+        StateView { rows, slot: self.slot, applied: self.applied, membership: self.membership.clone() }
     }
 
-    /// The rows as they are stored.
+    /// Returns the raw rows, without slot translation.
     pub(super) fn stored(&self) -> RowsAsOf<'_> {
         self.rows.as_of(self.applied)
     }
 
-    /// Index of the last entry whose effect is seen; absent before the first.
+    /// Index of the last entry included in this view, if any.
     #[must_use]
     pub fn applied_index(&self) -> Option<u64> {
         self.applied.map(|id| id.index)
@@ -69,13 +67,13 @@ impl StateView {
 
 impl Rows for StateView {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFault> {
-        self.stored().get(&self.bank.stored_key(key))
+        self.stored().get(&self.slot.stored_key(key))
     }
 
     fn scan(&self, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<RawRow>, StorageFault> {
-        let end = to.map(|to| self.bank.stored_end(from, to));
-        let found = self.stored().scan(&self.bank.stored_key(from), end.as_deref(), limit)?;
-        Ok(self.bank.seen(found))
+        let end = to.map(|to| self.slot.stored_end(from, to));
+        let found = self.stored().scan(&self.slot.stored_key(from), end.as_deref(), limit)?;
+        Ok(self.slot.seen(found))
     }
 }
 
@@ -103,9 +101,9 @@ impl Rows for RowsAsOf<'_> {
         match self.changes.split_last() {
             None => open(self.table)?.scan(from, to, limit),
             Some((newest, older)) => {
-                let beneath = RowsAsOf { changes: older, ..*self };
+                let base = RowsAsOf { changes: older, ..*self };
                 let changed = |from: &[u8], to: Option<&[u8]>| newest.range(from, to, self.revision);
-                scan_changed(&beneath, changed, from, to, limit)
+                scan_changed(&base, changed, from, to, limit)
             }
         }
     }

@@ -1,11 +1,10 @@
-//! The thread that changes the state.
+//! The state writer thread.
 //!
-//! Entries are applied in memory, a few of them by whoever asks. A flush writes what they changed to the file on a thread of
-//! its own, so that no entry waits for a sync whose length grows with the data.
+//! Entries are applied in memory, small batches directly by the caller. Flushes run on another thread, so entries
+//! don't wait for syncs.
 //!
-//! A thread of its own rather than tokio's blocking pool: the work comes one piece after the other and always to
-//! the same state, and no pool that is busy with something else can hold it up. Measured on two cores, the way there
-//! and back takes 14 µs, through the blocking pool 22 µs.
+//! A dedicated thread suits this sequential work better than tokio's blocking pool, where unrelated tasks could delay
+//! it. On two cores, a round trip takes 14 µs, compared with 22 µs through the pool.
 
 use std::io;
 use std::ops::ControlFlow;
@@ -16,7 +15,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::applier::{Applier, FlushPolicy};
 use super::file::{DurableState, StateFile};
-use super::flushes::Flushes;
+use super::flushes::Flusher;
 use super::health::StateHealth;
 use super::live::LiveState;
 use super::view::StateView;
@@ -26,20 +25,19 @@ use crate::snapshot::VerifiedSnapshot;
 use crate::stats::StorageStats;
 use crate::types::{Entry, Response, entry_bytes};
 
-/// Commands that may wait for the thread: the one batch of consensus, and a few checkpoints.
-const WAITING_COMMANDS_MAX: usize = 64;
+/// Queue capacity. The queue normally holds one batch and a few checkpoints.
+const QUEUE_CAPACITY: usize = 64;
 
-/// So many entries, and bytes of them, are applied where they are asked for: that takes less than the way to another thread
-/// and back.
-const ENTRIES_IN_PLACE_MAX: usize = 8;
-const BYTES_IN_PLACE_MAX: usize = 64 * 1024;
+/// Batches within these limits are applied inline, which is faster than a round trip to the thread.
+const INLINE_ENTRIES_MAX: usize = 8;
+const INLINE_BYTES_MAX: usize = 64 * 1024;
 
 pub(super) enum StateCommand {
     Apply {
         entries: Vec<Entry>,
         done: oneshot::Sender<Vec<Response>>,
     },
-    /// Makes durable what isn't.
+    /// Makes all applied entries durable.
     Checkpoint {
         done: oneshot::Sender<DurableState>,
     },
@@ -54,10 +52,10 @@ pub(super) enum StateCommand {
     },
 }
 
-/// Gone after a stop and after a fault.
+/// `None` after shutdown or a fault.
 type SharedApplier = Arc<Mutex<Option<Applier>>>;
 
-/// A handle on the state: reads at once, changes through the thread.
+/// A cloneable handle to the state. Reads never wait for the writer thread.
 #[derive(Clone)]
 pub(crate) struct StateHandle {
     commands: mpsc::Sender<StateCommand>,
@@ -70,32 +68,31 @@ pub(crate) struct StateHandle {
 }
 
 impl StateHandle {
-    /// The state as it is now.
     pub(crate) fn view(&self) -> Arc<StateView> {
         self.view.load_full()
     }
 
-    /// Index of the last entry whose effect a crash can't undo.
+    /// Index of the last entry that is durable in the state file.
     pub(crate) fn durable_index(&self) -> Option<u64> {
         *self.durable.borrow()
     }
 
-    /// Follows the index of the last entry whose effect views show.
+    /// Subscribes to the applied index.
     pub(crate) fn applied(&self) -> watch::Receiver<Option<u64>> {
         self.applied.clone()
     }
 
     pub(crate) async fn apply(&self, entries: Vec<Entry>) -> Result<Vec<Response>, Fault> {
-        if let Some(result) = self.apply_in_place(&entries) {
+        if let Some(result) = self.apply_inline(&entries) {
             return result.map_err(|fault| self.latch.raise(fault));
         }
-        self.ask(|done| StateCommand::Apply { entries, done }).await
+        self.request(|done| StateCommand::Apply { entries, done }).await
     }
 
-    /// `None` where that would hold up whoever asks, or where the thread is at work itself.
-    fn apply_in_place(&self, entries: &[Entry]) -> Option<Result<Vec<Response>, Fault>> {
-        let is_short = entries.len() <= ENTRIES_IN_PLACE_MAX
-            && entries.iter().map(entry_bytes).sum::<usize>() <= BYTES_IN_PLACE_MAX;
+    /// Returns `None` if the batch is too large or applying it would block.
+    fn apply_inline(&self, entries: &[Entry]) -> Option<Result<Vec<Response>, Fault>> {
+        let is_short = entries.len() <= INLINE_ENTRIES_MAX
+            && entries.iter().map(entry_bytes).sum::<usize>() <= INLINE_BYTES_MAX;
         let mut shared = self.applier.try_lock().ok().filter(|_| is_short)?;
         let result = shared.as_mut().filter(|applier| !applier.is_full())?.apply(entries);
         if result.is_err() {
@@ -104,16 +101,16 @@ impl StateHandle {
         Some(result)
     }
 
-    /// Makes everything applied by now durable, and answers with the state of that moment or a later one.
+    /// Makes all applied entries durable. The returned state may also include later entries.
     pub(crate) async fn checkpoint(&self) -> Result<DurableState, Fault> {
-        self.ask(|done| StateCommand::Checkpoint { done }).await
+        self.request(|done| StateCommand::Checkpoint { done }).await
     }
 
     pub(crate) async fn install(&self, snapshot: VerifiedSnapshot) -> Result<(), Fault> {
-        self.ask(|done| StateCommand::Install { snapshot: Box::new(snapshot), done }).await
+        self.request(|done| StateCommand::Install { snapshot: Box::new(snapshot), done }).await
     }
 
-    async fn ask<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> StateCommand) -> Result<T, Fault> {
+    async fn request<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> StateCommand) -> Result<T, Fault> {
         let (done, waiting) = oneshot::channel();
         self.commands.send(command(done)).await.map_err(|_| stopped())?;
         waiting.await.map_err(|_| stopped())
@@ -121,7 +118,7 @@ impl StateHandle {
 }
 
 impl crate::log_store::PurgeGate for StateHandle {
-    async fn admits(&self, index: u64) -> Result<bool, Fault> {
+    async fn can_purge(&self, index: u64) -> Result<bool, Fault> {
         if self.durable_index() < Some(index) {
             self.checkpoint().await?;
         }
@@ -134,10 +131,10 @@ impl crate::log_store::PurgeGate for StateHandle {
 }
 
 fn stopped() -> Fault {
-    Fault::State("the writing thread has stopped".to_owned())
+    Fault::State("the writer thread has stopped".to_owned())
 }
 
-/// The running thread; it ends when it is stopped, at a fault, or when all senders are gone.
+/// Handle to the writer thread, which exits when stopped, on a fault, or when all senders are dropped.
 pub(crate) struct StateWriter {
     handle: StateHandle,
     worker: Worker,
@@ -145,21 +142,21 @@ pub(crate) struct StateWriter {
 
 impl StateWriter {
     /// # Errors
-    /// When the operating system gives no thread, or the file can't be read.
+    /// Fails if the thread can't be spawned or the file can't be read.
     pub(crate) fn start(
         file: StateFile,
         policy: FlushPolicy,
         stats: Arc<StorageStats>,
         latch: Arc<FaultLatch>,
     ) -> io::Result<(StateHandle, StateWriter)> {
-        let (commands, waiting) = mpsc::channel(WAITING_COMMANDS_MAX);
+        let (commands, waiting) = mpsc::channel(QUEUE_CAPACITY);
         let durable = file.durable().clone();
         let index = durable.applied.map(|id| id.index);
         let live = LiveState::new(durable, stats).map_err(Fault::into_io)?;
-        let ((durable, durable_seen), (applied, applied_seen)) =
+        let ((durable, durable_receiver), (applied, applied_receiver)) =
             (watch::channel(index), watch::channel(index));
         let health = file.health();
-        let flushes = Flushes::new(file, commands.downgrade());
+        let flushes = Flusher::new(file, commands.downgrade());
         let view = live.view();
         let applier = Arc::new(Mutex::new(Some(Applier::new(live, flushes, (durable, applied), policy))));
         let work = WriteLoop { applier: Arc::clone(&applier), latch: Arc::clone(&latch) };
@@ -169,8 +166,8 @@ impl StateWriter {
             latch,
             health,
             view,
-            durable: durable_seen,
-            applied: applied_seen,
+            durable: durable_receiver,
+            applied: applied_receiver,
         };
         let worker = Worker::spawn("state", waiting, move |command, _| work.step(command))?;
         Ok((handle.clone(), StateWriter { handle, worker }))
@@ -179,9 +176,9 @@ impl StateWriter {
     /// Makes everything applied durable and closes the file.
     ///
     /// # Errors
-    /// The fault that ended the thread, or that stopping met.
+    /// Fails if the thread has already stopped, or if flushing or closing fails.
     pub(crate) async fn stop(self) -> Result<(), Fault> {
-        let result = self.handle.ask(|done| StateCommand::Stop { done }).await?;
+        let result = self.handle.request(|done| StateCommand::Stop { done }).await?;
         if self.worker.join().await { result } else { Err(stopped()) }
     }
 }
@@ -194,19 +191,19 @@ struct WriteLoop {
 impl WriteLoop {
     fn step(&self, command: Option<StateCommand>) -> ControlFlow<()> {
         let Some(command) = command else { return ControlFlow::Break(()) };
-        // Whoever panicked while applying has left nobody knows what.
+        // A panic during an inline apply may have left the state inconsistent.
         let Ok(mut shared) = self.applier.lock() else { return ControlFlow::Break(()) };
         let Some(applier) = shared.as_mut() else { return ControlFlow::Break(()) };
         let result = match command {
             StateCommand::Stop { done } => {
-                // A waiter that went away needs no answer.
+                // The receiver may have been dropped.
                 let _ = done.send(shared.take().map_or(Ok(()), Applier::stop));
                 return ControlFlow::Break(());
             }
             command => perform(applier, command),
         };
         if let Err(fault) = result {
-            // The caller learns it from the dropped sender.
+            // The dropped sender signals the failure to the caller.
             *shared = None;
             let _latched = self.latch.raise(fault);
             return ControlFlow::Break(());
@@ -215,7 +212,6 @@ impl WriteLoop {
     }
 }
 
-/// Does what is asked and answers.
 fn perform(applier: &mut Applier, command: StateCommand) -> Result<(), Fault> {
     match command {
         StateCommand::Apply { entries, done } => {

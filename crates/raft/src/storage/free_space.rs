@@ -1,8 +1,8 @@
-//! How much may still be proposed before the disk is full.
+//! Limits proposals by the available disk space.
 //!
-//! A write that finds no space ends the node, and so does each start after it: reads would be gone with the writes.
-//! So proposals end earlier, and a reserve is left for what is under way, for checkpoints and for a restart.
-//! Deletions and compaction may use the reserve, because they are the way to free space.
+//! Running out of space halts the node and prevents a restart, so reads would fail too. Proposals are therefore
+//! refused while a reserve remains for in-flight writes, checkpoints and restarts. Deletions and compaction may use
+//! the reserve, because they free space.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -15,18 +15,15 @@ use crate::limits::PROPOSAL_BYTES_MAX;
 use crate::state::flush_bytes_max;
 use crate::stats::StorageStats;
 
-/// Left free beside what a flush of the state takes: the proposals that were taken but not yet written, the
-/// pages around them, and the terms of a few restarts.
+/// Reserved for accepted proposals, page overhead and restarts, in addition to the space for a flush.
 const DISK_RESERVE_BYTES: u64 = 32 * 1024 * 1024;
 /// Deletions leave this much for a new log segment and a checkpoint.
 const REMOVAL_RESERVE_BYTES: u64 = 2 * 1024 * 1024;
-/// The disk is measured this often.
 const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
-/// What a proposal takes on disk for each of its bytes until the next measurement: it is written to the log and to the
-/// state, and to each with as much again around it.
+/// Estimated write amplification: a proposal goes to the log and the state, each with 100% overhead.
 const DISK_BYTES_PER_BYTE: u64 = 4;
 
-/// What the disk takes beyond the reserve; counted down between two measurements, so that no burst outruns them.
+/// The space budget above the reserve. Proposals deduct from it, so a burst can't fill the disk between measurements.
 pub(crate) struct FreeSpace {
     stats: Arc<StorageStats>,
     left_bytes: AtomicU64,
@@ -39,7 +36,7 @@ pub(crate) struct FreeSpace {
 }
 
 impl FreeSpace {
-    /// Nothing is free before the first [`FreeSpace::measure`].
+    /// The budget is zero until the first [`FreeSpace::measure`].
     pub(crate) fn new(stats: Arc<StorageStats>) -> FreeSpace {
         FreeSpace {
             stats,
@@ -52,7 +49,7 @@ impl FreeSpace {
         }
     }
 
-    /// Takes the space for a proposal of this many bytes; `false` when there is none.
+    /// Reserves space for a proposal. Returns `false` if the budget is too small.
     pub(crate) fn take(&self, proposal_bytes: usize) -> bool {
         deduct(&self.left_bytes, (proposal_bytes as u64).saturating_mul(DISK_BYTES_PER_BYTE))
     }
@@ -87,7 +84,7 @@ impl FreeSpace {
         self.is_low.load(Ordering::Relaxed)
     }
 
-    /// Asks the disk. One that can't tell counts as empty: writing will tell.
+    /// Refreshes the budgets. If the free space is unknown, it is treated as unlimited.
     pub(crate) fn measure(&self, disk: &dyn Disk) {
         let free = disk.free_bytes().unwrap_or(u64::MAX);
         if self.is_frozen.load(Ordering::Relaxed) {
@@ -104,8 +101,8 @@ impl FreeSpace {
         self.set_full(free, reserve);
     }
 
-    /// Measures again and again. The disk belongs to this future alone, so that ending it lets go of the files.
-    pub(crate) async fn keep_measuring(self: Arc<Self>, disk: Arc<dyn Disk>) {
+    /// Measures periodically. Dropping the future releases its reference to the disk.
+    pub(crate) async fn monitor(self: Arc<Self>, disk: Arc<dyn Disk>) {
         let mut ticks = interval(MEASURE_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -124,7 +121,7 @@ impl FreeSpace {
                     "the disk is nearly full: only deletions are accepted"
                 );
             }
-            (true, false) => tracing::info!(free_bytes, "the disk has room again: changes are taken"),
+            (true, false) => tracing::info!(free_bytes, "disk space is available again; accepting writes"),
             _ => {}
         }
     }

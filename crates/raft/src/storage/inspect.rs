@@ -9,13 +9,13 @@ use crate::disk::Disk;
 use crate::state::StateFile;
 use crate::stats::StorageStats;
 
-/// Pages that are kept in memory: next to nothing is read.
+/// A small page cache suffices, because few rows are read.
 const CACHE_BYTES: usize = 4 * 1024 * 1024;
 
-/// What `read` finds in the state as of its last checkpoint; what only the log has is missing. Changes nothing. Blocks.
+/// Calls `read` on the last checkpoint, which excludes entries that are only in the log. Blocks.
 ///
 /// # Errors
-/// Those of `read`, and [`RecoverError`] as one of them.
+/// Any error from `read`, or a converted [`RecoverError`].
 pub fn inspect_offline<T, E: From<RecoverError>>(
     disk: &dyn Disk,
     read: impl FnOnce(&dyn Rows) -> Result<T, E>,

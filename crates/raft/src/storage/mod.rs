@@ -1,5 +1,4 @@
-//! The files of a node taken together: opened as a pair, measured, and, while the node isn't running, recovered or
-//! read.
+//! Operations on all of a node's files: opening, checking, repair and offline recovery.
 
 mod check;
 mod diagnosis;
@@ -28,9 +27,9 @@ pub(crate) use rebuild::open_or_rebuild;
 pub use recover::{RecoverError, Recovery, recover};
 pub(crate) use scrub::{Scrubber, marking_suspect};
 
-/// The files of a node, open.
+/// A node's open data files.
 pub(crate) struct Storage {
-    /// This start of the node.
+    /// The current boot.
     pub(crate) boot: Boot,
     pub(crate) log: LogFile,
     pub(crate) recovered: RecoveredLog,
@@ -80,7 +79,7 @@ impl Storage {
         log.require_presence(disk.presence_check().map_err(failed)?);
         let snapshots = SnapshotDir::open(disk.file_system(), disk.snapshots())
             .map_err(|source| DataDirError::Io { path: disk.snapshots().to_owned(), source })?;
-        let (count, recovered) = (log.count_start()?, log.recover()?);
+        let (count, recovered) = (log.increment_boot_count()?, log.recover()?);
         snapshots.require(recovered.purged.max(snapshots.newest()?.and_then(|(meta, _)| meta.last_log_id)));
         Ok(Storage {
             boot: Boot { disk_id: identity.disk_id, count, nonce: config.random_ids.boot_nonce },

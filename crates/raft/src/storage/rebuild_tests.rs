@@ -17,7 +17,7 @@ fn quorum(now_ms: u64) -> Vec<HeartbeatResponse> {
 }
 
 #[test]
-fn a_rebuild_waits_for_the_one_in_progress() {
+fn rebuild_waits_for_the_one_in_progress() {
     let with = |fourth| source(&config(5), &[quorum(0), vec![fourth]].concat()).map(|leader| leader.node_id);
     assert_eq!(with(heartbeat(4)), Ok(1));
     assert_eq!(with(HeartbeatResponse { lineage_id: None, ..heartbeat(4) }), Err(Obstacle::Rebuilding(4)));
@@ -26,7 +26,7 @@ fn a_rebuild_waits_for_the_one_in_progress() {
 }
 
 #[test]
-fn two_members_that_are_damaged_at_once_begin_seconds_apart() {
+fn concurrent_rebuilds_are_staggered() {
     let turns = |id| -> Vec<u64> {
         (0..100_000).step_by(250).filter(|now_ms| source(&config(id), &quorum(*now_ms)).is_ok()).collect()
     };

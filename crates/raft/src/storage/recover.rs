@@ -1,11 +1,9 @@
-//! Makes one node's files a cluster of one, after a majority of the voters was lost for good.
+//! Converts a stopped node to a single-node cluster after permanent quorum loss.
 //!
-//! Everything in this node's log is kept. That may be more than was ever acknowledged: an entry that had not
-//! reached a majority counts from now on. And it may be less: what was acknowledged without this node is gone.
-//! So the node to recover is, of those that are left, the one that was furthest.
+//! The whole local log is kept, so uncommitted entries become committed, and acknowledged entries that never reached
+//! this node are lost. Recover the most up-to-date surviving node.
 //!
-//! The cluster begins a new line of history with it. Nodes of the old one are refused, whatever they still have,
-//! and join again with empty disks.
+//! Recovery starts a new lineage. Former members are rejected until they rejoin with empty disks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,40 +16,39 @@ use crate::state::StateFile;
 use crate::stats::StorageStats;
 use crate::types::{CommittedLeaderId, Entry, EntryPayload, LogId, MemberNode, Membership, Vote};
 
-/// Entries that are read at once, by their bytes.
+/// Maximum size of each log read.
 const READ_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// Pages of the state that are kept in memory: next to nothing is read of it.
+/// A small page cache suffices, because few rows are read.
 const STATE_CACHE_BYTES: usize = 4 * 1024 * 1024;
 
-/// What a recovery has made of the files.
+/// The result of [`recover`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Recovery {
-    /// The one member that is left.
+    /// The only remaining member.
     pub node_id: u64,
-    /// The new line of history.
+    /// The new cluster lineage.
     pub lineage_id: LineageId,
-    /// The members of before, this node among them. All others must come back with empty disks.
+    /// The previous members, including this node. The others must rejoin with empty disks.
     pub former_members: Vec<u64>,
     /// The last entry that was kept.
     pub last_log_index: u64,
 }
 
-/// The files of a node that isn't running can't be recovered, or read. They are as they were.
+/// An error recovering or inspecting a stopped node.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoverError {
-    /// They can't be opened, aren't a pair, or were never written.
+    /// The files are inaccessible, damaged or mismatched.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
     /// There is nothing to recover.
     #[error("these files belong to no cluster")]
     NoCluster,
-    /// Reading or writing them failed.
+    /// Reading or writing the files failed.
     #[error(transparent)]
     Fault(#[from] Fault),
 }
 
-/// Rewrites the files of a node that isn't running; `lineage_id` is random. Blocks. What it writes becomes durable at
-/// once, or not at all.
+/// Atomically makes a stopped node the only member of its cluster. `lineage_id` must be random. Blocks.
 ///
 /// # Errors
 /// [`RecoverError`].
@@ -73,32 +70,32 @@ pub fn recover(disk: &dyn Disk, lineage_id: [u8; 16]) -> Result<Recovery, Recove
     let members = last_membership(&log, &written, view.applied())?
         .unwrap_or_else(|| view.membership().membership().clone());
 
-    // The start that this counts as is over when the node is started next.
-    let boot = Boot { disk_id: identity.disk_id, count: log.count_start()?, nonce: 0 };
-    let succession = Succession { node_id: identity.node_id, boot, members, last };
-    let (entry, lineage_id) = (succession.entry(written.vote)?, LineageId(lineage_id));
+    // Recovery counts as a boot, so the next start is recognized as a restart.
+    let boot = Boot { disk_id: identity.disk_id, count: log.increment_boot_count()?, nonce: 0 };
+    let plan = RecoveryPlan { node_id: identity.node_id, boot, members, last };
+    let (entry, lineage_id) = (plan.entry(written.vote)?, LineageId(lineage_id));
     log.begin_lineage(last, &entry, lineage_id)?;
     drop(view);
     log.close()?;
     state.close()?;
-    Ok(succession.recovery(lineage_id))
+    Ok(plan.recovery(lineage_id))
 }
 
-/// What the log ends with, from which this node goes on alone.
-struct Succession {
+/// Inputs for the membership entry that recovery appends.
+struct RecoveryPlan {
     node_id: u64,
     boot: Boot,
     members: Membership,
     last: LogId,
 }
 
-impl Succession {
+impl RecoveryPlan {
     fn term(&self, vote: Option<Vote>) -> u64 {
         let voted = vote.map_or(0, |vote| vote.leader_id.term);
         voted.max(self.last.leader_id.term).saturating_add(1)
     }
 
-    /// As this node, elected in a new term by itself, would have written it.
+    /// Builds a single-voter membership entry in a new term led by this node.
     fn entry(&self, vote: Option<Vote>) -> Result<Entry, Fault> {
         let leader_id = CommittedLeaderId { term: self.term(vote), node_id: self.node_id };
         let index = self.last.index.saturating_add(1);
@@ -120,7 +117,7 @@ impl Succession {
     }
 }
 
-/// The last membership in the log after what is applied, committed or not.
+/// Returns the latest unapplied membership in the log, committed or not.
 fn last_membership(
     log: &LogFile,
     written: &RecoveredLog,

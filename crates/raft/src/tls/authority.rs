@@ -1,4 +1,4 @@
-//! The cluster's own certificate authority: the same on every node, because it is derived from what they share.
+//! The cluster CA, which every node derives from the shared secret.
 
 use std::time::Duration;
 
@@ -18,48 +18,48 @@ use super::error::TlsError;
 use super::name::node_name;
 use super::secret::{ClusterSecret, SECRET_BYTES};
 
-/// A certificate is valid from this long before it was made: a member's clock may be hours behind.
+/// Certificates are backdated, because a member's clock may be hours behind.
 const LEAF_VALID_BEFORE: Duration = Duration::from_secs(12 * 60 * 60);
-/// ... to this long after, which leaves two thirds for clocks that are ahead and renewals that fail.
+/// Three times the renewal age, to allow for fast clocks and failed renewals.
 const LEAF_VALID_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
 /// A certificate is replaced at this age.
 pub(super) const LEAF_RENEWED_AFTER: Duration = Duration::from_secs(8 * 60 * 60);
 
-/// The authority's certificate must be the same bytes on every node and in every release: nothing in it is
-/// random or the time of its making. It ends with its secret, not by date.
-const AUTHORITY_NAME: &str = "hyperion-vault cluster authority";
-const AUTHORITY_SERIAL: [u8; 1] = [1];
-const AUTHORITY_VALID_YEARS: (i32, i32) = (2020, 2120);
+/// The CA certificate must be identical on every node and in every release, so all its fields are fixed. To retire
+/// it, change the secret.
+const CA_NAME: &str = "hyperion-vault cluster authority";
+const CA_SERIAL: [u8; 1] = [1];
+const CA_VALID_YEARS: (i32, i32) = (2020, 2120);
 
-/// What stands before the seed in the PKCS#8 encoding of an Ed25519 key (RFC 8410, section 7).
+/// The PKCS#8 prefix of an Ed25519 seed (RFC 8410, section 7).
 const PKCS8_ED25519_PREFIX: [u8; 16] =
     [0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20];
 const PKCS8_ED25519_BYTES: usize = PKCS8_ED25519_PREFIX.len() + SECRET_BYTES;
 
-/// Makes certificates that every node of the cluster trusts.
-pub(super) struct Authority {
+/// Issues node certificates.
+pub(super) struct ClusterCa {
     pub(super) key: Zeroizing<KeyPair>,
     params: CertificateParams,
     pub(super) certificate: CertificateDer<'static>,
-    /// The certificates of the same authority for members that have the secret in another form.
+    /// CA certificates derived from the secret with or without a BOM or trailing newline.
     equivalents: Vec<CertificateDer<'static>>,
 }
 
-impl Authority {
-    pub(super) fn derived(secret: &ClusterSecret) -> Result<Authority, TlsError> {
-        let key = authority_key(secret)?;
-        let params = authority_params();
-        // Ed25519 signs without randomness (RFC 8032): equal keys and contents give equal bytes.
+impl ClusterCa {
+    pub(super) fn derived(secret: &ClusterSecret) -> Result<ClusterCa, TlsError> {
+        let key = ca_key(secret)?;
+        let params = ca_params();
+        // Ed25519 signatures are deterministic (RFC 8032), so every node produces the same certificate.
         let certificate = |key: &KeyPair| params.self_signed(key).map(CertificateDer::from);
-        let equivalents = secret.equivalents().iter().map(|other| Ok(certificate(&*authority_key(other)?)?));
+        let equivalents = secret.equivalents().iter().map(|other| Ok(certificate(&*ca_key(other)?)?));
         let equivalents = equivalents.collect::<Result<_, TlsError>>()?;
-        Ok(Authority { certificate: certificate(&key)?, equivalents, key, params })
+        Ok(ClusterCa { certificate: certificate(&key)?, equivalents, key, params })
     }
 
-    /// A new key for node `node_id` and a certificate for it, made `now`.
+    /// Generates a key pair and a certificate for the node.
     pub(super) fn issue(&self, node_id: u64, now: Timestamp) -> Result<Credentials, TlsError> {
-        // The key comes from aws-lc-rs's own generator, as do the ephemeral keys of each handshake: `rcgen` and
-        // `rustls` offer no port for it. Nothing replicated or stored depends on it.
+        // The key comes from aws-lc-rs's RNG, because `rcgen` doesn't accept an injected one. No replicated or stored
+        // data depends on it.
         let key = Zeroizing::new(KeyPair::generate_for(&PKCS_ED25519)?);
         let issuer = Issuer::from_params(&self.params, &*self.key);
         let certificate = leaf_params(node_id, now)?.signed_by(&*key, &issuer)?;
@@ -78,9 +78,9 @@ impl Authority {
     }
 }
 
-fn authority_key(secret: &ClusterSecret) -> Result<Zeroizing<KeyPair>, TlsError> {
+fn ca_key(secret: &ClusterSecret) -> Result<Zeroizing<KeyPair>, TlsError> {
     let mut seed = Zeroizing::new([0; SECRET_BYTES]);
-    secret.write_authority_seed(&mut seed);
+    secret.write_ca_seed(&mut seed);
     let mut pkcs8 = Zeroizing::new([0; PKCS8_ED25519_BYTES]);
     let (prefix, rest) = pkcs8.split_at_mut(PKCS8_ED25519_PREFIX.len());
     prefix.copy_from_slice(&PKCS8_ED25519_PREFIX);
@@ -89,13 +89,13 @@ fn authority_key(secret: &ClusterSecret) -> Result<Zeroizing<KeyPair>, TlsError>
     Ok(Zeroizing::new(KeyPair::from_pkcs8_der_and_sign_algo(&der, &PKCS_ED25519)?))
 }
 
-fn authority_params() -> CertificateParams {
-    let (from, to) = AUTHORITY_VALID_YEARS;
+fn ca_params() -> CertificateParams {
+    let (from, to) = CA_VALID_YEARS;
     let mut params = CertificateParams::default();
-    params.serial_number = Some(SerialNumber::from_slice(&AUTHORITY_SERIAL));
+    params.serial_number = Some(SerialNumber::from_slice(&CA_SERIAL));
     params.not_before = date_time_ymd(from, 1, 1);
     params.not_after = date_time_ymd(to, 1, 1);
-    params.distinguished_name = common_name(AUTHORITY_NAME);
+    params.distinguished_name = common_name(CA_NAME);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     params
@@ -115,12 +115,12 @@ fn leaf_params(node_id: u64, now: Timestamp) -> Result<CertificateParams, TlsErr
     Ok(params)
 }
 
-/// `None` when that is past every date of X.509.
-fn set_validity(params: &mut CertificateParams, made: Timestamp) -> Option<()> {
-    let made = Duration::from_millis(made.as_unix_ms());
+/// Returns `None` if the dates are out of range.
+fn set_validity(params: &mut CertificateParams, issued_at: Timestamp) -> Option<()> {
+    let issued_at = Duration::from_millis(issued_at.as_unix_ms());
     let epoch = date_time_ymd(1970, 1, 1);
-    params.not_before = epoch.checked_add(made.saturating_sub(LEAF_VALID_BEFORE).try_into().ok()?)?;
-    params.not_after = epoch.checked_add(made.saturating_add(LEAF_VALID_AFTER).try_into().ok()?)?;
+    params.not_before = epoch.checked_add(issued_at.saturating_sub(LEAF_VALID_BEFORE).try_into().ok()?)?;
+    params.not_after = epoch.checked_add(issued_at.saturating_add(LEAF_VALID_AFTER).try_into().ok()?)?;
     Some(())
 }
 

@@ -1,4 +1,4 @@
-//! A node's certificate, and the authorities that it trusts, at one time.
+//! A node's certificate and trusted CAs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,9 +15,9 @@ use rustls::sign::CertifiedKey;
 use super::authority::LEAF_RENEWED_AFTER;
 use super::error::TlsError;
 
-/// A certificate with its key, and the verifiers of the peers'. Never changed, only replaced.
+/// An immutable certificate, private key and set of peer verifiers.
 pub(super) struct Credentials {
-    made: Timestamp,
+    issued_at: Timestamp,
     roots: Arc<RootCertStore>,
     pub(super) identity: Arc<CertifiedKey>,
     pub(super) client_verifier: Arc<dyn ClientCertVerifier>,
@@ -25,11 +25,11 @@ pub(super) struct Credentials {
 }
 
 impl Credentials {
-    /// `roots` holds at least one authority.
+    /// `roots` must contain at least one CA.
     pub(super) fn new(
         identity: CertifiedKey,
         roots: RootCertStore,
-        made: Timestamp,
+        issued_at: Timestamp,
     ) -> Result<Credentials, TlsError> {
         let provider = Arc::new(aws_lc_rs::default_provider());
         let roots = Arc::new(roots);
@@ -37,30 +37,30 @@ impl Credentials {
             WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider)).build();
         let server_verifier =
             WebPkiServerVerifier::builder_with_provider(Arc::clone(&roots), provider).build();
-        let unverifiable = |error| TlsError::Library(rustls::Error::General(format!("{error}")));
+        let verifier_error = |error| TlsError::Library(rustls::Error::General(format!("{error}")));
         Ok(Credentials {
-            made,
+            issued_at,
             roots,
             identity: Arc::new(identity),
-            client_verifier: client_verifier.map_err(unverifiable)?,
-            server_verifier: server_verifier.map_err(unverifiable)?,
+            client_verifier: client_verifier.map_err(verifier_error)?,
+            server_verifier: server_verifier.map_err(verifier_error)?,
         })
     }
 
-    /// Whether an issued certificate is old enough to be replaced. Or young enough: a clock that was set back
-    /// would otherwise be ahead of its certificate for longer than the certificate allows for.
+    /// Whether the certificate needs renewal. A backward clock jump counts too, because it can make the certificate
+    /// not yet valid.
     pub(super) fn is_due(&self, now: Timestamp) -> bool {
-        let age = now.ms_since(self.made).max(self.made.ms_since(now));
+        let age = now.ms_since(self.issued_at).max(self.issued_at.ms_since(now));
         Duration::from_millis(age) >= LEAF_RENEWED_AFTER
     }
 
-    /// Whether the certificate and the trusted authorities are the same.
+    /// Whether the certificate and the trusted CAs are the same.
     pub(super) fn is_same_as(&self, other: &Credentials) -> bool {
         self.identity.cert == other.identity.cert && self.roots.roots == other.roots.roots
     }
 }
 
-/// The same point in time as the TLS library takes it, in whole seconds.
+/// Converts to rustls's time type, truncating to seconds.
 pub(super) fn unix_time(time: Timestamp) -> UnixTime {
     UnixTime::since_unix_epoch(Duration::from_millis(time.as_unix_ms()))
 }

@@ -1,30 +1,30 @@
-//! Why a node has no certificate to connect with.
+//! Node TLS errors.
 
 use std::path::PathBuf;
 
 use super::name::node_name;
 use super::pem::PemError;
 
-/// TLS between nodes can't be set up. Names files; never holds what is in them.
+/// An error configuring TLS between nodes. Includes file paths, but never file contents.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// Too short to be a secret.
+    /// The cluster secret is too short.
     #[error("the cluster secret is shorter than {bytes_min} bytes")]
     SecretTooShort {
-        /// The shortest that is taken.
+        /// The minimum length.
         bytes_min: usize,
     },
-    /// A file can't be read as what it should be.
+    /// A PEM file is unreadable or invalid.
     #[error(transparent)]
     Pem(#[from] PemError),
-    /// The key isn't the certificate's, or of a kind that TLS 1.3 doesn't know.
-    #[error("{} and {} don't make a TLS identity: {source}", certificate.display(), key.display())]
+    /// The key doesn't match the certificate, or its type is unsupported.
+    #[error("{} and {} are not a valid certificate and key pair: {source}", certificate.display(), key.display())]
     BadIdentity {
-        /// The certificate's file.
+        /// Path of the certificate file.
         certificate: PathBuf,
-        /// The key's file.
+        /// Path of the key file.
         key: PathBuf,
-        /// What the TLS library said.
+        /// The error from rustls.
         source: rustls::Error,
     },
     /// The certificate isn't for this node.
@@ -34,41 +34,40 @@ pub enum TlsError {
         node_name(*node_id)
     )]
     WrongName {
-        /// The certificate's file.
+        /// Path of the certificate file.
         certificate: PathBuf,
-        /// The node it should be for.
+        /// The expected node ID.
         node_id: u64,
     },
-    /// No other member would trust the certificate: it has expired, another authority made it, or it isn't
-    /// for both ends of a connection.
+    /// The certificate is expired, signed by an untrusted CA, or not valid for both client and server authentication.
     #[error(
-        "the certificate in {} is not valid under {}: {source}",
+        "the certificate in {} failed verification against {}: {source}",
         certificate.display(),
         authority.display()
     )]
     Untrusted {
-        /// The certificate's file.
+        /// Path of the certificate file.
         certificate: PathBuf,
-        /// The authority's file.
+        /// Path of the CA file.
         authority: PathBuf,
-        /// What the TLS library said.
+        /// The error from rustls.
         source: rustls::Error,
     },
-    /// A certificate of the file can't be an authority.
-    #[error("{} can't be an authority: {source}", path.display())]
+    /// The CA file contains an invalid certificate.
+    #[error("{} contains an invalid CA certificate: {source}", path.display())]
     BadAuthority {
-        /// The authority's file.
+        /// Path of the CA file.
         path: PathBuf,
-        /// What the TLS library said.
+        /// The error from rustls.
         source: rustls::Error,
     },
-    /// The clock shows a time that no certificate can carry.
-    #[error("the clock shows a time that no certificate can carry")]
+    /// The current time can't be represented in a certificate.
+    #[error("the system time is out of range for a certificate; check the clock")]
     Clock,
-    /// The derived authority couldn't issue a certificate.
-    #[error("a certificate can't be issued: {0}")]
+    /// The derived CA couldn't issue a certificate.
+    #[error("failed to issue a certificate: {0}")]
     Issue(#[from] rcgen::Error),
-    /// The TLS library lacks what is needed.
-    #[error("the TLS library lacks what node-to-node connections need: {0}")]
+    /// rustls rejected the configuration.
+    #[error("failed to configure TLS between nodes: {0}")]
     Library(#[source] rustls::Error),
 }

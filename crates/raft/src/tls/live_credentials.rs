@@ -1,6 +1,6 @@
-//! The credentials in use, as the TLS library asks for them.
+//! rustls resolvers and verifiers that always use the current credentials.
 //!
-//! A configuration of the library is made once and holds these; what they answer follows each renewal.
+//! The rustls configurations are built once and pick up each renewal through these.
 
 use std::fmt;
 use std::slice;
@@ -18,7 +18,7 @@ use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, 
 use super::credentials::Credentials;
 use super::name::{node_name, peer_node_id};
 
-/// [`Credentials`] that can be replaced under the connections that use them.
+/// [`Credentials`] that can be replaced without closing connections.
 #[derive(Clone)]
 pub(super) struct LiveCredentials(Arc<ArcSwap<Credentials>>);
 
@@ -36,7 +36,7 @@ impl LiveCredentials {
     }
 }
 
-/// Shows no key.
+/// Omits the private key.
 impl fmt::Debug for LiveCredentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Live")
@@ -59,7 +59,7 @@ impl ResolvesClientCert for LiveCredentials {
     }
 }
 
-/// Verifies the node that was dialled: by the library's verifier first, and then by its one name.
+/// Runs standard verification, then requires the certificate to name only the dialled node.
 impl ServerCertVerifier for LiveCredentials {
     fn verify_server_cert(
         &self,
@@ -72,9 +72,9 @@ impl ServerCertVerifier for LiveCredentials {
         let server_verifier = &self.current().server_verifier;
         let verified =
             server_verifier.verify_server_cert(certificate, intermediates, dialled, ocsp_response, now)?;
-        // The library would also take a wildcard, or a certificate with the names of two nodes.
+        // rustls alone would accept a wildcard, or a certificate that names two nodes.
         let name = peer_node_id(slice::from_ref(certificate)).map(node_name);
-        if name.as_deref() == Some(&*dialled.to_str()) { Ok(verified) } else { Err(not_one_node()) }
+        if name.as_deref() == Some(&*dialled.to_str()) { Ok(verified) } else { Err(invalid_node_name()) }
     }
 
     fn verify_tls12_signature(
@@ -100,9 +100,9 @@ impl ServerCertVerifier for LiveCredentials {
     }
 }
 
-/// Verifies the node that calls: by the library's verifier first, and then by one name of a node.
+/// Runs standard verification, then requires the certificate to name exactly one node.
 impl ClientCertVerifier for LiveCredentials {
-    /// None: a member has one certificate to show, and a stranger needn't know which authority is trusted.
+    /// Sends no hints: members have only one certificate, and unauthenticated peers need not learn the CA's name.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
@@ -114,7 +114,7 @@ impl ClientCertVerifier for LiveCredentials {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         let verified = self.current().client_verifier.verify_client_cert(certificate, intermediates, now)?;
-        peer_node_id(slice::from_ref(certificate)).map(|_| verified).ok_or_else(not_one_node)
+        peer_node_id(slice::from_ref(certificate)).map(|_| verified).ok_or_else(invalid_node_name)
     }
 
     fn verify_tls12_signature(
@@ -140,6 +140,6 @@ impl ClientCertVerifier for LiveCredentials {
     }
 }
 
-fn not_one_node() -> Error {
+fn invalid_node_name() -> Error {
     CertificateError::ApplicationVerificationFailure.into()
 }

@@ -1,15 +1,13 @@
-//! Mutual TLS 1.3 between the members of one cluster, and with no other.
+//! Mutual TLS 1.3 between cluster members.
 //!
-//! Each side shows a certificate that one authority vouches for and that names exactly one node. A caller that dials
-//! node 3 talks to node 3; the callee learns from [`peer_node_id`] which node calls. The authority is derived
-//! from a secret that the members share ([`NodeTls::derived`]: no files to hand round, certificates of a day), or
-//! it is the operator's own ([`NodeTls::from_files`]). Either way certificates are replaced while connections
-//! stand: a handshake takes what is current, what is open stays open.
+//! Each side presents a certificate that names exactly one node. The client verifies the node that it dialled, and
+//! the server identifies the client with [`peer_node_id`]. The CA is derived from a shared secret
+//! ([`NodeTls::derived`]) or supplied by the operator ([`NodeTls::from_files`]). Renewal affects only new handshakes.
 //!
 //! ```text
-//! ClusterSecret ─HKDF─▶ Authority ─issues─┐
-//!                                          ├─▶ Credentials ─▶ Live ─▶ every handshake
-//! certificate, key and authority files ───┘   (replaced by `renew`)
+//! ClusterSecret ─HKDF─▶ CA ─issues─┐
+//!                                  ├─▶ Credentials ─▶ LiveCredentials ─▶ every handshake
+//! certificate, key and CA files ───┘   (replaced by `renew`)
 //! ```
 
 mod authority;
@@ -37,7 +35,7 @@ use rustls::time_provider::TimeProvider;
 use rustls::version::TLS13;
 use rustls::{ClientConfig, ServerConfig};
 
-use authority::Authority;
+use authority::ClusterCa;
 use live_credentials::LiveCredentials;
 
 pub use error::TlsError;
@@ -46,32 +44,31 @@ pub use pem::PemError;
 pub use pki_files::PkiFiles;
 pub use secret::{CLUSTER_SECRET_BYTES_MIN, ClusterSecret};
 
-/// The one protocol between nodes, offered by ALPN (RFC 7301).
+/// The only protocol offered through ALPN (RFC 7301).
 const ALPN_HTTP2: &[u8] = b"h2";
 
-/// How often [`NodeTls::renew_when_due`] looks. Often, because what it compares is the wall clock, which may be
-/// set at any time; and changed files should not wait long.
+/// Checks are frequent, because the wall clock can jump and the files can change at any time.
 const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// How node-to-node connections are protected.
 #[derive(Debug, Clone)]
 pub enum TransportSecurity {
-    /// Not at all. For a private overlay that encrypts and authenticates by itself, and for a cluster of one.
+    /// No encryption or authentication. For single nodes, and for networks that provide both.
     Plain,
     /// Mutual TLS.
     Tls(Arc<NodeTls>),
 }
 
-/// What [`NodeTls::renew`] did.
+/// The result of [`NodeTls::renew`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Renewal {
-    /// The certificate is young enough, or the files are unchanged.
+    /// The certificate is not due for renewal, or the files are unchanged.
     NotDue,
-    /// From now on handshakes use another certificate or trust other authorities.
+    /// New handshakes use a new certificate or new CAs.
     Renewed,
 }
 
-/// A node's certificate and the authorities that it trusts, renewed while in use.
+/// A node's renewable certificate and trusted CAs.
 pub struct NodeTls {
     node_id: u64,
     clock: Arc<dyn Clock>,
@@ -83,26 +80,25 @@ pub struct NodeTls {
 
 /// Where certificates come from.
 enum Source {
-    Derived(Box<Authority>),
+    Derived(Box<ClusterCa>),
     Files(PkiFiles),
 }
 
 impl NodeTls {
-    /// An identity under the authority that all holders of `secret` derive. `clock` judges validity, now and in
-    /// each handshake.
+    /// Issues a certificate from the CA derived from `secret`. `clock` is used for issuance and for validity checks.
     ///
     /// # Errors
-    /// [`TlsError::Clock`] when the clock shows no possible time, [`TlsError::Issue`] and [`TlsError::Library`]
-    /// when the TLS library fails.
+    /// [`TlsError::Clock`] if the time is out of range, or [`TlsError::Issue`] or [`TlsError::Library`] if a library
+    /// call fails.
     pub fn derived(secret: &ClusterSecret, node_id: u64, clock: Arc<dyn Clock>) -> Result<NodeTls, TlsError> {
-        NodeTls::new(Source::Derived(Box::new(Authority::derived(secret)?)), node_id, clock)
+        NodeTls::new(Source::Derived(Box::new(ClusterCa::derived(secret)?)), node_id, clock)
     }
 
-    /// The identity and the authorities in these files.
+    /// Loads the certificate, key and CAs from files.
     ///
     /// # Errors
-    /// [`TlsError`] names the file that is missing, malformed or doesn't fit the others, and the name that the
-    /// certificate must carry.
+    /// [`TlsError`] if a file is missing, malformed or inconsistent with the others, or if the certificate doesn't
+    /// name this node.
     pub fn from_files(files: PkiFiles, node_id: u64, clock: Arc<dyn Clock>) -> Result<NodeTls, TlsError> {
         NodeTls::new(Source::Files(files), node_id, clock)
     }
@@ -116,14 +112,15 @@ impl NodeTls {
         Ok(NodeTls { node_id, clock, source, live, server, client })
     }
 
-    /// For the side that is called: TLS 1.3, HTTP/2, and no caller without a certificate. Follows each renewal.
+    /// Returns the server configuration: TLS 1.3, HTTP/2 and mandatory client certificates. It picks up renewals
+    /// automatically.
     #[must_use]
     pub fn server_config(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.server)
     }
 
-    /// For the side that calls: TLS 1.3, HTTP/2, with this node's certificate. Use it with [`server_name`] of
-    /// the node that is dialled: any other name is refused. Follows each renewal.
+    /// Returns the client configuration, which picks up renewals automatically. Connect with the target node's
+    /// [`server_name`].
     ///
     /// [`server_name`]: NodeTls::server_name
     #[must_use]
@@ -131,17 +128,17 @@ impl NodeTls {
         Arc::clone(&self.client)
     }
 
-    /// The name that the certificate of node `peer` must carry, whatever address it is dialled at.
+    /// The DNS name required in the certificate of `peer`, regardless of its address.
     #[must_use]
     pub fn server_name(peer: u64) -> ServerName<'static> {
         name::server_name(peer)
     }
 
-    /// Takes a new certificate if the derived one is due, or what the files say now if they were changed. What
-    /// can't be used is not taken: the node goes on with what it has.
+    /// Reissues a derived certificate that is due, or reloads changed files. On failure, the current credentials stay
+    /// in use.
     ///
     /// # Errors
-    /// Those of [`NodeTls::derived`] and [`NodeTls::from_files`].
+    /// See [`NodeTls::derived`] and [`NodeTls::from_files`].
     pub fn renew(&self) -> Result<Renewal, TlsError> {
         let current = self.live.current();
         if matches!(self.source, Source::Derived(_)) && !current.is_due(self.clock.now()) {
@@ -155,17 +152,18 @@ impl NodeTls {
         Ok(Renewal::Renewed)
     }
 
-    /// Renews for ever, so that no certificate in use expires. A failure is logged and tried again. The node
-    /// spawns it and aborts it at its end.
+    /// Checks for renewal periodically until dropped. Failures are logged and retried.
     pub async fn renew_when_due(self: Arc<Self>) {
         loop {
             tokio::time::sleep(RENEWAL_CHECK_INTERVAL).await;
             let own = Arc::clone(&self);
-            // Files may lie on a slow disk; consensus must not wait for it.
+            // File reads can be slow, so keep them off the async threads.
             match tokio::task::spawn_blocking(move || own.renew()).await {
                 Ok(Ok(Renewal::NotDue)) => {}
                 Ok(Ok(Renewal::Renewed)) => tracing::info!(node = self.node_id, "node certificate renewed"),
-                Ok(Err(error)) => tracing::warn!(node = self.node_id, %error, "node certificate not renewed"),
+                Ok(Err(error)) => {
+                    tracing::warn!(node = self.node_id, %error, "failed to renew the node certificate")
+                }
                 // The runtime is shutting down.
                 Err(_) => return,
             }
@@ -173,7 +171,7 @@ impl NodeTls {
     }
 }
 
-/// Shows no key.
+/// Omits the private key.
 impl fmt::Debug for NodeTls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("NodeTls").field("node_id", &self.node_id).finish_non_exhaustive()
@@ -200,7 +198,7 @@ fn server_config(
         .with_client_cert_verifier(Arc::new(live.clone()))
         .with_cert_resolver(Arc::new(live.clone()));
     config.alpn_protocols = vec![ALPN_HTTP2.to_vec()];
-    // A resumed session shows no certificate, so that it would outlive the one it began with.
+    // Resumption skips certificate verification, so a session could outlive its certificate.
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     Ok(Arc::new(config))
@@ -214,18 +212,18 @@ fn client_config(
     let mut config = ClientConfig::builder_with_details(provider, time)
         .with_protocol_versions(&[&TLS13])
         .map_err(TlsError::Library)?
-        // Not less strict than the library's own verifier, which it asks first: see `live_credentials.rs`.
+        // The custom verifier runs the standard checks first; see `live_credentials.rs`.
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(live.clone()))
         .with_client_cert_resolver(Arc::new(live.clone()));
     config.alpn_protocols = vec![ALPN_HTTP2.to_vec()];
     config.resumption = Resumption::disabled();
-    // A node has one name: it needs no telling which is meant, and an onlooker needs none either.
+    // Each node has one certificate, so SNI would only reveal its name to observers.
     config.enable_sni = false;
     Ok(Arc::new(config))
 }
 
-/// The clock of this crate's port, for the TLS library.
+/// Adapts a `Clock` for rustls.
 struct ClockTimeProvider(Arc<dyn Clock>);
 
 impl TimeProvider for ClockTimeProvider {

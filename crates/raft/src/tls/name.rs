@@ -1,12 +1,11 @@
-//! The name in a certificate that tells which node it is for.
+//! Maps between node IDs and certificate DNS names.
 
 use rustls::pki_types::{CertificateDer, ServerName};
 use webpki::EndEntityCert;
 
-/// What all names of nodes end in. `.internal` is reserved for private use and never resolves (ICANN, 2024).
+/// `.internal` is reserved for private use and never resolves publicly (ICANN, 2024).
 const NAME_SUFFIX: &str = ".hyperion-vault.internal";
 
-/// What they begin with; between them stands the id.
 const NAME_PREFIX: &str = "node-";
 
 /// The DNS name that the certificate of node `node_id` carries, `node-<id>.hyperion-vault.internal`.
@@ -15,34 +14,32 @@ pub fn node_name(node_id: u64) -> String {
     format!("{NAME_PREFIX}{node_id}{NAME_SUFFIX}")
 }
 
-/// Which node this peer is, from the certificates of a completed handshake, its own first. `None` unless its own
-/// carries exactly one name of a node; names of other domains beside it mean nothing here. That a trusted authority
-/// made it, the handshake has verified.
+/// Returns the node ID from a certificate chain that a handshake has verified. Returns `None` unless the leaf has
+/// exactly one node name. Names in other domains are ignored.
 #[must_use]
 pub fn peer_node_id(certificates: &[CertificateDer<'_>]) -> Option<u64> {
     let certificate = EndEntityCert::try_from(certificates.first()?).ok()?;
-    let mut names = certificate.valid_dns_names().filter(|name| is_ours(name));
+    let mut names = certificate.valid_dns_names().filter(|name| is_in_node_domain(name));
     let name = names.next()?;
-    // Two names would be two nodes.
+    // A certificate must not identify more than one node.
     if names.next().is_some() { None } else { node_id(name) }
 }
 
-#[expect(clippy::expect_used, reason = "letters, digits, hyphens and dots, each label within 63 bytes")]
+#[expect(clippy::expect_used, reason = "node names are always valid DNS names")]
 pub(super) fn server_name(node_id: u64) -> ServerName<'static> {
-    ServerName::try_from(node_name(node_id)).expect("a DNS name")
+    ServerName::try_from(node_name(node_id)).expect("node names are valid DNS names")
 }
 
-/// Whether it is a name below our domain, in whatever case and with whatever in front: DNS names are compared
-/// without regard to case, and a wildcard would be any node.
-fn is_ours(name: &str) -> bool {
+/// Whether `name` is in the node domain. Includes wildcards and ignores case, because either could match a node.
+fn is_in_node_domain(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     name.ends_with(NAME_SUFFIX)
 }
 
-/// The id in a name that [`node_name`] could have made.
+/// The inverse of [`node_name`].
 fn node_id(name: &str) -> Option<u64> {
     let id = name.strip_prefix(NAME_PREFIX)?.strip_suffix(NAME_SUFFIX)?.parse().ok()?;
-    // Not `+3`, not `03`: one node, one name.
+    // Reject non-canonical forms such as `+3` and `03`.
     (node_name(id) == name).then_some(id)
 }
 
@@ -51,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_says_one_id_and_an_id_has_one_name() {
+    fn accepts_only_canonical_names() {
         for id in [0, 1, 42, u64::MAX] {
             assert_eq!(node_id(&node_name(id)), Some(id));
             assert_eq!(server_name(id).to_str(), node_name(id));

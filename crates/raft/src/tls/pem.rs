@@ -1,4 +1,4 @@
-//! Certificates and keys out of PEM files (RFC 7468).
+//! Reads certificates and keys from PEM files (RFC 7468).
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -8,48 +8,48 @@ use rustls::pki_types::pem::{Error, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use zeroize::Zeroizing;
 
-/// A file isn't what it should be. Names the file; never holds what is in it.
+/// An error reading a PEM file. Includes its path, but never its contents.
 #[derive(Debug, thiserror::Error)]
 pub enum PemError {
-    /// Missing, or not for this process.
+    /// The file is missing or inaccessible.
     #[error("can't read {}: {source}", path.display())]
     Unreadable {
-        /// The file.
+        /// Path of the file.
         path: PathBuf,
-        /// What the operating system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// Saved in an encoding that isn't read.
+    /// The file's text encoding is unsupported.
     #[error("{} {source}", path.display())]
     NotText {
-        /// The file.
+        /// Path of the file.
         path: PathBuf,
-        /// What it is.
+        /// The encoding error.
         source: TextFileError,
     },
-    /// Begins as PEM and doesn't end so.
+    /// A PEM section is malformed.
     #[error("{} is not PEM: {source}", path.display())]
     NotPem {
-        /// The file.
+        /// Path of the file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The parse error.
         source: Error,
     },
-    /// Nothing in it is a certificate.
+    /// The file contains no certificate.
     #[error("{} holds no certificate", path.display())]
     NoCertificate {
-        /// The file.
+        /// Path of the file.
         path: PathBuf,
     },
-    /// Nothing in it is a private key.
+    /// The file contains no private key.
     #[error("{} holds no private key", path.display())]
     NoKey {
-        /// The file.
+        /// Path of the file.
         path: PathBuf,
     },
 }
 
-/// All certificates of the file, in its order; at least one.
+/// Reads all certificates in file order. Fails if there are none.
 pub(super) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, PemError> {
     let pem = read(path)?;
     let certificates = CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>();

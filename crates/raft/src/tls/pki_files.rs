@@ -1,4 +1,4 @@
-//! A node's identity in files, under the operator's own authority.
+//! Loads node credentials issued by the operator's CA.
 
 use std::path::PathBuf;
 
@@ -14,21 +14,20 @@ use super::error::TlsError;
 use super::name::{peer_node_id, server_name};
 use super::pem::{read_certificates, read_key};
 
-/// PEM files. Replace each by renaming another over it; they need not change at the same moment.
+/// Paths of PEM files. Replace each file with an atomic rename; they need not change simultaneously.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PkiFiles {
-    /// This node's certificate, then the intermediate ones up to the authority's, if any. For both ends of a
-    /// connection (`serverAuth` and `clientAuth`, when it limits its use), and named
-    /// [`node_name`](super::node_name).
+    /// The node's certificate, followed by any intermediates. It must carry [`node_name`](super::node_name) and allow
+    /// both `serverAuth` and `clientAuth`.
     pub certificate: PathBuf,
     /// Its private key: PKCS#8, PKCS#1 or SEC1, not encrypted.
     pub key: PathBuf,
-    /// The authorities that vouch for the members. More than one while one gives way to another.
+    /// The CA certificates used to verify members. List several during a CA rotation.
     pub authority: PathBuf,
 }
 
 impl PkiFiles {
-    /// The credentials in the files, if other members would trust them at `now`.
+    /// Loads the credentials and verifies that they are valid at `now`.
     pub(super) fn read(&self, node_id: u64, now: Timestamp) -> Result<Credentials, TlsError> {
         let roots = self.read_roots()?;
         let identity = self.read_identity()?;
@@ -75,7 +74,7 @@ fn identity(
     Ok(identity)
 }
 
-/// What the other members will do with the certificate, whichever end calls.
+/// Verifies the certificate as a peer would, in both the server and client roles.
 fn check_trusted(credentials: &Credentials, node_id: u64, now: Timestamp) -> Result<(), rustls::Error> {
     let identity = &credentials.identity;
     let certificate = identity.end_entity_cert()?;

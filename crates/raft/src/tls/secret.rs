@@ -1,4 +1,4 @@
-//! The secret by which the members of a cluster know each other.
+//! The shared secret that authenticates cluster members.
 
 use hkdf::Hkdf;
 use sha2::Sha256;
@@ -6,37 +6,37 @@ use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
 use super::error::TlsError;
 
-/// The shortest text that is taken for a cluster secret, in bytes.
+/// Minimum length of a configured cluster secret.
 pub const CLUSTER_SECRET_BYTES_MIN: usize = 16;
 
-/// Length of a secret and of what is derived from it, in bytes.
+/// Length of the internal secret and of derived keys.
 pub(super) const SECRET_BYTES: usize = 32;
 
-/// HKDF labels. What is derived under one tells nothing of what is derived under another.
+/// HKDF labels for domain separation.
 const TEXT_LABEL: &[u8] = b"hyperion-vault cluster secret: text, v1";
-const AUTHORITY_LABEL: &[u8] = b"hyperion-vault cluster secret: authority, Ed25519, v1";
+const CA_LABEL: &[u8] = b"hyperion-vault cluster secret: authority, Ed25519, v1";
 
-/// What editors and shells put around a text: a byte-order mark in front, an end of the line behind.
-const MARK: &str = "\u{feff}";
-const LINE_ENDS: [&str; 3] = ["", "\n", "\r\n"];
+/// Editors and shells may add a byte-order mark or a trailing newline.
+const BOM: &str = "\u{feff}";
+const LINE_ENDINGS: [&str; 3] = ["", "\n", "\r\n"];
 
 /// A secret that the members of one cluster share. Its holder can act as any member. Boxed, so
 /// that moving it leaves no copy behind; wiped when dropped.
 pub struct ClusterSecret {
     secret: Box<[u8; SECRET_BYTES]>,
-    /// Those that the same text makes where it was saved or handed on in another way.
+    /// Secrets derived from the same text with or without a BOM or trailing newline.
     equivalents: Vec<ClusterSecret>,
 }
 
 impl ClusterSecret {
-    /// From what an operator set, the same on every node. It must be random, not a phrase: it is not
-    /// stretched, and anyone with a certificate of the cluster can try guesses offline. The caller wipes `text`.
+    /// Derives the secret from configured text. The text must be random: it is not stretched, and any cluster
+    /// certificate allows offline guessing. The caller wipes `text`.
     ///
-    /// A byte-order mark before it and an end of the line behind it make it no other secret: it is taken as it stands,
-    /// because members of earlier versions know it so, and members that have it in another form are trusted too.
+    /// The text is used verbatim for compatibility with earlier releases. Members whose text differs only by a BOM or
+    /// trailing newline are also trusted.
     ///
     /// # Errors
-    /// [`TlsError::SecretTooShort`] under [`CLUSTER_SECRET_BYTES_MIN`].
+    /// [`TlsError::SecretTooShort`] if `text` is shorter than [`CLUSTER_SECRET_BYTES_MIN`].
     pub fn from_text(text: &[u8]) -> Result<ClusterSecret, TlsError> {
         if text.len() < CLUSTER_SECRET_BYTES_MIN {
             return Err(TlsError::SecretTooShort { bytes_min: CLUSTER_SECRET_BYTES_MIN });
@@ -44,45 +44,44 @@ impl ClusterSecret {
         let mut secret = ClusterSecret::derived(text);
         if let Ok(text) = std::str::from_utf8(text) {
             secret.equivalents =
-                other_forms(text).iter().map(|form| ClusterSecret::derived(form.as_bytes())).collect();
+                text_variants(text).iter().map(|form| ClusterSecret::derived(form.as_bytes())).collect();
         }
         Ok(secret)
     }
 
     fn derived(text: &[u8]) -> ClusterSecret {
-        ClusterSecret::filled_by(|secret| expand(text, TEXT_LABEL, secret))
+        ClusterSecret::from_fn(|secret| expand(text, TEXT_LABEL, secret))
     }
 
-    /// The secrets whose holders are members as well.
+    /// Variants of the secret that are also trusted.
     pub(super) fn equivalents(&self) -> &[ClusterSecret] {
         &self.equivalents
     }
 
-    /// From bytes that were derived, under a label of their own, from a key that all members hold. The caller
-    /// wipes `derived`.
+    /// Uses bytes derived from a shared key with a dedicated label. The caller wipes `derived`.
     #[must_use]
     pub fn from_bytes(derived: &[u8; SECRET_BYTES]) -> ClusterSecret {
-        ClusterSecret::filled_by(|secret| secret.copy_from_slice(derived))
+        ClusterSecret::from_fn(|secret| secret.copy_from_slice(derived))
     }
 
-    /// Writes the seed of the authority's Ed25519 key (RFC 8032, section 5.1.5).
-    pub(super) fn write_authority_seed(&self, seed: &mut [u8; SECRET_BYTES]) {
-        expand(&*self.secret, AUTHORITY_LABEL, seed);
+    /// Writes the seed of the CA's Ed25519 key (RFC 8032, section 5.1.5).
+    pub(super) fn write_ca_seed(&self, seed: &mut [u8; SECRET_BYTES]) {
+        expand(&*self.secret, CA_LABEL, seed);
     }
 
-    fn filled_by(fill: impl FnOnce(&mut [u8; SECRET_BYTES])) -> ClusterSecret {
+    fn from_fn(fill: impl FnOnce(&mut [u8; SECRET_BYTES])) -> ClusterSecret {
         let mut secret = ClusterSecret { secret: Box::new([0; SECRET_BYTES]), equivalents: Vec::new() };
         fill(&mut secret.secret);
         secret
     }
 }
 
-/// The same text with and without what may stand around it.
-fn other_forms(text: &str) -> Vec<Zeroizing<String>> {
-    let bare = text.strip_prefix(MARK).unwrap_or(text).trim_end_matches(['\r', '\n']);
-    let forms = ["", MARK]
+/// Returns the other BOM and newline variants of `text`.
+fn text_variants(text: &str) -> Vec<Zeroizing<String>> {
+    let bare = text.strip_prefix(BOM).unwrap_or(text).trim_end_matches(['\r', '\n']);
+    let forms = ["", BOM]
         .into_iter()
-        .flat_map(|mark| LINE_ENDS.map(|end| Zeroizing::new([mark, bare, end].concat())));
+        .flat_map(|mark| LINE_ENDINGS.map(|end| Zeroizing::new([mark, bare, end].concat())));
     forms.filter(|form| form.as_str() != text).collect()
 }
 
@@ -94,10 +93,7 @@ impl Drop for ClusterSecret {
 
 impl ZeroizeOnDrop for ClusterSecret {}
 
-#[expect(
-    clippy::expect_used,
-    reason = "HKDF-SHA256 refuses only more than 8,160 bytes, and this asks for 32"
-)]
+#[expect(clippy::expect_used, reason = "32 bytes is within the HKDF-SHA256 output limit")]
 fn expand(secret: &[u8], label: &[u8], out: &mut [u8; SECRET_BYTES]) {
-    Hkdf::<Sha256>::new(None, secret).expand(label, out).expect("fewer bytes than HKDF can give");
+    Hkdf::<Sha256>::new(None, secret).expand(label, out).expect("output length is within the HKDF limit");
 }

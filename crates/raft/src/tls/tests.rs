@@ -1,4 +1,4 @@
-//! Which nodes get through a handshake, which don't, and what a renewal changes.
+//! Tests for handshakes and certificate renewal.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -19,7 +19,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
-use super::authority::Authority;
+use super::authority::ClusterCa;
 use super::credentials::Credentials;
 use super::live_credentials::LiveCredentials;
 use super::{ClusterSecret, NodeTls, PkiFiles, Renewal, TlsError, node_name, peer_node_id};
@@ -40,7 +40,7 @@ fn node(node_id: u64, clock: &Arc<SetClock>) -> NodeTls {
     NodeTls::derived(&secret(), node_id, Arc::<SetClock>::clone(clock)).unwrap()
 }
 
-/// Both ends of a connection over which a byte went each way.
+/// Both ends of a working connection.
 struct TlsPair {
     caller: client::TlsStream<DuplexStream>,
     callee: server::TlsStream<DuplexStream>,
@@ -54,14 +54,14 @@ impl TlsPair {
 
     /// The callee's id, as the caller sees it.
     fn callee_id(&self) -> Option<u64> {
-        peer_node_id(self.shown_by_callee())
+        peer_node_id(self.server_certificates())
     }
 
-    fn shown_by_callee(&self) -> &[CertificateDer<'static>] {
+    fn server_certificates(&self) -> &[CertificateDer<'static>] {
         self.caller.get_ref().1.peer_certificates().unwrap()
     }
 
-    async fn talk(&mut self) -> io::Result<()> {
+    async fn ping(&mut self) -> io::Result<()> {
         self.caller.write_all(b"?").await?;
         self.caller.flush().await?;
         assert_eq!(self.callee.read_u8().await?, b'?');
@@ -72,7 +72,7 @@ impl TlsPair {
     }
 }
 
-/// Dials `name` and is answered by `callee`; the first error of either end.
+/// Connects to `callee` with the server name `name`. Fails if either side does.
 async fn connect_as(
     caller: Arc<ClientConfig>,
     callee: Arc<ServerConfig>,
@@ -83,14 +83,14 @@ async fn connect_as(
         tokio::join!(async { TlsConnector::from(caller).connect(name, near).await }, async {
             TlsAcceptor::from(callee).accept(far).await
         });
-    // The end that refuses says why; the other hears an alert, or that the line is cut.
+    // Prefer the rejecting side's error. The other side sees only an alert or a closed connection.
     let (caller, callee) = match (caller, callee) {
         (Ok(caller), Ok(callee)) => (caller, callee),
         (Err(error), Err(alert)) => return Err(if is_alert(&error) { alert } else { error }),
         (Err(error), _) | (_, Err(error)) => return Err(error),
     };
     let mut pair = TlsPair { caller, callee };
-    pair.talk().await?;
+    pair.ping().await?;
     Ok(pair)
 }
 
@@ -103,13 +103,13 @@ async fn connect(caller: &NodeTls, callee: &NodeTls, dialled: u64) -> io::Result
     connect_as(caller.client_config(), callee.server_config(), NodeTls::server_name(dialled)).await
 }
 
-/// Why the two didn't connect.
+/// Returns the expected handshake error.
 async fn refusal(caller: &NodeTls, callee: &NodeTls, dialled: u64) -> String {
-    let refused = connect(caller, callee, dialled).await.map(|_| "met");
-    refused.expect_err("a stranger was admitted").to_string()
+    let refused = connect(caller, callee, dialled).await.map(|_| "connected");
+    refused.expect_err("the handshake should fail").to_string()
 }
 
-fn shown(tls: &NodeTls) -> CertificateDer<'static> {
+fn current_certificate(tls: &NodeTls) -> CertificateDer<'static> {
     tls.live.current().identity.cert[0].clone()
 }
 
@@ -117,17 +117,16 @@ mod derived {
     use super::*;
 
     #[test]
-    fn the_authority_of_a_secret_is_the_same_bytes_on_every_node() {
-        let certificate = |secret| Authority::derived(&secret).unwrap().certificate.clone();
+    fn ca_certificate_is_deterministic() {
+        let certificate = |secret| ClusterCa::derived(&secret).unwrap().certificate.clone();
         assert_eq!(certificate(secret()), certificate(secret()));
         assert_ne!(certificate(secret()), certificate(other_secret()));
     }
 
-    /// Computed with Python's `hmac` and `cryptography`. When this changes, members of two releases no longer
-    /// know each other.
+    /// Computed with Python's `hmac` and `cryptography`. Changing these keys breaks mixed-version clusters.
     #[test]
-    fn the_authority_of_a_secret_is_the_same_key_in_every_release() {
-        let public_key = |secret| hex::encode(Authority::derived(&secret).unwrap().key.public_key_raw());
+    fn ca_key_matches_known_vectors() {
+        let public_key = |secret| hex::encode(ClusterCa::derived(&secret).unwrap().key.public_key_raw());
         assert_eq!(public_key(secret()), "30d935e7524af19d5344eb9e8f0ce36eda5ff0292cf958c0a975400a98a464b8");
         let bytes = std::array::from_fn(|at| u8::try_from(at).unwrap());
         assert_eq!(
@@ -137,14 +136,14 @@ mod derived {
     }
 
     #[test]
-    fn a_short_text_is_no_secret() {
+    fn rejects_short_secret() {
         assert!(ClusterSecret::from_text(&[b'x'; 16]).is_ok());
-        let error = ClusterSecret::from_text(&[b'x'; 15]).map(|_| "taken").unwrap_err();
+        let error = ClusterSecret::from_text(&[b'x'; 15]).map(|_| "accepted").unwrap_err();
         assert_eq!(error.to_string(), "the cluster secret is shorter than 16 bytes");
     }
 
     #[tokio::test]
-    async fn members_meet_and_each_knows_which_node_the_other_is() {
+    async fn handshake_identifies_both_nodes() {
         let clock = SetClock::at(NOON);
         let pair = connect(&node(2, &clock), &node(3, &clock), 3).await.unwrap();
         assert_eq!((pair.caller_id(), pair.callee_id()), (Some(2), Some(3)));
@@ -153,9 +152,9 @@ mod derived {
         assert_eq!(version, Some(rustls::ProtocolVersion::TLSv1_3));
     }
 
-    /// Two nodes waited for each other: one had the secret with the end of its line, from a shell, or a byte-order mark.
+    /// Regression: a BOM or trailing newline in one node's secret prevented cluster formation.
     #[tokio::test]
-    async fn what_an_editor_or_a_shell_puts_around_a_secret_makes_no_other_cluster() {
+    async fn tolerates_bom_and_trailing_newline() {
         let clock = SetClock::at(NOON);
         let node = |node_id, text: &str| {
             let secret = ClusterSecret::from_text(text.as_bytes()).unwrap();
@@ -167,39 +166,39 @@ mod derived {
         for (caller, callee) in
             forms.iter().flat_map(|caller| forms.iter().map(move |callee| (caller, callee)))
         {
-            let met = connect(&node(1, caller), &node(2, callee), 2).await;
-            assert!(met.is_ok(), "{caller:?} and {callee:?}");
+            let result = connect(&node(1, caller), &node(2, callee), 2).await;
+            assert!(result.is_ok(), "{caller:?} and {callee:?}");
         }
         let other = refusal(&node(1, text), &node(2, "correct horse battery staple "), 2).await;
         assert!(other.contains("invalid peer certificate"), "{other}");
     }
 
     #[tokio::test]
-    async fn members_of_another_cluster_are_refused_whoever_calls() {
+    async fn rejects_other_cluster_in_both_directions() {
         let clock = SetClock::at(NOON);
         let member = node(2, &clock);
-        let stranger = NodeTls::derived(&other_secret(), 3, Arc::<SetClock>::clone(&clock)).unwrap();
-        // Each is told by its own verifier, so both directions of distrust are seen.
-        assert!(refusal(&member, &stranger, 3).await.contains("invalid peer certificate"));
-        assert!(refusal(&stranger, &member, 2).await.contains("invalid peer certificate"));
-        let trusting = client_that_trusts_any_server(Some(&stranger));
+        let untrusted = NodeTls::derived(&other_secret(), 3, Arc::<SetClock>::clone(&clock)).unwrap();
+        // These fail at the client. The permissive client below exercises the server's verifier.
+        assert!(refusal(&member, &untrusted, 3).await.contains("invalid peer certificate"));
+        assert!(refusal(&untrusted, &member, 2).await.contains("invalid peer certificate"));
+        let trusting = client_that_trusts_any_server(Some(&untrusted));
         let refused = connect_as(trusting, member.server_config(), NodeTls::server_name(2)).await;
-        let refused = refused.map(|_| "met").expect_err("a stranger's certificate was trusted");
+        let refused = refused.map(|_| "connected").expect_err("accepted a certificate from another cluster");
         assert!(refused.to_string().contains("invalid peer certificate"), "{refused}");
     }
 
     #[tokio::test]
-    async fn a_caller_without_a_certificate_is_refused() {
+    async fn rejects_client_without_certificate() {
         let member = node(2, &SetClock::at(NOON));
         let refused =
             connect_as(client_that_trusts_any_server(None), member.server_config(), NodeTls::server_name(2))
                 .await;
-        let refused = refused.map(|_| "met").expect_err("a caller without a certificate was admitted");
+        let refused = refused.map(|_| "connected").expect_err("a caller without a certificate was admitted");
         assert!(refused.to_string().contains("sent no certificates"), "{refused}");
     }
 
     #[tokio::test]
-    async fn another_member_than_the_one_that_was_dialled_is_refused() {
+    async fn rejects_wrong_server_node() {
         let clock = SetClock::at(NOON);
         let refused = refusal(&node(1, &clock), &node(3, &clock), 2).await;
         assert!(refused.contains("node-2.hyperion-vault.internal"), "{refused}");
@@ -220,14 +219,14 @@ mod derived {
     }
 
     #[tokio::test]
-    async fn clocks_may_differ_by_hours() {
+    async fn tolerates_hours_of_clock_skew() {
         let (slow, fast) = (node(1, &SetClock::at(NOON)), node(2, &SetClock::at(NOON + 11 * HOUR_MS)));
         connect(&slow, &fast, 2).await.unwrap();
         connect(&fast, &slow, 1).await.unwrap();
     }
 
     #[test]
-    fn a_clock_past_all_dates_gives_an_error() {
+    fn rejects_out_of_range_time() {
         for unix_ms in [0, 1] {
             node(1, &SetClock::at(unix_ms));
         }
@@ -241,7 +240,7 @@ mod renewal {
     use super::*;
 
     #[tokio::test]
-    async fn an_expired_certificate_is_refused_and_a_renewed_one_is_not() {
+    async fn rejects_expired_certificate_until_renewed() {
         let clock = SetClock::at(NOON);
         let late = node(1, &clock);
         clock.advance(25 * HOUR_MS);
@@ -254,26 +253,26 @@ mod renewal {
     }
 
     #[tokio::test]
-    async fn new_handshakes_show_the_new_certificate_and_open_connections_stay() {
+    async fn renewal_affects_only_new_handshakes() {
         let clock = SetClock::at(NOON);
         let (caller, callee) = (node(1, &clock), node(2, &clock));
         let (caller_config, callee_config) = (caller.client_config(), callee.server_config());
         let mut open = connect(&caller, &callee, 2).await.unwrap();
-        let before = shown(&callee);
+        let before = current_certificate(&callee);
         clock.advance(8 * HOUR_MS);
         assert_eq!(callee.renew().unwrap(), Renewal::Renewed);
         assert_eq!(caller.renew().unwrap(), Renewal::Renewed);
-        // Configurations that were taken before the renewal follow it.
+        // Existing configurations pick up the renewal.
         let new = connect_as(caller_config, callee_config, NodeTls::server_name(2)).await.unwrap();
-        assert_eq!(open.shown_by_callee()[0], before);
-        assert_eq!(new.shown_by_callee()[0], shown(&callee));
-        assert_eq!(new.callee.get_ref().1.peer_certificates().unwrap()[0], shown(&caller));
-        assert_ne!(shown(&callee), before);
-        open.talk().await.unwrap();
+        assert_eq!(open.server_certificates()[0], before);
+        assert_eq!(new.server_certificates()[0], current_certificate(&callee));
+        assert_eq!(new.callee.get_ref().1.peer_certificates().unwrap()[0], current_certificate(&caller));
+        assert_ne!(current_certificate(&callee), before);
+        open.ping().await.unwrap();
     }
 
     #[test]
-    fn a_certificate_is_due_after_eight_hours_or_when_the_clock_was_set_back_as_much() {
+    fn renews_after_eight_hours_or_clock_rollback() {
         let clock = SetClock::at(NOON);
         let tls = node(1, &clock);
         clock.advance(8 * HOUR_MS - 1);
@@ -286,31 +285,31 @@ mod renewal {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_loop_renews_by_the_wall_clock() {
+    async fn renewal_loop_uses_wall_clock() {
         let clock = SetClock::at(NOON);
         let tls = Arc::new(node(1, &clock));
-        let before = shown(&tls);
+        let before = current_certificate(&tls);
         let renewing = tokio::spawn(Arc::clone(&tls).renew_when_due());
         tokio::time::sleep(Duration::from_secs(600)).await;
-        assert_eq!(shown(&tls), before, "renewed though its clock stood still");
+        assert_eq!(current_certificate(&tls), before, "renewed although the wall clock did not advance");
         clock.advance(9 * HOUR_MS);
         tokio::time::sleep(Duration::from_secs(120)).await;
-        assert_ne!(shown(&tls), before);
+        assert_ne!(current_certificate(&tls), before);
         renewing.abort();
     }
 }
 
-mod own_pki {
+mod operator_pki {
     use super::*;
 
-    /// An operator's authority.
+    /// Creates a self-signed CA.
     fn authority() -> CertifiedIssuer<'static, KeyPair> {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
     }
 
-    /// Writes what `authority` issues for `names` into `folder`.
+    /// Issues a certificate for `names` and writes the PEM files to `folder`.
     fn issue(folder: &Path, authority: &CertifiedIssuer<'static, KeyPair>, names: &[&str]) -> PkiFiles {
         issue_until(folder, authority, names, 2100)
     }
@@ -345,15 +344,15 @@ mod own_pki {
         NodeTls::from_files(files, node_id, SetClock::at(NOON))
     }
 
-    fn error_of(files: PkiFiles) -> String {
-        from(files, 1).expect_err("these files were taken").to_string()
+    fn load_error(files: PkiFiles) -> String {
+        from(files, 1).expect_err("loading the files should fail").to_string()
     }
 
     #[tokio::test]
-    async fn members_meet_under_the_operators_authority() {
+    async fn connects_with_operator_ca() {
         let (folder, authority) = (TempDir::new().unwrap(), authority());
         let one = from(issue(folder.path(), &authority, &[&node_name(1)]), 1).unwrap();
-        // The name under which people know the machine may stand beside.
+        // Additional host names are allowed.
         let names = ["vault-2.example.com", &node_name(2)];
         let two = from(issue(folder.path(), &authority, &names), 2).unwrap();
         let pair = connect(&one, &two, 2).await.unwrap();
@@ -361,59 +360,59 @@ mod own_pki {
     }
 
     #[test]
-    fn a_certificate_that_is_not_for_this_node_alone_is_refused_with_the_name_that_it_must_have() {
+    fn wrong_name_error_shows_required_name() {
         let (folder, authority) = (TempDir::new().unwrap(), authority());
         let (one, two) = (node_name(1), node_name(2));
         let all: [&[&str]; 4] =
             [&["vault-1.example.com"], &[&two], &[&one, &two], &["*.hyperion-vault.internal"]];
         for names in all {
-            let error = error_of(issue(folder.path(), &authority, names));
+            let error = load_error(issue(folder.path(), &authority, names));
             assert!(error.contains("must carry the DNS name node-1.hyperion-vault.internal"), "{error}");
             assert!(error.contains("node.crt"), "{error}");
         }
     }
 
     #[test]
-    fn a_certificate_that_no_member_would_believe_is_refused_at_once() {
+    fn rejects_untrusted_certificate_on_load() {
         let (folder, own) = (TempDir::new().unwrap(), authority());
         let expired = issue_until(folder.path(), &own, &[&node_name(1)], 2026);
-        assert!(error_of(expired).contains("expired"));
+        assert!(load_error(expired).contains("expired"));
         let files = issue(folder.path(), &own, &[&node_name(1)]);
         fs::write(&files.authority, authority().pem()).unwrap();
-        assert!(error_of(files).contains("is not valid under"));
+        assert!(load_error(files).contains("failed verification against"));
     }
 
     #[test]
-    fn files_that_are_missing_malformed_or_of_two_pairs_are_named() {
+    fn reports_missing_invalid_and_mismatched_files() {
         let (folder, authority) = (TempDir::new().unwrap(), authority());
         let issued = || issue(folder.path(), &authority, &[&node_name(1)]);
-        assert!(error_of(PkiFiles { key: folder.path().join("absent"), ..issued() }).contains("absent"));
+        assert!(load_error(PkiFiles { key: folder.path().join("absent"), ..issued() }).contains("absent"));
         let swapped = PkiFiles { key: files(folder.path()).certificate, ..issued() };
-        assert!(error_of(swapped).contains("node.crt holds no private key"));
+        assert!(load_error(swapped).contains("node.crt holds no private key"));
         let swapped = PkiFiles { authority: files(folder.path()).key, ..issued() };
-        assert!(error_of(swapped).contains("node.key holds no certificate"));
+        assert!(load_error(swapped).contains("node.key holds no certificate"));
         let files = issued();
         fs::write(&files.key, KeyPair::generate().unwrap().serialize_pem()).unwrap();
-        assert!(error_of(files).contains("don't make a TLS identity"));
+        assert!(load_error(files).contains("not a valid certificate and key pair"));
     }
 
-    /// Even if the authority is careless: what it may sign and what a member believes are two things.
+    /// Members reject these certificates even if the CA signed them.
     #[tokio::test]
-    async fn a_wildcard_and_a_certificate_of_two_nodes_are_refused_by_the_others() {
+    async fn peers_reject_wildcard_and_multi_node_certificates() {
         let (folder, authority) = (TempDir::new().unwrap(), authority());
         let (one, two, three) = (node_name(1), node_name(2), node_name(3));
         let member = from(issue(folder.path(), &authority, &[&one]), 1).unwrap();
         let all: [&[&str]; 2] = [&["*.hyperion-vault.internal"], &[&two, &three]];
         for names in all {
             let impostor = from(issue(folder.path(), &authority, &[&two]), 2).unwrap();
-            show(&impostor, &issue(folder.path(), &authority, names));
+            install_unchecked(&impostor, &issue(folder.path(), &authority, names));
             assert!(refusal(&member, &impostor, 2).await.contains("ApplicationVerificationFailure"));
             assert!(refusal(&impostor, &member, 1).await.contains("ApplicationVerificationFailure"));
         }
     }
 
-    /// Makes `tls` show the certificate of `files`, which it would refuse to take by itself.
-    fn show(tls: &NodeTls, files: &PkiFiles) {
+    /// Installs a certificate without validating it.
+    fn install_unchecked(tls: &NodeTls, files: &PkiFiles) {
         tls.live.replace(unchecked(files));
     }
 
@@ -423,7 +422,7 @@ mod own_pki {
     }
 
     #[tokio::test]
-    async fn changed_files_are_taken_once_they_fit_together() {
+    async fn reloads_files_once_consistent() {
         let (folder, old) = (TempDir::new().unwrap(), authority());
         let files = issue(folder.path(), &old, &[&node_name(1)]);
         let tls = from(files.clone(), 1).unwrap();
@@ -434,12 +433,12 @@ mod own_pki {
         let next = issue(renewed_elsewhere.path(), &new, &[&node_name(1)]);
         let peer_folder = TempDir::new().unwrap();
         let peer = from(issue(peer_folder.path(), &new, &[&node_name(2)]), 2).unwrap();
-        let before = shown(&tls);
+        let before = current_certificate(&tls);
         fs::copy(&next.certificate, &files.certificate).unwrap();
-        assert!(tls.renew().is_err(), "a certificate was taken without its key");
+        assert!(tls.renew().is_err(), "loaded a certificate without its key");
         fs::copy(&next.key, &files.key).unwrap();
-        assert!(tls.renew().is_err(), "a certificate was taken that the authorities don't vouch for");
-        assert_eq!(shown(&tls), before);
+        assert!(tls.renew().is_err(), "loaded a certificate from an untrusted CA");
+        assert_eq!(current_certificate(&tls), before);
         refusal(&peer, &tls, 1).await;
 
         fs::copy(&next.authority, &files.authority).unwrap();
@@ -449,7 +448,7 @@ mod own_pki {
     }
 }
 
-/// A client that trusts any server, so that the other end is the one to refuse.
+/// A client that trusts any server, so that only the server can reject the handshake.
 fn client_that_trusts_any_server(identity: Option<&NodeTls>) -> Arc<ClientConfig> {
     let provider = Arc::new(aws_lc_rs::default_provider());
     let config = ClientConfig::builder_with_provider(provider)

@@ -1,4 +1,4 @@
-//! The gRPC framing of calls: a message is a frame's bytes, as they are.
+//! A pass-through gRPC codec: each message is one encoded frame.
 
 use std::io;
 
@@ -9,7 +9,6 @@ use tonic::codec::{DecodeBuf, Decoder, EncodeBuf, Encoder, Streaming};
 
 use crate::network::Frames;
 
-/// Both directions of the codec.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct FrameCodec;
 

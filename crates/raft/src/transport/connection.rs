@@ -1,4 +1,4 @@
-//! Calling a peer.
+//! The RPC client for one peer.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,26 +19,26 @@ use super::codec::{FrameCodec, into_frames};
 use super::dial::{self, Dialler};
 use super::limits::frame_bytes_max;
 use crate::config::NodeConfig;
-use crate::message::frame::{self, AnswerError, WireMessage};
+use crate::message::frame::{self, ResponseError, WireMessage};
 use crate::message::{
-    Call, Caller, ForwardedCommand, HeartbeatResponse, LeaderResponse, MemberChange, MemberChangeResponse,
-    Question, Rejection, Reply,
+    AppRequest, AppResponse, Call, Caller, ForwardedCommand, HeartbeatResponse, LeaderResponse, MemberChange,
+    MemberChangeResponse, Rejection,
 };
 use crate::network::{CallNetwork, Frames};
 use crate::tls::{TransportSecurity, node_name};
 use crate::types::TypeConfig;
 
-/// A call has no answer.
+/// A failed call.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum CallError {
-    /// The peer can't be reached, or the connection broke; whether it did what was asked is not known.
+    /// The peer is unreachable or the connection failed. The outcome is unknown.
     #[error("{0}")]
     Unreachable(String),
-    /// The peer doesn't take the call, and did nothing.
+    /// The peer rejected the request without processing it.
     #[error("{0}")]
     Rejected(#[from] Rejection),
-    /// No answer in time; whether the peer did or will do what was asked is not known.
-    #[error("no answer in time")]
+    /// The request timed out. The outcome is unknown.
+    #[error("the request timed out")]
     TimedOut,
 }
 
@@ -54,13 +54,11 @@ impl From<io::Error> for CallError {
     }
 }
 
-impl From<AnswerError> for CallError {
-    fn from(error: AnswerError) -> CallError {
+impl From<ResponseError> for CallError {
+    fn from(error: ResponseError) -> CallError {
         match error {
-            AnswerError::Rejected(rejection) => CallError::Rejected(rejection),
-            AnswerError::Unreadable(error) => {
-                CallError::Unreachable(format!("the answer can't be read: {error}"))
-            }
+            ResponseError::Rejected(rejection) => CallError::Rejected(rejection),
+            ResponseError::Unreadable(error) => CallError::Unreachable(format!("invalid response: {error}")),
         }
     }
 }
@@ -90,7 +88,7 @@ enum Carrier {
     Port { network: Arc<dyn CallNetwork>, address: String },
 }
 
-/// A peer at an address. Connects when it is first called, and anew whenever the connection broke.
+/// A peer client that connects lazily and reconnects after failures.
 pub(crate) struct Connection(Carrier);
 
 impl Connection {
@@ -99,7 +97,7 @@ impl Connection {
         caller: Caller,
         limit: Duration,
     ) -> Result<HeartbeatResponse, CallError> {
-        self.ask(Call::Heartbeat, caller, (), limit).await
+        self.unary(Call::Heartbeat, caller, (), limit).await
     }
 
     pub(crate) async fn vote(
@@ -108,7 +106,7 @@ impl Connection {
         request: VoteRequest<TypeConfig>,
         limit: Duration,
     ) -> Result<VoteResponse<TypeConfig>, CallError> {
-        self.ask(Call::Vote, caller, request, limit).await
+        self.unary(Call::Vote, caller, request, limit).await
     }
 
     pub(crate) async fn pre_vote(
@@ -117,7 +115,7 @@ impl Connection {
         request: VoteRequest<TypeConfig>,
         limit: Duration,
     ) -> Result<VoteResponse<TypeConfig>, CallError> {
-        self.ask(Call::PreVote, caller, request, limit).await
+        self.unary(Call::PreVote, caller, request, limit).await
     }
 
     pub(crate) async fn transfer_leader(
@@ -126,7 +124,7 @@ impl Connection {
         request: TransferLeaderRequest<TypeConfig>,
         limit: Duration,
     ) -> Result<TransferLeaderResponse<TypeConfig>, CallError> {
-        self.ask(Call::TransferLeader, caller, request, limit).await
+        self.unary(Call::TransferLeader, caller, request, limit).await
     }
 
     pub(crate) async fn propose(
@@ -135,7 +133,7 @@ impl Connection {
         forwarded: ForwardedCommand,
         limit: Duration,
     ) -> Result<LeaderResponse<u64>, CallError> {
-        self.ask(Call::Propose, caller, forwarded, limit).await
+        self.unary(Call::Propose, caller, forwarded, limit).await
     }
 
     pub(crate) async fn read_index(
@@ -143,7 +141,7 @@ impl Connection {
         caller: Caller,
         limit: Duration,
     ) -> Result<LeaderResponse<u64>, CallError> {
-        self.ask(Call::ReadIndex, caller, (), limit).await
+        self.unary(Call::ReadIndex, caller, (), limit).await
     }
 
     pub(crate) async fn change_members(
@@ -152,20 +150,19 @@ impl Connection {
         change: MemberChange,
         limit: Duration,
     ) -> Result<MemberChangeResponse, CallError> {
-        self.ask(Call::ChangeMembers, caller, change, limit).await
+        self.unary(Call::ChangeMembers, caller, change, limit).await
     }
 
-    pub(crate) async fn ask_vault(
+    pub(crate) async fn app_request(
         &self,
         caller: Caller,
-        question: Question,
+        request: AppRequest,
         limit: Duration,
-    ) -> Result<Reply, CallError> {
-        self.ask(Call::Ask, caller, question, limit).await
+    ) -> Result<AppResponse, CallError> {
+        self.unary(Call::App, caller, request, limit).await
     }
 
-    /// Sends `appends`, whose first frame is the caller. The answers come in the same order; a rejection stands in
-    /// place of the first.
+    /// Opens an append stream, whose first frame must be the caller header. Responses arrive in request order.
     pub(super) async fn append(
         &self,
         appends: impl Stream<Item = Bytes> + Send + 'static,
@@ -173,25 +170,25 @@ impl Connection {
         self.open(Call::Append, appends).await
     }
 
-    /// Sends a snapshot: its header, then the pieces of its file. The caller watches over the time.
+    /// Sends a snapshot header followed by its chunks. The caller enforces the timeout.
     pub(super) async fn snapshot(
         &self,
-        pieces: impl Stream<Item = Bytes> + Send + 'static,
+        chunks: impl Stream<Item = Bytes> + Send + 'static,
     ) -> Result<SnapshotResponse<TypeConfig>, CallError> {
-        only_answer(self.open(Call::Snapshot, pieces).await?).await
+        single_response(self.open(Call::Snapshot, chunks).await?).await
     }
 
-    /// A call with one answer.
-    async fn ask<Q: WireMessage, A: WireMessage>(
+    /// Makes a unary call.
+    async fn unary<Q: WireMessage, A: WireMessage>(
         &self,
         call: Call,
         caller: Caller,
-        question: Q,
+        request: Q,
         limit: Duration,
     ) -> Result<A, CallError> {
-        let frame = frame::call(caller, question).map_err(|error| Rejection::Malformed(error.0))?;
-        let asked = async { only_answer(self.open(call, stream::iter([frame])).await?).await };
-        timeout(limit, asked).await.unwrap_or(Err(CallError::TimedOut))
+        let frame = frame::call(caller, request).map_err(|error| Rejection::Malformed(error.0))?;
+        let response = async { single_response(self.open(call, stream::iter([frame])).await?).await };
+        timeout(limit, response).await.unwrap_or(Err(CallError::TimedOut))
     }
 
     async fn open(
@@ -230,9 +227,9 @@ async fn open_grpc(
     Ok(into_frames(Streaming::new_response(FrameCodec, body, head.status, None, Some(frame_bytes_max(call)))))
 }
 
-async fn only_answer<A: WireMessage>(mut answers: Frames) -> Result<A, CallError> {
-    match answers.try_next().await? {
-        Some(frame) => Ok(frame::read_answer::<A>(&frame)?),
-        None => Err(CallError::Unreachable("no answer".to_owned())),
+async fn single_response<A: WireMessage>(mut responses: Frames) -> Result<A, CallError> {
+    match responses.try_next().await? {
+        Some(frame) => Ok(frame::read_response::<A>(&frame)?),
+        None => Err(CallError::Unreachable("the peer sent no response".to_owned())),
     }
 }

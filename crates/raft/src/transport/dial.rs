@@ -1,4 +1,4 @@
-//! The way to one peer: one HTTP/2 connection that all calls share, made when it is wanted and again when it broke.
+//! Maintains one shared HTTP/2 connection per peer, established on demand.
 
 use std::fmt;
 use std::io;
@@ -16,27 +16,25 @@ use tokio_rustls::TlsConnector;
 use tonic::body::Body;
 
 use super::limits::{
-    CONNECT_TIME_MAX, CONNECTION_WINDOW_BYTES, HANDSHAKE_TIME_MAX, HEADER_BYTES_MAX, PING_INTERVAL,
-    PONG_TIME_MAX, REDIAL_PAUSE, STREAM_WINDOW_BYTES, UNSENT_BYTES_MAX,
+    CONNECT_TIMEOUT, CONNECTION_WINDOW_BYTES, HANDSHAKE_TIMEOUT, HEADER_BYTES_MAX, PING_INTERVAL,
+    PING_TIMEOUT, REDIAL_PAUSE, STREAM_WINDOW_BYTES, UNSENT_BYTES_MAX,
 };
 use crate::tls::{NodeTls, TransportSecurity};
 
 /// An open connection.
 pub(super) type Link = SendRequest<Body>;
 
-/// Where a peer is, and the connection to it.
 pub(super) struct Dialler {
     peer: u64,
     address: String,
     security: TransportSecurity,
-    /// The last one, under way or over.
+    /// The latest connection attempt, pending or complete.
     attempt: Mutex<Option<Attempt>>,
 }
 
-/// Shared by all calls that wait for the connection, and carried out even if none of them waits so long.
+/// Shared by all waiting calls. It runs to completion even if they time out.
 type Attempt = Shared<BoxFuture<'static, Result<Link, DialError>>>;
 
-/// There is no connection to the peer.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{reason}")]
 pub(super) struct DialError {
@@ -59,7 +57,7 @@ impl Dialler {
         self.peer
     }
 
-    /// The open connection, or a new one. Fails at once where the last attempt failed a moment ago.
+    /// Returns the open connection or creates one. Fails immediately after a recent failed attempt.
     pub(super) async fn link(&self) -> Result<Link, DialError> {
         let attempt = {
             let mut attempt = self.attempt.lock().unwrap_or_else(PoisonError::into_inner);
@@ -68,7 +66,7 @@ impl Dialler {
                 Some((_, Some(Err(failure)))) if failure.at.elapsed() < REDIAL_PAUSE => {
                     return Err(failure.clone());
                 }
-                Some((under_way, None)) => under_way.clone(),
+                Some((pending, None)) => pending.clone(),
                 _ => attempt.insert(self.dial()).clone(),
             }
         };
@@ -83,8 +81,8 @@ impl Dialler {
 }
 
 async fn dial(peer: u64, address: String, security: TransportSecurity) -> io::Result<Link> {
-    let stream = within(CONNECT_TIME_MAX, TcpStream::connect(address)).await?;
-    // Calls are small and written whole; waiting for more would only delay them.
+    let stream = with_timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await?;
+    // Requests are small, so Nagle's algorithm would only delay them.
     stream.set_nodelay(true)?;
     SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX)?;
     match security {
@@ -92,16 +90,19 @@ async fn dial(peer: u64, address: String, security: TransportSecurity) -> io::Re
         TransportSecurity::Tls(tls) => {
             let connector = TlsConnector::from(tls.client_config());
             let connected = connector.connect(NodeTls::server_name(peer), stream);
-            open(within(HANDSHAKE_TIME_MAX, connected).await?).await
+            open(with_timeout(HANDSHAKE_TIMEOUT, connected).await?).await
         }
     }
 }
 
-async fn within<T>(limit: std::time::Duration, work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+async fn with_timeout<T>(
+    limit: std::time::Duration,
+    work: impl Future<Output = io::Result<T>>,
+) -> io::Result<T> {
     timeout(limit, work).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 
-/// Begins HTTP/2. The connection closes when the last holder drops the link, or the peer gives no sign of life.
+/// Performs the HTTP/2 handshake. The connection closes when all links are dropped or a keep-alive fails.
 async fn open<S>(stream: S) -> io::Result<Link>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -110,19 +111,19 @@ where
     builder
         .timer(TokioTimer::new())
         .keep_alive_interval(PING_INTERVAL)
-        .keep_alive_timeout(PONG_TIME_MAX)
+        .keep_alive_timeout(PING_TIMEOUT)
         .keep_alive_while_idle(true)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_header_list_size(HEADER_BYTES_MAX);
     let handshake = builder.handshake::<_, Body>(TokioIo::new(stream));
     let handshake = async { handshake.await.map_err(io::Error::other) };
-    let (link, connection) = within(HANDSHAKE_TIME_MAX, handshake).await?;
+    let (link, connection) = with_timeout(HANDSHAKE_TIMEOUT, handshake).await?;
     tokio::spawn(connection.map(drop));
     Ok(link)
 }
 
-/// Sends one request and waits for the head of its answer.
+/// Sends a request and waits for the response headers.
 pub(super) async fn send(
     mut link: Link,
     request: http::Request<Body>,

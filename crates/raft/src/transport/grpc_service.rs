@@ -1,4 +1,4 @@
-//! From an HTTP/2 request to the node behind the listener, and back.
+//! Dispatches gRPC requests to the local node.
 
 use std::io;
 use std::net::SocketAddr;
@@ -19,8 +19,8 @@ use tonic::body::Body;
 use tonic::codec::{EncodeBody, Streaming};
 
 use super::codec::{FrameCodec, into_frames};
-use super::limits::{CALL_TIME_MAX, FIRST_FRAME_TIME_MAX, SNAPSHOT_STALL_MAX, frame_bytes_max};
-use super::peer_service::{Appends, PeerService};
+use super::limits::{FIRST_FRAME_TIMEOUT, SNAPSHOT_STALL_MAX, UNARY_TIMEOUT, frame_bytes_max};
+use super::peer_service::{AppendStream, PeerService};
 use super::refusal_log::RefusalLog;
 use crate::message::frame::{self, WireMessage};
 use crate::message::{Call, Caller, Rejection, SnapshotHeader};
@@ -29,12 +29,12 @@ use crate::types::TypeConfig;
 
 type ResponseFrames = BoxStream<'static, Result<Bytes, frame::FrameError>>;
 
-/// How the other end of a connection has proved which node it is.
+/// How the remote peer was authenticated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PeerAuthentication {
-    /// By a certificate that names this node.
+    /// A client certificate identifies the node.
     Certificate { node_id: u64 },
-    /// Not at all: each call is taken for that of the node that it names.
+    /// No authentication. The claimed node ID is trusted.
     None,
 }
 
@@ -45,7 +45,7 @@ pub(super) struct RemotePeer {
     pub(super) authentication: PeerAuthentication,
 }
 
-/// The calls of one connection.
+/// Serves the calls of one connection.
 #[derive(Clone)]
 pub(super) struct GrpcService {
     node: Arc<dyn PeerService>,
@@ -57,8 +57,8 @@ pub(super) struct GrpcService {
 
 #[derive(Default)]
 struct Activity {
-    begun: AtomicU64,
-    /// Held by each call until its answer is written.
+    started: AtomicU64,
+    /// Each call holds a reference until its response is written.
     open: Arc<()>,
 }
 
@@ -72,35 +72,35 @@ impl GrpcService {
         GrpcService { node, node_id, peer, refusals, activity: Arc::default() }
     }
 
-    /// Whether there was any call yet.
+    /// Whether this connection has received a call.
     pub(super) fn was_called(&self) -> bool {
-        self.activity.begun.load(Ordering::Relaxed) > 0
+        self.activity.started.load(Ordering::Relaxed) > 0
     }
 
-    /// Waits until there was no call for `span` and none is still being answered.
+    /// Waits until no call has started for `span` and none is in progress.
     pub(super) async fn idle(&self, span: Duration) {
-        let mut seen = self.activity.begun.load(Ordering::Relaxed);
+        let mut seen = self.activity.started.load(Ordering::Relaxed);
         loop {
             sleep(span).await;
-            let begun = self.activity.begun.load(Ordering::Relaxed);
-            if begun == seen && Arc::strong_count(&self.activity.open) == 1 {
+            let started = self.activity.started.load(Ordering::Relaxed);
+            if started == seen && Arc::strong_count(&self.activity.open) == 1 {
                 return;
             }
-            seen = begun;
+            seen = started;
         }
     }
 
-    pub(super) async fn answer(self, request: Request<Incoming>) -> Response<Body> {
-        self.activity.begun.fetch_add(1, Ordering::Relaxed);
+    pub(super) async fn handle_request(self, request: Request<Incoming>) -> Response<Body> {
+        self.activity.started.fetch_add(1, Ordering::Relaxed);
         let open = Arc::clone(&self.activity.open);
-        let Some(call) = Call::of_path(request.uri().path()) else {
+        let Some(call) = Call::from_path(request.uri().path()) else {
             return Status::unimplemented("unknown call").into_http();
         };
         let frames =
             Streaming::new_request(FrameCodec, request.into_body(), None, Some(frame_bytes_max(call)));
         match self.dispatch(call, into_frames(frames)).await {
             Some(response) => respond(response, open),
-            None => Status::deadline_exceeded("no answer in time").into_http(),
+            None => Status::deadline_exceeded("the request timed out").into_http(),
         }
     }
 
@@ -108,13 +108,13 @@ impl GrpcService {
     async fn dispatch(&self, call: Call, frames: Frames) -> Option<ResponseFrames> {
         let response = match call {
             Call::Append => return Some(self.append(frames).await),
-            Call::Snapshot => frame::answer(self.snapshot(frames).await),
-            call => timeout(CALL_TIME_MAX, self.one_answer(call, frames)).await.ok()?,
+            Call::Snapshot => frame::response(self.snapshot(frames).await),
+            call => timeout(UNARY_TIMEOUT, self.dispatch_unary(call, frames)).await.ok()?,
         };
         Some(stream::iter([response]).boxed())
     }
 
-    async fn one_answer(&self, call: Call, frames: Frames) -> Result<Bytes, frame::FrameError> {
+    async fn dispatch_unary(&self, call: Call, frames: Frames) -> Result<Bytes, frame::FrameError> {
         let node = &self.node;
         match call {
             Call::Heartbeat => self.handle(frames, |caller, ()| node.heartbeat(caller)).await,
@@ -128,9 +128,9 @@ impl GrpcService {
             Call::ChangeMembers => {
                 self.handle(frames, |caller, change| node.change_members(caller, change)).await
             }
-            Call::Ask => self.handle(frames, |caller, question| node.ask(caller, question)).await,
+            Call::App => self.handle(frames, |caller, request| node.app_request(caller, request)).await,
             Call::Append | Call::Snapshot => {
-                frame::answer::<()>(Err(Rejection::Malformed("a call of many messages")))
+                frame::response::<()>(Err(Rejection::Malformed("expected a unary call")))
             }
         }
     }
@@ -145,46 +145,46 @@ impl GrpcService {
         A: WireMessage,
         F: Future<Output = Result<A, Rejection>>,
     {
-        frame::answer(match self.first::<Q>(&mut frames).await {
-            Ok((caller, question)) => handle(caller, question).await,
+        frame::response(match self.first::<Q>(&mut frames).await {
+            Ok((caller, request)) => handle(caller, request).await,
             Err(rejection) => Err(rejection),
         })
     }
 
-    /// The first frame, if it names its caller and the connection is that node's.
+    /// Reads the first frame and checks its sender and target IDs.
     async fn first<T: WireMessage>(&self, frames: &mut Frames) -> Result<(Caller, T), Rejection> {
-        let first = timeout(FIRST_FRAME_TIME_MAX, frames.try_next()).await;
-        let first = first.map_err(|_| Rejection::Malformed("its first message took too long"))?;
+        let first = timeout(FIRST_FRAME_TIMEOUT, frames.try_next()).await;
+        let first = first.map_err(|_| Rejection::Malformed("timed out waiting for the first message"))?;
         let first = first.map_err(|_| Rejection::Malformed("unreadable message"))?;
         let first = first.ok_or(Rejection::Malformed("no message"))?;
         let (caller, body) = frame::read_call::<T>(&first).map_err(|error| Rejection::Malformed(error.0))?;
         if let PeerAuthentication::Certificate { node_id } = self.peer.authentication
             && node_id != caller.from
         {
-            let reason = format_args!("node {node_id} calls in the name of node {}", caller.from);
+            let reason = format_args!("node {node_id} claims to be node {}", caller.from);
             self.refusals.add(self.peer.address, &reason);
             return Err(Rejection::Certificate { claimed: caller.from });
         }
         if caller.to != self.node_id {
-            return Err(Rejection::OtherNode { here: self.node_id, meant: caller.to });
+            return Err(Rejection::OtherNode { actual: self.node_id, target: caller.to });
         }
         Ok((caller, body))
     }
 
     async fn append(&self, mut frames: Frames) -> ResponseFrames {
         let unreadable = Arc::new(OnceLock::new());
-        let begun = match self.first::<()>(&mut frames).await {
+        let started = match self.first::<()>(&mut frames).await {
             Ok((caller, ())) => self.node.append(caller, appends(frames, Arc::clone(&unreadable))).await,
             Err(rejection) => Err(rejection),
         };
-        match begun {
-            Err(rejection) => stream::iter([frame::answer::<()>(Err(rejection))]).boxed(),
+        match started {
+            Err(rejection) => stream::iter([frame::response::<()>(Err(rejection))]).boxed(),
             Ok(appended) => {
-                let at_the_end = stream::once(async move { unreadable.get().copied() });
-                let malformed = at_the_end
+                let final_error = stream::once(async move { unreadable.get().copied() });
+                let malformed = final_error
                     .filter_map(future::ready)
-                    .map(|what| frame::answer::<()>(Err(Rejection::Malformed(what))));
-                appended.map(frame::answer).chain(malformed).boxed()
+                    .map(|reason| frame::response::<()>(Err(Rejection::Malformed(reason))));
+                appended.map(frame::response).chain(malformed).boxed()
             }
         }
     }
@@ -193,20 +193,20 @@ impl GrpcService {
         let (caller, header) = self.first::<SnapshotHeader>(&mut frames).await?;
         let mut incoming = self.node.begin_snapshot(&caller).await?;
         let disk_full = |error: io::Error| {
-            tracing::error!(%error, from = caller.from, "a snapshot that is being sent can't be written");
+            tracing::error!(%error, from = caller.from, "failed to store an incoming snapshot");
             Rejection::DiskFull
         };
         incoming.check_space(header.bytes).map_err(disk_full)?;
         let mut missing = header.bytes;
         while missing > 0 {
-            let piece = timeout(SNAPSHOT_STALL_MAX, frames.try_next()).await;
-            let piece = piece.map_err(|_| Rejection::Malformed("a snapshot that doesn't come"))?;
-            let piece = piece.ok().flatten().filter(|piece| !piece.is_empty());
-            let piece = piece.ok_or(Rejection::Malformed("a snapshot that was cut short"))?;
+            let chunk = timeout(SNAPSHOT_STALL_MAX, frames.try_next()).await;
+            let chunk = chunk.map_err(|_| Rejection::Malformed("timed out waiting for a snapshot chunk"))?;
+            let chunk = chunk.ok().flatten().filter(|chunk| !chunk.is_empty());
+            let chunk = chunk.ok_or(Rejection::Malformed("the snapshot is truncated"))?;
             missing = missing
-                .checked_sub(piece.len() as u64)
-                .ok_or(Rejection::Malformed("a snapshot longer than announced"))?;
-            incoming.write(piece).await.map_err(disk_full)?;
+                .checked_sub(chunk.len() as u64)
+                .ok_or(Rejection::Malformed("the snapshot exceeds its declared length"))?;
+            incoming.write(chunk).await.map_err(disk_full)?;
         }
         self.node.install_snapshot(caller, header.vote, incoming).await
     }
@@ -218,7 +218,7 @@ pub(crate) fn call_handler(node: Arc<dyn PeerService>, node_id: u64) -> CallHand
         RemotePeer { address: SocketAddr::from(([0; 4], 0)), authentication: PeerAuthentication::None };
     let service = GrpcService::new(node, node_id, peer, Arc::default());
     Arc::new(move |method, request| {
-        let (service, call) = (service.clone(), Call::of_path(method));
+        let (service, call) = (service.clone(), Call::from_path(method));
         let response = async move {
             let response = service.dispatch(call.ok_or(io::ErrorKind::Unsupported)?, request).await;
             io::Result::Ok(response.ok_or(io::ErrorKind::TimedOut)?.map_err(io::Error::other))
@@ -227,19 +227,19 @@ pub(crate) fn call_handler(node: Arc<dyn PeerService>, node_id: u64) -> CallHand
     })
 }
 
-/// Ends at the first that can't be read, whose reason goes to `unreadable`.
-fn appends(frames: Frames, unreadable: Arc<OnceLock<&'static str>>) -> Appends {
+/// Decodes appends until the first error, which is stored in `unreadable`.
+fn appends(frames: Frames, unreadable: Arc<OnceLock<&'static str>>) -> AppendStream {
     let read = |frame: io::Result<Bytes>| {
         let frame = frame.map_err(|_| "unreadable message")?;
         let append = frame::read_message::<AppendEntriesRequest<TypeConfig>>(&frame);
         append.map_err(|error| error.0)
     };
     Box::pin(frames.map(read).scan(unreadable, |unreadable, append| {
-        future::ready(append.map_err(|what| unreadable.set(what)).ok())
+        future::ready(append.map_err(|reason| unreadable.set(reason)).ok())
     }))
 }
 
-/// The answer of a call; `open` is held until it is written or given up.
+/// Builds the response, which holds `open` until it is written or dropped.
 fn respond(frames: ResponseFrames, open: Arc<()>) -> Response<Body> {
     let frames = frames.map(move |frame| {
         let _held = &open;

@@ -1,4 +1,4 @@
-//! How many TLS handshakes may be under way from one address.
+//! Limits concurrent TLS handshakes per IP address.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -6,18 +6,18 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use super::limits::HANDSHAKES_PER_ADDRESS_MAX;
 
-/// Shared by all connections; holds as many addresses as there are handshakes.
+/// Tracks only addresses that have a handshake in progress.
 #[derive(Clone, Default)]
 pub(super) struct HandshakeLimiter(Arc<Mutex<HashMap<IpAddr, usize>>>);
 
-/// One handshake; counts until it is dropped.
+/// Counts towards the address's limit until dropped.
 pub(super) struct HandshakePermit {
     address: IpAddr,
     limiter: HandshakeLimiter,
 }
 
 impl HandshakeLimiter {
-    /// `None` when the address has as many as it may.
+    /// Returns `None` if the address has reached its limit.
     pub(super) fn begin(&self, address: IpAddr) -> Option<HandshakePermit> {
         let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let count = counts.entry(address).or_default();
@@ -49,15 +49,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_has_a_share_of_the_handshakes_and_gives_it_back() {
-        let [stranger, member] = [1, 2].map(|last| IpAddr::from(Ipv4Addr::new(10, 0, 0, last)));
+    fn limits_and_releases_permits_per_address() {
+        let [untrusted, member] = [1, 2].map(|last| IpAddr::from(Ipv4Addr::new(10, 0, 0, last)));
         let limiter = HandshakeLimiter::default();
-        let held: Vec<_> = (0..HANDSHAKES_PER_ADDRESS_MAX).map(|_| limiter.begin(stranger)).collect();
+        let held: Vec<_> = (0..HANDSHAKES_PER_ADDRESS_MAX).map(|_| limiter.begin(untrusted)).collect();
         assert!(held.iter().all(Option::is_some));
-        assert!(limiter.begin(stranger).is_none());
+        assert!(limiter.begin(untrusted).is_none());
         assert!(limiter.begin(member).is_some());
         drop(held);
-        assert!(limiter.begin(stranger).is_some());
+        assert!(limiter.begin(untrusted).is_some());
         assert!(limiter.0.lock().unwrap().is_empty());
     }
 }

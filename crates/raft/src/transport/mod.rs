@@ -1,13 +1,13 @@
-//! How this node reaches the others, and they it: gRPC over HTTP/2 over mutual TLS.
+//! Transport between nodes: gRPC over HTTP/2 with mutual TLS.
 //!
 //! ```text
 //! consensus ─▶ network ─▶ connection ─▶ dial ──── TLS ────▶ server ─▶ grpc_service ─▶ peer_service (the node)
-//!                 └─▶ PeerRoutes: which peers were verified, and the way to each
+//!                 └─▶ PeerRoutes: connections to verified peers
 //! ```
 //!
-//! A certificate says which node a connection is to or from. Every call says besides which start of which node on
-//! which line of history is meant, and by which node: see [`Caller`](crate::message::Caller). What a stranger can
-//! reach ends in `server.rs`, within the limits of `limits.rs`.
+//! Certificates identify the nodes of a connection. Each call also names the lineage and both boots; see
+//! [`Caller`](crate::message::Caller). With TLS, unauthenticated peers reach only `server.rs`, subject to
+//! `limits.rs`.
 
 mod codec;
 pub(crate) mod connection;

@@ -1,7 +1,7 @@
-//! The network as consensus sees it: a way to each member, if there is one at the moment.
+//! Implements openraft's network traits.
 //!
-//! Consensus sends only to a start of a peer that was verified (see [`PeerRoutes`]). What a peer acknowledges is told
-//! back, so that a peer that later has less is noticed.
+//! Requests go only to verified boots (see [`PeerRoutes`]). Acknowledgements are recorded, so that a peer that later
+//! loses data is detected.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,38 +28,38 @@ use crate::types::{LogId, MemberNode, TypeConfig, Vote};
 
 type RpcError = RPCError<TypeConfig>;
 
-/// The verified ways to the peers. Learns from each call what its peer has.
+/// Provides routes to verified peers and records their progress.
 pub(crate) trait PeerRoutes: Send + Sync + 'static {
-    /// A verified way to the peer.
+    /// Returns a route to the peer.
     ///
     /// # Errors
-    /// While the peer isn't reachable, isn't verified, or isn't the member that the cluster knows.
+    /// Fails if the peer is unknown, unreachable or unverified.
     fn route(&self, peer: u64) -> Result<Route, RouteError>;
 
-    /// This start of the peer has everything up to this entry, durably.
-    fn acknowledged(&self, peer: u64, boot: &Boot, log_id: Option<LogId>);
+    /// Records that `boot` has persisted the log through `log_id`.
+    fn record_ack(&self, peer: u64, boot: &Boot, log_id: Option<LogId>);
 
-    /// This start of the peer has granted this vote, durably.
-    fn voted(&self, peer: u64, boot: &Boot, vote: Vote);
+    /// Records that `boot` has durably granted `vote`.
+    fn record_vote(&self, peer: u64, boot: &Boot, vote: Vote);
 
-    /// The peer says that this start isn't what runs there: it isn't called again before its next heartbeat.
-    fn doubted(&self, peer: u64, boot: &Boot);
+    /// Invalidates the route to `boot` until the peer's next heartbeat response.
+    fn invalidate(&self, peer: u64, boot: &Boot);
 }
 
-/// A way to a start of a peer that was verified.
+/// A connection to a verified boot of a peer.
 #[derive(Clone)]
 pub(crate) struct Route {
     pub(crate) connection: Arc<Connection>,
-    /// With the start of the peer that is meant.
+    /// The request header, which names the verified boot.
     pub(crate) caller: Caller,
 }
 
-/// A peer can't be called; the text says why.
+/// The reason why no route is available.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct RouteError(pub(crate) String);
 
-/// Makes what consensus sends to each member with.
+/// Creates openraft's per-member clients.
 #[derive(Clone)]
 pub(crate) struct Network {
     routes: Arc<dyn PeerRoutes>,
@@ -74,7 +74,7 @@ impl Network {
 impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = PeerNetwork;
 
-    /// The address comes with each route: it may change while the member stays.
+    /// Ignores the node's address, because it can change and is resolved for each route.
     async fn new_client(&mut self, peer: u64, _node: &MemberNode) -> PeerNetwork {
         PeerNetwork { peer, routes: Arc::clone(&self.routes) }
     }
@@ -94,7 +94,7 @@ impl PeerNetwork {
     }
 }
 
-/// One route in use. Tells [`PeerRoutes`] what comes of each call.
+/// A route in use, which reports call results to [`PeerRoutes`].
 #[derive(Clone)]
 pub(super) struct Exchange {
     peer: u64,
@@ -111,25 +111,25 @@ impl Exchange {
         self.route.caller.clone()
     }
 
-    pub(super) fn acknowledged(&self, log_id: Option<LogId>) {
+    pub(super) fn record_ack(&self, log_id: Option<LogId>) {
         if let Some(boot) = &self.route.caller.to_boot {
-            self.routes.acknowledged(self.peer, boot, log_id);
+            self.routes.record_ack(self.peer, boot, log_id);
         }
     }
 
-    fn voted(&self, vote: Vote) {
+    fn record_vote(&self, vote: Vote) {
         if let Some(boot) = &self.route.caller.to_boot {
-            self.routes.voted(self.peer, boot, vote);
+            self.routes.record_vote(self.peer, boot, vote);
         }
     }
 
-    /// Consensus waits before it tries again, whatever went wrong.
+    /// Converts the error for openraft, and invalidates the route if the peer's identity has changed.
     pub(super) fn failed(&self, error: CallError, action: RPCTypes, limit: Duration) -> RpcError {
-        let other_start = [Rejection::OtherBoot, Rejection::OtherLineage];
+        let identity_errors = [Rejection::OtherBoot, Rejection::OtherLineage];
         if let (CallError::Rejected(rejection), Some(boot)) = (&error, &self.route.caller.to_boot)
-            && (other_start.contains(rejection) || matches!(rejection, Rejection::OtherNode { .. }))
+            && (identity_errors.contains(rejection) || matches!(rejection, Rejection::OtherNode { .. }))
         {
-            self.routes.doubted(self.peer, boot);
+            self.routes.invalidate(self.peer, boot);
         }
         match error {
             CallError::TimedOut => self.timed_out(action, limit),
@@ -145,7 +145,7 @@ impl Exchange {
 impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     type SnapshotData = SnapshotFile;
 
-    /// Not used by consensus, which appends by streams only.
+    /// Required by the trait, although openraft uses only `stream_append`.
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
@@ -154,7 +154,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         let mut appended = self.stream_append(stream::iter([request]), option).await?;
         match appended.next().await {
             Some(result) => Ok(result?.into()),
-            None => Err(Unreachable::from_string("no answer").into()),
+            None => Err(Unreachable::from_string("the peer sent no response").into()),
         }
     }
 
@@ -167,8 +167,8 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            // Consensus waits out its pause between two tries inside of this stream: without asking for the first
-            // append, it would try again at once, for ever.
+            // openraft applies its backoff inside this stream. Failing before polling it would cause a busy retry
+            // loop.
             let Some(first) = appends.next().await else { return Ok(stream::empty().boxed()) };
             let stall_max = option.soft_ttl().max(APPEND_STALL_MIN);
             let replication = Replication::begin(self.open()?, first, stall_max).await?;
@@ -185,12 +185,12 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         let response = exchange.connection().vote(exchange.caller(), request, limit).await;
         let response = response.map_err(|error| exchange.failed(error, RPCTypes::Vote, limit))?;
         if response.vote_granted {
-            exchange.voted(response.vote);
+            exchange.record_vote(response.vote);
         }
         Ok(response)
     }
 
-    /// Nothing is granted by it, so that there is nothing to remember.
+    /// A pre-vote is not persisted, so it is not recorded.
     async fn pre_vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
@@ -216,7 +216,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
             response = sent => response?,
         };
         if response.vote == vote {
-            exchange.acknowledged(snapshot.meta.last_log_id);
+            exchange.record_ack(snapshot.meta.last_log_id);
         }
         Ok(response)
     }

@@ -1,4 +1,4 @@
-//! What a node does for its peers: the port between the listener and the node.
+//! The interface between the listener and the node.
 
 use std::pin::Pin;
 
@@ -10,20 +10,20 @@ use openraft::raft::{
 };
 
 use crate::message::{
-    Caller, ForwardedCommand, HeartbeatResponse, LeaderResponse, MemberChange, MemberChangeResponse,
-    Question, Rejection, Reply,
+    AppRequest, AppResponse, Caller, ForwardedCommand, HeartbeatResponse, LeaderResponse, MemberChange,
+    MemberChangeResponse, Rejection,
 };
 use crate::snapshot::IncomingSnapshot;
 use crate::types::{TypeConfig, Vote};
 
-/// Appends as they arrive, in order.
-pub(crate) type Appends = Pin<Box<dyn Stream<Item = AppendEntriesRequest<TypeConfig>> + Send>>;
-/// What became of each, in the same order; ends at the first that was not taken.
-pub(crate) type Appended =
+/// An ordered stream of append requests.
+pub(crate) type AppendStream = Pin<Box<dyn Stream<Item = AppendEntriesRequest<TypeConfig>> + Send>>;
+/// Append results in request order. Ends after the first failure.
+pub(crate) type AppendResultStream =
     Pin<Box<dyn Stream<Item = Result<StreamAppendResult<TypeConfig>, Rejection>> + Send>>;
 
-/// The node behind the listener. The listener has compared the certificate with `caller.from` and the size of the
-/// message with its limit; everything else is checked here.
+/// Handles peer requests. The listener checks the certificate, the target ID and the message size; the implementation
+/// checks everything else.
 #[async_trait]
 pub(crate) trait PeerService: Send + Sync + 'static {
     async fn heartbeat(&self, caller: Caller) -> Result<HeartbeatResponse, Rejection>;
@@ -40,12 +40,12 @@ pub(crate) trait PeerService: Send + Sync + 'static {
         request: VoteRequest<TypeConfig>,
     ) -> Result<VoteResponse<TypeConfig>, Rejection>;
 
-    async fn append(&self, caller: Caller, appends: Appends) -> Result<Appended, Rejection>;
+    async fn append(&self, caller: Caller, appends: AppendStream) -> Result<AppendResultStream, Rejection>;
 
-    /// Called before the first byte of a snapshot is taken; answers the file to write it to.
+    /// Admits a snapshot transfer and returns the file to receive it into.
     async fn begin_snapshot(&self, caller: &Caller) -> Result<IncomingSnapshot, Rejection>;
 
-    /// A snapshot that was received whole; it is verified before it replaces anything.
+    /// Verifies and installs a fully received snapshot.
     async fn install_snapshot(
         &self,
         caller: Caller,
@@ -59,14 +59,14 @@ pub(crate) trait PeerService: Send + Sync + 'static {
         request: TransferLeaderRequest<TypeConfig>,
     ) -> Result<TransferLeaderResponse<TypeConfig>, Rejection>;
 
-    /// Writes a command into the log for another node. Done carries the index of its entry.
+    /// Commits a forwarded command and returns its log index.
     async fn propose(
         &self,
         caller: Caller,
         forwarded: ForwardedCommand,
     ) -> Result<LeaderResponse<u64>, Rejection>;
 
-    /// The index that a node must have applied to show everything that was acknowledged by now.
+    /// Returns an index that covers every change acknowledged before the call.
     async fn read_index(&self, caller: Caller) -> Result<LeaderResponse<u64>, Rejection>;
 
     async fn change_members(
@@ -75,6 +75,6 @@ pub(crate) trait PeerService: Send + Sync + 'static {
         change: MemberChange,
     ) -> Result<MemberChangeResponse, Rejection>;
 
-    /// A question of the vault's own.
-    async fn ask(&self, caller: Caller, question: Question) -> Result<Reply, Rejection>;
+    /// Handles an application request.
+    async fn app_request(&self, caller: Caller, request: AppRequest) -> Result<AppResponse, Rejection>;
 }

@@ -1,4 +1,4 @@
-//! Logs refused connections and calls, so that those who are refused can't fill the log.
+//! Rate-limited logging of refused connections and calls.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -18,7 +18,7 @@ impl Default for RefusalLog {
 impl RefusalLog {
     pub(super) fn add(&self, address: SocketAddr, reason: &dyn fmt::Display) {
         if let Some(others) = self.0.next() {
-            tracing::warn!(%address, %reason, others, "turned somebody away from the port for other members");
+            tracing::warn!(%address, %reason, others, "rejected a peer on the Raft port");
         }
     }
 }

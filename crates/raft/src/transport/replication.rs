@@ -1,4 +1,4 @@
-//! Appends to one follower, several under way at once over one call.
+//! Pipelines appends to one follower over a streaming call.
 
 use std::io;
 use std::time::Duration;
@@ -12,76 +12,77 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::connection::CallError;
-use super::limits::APPENDS_UNDER_WAY_MAX;
+use super::limits::APPENDS_IN_FLIGHT_MAX;
 use super::network::Exchange;
 use crate::message::frame;
 use crate::network::Frames;
 use crate::types::TypeConfig;
 
 type Append = AppendEntriesRequest<TypeConfig>;
-type Appended = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+type AppendResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
-/// A call that appends, accepted by the follower.
+/// An open append stream.
 pub(super) struct Replication {
     exchange: Exchange,
-    /// To the body of the call; closed when there is nothing more to append.
+    /// Feeds the request body. `None` once the input has ended.
     to_send: Option<mpsc::Sender<Bytes>>,
-    answers: Frames,
-    /// Appends without an answer.
-    under_way: usize,
-    /// For the next answer, while there is something under way.
+    responses: Frames,
+    /// The number of unacknowledged appends.
+    in_flight: usize,
+    /// Deadline for the next response. Applies only while appends are in flight.
     deadline: Instant,
     stall_max: Duration,
 }
 
 impl Replication {
-    /// Calls the follower, with the first append already on its way.
+    /// Opens the stream and sends the first append.
     pub(super) async fn begin(
         exchange: Exchange,
         first: Append,
         stall_max: Duration,
     ) -> Result<Replication, RPCError<TypeConfig>> {
-        // The caller, and as many appends as may be under way: there is always room.
-        let (to_send, sent) = mpsc::channel(APPENDS_UNDER_WAY_MAX.saturating_add(1));
+        // The channel holds the header and a full window of appends, so it never fills up.
+        let (to_send, sent) = mpsc::channel(APPENDS_IN_FLIGHT_MAX.saturating_add(1));
         for frame in [frame::call(exchange.caller(), ()), frame::message(first)] {
             let _has_room = to_send.try_send(frame.map_err(|error| Unreachable::new(&error))?);
         }
-        let called = timeout(stall_max, exchange.connection().append(stream_of(sent)));
-        let answers = called.await.unwrap_or(Err(CallError::TimedOut));
-        let answers = answers.map_err(|error| exchange.failed(error, RPCTypes::AppendEntries, stall_max))?;
+        let called = timeout(stall_max, exchange.connection().append(receiver_stream(sent)));
+        let responses = called.await.unwrap_or(Err(CallError::TimedOut));
+        let responses =
+            responses.map_err(|error| exchange.failed(error, RPCTypes::AppendEntries, stall_max))?;
         let deadline = Instant::now() + stall_max;
-        Ok(Replication { exchange, to_send: Some(to_send), answers, under_way: 1, deadline, stall_max })
+        Ok(Replication { exchange, to_send: Some(to_send), responses, in_flight: 1, deadline, stall_max })
     }
 
-    /// Sends the appends and hands on the answers. Ends with them, or with the first that wasn't taken.
-    /// Dropping it drops `appends` at once, which consensus relies on: it locks what they are made of.
-    pub(super) fn replicate<S>(self, appends: S) -> impl Stream<Item = Appended> + Send
+    /// Sends appends and yields their results, stopping after the first failure. Dropping the stream must drop
+    /// `appends` immediately, because it holds an openraft lock.
+    pub(super) fn replicate<S>(self, appends: S) -> impl Stream<Item = AppendResult> + Send
     where
         S: Stream<Item = Append> + Send + Unpin + 'static,
     {
         stream::unfold(Some((self, appends.fuse())), |state| async move {
             let (mut replication, mut appends) = state?;
             let appended = replication.next(&mut appends).await?;
-            let goes_on = matches!(appended, Ok(Ok(_)));
-            Some((appended, goes_on.then_some((replication, appends))))
+            let should_continue = matches!(appended, Ok(Ok(_)));
+            Some((appended, should_continue.then_some((replication, appends))))
         })
     }
 
-    async fn next<S>(&mut self, appends: &mut S) -> Option<Appended>
+    async fn next<S>(&mut self, appends: &mut S) -> Option<AppendResult>
     where
         S: Stream<Item = Append> + Unpin,
     {
         loop {
-            let may_send = self.to_send.is_some() && self.under_way < APPENDS_UNDER_WAY_MAX;
+            let may_send = self.to_send.is_some() && self.in_flight < APPENDS_IN_FLIGHT_MAX;
             tokio::select! {
                 biased;
-                answer = self.answers.next() => return self.receive(answer),
+                response = self.responses.next() => return self.receive(response),
                 append = appends.next(), if may_send => {
                     if let Err(error) = self.send(append) {
                         return Some(Err(Unreachable::new(&error).into()));
                     }
                 }
-                () = sleep_until(self.deadline), if self.under_way > 0 => {
+                () = sleep_until(self.deadline), if self.in_flight > 0 => {
                     return Some(Err(self.exchange.timed_out(RPCTypes::AppendEntries, self.stall_max)));
                 }
             }
@@ -93,31 +94,33 @@ impl Replication {
             self.to_send = None;
             return Ok(());
         };
-        // It fails only where the call has ended, which the answers tell.
+        // Sending fails only if the call has ended, which the response stream reports.
         let _ended = to_send.try_send(frame::message(append)?);
-        if self.under_way == 0 {
+        if self.in_flight == 0 {
             self.deadline = Instant::now() + self.stall_max;
         }
-        self.under_way = self.under_way.saturating_add(1);
+        self.in_flight = self.in_flight.saturating_add(1);
         Ok(())
     }
 
-    fn receive(&mut self, answer: Option<io::Result<Bytes>>) -> Option<Appended> {
-        let result: Result<StreamAppendResult<TypeConfig>, CallError> = match answer {
-            None if self.under_way == 0 && self.to_send.is_none() => return None,
+    fn receive(&mut self, response: Option<io::Result<Bytes>>) -> Option<AppendResult> {
+        let result: Result<StreamAppendResult<TypeConfig>, CallError> = match response {
+            None if self.in_flight == 0 && self.to_send.is_none() => return None,
             None => return Some(Err(Unreachable::from_string("the peer ended the stream").into())),
             Some(Err(error)) => Err(error.into()),
-            Some(Ok(frame)) => frame::read_answer(&frame).map_err(CallError::from),
+            Some(Ok(frame)) => frame::read_response(&frame).map_err(CallError::from),
         };
-        self.under_way = self.under_way.saturating_sub(1);
+        self.in_flight = self.in_flight.saturating_sub(1);
         self.deadline = Instant::now() + self.stall_max;
         if let Ok(Ok(matching)) = &result {
-            self.exchange.acknowledged(*matching);
+            self.exchange.record_ack(*matching);
         }
         Some(result.map_err(|error| self.exchange.failed(error, RPCTypes::AppendEntries, self.stall_max)))
     }
 }
 
-pub(super) fn stream_of<T: Send + 'static>(receiver: mpsc::Receiver<T>) -> impl Stream<Item = T> + Send {
+pub(super) fn receiver_stream<T: Send + 'static>(
+    receiver: mpsc::Receiver<T>,
+) -> impl Stream<Item = T> + Send {
     stream::unfold(receiver, |mut receiver| async move { Some((receiver.recv().await?, receiver)) })
 }

@@ -1,8 +1,7 @@
-//! The port for the other members: accepts connections, makes the TLS handshake, and serves the calls.
+//! The Raft listener, which accepts connections, performs TLS handshakes and serves calls.
 //!
-//! A stranger doesn't get past the handshake, and can hold a bounded number of connections for a bounded time.
-//! Without TLS ([`TransportSecurity::Plain`]) the network itself keeps strangers away; the limits on connections,
-//! calls and messages hold nevertheless.
+//! An unauthenticated peer can hold only a limited number of connections until the handshake timeout. With
+//! [`TransportSecurity::Plain`], the network must restrict access, but the other limits still apply.
 
 use std::io;
 use std::net::SocketAddr;
@@ -26,14 +25,14 @@ use tokio_util::sync::CancellationToken;
 use super::grpc_service::{GrpcService, PeerAuthentication, RemotePeer};
 use super::handshake_limiter::{HandshakeLimiter, HandshakePermit};
 use super::limits::{
-    CONNECTION_WINDOW_BYTES, CONNECTIONS_MAX, HANDSHAKE_TIME_MAX, HEADER_BYTES_MAX, IDLE_TIME_MAX,
-    PING_INTERVAL, PONG_TIME_MAX, RESETS_PENDING_MAX, STREAM_WINDOW_BYTES, STREAMS_MAX,
+    CONNECTION_WINDOW_BYTES, CONNECTIONS_MAX, HANDSHAKE_TIMEOUT, HEADER_BYTES_MAX, IDLE_TIMEOUT,
+    PING_INTERVAL, PING_TIMEOUT, RESETS_PENDING_MAX, STREAM_WINDOW_BYTES, STREAMS_MAX,
 };
 use super::peer_service::PeerService;
 use super::refusal_log::RefusalLog;
 use crate::tls::{TransportSecurity, peer_node_id};
 
-/// Pause after an accept that failed because something is short, such as file descriptors.
+/// Delay after an accept error such as file descriptor exhaustion.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
 /// A bound port.
@@ -43,19 +42,19 @@ pub(crate) struct Listener {
 
 impl Listener {
     /// # Errors
-    /// When the operating system doesn't give the port.
+    /// Fails if the address can't be bound.
     pub(crate) async fn bind(address: SocketAddr) -> io::Result<Listener> {
         Ok(Listener { tcp: TcpListener::bind(address).await? })
     }
 
-    /// Where it listens; tells the port where 0 was asked for.
+    /// Returns the bound address, including an ephemeral port.
     #[cfg(test)]
     pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
         self.tcp.local_addr()
     }
 }
 
-/// Serves for ever. Dropping it closes the port, and cuts every connection and call.
+/// Serves until dropped, which closes the port and all connections.
 pub(crate) async fn serve(
     listener: Listener,
     security: TransportSecurity,
@@ -63,7 +62,7 @@ pub(crate) async fn serve(
     node_id: u64,
 ) {
     let tasks = Tasks::default();
-    let _cancels_at_the_end = tasks.cancelled.clone().drop_guard();
+    let _cancel_guard = tasks.cancelled.clone().drop_guard();
     let tls = match security {
         TransportSecurity::Plain => None,
         TransportSecurity::Tls(tls) => Some(TlsAcceptor::from(tls.server_config())),
@@ -72,7 +71,7 @@ pub(crate) async fn serve(
     let handler = Arc::new(ConnectionHandler { tls, http, node, node_id, refusals });
     let (connections, handshakes) = (Arc::new(Semaphore::new(CONNECTIONS_MAX)), HandshakeLimiter::default());
     loop {
-        // At the limit it stops accepting: the rest waits in the kernel's queue.
+        // At the limit, new connections wait in the kernel's backlog.
         let Ok(permit) = Arc::clone(&connections).acquire_owned().await else { return };
         let Some((stream, address)) = accept(&listener.tcp).await else { continue };
         match handshakes.begin(address.ip()) {
@@ -80,7 +79,7 @@ pub(crate) async fn serve(
                 let handler = Arc::clone(&handler);
                 tasks.execute(async move { handler.connection(stream, address, handshake, permit).await });
             }
-            None => handler.refusals.add(address, &"its address has too many handshakes under way"),
+            None => handler.refusals.add(address, &"too many concurrent handshakes from this address"),
         }
     }
 }
@@ -89,8 +88,8 @@ async fn accept(listener: &TcpListener) -> Option<(TcpStream, SocketAddr)> {
     match listener.accept().await {
         Ok(accepted) => Some(accepted),
         Err(error) => {
-            if !concerns_one_connection(&error) {
-                tracing::error!(%error, "can't accept connections of other members; trying again");
+            if !is_connection_error(&error) {
+                tracing::error!(%error, "failed to accept a connection on the Raft port; retrying");
                 sleep(ACCEPT_RETRY).await;
             }
             None
@@ -98,8 +97,8 @@ async fn accept(listener: &TcpListener) -> Option<(TcpStream, SocketAddr)> {
     }
 }
 
-/// The peer was gone before its connection was accepted.
-fn concerns_one_connection(error: &io::Error) -> bool {
+/// Whether the error affects only one connection, so that no backoff is needed.
+fn is_connection_error(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset, Interrupted};
     matches!(error.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset | Interrupted)
 }
@@ -125,7 +124,7 @@ fn http_builder(tasks: Tasks) -> Builder<Tasks> {
     builder
         .timer(TokioTimer::new())
         .keep_alive_interval(PING_INTERVAL)
-        .keep_alive_timeout(PONG_TIME_MAX)
+        .keep_alive_timeout(PING_TIMEOUT)
         .max_concurrent_streams(STREAMS_MAX)
         .max_pending_accept_reset_streams(RESETS_PENDING_MAX)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
@@ -134,7 +133,7 @@ fn http_builder(tasks: Tasks) -> Builder<Tasks> {
     builder
 }
 
-/// What all connections share.
+/// State shared by all connections.
 struct ConnectionHandler {
     tls: Option<TlsAcceptor>,
     http: Builder<Tasks>,
@@ -148,16 +147,16 @@ struct ConnectionHandler {
 enum ConnectionError {
     #[error("TLS handshake: {0}")]
     Handshake(#[source] io::Error),
-    #[error("TLS handshake took too long")]
-    SlowHandshake,
-    #[error("its certificate names no node")]
-    Nameless,
-    #[error("no HTTP/2: {0}")]
-    NoHttp(#[source] hyper::Error),
+    #[error("TLS handshake timed out")]
+    HandshakeTimeout,
+    #[error("the client certificate does not identify a node")]
+    MissingNodeName,
+    #[error("HTTP/2 connection failed: {0}")]
+    Http(#[source] hyper::Error),
 }
 
 impl ConnectionHandler {
-    /// Counts as open until it returns.
+    /// Serves one connection, holding its permit throughout.
     async fn connection(
         &self,
         stream: TcpStream,
@@ -165,22 +164,23 @@ impl ConnectionHandler {
         handshake: HandshakePermit,
         _connection: OwnedSemaphorePermit,
     ) {
-        // Answers are small and written whole; waiting for more would only delay them.
+        // Responses are small, so Nagle's algorithm would only delay them.
         let _ = stream.set_nodelay(true);
-        let ended = match &self.tls {
+        let result = match &self.tls {
             None => {
                 drop(handshake);
-                self.calls(stream, RemotePeer { address, authentication: PeerAuthentication::None }).await
+                self.serve_calls(stream, RemotePeer { address, authentication: PeerAuthentication::None })
+                    .await
             }
             Some(tls) => match self.handshake(tls, stream).await {
                 Ok((stream, authentication)) => {
                     drop(handshake);
-                    self.calls(stream, RemotePeer { address, authentication }).await
+                    self.serve_calls(stream, RemotePeer { address, authentication }).await
                 }
                 Err(error) => Err(error),
             },
         };
-        if let Err(error) = ended {
+        if let Err(error) = result {
             self.refusals.add(address, &error);
         }
     }
@@ -190,37 +190,37 @@ impl ConnectionHandler {
         tls: &TlsAcceptor,
         stream: TcpStream,
     ) -> Result<(tokio_rustls::server::TlsStream<TcpStream>, PeerAuthentication), ConnectionError> {
-        let accepted = timeout(HANDSHAKE_TIME_MAX, tls.accept(stream)).await;
+        let accepted = timeout(HANDSHAKE_TIMEOUT, tls.accept(stream)).await;
         let stream =
-            accepted.map_err(|_| ConnectionError::SlowHandshake)?.map_err(ConnectionError::Handshake)?;
+            accepted.map_err(|_| ConnectionError::HandshakeTimeout)?.map_err(ConnectionError::Handshake)?;
         let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        let node_id = peer_node_id(certificates).ok_or(ConnectionError::Nameless)?;
+        let node_id = peer_node_id(certificates).ok_or(ConnectionError::MissingNodeName)?;
         Ok((stream, PeerAuthentication::Certificate { node_id }))
     }
 
-    /// Serves the calls of one connection until it is closed, or there was none for a while.
-    async fn calls<S>(&self, stream: S, peer: RemotePeer) -> Result<(), ConnectionError>
+    /// Serves calls until the connection is closed or idle.
+    async fn serve_calls<S>(&self, stream: S, peer: RemotePeer) -> Result<(), ConnectionError>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         let (node, refusals) = (Arc::clone(&self.node), Arc::clone(&self.refusals));
         let service = GrpcService::new(node, self.node_id, peer, refusals);
-        let answering = service.clone();
-        let answer = service_fn(move |request: Request<Incoming>| {
-            let service = answering.clone();
-            async move { Ok::<_, std::convert::Infallible>(service.answer(request).await) }
+        let shared_service = service.clone();
+        let handle_request = service_fn(move |request: Request<Incoming>| {
+            let service = shared_service.clone();
+            async move { Ok::<_, std::convert::Infallible>(service.handle_request(request).await) }
         });
-        let mut connection = pin!(self.http.serve_connection(TokioIo::new(stream), answer));
+        let mut connection = pin!(self.http.serve_connection(TokioIo::new(stream), handle_request));
         tokio::select! {
             biased;
-            ended = connection.as_mut() => {
-                // Of a connection on which calls were made, the caller knows best why it ended.
-                return if service.was_called() { Ok(()) } else { ended.map_err(ConnectionError::NoHttp) };
+            result = connection.as_mut() => {
+                // After the first call, connection errors are left for the client to report.
+                return if service.was_called() { Ok(()) } else { result.map_err(ConnectionError::Http) };
             }
-            () = service.idle(IDLE_TIME_MAX) => {}
+            () = service.idle(IDLE_TIMEOUT) => {}
         }
         connection.as_mut().graceful_shutdown();
-        let _closed = timeout(PONG_TIME_MAX, connection).await;
+        let _closed = timeout(PING_TIMEOUT, connection).await;
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! Sending a snapshot: its header, then its file in pieces, read ahead by a task.
+//! Streams a snapshot to a peer in chunks.
 
 use std::io;
 use std::sync::Arc;
@@ -17,14 +17,14 @@ use tokio::time::timeout;
 use super::connection::CallError;
 use super::limits::{SNAPSHOT_CHUNK_BYTES, SNAPSHOT_CHUNKS_AHEAD};
 use super::network::Exchange;
-use super::replication::stream_of;
+use super::replication::receiver_stream;
 use crate::executor::{blocking, spawn};
 use crate::message::{Rejection, SnapshotHeader, frame};
 use crate::snapshot::SnapshotFile;
 use crate::types::{TypeConfig, Vote};
 
-/// Sends `file` and waits until it is installed. Gives up when nothing was taken, or it wasn't installed, for
-/// `stall_max`; however long all of it takes.
+/// Sends `file` and waits for its installation. Fails after `stall_max` without progress; there is no overall
+/// timeout.
 pub(super) async fn send(
     exchange: &Exchange,
     vote: Vote,
@@ -34,9 +34,9 @@ pub(super) async fn send(
     let bytes = file.bytes().map_err(|error| unreadable(&error))?;
     let header = frame::call(exchange.caller(), SnapshotHeader { vote, bytes })
         .map_err(|error| openraft::errors::Unreachable::new(&error))?;
-    let (pieces, reading) = read_ahead(file.clone());
+    let (chunks, reading) = read_ahead(file.clone());
     let progress = Arc::new(Notify::new());
-    let body = with_progress(stream::iter([header]).chain(pieces), Arc::clone(&progress));
+    let body = with_progress(stream::iter([header]).chain(chunks), Arc::clone(&progress));
     let response = tokio::select! {
         biased;
         response = exchange.connection().snapshot(body) => response,
@@ -62,32 +62,32 @@ async fn discard_if_damaged(file: SnapshotFile) -> io::Result<()> {
     blocking(check).await?
 }
 
-/// The pieces of the file, a few of them read before they are asked for.
+/// Streams the file's chunks from a read-ahead task.
 fn read_ahead(file: SnapshotFile) -> (impl Stream<Item = Bytes> + Send, JoinHandle<io::Result<()>>) {
-    let (read, pieces) = mpsc::channel(SNAPSHOT_CHUNKS_AHEAD);
+    let (read, chunks) = mpsc::channel(SNAPSHOT_CHUNKS_AHEAD);
     let reading = spawn(async move {
         let mut position = 0;
         loop {
             let file = file.clone();
-            let piece = blocking(move || file.read_at(position, SNAPSHOT_CHUNK_BYTES)).await??;
-            position = position.saturating_add(piece.len() as u64);
-            // It isn't wanted once the call has ended.
-            if piece.is_empty() || read.send(piece).await.is_err() {
+            let chunk = blocking(move || file.read_at(position, SNAPSHOT_CHUNK_BYTES)).await??;
+            position = position.saturating_add(chunk.len() as u64);
+            // Stop at the end of the file, or once the call has ended.
+            if chunk.is_empty() || read.send(chunk).await.is_err() {
                 return Ok(());
             }
         }
     });
-    (stream_of(pieces), reading)
+    (receiver_stream(chunks), reading)
 }
 
 fn with_progress(
-    pieces: impl Stream<Item = Bytes> + Send,
+    chunks: impl Stream<Item = Bytes> + Send,
     progress: Arc<Notify>,
 ) -> impl Stream<Item = Bytes> + Send {
-    pieces.inspect(move |_| progress.notify_one())
+    chunks.inspect(move |_| progress.notify_one())
 }
 
-/// Ends when there was no progress for `stall_max`.
+/// Completes after `stall_max` without progress.
 async fn stalled(progress: &Notify, stall_max: Duration) {
     while timeout(stall_max, progress.notified()).await.is_ok() {}
 }

@@ -1,4 +1,4 @@
-//! Several nodes of one cluster in one process, over real sockets.
+//! Tests of in-process clusters over real sockets.
 
 mod damage;
 mod disks;
@@ -26,15 +26,15 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::fixture::{clock, create, rows, secret_name};
 
-const SOON: Duration = Duration::from_secs(15);
+const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A directory on a disk whose free space a test sets.
-struct DiskOfSetSpace {
+/// A data directory with configurable free space.
+struct LimitedDisk {
     files: DataDir,
     free_bytes: Arc<AtomicU64>,
 }
 
-impl Disk for DiskOfSetSpace {
+impl Disk for LimitedDisk {
     fn open(&self, file: DatabaseFile) -> io::Result<Box<dyn StorageBackend>> {
         self.files.open(file)
     }
@@ -56,7 +56,7 @@ impl Disk for DiskOfSetSpace {
     }
 }
 
-/// Three members, some of them running.
+/// A three-node cluster whose members can be started and stopped.
 struct TestCluster {
     free_bytes: BTreeMap<u64, Arc<AtomicU64>>,
     peers: BTreeMap<u64, String>,
@@ -67,9 +67,9 @@ struct TestCluster {
 
 impl TestCluster {
     fn new() -> TestCluster {
-        // Held until all are drawn, so that no two are the same.
-        let drawn = [1, 2, 3].map(|id| (id, drawn_socket()));
-        let peers = drawn.iter().map(|(id, socket)| (*id, socket.local_addr().unwrap().to_string()));
+        // Keep all sockets bound until every port is allocated, so that the ports are distinct.
+        let sockets = [1, 2, 3].map(|id| (id, drawn_socket()));
+        let peers = sockets.iter().map(|(id, socket)| (*id, socket.local_addr().unwrap().to_string()));
         TestCluster {
             peers: peers.collect(),
             free_bytes: [1, 2, 3].map(|id| (id, Arc::new(AtomicU64::new(u64::MAX)))).into(),
@@ -79,27 +79,27 @@ impl TestCluster {
         }
     }
 
-    /// Formed and ready.
+    /// Starts all nodes and waits until the cluster is ready.
     async fn formed() -> TestCluster {
-        let mut trio = TestCluster::new();
+        let mut cluster = TestCluster::new();
         for id in 1..=3 {
-            trio.start(id).await;
+            cluster.start(id).await;
         }
-        trio.all_ready().await;
+        cluster.all_ready().await;
         let identity = Command::InitializeCluster(InitializeCluster { cluster_id: [9; 16] });
-        trio.node(2).propose(identity).await.unwrap();
-        trio.wait_level(FEATURE_LEVEL).await;
-        trio
+        cluster.node(2).propose(identity).await.unwrap();
+        cluster.wait_level(FEATURE_LEVEL).await;
+        cluster
     }
 
     /// Waits until all running nodes are at this feature level; the leader raises it.
     async fn wait_level(&self, level: u32) {
-        let has_it = |node: &Node| meta::feature_level(&*node.view()) == Ok(level);
-        until("the level is raised", async || self.running.values().all(has_it).then_some(())).await;
+        let has_level = |node: &Node| meta::feature_level(&*node.view()) == Ok(level);
+        until("the level is raised", async || self.running.values().all(has_level).then_some(())).await;
     }
 
     async fn start(&mut self, id: u64) {
-        self.try_start(id, SOON).await.unwrap();
+        self.try_start(id, TIMEOUT).await.unwrap();
     }
 
     async fn try_start(&mut self, id: u64, rebuild_wait: Duration) -> Result<(), StartError> {
@@ -113,7 +113,7 @@ impl TestCluster {
         config.rebuild_wait = rebuild_wait;
         let files = DataDir::open(self.directories[&id].path()).unwrap();
         let free_bytes = self.free_bytes.entry(id).or_insert_with(|| Arc::new(AtomicU64::new(u64::MAX)));
-        let disk = Arc::new(DiskOfSetSpace { files, free_bytes: Arc::clone(free_bytes) });
+        let disk = Arc::new(LimitedDisk { files, free_bytes: Arc::clone(free_bytes) });
         let node = Node::start(config, disk, clock(), Arc::new(|_| {})).await?;
         self.running.insert(id, node);
         Ok(())
@@ -129,7 +129,7 @@ impl TestCluster {
 
     async fn all_ready(&self) {
         for (id, node) in &self.running {
-            let ready = node.wait_ready(SOON).await;
+            let ready = node.wait_ready(TIMEOUT).await;
             assert!(ready.is_ok(), "node {id}: {:?} {:?}", node.catch_up_status(), node.status());
         }
     }
@@ -158,7 +158,7 @@ impl TestCluster {
     }
 
     async fn wait_voters(&self, voters: &[u64]) {
-        let deadline = Instant::now() + SOON;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let status = self.node(self.leader().await).cluster();
             let now: Vec<u64> = status.members.iter().filter(|m| m.voter).map(|m| m.node_id).collect();
@@ -175,119 +175,119 @@ async fn put(node: &Node, number: u64) -> Result<Applied, ProposeError> {
     node.propose(create(number, 100)).await
 }
 
-fn has(node: &Node, number: u64) -> bool {
+fn has_secret(node: &Node, number: u64) -> bool {
     secrets::get(&*node.view(), &secret_name(number)).unwrap().is_some()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_write_at_any_node_is_read_where_it_was_made_and_after_a_barrier_everywhere() {
-    let trio = TestCluster::formed().await;
+async fn writes_are_visible_locally_and_after_barrier() {
+    let cluster = TestCluster::formed().await;
     for id in 1..=3 {
-        let written = put(trio.node(id), id).await.unwrap();
+        let written = put(cluster.node(id), id).await.unwrap();
         assert!(matches!(written.outcome, Outcome::Applied(_)), "{written:?}");
-        assert!(has(trio.node(id), id), "node {id} doesn't show its own write");
+        assert!(has_secret(cluster.node(id), id), "node {id} doesn't show its own write");
         for other in 1..=3 {
-            let index = trio.node(other).barrier().await.unwrap();
+            let index = cluster.node(other).barrier().await.unwrap();
             assert!(index >= written.log_index);
-            assert!(has(trio.node(other), id), "node {other} doesn't show the write of node {id}");
+            assert!(has_secret(cluster.node(other), id), "node {other} doesn't show the write of node {id}");
         }
     }
-    trio.assert_same_state().await;
+    cluster.assert_same_state().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_node_alone_waits_and_forms_nothing() {
-    let mut trio = TestCluster::new();
-    trio.start(1).await;
+async fn formation_waits_for_all_three_nodes() {
+    let mut cluster = TestCluster::new();
+    cluster.start(1).await;
     sleep(Duration::from_secs(2)).await;
-    assert!(!trio.node(1).is_ready());
-    assert!(trio.node(1).cluster().members.is_empty());
-    trio.start(3).await;
+    assert!(!cluster.node(1).is_ready());
+    assert!(cluster.node(1).cluster().members.is_empty());
+    cluster.start(3).await;
     sleep(Duration::from_secs(1)).await;
-    assert!(!trio.node(1).is_ready() && !trio.node(3).is_ready(), "formed by two of three");
-    trio.start(2).await;
-    trio.all_ready().await;
+    assert!(!cluster.node(1).is_ready() && !cluster.node(3).is_ready(), "formed by two of three");
+    cluster.start(2).await;
+    cluster.all_ready().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn when_the_leader_stops_the_others_go_on_and_it_comes_back() {
-    let mut trio = TestCluster::formed().await;
-    let leader = trio.leader().await;
-    put(trio.node(leader), 1).await.unwrap();
-    trio.stop(leader).await;
-    let follower = *trio.running.keys().next().unwrap();
-    put(trio.node(follower), 2).await.unwrap();
-    trio.start(leader).await;
-    trio.all_ready().await;
-    assert!(has(trio.node(leader), 2));
-    trio.assert_same_state().await;
-    trio.wait_voters(&[1, 2, 3]).await;
+async fn survives_leader_restart() {
+    let mut cluster = TestCluster::formed().await;
+    let leader = cluster.leader().await;
+    put(cluster.node(leader), 1).await.unwrap();
+    cluster.stop(leader).await;
+    let follower = *cluster.running.keys().next().unwrap();
+    put(cluster.node(follower), 2).await.unwrap();
+    cluster.start(leader).await;
+    cluster.all_ready().await;
+    assert!(has_secret(cluster.node(leader), 2));
+    cluster.assert_same_state().await;
+    cluster.wait_voters(&[1, 2, 3]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lost_disk_is_found_out_and_the_node_let_in_again() {
-    let mut trio = TestCluster::formed().await;
-    let follower = trio.follower().await;
+async fn readmits_node_after_disk_loss() {
+    let mut cluster = TestCluster::formed().await;
+    let follower = cluster.follower().await;
     // More than the log keeps, so that a snapshot has to be sent.
     for number in 0..400 {
-        put(trio.node(follower), number).await.unwrap();
+        put(cluster.node(follower), number).await.unwrap();
     }
-    trio.stop(follower).await;
-    trio.wipe(follower);
-    trio.start(follower).await;
-    trio.all_ready().await;
-    trio.wait_voters(&[1, 2, 3]).await;
-    assert!(has(trio.node(follower), 399));
-    put(trio.node(follower), 1_000).await.unwrap();
-    trio.assert_same_state().await;
+    cluster.stop(follower).await;
+    cluster.wipe(follower);
+    cluster.start(follower).await;
+    cluster.all_ready().await;
+    cluster.wait_voters(&[1, 2, 3]).await;
+    assert!(has_secret(cluster.node(follower), 399));
+    put(cluster.node(follower), 1_000).await.unwrap();
+    cluster.assert_same_state().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_quorum_nothing_is_acknowledged_and_reads_go_on() {
-    let mut trio = TestCluster::formed().await;
-    put(trio.node(1), 1).await.unwrap();
-    trio.stop(2).await;
-    trio.stop(3).await;
-    let begun = Instant::now();
-    assert!(matches!(put(trio.node(1), 2).await, Err(ProposeError::NoQuorum | ProposeError::NoLeader)));
-    assert!(begun.elapsed() < Duration::from_secs(6));
-    assert!(trio.node(1).barrier().await.is_err());
-    assert!(has(trio.node(1), 1));
-    trio.start(2).await;
-    let back = timeout(SOON, async {
-        while put(trio.node(1), 3).await.is_err() {
+async fn quorum_loss_blocks_writes_but_not_local_reads() {
+    let mut cluster = TestCluster::formed().await;
+    put(cluster.node(1), 1).await.unwrap();
+    cluster.stop(2).await;
+    cluster.stop(3).await;
+    let started = Instant::now();
+    assert!(matches!(put(cluster.node(1), 2).await, Err(ProposeError::NoQuorum | ProposeError::NoLeader)));
+    assert!(started.elapsed() < Duration::from_secs(6));
+    assert!(cluster.node(1).barrier().await.is_err());
+    assert!(has_secret(cluster.node(1), 1));
+    cluster.start(2).await;
+    let back = timeout(TIMEOUT, async {
+        while put(cluster.node(1), 3).await.is_err() {
             sleep(Duration::from_millis(100)).await;
         }
     });
     back.await.unwrap();
 }
 
-/// The leader stood with a full disk, and refused each change, while the two others had room.
+/// Regression: a leader with a full disk refused all writes although its followers had space.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_without_room_gives_way_to_a_node_that_has_some() {
-    let trio = TestCluster::formed().await;
-    let full = trio.leader().await;
-    trio.free_bytes[&full].store(1_024, Ordering::Relaxed);
-    let deadline = Instant::now() + SOON;
-    while !trio.node(full).is_full() {
+async fn leader_with_full_disk_transfers_leadership() {
+    let cluster = TestCluster::formed().await;
+    let full = cluster.leader().await;
+    cluster.free_bytes[&full].store(1_024, Ordering::Relaxed);
+    let deadline = Instant::now() + TIMEOUT;
+    while !cluster.node(full).is_full() {
         assert!(Instant::now() < deadline);
         sleep(Duration::from_millis(20)).await;
     }
     for number in 2..5 {
-        put(trio.node(full), number).await.unwrap();
+        put(cluster.node(full), number).await.unwrap();
     }
-    assert_ne!(trio.leader().await, full);
-    assert!(trio.node(full).is_fuller_than_others());
+    assert_ne!(cluster.leader().await, full);
+    assert!(cluster.node(full).is_fuller_than_others());
 
-    // Where no node has room, none hands over for it.
-    for free in trio.free_bytes.values() {
+    // If all disks are full, writes are refused.
+    for free in cluster.free_bytes.values() {
         free.store(1_024, Ordering::Relaxed);
     }
-    while trio.node(full).is_fuller_than_others() {
+    while cluster.node(full).is_fuller_than_others() {
         assert!(Instant::now() < deadline);
         sleep(Duration::from_millis(20)).await;
     }
-    while !matches!(put(trio.node(full), 6).await, Err(ProposeError::DiskFull)) {
+    while !matches!(put(cluster.node(full), 6).await, Err(ProposeError::DiskFull)) {
         assert!(Instant::now() < deadline);
         sleep(Duration::from_millis(20)).await;
     }

@@ -19,7 +19,7 @@ async fn churn(node: &Node) -> u64 {
 
 /// Regression: only entries were counted, so a few hundred large ones filled the disk.
 #[tokio::test]
-async fn large_entries_are_compacted_although_no_single_run_writes_enough() {
+async fn compacts_by_size_across_restarts() {
     let directory = tempfile::tempdir().unwrap();
     let mut written = Vec::new();
     for _ in 0..12 {
@@ -34,7 +34,7 @@ async fn large_entries_are_compacted_although_no_single_run_writes_enough() {
 }
 
 #[tokio::test]
-async fn the_log_returns_its_space_when_the_disk_is_nearly_full() {
+async fn log_shrinks_on_low_disk_space() {
     let disk = RecordingDisk::new();
     let node = disk.start(config()).await;
     for _ in 0..10 {

@@ -93,7 +93,7 @@ async fn sweep(cases_per_file: usize) {
 }
 
 #[tokio::test]
-async fn a_sample_of_corruptions_ends_in_recovery_or_refusal() {
+async fn sample_of_corruptions_ends_in_recovery_or_refusal() {
     sweep(SAMPLE).await;
 }
 

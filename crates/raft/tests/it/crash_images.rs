@@ -1,5 +1,4 @@
-//! Every moment at which a node could have been killed, or its power cut, leaves a disk from which it comes back
-//! with all that was acknowledged and no half of a command.
+//! Checks that a kill or power failure at any point loses no acknowledged command and applies none partially.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,11 +11,11 @@ use crate::recording_disk::{Event, Image, RecordingDisk};
 
 const PROPOSERS: u64 = 8;
 const PROPOSALS_EACH: u64 = 60;
-/// Moments to try, of each kind; the ignored tests try all of them.
+/// Crash points per test. The ignored tests cover all of them.
 const SAMPLE: usize = 100;
 const SEED: u64 = 0x5EED;
 
-/// A run under load: what the disk held and was told, and the commands by their places in the log.
+/// A recorded workload: the initial disk image, the I/O events, and the commands by log index.
 struct Run {
     base: Image,
     events: Vec<Event>,
@@ -31,14 +30,14 @@ async fn run_under_load() -> Run {
         .map(|proposer| {
             let (node, disk) = (Arc::clone(&node), disk.clone());
             tokio::spawn(async move {
-                let mut made = Vec::new();
+                let mut proposals = Vec::new();
                 for number in 0..PROPOSALS_EACH {
                     let command = command(proposer * PROPOSALS_EACH + number);
                     let applied = node.propose(command.clone()).await.unwrap();
                     disk.acknowledge(applied.log_index);
-                    made.push((applied.log_index, command));
+                    proposals.push((applied.log_index, command));
                 }
-                made
+                proposals
             })
         })
         .collect();
@@ -62,60 +61,60 @@ fn command(number: u64) -> Command {
 }
 
 impl Run {
-    /// Starts a node on `image`, which some moment after the first `happened` events left.
-    async fn check(&self, image: Image, happened: usize) {
+    /// Starts a node on the `image` left by a crash after `event_count` events, and checks its rows.
+    async fn check(&self, image: Image, event_count: usize) {
         let mut config = busy_config();
         config.snapshot_every_entries = 1_000_000;
-        let node = RecordingDisk::holding(image).start(config).await;
-        // The log ends with the blank entry with which the node took the lead again, or, if it came to that by now,
-        // with the one after it, by which the membership learns of this start.
+        let node = RecordingDisk::with_contents(image).start(config).await;
+        // The log ends with the new term's blank entry, possibly followed by the membership entry that records this
+        // boot.
         let end = node.status().last_log_index.unwrap();
-        let acknowledged = self.events[..happened].iter().filter_map(|event| match event {
+        let acknowledged = self.events[..event_count].iter().filter_map(|event| match event {
             Event::Acknowledged { log_index } => Some(*log_index),
             _ => None,
         });
         let last = acknowledged.max();
         let rows = rows(&node.view());
-        let is_whole = |blank: u64| {
+        let is_consistent = |blank: u64| {
             let expected = apply_all(self.commands.range(..blank).map(|(_, command)| command));
             last < Some(blank) && rows == expected
         };
         assert!(
-            is_whole(end) || is_whole(end - 1),
-            "after {happened} events: {last:?} was acknowledged, the log ends at {end}: not the rows of its entries but {:?} and the first command is at {:?}",
+            is_consistent(end) || is_consistent(end - 1),
+            "state mismatch after {event_count} events: acknowledged {last:?}, log end {end}, keys {:?}, first command {:?}",
             rows.keys().collect::<Vec<_>>(),
             self.commands.keys().next()
         );
         node.shutdown().await.unwrap();
     }
 
-    /// Moments spread over the run, about this many.
-    fn moments(&self, sample: usize) -> impl Iterator<Item = usize> + use<> {
+    /// Returns about `sample` evenly spaced crash points.
+    fn crash_points(&self, sample: usize) -> impl Iterator<Item = usize> + use<> {
         let count = self.events.len();
         (0..=count).step_by((count / sample).max(1))
     }
 
-    async fn kill_at_each_of(&self, moments: impl Iterator<Item = usize>) {
+    async fn check_kills(&self, crash_points: impl Iterator<Item = usize>) {
         let (mut image, mut performed) = (self.base.clone(), 0);
-        for moment in moments {
-            for event in &self.events[performed..moment] {
+        for crash_point in crash_points {
+            for event in &self.events[performed..crash_point] {
                 image.perform(event);
             }
-            performed = moment;
-            self.check(image.clone(), moment).await;
+            performed = crash_point;
+            self.check(image.clone(), crash_point).await;
         }
     }
 
-    async fn cut_power_at_each_of(&self, moments: impl Iterator<Item = usize>) {
-        for (seed, moment) in (SEED..).zip(moments) {
-            let image = self.base.clone().after_power_cut(&self.events[..moment], &mut chances(seed));
-            self.check(image, moment).await;
+    async fn check_power_cuts(&self, crash_points: impl Iterator<Item = usize>) {
+        for (seed, crash_point) in (SEED..).zip(crash_points) {
+            let image = self.base.clone().after_power_cut(&self.events[..crash_point], &mut seeded_rng(seed));
+            self.check(image, crash_point).await;
         }
     }
 }
 
-/// xorshift64: the same sample for the same seed.
-fn chances(seed: u64) -> impl FnMut(usize) -> usize {
+/// A deterministic xorshift64 generator.
+fn seeded_rng(seed: u64) -> impl FnMut(usize) -> usize {
     let mut state = seed | 1;
     move |below| {
         state ^= state << 13;
@@ -126,34 +125,34 @@ fn chances(seed: u64) -> impl FnMut(usize) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_kill_at_any_moment_loses_nothing_acknowledged() {
+async fn survives_kill_at_sampled_moments() {
     let run = run_under_load().await;
-    run.kill_at_each_of(run.moments(SAMPLE)).await;
+    run.check_kills(run.crash_points(SAMPLE)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_power_cut_at_any_moment_loses_nothing_acknowledged() {
+async fn survives_power_cut_at_sampled_moments() {
     let run = run_under_load().await;
-    run.cut_power_at_each_of(run.moments(SAMPLE)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "takes minutes"]
-async fn a_kill_at_every_moment_loses_nothing_acknowledged() {
-    let run = run_under_load().await;
-    run.kill_at_each_of(run.moments(usize::MAX)).await;
+    run.check_power_cuts(run.crash_points(SAMPLE)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes minutes"]
-async fn a_power_cut_at_every_moment_loses_nothing_acknowledged() {
+async fn survives_kill_at_every_moment() {
     let run = run_under_load().await;
-    run.cut_power_at_each_of(run.moments(usize::MAX)).await;
+    run.check_kills(run.crash_points(usize::MAX)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes minutes"]
+async fn survives_power_cut_at_every_moment() {
+    let run = run_under_load().await;
+    run.check_power_cuts(run.crash_points(usize::MAX)).await;
 }
 
 #[tokio::test]
-async fn the_recording_itself_forgets_what_was_not_synced() {
-    // The test of the tests: a disk that loses synced writes must be noticed.
+async fn checker_detects_lost_writes() {
+    // Validates the harness: the check must fail on a disk that ignores syncs.
     let run = run_under_load().await;
     let written = run.events.iter().filter(|event| !matches!(event, Event::Sync { .. }));
     let lossy: Vec<Event> = written.cloned().collect();

@@ -24,7 +24,7 @@ fn with_and_without_mark(node: &SmallNode) -> [tempfile::TempDir; 2] {
 
 /// Regression: the whole last segment was silently dropped.
 #[tokio::test]
-async fn a_log_that_is_one_byte_short_loses_nothing() {
+async fn repairs_log_missing_last_byte() {
     let node = SmallNode::new().await;
     for copy in with_and_without_mark(&node) {
         edit(&copy.path().join(LOG), |log| log.truncate(log.len() - 1));
@@ -34,7 +34,7 @@ async fn a_log_that_is_one_byte_short_loses_nothing() {
 
 /// Regression: the segment was treated as free.
 #[tokio::test]
-async fn a_zeroed_segment_header_loses_nothing() {
+async fn repairs_zeroed_segment_header() {
     let node = SmallNode::new().await;
     for offset in SEGMENTS {
         for copy in with_and_without_mark(&node) {
@@ -45,7 +45,7 @@ async fn a_zeroed_segment_header_loses_nothing() {
 }
 
 #[tokio::test]
-async fn a_log_truncated_among_its_entries_is_refused() {
+async fn rejects_log_with_truncated_entries() {
     let node = SmallNode::new().await;
     for copy in with_and_without_mark(&node) {
         edit(&copy.path().join(LOG), |log| log.truncate(offsets(log, 17)[0]));
@@ -57,7 +57,7 @@ async fn a_log_truncated_among_its_entries_is_refused() {
 }
 
 #[tokio::test]
-async fn a_flipped_bit_in_the_only_copy_of_an_entry_is_refused() {
+async fn rejects_corruption_of_only_copy() {
     let node = SmallNode::new().await;
     for number in [12, 19] {
         let copy = write_files(&node.killed);
@@ -67,17 +67,17 @@ async fn a_flipped_bit_in_the_only_copy_of_an_entry_is_refused() {
 }
 
 #[tokio::test]
-async fn without_the_sync_mark_a_damaged_last_write_is_discarded_as_torn() {
+async fn treats_corrupt_tail_as_torn_without_sync_mark() {
     let [_, copy] = with_and_without_mark(&SmallNode::new().await);
     flip_secret(&copy.path().join(LOG), 19);
     assert!(check_files(copy.path()).unwrap().has_torn_tail);
-    let earlier: Vec<_> = (0..19).map(findable).collect();
+    let earlier: Vec<_> = (0..19).map(create_marked).collect();
     assert_eq!(recovered_rows(copy.path()).await.unwrap(), apply_all(&earlier));
 }
 
 /// Regression: the node never started again, although its state had the entry.
 #[tokio::test]
-async fn a_flipped_bit_in_an_applied_entry_loses_nothing() {
+async fn repairs_corrupt_applied_entry() {
     let node = SmallNode::new().await;
     for (files, number) in [(&node.killed, 8), (&node.stopped, 12), (&node.stopped, 19)] {
         let copy = write_files(files);
@@ -90,7 +90,7 @@ async fn a_flipped_bit_in_an_applied_entry_loses_nothing() {
 }
 
 #[tokio::test]
-async fn a_damaged_row_is_named_and_rebuilt_and_its_file_is_kept() {
+async fn rebuilds_corrupt_row_and_quarantines_file() {
     let node = SmallNode::new().await;
     let copy = write_files(&node.killed);
     flip_secret(&copy.path().join(STATE), 3);
@@ -100,7 +100,7 @@ async fn a_damaged_row_is_named_and_rebuilt_and_its_file_is_kept() {
 }
 
 #[tokio::test]
-async fn a_node_that_has_lost_both_copies_is_refused() {
+async fn refuses_to_start_without_intact_copy() {
     let node = SmallNode::new().await;
     for (lost, finding) in [([STATE].as_slice(), "hvsnap"), (&[STATE, LOG], "log is missing")] {
         let copy = write_files(&node.stopped);
@@ -112,7 +112,7 @@ async fn a_node_that_has_lost_both_copies_is_refused() {
 
 /// Regression: writes went to the unlinked files and were acknowledged.
 #[tokio::test]
-async fn no_write_is_acknowledged_after_a_data_file_is_deleted_or_replaced() {
+async fn rejects_writes_after_file_is_deleted_or_replaced() {
     for (name, is_replaced) in [(LOG, false), (STATE, false), (LOG, true)] {
         let directory = tempfile::tempdir().unwrap();
         let node = start(config(), directory.path()).await;
@@ -122,7 +122,7 @@ async fn no_write_is_acknowledged_after_a_data_file_is_deleted_or_replaced() {
             fs::write(directory.path().join(name), b"").unwrap();
         }
         assert!(node.propose(create(2, 10)).await.is_err());
-        assert!(fault_of(&node).await.contains(&format!("{name} was deleted or replaced")));
+        assert!(wait_for_fault(&node).await.contains(&format!("{name} was deleted or replaced")));
     }
 }
 
@@ -140,6 +140,6 @@ async fn rejects_writes_after_log_is_truncated() {
         assert_eq!(log.metadata().unwrap().len(), SEGMENTS[1] as u64);
         log.set_len(length as u64).unwrap();
         assert!(node.propose(create(entries, 60_000)).await.is_err());
-        assert!(fault_of(&node).await.contains("was truncated"));
+        assert!(wait_for_fault(&node).await.contains("was truncated"));
     }
 }

@@ -1,4 +1,4 @@
-//! The data directory: it belongs to one process, and what is refused.
+//! Tests for data directory permissions, locking and validation.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -14,20 +14,20 @@ fn mode(path: &Path) -> u32 {
 }
 
 async fn refusal(directory: &Path) -> DataDirError {
-    refusal_of(config(), directory).await
+    start_error_with(config(), directory).await
 }
 
-async fn refusal_of(config: NodeConfig, directory: &Path) -> DataDirError {
+async fn start_error_with(config: NodeConfig, directory: &Path) -> DataDirError {
     let disk = Arc::new(DataDir::open(directory).unwrap());
     match try_start(config, disk).await {
         Err(StartError::DataDir(refusal)) => refusal,
-        Err(other) => panic!("refused for something else: {other}"),
+        Err(other) => panic!("unexpected error: {other}"),
         Ok(_) => panic!("the node started"),
     }
 }
 
 /// A directory with some state in it.
-async fn used() -> tempfile::TempDir {
+async fn populated_directory() -> tempfile::TempDir {
     let directory = tempfile::tempdir().unwrap();
     let node = start(config(), directory.path()).await;
     node.propose(create(1, 100)).await.unwrap();
@@ -36,7 +36,7 @@ async fn used() -> tempfile::TempDir {
 }
 
 #[tokio::test]
-async fn only_the_owner_can_read_it() {
+async fn files_are_private_to_owner() {
     let parent = tempfile::tempdir().unwrap();
     let directory = parent.path().join("vault/data");
     let node = start(config(), &directory).await;
@@ -53,7 +53,7 @@ async fn only_the_owner_can_read_it() {
 }
 
 #[tokio::test]
-async fn it_belongs_to_one_process_at_a_time() {
+async fn directory_lock_is_exclusive() {
     let directory = tempfile::tempdir().unwrap();
     let node = start(config(), directory.path()).await;
     let second = DataDir::open(directory.path()).unwrap_err();
@@ -63,24 +63,24 @@ async fn it_belongs_to_one_process_at_a_time() {
 }
 
 #[tokio::test]
-async fn the_data_of_another_node_is_refused() {
-    let directory = used().await;
+async fn rejects_data_from_other_node() {
+    let directory = populated_directory().await;
     let mut other = config();
     other.node_id = 2;
-    let refusal = refusal_of(other, directory.path()).await;
+    let refusal = start_error_with(other, directory.path()).await;
     assert!(matches!(refusal, DataDirError::OtherNode { found: 1, configured: 2 }), "{refusal}");
 }
 
 #[tokio::test]
-async fn a_lost_log_is_refused() {
-    let directory = used().await;
+async fn rejects_missing_log() {
+    let directory = populated_directory().await;
     fs::remove_file(directory.path().join("vault.raft.log")).unwrap();
     assert!(matches!(refusal(directory.path()).await, DataDirError::LogMissing));
 }
 
 #[tokio::test]
-async fn files_of_two_disks_are_refused() {
-    let (directory, other) = (used().await, tempfile::tempdir().unwrap());
+async fn rejects_files_from_different_disks() {
+    let (directory, other) = (populated_directory().await, tempfile::tempdir().unwrap());
     let mut config = config();
     config.random_ids.disk_id = [8; 16];
     start(config, other.path()).await.shutdown().await.unwrap();
@@ -89,24 +89,24 @@ async fn files_of_two_disks_are_refused() {
 }
 
 #[tokio::test]
-async fn one_file_in_the_place_of_the_other_is_refused() {
-    let directory = used().await;
+async fn rejects_state_file_as_log() {
+    let directory = populated_directory().await;
     fs::copy(directory.path().join("vault.redb"), directory.path().join("vault.raft.log")).unwrap();
     let refusal = refusal(directory.path()).await;
     assert!(matches!(refusal, DataDirError::Foreign { file: DatabaseFile::Log }), "{refusal}");
 }
 
 #[tokio::test]
-async fn a_file_that_is_no_database_is_refused() {
-    let directory = used().await;
+async fn rejects_non_database_file() {
+    let directory = populated_directory().await;
     fs::write(directory.path().join("vault.redb"), b"something else entirely").unwrap();
     let refusal = refusal(directory.path()).await;
     assert!(matches!(refusal, DataDirError::Unreadable { file: DatabaseFile::State, .. }), "{refusal}");
 }
 
 #[tokio::test]
-async fn a_database_of_something_else_is_refused() {
-    let directory = used().await;
+async fn rejects_foreign_database() {
+    let directory = populated_directory().await;
     let path = directory.path().join("vault.redb");
     fs::remove_file(&path).unwrap();
     let database = redb::Database::create(&path).unwrap();
@@ -119,8 +119,8 @@ async fn a_database_of_something_else_is_refused() {
 }
 
 #[tokio::test]
-async fn a_lost_state_is_made_again_from_the_log() {
-    let directory = used().await;
+async fn rebuilds_missing_state_from_log() {
+    let directory = populated_directory().await;
     fs::remove_file(directory.path().join("vault.redb")).unwrap();
     let node = start(config(), directory.path()).await;
     assert_eq!(rows(&node.view()), apply_all(&[create(1, 100)]));
@@ -128,7 +128,7 @@ async fn a_lost_state_is_made_again_from_the_log() {
 }
 
 #[tokio::test]
-async fn two_nodes_share_a_directory_under_names_of_their_own() {
+async fn two_nodes_can_share_directory() {
     let directory = tempfile::tempdir().unwrap();
     let open = |name: &str| DataDir::beside(&directory.path().join(name));
     let (one, two) = (open("one.redb").unwrap(), open("two.redb").unwrap());

@@ -48,7 +48,7 @@ fn marker(number: u64) -> Vec<u8> {
 }
 
 /// Creates a secret whose ciphertext [`offsets`] can find.
-pub(crate) fn findable(number: u64) -> Command {
+pub(crate) fn create_marked(number: u64) -> Command {
     let Command::CreateSecret(mut secret) = create(number, 0) else { unreachable!() };
     secret.sealed.ciphertext = marker(number);
     Command::CreateSecret(secret)
@@ -92,7 +92,7 @@ pub(crate) async fn recovered_rows(directory: &Path) -> Result<Rowset, StartErro
     Ok(found)
 }
 
-pub(crate) async fn fault_of(node: &Node) -> String {
+pub(crate) async fn wait_for_fault(node: &Node) -> String {
     until("the node halts", async || node.status().fault).await.to_string()
 }
 
@@ -111,11 +111,11 @@ impl SmallNode {
             NodeConfig { checkpoint_interval: Duration::from_secs(3_600), log_entries_kept: 3, ..config() };
         let node = start(config, directory.path()).await;
         for number in 0..10 {
-            node.propose(findable(number)).await.unwrap();
+            node.propose(create_marked(number)).await.unwrap();
         }
         node.request_snapshot().await.unwrap();
         until("the log is purged", async || node.status().purged_index).await;
-        for command in (10..15).map(findable).chain(filler()).chain((15..20).map(findable)) {
+        for command in (10..15).map(create_marked).chain(filler()).chain((15..20).map(create_marked)) {
             node.propose(command).await.unwrap();
         }
         let (killed, rows) = (read_files(directory.path()), rows(&node.view()));

@@ -1,4 +1,4 @@
-//! A node, a clock that stands, and commands to propose.
+//! Test nodes, a fixed clock and sample commands.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -27,7 +27,7 @@ pub(crate) fn config() -> NodeConfig {
     NodeConfig::new(1, [7; 40])
 }
 
-/// A configuration under which everything that happens seldom happens often.
+/// A configuration with frequent checkpoints, snapshots and purges.
 pub(crate) fn busy_config() -> NodeConfig {
     let mut config = config();
     config.checkpoint_interval = Duration::from_millis(10);
@@ -48,8 +48,8 @@ pub(crate) async fn start(config: NodeConfig, directory: &Path) -> Node {
     node
 }
 
-/// The files of a resting node as a `kill -9` would leave them. The state is copied first: it must never be ahead
-/// of the log.
+/// Copies an idle node's files as `kill -9` would leave them. The state is copied first, so that it is never ahead of
+/// the log.
 pub(crate) fn copy_as_killed(from: &Path, to: &Path) {
     for name in ["vault.redb", "vault.raft.log"] {
         fs::copy(from.join(name), to.join(name)).unwrap();
@@ -94,7 +94,7 @@ pub(crate) fn rows(view: &StateView) -> Rowset {
     view.scan(&[], None, usize::MAX).unwrap().into_iter().collect()
 }
 
-/// What a node's rows must be after these commands.
+/// Returns the expected rows after `commands`.
 pub(crate) fn apply_all<'a>(commands: impl IntoIterator<Item = &'a Command>) -> Rowset {
     let mut rows = Rowset::new();
     for command in commands {

@@ -1,21 +1,21 @@
-//! How much the files take for what is in them.
+//! Tests the space amplification of the data files.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::fixture::*;
 
-/// Of every run, and with `VAULT_TEST_LONG=1`.
+/// Secret counts for normal runs and for `VAULT_TEST_LONG=1`.
 const SECRETS: u64 = 5_000;
 const SECRETS_LONG: u64 = 20_000;
 const CLIENTS: usize = 32;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn many_secrets_take_less_than_four_times_their_rows() {
+async fn files_stay_below_four_times_row_size() {
     let directory = tempfile::tempdir().unwrap();
     let node = Arc::new(start(config(), directory.path()).await);
     let next = Arc::new(AtomicU64::new(0));
-    #[expect(clippy::disallowed_methods, reason = "a test's own knob, not a setting of the vault")]
+    #[expect(clippy::disallowed_methods, reason = "test-only environment variable")]
     let secrets = if std::env::var_os("VAULT_TEST_LONG").is_some() { SECRETS_LONG } else { SECRETS };
     let clients: Vec<_> = (0..CLIENTS)
         .map(|_| {

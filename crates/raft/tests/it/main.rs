@@ -1,4 +1,4 @@
-//! What a node promises, seen from outside.
+//! Integration tests of the public API.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
 mod cluster;

@@ -1,4 +1,4 @@
-//! Proposing, reading, status, halting.
+//! Single-node tests for proposals, reads, status and faults.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,7 +15,7 @@ use crate::fixture::*;
 use crate::recording_disk::RecordingDisk;
 
 #[tokio::test]
-async fn an_empty_directory_becomes_a_cluster_of_one() {
+async fn empty_directory_forms_single_node_cluster() {
     let directory = tempfile::tempdir().unwrap();
     let node = start(config(), directory.path()).await;
     let status = node.status();
@@ -28,7 +28,7 @@ async fn an_empty_directory_becomes_a_cluster_of_one() {
 }
 
 #[tokio::test]
-async fn a_proposal_is_visible_when_it_is_acknowledged() {
+async fn acknowledged_proposal_is_visible() {
     let directory = tempfile::tempdir().unwrap();
     let node = start(config(), directory.path()).await;
     let applied = node.propose(create(1, 100)).await.unwrap();
@@ -39,7 +39,7 @@ async fn a_proposal_is_visible_when_it_is_acknowledged() {
 }
 
 #[tokio::test]
-async fn a_refused_command_is_an_outcome() {
+async fn returns_refusal_as_outcome() {
     let directory = tempfile::tempdir().unwrap();
     let node = start(config(), directory.path()).await;
     node.propose(create(1, 100)).await.unwrap();
@@ -49,7 +49,7 @@ async fn a_refused_command_is_an_outcome() {
 }
 
 #[tokio::test]
-async fn a_read_publishes_no_view_and_syncs_nothing() {
+async fn reads_cause_no_writes() {
     let directory = tempfile::tempdir().unwrap();
     let node = start(config(), directory.path()).await;
     node.propose(create(1, 100)).await.unwrap();
@@ -66,7 +66,7 @@ async fn a_read_publishes_no_view_and_syncs_nothing() {
 }
 
 #[tokio::test]
-async fn an_oversized_command_is_refused_and_changes_nothing() {
+async fn rejects_oversized_command() {
     let directory = tempfile::tempdir().unwrap();
     let node = start(config(), directory.path()).await;
     node.propose(Command::InitializeCluster(InitializeCluster { cluster_id: [9; 16] })).await.unwrap();
@@ -103,7 +103,7 @@ async fn concurrent_proposals_share_syncs() {
 }
 
 #[tokio::test]
-async fn after_a_shutdown_proposals_are_refused() {
+async fn rejects_proposals_after_shutdown() {
     let directory = tempfile::tempdir().unwrap();
     let node = start(config(), directory.path()).await;
     node.shutdown().await.unwrap();
@@ -113,7 +113,7 @@ async fn after_a_shutdown_proposals_are_refused() {
 }
 
 #[tokio::test]
-async fn a_failed_sync_of_the_log_acknowledges_nothing_and_is_reported_once() {
+async fn failed_log_sync_halts_and_reports_once() {
     let disk = RecordingDisk::new();
     let faults = Arc::new(AtomicU64::new(0));
     let node = disk.start_counting(config(), Arc::clone(&faults)).await;
@@ -130,7 +130,7 @@ async fn a_failed_sync_of_the_log_acknowledges_nothing_and_is_reported_once() {
 }
 
 #[tokio::test]
-async fn a_disk_that_is_nearly_full_refuses_changes_until_it_has_room() {
+async fn full_disk_rejects_writes_until_space_is_freed() {
     let disk = RecordingDisk::new();
     let node = disk.start(config()).await;
     node.propose(create(1, 100)).await.unwrap();
@@ -143,28 +143,28 @@ async fn a_disk_that_is_nearly_full_refuses_changes_until_it_has_room() {
     let before = node.status().last_log_index;
     assert_eq!(node.propose(create(2, 100)).await.unwrap_err(), ProposeError::DiskFull);
     assert_eq!(node.status().last_log_index, before);
-    assert_eq!(rows(&node.view()), apply_all(&[create(1, 100)]), "reads went with the writes");
+    assert_eq!(rows(&node.view()), apply_all(&[create(1, 100)]), "reads should still work");
     assert!(node.is_ready());
 
     disk.set_free_bytes(1024 * 1024 * 1024);
-    let patience = tokio::time::timeout(Duration::from_secs(5), async {
+    let resumed = tokio::time::timeout(Duration::from_secs(5), async {
         while let Err(refusal) = node.propose(create(2, 100)).await {
             assert_eq!(refusal, ProposeError::DiskFull);
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     });
-    patience.await.expect("space came back, changes didn't");
+    resumed.await.expect("writes should resume once space is free");
     assert_eq!(faults.load(Ordering::SeqCst), 0);
     node.shutdown().await.unwrap();
 }
 
 #[tokio::test]
-async fn a_burst_cannot_outrun_the_measurements_of_the_disk() {
+async fn limits_write_burst_between_measurements() {
     let disk = RecordingDisk::new();
-    // The reserve of a small state, and a megabyte.
+    // The reserve for a small state, plus 1 MiB.
     disk.set_free_bytes((32 + 4 + 1) * 1024 * 1024);
     let node = disk.start(config()).await;
-    let taken = async {
+    let accepted = async {
         for number in 0..64 {
             if node.propose(create(number, 100 * 1024)).await.is_err() {
                 return number;
@@ -172,7 +172,7 @@ async fn a_burst_cannot_outrun_the_measurements_of_the_disk() {
         }
         64
     };
-    assert!((1..16).contains(&taken.await), "the disk was filled between two measurements");
+    assert!((1..16).contains(&accepted.await), "the disk was filled between two measurements");
     node.shutdown().await.unwrap();
 }
 
@@ -189,9 +189,9 @@ async fn leadership_can_be_watched() {
     );
 }
 
-/// A clock was an hour ahead for the time of one change, and nothing expired for an hour without a word why.
+/// Regression: one write with a fast clock silently suspended expiry for an hour.
 #[tokio::test]
-async fn a_time_that_stands_still_can_be_told() {
+async fn reports_stalled_cluster_time() {
     let directory = tempfile::tempdir().unwrap();
     let disk = Arc::new(DataDir::open(directory.path()).unwrap());
     let clock = SetClock::at(NOW.as_unix_ms() + 3_600_000);

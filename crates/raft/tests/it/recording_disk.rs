@@ -1,5 +1,4 @@
-//! A disk in memory that records every write and sync of both databases, and can say what a crash at any moment
-//! would have left of them.
+//! An in-memory disk that records writes and syncs, and reconstructs the files after a crash at any point.
 
 use std::io;
 use std::path::Path;
@@ -10,7 +9,7 @@ use std::time::Duration;
 use hyperion_vault_raft::{DatabaseFile, Disk, Node, NodeConfig};
 use redb::StorageBackend;
 
-/// What a power cut writes of a sector is all or nothing.
+/// Sector writes are atomic in a power failure.
 const SECTOR_BYTES: usize = 512;
 
 #[derive(Debug, Clone)]
@@ -24,7 +23,7 @@ pub(crate) enum Event {
         file: DatabaseFile,
         length: usize,
     },
-    /// A sync was begun: what was written before is on the disk once it has ended.
+    /// Makes all earlier writes to the file durable.
     Sync {
         file: DatabaseFile,
     },
@@ -34,7 +33,7 @@ pub(crate) enum Event {
     },
 }
 
-/// The bytes of both databases.
+/// The contents of both files.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Image {
     log: Vec<u8>,
@@ -48,7 +47,7 @@ struct Recording {
     events: Option<Vec<Event>>,
 }
 
-/// The disk; clones are the same disk.
+/// Clones share the same contents.
 #[derive(Debug, Clone)]
 pub(crate) struct RecordingDisk {
     recording: Arc<Mutex<Recording>>,
@@ -59,10 +58,10 @@ pub(crate) struct RecordingDisk {
 
 impl RecordingDisk {
     pub(crate) fn new() -> RecordingDisk {
-        RecordingDisk::holding(Image::default())
+        RecordingDisk::with_contents(Image::default())
     }
 
-    pub(crate) fn holding(image: Image) -> RecordingDisk {
+    pub(crate) fn with_contents(image: Image) -> RecordingDisk {
         RecordingDisk {
             recording: Arc::new(Mutex::new(Recording { now: image, ..Recording::default() })),
             failing: Arc::default(),
@@ -93,7 +92,7 @@ impl RecordingDisk {
         self.free_bytes.store(bytes, Ordering::SeqCst);
     }
 
-    /// From here on everything is recorded.
+    /// Starts recording events.
     pub(crate) fn record(&self) {
         let mut recording = self.recording.lock().unwrap();
         recording.base = recording.now.clone();
@@ -104,7 +103,7 @@ impl RecordingDisk {
         self.recording.lock().unwrap().note(Event::Acknowledged { log_index });
     }
 
-    /// What the disk held when recording began, and what happened since.
+    /// Stops recording, and returns the initial image and the events.
     pub(crate) fn recorded(&self) -> (Image, Vec<Event>) {
         let mut recording = self.recording.lock().unwrap();
         (recording.base.clone(), recording.events.take().unwrap())
@@ -172,7 +171,7 @@ impl StorageBackend for RecordedFile {
 
     fn sync_data(&self) -> io::Result<()> {
         if self.disk.failing.load(Ordering::SeqCst) {
-            return Err(io::Error::other("the disk is gone"));
+            return Err(io::Error::other("injected disk failure"));
         }
         self.perform(Event::Sync { file: self.file });
         Ok(())
@@ -209,8 +208,8 @@ impl Image {
         bytes[offset..offset + data.len()].copy_from_slice(data);
     }
 
-    /// What a power cut after `events` may leave: all that was synced, and of the rest, for each write, all, none
-    /// or the first or last sectors of it, as `chance` has it.
+    /// Simulates a power failure after `events`. Synced writes survive; `chance` decides whether each other write is
+    /// kept, lost or torn.
     pub(crate) fn after_power_cut(
         mut self,
         events: &[Event],
@@ -231,13 +230,13 @@ impl Image {
             if Some(position) <= durable_to {
                 self.perform(event);
             } else {
-                self.perform_perhaps(event, chance);
+                self.apply_unsynced(event, chance);
             }
         }
         self
     }
 
-    fn perform_perhaps(&mut self, event: &Event, chance: &mut impl FnMut(usize) -> usize) {
+    fn apply_unsynced(&mut self, event: &Event, chance: &mut impl FnMut(usize) -> usize) {
         match (chance(4), event) {
             (0, _) => {}
             (1, Event::Write { file, offset, data }) => {

@@ -10,7 +10,7 @@ use hyperion_vault_raft::{Node, NodeConfig};
 use crate::files::*;
 use crate::fixture::*;
 
-const OFTEN: Duration = Duration::from_millis(10);
+const SHORT_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Treats the state as too large to verify at startup.
 fn large_state() -> NodeConfig {
@@ -18,7 +18,7 @@ fn large_state() -> NodeConfig {
 }
 
 async fn assert_halts_and_repairs(node: Node, directory: &Path, number: u64, expected: &Rowset) {
-    let fault = fault_of(&node).await;
+    let fault = wait_for_fault(&node).await;
     assert!(fault.contains(&secret_name(number).to_string()), "{fault}");
     until("a full check is requested", async || directory.join("vault.suspect").exists().then_some(())).await;
     node.shutdown().await.unwrap_err();
@@ -30,7 +30,7 @@ async fn assert_halts_and_repairs(node: Node, directory: &Path, number: u64, exp
 
 /// Regression: the row was copied into the snapshot, and from there to healthy nodes.
 #[tokio::test]
-async fn a_damaged_row_never_enters_a_snapshot() {
+async fn damaged_row_never_enters_a_snapshot() {
     let small = SmallNode::new().await;
     let copy = write_files(&small.killed);
     flip_secret(&copy.path().join(STATE), 3);
@@ -50,9 +50,10 @@ async fn reading_a_damaged_row_leads_to_its_repair() {
 }
 
 #[tokio::test]
-async fn the_scrubber_finds_damage_on_disk_behind_the_page_cache() {
+async fn scrubber_bypasses_page_cache() {
     let directory = tempfile::tempdir().unwrap();
-    let config = NodeConfig { scrub_interval: OFTEN, checkpoint_interval: OFTEN, ..large_state() };
+    let config =
+        NodeConfig { scrub_interval: SHORT_INTERVAL, checkpoint_interval: SHORT_INTERVAL, ..large_state() };
     let node = start(config, directory.path()).await;
     // The last row by name lies beyond the scrubber's first step.
     let mut numbers: Vec<u64> = (0..=40).collect();
@@ -60,7 +61,7 @@ async fn the_scrubber_finds_damage_on_disk_behind_the_page_cache() {
     for number in &numbers[..40] {
         node.propose(create(*number, 62_000)).await.unwrap();
     }
-    let last = node.propose(findable(numbers[40])).await.unwrap().log_index;
+    let last = node.propose(create_marked(numbers[40])).await.unwrap().log_index;
     until("a checkpoint", async || (node.status().durable_index >= Some(last)).then_some(())).await;
     let expected = rows(&node.view());
     flip_secret(&directory.path().join(STATE), numbers[40]);
@@ -68,9 +69,9 @@ async fn the_scrubber_finds_damage_on_disk_behind_the_page_cache() {
 }
 
 #[tokio::test]
-async fn the_scrubber_rebuilds_a_damaged_or_deleted_snapshot() {
+async fn scrubber_rebuilds_a_damaged_or_deleted_snapshot() {
     let copy = write_files(&SmallNode::new().await.stopped);
-    let node = start(NodeConfig { scrub_interval: OFTEN, ..config() }, copy.path()).await;
+    let node = start(NodeConfig { scrub_interval: SHORT_INTERVAL, ..config() }, copy.path()).await;
     flip_secret(&snapshot_path(copy.path()), 3);
     until("a rebuild", async || (node.stats().snapshots.get() == 1).then_some(())).await;
     fs::rename(copy.path().join(SNAPSHOTS), copy.path().join("elsewhere")).unwrap();
@@ -80,7 +81,7 @@ async fn the_scrubber_rebuilds_a_damaged_or_deleted_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn scrubbing_amid_checkpoints_and_snapshots_raises_no_false_alarm() {
+async fn scrubber_reports_no_false_positives_under_load() {
     let directory = tempfile::tempdir().unwrap();
     let node = start(NodeConfig { scrub_interval: Duration::ZERO, ..busy_config() }, directory.path()).await;
     for number in 0..500 {
@@ -91,13 +92,13 @@ async fn scrubbing_amid_checkpoints_and_snapshots_raises_no_false_alarm() {
 
 /// Earlier releases copied a damaged row into the snapshot, so both copies can have it.
 #[tokio::test]
-async fn a_single_node_without_an_intact_copy_of_one_secret_serves_the_others() {
+async fn single_node_serves_remaining_secrets_when_degraded() {
     let small = SmallNode::new().await;
     let copy = write_files(&small.stopped);
     flip_secret(&copy.path().join(STATE), 3);
     flip_secret(&snapshot_path(copy.path()), 3);
     assert!(!check_files(copy.path()).unwrap().is_complete);
-    let node = start(NodeConfig { scrub_interval: OFTEN, ..busy_config() }, copy.path()).await;
+    let node = start(NodeConfig { scrub_interval: SHORT_INTERVAL, ..busy_config() }, copy.path()).await;
     assert_eq!(rows(&node.view()).iter().filter(|(key, value)| small.rows[*key] != **value).count(), 1);
     for number in 200..300 {
         node.propose(create(number, 10)).await.unwrap();

@@ -6,7 +6,7 @@ use super::{Contents, IDENTITY, create, entry, open};
 use crate::encoding::Stored;
 use crate::encoding::fuzzing::repair_record;
 use crate::log_store::crashing_disk::CrashingDisk;
-use crate::log_store::group::{ChecksumSeed, GroupHead, LogFacts, NewGroup, frame};
+use crate::log_store::group::{ChecksumSeed, GroupHead, LogMetadata, NewGroup, frame};
 use crate::log_store::segments::{FILE_HEADER_BYTES, HEADER_BYTES};
 use crate::log_store::tail::after;
 use crate::types::{Entry, Vote};
@@ -40,9 +40,9 @@ pub(super) fn seed() -> Vec<u8> {
 
 /// Returns the body of a group that appends `entry`, after `edit` has changed its head.
 pub(in crate::log_store) fn body(entry: &Entry, edit: impl FnOnce(&mut GroupHead)) -> Vec<u8> {
-    let facts =
-        LogFacts { vote: Some(Vote::new(1, 1)), committed: Some(entry.log_id), ..LogFacts::default() };
-    let group = NewGroup { facts, truncated_from: Some(entry.log_id.index), entries: vec![entry] };
+    let metadata =
+        LogMetadata { vote: Some(Vote::new(1, 1)), committed: Some(entry.log_id), ..LogMetadata::default() };
+    let group = NewGroup { metadata, truncated_from: Some(entry.log_id.index), entries: vec![entry] };
     let mut head = group.encode(0, 0, ChecksumSeed::default()).unwrap().1.head;
     edit(&mut head);
     [minicbor::to_vec(head).unwrap(), entry.store(entry.log_id.index).unwrap()].concat()
@@ -54,7 +54,7 @@ pub(in crate::log_store) fn disk_with(bodies: impl IntoIterator<Item = Vec<u8>>)
     let mut stream = Vec::new();
     for mut body in bodies {
         repair_entries(&mut body);
-        stream.extend(frame(&body, stream.len() as u64, ChecksumSeed::of(&IDENTITY)).unwrap());
+        stream.extend(frame(&body, stream.len() as u64, ChecksumSeed::new(&IDENTITY)).unwrap());
     }
     disk.write(FILE_HEADER_BYTES + HEADER_BYTES, &stream).unwrap();
     disk

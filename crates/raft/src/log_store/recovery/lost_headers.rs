@@ -7,7 +7,7 @@ use redb::StorageBackend;
 
 use crate::fault::Fault;
 use crate::log_store::group::{ALIGNMENT, ChecksumSeed, unverified_head};
-use crate::log_store::segments::{Segments, start_of};
+use crate::log_store::segments::{Segments, segment_start};
 use crate::log_store::stream::StreamReader;
 
 /// Gives each slot without a header the highest number that verifies. A reused slot still holds groups of its earlier
@@ -30,9 +30,9 @@ pub(super) fn identify_segments(
             let predecessors = first_groups.keys().map(|number| number.saturating_sub(1));
             let mut candidates = plausible.clone();
             candidates.extend(successors.chain(predecessors));
-            candidates.retain(|number| Some(*number) > *assigned && !segments.contain(*number));
+            candidates.retain(|number| Some(*number) > *assigned && !segments.contains(*number));
             for number in candidates.into_iter().rev() {
-                let start = start_of(number);
+                let start = segment_start(number);
                 let earlier = first_groups.values().copied().filter(|position| *position < start).max();
                 let verify = |segments: &Segments| {
                     first_group(&mut StreamReader::new(storage, segments, seed), start, earlier)

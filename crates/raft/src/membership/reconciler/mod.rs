@@ -1,8 +1,8 @@
-//! The leader keeps the membership in step with what it sees: a restart is recorded, a lost disk loses its vote, a
-//! learner that has caught up gets one, and the feature level that all members know is put to use.
+//! Reconciles the membership with the leader's observations. It records restarts, demotes members that lost their
+//! disks, promotes learners that have caught up, and raises the feature level.
 //!
-//! Every step is one entry of the log, or the two of a change of voters, and made on the membership that it was
-//! planned for. What isn't done, a later check finds again; also the next leader's.
+//! Each membership change is conditional on the membership that it was planned for. A later check, possibly on
+//! another leader, resumes unfinished work.
 
 mod plan;
 
@@ -25,14 +25,13 @@ use crate::quorum::has_quorum;
 use crate::types::{MemberNode, StoredMembership};
 use plan::{ClusterView, Step, next_step};
 
-/// Between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// A step that keeps failing is logged no more often.
+/// Minimum interval between warnings about failed steps.
 const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Time between attempts of an unreachable leader to hand over. A failed attempt interrupts writes.
-const HAND_OVER_INTERVAL: Duration = Duration::from_secs(5);
+const TRANSFER_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Keeps the membership in step, while this node leads. Ends when it is dropped.
+/// Runs until dropped. Changes the membership only while this node is the leader.
 pub(crate) async fn run(
     consensus: Consensus,
     peers: Arc<PeerTable>,
@@ -47,7 +46,7 @@ pub(crate) async fn run(
         changer,
         previous_log_index: u64::MAX,
         failures,
-        next_hand_over: Instant::now(),
+        next_transfer: Instant::now(),
     };
     let mut checks = interval(CHECK_INTERVAL);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -63,10 +62,10 @@ struct Reconciler {
     peers: Arc<PeerTable>,
     proposer: Arc<Proposer>,
     changer: Arc<MembershipChanger>,
-    /// The last entry at the last check.
+    /// The last log index at the previous check.
     previous_log_index: u64,
     failures: LogThrottle,
-    next_hand_over: Instant,
+    next_transfer: Instant,
 }
 
 impl Reconciler {
@@ -77,24 +76,24 @@ impl Reconciler {
             return;
         }
         if let Some(successor) = self.proposer.successor_with_free_space() {
-            return self.changer.hand_over_for_space(successor).await;
+            return self.changer.transfer_for_disk_space(successor).await;
         }
         // Replication uses outbound connections, so followers that can't forward requests would never call an election.
-        if Instant::now() >= self.next_hand_over && self.peers.is_unreachable_by_quorum() {
+        if Instant::now() >= self.next_transfer && self.peers.is_unreachable_by_quorum() {
             tracing::warn!("followers can't connect to this node's Raft port; transferring leadership");
             self.changer.hand_over(COMMIT_TIMEOUT).await;
-            self.next_hand_over = Instant::now() + HAND_OVER_INTERVAL;
+            self.next_transfer = Instant::now() + TRANSFER_INTERVAL;
             return;
         }
-        // While an operator's change is under way there is nothing to do; there will be another check.
+        // Skip this check while an operator's change is in progress.
         let Some(_lock) = self.changer.try_lock() else { return };
         let Some(membership) = self.settled_membership() else { return };
         let Some(step) = self.plan(&membership, last_log_index, previous) else { return };
         let done = timeout(COMMIT_TIMEOUT, self.perform(&step, &membership)).await;
         match done.unwrap_or_else(|_| Err("not committed in time".to_owned())) {
-            Ok(()) => tracing::info!(?step, "looked after the members"),
+            Ok(()) => tracing::info!(?step, "reconciled the membership"),
             Err(reason) if self.failures.next().is_some() => {
-                tracing::warn!(?step, reason, "the members could not be looked after; trying again");
+                tracing::warn!(?step, reason, "failed to reconcile the membership; retrying");
             }
             Err(_) => {}
         }
@@ -104,7 +103,7 @@ impl Reconciler {
         self.consensus.raft.data_metrics().borrow_watched().last_log.map_or(0, |last| last.index)
     }
 
-    /// The membership, if it is committed and its quorum is reachable: else a change could only be begun.
+    /// Returns the membership if it is committed and a quorum is reachable. Otherwise a change could not complete.
     fn settled_membership(&self) -> Option<Arc<StoredMembership>> {
         let metrics = self.consensus.raft.server_metrics();
         let metrics = metrics.borrow_watched();
@@ -141,13 +140,12 @@ impl Reconciler {
                 return raised.map_err(|error| error.to_string());
             }
         };
-        let planned_for = Precondition::LastMembershipLogId { last_membership_log_id: *membership.log_id() };
-        let changed = self.consensus.raft.change_membership_if(change, true, [planned_for]).await;
+        let precondition = Precondition::LastMembershipLogId { last_membership_log_id: *membership.log_id() };
+        let changed = self.consensus.raft.change_membership_if(change, true, [precondition]).await;
         changed.map(drop).map_err(|error| error.to_string())
     }
 
-    /// Consensus holds a member to what it acknowledged, and takes one that lacks it for a fault of its own;
-    /// it is told before the node is first called on its new disk.
+    /// openraft treats the loss of acknowledged entries as a bug. Allow it once, before replicating to the new disk.
     async fn allow_shorter_log(&self, node_id: u64) -> Result<(), String> {
         let allowed = self.consensus.raft.trigger().allow_next_revert(&node_id, true).await;
         allowed.map_err(|error| error.to_string())?.map_err(|error| error.to_string())

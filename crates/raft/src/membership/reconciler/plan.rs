@@ -1,4 +1,4 @@
-//! The next step towards a membership that fits what the leader sees, as a function of that.
+//! A pure function that selects the next reconciliation step.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,13 +6,13 @@ use crate::peers::{LocalNode, Observation, PeerIdentity};
 use crate::quorum::is_voter;
 use crate::types::{MemberNode, Membership, StoredMembership};
 
-/// A learner this close behind the leader's log, in entries, may vote: what it lacks, it is sent at once.
+/// A learner can be promoted when it is at most this many entries behind.
 const PROMOTE_LAG_MAX: u64 = 64;
 
-/// A loss is acted upon when so many heartbeats in a row have shown it.
+/// Consecutive heartbeats required to confirm a disk loss.
 const LOSS_HEARTBEATS_MIN: u32 = 2;
 
-/// What the leader sees of the cluster.
+/// The leader's view of the cluster.
 pub(super) struct ClusterView<'a> {
     pub(super) local: &'a LocalNode,
     /// The feature level that the cluster uses.
@@ -20,31 +20,31 @@ pub(super) struct ClusterView<'a> {
     pub(super) membership: &'a StoredMembership,
     /// The peers that are reachable now.
     pub(super) peers: &'a BTreeMap<u64, Observation>,
-    /// The leader's last entry, now and at its last check.
+    /// The leader's last log index, now and at the previous check.
     pub(super) last_log_index: u64,
     pub(super) previous_log_index: u64,
 }
 
-/// One change, small enough to be safe by itself.
+/// A single change that is safe on its own.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Ends a change of voters that another leader began.
+    /// Completes an interrupted joint consensus change.
     FinishChange,
     /// Adds, as learners, the founders that weren't reached when the cluster was formed.
     AddUnreached(BTreeMap<u64, MemberNode>),
     /// Brings a member's record up to date.
     Record { node_id: u64, member: MemberNode },
-    /// Takes the vote from a member that lost its disk. Only then may its new disk be let in.
+    /// Demotes a voter that lost its disk. This must precede readmission.
     Demote { node_id: u64 },
-    /// Lets a member that lost its disk in again: what it had acknowledged no longer counts.
+    /// Readmits a member with a new disk, discarding its earlier acknowledgements.
     Readmit { node_id: u64, member: MemberNode },
-    /// Gives a vote to a learner that has caught up.
+    /// Promotes a learner that has caught up.
     Promote { node_id: u64 },
-    /// Lets the cluster use what every member knows.
+    /// Raises the feature level to the highest that all members support.
     RaiseFeatureLevel(u32),
 }
 
-/// The most urgent step, if anything is to be done.
+/// Returns the most urgent step, if any.
 pub(super) fn next_step(view: &ClusterView<'_>) -> Option<Step> {
     let members = view.membership.membership();
     if members.get_joint_config().len() > 1 {
@@ -52,8 +52,8 @@ pub(super) fn next_step(view: &ClusterView<'_>) -> Option<Step> {
     }
     let others = || members.nodes().filter(|(id, _)| **id != view.local.node_id);
     view.unreached()
-        .or_else(|| view.own_record())
-        .or_else(|| others().find_map(|(id, member)| view.record_of(*id, member)))
+        .or_else(|| view.local_update())
+        .or_else(|| others().find_map(|(id, member)| view.member_update(*id, member)))
         .or_else(|| others().find_map(|(id, member)| view.promotion(*id, member)))
         .or_else(|| view.feature_level())
 }
@@ -67,11 +67,11 @@ impl ClusterView<'_> {
         is_voter(self.members(), id)
     }
 
-    /// A membership that was never changed is the founders', of whom none was removed. A node that formed a
-    /// cluster by itself didn't mean to form it with others.
+    /// Applies only to the initial membership, so removed nodes are never added back. A single-node cluster never
+    /// grows automatically.
     fn unreached(&self) -> Option<Step> {
-        let as_formed = self.membership.log_id().is_some_and(|id| id.index == 0);
-        if !as_formed || self.members().voter_ids().count() < 2 {
+        let is_initial = self.membership.log_id().is_some_and(|id| id.index == 0);
+        if !is_initial || self.members().voter_ids().count() < 2 {
             return None;
         }
         let missing = self.local.configured.iter().filter(|(id, _)| self.members().get_node(id).is_none());
@@ -80,7 +80,7 @@ impl ClusterView<'_> {
         (!missing.is_empty()).then_some(Step::AddUnreached(missing))
     }
 
-    fn own_record(&self) -> Option<Step> {
+    fn local_update(&self) -> Option<Step> {
         let (node_id, boot) = (self.local.node_id, Some(self.local.boot));
         let known = self.members().get_node(&node_id)?;
         let address = if self.local.address.is_empty() { &known.address } else { &self.local.address };
@@ -88,7 +88,7 @@ impl ClusterView<'_> {
         (own != *known).then_some(Step::Record { node_id, member: own })
     }
 
-    fn record_of(&self, node_id: u64, member: &MemberNode) -> Option<Step> {
+    fn member_update(&self, node_id: u64, member: &MemberNode) -> Option<Step> {
         let peer = self.peers.get(&node_id)?;
         let observed = MemberNode { boot: Some(peer.heartbeat.boot), ..member.clone() };
         match peer.identity {
@@ -113,8 +113,8 @@ impl ClusterView<'_> {
         caught_up.then_some(Step::Promote { node_id })
     }
 
-    /// What all members know, if it is more than the cluster uses. A member that is silent may know less when it
-    /// answers.
+    /// Raises the level if all members support a higher one. An unreachable member blocks this, because it may run an
+    /// older release.
     fn feature_level(&self) -> Option<Step> {
         let level = |id: &u64| {
             if *id == self.local.node_id {

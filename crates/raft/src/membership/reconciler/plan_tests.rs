@@ -1,14 +1,14 @@
-//! What the leader does next, by what it sees.
+//! Tests for reconciliation planning.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 use tokio::time::Instant;
 
 use super::*;
 use crate::identity::Boot;
-use crate::message::fixture::{address_of, boot, boot_of, heartbeat, log_id, members, stored};
+use crate::message::fixture::{boot, heartbeat, log_id, members, node_address, node_boot, stored};
 use crate::peers::DiskLoss;
 
-/// What node 1 sees, which leads a cluster of three that needs nothing done.
+/// A cluster as seen by its leader, node 1.
 struct Scenario {
     local: LocalNode,
     membership: StoredMembership,
@@ -19,15 +19,15 @@ struct Scenario {
 }
 
 impl Scenario {
-    fn of(voters: &[u64], learners: &[u64]) -> Scenario {
+    fn new(voters: &[u64], learners: &[u64]) -> Scenario {
         let others = voters.iter().chain(learners).filter(|id| **id != 1);
         Scenario {
             local: LocalNode {
                 node_id: 1,
-                boot: boot_of(1),
-                address: address_of(1),
+                boot: node_boot(1),
+                address: node_address(1),
                 feature_level: 2,
-                configured: (1..=3).map(|id| (id, address_of(id))).collect(),
+                configured: (1..=3).map(|id| (id, node_address(id))).collect(),
             },
             membership: members(voters, learners),
             peers: others.map(|&id| (id, observation(id))).collect(),
@@ -37,7 +37,7 @@ impl Scenario {
         }
     }
 
-    fn sees(mut self, id: u64, change: impl FnOnce(&mut Observation)) -> Scenario {
+    fn with_peer(mut self, id: u64, change: impl FnOnce(&mut Observation)) -> Scenario {
         change(self.peers.get_mut(&id).unwrap());
         self
     }
@@ -54,7 +54,7 @@ impl Scenario {
     }
 }
 
-/// A member as it should be, with everything that the leader has.
+/// A healthy, fully replicated member.
 fn observation(id: u64) -> Observation {
     Observation {
         heartbeat: heartbeat(id),
@@ -71,134 +71,136 @@ fn lost(peer: &mut Observation) {
 }
 
 fn record(id: u64, boot: Boot) -> MemberNode {
-    MemberNode { address: address_of(id), boot: Some(boot), votes: true }
+    MemberNode { address: node_address(id), boot: Some(boot), votes: true }
 }
 
 #[test]
-fn a_healthy_cluster_needs_nothing() {
-    assert_eq!(Scenario::of(&[1, 2, 3], &[]).next_step(), None);
-    assert_eq!(Scenario::of(&[1], &[]).next_step(), None);
+fn healthy_cluster_needs_no_step() {
+    assert_eq!(Scenario::new(&[1, 2, 3], &[]).next_step(), None);
+    assert_eq!(Scenario::new(&[1], &[]).next_step(), None);
 }
 
 #[test]
-fn a_silent_member_is_left_alone() {
-    let mut scenario = Scenario::of(&[1, 2, 3], &[]);
+fn ignores_unreachable_member() {
+    let mut scenario = Scenario::new(&[1, 2, 3], &[]);
     scenario.peers.remove(&2);
     assert_eq!(scenario.next_step(), None);
 }
 
 #[test]
-fn a_restarted_member_is_recorded() {
-    let scenario = Scenario::of(&[1, 2, 3], &[]).sees(2, |seen| {
-        seen.identity = PeerIdentity::Restarted;
-        seen.heartbeat.boot = boot(2, 5);
+fn restarted_member_is_recorded() {
+    let scenario = Scenario::new(&[1, 2, 3], &[]).with_peer(2, |peer| {
+        peer.identity = PeerIdentity::Restarted;
+        peer.heartbeat.boot = boot(2, 5);
     });
     assert_eq!(scenario.next_step(), Some(Step::Record { node_id: 2, member: record(2, boot(2, 5)) }));
 }
 
 #[test]
-fn the_leader_records_its_own_start() {
-    let mut scenario = Scenario::of(&[1, 2, 3], &[]);
+fn leader_records_own_boot() {
+    let mut scenario = Scenario::new(&[1, 2, 3], &[]);
     scenario.local.boot = boot(1, 8);
     assert_eq!(scenario.next_step(), Some(Step::Record { node_id: 1, member: record(1, boot(1, 8)) }));
 }
 
 #[test]
-fn a_voter_that_lost_its_disk_loses_its_vote_before_it_is_let_in_again() {
-    let voter = Scenario::of(&[1, 2, 3], &[]).sees(3, lost);
+fn demotes_before_readmitting_after_disk_loss() {
+    let voter = Scenario::new(&[1, 2, 3], &[]).with_peer(3, lost);
     assert_eq!(voter.next_step(), Some(Step::Demote { node_id: 3 }));
-    let learner = Scenario::of(&[1, 2], &[3]).sees(3, lost);
+    let learner = Scenario::new(&[1, 2], &[3]).with_peer(3, lost);
     assert_eq!(learner.next_step(), Some(Step::Readmit { node_id: 3, member: record(3, boot(9, 1)) }));
 }
 
 #[test]
-fn one_heartbeat_is_not_enough_to_call_a_disk_lost() {
-    let scenario = Scenario::of(&[1, 2, 3], &[]).sees(3, |seen| {
-        lost(seen);
-        seen.consecutive = 1;
+fn disk_loss_needs_two_heartbeats() {
+    let scenario = Scenario::new(&[1, 2, 3], &[]).with_peer(3, |peer| {
+        lost(peer);
+        peer.consecutive = 1;
     });
     assert_eq!(scenario.next_step(), None);
 }
 
 #[test]
-fn a_founder_that_was_not_reached_is_let_in_when_it_is_seen() {
-    let mut scenario = Scenario::of(&[1, 2], &[3]).sees(3, |seen| seen.identity = PeerIdentity::Unrecorded);
+fn records_late_founder() {
+    let mut scenario =
+        Scenario::new(&[1, 2], &[3]).with_peer(3, |peer| peer.identity = PeerIdentity::Unrecorded);
     let nodes = [1, 2, 3]
-        .map(|id| (id, MemberNode { boot: (id < 3).then(|| boot_of(id)), ..record(id, boot_of(id)) }));
+        .map(|id| (id, MemberNode { boot: (id < 3).then(|| node_boot(id)), ..record(id, node_boot(id)) }));
     scenario.membership = stored(&[&[1, 2]], BTreeMap::from(nodes));
-    assert_eq!(scenario.next_step(), Some(Step::Record { node_id: 3, member: record(3, boot_of(3)) }));
+    assert_eq!(scenario.next_step(), Some(Step::Record { node_id: 3, member: record(3, node_boot(3)) }));
 }
 
 #[test]
-fn founders_that_were_not_reached_are_added_once() {
+fn adds_unreached_founders_once() {
     let founders = |index| {
-        let mut scenario = Scenario::of(&[1, 2], &[]);
+        let mut scenario = Scenario::new(&[1, 2], &[]);
         let membership = scenario.membership.membership().clone();
         scenario.membership = StoredMembership::new(Some(log_id(1, index)), membership);
         scenario.next_step()
     };
-    let third = MemberNode { address: address_of(3), boot: None, votes: true };
+    let third = MemberNode { address: node_address(3), boot: None, votes: true };
     assert_eq!(founders(0), Some(Step::AddUnreached(BTreeMap::from([(3, third)]))));
     assert_eq!(founders(7), None, "it may have been removed since");
 }
 
 #[test]
-fn a_cluster_of_one_does_not_grow_by_itself() {
-    let mut scenario = Scenario::of(&[1], &[]);
+fn single_node_cluster_does_not_grow() {
+    let mut scenario = Scenario::new(&[1], &[]);
     scenario.membership = StoredMembership::new(Some(log_id(0, 0)), scenario.membership.membership().clone());
     assert_eq!(scenario.next_step(), None);
 }
 
 #[test]
-fn a_learner_is_promoted_when_it_has_caught_up() {
-    for (why, acknowledged, previous, promoted) in [
-        ("it has nothing", None, 0, false),
-        ("it is close", Some(936), 1_000, true),
-        ("it is not close enough", Some(935), 1_000, false),
-        ("it keeps pace with a busy leader", Some(700), 700, true),
-        ("it doesn't", Some(699), 700, false),
+fn promotes_caught_up_learner() {
+    for (reason, acknowledged, previous, promoted) in [
+        ("empty log", None, 0, false),
+        ("within the lag limit", Some(936), 1_000, true),
+        ("beyond the lag limit", Some(935), 1_000, false),
+        ("keeping up with a busy leader", Some(700), 700, true),
+        ("falling behind a busy leader", Some(699), 700, false),
     ] {
-        let mut scenario = Scenario::of(&[1, 2], &[3]).sees(3, |seen| seen.acknowledged_index = acknowledged);
+        let mut scenario =
+            Scenario::new(&[1, 2], &[3]).with_peer(3, |peer| peer.acknowledged_index = acknowledged);
         scenario.previous_log_index = previous;
         let expected = promoted.then_some(Step::Promote { node_id: 3 });
-        assert_eq!(scenario.next_step(), expected, "{why}");
+        assert_eq!(scenario.next_step(), expected, "{reason}");
     }
 }
 
 #[test]
-fn only_a_learner_that_is_to_vote_and_is_known_is_promoted() {
-    let mut no_voter = Scenario::of(&[1, 2], &[3]);
-    let silent = MemberNode { votes: false, ..record(3, boot_of(3)) };
-    let nodes = BTreeMap::from([(1, record(1, boot_of(1))), (2, record(2, boot_of(2))), (3, silent)]);
+fn promotes_only_marked_reachable_learners() {
+    let mut no_voter = Scenario::new(&[1, 2], &[3]);
+    let silent = MemberNode { votes: false, ..record(3, node_boot(3)) };
+    let nodes = BTreeMap::from([(1, record(1, node_boot(1))), (2, record(2, node_boot(2))), (3, silent)]);
     no_voter.membership = stored(&[&[1, 2]], nodes);
     assert_eq!(no_voter.next_step(), None);
 
-    let mut absent = Scenario::of(&[1, 2], &[3]);
+    let mut absent = Scenario::new(&[1, 2], &[3]);
     absent.peers.remove(&3);
     assert_eq!(absent.next_step(), None);
 }
 
 #[test]
-fn a_change_that_another_leader_began_is_ended_first() {
-    let mut scenario = Scenario::of(&[1, 2, 3], &[]).sees(3, lost);
-    let nodes = [1, 2, 3].map(|id| (id, record(id, boot_of(id))));
+fn finishes_joint_consensus_first() {
+    let mut scenario = Scenario::new(&[1, 2, 3], &[]).with_peer(3, lost);
+    let nodes = [1, 2, 3].map(|id| (id, record(id, node_boot(id))));
     scenario.membership = stored(&[&[1, 2, 3], &[1, 2]], BTreeMap::from(nodes));
     assert_eq!(scenario.next_step(), Some(Step::FinishChange));
 }
 
 #[test]
-fn the_feature_level_is_raised_to_what_all_members_know() {
-    let mut scenario = Scenario::of(&[1, 2], &[3]);
+fn raises_feature_level_to_common_minimum() {
+    let mut scenario = Scenario::new(&[1, 2], &[3]);
     scenario.previous_log_index = u64::MAX;
     for id in [2, 3] {
-        scenario = scenario.sees(id, |seen| seen.heartbeat.feature_level = 7);
+        scenario = scenario.with_peer(id, |peer| peer.heartbeat.feature_level = 7);
     }
-    scenario = scenario.sees(3, |seen| seen.acknowledged_index = Some(0));
+    scenario = scenario.with_peer(3, |peer| peer.acknowledged_index = Some(0));
     scenario.cluster_level = 1;
-    assert_eq!(scenario.next_step(), Some(Step::RaiseFeatureLevel(2)), "the leader knows 2 itself");
-    let held_back = scenario.sees(3, |seen| seen.heartbeat.feature_level = 1);
+    assert_eq!(scenario.next_step(), Some(Step::RaiseFeatureLevel(2)), "the leader supports only level 2");
+    let held_back = scenario.with_peer(3, |peer| peer.heartbeat.feature_level = 1);
     assert_eq!(held_back.next_step(), None, "a learner counts");
     let mut silent = held_back;
     silent.peers.remove(&3);
-    assert_eq!(silent.next_step(), None, "a silent member may know less");
+    assert_eq!(silent.next_step(), None, "an unreachable member may be older");
 }

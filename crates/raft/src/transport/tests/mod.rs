@@ -1,9 +1,9 @@
-//! Calls over real sockets, to a node that only records them.
+//! Transport tests over real sockets, against a fake node.
 
 mod calls;
 mod replication;
 mod snapshots;
-mod strangers;
+mod untrusted_peers;
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, Weak};
@@ -25,13 +25,13 @@ use tokio::task::JoinHandle;
 
 use super::connection::{CallError, Connection, Connector};
 use super::network::{Network, PeerNetwork, PeerRoutes, Route, RouteError};
-use super::peer_service::{Appended, Appends, PeerService};
+use super::peer_service::{AppendResultStream, AppendStream, PeerService};
 use super::server::{Listener, serve};
 use crate::disk::os_file_system;
 use crate::identity::{Boot, LineageId};
 use crate::message::{
-    Caller, ForwardedCommand, HeartbeatResponse, LeaderResponse, MemberChange, MemberChangeResponse,
-    Question, Rejection, Reply, Role,
+    AppRequest, AppResponse, Caller, ForwardedCommand, HeartbeatResponse, LeaderResponse, MemberChange,
+    MemberChangeResponse, Rejection, Role,
 };
 use crate::snapshot::{IncomingSnapshot, SnapshotDir};
 use crate::tls::{ClusterSecret, NodeTls, TransportSecurity};
@@ -77,7 +77,7 @@ fn entry(index: u64, bytes: usize) -> Entry {
     Entry { log_id: log_id(index), payload: EntryPayload::Normal(proposal) }
 }
 
-/// One entry in an append of its own.
+/// An append request with one entry.
 fn append(index: u64, bytes: usize) -> AppendEntriesRequest<TypeConfig> {
     AppendEntriesRequest {
         vote: leader(),
@@ -87,15 +87,15 @@ fn append(index: u64, bytes: usize) -> AppendEntriesRequest<TypeConfig> {
     }
 }
 
-/// A node that takes what it is told to take, and remembers what that was.
+/// Records requests and returns configurable responses.
 struct FakeNode {
     this: Weak<FakeNode>,
     rejects: Mutex<Option<Rejection>>,
-    /// Answers nothing while this is set.
-    silent: watch::Sender<bool>,
+    /// Withholds all responses while set.
+    paused: watch::Sender<bool>,
     appended: Mutex<Vec<Entry>>,
-    /// What appends are answered with once so many were taken.
-    append_ends_with: Mutex<Option<(usize, Rejection)>>,
+    /// Rejects appends after the given number of entries.
+    reject_after: Mutex<Option<(usize, Rejection)>>,
     installed: Mutex<Vec<Bytes>>,
     snapshots: Arc<SnapshotDir>,
     directory: TempDir,
@@ -107,9 +107,9 @@ impl FakeNode {
         Arc::new_cyclic(|this| FakeNode {
             this: this.clone(),
             rejects: Mutex::default(),
-            silent: watch::Sender::new(false),
+            paused: watch::Sender::new(false),
             appended: Mutex::default(),
-            append_ends_with: Mutex::default(),
+            reject_after: Mutex::default(),
             installed: Mutex::default(),
             snapshots: Arc::new(SnapshotDir::open(os_file_system(), directory.path()).unwrap()),
             directory,
@@ -120,20 +120,20 @@ impl FakeNode {
         *self.rejects.lock().unwrap() = Some(rejection);
     }
 
-    async fn until_it_may_speak(&self) {
-        let mut silent = self.silent.subscribe();
-        silent.wait_for(|silent| !silent).await.unwrap();
+    async fn wait_until_resumed(&self) {
+        let mut paused = self.paused.subscribe();
+        paused.wait_for(|paused| !paused).await.unwrap();
     }
 
     async fn admit(&self, from: &Caller) -> Result<(), Rejection> {
         assert_eq!(from, &caller());
-        self.until_it_may_speak().await;
+        self.wait_until_resumed().await;
         self.rejects.lock().unwrap().clone().map_or(Ok(()), Err)
     }
 
     fn take(&self, append: AppendEntriesRequest<TypeConfig>) -> Result<Option<LogId>, Rejection> {
         let mut appended = self.appended.lock().unwrap();
-        if let Some((after, rejection)) = &*self.append_ends_with.lock().unwrap()
+        if let Some((after, rejection)) = &*self.reject_after.lock().unwrap()
             && appended.len() >= *after
         {
             return Err(rejection.clone());
@@ -169,13 +169,13 @@ impl PeerService for FakeNode {
         Ok(VoteResponse::new(request.vote, None, false))
     }
 
-    async fn append(&self, caller: Caller, appends: Appends) -> Result<Appended, Rejection> {
+    async fn append(&self, caller: Caller, appends: AppendStream) -> Result<AppendResultStream, Rejection> {
         self.admit(&caller).await?;
         let this = self.this.clone();
         Ok(Box::pin(appends.then(move |append| {
             let this = this.upgrade().unwrap();
             async move {
-                this.until_it_may_speak().await;
+                this.wait_until_resumed().await;
                 this.take(append).map(Ok)
             }
         })))
@@ -218,9 +218,9 @@ impl PeerService for FakeNode {
         Ok(LeaderResponse::Done(forwarded.command.len() as u64))
     }
 
-    async fn ask(&self, caller: Caller, question: Question) -> Result<Reply, Rejection> {
+    async fn app_request(&self, caller: Caller, request: AppRequest) -> Result<AppResponse, Rejection> {
         self.admit(&caller).await?;
-        Ok(Reply { bytes: Some(question.bytes) })
+        Ok(AppResponse { bytes: Some(request.bytes) })
     }
 
     async fn read_index(&self, caller: Caller) -> Result<LeaderResponse<u64>, Rejection> {
@@ -287,18 +287,18 @@ impl Callee {
     }
 }
 
-/// What consensus would send to the callee with.
+/// An openraft network client for the callee.
 struct Sender {
     network: PeerNetwork,
     routes: Arc<RecordingRoutes>,
 }
 
-/// A route to one peer, and what was learned of it.
+/// Provides a fixed route and records the callbacks.
 struct RecordingRoutes {
     connection: Arc<Connection>,
     acknowledged: Mutex<Option<LogId>>,
     voted: Mutex<Option<Vote>>,
-    doubted: Mutex<bool>,
+    invalidated: Mutex<bool>,
 }
 
 impl PeerRoutes for RecordingRoutes {
@@ -306,17 +306,17 @@ impl PeerRoutes for RecordingRoutes {
         Ok(Route { connection: Arc::clone(&self.connection), caller: caller() })
     }
 
-    fn acknowledged(&self, peer: u64, start: &Boot, log_id: Option<LogId>) {
+    fn record_ack(&self, peer: u64, start: &Boot, log_id: Option<LogId>) {
         assert_eq!((peer, start), (CALLEE_ID, &boot(CALLEE_ID)));
         *self.acknowledged.lock().unwrap() = log_id;
     }
 
-    fn voted(&self, _peer: u64, _start: &Boot, vote: Vote) {
+    fn record_vote(&self, _peer: u64, _start: &Boot, vote: Vote) {
         *self.voted.lock().unwrap() = Some(vote);
     }
 
-    fn doubted(&self, _peer: u64, _start: &Boot) {
-        *self.doubted.lock().unwrap() = true;
+    fn invalidate(&self, _peer: u64, _start: &Boot) {
+        *self.invalidated.lock().unwrap() = true;
     }
 }
 
@@ -326,7 +326,7 @@ impl Sender {
             connection: Arc::new(callee.connection(TransportSecurity::Plain)),
             acknowledged: Mutex::default(),
             voted: Mutex::default(),
-            doubted: Mutex::default(),
+            invalidated: Mutex::default(),
         });
         let mut network = Network::new(Arc::clone(&routes) as Arc<dyn PeerRoutes>);
         let network = network.new_client(CALLEE_ID, &MemberNode::default()).await;
@@ -334,6 +334,6 @@ impl Sender {
     }
 }
 
-fn within(limit: Duration) -> RPCOption {
+fn rpc_option(limit: Duration) -> RPCOption {
     RPCOption::new(limit)
 }

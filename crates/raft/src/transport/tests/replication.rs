@@ -1,4 +1,4 @@
-//! Appends over one call.
+//! Tests for append streams.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -8,49 +8,48 @@ use openraft::network::RaftNetworkV2;
 use openraft::raft::StreamAppendResult;
 use tokio::time::{Instant, timeout};
 
-use super::super::limits::{APPEND_BYTES_MAX, APPENDS_UNDER_WAY_MAX};
+use super::super::limits::{APPEND_BYTES_MAX, APPENDS_IN_FLIGHT_MAX};
 use super::*;
 
-type Answered = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+type AppendResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 async fn replicate(
     sender: &mut Sender,
     appends: impl futures::Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
-) -> Result<Vec<Answered>, RPCError<TypeConfig>> {
-    let answers = sender.network.stream_append(appends, within(CALL_TIMEOUT)).await?;
-    Ok(answers.collect().await)
+) -> Result<Vec<AppendResult>, RPCError<TypeConfig>> {
+    let responses = sender.network.stream_append(appends, rpc_option(CALL_TIMEOUT)).await?;
+    Ok(responses.collect().await)
 }
 
 #[tokio::test]
-async fn appends_arrive_and_are_answered_in_their_order() {
+async fn preserves_append_order() {
     const COUNT: u64 = 500;
     let callee = Callee::start(TransportSecurity::Plain).await;
     let mut sender = Sender::to(&callee).await;
     let appends = stream::iter(0..COUNT).map(|index| append(index, 10_000));
-    let answers = replicate(&mut sender, appends).await.unwrap();
-    let expected: Vec<Answered> = (0..COUNT).map(|index| Ok(Ok(Some(log_id(index))))).collect();
-    assert_eq!(answers, expected);
+    let responses = replicate(&mut sender, appends).await.unwrap();
+    let expected: Vec<AppendResult> = (0..COUNT).map(|index| Ok(Ok(Some(log_id(index))))).collect();
+    assert_eq!(responses, expected);
     let sent: Vec<Entry> = (0..COUNT).map(|index| entry(index, 10_000)).collect();
     assert_eq!(*callee.node.appended.lock().unwrap(), sent);
     assert_eq!(*sender.routes.acknowledged.lock().unwrap(), Some(log_id(COUNT - 1)));
 }
 
 #[tokio::test]
-async fn the_longest_append_fits() {
+async fn accepts_largest_append() {
     let callee = Callee::start(TransportSecurity::Plain).await;
     let mut sender = Sender::to(&callee).await;
-    // What the log gives at once: 2 MiB of entries. The longest entry is a little more than half of that.
+    // The log reads at most 2 MiB at once. The largest entry is slightly over 1 MiB.
     let mut longest = append(0, 1024 * 1024);
     longest.entries.push(entry(1, 1024 * 1024));
     let encoded = crate::message::frame::message(longest.clone()).unwrap().len();
     assert!(encoded < APPEND_BYTES_MAX, "{encoded}");
-    let answers = replicate(&mut sender, stream::iter([longest])).await.unwrap();
-    assert_eq!(answers, [Ok(Ok(Some(log_id(1))))]);
+    let responses = replicate(&mut sender, stream::iter([longest])).await.unwrap();
+    assert_eq!(responses, [Ok(Ok(Some(log_id(1))))]);
 }
 
-/// The next is sent before the one before it is answered, but not without end.
 #[tokio::test]
-async fn some_appends_are_under_way_at_once() {
+async fn pipelines_appends_up_to_limit() {
     let callee = Callee::start(TransportSecurity::Plain).await;
     let mut sender = Sender::to(&callee).await;
     let sent = Arc::new(AtomicUsize::new(0));
@@ -59,33 +58,33 @@ async fn some_appends_are_under_way_at_once() {
         counted.fetch_add(1, Ordering::SeqCst);
         append(index, 10)
     });
-    // In silence from the second on.
-    let mut answers = sender.network.stream_append(appends, within(CALL_TIMEOUT)).await.unwrap();
-    callee.node.silent.send_replace(true);
-    let under_way = || sent.load(Ordering::SeqCst) - callee.node.appended.lock().unwrap().len();
+    // Stop responding once the stream is open.
+    let mut responses = sender.network.stream_append(appends, rpc_option(CALL_TIMEOUT)).await.unwrap();
+    callee.node.paused.send_replace(true);
+    let in_flight = || sent.load(Ordering::SeqCst) - callee.node.appended.lock().unwrap().len();
     let all_sent = async {
-        while under_way() < APPENDS_UNDER_WAY_MAX {
-            let _ = timeout(Duration::from_millis(5), answers.next()).await;
+        while in_flight() < APPENDS_IN_FLIGHT_MAX {
+            let _ = timeout(Duration::from_millis(5), responses.next()).await;
         }
     };
-    timeout(CALL_TIMEOUT, all_sent).await.expect("as many as may be under way");
-    let _ = timeout(Duration::from_millis(200), answers.next()).await;
-    assert_eq!(under_way(), APPENDS_UNDER_WAY_MAX);
+    timeout(CALL_TIMEOUT, all_sent).await.expect("the pipeline should fill");
+    let _ = timeout(Duration::from_millis(200), responses.next()).await;
+    assert_eq!(in_flight(), APPENDS_IN_FLIGHT_MAX);
 }
 
 #[tokio::test]
-async fn a_stream_to_a_peer_that_falls_silent_fails_within_its_time() {
+async fn times_out_opening_stream() {
     let callee = Callee::start(TransportSecurity::Plain).await;
     let mut sender = Sender::to(&callee).await;
-    callee.node.silent.send_replace(true);
-    let option = within(Duration::from_millis(100));
+    callee.node.paused.send_replace(true);
+    let option = rpc_option(Duration::from_millis(100));
     let failed = timeout(CALL_TIMEOUT, sender.network.stream_append(stream::iter([append(0, 10)]), option));
-    let failed = failed.await.expect("in time").map(drop);
+    let failed = failed.await.expect("the stream should time out").map(drop);
     assert!(matches!(failed, Err(RPCError::Timeout(_))), "{failed:?}");
 }
 
 #[tokio::test]
-async fn a_stream_that_falls_silent_half_way_fails_within_its_time() {
+async fn times_out_mid_stream() {
     let callee = Callee::start(TransportSecurity::Plain).await;
     let mut sender = Sender::to(&callee).await;
     let (next, appends) = tokio::sync::mpsc::unbounded_channel();
@@ -96,33 +95,33 @@ async fn a_stream_that_falls_silent_half_way_fails_within_its_time() {
         },
     ));
     next.send(append(0, 10)).unwrap();
-    let option = within(Duration::from_millis(100));
-    let mut answers = sender.network.stream_append(appends, option).await.unwrap();
-    assert_eq!(answers.next().await, Some(Ok(Ok(Some(log_id(0))))));
-    // With nothing under way, silence is no failure.
-    assert!(timeout(Duration::from_millis(1_500), answers.next()).await.is_err());
-    callee.node.silent.send_replace(true);
+    let option = rpc_option(Duration::from_millis(100));
+    let mut responses = sender.network.stream_append(appends, option).await.unwrap();
+    assert_eq!(responses.next().await, Some(Ok(Ok(Some(log_id(0))))));
+    // An idle stream must not time out.
+    assert!(timeout(Duration::from_millis(1_500), responses.next()).await.is_err());
+    callee.node.paused.send_replace(true);
     next.send(append(1, 10)).unwrap();
-    let failed = timeout(CALL_TIMEOUT, answers.next()).await.expect("in time");
+    let failed = timeout(CALL_TIMEOUT, responses.next()).await.expect("the stream should time out");
     assert!(matches!(failed, Some(Err(RPCError::Timeout(_)))), "{failed:?}");
-    assert!(answers.next().await.is_none());
+    assert!(responses.next().await.is_none());
 }
 
 #[tokio::test]
-async fn a_stream_to_a_node_that_stops_fails() {
+async fn stream_fails_when_peer_stops() {
     let callee = Callee::start(TransportSecurity::Plain).await;
     let mut sender = Sender::to(&callee).await;
     let appends = Box::pin(stream::iter([append(0, 10)]).chain(stream::pending()));
-    let mut answers = sender.network.stream_append(appends, within(CALL_TIMEOUT)).await.unwrap();
-    assert_eq!(answers.next().await, Some(Ok(Ok(Some(log_id(0))))));
+    let mut responses = sender.network.stream_append(appends, rpc_option(CALL_TIMEOUT)).await.unwrap();
+    assert_eq!(responses.next().await, Some(Ok(Ok(Some(log_id(0))))));
     callee.stop().await;
-    let failed = timeout(CALL_TIMEOUT, answers.next()).await.expect("at once");
+    let failed = timeout(CALL_TIMEOUT, responses.next()).await.expect("the stream should fail promptly");
     assert!(matches!(failed, Some(Err(RPCError::Unreachable(_)))), "{failed:?}");
 }
 
-/// Consensus locks what its appends are made of until they are dropped.
+/// The input stream holds an openraft lock until it is dropped.
 #[tokio::test]
-async fn what_was_to_be_appended_is_dropped_with_the_answers() {
+async fn dropping_responses_drops_input() {
     let callee = Callee::start(TransportSecurity::Plain).await;
     let mut sender = Sender::to(&callee).await;
     let held = Arc::new(());
@@ -130,16 +129,16 @@ async fn what_was_to_be_appended_is_dropped_with_the_answers() {
     let appends = Box::pin(stream::iter([append(0, 10)]).chain(stream::pending()).inspect(move |_| {
         let _held = &holder;
     }));
-    let mut answers = sender.network.stream_append(appends, within(CALL_TIMEOUT)).await.unwrap();
-    assert_eq!(answers.next().await, Some(Ok(Ok(Some(log_id(0))))));
+    let mut responses = sender.network.stream_append(appends, rpc_option(CALL_TIMEOUT)).await.unwrap();
+    assert_eq!(responses.next().await, Some(Ok(Ok(Some(log_id(0))))));
     assert_eq!(Arc::strong_count(&held), 2);
-    drop(answers);
+    drop(responses);
     assert_eq!(Arc::strong_count(&held), 1);
 }
 
-/// Consensus waits out its pause between two tries inside of the stream that it hands over.
+/// openraft applies its backoff inside the input stream.
 #[tokio::test]
-async fn an_absent_peer_is_not_tried_before_the_stream_gives_an_append() {
+async fn waits_for_first_append_before_connecting() {
     let callee = Callee::start(TransportSecurity::Plain).await;
     let mut sender = Sender::to(&callee).await;
     callee.stop().await;
@@ -147,42 +146,42 @@ async fn an_absent_peer_is_not_tried_before_the_stream_gives_an_append() {
         tokio::time::sleep(Duration::from_millis(100)).await;
         append(0, 10)
     });
-    let begun = Instant::now();
+    let started = Instant::now();
     let error = replicate(&mut sender, Box::pin(later)).await.unwrap_err();
     assert!(matches!(error, RPCError::Unreachable(_)), "{error}");
-    assert!(begun.elapsed() >= Duration::from_millis(100));
+    assert!(started.elapsed() >= Duration::from_millis(100));
 }
 
 #[tokio::test]
-async fn a_rejected_stream_says_that_the_peer_is_another() {
+async fn boot_mismatch_invalidates_route() {
     let callee = Callee::start(TransportSecurity::Plain).await;
     let mut sender = Sender::to(&callee).await;
     callee.node.reject(Rejection::OtherBoot);
-    let answers = replicate(&mut sender, stream::iter([append(0, 10)])).await.unwrap();
-    assert!(matches!(&answers[..], [Err(RPCError::Unreachable(_))]), "{answers:?}");
-    assert!(*sender.routes.doubted.lock().unwrap());
+    let responses = replicate(&mut sender, stream::iter([append(0, 10)])).await.unwrap();
+    assert!(matches!(&responses[..], [Err(RPCError::Unreachable(_))]), "{responses:?}");
+    assert!(*sender.routes.invalidated.lock().unwrap());
     assert_eq!(*sender.routes.acknowledged.lock().unwrap(), None);
 }
 
 #[tokio::test]
-async fn a_stream_ends_with_the_first_append_that_is_not_taken() {
+async fn stream_ends_at_first_rejection() {
     let callee = Callee::start(TransportSecurity::Plain).await;
     let mut sender = Sender::to(&callee).await;
-    *callee.node.append_ends_with.lock().unwrap() = Some((2, Rejection::Halted));
+    *callee.node.reject_after.lock().unwrap() = Some((2, Rejection::Halted));
     let appends = Box::pin(stream::iter(0..10).map(|index| append(index, 10)));
-    let answers = replicate(&mut sender, appends).await.unwrap();
-    assert_eq!(answers[..2], [Ok(Ok(Some(log_id(0)))), Ok(Ok(Some(log_id(1))))]);
-    assert!(matches!(&answers[2..], [Err(RPCError::Unreachable(_))]), "{answers:?}");
-    assert!(!*sender.routes.doubted.lock().unwrap());
+    let responses = replicate(&mut sender, appends).await.unwrap();
+    assert_eq!(responses[..2], [Ok(Ok(Some(log_id(0)))), Ok(Ok(Some(log_id(1))))]);
+    assert!(matches!(&responses[2..], [Err(RPCError::Unreachable(_))]), "{responses:?}");
+    assert!(!*sender.routes.invalidated.lock().unwrap());
 }
 
 #[tokio::test]
-async fn a_granted_vote_is_remembered_and_a_pre_vote_is_not() {
+async fn records_vote_but_not_pre_vote() {
     let callee = Callee::start(TransportSecurity::Plain).await;
     let mut sender = Sender::to(&callee).await;
     let request = VoteRequest::new(Vote::new(4, CALLER_ID), None);
-    sender.network.pre_vote(request.clone(), within(CALL_TIMEOUT)).await.unwrap();
+    sender.network.pre_vote(request.clone(), rpc_option(CALL_TIMEOUT)).await.unwrap();
     assert_eq!(*sender.routes.voted.lock().unwrap(), None);
-    sender.network.vote(request.clone(), within(CALL_TIMEOUT)).await.unwrap();
+    sender.network.vote(request.clone(), rpc_option(CALL_TIMEOUT)).await.unwrap();
     assert_eq!(*sender.routes.voted.lock().unwrap(), Some(request.vote));
 }

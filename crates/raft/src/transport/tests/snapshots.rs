@@ -1,4 +1,4 @@
-//! Snapshots on their way.
+//! Tests for snapshot transfer.
 
 use std::fs;
 use std::path::Path;
@@ -13,8 +13,8 @@ use crate::message::{SnapshotHeader, frame};
 use crate::snapshot::SnapshotFile;
 use crate::types::{SnapshotMeta, StoredMembership};
 
-/// Bytes of which no two pieces are the same.
-fn some_bytes(length: usize) -> Vec<u8> {
+/// Generates data in which every chunk is distinct.
+fn test_data(length: usize) -> Vec<u8> {
     (0_u32..).flat_map(|number| number.wrapping_mul(2_654_435_761).to_le_bytes()).take(length).collect()
 }
 
@@ -34,16 +34,17 @@ fn files_left(callee: &Callee) -> usize {
 async fn send(sender: &mut Sender, bytes: &[u8]) -> Result<(), StreamingError<TypeConfig>> {
     let directory = tempfile::tempdir().unwrap();
     let snapshot = snapshot(&directory.path().join("sent"), bytes);
-    let sent = sender.network.full_snapshot(leader(), snapshot, std::future::pending(), within(CALL_TIMEOUT));
+    let sent =
+        sender.network.full_snapshot(leader(), snapshot, std::future::pending(), rpc_option(CALL_TIMEOUT));
     sent.await.map(|response| assert_eq!(response.vote, leader()))
 }
 
 #[tokio::test]
-async fn a_snapshot_arrives_byte_for_byte_and_leaves_no_file_behind() {
+async fn transfers_snapshot_and_removes_temp_file() {
     let callee = Callee::start(TransportSecurity::Plain).await;
     let mut sender = Sender::to(&callee).await;
     for length in [0, 1, 256 * 1024, 5 * 1024 * 1024 + 3] {
-        let sent = some_bytes(length);
+        let sent = test_data(length);
         send(&mut sender, &sent).await.unwrap();
         let installed = callee.node.installed.lock().unwrap().pop().unwrap();
         assert!(installed == sent, "{length} bytes");
@@ -53,66 +54,66 @@ async fn a_snapshot_arrives_byte_for_byte_and_leaves_no_file_behind() {
 }
 
 #[tokio::test]
-async fn a_rejected_snapshot_is_not_sent_to_its_end() {
+async fn rejection_aborts_transfer() {
     let callee = Callee::start(TransportSecurity::Plain).await;
     let mut sender = Sender::to(&callee).await;
     callee.node.reject(Rejection::OtherBoot);
-    let refused = send(&mut sender, &some_bytes(20 * 1024 * 1024)).await;
+    let refused = send(&mut sender, &test_data(20 * 1024 * 1024)).await;
     assert!(matches!(refused, Err(StreamingError::Unreachable(_))), "{refused:?}");
-    assert!(*sender.routes.doubted.lock().unwrap());
+    assert!(*sender.routes.invalidated.lock().unwrap());
     assert_eq!(files_left(&callee), 0);
 }
 
 #[tokio::test]
-async fn a_snapshot_that_is_no_longer_wanted_is_given_up() {
+async fn cancellation_aborts_transfer() {
     let callee = Callee::start(TransportSecurity::Plain).await;
     let mut sender = Sender::to(&callee).await;
-    callee.node.silent.send_replace(true);
+    callee.node.paused.send_replace(true);
     let directory = tempfile::tempdir().unwrap();
-    let snapshot = snapshot(&directory.path().join("sent"), &some_bytes(1_000_000));
+    let snapshot = snapshot(&directory.path().join("sent"), &test_data(1_000_000));
     let cancel = async {
         tokio::time::sleep(Duration::from_millis(100)).await;
         ReplicationClosed::new("no longer leading")
     };
-    let given_up = sender.network.full_snapshot(leader(), snapshot, cancel, within(CALL_TIMEOUT)).await;
-    assert!(matches!(given_up, Err(StreamingError::Closed(_))), "{given_up:?}");
+    let result = sender.network.full_snapshot(leader(), snapshot, cancel, rpc_option(CALL_TIMEOUT)).await;
+    assert!(matches!(result, Err(StreamingError::Closed(_))), "{result:?}");
 }
 
 #[tokio::test]
-async fn a_snapshot_that_makes_no_progress_is_given_up() {
+async fn stalled_transfer_times_out() {
     let callee = Callee::start(TransportSecurity::Plain).await;
     let mut sender = Sender::to(&callee).await;
-    callee.node.silent.send_replace(true);
+    callee.node.paused.send_replace(true);
     let directory = tempfile::tempdir().unwrap();
-    let snapshot = snapshot(&directory.path().join("sent"), &some_bytes(20 * 1024 * 1024));
-    let limit = within(Duration::from_millis(400));
-    let given_up = sender.network.full_snapshot(leader(), snapshot, std::future::pending(), limit).await;
-    assert!(matches!(given_up, Err(StreamingError::Timeout(_))), "{given_up:?}");
+    let snapshot = snapshot(&directory.path().join("sent"), &test_data(20 * 1024 * 1024));
+    let limit = rpc_option(Duration::from_millis(400));
+    let result = sender.network.full_snapshot(leader(), snapshot, std::future::pending(), limit).await;
+    assert!(matches!(result, Err(StreamingError::Timeout(_))), "{result:?}");
 }
 
-/// Sends frames as they are.
-async fn send_frames(callee: &Callee, pieces: Vec<Bytes>, announced: u64) -> Result<(), CallError> {
-    let header = frame::call(caller(), SnapshotHeader { vote: leader(), bytes: announced }).unwrap();
+/// Sends raw chunks after a header with the given length.
+async fn send_frames(callee: &Callee, chunks: Vec<Bytes>, declared_length: u64) -> Result<(), CallError> {
+    let header = frame::call(caller(), SnapshotHeader { vote: leader(), bytes: declared_length }).unwrap();
     let to = callee.connection(TransportSecurity::Plain);
-    let sent = to.snapshot(futures::stream::iter([header]).chain(futures::stream::iter(pieces))).await;
+    let sent = to.snapshot(futures::stream::iter([header]).chain(futures::stream::iter(chunks))).await;
     sent.map(drop)
 }
 
 #[tokio::test]
-async fn a_snapshot_of_another_length_than_announced_is_refused() {
+async fn rejects_length_mismatch() {
     let callee = Callee::start(TransportSecurity::Plain).await;
-    let piece = Bytes::from(some_bytes(1_000));
-    for announced in [2_000, 999] {
-        let refused = send_frames(&callee, vec![piece.clone()], announced).await;
+    let chunk = Bytes::from(test_data(1_000));
+    for declared_length in [2_000, 999] {
+        let refused = send_frames(&callee, vec![chunk.clone()], declared_length).await;
         let malformed = matches!(refused, Err(CallError::Rejected(Rejection::Malformed(_))));
-        assert!(malformed, "{announced} announced: {refused:?}");
+        assert!(malformed, "{declared_length} announced: {refused:?}");
     }
-    assert!(send_frames(&callee, vec![piece.clone(); 2], 2_000).await.is_ok());
+    assert!(send_frames(&callee, vec![chunk.clone(); 2], 2_000).await.is_ok());
     assert_eq!(files_left(&callee), 0);
 }
 
 #[tokio::test]
-async fn a_snapshot_larger_than_the_disk_is_refused_before_it_comes() {
+async fn rejects_snapshot_larger_than_disk() {
     let callee = Callee::start(TransportSecurity::Plain).await;
     let refused = send_frames(&callee, Vec::new(), u64::MAX / 4).await;
     assert_eq!(refused, Err(CallError::Rejected(Rejection::DiskFull)));

@@ -1,18 +1,18 @@
-//! Takes over a log of format 1, which was a redb database: entries by their index, facts by their names.
+//! Migrates a format 1 log (a redb database) to format 2.
 //!
-//! The new log is opened as one only once all of the old is in it, durably, and the old one is removed after that. So a
-//! start that is cut short at any moment is begun again from a whole log.
+//! The new log becomes valid only once the copy is durable, and the old log is removed afterwards. An interrupted
+//! migration therefore restarts from an intact log.
 
 use std::sync::Arc;
 
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
 
 use super::file::{LogFile, LogWrite};
-use super::group::LogFacts;
+use super::group::LogMetadata;
 use super::tail::after;
 use crate::disk::header::{self, DiskIdentity, NODE_TABLE};
 use crate::disk::{CountedBackend, DataDirError, DatabaseFile, Disk, open_database};
-use crate::encoding::{StartCount, Stored};
+use crate::encoding::{BootCount, Stored};
 use crate::fault::Fault;
 use crate::types::{Entry, entry_bytes};
 
@@ -24,11 +24,11 @@ pub(super) const STARTS_KEY: &str = "starts";
 pub(super) const LINEAGE_KEY: &str = "lineage";
 
 const CACHE_BYTES: usize = 8 * 1024 * 1024;
-/// Entries that are written at once.
+/// Target size of each write during migration.
 const GROUP_BYTES: usize = 4 * 1024 * 1024;
 
-/// Makes `log` what the old log is; without one, or with one that was never written, it stays empty.
-pub(super) fn take_over(disk: &dyn Disk, log: &mut LogFile) -> Result<Option<DiskIdentity>, DataDirError> {
+/// Copies the legacy log into `log`. Does nothing if the legacy log is missing or empty.
+pub(super) fn migrate(disk: &dyn Disk, log: &mut LogFile) -> Result<Option<DiskIdentity>, DataDirError> {
     let failed = |source| DataDirError::Io { path: disk.directory().to_owned(), source };
     let Some(storage) = disk.open_log_1().map_err(failed)? else { return Ok(None) };
     let storage = CountedBackend::new(storage, DatabaseFile::Log, Arc::default()).map_err(failed)?;
@@ -37,7 +37,7 @@ pub(super) fn take_over(disk: &dyn Disk, log: &mut LogFile) -> Result<Option<Dis
     if let Some(identity) = &identity {
         copy(&old, log, identity)?;
         log.finish(identity)?;
-        tracing::info!("the Raft log now has format 2");
+        tracing::info!("migrated the Raft log to format 2");
     }
     old.close().map_err(Fault::log)?;
     Ok(identity)
@@ -46,16 +46,16 @@ pub(super) fn take_over(disk: &dyn Disk, log: &mut LogFile) -> Result<Option<Dis
 fn copy(old: &Database, log: &mut LogFile, identity: &DiskIdentity) -> Result<(), Fault> {
     let transaction = old.begin_read().map_err(Fault::log)?;
     let node = transaction.open_table(NODE_TABLE).map_err(Fault::log)?;
-    let starts: Option<StartCount> = read_fact(&node, STARTS_KEY)?;
-    let facts = LogFacts {
-        starts: starts.map_or(0, |starts| starts.count),
-        vote: read_fact(&node, VOTE_KEY)?,
-        committed: read_fact(&node, COMMITTED_KEY)?,
-        purged: read_fact(&node, PURGED_KEY)?,
-        lineage_id: read_fact(&node, LINEAGE_KEY)?,
+    let boot_count: Option<BootCount> = read_metadata(&node, STARTS_KEY)?;
+    let metadata = LogMetadata {
+        boot_count: boot_count.map_or(0, |boot_count| boot_count.count),
+        vote: read_metadata(&node, VOTE_KEY)?,
+        committed: read_metadata(&node, COMMITTED_KEY)?,
+        purged: read_metadata(&node, PURGED_KEY)?,
+        lineage_id: read_metadata(&node, LINEAGE_KEY)?,
     };
-    let first = after(facts.purged);
-    log.begin(identity, facts)?;
+    let first = after(metadata.purged);
+    log.begin(identity, metadata)?;
 
     let table = transaction.open_table(ENTRIES_TABLE).map_err(Fault::log)?;
     let (mut entries, mut bytes) = (Vec::new(), 0_usize);
@@ -74,7 +74,7 @@ fn copy(old: &Database, log: &mut LogFile, identity: &DiskIdentity) -> Result<()
     log.commit([LogWrite::Append(&entries)].into_iter())
 }
 
-fn read_fact<T: Stored>(
+fn read_metadata<T: Stored>(
     node: &impl ReadableTable<&'static str, &'static [u8]>,
     key: &'static str,
 ) -> Result<Option<T>, Fault> {

@@ -1,22 +1,22 @@
-//! What the vault itself asks of another node: bytes that consensus doesn't look into.
+//! Application requests between nodes. The payload is opaque to this crate.
 
 use minicbor::{Decode, Encode};
 
-use super::frame::sent_as_it_is;
+use super::frame::impl_wire_message;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Question {
+pub(crate) struct AppRequest {
     #[n(0)]
     #[cbor(with = "minicbor::bytes")]
     pub(crate) bytes: Vec<u8>,
 }
 
-/// Absent where the node has no answer to such a question, or none now.
+/// `bytes` is `None` if the peer doesn't support the request or can't serve it now.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Reply {
+pub(crate) struct AppResponse {
     #[n(0)]
     #[cbor(with = "minicbor::bytes")]
     pub(crate) bytes: Option<Vec<u8>>,
 }
 
-sent_as_it_is!(Question, Reply);
+impl_wire_message!(AppRequest, AppResponse);

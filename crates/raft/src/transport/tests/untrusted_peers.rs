@@ -1,23 +1,23 @@
-//! Strangers that connect to the port: they change nothing, and cost little.
+//! Tests for unauthenticated peers and malformed input.
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
-use super::super::limits::{HANDSHAKE_TIME_MAX, HANDSHAKES_PER_ADDRESS_MAX};
+use super::super::limits::{HANDSHAKE_TIMEOUT, HANDSHAKES_PER_ADDRESS_MAX};
 use super::*;
-use crate::message::frame::{self, AnswerError};
+use crate::message::frame::{self, ResponseError};
 
 const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const NO_SETTINGS: &[u8] = &[0, 0, 0, 4, 0, 0, 0, 0, 0];
 
 /// Sends `bytes` and waits until the node closes the connection.
-async fn is_closed_on(callee: &Callee, bytes: &[u8]) {
+async fn assert_closes_connection(callee: &Callee, bytes: &[u8]) {
     let mut stream = TcpStream::connect(callee.address).await.unwrap();
-    // It may be closed while it is written to.
+    // The server may close the connection during the write.
     let _ = stream.write_all(bytes).await;
-    let mut answer = Vec::new();
-    let closed = timeout(CALL_TIMEOUT, stream.read_to_end(&mut answer)).await;
+    let mut buffer = Vec::new();
+    let closed = timeout(CALL_TIMEOUT, stream.read_to_end(&mut buffer)).await;
     assert!(closed.is_ok(), "still open after {:02x?}", &bytes[..bytes.len().min(40)]);
 }
 
@@ -30,30 +30,30 @@ fn hostile_bytes() -> Vec<Vec<u8>> {
         [0xff, 0xff, 0xff, 0xff].repeat(1_000),
         [HTTP2_PREFACE, &vec![0xff; 100_000]].concat(),
         [HTTP2_PREFACE, &settings_of_16_mib].concat(),
-        // A TLS record that says it is as long as one can be, and then nothing that it should be.
+        // A TLS record with the maximum length and an invalid body.
         [&[22, 3, 3, 0xff, 0xff][..], &vec![0; 0xffff]].concat(),
     ]
 }
 
 #[tokio::test]
-async fn garbage_closes_a_connection_and_nothing_else() {
-    for (callees, callers) in
+async fn garbage_closes_only_its_connection() {
+    for (server_security, client_security) in
         [(TransportSecurity::Plain, TransportSecurity::Plain), (tls(CALLEE_ID), tls(CALLER_ID))]
     {
-        let callee = Callee::start(callees).await;
+        let callee = Callee::start(server_security).await;
         for bytes in hostile_bytes() {
-            is_closed_on(&callee, &bytes).await;
+            assert_closes_connection(&callee, &bytes).await;
         }
         assert_eq!(
-            callee.connection(callers).heartbeat(caller(), CALL_TIMEOUT).await,
+            callee.connection(client_security).heartbeat(caller(), CALL_TIMEOUT).await,
             Ok(heartbeat_response())
         );
     }
 }
 
-/// A gRPC message that announces 4 GiB, on a connection that is otherwise in order.
+/// Sends a gRPC length prefix of 4 GiB on an otherwise valid connection.
 #[tokio::test]
-async fn a_message_of_four_gibibytes_is_refused_at_its_length() {
+async fn rejects_oversized_length_prefix() {
     let callee = Callee::start(TransportSecurity::Plain).await;
     // HPACK (RFC 7541): indexed :method POST and :scheme http, then literal :path and :authority.
     let path = b"/hyperion.vault.Node/Beat";
@@ -67,67 +67,70 @@ async fn a_message_of_four_gibibytes_is_refused_at_its_length() {
 
     let mut stream = TcpStream::connect(callee.address).await.unwrap();
     stream.write_all(&bytes).await.unwrap();
-    let mut answer = [0; 4096];
-    let mut heard = Vec::new();
-    let rejected = frame::answer::<()>(Err(Rejection::Malformed("unreadable message"))).unwrap();
-    while !heard.windows(rejected.len()).any(|window| window == rejected) {
-        let read = timeout(CALL_TIMEOUT, stream.read(&mut answer)).await.expect("an answer").unwrap();
-        assert_ne!(read, 0, "closed without an answer: {heard:02x?}");
-        heard.extend_from_slice(&answer[..read]);
+    let mut buffer = [0; 4096];
+    let mut received = Vec::new();
+    let rejected = frame::response::<()>(Err(Rejection::Malformed("unreadable message"))).unwrap();
+    while !received.windows(rejected.len()).any(|window| window == rejected) {
+        let read = timeout(CALL_TIMEOUT, stream.read(&mut buffer))
+            .await
+            .expect("the server should respond")
+            .unwrap();
+        assert_ne!(read, 0, "closed without a response: {received:02x?}");
+        received.extend_from_slice(&buffer[..read]);
     }
     let to = callee.connection(TransportSecurity::Plain);
     assert_eq!(to.heartbeat(caller(), CALL_TIMEOUT).await, Ok(heartbeat_response()));
 }
 
 #[tokio::test]
-async fn a_frame_that_says_nothing_is_rejected_and_nothing_is_done() {
+async fn rejects_malformed_frame() {
     let callee = Callee::start(TransportSecurity::Plain).await;
     let to = callee.connection(TransportSecurity::Plain);
     let garbage = futures::stream::iter([Bytes::from_static(&[0xff; 100])]);
-    let mut answers = to.append(garbage).await.unwrap();
-    let answer = answers.next().await.unwrap().unwrap();
-    let rejected = frame::read_answer::<()>(&answer);
-    assert!(matches!(rejected, Err(AnswerError::Rejected(Rejection::Malformed(_)))), "{rejected:?}");
+    let mut responses = to.append(garbage).await.unwrap();
+    let response = responses.next().await.unwrap().unwrap();
+    let rejected = frame::read_response::<()>(&response);
+    assert!(matches!(rejected, Err(ResponseError::Rejected(Rejection::Malformed(_)))), "{rejected:?}");
 
-    // The same after a caller that was admitted: what came before it counts, what comes after it doesn't.
+    // In an admitted stream, only the appends before the malformed frame are processed.
     let frames_sent = [
         frame::call(caller(), ()).unwrap(),
         frame::message(append(0, 10)).unwrap(),
         Bytes::from_static(&[0xff; 100]),
         frame::message(append(1, 10)).unwrap(),
     ];
-    let answers: Vec<_> = to.append(futures::stream::iter(frames_sent)).await.unwrap().collect().await;
-    assert_eq!(answers.len(), 2, "{answers:?}");
-    let rejected = frame::read_answer::<()>(answers[1].as_ref().unwrap());
-    assert!(matches!(rejected, Err(AnswerError::Rejected(Rejection::Malformed(_)))), "{rejected:?}");
+    let responses: Vec<_> = to.append(futures::stream::iter(frames_sent)).await.unwrap().collect().await;
+    assert_eq!(responses.len(), 2, "{responses:?}");
+    let rejected = frame::read_response::<()>(responses[1].as_ref().unwrap());
+    assert!(matches!(rejected, Err(ResponseError::Rejected(Rejection::Malformed(_)))), "{rejected:?}");
     assert_eq!(*callee.node.appended.lock().unwrap(), [entry(0, 10)]);
 }
 
 #[tokio::test]
-async fn a_node_without_a_certificate_of_this_cluster_gets_no_answer() {
+async fn rejects_peer_without_cluster_certificate() {
     let callee = Callee::start(tls(CALLEE_ID)).await;
     let secret = ClusterSecret::from_text(b"incorrect horse battery staple").unwrap();
     let other = NodeTls::derived(&secret, CALLER_ID, SetClock::at(NOON_MS)).unwrap();
-    for stranger in [TransportSecurity::Plain, TransportSecurity::Tls(Arc::new(other))] {
-        let refused = callee.connection(stranger).heartbeat(caller(), CALL_TIMEOUT).await;
+    for untrusted in [TransportSecurity::Plain, TransportSecurity::Tls(Arc::new(other))] {
+        let refused = callee.connection(untrusted).heartbeat(caller(), CALL_TIMEOUT).await;
         assert!(matches!(refused, Err(CallError::Unreachable(_))), "{refused:?}");
     }
 }
 
-/// A silent connection is held no longer than a handshake may take, and silent ones can't take all there are.
+/// Connections that send nothing are closed after the handshake timeout.
 #[tokio::test]
-async fn silent_connections_are_closed_and_leave_room() {
+async fn closes_stalled_handshakes() {
     let callee = Callee::start(tls(CALLEE_ID)).await;
-    let begun = Instant::now();
-    let mut silent = Vec::new();
+    let started = Instant::now();
+    let mut streams = Vec::new();
     for _ in 0..HANDSHAKES_PER_ADDRESS_MAX + 10 {
-        silent.push(TcpStream::connect(callee.address).await.unwrap());
+        streams.push(TcpStream::connect(callee.address).await.unwrap());
     }
-    for mut stream in silent {
-        let mut answer = Vec::new();
-        timeout(HANDSHAKE_TIME_MAX + CALL_TIMEOUT, stream.read_to_end(&mut answer)).await.unwrap().ok();
+    for mut stream in streams {
+        let mut buffer = Vec::new();
+        timeout(HANDSHAKE_TIMEOUT + CALL_TIMEOUT, stream.read_to_end(&mut buffer)).await.unwrap().ok();
     }
-    assert!(begun.elapsed() < HANDSHAKE_TIME_MAX + CALL_TIMEOUT);
+    assert!(started.elapsed() < HANDSHAKE_TIMEOUT + CALL_TIMEOUT);
     assert_eq!(
         callee.connection(tls(CALLER_ID)).heartbeat(caller(), CALL_TIMEOUT).await,
         Ok(heartbeat_response())

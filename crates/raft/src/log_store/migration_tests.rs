@@ -1,4 +1,4 @@
-//! A log of format 1 becomes one of format 2, whole, also when that is cut short.
+//! Tests for log migration from format 1 to format 2.
 
 use std::sync::Arc;
 
@@ -7,9 +7,9 @@ use redb::{Database, StorageBackend};
 
 use super::crashing_disk::CrashingDisk;
 use super::file::{LogFile, RecoveredLog};
-use super::takeover::{COMMITTED_KEY, ENTRIES_TABLE, LINEAGE_KEY, PURGED_KEY, STARTS_KEY, VOTE_KEY};
+use super::migration::{COMMITTED_KEY, ENTRIES_TABLE, LINEAGE_KEY, PURGED_KEY, STARTS_KEY, VOTE_KEY};
 use crate::disk::header::{DiskIdentity, NODE_TABLE};
-use crate::encoding::{StartCount, Stored};
+use crate::encoding::{BootCount, Stored};
 use crate::identity::LineageId;
 use crate::types::{CommittedLeaderId, Entry, EntryPayload, LogId, Vote};
 
@@ -46,7 +46,7 @@ impl StorageBackend for SharedStorage {
     }
 }
 
-/// As the releases before wrote it, with rows that a purge had not yet deleted.
+/// Builds a log as earlier releases wrote it, including purged rows that were not yet deleted.
 fn log_of_format_1() -> Vec<u8> {
     let storage = SharedStorage::default();
     let database: Database = redb::Builder::new().create_with_backend(storage.clone()).unwrap();
@@ -54,15 +54,15 @@ fn log_of_format_1() -> Vec<u8> {
     {
         let header = hex::decode(include_str!("../../tests/vectors/log_header_1.hex").trim()).unwrap();
         let mut node = transaction.open_table(NODE_TABLE).unwrap();
-        let facts = [
+        let metadata = [
             ("header", header),
             (VOTE_KEY, Vote::new_committed(4, 2).store(0).unwrap()),
             (COMMITTED_KEY, log_id(ENTRIES - 1).store(0).unwrap()),
             (PURGED_KEY, log_id(PURGED).store(0).unwrap()),
-            (STARTS_KEY, StartCount { count: 17 }.store(0).unwrap()),
+            (STARTS_KEY, BootCount { count: 17 }.store(0).unwrap()),
             (LINEAGE_KEY, LineageId([6; 16]).store(0).unwrap()),
         ];
-        for (key, value) in facts {
+        for (key, value) in metadata {
             node.insert(key, value.as_slice()).unwrap();
         }
         let mut entries = transaction.open_table(ENTRIES_TABLE).unwrap();
@@ -77,7 +77,7 @@ fn log_of_format_1() -> Vec<u8> {
     bytes
 }
 
-fn assert_is_taken_over(disk: &CrashingDisk) {
+fn assert_migrated(disk: &CrashingDisk) {
     let (mut log, identity) = LogFile::open(disk, &Arc::default()).unwrap();
     assert_eq!(identity, Some(DiskIdentity { node_id: 3, disk_id: *b"0123456789abcdef" }));
     let RecoveredLog { vote, committed, purged, last, lineage_id, first_entry } = log.recover().unwrap();
@@ -86,35 +86,35 @@ fn assert_is_taken_over(disk: &CrashingDisk) {
     assert_eq!((first_entry, last), (Some(PURGED + 1), Some(log_id(ENTRIES))));
     let entries: Vec<Entry> = (PURGED + 1..=ENTRIES).map(entry).collect();
     assert_eq!(log.read(PURGED + 1..ENTRIES + 1, usize::MAX).unwrap(), entries);
-    assert_eq!(log.count_start().unwrap(), 18);
+    assert_eq!(log.increment_boot_count().unwrap(), 18);
     assert!(!disk.has_log_1(), "the old log is still there");
 }
 
 #[test]
-fn a_log_of_format_1_is_taken_over_whole() {
+fn migrates_v1_log() {
     let disk = CrashingDisk::with_log_1(log_of_format_1());
-    assert_is_taken_over(&disk);
+    assert_migrated(&disk);
     let (log, _) = LogFile::open(&disk, &Arc::default()).unwrap();
-    assert_eq!(log.starts(), 18, "it is opened as it is from then on");
+    assert_eq!(log.boot_count(), 18, "the migration should run only once");
 }
 
 #[test]
-fn a_takeover_that_is_cut_short_is_begun_again() {
+fn restarts_interrupted_migration() {
     let old = log_of_format_1();
     let mut is_done = false;
     for changes in 0_u64.. {
         let disk = CrashingDisk::with_log_1(old.clone());
         disk.fail_after(changes);
         is_done = LogFile::open(&disk, &Arc::default()).is_ok();
-        assert_is_taken_over(&disk.after_kill());
-        assert_is_taken_over(&disk.after_power_cut(|| true));
+        assert_migrated(&disk.after_kill());
+        assert_migrated(&disk.after_power_cut(|| true));
         let mut count = 0;
-        assert_is_taken_over(&disk.after_power_cut(|| {
+        assert_migrated(&disk.after_power_cut(|| {
             count += 1;
             count % 2 == 0
         }));
         if is_done {
-            assert!(changes > 5, "cut short at {changes} moments only");
+            assert!(changes > 5, "only {changes} crash points were tested");
             break;
         }
     }
