@@ -56,6 +56,15 @@ def renewal_after_change(case: Case) -> bool:
 
 
 @_rule("Renewal", discard)
+def renewal_without_policies(case: Case) -> bool:
+    # OpenBao reports a change even though neither the token nor its user has a policy.
+    if not (case.at(RENEWAL) and case.statuses(500, 200) and case.openbao_says("policies have changed")):
+        return False
+    granted = set(case.source["token_policies"]) - {"default"}
+    return not granted and not case.world.issued[subject(case.step)]["policies"]
+
+
+@_rule("Renewal", discard)
 def explicit_maximum(case: Case) -> bool:
     if not (case.at(RENEWAL) and case.name == "auth.lease_duration" and case.source):
         return False
