@@ -250,6 +250,22 @@ fn any_two_lost_segment_headers_are_reconstructed() {
 }
 
 #[test]
+fn a_discarded_group_does_not_return_when_its_slot_is_reused() {
+    let disk = CrashingDisk::default();
+    let append =
+        |term, index| open(&disk).commit([LogWrite::Append(&[entry(term, index, 1_100_000)])].into_iter());
+    append(1, 1).unwrap();
+    append(1, 2).unwrap();
+    disk.damage(500_000);
+    for slot in [1, 2] {
+        disk.write(FILE_HEADER_BYTES + slot * SEGMENT_BYTES, &[0; 512]).unwrap();
+    }
+    assert!(open(&disk).damage().torn_tail.is_some());
+    append(2, 1).unwrap();
+    assert_eq!(open(&disk).recover().unwrap().last, Some(log_id(2, 1)));
+}
+
+#[test]
 fn rejects_inconsistent_group_with_valid_checksum() {
     let assert_refused = |edit: fn(&mut GroupHead), reason: &str| {
         let disk = forged::disk_with([forged::body(&entry(1, 1, 5), edit)]);

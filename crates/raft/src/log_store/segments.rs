@@ -94,6 +94,8 @@ pub(super) struct Segments {
     short_length: Option<u64>,
     /// Slots whose header must be rewritten; `None` clears a damaged header that couldn't be reconstructed.
     header_repairs: BTreeMap<u64, Option<SegmentHeader>>,
+    /// Slots that had no valid header when the file was opened.
+    headerless: BTreeSet<u64>,
 }
 
 /// A segment allocated for a pending write.
@@ -119,6 +121,7 @@ impl Segments {
             match SegmentHeader::decode(header, slot) {
                 None => {
                     segments.free.insert(slot);
+                    segments.headerless.insert(slot);
                     if header != [0; 24] {
                         segments.header_repairs.insert(slot, None);
                     }
@@ -204,6 +207,12 @@ impl Segments {
     pub(super) fn repair(&mut self, storage: &dyn StorageBackend) -> Result<(), Fault> {
         if self.short_length.take().is_some() {
             storage.set_len(slot_offset(self.slot_count)).map_err(io_fault)?;
+        }
+        // An unidentified slot can hold discarded groups, which would verify again if it were reused for the same segment.
+        while let Some(slot) = self.headerless.pop_first() {
+            if self.free.contains(&slot) && self.read_slot(storage, slot)?.iter().any(|byte| *byte != 0) {
+                zero_slot(storage, slot)?;
+            }
         }
         while let Some((slot, header)) = self.header_repairs.pop_first() {
             let bytes = header.map_or([0; 24], |header| header.encode(slot));
@@ -293,15 +302,17 @@ impl AllocatedSegment {
         let offset = slot_offset(self.slot);
         if self.is_new {
             storage.set_len(offset.saturating_add(SEGMENT_BYTES)).map_err(io_fault)?;
-            // Write page by page. One large write can create a large folio, which the kernel later dirties as a
-            // whole.
-            for page in (offset..offset.saturating_add(SEGMENT_BYTES)).step_by(PAGE_BYTES) {
-                storage.write(page, &[0; PAGE_BYTES]).map_err(io_fault)?;
-            }
+            zero_slot(storage, self.slot)?;
         }
         let header = SegmentHeader { number: self.number, first_group };
         storage.write(offset, &header.encode(self.slot)).map_err(io_fault)
     }
+}
+
+/// Writes page by page. One large write can create a large folio, which the kernel later dirties as a whole.
+fn zero_slot(storage: &dyn StorageBackend, slot: u64) -> Result<(), Fault> {
+    let mut pages = (slot_offset(slot)..slot_offset(slot.saturating_add(1))).step_by(PAGE_BYTES);
+    pages.try_for_each(|page| storage.write(page, &[0; PAGE_BYTES]).map_err(io_fault))
 }
 
 fn slot_offset(slot: u64) -> u64 {
