@@ -18,7 +18,7 @@ use cases::{CASES, Case, Effect};
 use fixture::Fixture;
 use policy::{Capabilities, Rules};
 
-use crate::knob;
+use crate::test_env;
 
 /// Deleted secrets and tokens accumulate, so a long run starts a new server after this many policies.
 const ROUNDS_PER_SERVER: u64 = 50;
@@ -49,12 +49,12 @@ async fn disagreements(fixture: &mut Fixture, caller: &Caller, case: &Case, expe
 /// A sample of the run in `cargo xtask soak`. The first policy grants everything, which shows that each request is valid.
 #[tokio::test]
 async fn all_frontends_agree_on_random_policies() {
-    let seed = knob::seed();
+    let seed = test_env::seed();
     let mut rng = fastrand::Rng::with_seed(seed);
     let mut fixture = Fixture::start().await;
     // The shortest policy that showed each disagreement.
     let mut found: BTreeMap<String, Rules> = BTreeMap::new();
-    for round in 1..=knob::rounds(8) {
+    for round in 1..=test_env::rounds(8) {
         if round % ROUNDS_PER_SERVER == 0 {
             fixture = Fixture::start().await;
         }

@@ -9,11 +9,11 @@ use reqwest::Method;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use crate::trail::{records, records_at};
+use crate::audit_log::{records, records_at};
 use crate::vault::Vault;
 
-const OFTEN: &[(&str, &str)] = &[("VAULT_AUDIT_ANCHOR_SECS", "1")];
-const WITHIN: Duration = Duration::from_secs(20);
+const FAST_ANCHORING: &[(&str, &str)] = &[("VAULT_AUDIT_ANCHOR_SECS", "1")];
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 async fn trails(vault: &Vault) -> Vec<Value> {
     let heads = vault.expect(Method::GET, "/v1/admin/audit/heads", Value::Null, 200).await;
@@ -24,15 +24,15 @@ async fn trails(vault: &Vault) -> Vec<Value> {
         .map_or(Vec::new(), |node| node["trails"].as_array().unwrap().clone())
 }
 
-/// Waits until what is anchored is so.
-async fn until(vault: &Vault, so: impl Fn(&[Value]) -> bool) -> Vec<Value> {
-    let begun = Instant::now();
+/// Polls the anchored heads until `condition` holds.
+async fn wait_for_heads(vault: &Vault, condition: impl Fn(&[Value]) -> bool) -> Vec<Value> {
+    let started = Instant::now();
     loop {
         let found = trails(vault).await;
-        if so(&found) {
+        if condition(&found) {
             return found;
         }
-        assert!(begun.elapsed() < WITHIN, "{found:?}");
+        assert!(started.elapsed() < TIMEOUT, "{found:?}");
         sleep(Duration::from_millis(50)).await;
     }
 }
@@ -42,10 +42,10 @@ fn newest_seq(trails: &[Value]) -> u64 {
 }
 
 #[tokio::test]
-async fn the_newest_record_is_anchored_soon_and_is_the_one_in_the_file() {
-    let vault = Vault::start(OFTEN);
-    let first = newest_seq(&until(&vault, |trails| newest_seq(trails) > 0).await);
-    let anchored = until(&vault, |trails| newest_seq(trails) > first).await;
+async fn anchors_latest_record() {
+    let vault = Vault::start(FAST_ANCHORING);
+    let first = newest_seq(&wait_for_heads(&vault, |trails| newest_seq(trails) > 0).await);
+    let anchored = wait_for_heads(&vault, |trails| newest_seq(trails) > first).await;
     let in_file = records(&vault);
     for head in anchored[0]["heads"].as_array().unwrap() {
         let record = in_file.iter().find(|record| record["seq"] == head["seq"]).unwrap();
@@ -54,7 +54,7 @@ async fn the_newest_record_is_anchored_soon_and_is_the_one_in_the_file() {
 }
 
 #[tokio::test]
-async fn the_last_record_of_a_run_is_anchored_at_its_stop() {
+async fn anchors_last_record_on_shutdown() {
     let mut vault = Vault::start(&[("VAULT_AUDIT_ANCHOR_SECS", "86400")]);
     vault.expect(Method::GET, "/v1/secrets", Value::Null, 200).await;
     assert_eq!(vault.terminate().code(), Some(0));
@@ -67,25 +67,25 @@ async fn the_last_record_of_a_run_is_anchored_at_its_stop() {
 
 /// Only synced records are anchored, so a crash is never mistaken for tampering.
 #[tokio::test]
-async fn a_kill_is_no_break() {
-    let mut vault = Vault::start(OFTEN);
+async fn crash_is_not_reported_as_tampering() {
+    let mut vault = Vault::start(FAST_ANCHORING);
     for _ in 0..3 {
-        until(&vault, |trails| newest_seq(trails) > 0).await;
+        wait_for_heads(&vault, |trails| newest_seq(trails) > 0).await;
         vault.kill();
         vault.resume();
     }
     let before = newest_seq(&trails(&vault).await);
-    let anchored = until(&vault, |trails| newest_seq(trails) > before).await;
-    assert_eq!(anchored.len(), 1, "one trail all along");
+    let anchored = wait_for_heads(&vault, |trails| newest_seq(trails) > before).await;
+    assert_eq!(anchored.len(), 1, "expected a single audit trail");
     assert!(records(&vault).iter().all(|record| record["action"] != "audit.check"));
 }
 
 #[tokio::test]
-async fn a_trail_that_was_cut_or_rewritten_while_the_vault_was_down_raises_an_alarm_and_shows_for_ever() {
+async fn detects_log_truncated_while_stopped() {
     type Tampering = fn(&[&str]) -> String;
-    let cut: Tampering = |lines| lines[..lines.len() - 1].join("\n") + "\n";
-    let emptied: Tampering = |_| String::new();
-    for tamper in [cut, emptied] {
+    let truncate: Tampering = |lines| lines[..lines.len() - 1].join("\n") + "\n";
+    let clear: Tampering = |_| String::new();
+    for tamper in [truncate, clear] {
         let mut vault = Vault::start(&[("VAULT_AUDIT_ANCHOR_SECS", "86400")]);
         vault.expect(Method::GET, "/v1/secrets", Value::Null, 200).await;
         assert_eq!(vault.terminate().code(), Some(0));
@@ -93,7 +93,7 @@ async fn a_trail_that_was_cut_or_rewritten_while_the_vault_was_down_raises_an_al
         fs::write(vault.audit_path(), tamper(&text.lines().collect::<Vec<_>>())).unwrap();
         vault.set("VAULT_AUDIT_ANCHOR_SECS", "1");
         vault.resume();
-        let anchored = until(&vault, |trails| trails.len() == 2).await;
+        let anchored = wait_for_heads(&vault, |trails| trails.len() == 2).await;
         assert_eq!((&anchored[0]["trail"], &anchored[1]["trail"]), (&Value::from(2), &Value::from(1)));
         let alarms: Vec<_> =
             records(&vault).into_iter().filter(|record| record["action"] == "audit.check").collect();
@@ -107,26 +107,26 @@ async fn a_trail_that_was_cut_or_rewritten_while_the_vault_was_down_raises_an_al
         assert!(metrics.contains("hyperion_vault_audit_breaks_total 1"), "{metrics}");
         // The mismatch is reported only once.
         let at = newest_seq(&anchored);
-        assert_eq!(until(&vault, |trails| newest_seq(trails) > at).await.len(), 2);
+        assert_eq!(wait_for_heads(&vault, |trails| newest_seq(trails) > at).await.len(), 2);
     }
 }
 
 /// Missing leading records must not be attributed to retention, or the whole log could be replaced unnoticed.
 #[tokio::test]
-async fn a_trail_that_lost_its_beginning_while_the_vault_was_down_raises_an_alarm() {
+async fn detects_missing_first_segment() {
     type Tampering = fn(&Path);
-    let behead: Tampering = |active| {
-        fs::remove_file(with_seq(active, 1)).unwrap();
+    let remove_first_segment: Tampering = |active| {
+        fs::remove_file(segment_path(active, 1)).unwrap();
     };
     let replace: Tampering = |active| {
         let record: Record = serde_json::from_value(records_at(active).remove(0)).unwrap();
-        fs::remove_file(with_seq(active, 1)).unwrap();
+        fs::remove_file(segment_path(active, 1)).unwrap();
         fs::remove_file(active).unwrap();
         let mut forged = Vec::new();
         seal(&Record { seq: 9_000, ..record }, &Hash::from_bytes([7; 32]), &mut forged).unwrap();
-        fs::write(with_seq(active, 9_000), forged).unwrap();
+        fs::write(segment_path(active, 9_000), forged).unwrap();
     };
-    for tamper in [behead, replace] {
+    for tamper in [remove_first_segment, replace] {
         let mut vault =
             Vault::start(&[("VAULT_AUDIT_SEGMENT_BYTES", "65536"), ("VAULT_AUDIT_ANCHOR_SECS", "1")]);
         for number in 0..200 {
@@ -135,7 +135,7 @@ async fn a_trail_that_lost_its_beginning_while_the_vault_was_down_raises_an_alar
         assert_eq!(vault.terminate().code(), Some(0));
         tamper(&vault.audit_path());
         vault.resume();
-        let anchored = until(&vault, |trails| trails.len() == 2).await;
+        let anchored = wait_for_heads(&vault, |trails| trails.len() == 2).await;
         assert!(
             anchored[0]["kept_from"].as_u64().unwrap() > 1 && anchored[1]["kept_from"] == 1,
             "{anchored:?}"
@@ -144,12 +144,12 @@ async fn a_trail_that_lost_its_beginning_while_the_vault_was_down_raises_an_alar
 }
 
 /// Returns the path of the closed segment whose first record is `seq`.
-fn with_seq(active: &Path, seq: u64) -> PathBuf {
+fn segment_path(active: &Path, seq: u64) -> PathBuf {
     active.with_file_name(format!("audit.jsonl.{seq:020}"))
 }
 
 #[tokio::test]
-async fn each_record_is_printed_too_where_that_is_asked_for() {
+async fn mirrors_records_to_stdout() {
     let mut vault = Vault::start(&[("VAULT_AUDIT_STDOUT", "true")]);
     vault.expect(Method::GET, "/v1/secrets", Value::Null, 200).await;
     vault.terminate();

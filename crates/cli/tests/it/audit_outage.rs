@@ -7,9 +7,9 @@ use reqwest::Method;
 use reqwest::header::RETRY_AFTER;
 use serde_json::{Value, json};
 
-use crate::callers::{issue_token, token_granted};
+use crate::audit_log::records_at;
+use crate::callers::{issue_token, token_with_permissions};
 use crate::small_disk::SmallDisk;
-use crate::trail::records_at;
 use crate::vault::{Vault, expect};
 
 const VALUE: &str = "the-value-that-must-not-leave";
@@ -22,24 +22,24 @@ async fn vault_on(disk: &SmallDisk) -> Vault {
     vault.expect(Method::POST, "/v1/secrets", kept, 201).await;
     let auto = json!({"name": "auto", "kind": "automatic", "rotation_interval_secs": 1});
     vault.expect(Method::POST, "/v1/secrets", auto, 201).await;
-    token_granted(&vault, "ops", &[]).await;
+    token_with_permissions(&vault, "ops", &[]).await;
     vault
 }
 
 /// Sends requests until an audit write fails.
-async fn exhaust(vault: &Vault) {
+async fn fill_audit_log(vault: &Vault) {
     for _ in 0..200 {
-        let answer = vault.request(Method::GET, "/nothing").send().await.unwrap();
-        if answer.status() == 503 {
+        let response = vault.request(Method::GET, "/nothing").send().await.unwrap();
+        if response.status() == 503 {
             return;
         }
-        assert_eq!(answer.status(), 404);
+        assert_eq!(response.status(), 404);
     }
-    panic!("the disk does not fill up");
+    panic!("disk did not fill up");
 }
 
 /// Asserts that reads and writes return 503, and returns their request IDs.
-async fn ask_everything(vault: &Vault) -> Vec<String> {
+async fn assert_all_unavailable(vault: &Vault) -> Vec<String> {
     let new = json!({"name": "new", "kind": "manual", "value": "v"});
     let mut ids = Vec::new();
     for (method, path, body) in [
@@ -67,11 +67,11 @@ async fn ask_everything(vault: &Vault) -> Vec<String> {
         if !body.is_null() {
             request = request.json(&body);
         }
-        let answer = request.send().await.unwrap();
-        assert_eq!(answer.status(), 503, "{method} {path}");
-        assert!(answer.headers().contains_key(RETRY_AFTER), "{method} {path}");
-        ids.push(answer.headers()["x-request-id"].to_str().unwrap().to_owned());
-        let body: Value = answer.json().await.unwrap();
+        let response = request.send().await.unwrap();
+        assert_eq!(response.status(), 503, "{method} {path}");
+        assert!(response.headers().contains_key(RETRY_AFTER), "{method} {path}");
+        ids.push(response.headers()["x-request-id"].to_str().unwrap().to_owned());
+        let body: Value = response.json().await.unwrap();
         assert_eq!(body.as_object().unwrap().keys().collect::<Vec<_>>(), ["error"], "{method} {path}");
         assert!(!body.to_string().contains(VALUE));
     }
@@ -79,11 +79,11 @@ async fn ask_everything(vault: &Vault) -> Vec<String> {
 }
 
 async fn probe(vault: &Vault, path: &str) -> (u16, String) {
-    let answer = vault.request(Method::GET, path).send().await.unwrap();
-    (answer.status().as_u16(), answer.text().await.unwrap())
+    let response = vault.request(Method::GET, path).send().await.unwrap();
+    (response.status().as_u16(), response.text().await.unwrap())
 }
 
-/// Nothing of [`ask_everything`] has happened.
+/// Asserts that no request of [`assert_all_unavailable`] took effect.
 async fn check_unchanged(vault: &Vault) {
     let kept = expect(vault.request(Method::GET, "/v1/secrets/kept"), 200).await;
     assert_eq!((&kept["value"], &kept["version"]), (&json!(VALUE), &json!(1)));
@@ -100,12 +100,12 @@ async fn check_unchanged(vault: &Vault) {
 }
 
 #[tokio::test]
-async fn while_the_trail_can_not_be_written_nothing_changes_and_nothing_is_revealed() {
+async fn audit_outage_blocks_reads_and_writes() {
     let Some(disk) = SmallDisk::mount(256) else { return };
     let mut vault = vault_on(&disk).await;
     disk.fill();
-    exhaust(&vault).await;
-    let refused = ask_everything(&vault).await;
+    fill_audit_log(&vault).await;
+    let refused = assert_all_unavailable(&vault).await;
     let (status, reason) = probe(&vault, "/readyz").await;
     assert_eq!((status, reason.contains("audit")), (503, true), "{reason}");
     assert_eq!(probe(&vault, "/healthz").await, (200, "ok".to_owned()));
@@ -118,7 +118,9 @@ async fn while_the_trail_can_not_be_written_nothing_changes_and_nothing_is_revea
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(5), ready).await.expect("ready without a request");
+    tokio::time::timeout(Duration::from_secs(5), ready)
+        .await
+        .expect("readiness should recover without client traffic");
     check_unchanged(&vault).await;
     let token = issue_token(&vault, json!({"name": "after", "role": "admin"})).await;
     expect(vault.request(Method::GET, "/v1/secrets").bearer_auth(token), 200).await;
@@ -144,7 +146,9 @@ async fn while_the_trail_can_not_be_written_nothing_changes_and_nothing_is_revea
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(5), settled).await.expect("a record for each rotation");
+    tokio::time::timeout(Duration::from_secs(5), settled)
+        .await
+        .expect("every rotation should have an audit record");
 }
 
 async fn current_version(vault: &Vault) -> usize {
@@ -154,6 +158,6 @@ async fn current_version(vault: &Vault) -> usize {
 }
 
 fn rotations_since_restart(vault: &Vault) -> usize {
-    let records = crate::trail::records(vault);
+    let records = crate::audit_log::records(vault);
     records.iter().filter(|record| record["action"] == "secret.rotate" && record["outcome"] == "ok").count()
 }

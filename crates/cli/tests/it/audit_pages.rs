@@ -3,8 +3,8 @@
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::callers::token_granted;
-use crate::trail::{records, unchained};
+use crate::audit_log::{records, without_chain_fields};
+use crate::callers::token_with_permissions;
 use crate::vault::Vault;
 
 /// Returns all records that match `filter`, and the number of pages fetched.
@@ -19,7 +19,7 @@ async fn pages(vault: &Vault, filter: &str, limit: usize) -> (Vec<Value>, usize)
         found.extend(records.iter().cloned());
         count += 1;
         let Some(next) = page["next_before"].as_u64() else { return (found, count) };
-        assert!(before.is_none_or(|before| next < before), "{path} leads back to {next}");
+        assert!(before.is_none_or(|before| next < before), "{path}: cursor {next} did not advance");
         before = Some(next);
     }
 }
@@ -27,8 +27,8 @@ async fn pages(vault: &Vault, filter: &str, limit: usize) -> (Vec<Value>, usize)
 /// Starts a server and sends it 24 allowed and denied requests, using two tokens and three secrets.
 async fn busy_vault() -> Vault {
     let vault = Vault::start(&[]);
-    let one = token_granted(&vault, "one", &[("*", "app/*")]).await;
-    let two = token_granted(&vault, "two", &[("create", "app/a")]).await;
+    let one = token_with_permissions(&vault, "one", &[("*", "app/*")]).await;
+    let two = token_with_permissions(&vault, "two", &[("create", "app/a")]).await;
     for name in ["app/a", "app/b", "db/a"] {
         for token in [&one, &two] {
             let body = json!({"name": name, "kind": "manual", "value": "v"});
@@ -47,24 +47,24 @@ async fn busy_vault() -> Vault {
 }
 
 #[tokio::test]
-async fn each_filter_finds_all_that_it_is_about_and_nothing_else_whatever_the_page() {
+async fn filters_work_at_any_page_size() {
     let vault = busy_vault().await;
     let all = records(&vault);
-    let time_of = |index: usize| all[index]["time"].as_str().unwrap().to_owned();
-    let (from, to) = (time_of(10), time_of(20));
+    let time_at = |index: usize| all[index]["time"].as_str().unwrap().to_owned();
+    let (from, to) = (time_at(10), time_at(20));
     let between = format!("&from={from}&to={to}");
     type Condition = Box<dyn Fn(&Value) -> bool>;
-    let member = |name: &'static str, wanted: &'static str| -> Condition {
+    let field_equals = |name: &'static str, wanted: &'static str| -> Condition {
         Box::new(move |record| record[name] == wanted)
     };
     let queries: Vec<(&str, Condition)> = vec![
         ("", Box::new(|_| true)),
-        ("&actor=one", member("actor", "one")),
-        ("&actor=nobody", member("actor", "nobody")),
-        ("&name=app/a", member("name", "app/a")),
-        ("&name=app", member("name", "app")),
-        ("&outcome=denied", member("outcome", "denied")),
-        ("&action=secret.create", member("action", "secret.create")),
+        ("&actor=one", field_equals("actor", "one")),
+        ("&actor=nobody", field_equals("actor", "nobody")),
+        ("&name=app/a", field_equals("name", "app/a")),
+        ("&name=app", field_equals("name", "app")),
+        ("&outcome=denied", field_equals("outcome", "denied")),
+        ("&action=secret.create", field_equals("action", "secret.create")),
         (
             "&actor=two&outcome=denied&name=db%2Fa",
             Box::new(|record| {
@@ -81,7 +81,7 @@ async fn each_filter_finds_all_that_it_is_about_and_nothing_else_whatever_the_pa
             // Each page request appends a record, so reload the log.
             let all = records(&vault);
             let expected: Vec<_> =
-                all.iter().rev().filter(|record| condition(record)).map(unchained).collect();
+                all.iter().rev().filter(|record| condition(record)).map(without_chain_fields).collect();
             let (found, _) = pages(&vault, filter, limit).await;
             assert_eq!(found, expected, "{filter}, pages of {limit}");
         }
@@ -89,7 +89,7 @@ async fn each_filter_finds_all_that_it_is_about_and_nothing_else_whatever_the_pa
 }
 
 #[tokio::test]
-async fn paging_has_neither_gap_nor_repetition_while_records_are_added() {
+async fn pagination_is_stable_during_appends() {
     let vault = busy_vault().await;
     let snapshot = records(&vault);
     let adding = async {
@@ -102,13 +102,13 @@ async fn paging_has_neither_gap_nor_repetition_while_records_are_added() {
         () = adding => unreachable!(),
     };
     let added = found.len() - snapshot.len();
-    assert!(found[added..].iter().cloned().eq(snapshot.iter().rev().map(unchained)));
+    assert!(found[added..].iter().cloned().eq(snapshot.iter().rev().map(without_chain_fields)));
     assert!(count >= snapshot.len() / 2, "{count}");
-    assert!(records(&vault).len() > found.len() + count, "nothing was added meanwhile");
+    assert!(records(&vault).len() > found.len() + count, "no records were appended during pagination");
 }
 
 #[tokio::test]
-async fn a_query_that_makes_no_sense_is_refused() {
+async fn rejects_invalid_queries() {
     let vault = Vault::start(&[]);
     for query in [
         "limit=0",

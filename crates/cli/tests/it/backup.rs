@@ -12,7 +12,7 @@ use hyperion_vault_api::backup::{BACKUP_MEDIA_TYPE, KMS_KEY_IDS_HEADER};
 use reqwest::{Method, Response};
 use serde_json::{Value, json};
 
-use crate::trail::records;
+use crate::audit_log::records;
 use crate::vault::{ADMIN, Vault, expect};
 
 /// Creates or updates a manual secret.
@@ -30,7 +30,7 @@ pub(crate) async fn put(vault: &Vault, name: &str, value: &str) {
 pub(crate) async fn content(vault: &Vault) -> BTreeMap<String, Value> {
     let mut content = BTreeMap::new();
     for list in ["/v1/secrets", "/v1/roles", "/v1/tokens"] {
-        for mut item in list_of(vault, list).await {
+        for mut item in fetch_list(vault, list).await {
             let name = item["name"].as_str().unwrap().to_owned();
             item.as_object_mut().unwrap().remove("last_used_at");
             if list == "/v1/secrets" {
@@ -44,15 +44,15 @@ pub(crate) async fn content(vault: &Vault) -> BTreeMap<String, Value> {
     content
 }
 
-async fn list_of(vault: &Vault, path: &str) -> Vec<Value> {
+async fn fetch_list(vault: &Vault, path: &str) -> Vec<Value> {
     vault.expect(Method::GET, path, Value::Null, 200).await.as_array().unwrap().clone()
 }
 
 pub(crate) async fn backup(vault: &Vault) -> String {
-    let answer = vault.admin(Method::GET, "/v1/backup").send().await.unwrap();
-    assert_eq!(answer.status(), 200);
-    assert_eq!(answer.headers()["content-type"], BACKUP_MEDIA_TYPE);
-    answer.text().await.unwrap()
+    let response = vault.admin(Method::GET, "/v1/backup").send().await.unwrap();
+    assert_eq!(response.status(), 200);
+    assert_eq!(response.headers()["content-type"], BACKUP_MEDIA_TYPE);
+    response.text().await.unwrap()
 }
 
 pub(crate) async fn restore(vault: &Vault, query: &str, backup: impl Into<reqwest::Body>) -> Response {
@@ -69,7 +69,7 @@ pub(crate) async fn refusal(response: Response, status: u16) -> String {
 }
 
 #[tokio::test]
-async fn what_is_restored_is_what_the_vault_was_when_the_backup_was_taken() {
+async fn backup_round_trips() {
     let vault = Vault::start(&[]);
     for (name, value) in [("app/a", "one"), ("app/b", "two"), ("app/a", "three"), ("z", "four")] {
         put(&vault, name, value).await;
@@ -98,7 +98,7 @@ async fn what_is_restored_is_what_the_vault_was_when_the_backup_was_taken() {
 }
 
 #[tokio::test]
-async fn a_backup_holds_no_value_and_no_token_and_says_what_it_is() {
+async fn backup_has_header_and_no_plaintext() {
     let vault = Vault::start(&[]);
     put(&vault, "app/a", "the value itself").await;
     let file = backup(&vault).await;
@@ -116,27 +116,27 @@ async fn a_backup_holds_no_value_and_no_token_and_says_what_it_is() {
 }
 
 #[tokio::test]
-async fn a_backup_shows_what_was_acknowledged_and_nothing_of_later() {
+async fn backup_excludes_later_writes() {
     let vault = Vault::start(&[]);
     put(&vault, "a", "one").await;
-    let answer = vault.admin(Method::GET, "/v1/backup").send().await.unwrap();
-    let index: u64 = answer.headers()["x-vault-index"].to_str().unwrap().parse().unwrap();
+    let response = vault.admin(Method::GET, "/v1/backup").send().await.unwrap();
+    let index: u64 = response.headers()["x-vault-index"].to_str().unwrap().parse().unwrap();
     put(&vault, "b", "two").await;
-    let file = answer.text().await.unwrap();
+    let file = response.text().await.unwrap();
     let header: Value = serde_json::from_str(file.lines().next().unwrap()).unwrap();
     assert!(header["log_index"].as_u64().unwrap() <= index);
     assert!(!file.contains(r#""name":"b""#));
 }
 
 #[tokio::test]
-async fn both_leave_their_records() {
+async fn audits_backup_and_restore() {
     let vault = Vault::start(&[]);
     let file = backup(&vault).await;
     assert_eq!(restore(&vault, "?dry_run=true", file.clone()).await.status(), 200);
     assert_eq!(restore(&vault, "", file).await.status(), 204);
     refusal(restore(&vault, "", "{}").await, 400).await;
     let all = records(&vault);
-    let told: Vec<_> = all
+    let summaries: Vec<_> = all
         .iter()
         .filter(|record| record["action"].as_str().unwrap().starts_with("backup."))
         .map(|record| {
@@ -149,14 +149,14 @@ async fn both_leave_their_records() {
         "backup.restore ok null",
         "backup.restore invalid null",
     ];
-    assert_eq!(told, expected);
+    assert_eq!(summaries, expected);
     assert!(
         all.iter().all(|record| record["action"] != "backup.take" || record["actor"] == "bootstrap-admin")
     );
 }
 
 #[tokio::test]
-async fn a_dry_run_names_what_would_be_added_changed_and_removed_and_changes_nothing() {
+async fn dry_run_reports_changes_without_applying_them() {
     let vault = Vault::start(&[]);
     for name in ["gone", "kept", "moved"] {
         put(&vault, name, "one").await;

@@ -38,7 +38,11 @@ pub(crate) async fn issue_token(vault: &Vault, body: Value) -> String {
 }
 
 /// Creates a role with the given `(action, path)` permissions and returns a token of the same name.
-pub(crate) async fn token_granted(vault: &Vault, name: &str, permissions: &[(&str, &str)]) -> String {
+pub(crate) async fn token_with_permissions(
+    vault: &Vault,
+    name: &str,
+    permissions: &[(&str, &str)],
+) -> String {
     create_role(vault, name, permissions).await;
     issue_token(vault, json!({"name": name, "role": name})).await
 }

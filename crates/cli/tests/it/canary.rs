@@ -13,12 +13,12 @@ use tokio::time::Instant;
 
 use crate::callers::{BEHIND_PROXY, from_address};
 use crate::leak::{Canaries, canary, files_under};
-use crate::stopped::open_node;
+use crate::offline_storage::open_node;
 use crate::vault::Vault;
 
 /// An allowlisted address. Denied requests and lockouts use addresses outside 10.0.0.0/8.
 const READER: &str = "10.0.0.1";
-const STRANGER: &str = "192.0.2.1";
+const OUTSIDER: &str = "192.0.2.1";
 
 /// A server, the secrets exchanged with it, and its captured responses.
 struct Run {
@@ -27,7 +27,7 @@ struct Run {
     admin: String,
     canaries: Canaries,
     /// The label and text of each response that must not contain a secret.
-    said: Vec<(String, String)>,
+    captured: Vec<(String, String)>,
 }
 
 impl Run {
@@ -48,7 +48,7 @@ impl Run {
         ];
         let settings = [&BEHIND_PROXY[..], &settings[..]].concat();
         let vault = Vault::start(&settings);
-        Run { http: vault.http.clone(), vault, admin, canaries, said: Vec::new() }
+        Run { http: vault.http.clone(), vault, admin, canaries, captured: Vec::new() }
     }
 
     /// Generates and registers a canary to send to the server.
@@ -68,34 +68,34 @@ impl Run {
     }
 
     /// Sends a request whose response must not contain a secret.
-    async fn silent(&mut self, request: RequestBuilder, status: u16) -> Value {
+    async fn send_public(&mut self, request: RequestBuilder, status: u16) -> Value {
         let response = request.send().await.unwrap();
-        let (what, headers) = describe(&response, status);
+        let (source, headers) = describe(&response, status);
         let body = response.text().await.unwrap();
-        let answer = serde_json::from_str(&body).unwrap_or(Value::Null);
-        self.said.push((what, headers + &body));
-        answer
+        let parsed = serde_json::from_str(&body).unwrap_or(Value::Null);
+        self.captured.push((source, headers + &body));
+        parsed
     }
 
     /// Sends a request that returns secrets, and registers them as canaries.
-    async fn telling(&mut self, label: &str, request: RequestBuilder, status: u16) -> Value {
+    async fn send_revealing(&mut self, label: &str, request: RequestBuilder, status: u16) -> Value {
         let response = request.send().await.unwrap();
-        let (what, headers) = describe(&response, status);
-        let answer: Value = response.json().await.unwrap();
-        self.said.push((what, headers));
+        let (source, headers) = describe(&response, status);
+        let parsed: Value = response.json().await.unwrap();
+        self.captured.push((source, headers));
         for field in ["value", "username", "password", "token", "code"] {
-            if let Some(secret) = answer[field].as_str() {
+            if let Some(secret) = parsed[field].as_str() {
                 self.canaries.add(&format!("{label}: {field}"), secret);
             }
         }
-        answer
+        parsed
     }
 
     /// Searches the captured responses and all of the server's files.
     fn expect_no_leak(&self) {
         let searcher = self.canaries.searcher();
-        for (what, text) in &self.said {
-            searcher.expect_none(what, text.as_bytes());
+        for (source, text) in &self.captured {
+            searcher.expect_none(source, text.as_bytes());
         }
         searcher.expect_none_under(self.vault.home());
     }
@@ -115,196 +115,198 @@ fn describe(response: &Response, status: u16) -> (String, String) {
 }
 
 #[tokio::test]
-async fn no_secret_is_in_a_file_a_log_an_error_a_metric_or_an_argument_list() {
+async fn secrets_do_not_leak() {
     let mut run = Run::start();
-    tour(&mut run, "http1").await;
+    scenario(&mut run, "http1").await;
     run.expect_no_leak_in_arguments();
     assert_eq!(run.vault.terminate().code(), Some(0));
-    assert!(run.vault.log().contains("DEBUG"), "the log says all it can");
+    assert!(run.vault.log().contains("DEBUG"), "debug logging is not enabled");
     run.expect_no_leak();
 
     // Repeat over HTTP/2, ending with a crash instead of a clean shutdown.
     run.vault.resume();
     run.http = Client::builder().http2_prior_knowledge().build().unwrap();
-    tour(&mut run, "http2").await;
-    every_endpoint_was_called(&mut run).await;
+    scenario(&mut run, "http2").await;
+    assert_route_coverage(&mut run).await;
     run.expect_no_leak_in_arguments();
     run.vault.kill();
-    assert!(run.vault.log().contains("TRACE"), "the log says all it can, HTTP/2's frames included");
+    assert!(run.vault.log().contains("TRACE"), "trace logging is not enabled");
     run.expect_no_leak();
 
     take_snapshot(&run.vault).await;
     run.expect_no_leak();
-    what_may_be_there_is_found(&run);
+    assert_search_finds_names(&run);
 }
 
 /// Exercises the API with valid and invalid requests, using `name` as a namespace.
-async fn tour(run: &mut Run, name: &str) {
+async fn scenario(run: &mut Run, name: &str) {
     manual_secrets(run, name).await;
     generated_secrets(run, name).await;
     moved_secrets(run, name).await;
     shares(run, name).await;
     roles_and_tokens(run, name).await;
     malformed_requests(run, name).await;
-    refusals(run, name).await;
+    denied_requests(run, name).await;
     let metrics = run.request(Method::GET, "/metrics");
     let metrics = metrics.bearer_auth(&run.admin);
-    run.silent(metrics, 200).await;
+    run.send_public(metrics, 200).await;
     let audit = run.admin(Method::GET, "/v1/admin/audit?limit=1000");
-    assert!(!run.silent(audit, 200).await["records"].as_array().unwrap().is_empty());
+    assert!(!run.send_public(audit, 200).await["records"].as_array().unwrap().is_empty());
 }
 
-async fn manual_secrets(run: &mut Run, tour: &str) {
-    let opaque = format!("/v1/secrets/{tour}/opaque");
-    let value = run.secret(&format!("{tour} value"));
-    let body =
-        json!({"name": format!("{tour}/opaque"), "kind": "manual", "value": value, "grace_period_secs": 60});
-    run.telling("created", run.admin(Method::POST, "/v1/secrets").json(&body), 201).await;
-    run.silent(run.admin(Method::POST, "/v1/secrets").json(&body), 409).await;
-    let next = run.secret(&format!("{tour} next value"));
+async fn manual_secrets(run: &mut Run, scenario: &str) {
+    let opaque = format!("/v1/secrets/{scenario}/opaque");
+    let value = run.secret(&format!("{scenario} value"));
+    let body = json!({"name": format!("{scenario}/opaque"), "kind": "manual", "value": value, "grace_period_secs": 60});
+    run.send_revealing("created", run.admin(Method::POST, "/v1/secrets").json(&body), 201).await;
+    run.send_public(run.admin(Method::POST, "/v1/secrets").json(&body), 409).await;
+    let next = run.secret(&format!("{scenario} next value"));
     let change = json!({"value": next});
     let put = run.admin(Method::PUT, &opaque).json(&change);
-    run.silent(put.header("if-match", "\"1\""), 200).await;
+    run.send_public(put.header("if-match", "\"1\""), 200).await;
     let stale = run.admin(Method::PUT, &opaque).json(&change);
-    run.silent(stale.header("if-match", "\"1\""), 412).await;
+    run.send_public(stale.header("if-match", "\"1\""), 412).await;
     for (value, valid) in [(&value, true), (&next, true), (&run.secret("a guess"), false)] {
         let verify = run.request(Method::POST, &format!("{opaque}/verify")).json(&json!({"value": value}));
-        assert_eq!(run.silent(verify, 200).await["valid"], valid);
+        assert_eq!(run.send_public(verify, 200).await["valid"], valid);
     }
-    assert_eq!(run.telling("read", run.request(Method::GET, &opaque), 200).await["value"], next);
-    run.telling("read", run.request(Method::GET, &format!("{opaque}?version=1")), 200).await;
-    run.silent(run.admin(Method::GET, &format!("/v1/versions/{tour}/opaque")), 200).await;
-    run.silent(run.admin(Method::POST, &format!("{opaque}/rotate")), 400).await;
+    assert_eq!(run.send_revealing("read", run.request(Method::GET, &opaque), 200).await["value"], next);
+    run.send_revealing("read", run.request(Method::GET, &format!("{opaque}?version=1")), 200).await;
+    run.send_public(run.admin(Method::GET, &format!("/v1/versions/{scenario}/opaque")), 200).await;
+    run.send_public(run.admin(Method::POST, &format!("{opaque}/rotate")), 400).await;
 
-    let (username, password) = (run.secret(&format!("{tour} user")), run.secret(&format!("{tour} password")));
-    let pair = format!("{tour}/pair");
+    let (username, password) =
+        (run.secret(&format!("{scenario} user")), run.secret(&format!("{scenario} password")));
+    let pair = format!("{scenario}/pair");
     let body = json!({"name": pair, "kind": "manual", "username": username, "password": password});
-    run.telling("created", run.admin(Method::POST, "/v1/secrets").json(&body), 201).await;
-    let change = json!({"password": run.secret(&format!("{tour} next password"))});
-    run.silent(run.admin(Method::PUT, &format!("/v1/secrets/{pair}")).json(&change), 200).await;
+    run.send_revealing("created", run.admin(Method::POST, "/v1/secrets").json(&body), 201).await;
+    let change = json!({"password": run.secret(&format!("{scenario} next password"))});
+    run.send_public(run.admin(Method::PUT, &format!("/v1/secrets/{pair}")).json(&change), 200).await;
     let mixed = json!({"value": password});
-    run.silent(run.admin(Method::PUT, &format!("/v1/secrets/{pair}")).json(&mixed), 400).await;
-    let batch = json!({"names": [&pair, format!("{tour}/opaque"), "no/such"]});
+    run.send_public(run.admin(Method::PUT, &format!("/v1/secrets/{pair}")).json(&mixed), 400).await;
+    let batch = json!({"names": [&pair, format!("{scenario}/opaque"), "no/such"]});
     let batch = run.request(Method::POST, "/v1/batch/secrets").json(&batch);
-    run.telling("batch", batch, 200).await;
-    run.silent(run.admin(Method::GET, &format!("/v1/secrets?prefix={tour}")), 200).await;
+    run.send_revealing("batch", batch, 200).await;
+    run.send_public(run.admin(Method::GET, &format!("/v1/secrets?prefix={scenario}")), 200).await;
     let back = run.admin(Method::POST, &format!("{opaque}/rollback")).json(&json!({"version": 1}));
-    run.silent(back, 200).await;
-    maps(run, tour).await;
-    run.silent(run.admin(Method::DELETE, &opaque), 204).await;
-    run.silent(run.request(Method::GET, &opaque), 404).await;
+    run.send_public(back, 200).await;
+    maps(run, scenario).await;
+    run.send_public(run.admin(Method::DELETE, &opaque), 204).await;
+    run.send_public(run.request(Method::GET, &opaque), 404).await;
 }
 
-async fn maps(run: &mut Run, tour: &str) {
-    let (key, member) = (run.secret(&format!("{tour} key")), run.secret(&format!("{tour} member")));
-    let body = json!({"name": format!("{tour}/map"), "kind": "manual", "data": {&key: &member}});
-    run.telling("created", run.admin(Method::POST, "/v1/secrets").json(&body), 201).await;
-    let map = format!("/v1/secrets/{tour}/map");
+async fn maps(run: &mut Run, scenario: &str) {
+    let (key, map_value) =
+        (run.secret(&format!("{scenario} key")), run.secret(&format!("{scenario} member")));
+    let body = json!({"name": format!("{scenario}/map"), "kind": "manual", "data": {&key: &map_value}});
+    run.send_revealing("created", run.admin(Method::POST, "/v1/secrets").json(&body), 201).await;
+    let map = format!("/v1/secrets/{scenario}/map");
     let patch = |run: &Run, body: String| {
         let patch = run.admin(Method::PATCH, &map).header("content-type", "application/merge-patch+json");
         patch.body(body)
     };
-    let next = run.secret(&format!("{tour} next member"));
-    run.silent(patch(run, json!({&key: next}).to_string()), 200).await;
-    run.silent(patch(run, format!(r#"{{"{key}": 1, "{key}": 2}}"#)), 400).await;
-    run.silent(patch(run, next.clone()), 400).await;
-    run.telling("read", run.request(Method::GET, &map), 200).await;
-    run.silent(run.admin(Method::DELETE, &map), 204).await;
+    let next = run.secret(&format!("{scenario} next member"));
+    run.send_public(patch(run, json!({&key: next}).to_string()), 200).await;
+    run.send_public(patch(run, format!(r#"{{"{key}": 1, "{key}": 2}}"#)), 400).await;
+    run.send_public(patch(run, next.clone()), 400).await;
+    run.send_revealing("read", run.request(Method::GET, &map), 200).await;
+    run.send_public(run.admin(Method::DELETE, &map), 204).await;
 }
 
 /// Covers generation, manual and scheduled rotation, and version expiry.
-async fn generated_secrets(run: &mut Run, tour: &str) {
-    let (slow, fast) = (format!("{tour}/slow"), format!("{tour}/fast"));
-    let username = run.secret(&format!("{tour} automatic user"));
+async fn generated_secrets(run: &mut Run, scenario: &str) {
+    let (slow, fast) = (format!("{scenario}/slow"), format!("{scenario}/fast"));
+    let username = run.secret(&format!("{scenario} automatic user"));
     let body =
         json!({"name": slow, "kind": "automatic", "username": username, "rotation_interval_secs": 3_600});
-    run.telling("created", run.admin(Method::POST, "/v1/secrets").json(&body), 201).await;
-    run.telling("rotated", run.admin(Method::POST, &format!("/v1/secrets/{slow}/rotate")), 200).await;
+    run.send_revealing("created", run.admin(Method::POST, "/v1/secrets").json(&body), 201).await;
+    run.send_revealing("rotated", run.admin(Method::POST, &format!("/v1/secrets/{slow}/rotate")), 200).await;
     let body =
         json!({"name": fast, "kind": "automatic", "rotation_interval_secs": 1, "grace_period_secs": 1});
-    run.telling("created", run.admin(Method::POST, "/v1/secrets").json(&body), 201).await;
-    let begun = Instant::now();
+    run.send_revealing("created", run.admin(Method::POST, "/v1/secrets").json(&body), 201).await;
+    let started = Instant::now();
     loop {
         let read = run.request(Method::GET, &format!("/v1/secrets/{fast}"));
-        let version = run.telling("scheduled", read, 200).await["version"].as_u64().unwrap();
+        let version = run.send_revealing("scheduled", read, 200).await["version"].as_u64().unwrap();
         let versions = run.admin(Method::GET, &format!("/v1/versions/{fast}"));
-        let oldest = run.silent(versions, 200).await[0]["version"].as_u64().unwrap();
+        let oldest = run.send_public(versions, 200).await[0]["version"].as_u64().unwrap();
         if version >= 3 && oldest >= 2 {
             break;
         }
-        assert!(begun.elapsed() < Duration::from_secs(20), "at version {version}, {oldest} still there");
+        assert!(started.elapsed() < Duration::from_secs(20), "at version {version}, {oldest} still there");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    run.silent(run.request(Method::GET, &format!("/v1/secrets/{fast}?version=1")), 404).await;
-    run.silent(run.admin(Method::DELETE, &format!("/v1/secrets/{fast}")), 204).await;
+    run.send_public(run.request(Method::GET, &format!("/v1/secrets/{fast}?version=1")), 404).await;
+    run.send_public(run.admin(Method::DELETE, &format!("/v1/secrets/{fast}")), 204).await;
 }
 
 /// Covers copy, move, delete and undelete, and leaves one soft-deleted secret on disk.
-async fn moved_secrets(run: &mut Run, tour: &str) {
-    let name = format!("{tour}/here");
-    let value = run.secret(&format!("{tour} moving value"));
+async fn moved_secrets(run: &mut Run, scenario: &str) {
+    let name = format!("{scenario}/here");
+    let value = run.secret(&format!("{scenario} moving value"));
     let body = json!({"name": name, "kind": "manual", "value": value});
-    run.telling("created", run.admin(Method::POST, "/v1/secrets").json(&body), 201).await;
+    run.send_revealing("created", run.admin(Method::POST, "/v1/secrets").json(&body), 201).await;
     let relocate = |run: &Run, from: &str, verb: &str, to: &str| {
-        let path = format!("/v1/secrets/{tour}/{from}/{verb}");
-        run.admin(Method::POST, &path).json(&json!({"to": format!("{tour}/{to}")}))
+        let path = format!("/v1/secrets/{scenario}/{from}/{verb}");
+        run.admin(Method::POST, &path).json(&json!({"to": format!("{scenario}/{to}")}))
     };
-    run.silent(relocate(run, "here", "copy", "copy"), 200).await;
-    run.silent(relocate(run, "here", "move", "copy"), 409).await;
-    run.silent(relocate(run, "here", "move", "there"), 200).await;
-    let there = format!("/v1/secrets/{tour}/there");
+    run.send_public(relocate(run, "here", "copy", "copy"), 200).await;
+    run.send_public(relocate(run, "here", "move", "copy"), 409).await;
+    run.send_public(relocate(run, "here", "move", "there"), 200).await;
+    let there = format!("/v1/secrets/{scenario}/there");
     for _ in 0..2 {
-        run.silent(run.admin(Method::DELETE, &format!("{there}?recoverable=true")), 204).await;
-        run.silent(run.admin(Method::GET, "/v1/deleted"), 200).await;
-        run.silent(run.admin(Method::POST, &format!("{there}/undelete")).json(&json!({})), 200).await;
+        run.send_public(run.admin(Method::DELETE, &format!("{there}?recoverable=true")), 204).await;
+        run.send_public(run.admin(Method::GET, "/v1/deleted"), 200).await;
+        run.send_public(run.admin(Method::POST, &format!("{there}/undelete")).json(&json!({})), 200).await;
     }
-    run.telling("moved", run.request(Method::GET, &there), 200).await;
-    run.silent(run.admin(Method::DELETE, &format!("{there}?recoverable=true")), 204).await;
+    run.send_revealing("moved", run.request(Method::GET, &there), 200).await;
+    run.send_public(run.admin(Method::DELETE, &format!("{there}?recoverable=true")), 204).await;
 }
 
 /// Opens one share and leaves another on disk.
-async fn shares(run: &mut Run, tour: &str) {
+async fn shares(run: &mut Run, scenario: &str) {
     let mut code = Value::Null;
     for which in ["left", "opened"] {
-        let body = json!({"value": run.secret(&format!("{tour} {which} share"))});
-        code = run.telling("shared", run.admin(Method::POST, "/v1/shares").json(&body), 201).await["code"]
+        let body = json!({"value": run.secret(&format!("{scenario} {which} share"))});
+        code = run.send_revealing("shared", run.admin(Method::POST, "/v1/shares").json(&body), 201).await["code"]
             .clone();
     }
     let open =
         |run: &Run, code: &Value| run.request(Method::POST, "/v1/shares/open").json(&json!({"code": code}));
-    run.telling("opened", open(run, &code), 200).await;
-    run.silent(open(run, &code), 404).await;
-    let stray = json!(run.secret(&format!("{tour} stray code")));
-    run.silent(open(run, &stray), 400).await;
+    run.send_revealing("opened", open(run, &code), 200).await;
+    run.send_public(open(run, &code), 404).await;
+    let stray = json!(run.secret(&format!("{scenario} stray code")));
+    run.send_public(open(run, &stray), 400).await;
 }
 
-async fn roles_and_tokens(run: &mut Run, tour: &str) {
-    let role = json!({"name": tour, "permissions": [{"action": "read", "path": "a/*"}]});
-    run.silent(run.admin(Method::POST, "/v1/roles").json(&role), 201).await;
-    run.silent(run.admin(Method::GET, "/v1/roles"), 200).await;
-    run.silent(run.admin(Method::GET, &format!("/v1/roles/{tour}")), 200).await;
+async fn roles_and_tokens(run: &mut Run, scenario: &str) {
+    let role = json!({"name": scenario, "permissions": [{"action": "read", "path": "a/*"}]});
+    run.send_public(run.admin(Method::POST, "/v1/roles").json(&role), 201).await;
+    run.send_public(run.admin(Method::GET, "/v1/roles"), 200).await;
+    run.send_public(run.admin(Method::GET, &format!("/v1/roles/{scenario}")), 200).await;
     let permissions = json!({"permissions": [{"action": "update", "path": "*"}]});
-    let put = run.admin(Method::PUT, &format!("/v1/roles/{tour}/permissions"));
-    run.silent(put.json(&permissions), 200).await;
-    let body = json!({"name": tour, "role": tour, "expires_in_secs": 3_600, "allowed_ips": ["10.0.0.0/8"]});
-    let issued = run.telling("issued", run.admin(Method::POST, "/v1/tokens").json(&body), 201).await;
+    let put = run.admin(Method::PUT, &format!("/v1/roles/{scenario}/permissions"));
+    run.send_public(put.json(&permissions), 200).await;
+    let body =
+        json!({"name": scenario, "role": scenario, "expires_in_secs": 3_600, "allowed_ips": ["10.0.0.0/8"]});
+    let issued = run.send_revealing("issued", run.admin(Method::POST, "/v1/tokens").json(&body), 201).await;
     let token = issued["token"].as_str().unwrap().to_owned();
-    run.silent(run.admin(Method::POST, "/v1/tokens").json(&body), 409).await;
-    run.silent(run.admin(Method::GET, "/v1/tokens"), 200).await;
+    run.send_public(run.admin(Method::POST, "/v1/tokens").json(&body), 409).await;
+    run.send_public(run.admin(Method::GET, "/v1/tokens"), 200).await;
 
     let used = |run: &Run, path: &str| run.request(Method::GET, path).bearer_auth(&token);
-    run.silent(used(run, "/v1/secrets"), 200).await;
-    run.silent(used(run, "/v1/roles"), 403).await;
+    run.send_public(used(run, "/v1/secrets"), 200).await;
+    run.send_public(used(run, "/v1/roles"), 403).await;
     let elsewhere = run.http.get(format!("http://{}/v1/secrets", run.vault.address()));
-    run.silent(from_address(elsewhere, "192.0.2.7").bearer_auth(&token), 401).await;
-    run.silent(run.admin(Method::DELETE, &format!("/v1/tokens/{tour}")), 204).await;
-    run.silent(used(run, "/v1/secrets"), 401).await;
-    run.silent(run.admin(Method::DELETE, &format!("/v1/roles/{tour}")), 204).await;
+    run.send_public(from_address(elsewhere, "192.0.2.7").bearer_auth(&token), 401).await;
+    run.send_public(run.admin(Method::DELETE, &format!("/v1/tokens/{scenario}")), 204).await;
+    run.send_public(used(run, "/v1/secrets"), 401).await;
+    run.send_public(run.admin(Method::DELETE, &format!("/v1/roles/{scenario}")), 204).await;
 }
 
 /// Puts secrets in invalid positions, where they must be neither echoed nor logged.
-async fn malformed_requests(run: &mut Run, tour: &str) {
-    let stray = run.secret(&format!("{tour} stray"));
+async fn malformed_requests(run: &mut Run, scenario: &str) {
+    let stray = run.secret(&format!("{scenario} stray"));
     let long = stray.repeat(1_100_000 / stray.len());
     let bodies = [
         format!(r#"{{"name":"a","kind":"manual","value":"{stray}""#),
@@ -322,78 +324,78 @@ async fn malformed_requests(run: &mut Run, tour: &str) {
     ];
     for body in bodies {
         let request = run.admin(Method::POST, "/v1/secrets").header("content-type", "application/json");
-        run.silent(request.body(body), 400).await;
+        run.send_public(request.body(body), 400).await;
     }
     let form = run.admin(Method::POST, "/v1/secrets").header("content-type", "text/plain");
-    run.silent(form.body(stray.clone()), 415).await;
+    run.send_public(form.body(stray.clone()), 415).await;
     let huge = run.admin(Method::POST, "/v1/secrets").header("content-type", "application/json");
-    run.silent(huge.body(stray.repeat((2 << 20) / stray.len() + 1)), 413).await;
+    run.send_public(huge.body(stray.repeat((2 << 20) / stray.len() + 1)), 413).await;
     for query in ["limit", "after", "prefix", &stray] {
         let status = if matches!(query, "after" | "prefix") { 200 } else { 400 };
-        run.silent(run.admin(Method::GET, &format!("/v1/secrets?{query}={stray}")), status).await;
+        run.send_public(run.admin(Method::GET, &format!("/v1/secrets?{query}={stray}")), status).await;
     }
     for query in ["from", "to", "action", "outcome", "before"] {
-        run.silent(run.admin(Method::GET, &format!("/v1/admin/audit?{query}={stray}")), 400).await;
+        run.send_public(run.admin(Method::GET, &format!("/v1/admin/audit?{query}={stray}")), 400).await;
     }
     let verify = run.request(Method::POST, "/v1/secrets/a/verify");
-    run.silent(verify.json(&json!({"value": [stray]})), 400).await;
+    run.send_public(verify.json(&json!({"value": [stray]})), 400).await;
     let put = run.admin(Method::PUT, "/v1/secrets/a").json(&json!({"value": stray}));
-    run.silent(put.header("if-match", &stray), 400).await;
+    run.send_public(put.header("if-match", &stray), 400).await;
     let token = json!({"name": "a", "role": "a", "allowed_ips": [stray]});
-    run.silent(run.admin(Method::POST, "/v1/tokens").json(&token), 400).await;
+    run.send_public(run.admin(Method::POST, "/v1/tokens").json(&token), 400).await;
     let role = json!({"name": "a", "permissions": [{"action": stray, "path": "*"}]});
-    run.silent(run.admin(Method::POST, "/v1/roles").json(&role), 400).await;
+    run.send_public(run.admin(Method::POST, "/v1/roles").json(&role), 400).await;
 }
 
 /// Covers invalid tokens, denied addresses, and listing and lifting a lockout.
-async fn refusals(run: &mut Run, tour: &str) {
-    let wrong = run.secret(&format!("{tour} wrong token"));
+async fn denied_requests(run: &mut Run, scenario: &str) {
+    let wrong = run.secret(&format!("{scenario} wrong token"));
     let list = format!("http://{}/v1/secrets", run.vault.address());
-    let guess = |run: &Run| from_address(run.http.get(&list), STRANGER).bearer_auth(&wrong);
+    let guess = |run: &Run| from_address(run.http.get(&list), OUTSIDER).bearer_auth(&wrong);
     for _ in 0..20 {
-        run.silent(guess(run), 401).await;
+        run.send_public(guess(run), 401).await;
     }
-    run.silent(guess(run), 429).await;
-    let locked = run.silent(run.admin(Method::GET, "/v1/admin/lockouts"), 200).await;
+    run.send_public(guess(run), 429).await;
+    let locked = run.send_public(run.admin(Method::GET, "/v1/admin/lockouts"), 200).await;
     assert_eq!(locked.as_array().unwrap().len(), 1, "{locked}");
-    run.silent(run.admin(Method::DELETE, &format!("/v1/admin/lockouts/{STRANGER}")), 204).await;
-    let read = format!("http://{}/v1/secrets/{tour}/pair", run.vault.address());
-    run.silent(from_address(run.http.get(&read), STRANGER), 403).await;
-    run.silent(run.admin(Method::DELETE, &format!("/v1/admin/lockouts/{STRANGER}")), 404).await;
+    run.send_public(run.admin(Method::DELETE, &format!("/v1/admin/lockouts/{OUTSIDER}")), 204).await;
+    let read = format!("http://{}/v1/secrets/{scenario}/pair", run.vault.address());
+    run.send_public(from_address(run.http.get(&read), OUTSIDER), 403).await;
+    run.send_public(run.admin(Method::DELETE, &format!("/v1/admin/lockouts/{OUTSIDER}")), 404).await;
     let basic = from_address(run.http.get(&list), "192.0.2.8");
-    run.silent(basic.header("authorization", format!("Basic {wrong}")), 401).await;
-    run.silent(run.http.get(&read).header("x-forwarded-for", &wrong), 403).await;
+    run.send_public(basic.header("authorization", format!("Basic {wrong}")), 401).await;
+    run.send_public(run.http.get(&read).header("x-forwarded-for", &wrong), 403).await;
     let elsewhere = from_address(run.http.get(&read), "192.0.2.9");
-    run.silent(elsewhere.query(&[("version", &wrong)]), 403).await;
+    run.send_public(elsewhere.query(&[("version", &wrong)]), 403).await;
 }
 
 /// Calls the membership endpoints, most of which fail on a single node.
 async fn cluster(run: &mut Run) {
     let nodes = "/v1/admin/cluster/nodes";
-    run.silent(run.admin(Method::GET, "/v1/admin/cluster"), 200).await;
-    run.silent(run.admin(Method::POST, nodes).json(&json!({"id": 1, "address": "127.0.0.1:8300"})), 409)
+    run.send_public(run.admin(Method::GET, "/v1/admin/cluster"), 200).await;
+    run.send_public(run.admin(Method::POST, nodes).json(&json!({"id": 1, "address": "127.0.0.1:8300"})), 409)
         .await;
-    run.silent(run.admin(Method::POST, &format!("{nodes}/1/promote")), 200).await;
-    run.silent(run.admin(Method::DELETE, &format!("{nodes}/9")), 404).await;
-    run.silent(run.admin(Method::POST, "/v1/admin/cluster/step-down"), 409).await;
+    run.send_public(run.admin(Method::POST, &format!("{nodes}/1/promote")), 200).await;
+    run.send_public(run.admin(Method::DELETE, &format!("{nodes}/9")), 404).await;
+    run.send_public(run.admin(Method::POST, "/v1/admin/cluster/step-down"), 409).await;
 }
 
 async fn rewrap(run: &mut Run) {
-    run.silent(run.admin(Method::POST, "/v1/admin/kms/rewrap"), 200).await;
-    run.silent(run.admin(Method::GET, "/v1/admin/kms/rewrap/status"), 200).await;
+    run.send_public(run.admin(Method::POST, "/v1/admin/kms/rewrap"), 200).await;
+    run.send_public(run.admin(Method::GET, "/v1/admin/kms/rewrap/status"), 200).await;
 }
 
 /// Calls the remaining routes, then fails if any route was never called.
-async fn every_endpoint_was_called(run: &mut Run) {
+async fn assert_route_coverage(run: &mut Run) {
     cluster(run).await;
     rewrap(run).await;
     backup(run).await;
     for description in ["/v1/openapi.json", "/docs", "/docs/index.css"] {
-        run.silent(run.request(Method::GET, description), 200).await;
+        run.send_public(run.request(Method::GET, description), 200).await;
     }
-    run.silent(run.admin(Method::GET, "/v1/admin/audit/heads"), 200).await;
+    run.send_public(run.admin(Method::GET, "/v1/admin/audit/heads"), 200).await;
     for probe in ["/healthz", "/readyz"] {
-        run.silent(run.request(Method::GET, probe), 200).await;
+        run.send_public(run.request(Method::GET, probe), 200).await;
     }
     let metrics = run.admin(Method::GET, "/metrics").send().await.unwrap().text().await.unwrap();
     for route in &ROUTES {
@@ -413,31 +415,31 @@ async fn backup(run: &mut Run) {
     assert!(backup.contains("http1/pair"));
     std::fs::write(run.vault.home().join("backup.jsonl"), &backup).unwrap();
     let restore = run.admin(Method::POST, "/v1/restore").header("content-type", "application/x-ndjson");
-    run.silent(restore.body(backup), 204).await;
+    run.send_public(restore.body(backup), 204).await;
 }
 
 /// Forces a snapshot, which would otherwise take thousands of writes.
 async fn take_snapshot(vault: &Vault) {
     let node = open_node(vault).await;
     node.request_snapshot().await.unwrap();
-    let begun = Instant::now();
+    let started = Instant::now();
     while node.stats().snapshots.get() == 0 {
-        assert!(begun.elapsed() < Duration::from_secs(30), "no snapshot comes");
+        assert!(started.elapsed() < Duration::from_secs(30), "timed out waiting for a snapshot");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     node.shutdown().await.unwrap();
 }
 
 /// Positive control: the expected files exist, and the search finds secret names in them.
-fn what_may_be_there_is_found(run: &Run) {
+fn assert_search_finds_names(run: &Run) {
     let mut names = Canaries::default();
     names.add("a name", "http1/opaque");
     let searcher = names.searcher();
     let files = files_under(run.vault.home());
     let with_name = |part: &str| {
         let holds = |path: &&std::path::PathBuf| searcher.find(&std::fs::read(path).unwrap()).is_some();
-        let of_part = files.iter().filter(|path| path.to_string_lossy().contains(part));
-        of_part.filter(holds).count()
+        let matching = files.iter().filter(|path| path.to_string_lossy().contains(part));
+        matching.filter(holds).count()
     };
     assert!(with_name("audit.jsonl") > 0, "{files:?}");
     assert!(with_name("vault.raft.log") > 0, "{files:?}");

@@ -4,7 +4,7 @@ use hyperion_vault_fixtures::prerequisite::skip;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::trail::{of_requests, records};
+use crate::audit_log::{records, request_records};
 use crate::vault::{ADMIN, Vault, expect};
 
 /// Starts a server with one secret, `a`.
@@ -20,7 +20,7 @@ async fn read(vault: &Vault, headers: &[&str]) -> (u16, String) {
     let request = vault.request(Method::GET, "/v1/secrets/a");
     let request = headers.iter().fold(request, |request, header| request.header("x-forwarded-for", *header));
     let status = request.send().await.unwrap().status().as_u16();
-    let last = of_requests(records(vault)).pop().unwrap();
+    let last = request_records(records(vault)).pop().unwrap();
     assert_eq!(last["status"], status);
     (status, last["client"].as_str().unwrap().to_owned())
 }
@@ -30,14 +30,14 @@ fn seen(status: u16, client: &str) -> (u16, String) {
 }
 
 #[tokio::test]
-async fn without_trust_the_header_counts_for_nothing() {
+async fn ignores_forwarded_for_by_default() {
     let vault = vault(&[("VAULT_ALLOWED_IPS", "10.0.0.1")]).await;
     assert_eq!(read(&vault, &["10.0.0.1"]).await, seen(403, "127.0.0.1"));
     assert_eq!(read(&vault, &["nonsense"]).await, seen(403, "127.0.0.1"));
 }
 
 #[tokio::test]
-async fn a_peer_that_is_no_trusted_proxy_speaks_for_itself() {
+async fn ignores_forwarded_for_from_untrusted_peer() {
     let settings = [
         ("VAULT_ALLOWED_IPS", "10.0.0.1"),
         ("VAULT_TRUST_PROXY", "true"),
@@ -53,7 +53,7 @@ async fn a_peer_that_is_no_trusted_proxy_speaks_for_itself() {
 }
 
 #[tokio::test]
-async fn the_client_is_the_first_hop_from_the_right_that_is_no_proxy() {
+async fn uses_rightmost_untrusted_hop() {
     let settings = [
         ("VAULT_ALLOWED_IPS", "10.0.0.1,2001:db8::/32"),
         ("VAULT_TRUST_PROXY", "true"),
@@ -80,14 +80,14 @@ async fn the_client_is_the_first_hop_from_the_right_that_is_no_proxy() {
 }
 
 #[tokio::test]
-async fn without_a_list_of_proxies_the_rightmost_hop_counts() {
+async fn uses_rightmost_hop_without_proxy_list() {
     let vault = vault(&[("VAULT_ALLOWED_IPS", "10.0.0.1"), ("VAULT_TRUST_PROXY", "true")]).await;
     assert_eq!(read(&vault, &["10.0.0.1"]).await, seen(200, "10.0.0.1"));
     assert_eq!(read(&vault, &["10.0.0.1, 192.0.2.9"]).await, seen(403, "192.0.2.9"));
 }
 
 #[tokio::test]
-async fn a_header_of_a_trusted_proxy_that_can_not_be_read_denies_everything() {
+async fn denies_malformed_forwarded_for() {
     let settings = [("VAULT_TRUST_PROXY", "true"), ("VAULT_TRUSTED_PROXIES", "127.0.0.1")];
     let vault = vault(&settings).await;
     let too_many = ["127.0.0.1"; 65].join(",");
@@ -102,7 +102,7 @@ async fn a_header_of_a_trusted_proxy_that_can_not_be_read_denies_everything() {
 
 /// A dual-stack socket reports an IPv4 client as `::ffff:a.b.c.d`.
 #[tokio::test]
-async fn an_ipv4_client_on_an_ipv6_socket_is_judged_as_ipv4() {
+async fn normalizes_ipv4_mapped_address() {
     if std::net::TcpListener::bind("[::1]:0").is_err() {
         skip("IPv6 on the loopback interface");
         return;
@@ -115,7 +115,7 @@ async fn an_ipv4_client_on_an_ipv6_socket_is_judged_as_ipv4() {
     expect(create, 201).await;
     for (host, status, client) in [("127.0.0.1", 200, "127.0.0.1"), ("[::1]", 403, "::1")] {
         expect(vault.http.get(at(host, "/v1/secrets/a")), status).await;
-        let last = of_requests(records(&vault)).pop().unwrap();
+        let last = request_records(records(&vault)).pop().unwrap();
         assert_eq!((&last["client"], &last["status"]), (&Value::from(client), &Value::from(status)));
     }
 }

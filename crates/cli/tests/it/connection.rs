@@ -10,14 +10,14 @@ pub(crate) struct Connection {
 
 /// A parsed HTTP response.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct RawResponse {
     pub(crate) status: u16,
     /// Header names are lowercase.
     headers: Vec<(String, String)>,
     pub(crate) body: String,
 }
 
-impl Answer {
+impl RawResponse {
     /// Returns the first header called `name`, which must be lowercase.
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(found, _)| found == name).map(|(_, value)| value.as_str())
@@ -33,21 +33,21 @@ impl Connection {
         Connection { stream: BufReader::new(TcpStream::connect(address).await.unwrap()) }
     }
 
-    /// Sends a request and waits for its answer. A body goes with its length.
+    /// Sends a request, adding `Content-Length` for a body, and reads the response.
     pub(crate) async fn exchange(
         &mut self,
         method: &str,
         path: &str,
         headers: &[(&str, &str)],
         body: &str,
-    ) -> Answer {
+    ) -> RawResponse {
         let length = body.len().to_string();
         let mut all = headers.to_vec();
         if !body.is_empty() {
             all.push(("content-length", &length));
         }
         self.send(method, path, &all, body).await;
-        self.answer().await
+        self.response().await
     }
 
     /// Sends the headers and body verbatim, even if they are inconsistent.
@@ -62,7 +62,7 @@ impl Connection {
         self.stream.write_all(rest.as_bytes()).await.unwrap();
     }
 
-    pub(crate) async fn answer(&mut self) -> Answer {
+    pub(crate) async fn response(&mut self) -> RawResponse {
         let status = self.line().await;
         let status = status.split(' ').nth(1).unwrap().parse().unwrap();
         let mut headers = Vec::new();
@@ -71,13 +71,13 @@ impl Connection {
             let Some((name, value)) = line.split_once(':') else { break };
             headers.push((name.to_lowercase(), value.trim().to_owned()));
         }
-        let mut answer = Answer { status, headers, body: String::new() };
-        answer.body = match answer.header("content-length") {
+        let mut response = RawResponse { status, headers, body: String::new() };
+        response.body = match response.header("content-length") {
             Some(length) => self.text(length.parse().unwrap()).await,
-            None if answer.header("transfer-encoding") == Some("chunked") => self.chunks().await,
+            None if response.header("transfer-encoding") == Some("chunked") => self.chunks().await,
             None => String::new(),
         };
-        answer
+        response
     }
 
     async fn chunks(&mut self) -> String {

@@ -18,18 +18,18 @@ async fn read(vault: &Vault, path: &str) -> Value {
 }
 
 #[track_caller]
-fn assert_members(object: &Value, members: &[&str]) {
-    let mut own: Vec<_> = object.as_object().unwrap().keys().map(String::as_str).collect();
-    let mut members = members.to_vec();
-    own.sort_unstable();
-    members.sort_unstable();
-    assert_eq!(own, members, "{object}");
+fn assert_fields(object: &Value, fields: &[&str]) {
+    let mut actual: Vec<_> = object.as_object().unwrap().keys().map(String::as_str).collect();
+    let mut fields = fields.to_vec();
+    actual.sort_unstable();
+    fields.sort_unstable();
+    assert_eq!(actual, fields, "{object}");
 }
 
 /// Asserts that `value` is an RFC 3339 timestamp in UTC.
 #[track_caller]
 fn assert_time(value: &Value) {
-    let text = value.as_str().unwrap_or_else(|| panic!("no time: {value}"));
+    let text = value.as_str().unwrap_or_else(|| panic!("not a timestamp: {value}"));
     let shape: String = text.chars().map(|c| if c.is_ascii_digit() { '0' } else { c }).collect();
     assert_eq!(shape, "0000-00-00T00:00:00.000Z");
 }
@@ -53,15 +53,15 @@ const METADATA: [&str; 13] = [
 ];
 
 #[tokio::test]
-async fn a_secret_is_answered_with_its_own_material_and_nothing_absent() {
+async fn secret_response_omits_absent_fields() {
     let vault = Vault::start(&[]);
     let opaque = create(&vault, json!({"name": "o", "kind": "manual", "value": "v"})).await;
-    assert_members(&opaque, &VALUE);
+    assert_fields(&opaque, &VALUE);
     assert_eq!((&opaque["kind"], &opaque["format"]), (&json!("manual"), &json!("opaque")));
     assert_time(&opaque["created_at"]);
     let body = json!({"name": "u", "kind": "automatic", "username": "app", "rotation_interval_secs": 3600});
     let login = create(&vault, body).await;
-    assert_members(&login, &LOGIN);
+    assert_fields(&login, &LOGIN);
     assert_eq!((&login["kind"], &login["format"]), (&json!("automatic"), &json!("userpass")));
     for (name, created) in [("o", &opaque), ("u", &login)] {
         assert_eq!(&read(&vault, name).await, created);
@@ -69,11 +69,11 @@ async fn a_secret_is_answered_with_its_own_material_and_nothing_absent() {
         assert_eq!(expect(batch, 200).await, json!([created]));
     }
     let rotated = vault.expect(Method::POST, "/v1/secrets/u/rotate", Value::Null, 200).await;
-    assert_members(&rotated, &LOGIN);
+    assert_fields(&rotated, &LOGIN);
 }
 
 #[tokio::test]
-async fn metadata_has_every_member_and_null_for_what_is_absent() {
+async fn metadata_uses_null_for_absent_fields() {
     let vault = Vault::start(&[]);
     create(&vault, json!({"name": "m", "kind": "manual", "value": "v"})).await;
     let body = json!({"name": "a", "kind": "automatic", "description": "d", "rotation_interval_secs": 3600,
@@ -82,7 +82,7 @@ async fn metadata_has_every_member_and_null_for_what_is_absent() {
     let listed = vault.expect(Method::GET, "/v1/secrets", Value::Null, 200).await;
     let [automatic, manual] = [&listed[0], &listed[1]];
     for metadata in [automatic, manual] {
-        assert_members(metadata, &METADATA);
+        assert_fields(metadata, &METADATA);
         assert_time(&metadata["created_at"]);
         assert_time(&metadata["updated_at"]);
     }
@@ -106,14 +106,14 @@ async fn metadata_has_every_member_and_null_for_what_is_absent() {
 }
 
 #[tokio::test]
-async fn versions_roles_and_tokens_are_answered_member_by_member() {
+async fn version_role_and_token_response_fields() {
     let vault = Vault::start(&[]);
     create(&vault, json!({"name": "s", "kind": "manual", "value": "1", "grace_period_secs": 60})).await;
     change(&vault, "s", json!({"value": "2"}), 200).await;
     let versions = vault.expect(Method::GET, "/v1/versions/s", Value::Null, 200).await;
     for (index, current) in [(0, false), (1, true)] {
         let version = &versions[index];
-        assert_members(version, &["version", "created_at", "expires_at", "current"]);
+        assert_fields(version, &["version", "created_at", "expires_at", "current"]);
         assert_eq!((&version["version"], &version["current"]), (&json!(index + 1), &json!(current)));
     }
     assert_time(&versions[0]["expires_at"]);
@@ -122,7 +122,7 @@ async fn versions_roles_and_tokens_are_answered_member_by_member() {
     let permissions = json!([{"action": "*", "path": "db/*"}]);
     let body = json!({"name": "r", "permissions": permissions});
     let role = vault.expect(Method::POST, "/v1/roles", body, 201).await;
-    assert_members(&role, &["name", "description", "is_admin", "permissions", "created_at"]);
+    assert_fields(&role, &["name", "description", "is_admin", "permissions", "created_at"]);
     assert_eq!(
         (&role["permissions"], &role["description"], &role["is_admin"]),
         (&permissions, &Value::Null, &json!(false))
@@ -131,21 +131,21 @@ async fn versions_roles_and_tokens_are_answered_member_by_member() {
 
     let body = json!({"name": "t", "role": "r", "expires_in_secs": 60, "allowed_ips": ["10.0.0.0/8"]});
     let issued = vault.expect(Method::POST, "/v1/tokens", body, 201).await;
-    assert_members(&issued, &["name", "role", "token"]);
+    assert_fields(&issued, &["name", "role", "token"]);
     let token = issued["token"].as_str().unwrap();
     assert!(token.len() == 47 && token.starts_with("hvt_"), "the prefix and 32 bytes in base64url");
     let tokens = vault.expect(Method::GET, "/v1/tokens", Value::Null, 200).await;
     for token in tokens.as_array().unwrap() {
         let always =
             ["name", "role", "created_at", "last_used_at", "revoked_at", "expires_at", "allowed_ips"];
-        assert_members(token, &always);
+        assert_fields(token, &always);
     }
     assert_eq!(tokens[0]["name"], "bootstrap-admin");
     assert_time(&tokens[1]["expires_at"]);
 }
 
 #[tokio::test]
-async fn only_a_change_of_the_material_makes_a_version() {
+async fn only_value_changes_create_versions() {
     let vault = Vault::start(&[]);
     let body = json!({"name": "s", "kind": "automatic", "value": "v", "rotation_interval_secs": 3600});
     create(&vault, body).await;
@@ -166,28 +166,28 @@ async fn only_a_change_of_the_material_makes_a_version() {
 }
 
 #[tokio::test]
-async fn a_secret_that_has_changed_is_neither_rotated_nor_deleted_with_the_tag_of_before() {
+async fn stale_etag_blocks_rotate_and_delete() {
     let vault = Vault::start(&[]);
     let body = json!({"name": "s", "kind": "automatic", "value": "v", "rotation_interval_secs": 3600});
     create(&vault, body).await;
-    let ask = async |method: Method, path: &str, tag: &str, status: u16| {
+    let send = async |method: Method, path: &str, tag: &str, status: u16| {
         expect(vault.admin(method, path).header("If-Match", tag), status).await
     };
     let rotate = "/v1/secrets/s/rotate";
-    assert_eq!(ask(Method::POST, rotate, "\"1\"", 200).await["version"], 2);
+    assert_eq!(send(Method::POST, rotate, "\"1\"", 200).await["version"], 2);
     for (method, path) in [(Method::POST, rotate), (Method::DELETE, "/v1/secrets/s")] {
-        let stale = ask(method.clone(), path, "\"1\"", 412).await;
+        let stale = send(method.clone(), path, "\"1\"", 412).await;
         assert_eq!(stale["error"], "the secret is at version 2, not at the one in If-Match");
-        let weak = ask(method.clone(), path, "W/\"2\"", 412).await;
+        let weak = send(method.clone(), path, "W/\"2\"", 412).await;
         assert!(weak["error"].as_str().unwrap().contains("weak"), "{weak}");
-        ask(method, path, "2", 400).await;
+        send(method, path, "2", 400).await;
         assert_eq!(read(&vault, "s").await["version"], 2);
     }
-    ask(Method::DELETE, "/v1/secrets/s", "\"2\"", 204).await;
+    send(Method::DELETE, "/v1/secrets/s", "\"2\"", 204).await;
 }
 
 #[tokio::test]
-async fn what_a_change_of_a_userpass_leaves_out_is_carried_over() {
+async fn partial_userpass_update_keeps_other_field() {
     let vault = Vault::start(&[]);
     let body = json!({"name": "s", "kind": "automatic", "username": "u1", "password": "p1",
         "rotation_interval_secs": 3600});
@@ -208,14 +208,14 @@ async fn what_a_change_of_a_userpass_leaves_out_is_carried_over() {
 }
 
 #[tokio::test]
-async fn a_kind_and_a_format_take_what_is_theirs_and_keep_it() {
+async fn validates_fields_by_kind_and_format() {
     let vault = Vault::start(&[]);
-    let secret = |more: Value| {
+    let secret = |extra: Value| {
         let mut body = json!({"name": "bad", "kind": "manual"});
-        body.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        body.as_object_mut().unwrap().extend(extra.as_object().unwrap().clone());
         body
     };
-    for more in [
+    for extra in [
         json!({}),
         json!({"username": "u"}),
         json!({"password": "p"}),
@@ -224,7 +224,7 @@ async fn a_kind_and_a_format_take_what_is_theirs_and_keep_it() {
         json!({"kind": "automatic", "value": "v"}),
         json!({"kind": "automatic", "password": "p", "rotation_interval_secs": 60}),
     ] {
-        vault.expect(Method::POST, "/v1/secrets", secret(more), 400).await;
+        vault.expect(Method::POST, "/v1/secrets", secret(extra), 400).await;
     }
     create(&vault, json!({"name": "o", "kind": "manual", "value": "v"})).await;
     create(&vault, json!({"name": "u", "kind": "manual", "username": "u", "password": "p"})).await;
@@ -241,7 +241,7 @@ async fn a_kind_and_a_format_take_what_is_theirs_and_keep_it() {
 }
 
 #[tokio::test]
-async fn a_secret_named_like_a_verb_is_reached() {
+async fn secret_name_may_end_in_route_verb() {
     let vault = Vault::start(&[]);
     for name in ["a", "a/rotate", "a/verify", "rotate", "a/permissions", "a/move", "a/undelete"] {
         let body = json!({"name": name, "kind": "automatic", "value": name, "rotation_interval_secs": 3600});
@@ -272,16 +272,16 @@ async fn a_secret_named_like_a_verb_is_reached() {
 
 /// Returns the names on one page, and the cursor for the next.
 async fn page(vault: &Vault, query: &str) -> (Vec<String>, Option<String>) {
-    let answer = vault.admin(Method::GET, &format!("/v1/secrets?{query}")).send().await.unwrap();
-    assert_eq!(answer.status(), 200, "{query}");
-    let next = answer.headers().get("x-next-after").map(|name| name.to_str().unwrap().to_owned());
-    let items: Value = answer.json().await.unwrap();
+    let response = vault.admin(Method::GET, &format!("/v1/secrets?{query}")).send().await.unwrap();
+    assert_eq!(response.status(), 200, "{query}");
+    let next = response.headers().get("x-next-after").map(|name| name.to_str().unwrap().to_owned());
+    let items: Value = response.json().await.unwrap();
     let name = |item: &Value| item["name"].as_str().unwrap().to_owned();
     (items.as_array().unwrap().iter().map(name).collect(), next)
 }
 
 #[tokio::test]
-async fn a_list_is_by_name_and_comes_in_pages() {
+async fn list_is_sorted_and_paginated() {
     let vault = Vault::start(&[]);
     let mut names: Vec<String> =
         ["a", "a-b", "a.b", "a/b", "a/b/c", "aa", "b", "Z", "0"].map(str::to_owned).to_vec();
@@ -302,9 +302,10 @@ async fn a_list_is_by_name_and_comes_in_pages() {
         }
         assert_eq!(all, names, "{limit}");
     }
-    let of = |prefix: &str| names.iter().filter(|name| name.starts_with(prefix)).cloned().collect::<Vec<_>>();
+    let with_prefix =
+        |prefix: &str| names.iter().filter(|name| name.starts_with(prefix)).cloned().collect::<Vec<_>>();
     for prefix in ["a", "a/", "a/b", "b", "c", "Z"] {
-        assert_eq!(page(&vault, &format!("prefix={prefix}")).await, (of(prefix), None), "{prefix}");
+        assert_eq!(page(&vault, &format!("prefix={prefix}")).await, (with_prefix(prefix), None), "{prefix}");
     }
     assert_eq!(
         page(&vault, "prefix=a&after=a%2Fb&limit=1").await,
@@ -315,7 +316,7 @@ async fn a_list_is_by_name_and_comes_in_pages() {
 }
 
 #[tokio::test]
-async fn a_version_in_grace_is_read_and_verified_and_then_no_more() {
+async fn old_version_is_valid_only_during_grace() {
     let vault = Vault::start(&[]);
     create(&vault, json!({"name": "s", "kind": "manual", "value": "1", "grace_period_secs": 2})).await;
     change(&vault, "s", json!({"value": "2"}), 200).await;

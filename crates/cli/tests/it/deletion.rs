@@ -4,8 +4,8 @@ use hyperion_vault_fixtures::wait::until;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::callers::token_granted;
-use crate::trail::records;
+use crate::audit_log::records;
+use crate::callers::token_with_permissions;
 use crate::vault::{ADMIN, Vault, expect};
 
 const RECOVERABLY: &str = "recoverable=true";
@@ -32,7 +32,7 @@ async fn value(vault: &Vault, path: &str) -> Value {
 }
 
 #[tokio::test]
-async fn a_secret_comes_back_with_its_history() {
+async fn undelete_restores_history() {
     let vault = Vault::start(&[]);
     create(&vault, "db/a", "one").await;
     vault.expect(Method::PUT, "/v1/secrets/db/a", json!({"value": "two"}), 200).await;
@@ -42,18 +42,18 @@ async fn a_secret_comes_back_with_its_history() {
     assert_eq!(expect(verify, 200).await["valid"], false);
     assert_eq!(vault.expect(Method::GET, "/v1/secrets", Value::Null, 200).await, json!([]));
 
-    let [kept] = &deleted(&vault).await[..] else { panic!("one is kept") };
-    let mut members: Vec<_> = kept.as_object().unwrap().keys().map(String::as_str).collect();
-    members.sort_unstable();
-    assert_eq!(members, ["deleted_at", "deleted_by", "id", "kept_until", "name", "version"]);
+    let [kept] = &deleted(&vault).await[..] else { panic!("expected one deleted secret") };
+    let mut fields: Vec<_> = kept.as_object().unwrap().keys().map(String::as_str).collect();
+    fields.sort_unstable();
+    assert_eq!(fields, ["deleted_at", "deleted_by", "id", "kept_until", "name", "version"]);
     assert_eq!(
         [&kept["name"], &kept["version"], &kept["deleted_by"]],
         [&json!("db/a"), &json!(2), &json!("bootstrap-admin")]
     );
     assert!(kept["deleted_at"].as_str() < kept["kept_until"].as_str(), "{kept}");
 
-    let back = undelete(&vault, "db/a", json!({}), 200).await;
-    assert_eq!((&back["name"], &back["version"]), (&json!("db/a"), &json!(2)));
+    let restored = undelete(&vault, "db/a", json!({}), 200).await;
+    assert_eq!((&restored["name"], &restored["version"]), (&json!("db/a"), &json!(2)));
     assert_eq!(
         (value(&vault, "db/a").await, value(&vault, "db/a?version=1").await),
         (json!("two"), json!("one"))
@@ -62,7 +62,7 @@ async fn a_secret_comes_back_with_its_history() {
 }
 
 #[tokio::test]
-async fn the_name_is_free_at_once_and_each_secret_that_had_it_can_be_had_back() {
+async fn deleted_name_is_reusable_and_recoverable() {
     let vault = Vault::start(&[]);
     for value in ["first", "second"] {
         create(&vault, "a", value).await;
@@ -71,7 +71,7 @@ async fn the_name_is_free_at_once_and_each_secret_that_had_it_can_be_had_back() 
     let kept = deleted(&vault).await;
     assert_eq!(kept.len(), 2);
     undelete(&vault, "a", json!({}), 200).await;
-    assert_eq!(value(&vault, "a").await, "second", "the one that was deleted last");
+    assert_eq!(value(&vault, "a").await, "second", "expected the most recently deleted secret");
     let first = deleted(&vault).await.remove(0);
     let taken = undelete(&vault, "a", json!({"id": first["id"]}), 409).await;
     assert!(taken["error"].as_str().unwrap().contains("exists"), "{taken}");
@@ -84,7 +84,7 @@ async fn the_name_is_free_at_once_and_each_secret_that_had_it_can_be_had_back() 
 
 /// Regression test: the record used to name the current version instead.
 #[tokio::test]
-async fn the_trail_names_the_versions_that_were_destroyed() {
+async fn audits_destroyed_versions() {
     let vault = Vault::start(&[]);
     create(&vault, "a", "1").await;
     for value in ["2", "3", "4"] {
@@ -94,17 +94,17 @@ async fn the_trail_names_the_versions_that_were_destroyed() {
     let several = vault.request(Method::POST, "/v1/secret/destroy/a").header("x-vault-token", ADMIN);
     expect(several.json(&json!({"versions": [1, 3]})), 204).await;
     let all = records(&vault);
-    let about: Vec<_> = all
+    let audited: Vec<_> = all
         .iter()
         .filter(|record| record["action"] == "secret.destroy_versions")
         .map(|record| (&record["version"], &record["secrets"]))
         .collect();
     let each = json!([{"name": "a", "version": 1}, {"name": "a", "version": 3}]);
-    assert_eq!(about, [(&json!(2), &Value::Null), (&Value::Null, &each)]);
+    assert_eq!(audited, [(&json!(2), &Value::Null), (&Value::Null, &each)]);
 }
 
 #[tokio::test]
-async fn the_trail_names_the_version_that_was_deleted_and_brought_back() {
+async fn audits_deleted_and_undeleted_version() {
     let vault = Vault::start(&[]);
     create(&vault, "a", "1").await;
     vault.expect(Method::PUT, "/v1/secrets/a", json!({"value": "2"}), 200).await;
@@ -119,7 +119,7 @@ async fn the_trail_names_the_version_that_was_deleted_and_brought_back() {
 }
 
 #[tokio::test]
-async fn a_plain_deletion_is_final() {
+async fn delete_is_permanent_by_default() {
     let vault = Vault::start(&[]);
     for (name, query) in [("a", ""), ("b", "?recoverable=false")] {
         create(&vault, name, "v").await;
@@ -131,27 +131,27 @@ async fn a_plain_deletion_is_final() {
 }
 
 #[tokio::test]
-async fn only_the_version_that_was_expected_is_deleted() {
+async fn delete_honors_if_match() {
     let vault = Vault::start(&[]);
     create(&vault, "a", "one").await;
     vault.expect(Method::PUT, "/v1/secrets/a", json!({"value": "two"}), 200).await;
     let path = format!("/v1/secrets/a?{RECOVERABLY}");
-    let ask = async |tag: &str, status| {
+    let delete_if_match = async |tag: &str, status| {
         expect(vault.admin(Method::DELETE, &path).header("If-Match", tag), status).await
     };
-    let stale = ask("\"1\"", 412).await;
+    let stale = delete_if_match("\"1\"", 412).await;
     assert_eq!(stale["error"], "the secret is at version 2, not at the one in If-Match");
     assert_eq!(value(&vault, "a").await, "two");
-    ask("\"2\"", 204).await;
+    delete_if_match("\"2\"", 204).await;
     assert_eq!(deleted(&vault).await.len(), 1);
 }
 
 #[tokio::test]
-async fn when_its_time_is_over_nobody_can_have_it_back() {
+async fn purges_after_retention() {
     let vault = Vault::start(&[("VAULT_DELETED_KEEP_SECS", "1")]);
     create(&vault, "a", "v").await;
     delete(&vault, "a").await;
-    until("it is removed", async || deleted(&vault).await.is_empty().then_some(())).await;
+    until("the secret is purged", async || deleted(&vault).await.is_empty().then_some(())).await;
     undelete(&vault, "a", json!({}), 404).await;
     let records = records(&vault);
     let purged = records.iter().find(|record| record["action"] == "secret.purge").unwrap();
@@ -160,7 +160,7 @@ async fn when_its_time_is_over_nobody_can_have_it_back() {
 
 /// Several deleted secrets share one name, so the name alone cannot be the cursor.
 #[tokio::test]
-async fn the_list_comes_in_pages_and_shows_what_the_rules_are_about() {
+async fn deleted_list_is_paginated_and_filtered() {
     let vault = Vault::start(&[]);
     let names = ["app/a", "app/a", "app/a", "app/b", "other"];
     for name in names {
@@ -168,13 +168,13 @@ async fn the_list_comes_in_pages_and_shows_what_the_rules_are_about() {
         delete(&vault, name).await;
     }
     let page = async |token: &str, query: &str| {
-        let answer = vault.request(Method::GET, &format!("/v1/deleted?{query}")).bearer_auth(token);
-        let answer = answer.send().await.unwrap();
-        assert_eq!(answer.status(), 200, "{query}");
-        let next = answer.headers().get("x-next-after").map(|next| next.to_str().unwrap().to_owned());
-        (answer.json::<Vec<Value>>().await.unwrap(), next)
+        let response = vault.request(Method::GET, &format!("/v1/deleted?{query}")).bearer_auth(token);
+        let response = response.send().await.unwrap();
+        assert_eq!(response.status(), 200, "{query}");
+        let next = response.headers().get("x-next-after").map(|next| next.to_str().unwrap().to_owned());
+        (response.json::<Vec<Value>>().await.unwrap(), next)
     };
-    let token = token_granted(&vault, "app", &[("rotate", "app/*")]).await;
+    let token = token_with_permissions(&vault, "app", &[("rotate", "app/*")]).await;
     for limit in 1..=5 {
         let (mut all, mut after) = (Vec::new(), String::new());
         loop {
@@ -186,9 +186,9 @@ async fn the_list_comes_in_pages_and_shows_what_the_rules_are_about() {
         }
         assert_eq!(all.iter().map(|(name, _)| name).collect::<Vec<_>>(), names[..4], "{limit}");
         all.dedup();
-        assert_eq!(all.len(), 4, "each once");
+        assert_eq!(all.len(), 4, "each secret should be listed once");
     }
-    let (of_prefix, _) = page(ADMIN, "prefix=o").await;
-    assert_eq!(of_prefix.len(), 1);
+    let (filtered, _) = page(ADMIN, "prefix=o").await;
+    assert_eq!(filtered.len(), 1);
     vault.expect(Method::GET, "/v1/deleted?after=app/a", Value::Null, 400).await;
 }

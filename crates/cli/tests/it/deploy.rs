@@ -8,7 +8,7 @@ use hyperion_vault_fixtures::prerequisite::{has, skip};
 use reqwest::Method;
 use serde_json::Value;
 
-use crate::validators::{root, said, validator};
+use crate::validators::{root, run_captured, validator};
 use crate::vault::Vault;
 
 fn file(path: &str) -> String {
@@ -41,7 +41,7 @@ fn registered() -> String {
 }
 
 #[test]
-fn the_dashboard_and_the_alerts_name_only_metrics_that_there_are() {
+fn dashboard_and_alerts_use_existing_metrics() {
     let (documented, registered) = (file("docs/monitoring.md"), registered());
     let documented = metrics_in(&documented);
     for path in ["deploy/prometheus/alerts.yml", "deploy/grafana/hyperion-vault.json"] {
@@ -50,7 +50,7 @@ fn the_dashboard_and_the_alerts_name_only_metrics_that_there_are() {
         assert!(named.len() > 10, "{path}: {named:?}");
         for metric in named {
             let short = family(metric).trim_start_matches("hyperion_vault_");
-            assert!(registered.contains(&format!("\"{short}\"")), "{path}: the vault has no {metric}");
+            assert!(registered.contains(&format!("\"{short}\"")), "{path}: {metric} is not registered");
             let documented = documented.iter().any(|known| family(known) == family(metric));
             assert!(documented, "{path}: {metric} isn't in docs/monitoring.md");
         }
@@ -59,10 +59,10 @@ fn the_dashboard_and_the_alerts_name_only_metrics_that_there_are() {
 
 /// Prometheus sees no increase when a counter first appears, so an alert would miss the first failure.
 #[tokio::test]
-async fn all_that_an_alert_asks_for_is_there_before_anything_happened() {
+async fn alert_metrics_exist_at_startup() {
     let vault = Vault::start(&[]);
-    let answer = vault.request(Method::GET, "/metrics").send().await.unwrap();
-    let metrics = answer.text().await.unwrap();
+    let response = vault.request(Method::GET, "/metrics").send().await.unwrap();
+    let metrics = response.text().await.unwrap();
     let values = |series: &str| {
         let lines = metrics.lines().filter_map(|line| line.strip_prefix(series));
         let values = lines.filter(|rest| rest.starts_with(['{', ' ']));
@@ -83,50 +83,51 @@ async fn all_that_an_alert_asks_for_is_there_before_anything_happened() {
 }
 
 #[test]
-fn the_documents_name_only_metrics_that_there_are() {
+fn documented_metrics_exist() {
     let (text, registered) = (file("docs/monitoring.md"), registered());
     let table: String = text.lines().filter(|line| line.starts_with('|')).collect();
     for metric in metrics_in(&table) {
         let short = family(metric).trim_start_matches("hyperion_vault_");
-        assert!(registered.contains(&format!("\"{short}\"")), "the vault has no {metric}");
+        assert!(registered.contains(&format!("\"{short}\"")), "{metric} is not registered");
     }
 }
 
 #[test]
-fn each_panel_of_the_dashboard_asks_something_and_has_a_place_of_its_own() {
+fn dashboard_panels_have_queries_and_unique_positions() {
     let dashboard: Value = serde_json::from_str(&file("deploy/grafana/hyperion-vault.json")).unwrap();
     let panels = dashboard["panels"].as_array().unwrap();
-    let places: BTreeSet<_> = panels.iter().map(|panel| panel["gridPos"].to_string()).collect();
-    assert_eq!(places.len(), panels.len());
+    let positions: BTreeSet<_> = panels.iter().map(|panel| panel["gridPos"].to_string()).collect();
+    assert_eq!(positions.len(), panels.len());
     for panel in panels.iter().filter(|panel| panel["type"] != "row") {
         assert!(!panel["targets"].as_array().unwrap().is_empty(), "{panel}");
     }
 }
 
 #[test]
-fn prometheus_takes_the_alerts_and_they_tell_apart_what_they_should() {
+fn alerts_pass_promtool() {
     if has("promtool") {
         for [task, file] in [["check", "alerts.yml"], ["test", "alerts_test.yml"]] {
             let mut promtool = Command::new("promtool");
-            let (is_content, said) =
-                said(promtool.args([task, "rules", file]).current_dir(root().join("deploy/prometheus")));
-            assert!(is_content, "{said}");
+            let (succeeded, report) = run_captured(
+                promtool.args([task, "rules", file]).current_dir(root().join("deploy/prometheus")),
+            );
+            assert!(succeeded, "{report}");
         }
     }
 }
 
 #[test]
-fn prometheus_takes_what_the_dashboard_asks() {
+fn dashboard_queries_pass_promtool() {
     if !has("promtool") {
         return;
     }
     let dashboard: Value = serde_json::from_str(&file("deploy/grafana/hyperion-vault.json")).unwrap();
     let targets =
         dashboard["panels"].as_array().unwrap().iter().filter_map(|panel| panel["targets"].as_array());
-    let asked = targets.flatten().map(|target| target["expr"].as_str().unwrap());
-    let rules: Vec<_> = asked
-        .map(|asked| {
-            asked.replace("$__rate_interval", "5m").replace("$instance", ".*").replace("$job", "vault")
+    let queries = targets.flatten().map(|target| target["expr"].as_str().unwrap());
+    let rules: Vec<_> = queries
+        .map(|queries| {
+            queries.replace("$__rate_interval", "5m").replace("$instance", ".*").replace("$job", "vault")
         })
         .map(|expression| serde_json::json!({"record": "asked", "expr": expression}))
         .collect();
@@ -135,28 +136,28 @@ fn prometheus_takes_what_the_dashboard_asks() {
     let path = folder.path().join("rules.json");
     // JSON is valid YAML.
     fs::write(&path, serde_json::json!({"groups": [{"name": "asked", "rules": rules}]}).to_string()).unwrap();
-    let (is_content, remarks) =
-        said(Command::new("promtool").args(["check", "rules", "--lint=none"]).arg(&path));
-    assert!(is_content, "{remarks}");
+    let (succeeded, diagnostics) =
+        run_captured(Command::new("promtool").args(["check", "rules", "--lint=none"]).arg(&path));
+    assert!(succeeded, "{diagnostics}");
 }
 
 /// Regression test: `**/secrets`, meant to exclude keys, also excluded source directories.
 #[test]
-fn nothing_that_the_image_is_built_from_is_kept_from_it() {
+fn dockerignore_keeps_build_inputs() {
     let mut list = Command::new("git");
-    let (is_listed, tracked) = said(list.args(["ls-files"]).current_dir(root()));
+    let (is_listed, tracked) = run_captured(list.args(["ls-files"]).current_dir(root()));
     assert!(is_listed && tracked.contains("crates/app/src/secrets/read.rs"), "{tracked}");
     for pattern in file(".dockerignore").lines().filter(|line| !line.starts_with('#')) {
         let path = pattern.strip_prefix('/').unwrap_or_else(|| panic!("{pattern} isn't rooted"));
         // A leading `*` matches only top-level names.
         let ending = path.strip_prefix('*').unwrap_or(path);
         assert!(!ending.contains('*') && !ending.is_empty(), "{pattern}");
-        let is_kept_out = |file: &str| {
-            let at_the_root = file.split('/').next().unwrap();
+        let is_ignored = |file: &str| {
+            let top_level = file.split('/').next().unwrap();
             let is_below = file == path || file.starts_with(&format!("{path}/"));
-            if path == ending { is_below } else { at_the_root.ends_with(ending) }
+            if path == ending { is_below } else { top_level.ends_with(ending) }
         };
-        assert!(!tracked.lines().any(is_kept_out), "{pattern}");
+        assert!(!tracked.lines().any(is_ignored), "{pattern}");
     }
 }
 
@@ -164,25 +165,26 @@ fn nothing_that_the_image_is_built_from_is_kept_from_it() {
 const EXPOSURE_MAX: &str = "20";
 
 #[test]
-fn the_service_of_systemd_is_exposed_to_little() {
+fn systemd_unit_is_hardened() {
     if has("systemd-analyze") {
         let mut analyze = Command::new("systemd-analyze");
         analyze.args(["security", "--offline=true", "--threshold", EXPOSURE_MAX]);
-        let (is_content, said) = said(analyze.arg(root().join("deploy/systemd/hyperion-vault.service")));
-        assert!(is_content, "{said}");
+        let (succeeded, report) =
+            run_captured(analyze.arg(root().join("deploy/systemd/hyperion-vault.service")));
+        assert!(succeeded, "{report}");
     }
 }
 
 #[test]
-fn kubernetes_takes_its_objects() {
+fn kubernetes_manifests_are_valid() {
     let mut validate = validator("kubernetes-validate");
     validate.args(["-k", "1.33", "--strict"]).arg(root().join("deploy/kubernetes/hyperion-vault.yaml"));
-    let (is_content, said) = said(&mut validate);
-    assert!(is_content && said.matches("passed").count() == 6, "{said}");
+    let (succeeded, report) = run_captured(&mut validate);
+    assert!(succeeded && report.matches("passed").count() == 6, "{report}");
 }
 
 #[test]
-fn the_image_is_built_from_what_is_there_and_runs_without_rights() {
+fn image_has_valid_inputs_and_runs_unprivileged() {
     let dockerfile = file("deploy/docker/Dockerfile");
     let manifest = file("Cargo.toml");
     let version = manifest.lines().find_map(|line| line.strip_prefix("rust-version = ")).unwrap();
@@ -196,18 +198,19 @@ fn the_image_is_built_from_what_is_there_and_runs_without_rights() {
 }
 
 #[test]
-fn the_image_and_the_containers_are_described_as_they_should_be() {
-    let (is_content, remarks) = said(validator("hadolint").arg(root().join("deploy/docker/Dockerfile")));
-    assert!(is_content, "{remarks}");
+fn container_definitions_are_valid() {
+    let (succeeded, diagnostics) =
+        run_captured(validator("hadolint").arg(root().join("deploy/docker/Dockerfile")));
+    assert!(succeeded, "{diagnostics}");
     let mut compose = validator("check-jsonschema");
     compose.args(["--builtin-schema", "vendor.compose-spec"]).arg(root().join("deploy/docker/compose.yml"));
-    let (is_content, remarks) = said(&mut compose);
-    assert!(is_content, "{remarks}");
+    let (succeeded, diagnostics) = run_captured(&mut compose);
+    assert!(succeeded, "{diagnostics}");
 }
 
 /// Type-checks the manifests against the operator's types, which catches unknown fields and invalid values.
 #[test]
-fn the_external_secrets_operator_takes_its_objects() {
+fn external_secrets_manifests_are_valid() {
     let types = root().join("target/tools/external-secrets");
     let mut typed = validator("python");
     typed.arg(root().join("crates/cli/tests/external-secrets/typed.py"));
@@ -222,12 +225,15 @@ fn the_external_secrets_operator_takes_its_objects() {
         fs::write(types.join(name), text).unwrap();
         compiler.arg(name);
     }
-    let (is_content, remarks) = said(&mut compiler);
-    assert!(!is_content && remarks.contains("jsonpath") && !remarks.contains("objects.ts"), "{remarks}");
+    let (succeeded, diagnostics) = run_captured(&mut compiler);
+    assert!(
+        !succeeded && diagnostics.contains("jsonpath") && !diagnostics.contains("objects.ts"),
+        "{diagnostics}"
+    );
 }
 
 #[test]
-fn every_setting_in_the_files_is_one_that_the_vault_knows() {
+fn deployment_files_use_known_settings() {
     let settings = file("docs/settings.md");
     for path in [
         "deploy/docker/compose.yml",
@@ -247,11 +253,11 @@ fn every_setting_in_the_files_is_one_that_the_vault_knows() {
 
 /// Runs three nodes over WireGuard in separate network namespaces.
 #[test]
-fn the_overlay_carries_a_cluster_and_nothing_is_open_past_it() {
+fn cluster_runs_only_over_wireguard() {
     let namespaces = Command::new("unshare").args(["--net", "true"]).status();
-    let may =
+    let permitted =
         namespaces.is_ok_and(|status| status.success()) && std::path::Path::new("/dev/net/tun").exists();
-    if !may {
+    if !permitted {
         return skip("/dev/net/tun and permission to create network namespaces");
     }
     if !["ip", "wg", "wireguard-go", "curl"].into_iter().all(has) {
@@ -260,6 +266,6 @@ fn the_overlay_carries_a_cluster_and_nothing_is_open_past_it() {
     let binaries = std::path::Path::new(env!("CARGO_BIN_EXE_hyperion-vault")).parent().unwrap();
     let path = format!("{}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", binaries.display());
     let mut script = Command::new(root().join("deploy/wireguard/try.sh"));
-    let (is_content, said) = said(script.env("PATH", path));
-    assert!(is_content && said.contains("nothing is open past the overlay"), "{said}");
+    let (succeeded, report) = run_captured(script.env("PATH", path));
+    assert!(succeeded && report.contains("nothing is open past the overlay"), "{report}");
 }

@@ -14,7 +14,7 @@ use crate::vault::{Vault, expect};
 
 const INDEX: &str = "x-vault-index";
 /// The server's two-second wait, plus a margin for loaded machines.
-const ANSWER_MAX: Duration = Duration::from_secs(4);
+const RESPONSE_TIME_MAX: Duration = Duration::from_secs(4);
 
 /// Starts a server with a secret, a role and a token, and returns the requests that read them.
 async fn vault_and_reads() -> (Vault, Vec<(Method, &'static str, Value)>) {
@@ -36,18 +36,18 @@ async fn vault_and_reads() -> (Vault, Vec<(Method, &'static str, Value)>) {
     (vault, reads)
 }
 
-fn index_of(answer: &reqwest::Response) -> u64 {
-    answer.headers()[INDEX].to_str().unwrap().parse().unwrap()
+fn log_index(response: &reqwest::Response) -> u64 {
+    response.headers()[INDEX].to_str().unwrap().parse().unwrap()
 }
 
 #[tokio::test]
-async fn every_read_takes_a_consistency_of_its_own() {
+async fn reads_accept_consistency_parameter() {
     let (vault, reads) = vault_and_reads().await;
     for (method, path, body) in &reads {
         let plain = vault.expect(method.clone(), path, body.clone(), 200).await;
         for consistency in ["local", "linearizable"] {
-            let asked = format!("{path}?consistency={consistency}");
-            assert_eq!(vault.expect(method.clone(), &asked, body.clone(), 200).await, plain, "{asked}");
+            let url = format!("{path}?consistency={consistency}");
+            assert_eq!(vault.expect(method.clone(), &url, body.clone(), 200).await, plain, "{url}");
         }
         for wrong in
             ["consistency=", "consistency", "consistency=eventual", "consistency=local&consistency=local"]
@@ -66,7 +66,7 @@ async fn every_read_takes_a_consistency_of_its_own() {
 }
 
 #[tokio::test]
-async fn what_reads_nothing_of_the_state_or_changes_it_takes_no_consistency() {
+async fn other_routes_reject_consistency_parameter() {
     let (vault, _) = vault_and_reads().await;
     for (method, path) in [
         (Method::DELETE, "/v1/secrets/a"),
@@ -76,19 +76,19 @@ async fn what_reads_nothing_of_the_state_or_changes_it_takes_no_consistency() {
         (Method::GET, "/v1/admin/lockouts"),
         (Method::GET, "/v1/admin/cluster"),
     ] {
-        let asked = format!("{path}?consistency=local");
-        let refused = vault.expect(method, &asked, json!({}), 400).await;
+        let url = format!("{path}?consistency=local");
+        let refused = vault.expect(method, &url, json!({}), 400).await;
         let error = refused["error"].as_str().unwrap();
-        let is_told = error == "this path takes no query parameters"
+        let is_expected_error = error == "this path takes no query parameters"
             || error == "unknown query parameter; expected one of: recoverable, version";
-        assert!(is_told, "{asked}: {error}");
+        assert!(is_expected_error, "{url}: {error}");
     }
     let refused = vault.expect(Method::PUT, "/v1/secrets/a?consistency=local", json!({}), 400).await;
     assert_eq!(refused["error"], "unknown query parameter; expected one of: apply");
 }
 
 #[tokio::test]
-async fn reads_are_as_current_as_the_setting_says_and_the_request_has_the_last_word() {
+async fn request_overrides_default_consistency() {
     let vault = Vault::start(&[("VAULT_READ_CONSISTENCY", "linearizable")]);
     let body = json!({"name": "a", "kind": "manual", "value": "v"});
     vault.expect(Method::POST, "/v1/secrets", body, 201).await;
@@ -98,13 +98,13 @@ async fn reads_are_as_current_as_the_setting_says_and_the_request_has_the_last_w
 }
 
 #[tokio::test]
-async fn every_answer_has_the_index_that_it_shows() {
+async fn responses_include_log_index() {
     let vault = Vault::start(&[]);
     let mut last = 0;
     for change in 1..=5 {
         let body = json!({"name": format!("s{change}"), "kind": "manual", "value": "v"});
-        let answer = vault.admin(Method::POST, "/v1/secrets").json(&body).send().await.unwrap();
-        let index = index_of(&answer);
+        let response = vault.admin(Method::POST, "/v1/secrets").json(&body).send().await.unwrap();
+        let index = log_index(&response);
         assert!(index > last, "{index} after {last}");
         last = index;
     }
@@ -115,22 +115,22 @@ async fn every_answer_has_the_index_that_it_shows() {
         ("/nowhere", 404),
         ("/healthz", 200),
     ] {
-        let answer = vault.request(Method::GET, path).send().await.unwrap();
-        assert_eq!(answer.status().as_u16(), status);
-        assert!(index_of(&answer) >= last, "{path}");
+        let response = vault.request(Method::GET, path).send().await.unwrap();
+        assert_eq!(response.status().as_u16(), status);
+        assert!(log_index(&response) >= last, "{path}");
     }
 }
 
 #[tokio::test]
-async fn an_index_that_is_there_is_no_wait_and_one_that_does_not_come_is_412() {
+async fn unreached_index_returns_412() {
     let (vault, _) = vault_and_reads().await;
     let read = || vault.request(Method::GET, "/v1/secrets/a");
-    let index = index_of(&read().send().await.unwrap());
+    let index = log_index(&read().send().await.unwrap());
     expect(read().header(INDEX, index), 200).await;
 
-    let begun = Instant::now();
+    let started = Instant::now();
     let refused = expect(read().header(INDEX, index + 1_000_000), 412).await;
-    assert!(begun.elapsed() < ANSWER_MAX, "{:?}", begun.elapsed());
+    assert!(started.elapsed() < RESPONSE_TIME_MAX, "{:?}", started.elapsed());
     let error = refused["error"].as_str().unwrap();
     assert!(error.starts_with("this node has only applied the log up to index "), "{error}");
     // Health probes ignore the index.
@@ -139,7 +139,7 @@ async fn an_index_that_is_there_is_no_wait_and_one_that_does_not_come_is_412() {
 }
 
 #[tokio::test]
-async fn an_index_that_is_no_number_is_refused() {
+async fn rejects_malformed_index() {
     let (vault, _) = vault_and_reads().await;
     for index in ["", "-1", "+1", "1.5", "soon", "18446744073709551616", "1, 2"] {
         let refused = expect(vault.request(Method::GET, "/v1/secrets/a").header(INDEX, index), 400).await;
@@ -164,7 +164,7 @@ async fn write(vault: &Vault, who: &str, more: u32) {
 /// The typed client sends the highest log index that it has seen. It must fail over from a lagging node, and must reset
 /// the index if every node is behind, as after a restart on empty disks.
 #[tokio::test]
-async fn a_client_leaves_a_node_that_is_behind_and_follows_a_log_that_began_anew() {
+async fn client_handles_lagging_node_and_log_reset() {
     let (mut first, mut second) = (Vault::start(&[]), Vault::start(&[]));
     tokio::join!(write(&first, "first", 20), write(&second, "second", 40));
     let client = Client::new(ClientConfig {
@@ -187,11 +187,15 @@ async fn a_client_leaves_a_node_that_is_behind_and_follows_a_log_that_began_anew
     first.resume();
     // Drop pooled connections to the killed process.
     first.http = reqwest::Client::new();
-    write(&first, "first, anew", 0).await;
+    write(&first, "first, restarted", 0).await;
     assert_eq!(who().await, "second");
     second.kill();
-    assert_eq!(who().await, "first, anew");
-    let begun = Instant::now();
-    assert_eq!(who().await, "first, anew");
-    assert!(begun.elapsed() < Duration::from_millis(1_900), "it is known by now: {:?}", begun.elapsed());
+    assert_eq!(who().await, "first, restarted");
+    let started = Instant::now();
+    assert_eq!(who().await, "first, restarted");
+    assert!(
+        started.elapsed() < Duration::from_millis(1_900),
+        "client still waits for the old index: {:?}",
+        started.elapsed()
+    );
 }

@@ -10,7 +10,7 @@ use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use crate::callers::{behind_proxy, from_address, token_granted};
+use crate::callers::{behind_proxy, from_address, token_with_permissions};
 use crate::vault::{ADMIN, Vault, expect};
 
 const PATCH: &str = "application/merge-patch+json";
@@ -58,44 +58,44 @@ fn secret(text: &str) -> SecretText {
 }
 
 #[tokio::test]
-async fn a_past_version_is_read_by_its_number_with_a_token_that_may_read_and_from_an_allowed_address() {
+async fn past_version_requires_token_and_allowed_address() {
     let vault = Vault::start(&behind_proxy(&[]));
     with_versions(&vault, "db/a", 3).await;
-    let reader = token_granted(&vault, "reader", &[("read", "db/*")]).await;
-    let writer = token_granted(&vault, "writer", &[("update", "db/*")]).await;
-    let ask = |token: Option<&str>, from: &str| -> RequestBuilder {
+    let reader = token_with_permissions(&vault, "reader", &[("read", "db/*")]).await;
+    let writer = token_with_permissions(&vault, "writer", &[("update", "db/*")]).await;
+    let read_past = |token: Option<&str>, from: &str| -> RequestBuilder {
         let request = from_address(vault.request(Method::GET, "/v1/secrets/db/a?version=1"), from);
         match token {
             Some(token) => request.bearer_auth(token),
             None => request,
         }
     };
-    let read = expect(ask(Some(&reader), "10.0.0.1"), 200).await;
+    let read = expect(read_past(Some(&reader), "10.0.0.1"), 200).await;
     assert_eq!((&read["version"], &read["value"]), (&json!(1), &json!("1")));
     for token in [None, Some(writer.as_str()), Some("hvt_a-guess")] {
-        expect(ask(token, "10.0.0.1"), 404).await;
+        expect(read_past(token, "10.0.0.1"), 404).await;
     }
-    expect(ask(Some(&reader), "192.0.2.1"), 403).await;
+    expect(read_past(Some(&reader), "192.0.2.1"), 403).await;
     let verify = from_address(vault.request(Method::POST, "/v1/secrets/db/a/verify"), "10.0.0.1");
     assert_eq!(expect(verify.json(&json!({"value": "1"})), 200).await["valid"], false);
 }
 
 /// Otherwise reads of past versions would allow unlimited token guessing.
 #[tokio::test]
-async fn a_guessed_token_counts_towards_lockout_where_it_would_show_a_past_version() {
+async fn past_version_token_guesses_trigger_lockout() {
     let vault = Vault::start(&[("VAULT_AUTH_MAX_FAILURES", "3")]);
     with_versions(&vault, "a", 2).await;
-    let ask = |token: &str| vault.request(Method::GET, "/v1/secrets/a?version=1").bearer_auth(token);
+    let read_past = |token: &str| vault.request(Method::GET, "/v1/secrets/a?version=1").bearer_auth(token);
     for _ in 0..3 {
-        expect(ask("hvt_a-guess"), 404).await;
+        expect(read_past("hvt_a-guess"), 404).await;
     }
-    expect(ask("hvt_a-guess"), 429).await;
-    expect(ask(ADMIN), 429).await;
+    expect(read_past("hvt_a-guess"), 429).await;
+    expect(read_past(ADMIN), 429).await;
     assert_eq!(expect(vault.request(Method::GET, "/v1/secrets/a"), 200).await["value"], "2");
 }
 
 #[tokio::test]
-async fn ten_past_versions_are_kept_of_a_manual_secret_none_of_an_automatic_one_or_as_many_as_is_said() {
+async fn applies_version_retention_limits() {
     let vault = Vault::start(&[]);
     with_versions(&vault, "manual", 13).await;
     assert_eq!(versions_in(&vault, "manual", "past").await, (3..=12).collect::<Vec<_>>());
@@ -118,20 +118,20 @@ async fn ten_past_versions_are_kept_of_a_manual_secret_none_of_an_automatic_one_
 }
 
 #[tokio::test]
-async fn the_history_says_who_made_each_version_and_the_list_of_before_stays_as_it_was() {
+async fn history_records_authors() {
     let vault = Vault::start(&[]);
-    let writer = token_granted(&vault, "writer", &[("*", "a")]).await;
+    let writer = token_with_permissions(&vault, "writer", &[("*", "a")]).await;
     create(&vault, json!({"name": "a", "kind": "manual", "value": "1", "grace_period_secs": 3600})).await;
     let change = vault.request(Method::PUT, "/v1/secrets/a").bearer_auth(&writer);
     expect(change.json(&json!({"value": "2"})), 200).await;
     put(&vault, "a", json!({"value": "3", "grace_period_secs": 0})).await;
     let all = history(&vault, "a").await;
-    let said: Vec<_> = all
+    let authors: Vec<_> = all
         .iter()
         .map(|version| (version["state"].as_str().unwrap(), version["created_by"].as_str()))
         .collect();
     let admin = Some("bootstrap-admin");
-    assert_eq!(said, [("grace", admin), ("past", Some("writer")), ("current", admin)]);
+    assert_eq!(authors, [("grace", admin), ("past", Some("writer")), ("current", admin)]);
     let live = vault.expect(Method::GET, "/v1/versions/a", Value::Null, 200).await;
     let live: Vec<_> = live.as_array().unwrap().iter().map(|version| &version["version"]).collect();
     assert_eq!(live, [1, 3]);
@@ -140,25 +140,25 @@ async fn the_history_says_who_made_each_version_and_the_list_of_before_stays_as_
 }
 
 #[tokio::test]
-async fn a_scheduled_rotation_is_the_work_of_the_schedule() {
+async fn scheduled_rotation_is_attributed_to_scheduler() {
     let vault = Vault::start(&[("VAULT_ROTATION_POLL_SECS", "1")]);
     let body = json!({"name": "a", "kind": "automatic", "rotation_interval_secs": 1, "versions_max": 5});
     create(&vault, body).await;
-    let begun = tokio::time::Instant::now();
+    let started = tokio::time::Instant::now();
     while history(&vault, "a").await.len() < 2 {
-        assert!(begun.elapsed() < Duration::from_secs(20), "it isn't rotated");
+        assert!(started.elapsed() < Duration::from_secs(20), "timed out waiting for a rotation");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     assert_eq!(history(&vault, "a").await[1]["created_by"], "system:rotation");
 }
 
 #[tokio::test]
-async fn a_rollback_makes_the_old_value_a_new_version() {
+async fn rollback_creates_new_version() {
     let vault = Vault::start(&[]);
     with_versions(&vault, "a", 3).await;
     let path = "/v1/secrets/a/rollback";
-    let back = vault.expect(Method::POST, path, json!({"version": 1}), 200).await;
-    assert_eq!(back["version"], 4);
+    let rolled_back = vault.expect(Method::POST, path, json!({"version": 1}), 200).await;
+    assert_eq!(rolled_back["version"], 4);
     let read = expect(vault.request(Method::GET, "/v1/secrets/a"), 200).await;
     assert_eq!((&read["version"], &read["value"]), (&json!(4), &json!("1")));
     assert_eq!(versions_in(&vault, "a", "past").await, [1, 2, 3]);
@@ -170,7 +170,7 @@ async fn a_rollback_makes_the_old_value_a_new_version() {
 }
 
 #[tokio::test]
-async fn one_past_version_is_destroyed_by_its_number() {
+async fn destroys_single_past_version() {
     let vault = Vault::start(&[]);
     with_versions(&vault, "a", 3).await;
     for (version, status) in [(3, 409), (9, 404), (1, 204), (1, 404)] {
@@ -183,13 +183,13 @@ async fn one_past_version_is_destroyed_by_its_number() {
 }
 
 #[tokio::test]
-async fn a_map_is_answered_as_text_and_as_data_with_its_numbers_as_they_were_written() {
+async fn map_preserves_number_formatting() {
     let vault = Vault::start(&[]);
     let written = r#"{"id": 12345678901234567890123, "rate": 1.50, "host": "db"}"#;
     let body = format!(r#"{{"name": "m", "kind": "manual", "data": {written}}}"#);
     let post = vault.admin(Method::POST, "/v1/secrets").header("content-type", "application/json");
-    let answer = post.body(body).send().await.unwrap();
-    assert_eq!(answer.status(), 201);
+    let response = post.body(body).send().await.unwrap();
+    assert_eq!(response.status(), 201);
     let read = vault.request(Method::GET, "/v1/secrets/m").send().await.unwrap().text().await.unwrap();
     assert!(read.contains(&format!(r#""data":{written}"#)), "{read}");
     let read: Value = serde_json::from_str(&read).unwrap();
@@ -215,7 +215,7 @@ async fn a_map_is_answered_as_text_and_as_data_with_its_numbers_as_they_were_wri
 }
 
 #[tokio::test]
-async fn a_patch_changes_some_members_of_a_map_and_says_what_it_is() {
+async fn patch_merges_map_keys() {
     let vault = Vault::start(&[]);
     create(&vault, json!({"name": "m", "kind": "manual", "data": {"a": 1, "b": {"c": 2, "d": 3}}})).await;
     create(&vault, json!({"name": "text", "kind": "manual", "value": "v"})).await;
@@ -238,12 +238,12 @@ async fn a_patch_changes_some_members_of_a_map_and_says_what_it_is() {
 }
 
 #[tokio::test]
-async fn what_is_no_map_and_what_can_have_none_is_refused() {
+async fn rejects_invalid_maps() {
     let vault = Vault::start(&[]);
     create(&vault, json!({"name": "m", "kind": "manual", "data": {"a": 1}})).await;
-    for more in [json!({"data": [1]}), json!({"data": "{}"}), json!({"data": {}, "value": "v"})] {
+    for extra in [json!({"data": [1]}), json!({"data": "{}"}), json!({"data": {}, "value": "v"})] {
         let mut body = json!({"name": "bad", "kind": "manual"});
-        body.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        body.as_object_mut().unwrap().extend(extra.as_object().unwrap().clone());
         vault.expect(Method::POST, "/v1/secrets", body, 400).await;
     }
     let automatic =
@@ -256,7 +256,7 @@ async fn what_is_no_map_and_what_can_have_none_is_refused() {
 }
 
 #[tokio::test]
-async fn bytes_that_are_no_text_are_answered_as_base64() {
+async fn returns_binary_values_as_base64() {
     let vault = Vault::start(&[]);
     let bytes = create(&vault, json!({"name": "b", "kind": "manual", "value_base64": "/wD+"})).await;
     assert_eq!((&bytes["value"], &bytes["encoding"]), (&json!("/wD+"), &json!("base64")));
@@ -266,13 +266,13 @@ async fn bytes_that_are_no_text_are_answered_as_base64() {
     let longest = Material::Bytes(Zeroizing::new(vec![0xff; 1 << 20]));
     client(&vault).update_material("b", Some(&longest), &PutOptions::default()).await.unwrap();
     let Material::Bytes(read) = client(&vault).read_material("b", None).await.unwrap().material else {
-        panic!("no bytes")
+        panic!("expected a binary value")
     };
     assert!(read.len() == 1 << 20 && read.iter().all(|byte| *byte == 0xff));
 }
 
 #[tokio::test]
-async fn custom_metadata_are_some_short_texts_that_are_replaced_as_a_whole() {
+async fn custom_metadata_is_limited_and_replaced() {
     let vault = Vault::start(&[]);
     let body = json!({"name": "a", "kind": "manual", "value": "v", "custom_metadata": {"team": "shop"}});
     create(&vault, body).await;
@@ -292,12 +292,12 @@ async fn custom_metadata_are_some_short_texts_that_are_replaced_as_a_whole() {
 }
 
 #[tokio::test]
-async fn a_search_finds_names_by_a_part_as_far_as_the_role_sees_them() {
+async fn substring_search_respects_permissions() {
     let vault = Vault::start(&[]);
     for name in ["shop/db/main", "shop/cache", "blog/db", "DB"] {
         create(&vault, json!({"name": name, "kind": "manual", "value": "v"})).await;
     }
-    let shop = token_granted(&vault, "shop", &[("rotate", "shop/*")]).await;
+    let shop = token_with_permissions(&vault, "shop", &[("rotate", "shop/*")]).await;
     for (token, names) in [(ADMIN, &["DB", "blog/db", "shop/db/main"][..]), (&shop, &["shop/db/main"])] {
         let found = vault.request(Method::GET, "/v1/secrets?contains=db").bearer_auth(token);
         let found = expect(found, 200).await;
@@ -308,7 +308,7 @@ async fn a_search_finds_names_by_a_part_as_far_as_the_role_sees_them() {
 }
 
 #[tokio::test]
-async fn names_of_every_script_are_read_and_paged_through() {
+async fn reads_and_paginates_unicode_names() {
     let vault = Vault::start(&[]);
     let names = ["a b", "a%41", "a+b", "a?b#c&d", "a\"b", "äöü/ß", "секрет", "密钥/🔑"];
     for name in names {

@@ -1,4 +1,4 @@
-//! Requests for another host's name: those of a web page whose name was made to point at the vault.
+//! `Host` header validation, which protects against DNS rebinding.
 
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
@@ -25,18 +25,18 @@ fn by_address(vault: &Vault, host: &str) -> [RequestBuilder; 4] {
     ]
 }
 
-async fn all(vault: &Vault, host: &str, status: u16) {
+async fn assert_statuses(vault: &Vault, host: &str, status: u16) {
     for request in by_address(vault, host) {
         expect(request, status).await;
     }
 }
 
 #[tokio::test]
-async fn a_page_in_a_browser_on_the_machine_reads_nothing() {
+async fn blocks_dns_rebinding_on_loopback() {
     let vault = vault(&[("VAULT_AUTH_MAX_FAILURES", "5")]).await;
-    all(&vault, FOREIGN, 403).await;
-    all(&vault, "localhost", 200).await;
-    all(&vault, vault.address(), 200).await;
+    assert_statuses(&vault, FOREIGN, 403).await;
+    assert_statuses(&vault, "localhost", 200).await;
+    assert_statuses(&vault, vault.address(), 200).await;
     // A valid token bypasses the check, since a rebinding page has none.
     for request in by_address(&vault, FOREIGN) {
         expect(request.bearer_auth(ADMIN), 200).await;
@@ -51,10 +51,10 @@ async fn a_page_in_a_browser_on_the_machine_reads_nothing() {
 }
 
 #[tokio::test]
-async fn elsewhere_any_name_goes_on_until_the_names_are_listed() {
+async fn non_loopback_listener_accepts_any_host_by_default() {
     let everywhere = ("VAULT_API_LISTEN", "0.0.0.0:0");
     let mut vault = vault(&[everywhere]).await;
-    all(&vault, FOREIGN, 200).await;
+    assert_statuses(&vault, FOREIGN, 200).await;
     assert_eq!(vault.log().matches("list this server's names in VAULT_ALLOWED_HOSTS").count(), 1);
     vault.terminate();
     vault.set("VAULT_ALLOWED_HOSTS", "vault.example.com, *.svc");
@@ -62,9 +62,12 @@ async fn elsewhere_any_name_goes_on_until_the_names_are_listed() {
     for (host, status) in
         [("vault.example.com", 200), ("a.svc:8200", 200), ("127.0.0.1", 200), (FOREIGN, 403)]
     {
-        all(&vault, host, status).await;
+        assert_statuses(&vault, host, status).await;
     }
     let refused = expect(vault.request(Method::GET, "/v1/secrets/a").header("host", FOREIGN), 403).await;
-    assert!(refused["error"].as_str().is_some_and(|said| said.contains("VAULT_ALLOWED_HOSTS")), "{refused}");
+    assert!(
+        refused["error"].as_str().is_some_and(|report| report.contains("VAULT_ALLOWED_HOSTS")),
+        "{refused}"
+    );
     vault.expect(Method::GET, "/v1/secrets", Value::Null, 200).await;
 }

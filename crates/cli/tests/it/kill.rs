@@ -4,25 +4,25 @@
 //! This covers process crashes only, where the OS page cache survives. The crash tests in `hyperion-vault-raft` cover
 //! power loss.
 
-#![allow(clippy::print_stdout, reason = "a test says what it measured and how to have it again")]
+#![allow(clippy::print_stdout, reason = "prints measurements and how to reproduce them")]
 
 mod client;
-mod known;
+mod model;
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use client::{Client, Done};
+use client::{AppliedChange, Client};
 use fastrand::Rng;
 use futures::future::join_all;
 use hyperion_vault_audit::verify;
 use serde_json::Value;
 use tokio::task::JoinSet;
 
-use crate::knob;
+use crate::audit_log::records_at;
 use crate::leak::files_under;
-use crate::trail::records_at;
+use crate::test_env;
 use crate::vault::Vault;
 
 /// Number of concurrent writers. Each has its own secrets, so it can predict their state.
@@ -37,8 +37,8 @@ const START_MS_MAX: u64 = 120;
 /// `cargo xtask soak kill` runs more rounds. Set `VAULT_TEST_SEED` to the printed seed to repeat a schedule; the
 /// interleaving of kills and writes still varies.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_acknowledged_survives_every_kill_and_nothing_is_half_there() {
-    let (seed, rounds) = (knob::seed(), knob::rounds(ROUNDS));
+async fn writes_are_durable_and_atomic_across_crashes() {
+    let (seed, rounds) = (test_env::seed(), test_env::rounds(ROUNDS));
     println!("VAULT_TEST_SEED={seed} VAULT_TEST_ROUNDS={rounds}");
     let mut rng = Rng::with_seed(seed);
     let mut vault = Vault::start(&[
@@ -57,9 +57,9 @@ async fn what_was_acknowledged_survives_every_kill_and_nothing_is_half_there() {
             vault.resume_and_kill(Duration::from_millis(rng.u64(..START_MS_MAX)));
         }
         vault.resume();
-        let done = settle(&vault, &mut clients, round).await;
-        acknowledged += done.iter().filter(|done| done.request_id.is_some()).count();
-        trail.expect_records(&vault, &done, round);
+        let applied = reconcile(&vault, &mut clients, round).await;
+        acknowledged += applied.iter().filter(|applied| applied.request_id.is_some()).count();
+        trail.expect_records(&vault, &applied, round);
     }
     println!("{acknowledged} acknowledged changes in {rounds} rounds");
     assert!(acknowledged as u64 > rounds, "too few changes to prove anything");
@@ -71,7 +71,9 @@ async fn what_was_acknowledged_survives_every_kill_and_nothing_is_half_there() {
 async fn write_until_killed(vault: &mut Vault, clients: Vec<Client>, lifetime: Duration) -> Vec<Client> {
     let mut writing = JoinSet::new();
     for client in clients {
-        writing.spawn(client.write_until_cut(format!("http://{}", vault.address()), vault.http.clone()));
+        writing.spawn(
+            client.write_until_disconnected(format!("http://{}", vault.address()), vault.http.clone()),
+        );
     }
     tokio::time::sleep(lifetime).await;
     vault.kill();
@@ -81,9 +83,9 @@ async fn write_until_killed(vault: &mut Vault, clients: Vec<Client>, lifetime: D
 }
 
 /// Checks the server against each client's model and returns the changes applied since the last call.
-async fn settle(vault: &Vault, clients: &mut [Client], round: u64) -> Vec<Done> {
-    let settling = clients.iter_mut().map(|client| client.settle(vault, round));
-    join_all(settling).await.into_iter().flatten().collect()
+async fn reconcile(vault: &Vault, clients: &mut [Client], round: u64) -> Vec<AppliedChange> {
+    let checks = clients.iter_mut().map(|client| client.reconcile(vault, round));
+    join_all(checks).await.into_iter().flatten().collect()
 }
 
 /// Reads the audit log incrementally.
@@ -93,22 +95,22 @@ struct TrailReader {
 }
 
 impl TrailReader {
-    fn expect_records(&mut self, vault: &Vault, done: &[Done], round: u64) {
-        let records = self.read_on(vault);
+    fn expect_records(&mut self, vault: &Vault, applied: &[AppliedChange], round: u64) {
+        let records = self.read_new(vault);
         let by_request: HashMap<&str, &Value> =
             records.iter().map(|record| (record["request_id"].as_str().unwrap(), record)).collect();
-        for done in done {
-            let record = match &done.request_id {
+        for applied in applied {
+            let record = match &applied.request_id {
                 Some(id) => by_request.get(id.as_str()).copied(),
-                None => records.iter().find(|record| done.is_told_by(record)),
+                None => records.iter().find(|record| applied.matches_record(record)),
             };
-            let told = record.is_some_and(|record| done.is_told_by(record));
-            assert!(told, "round {round}: {done:?} has no record of it, but {record:?}");
+            let is_audited = record.is_some_and(|record| applied.matches_record(record));
+            assert!(is_audited, "round {round}: no audit record matches {applied:?}; found {record:?}");
         }
     }
 
     /// Returns the new records and asserts that there are no gaps. The server must be idle.
-    fn read_on(&mut self, vault: &Vault) -> Vec<Value> {
+    fn read_new(&mut self, vault: &Vault) -> Vec<Value> {
         let mut newer = Vec::new();
         for file in files_newest_first(&vault.audit_path()) {
             let records = records_at(&file);

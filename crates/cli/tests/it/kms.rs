@@ -27,7 +27,7 @@ struct AwsVault {
 }
 
 /// Returns the environment variables that select `key` in the emulator.
-pub(crate) fn settings_of(emulator: &Emulator, key: &str) -> Vec<(&'static str, String)> {
+pub(crate) fn kms_settings(emulator: &Emulator, key: &str) -> Vec<(&'static str, String)> {
     let own = [("VAULT_KMS_MODE", "aws".to_owned()), ("VAULT_KMS_KEY_ID", key.to_owned())];
     own.into_iter().chain(emulator.env()).collect()
 }
@@ -44,7 +44,7 @@ impl AwsVault {
         let key = emulator.create_key();
         let mut vault = Vault::prepare(settings);
         vault.unset("VAULT_LOCAL_MASTER_KEY");
-        for (name, value) in settings_of(&emulator, &key) {
+        for (name, value) in kms_settings(&emulator, &key) {
             vault.set(name, &value);
         }
         AwsVault { emulator, key, vault }
@@ -60,10 +60,10 @@ impl AwsVault {
 
     /// Asserts that reading `name` returns 503, and returns the latency.
     async fn expect_unavailable(&self, name: &str) -> Duration {
-        let begun = Instant::now();
-        let answer = self.read(name).await;
-        expect_unavailable(answer).await;
-        begun.elapsed()
+        let started = Instant::now();
+        let response = self.read(name).await;
+        expect_unavailable(response).await;
+        started.elapsed()
     }
 
     async fn read(&self, name: &str) -> Response {
@@ -90,15 +90,15 @@ async fn expect_value(vault: &Vault, name: &str, value: &str) {
     assert_eq!(read["value"], value, "{name}");
 }
 
-async fn expect_unavailable(answer: Response) {
-    assert_eq!(answer.status(), 503);
-    assert!(answer.headers().contains_key("retry-after"), "{answer:?}");
-    assert_eq!(answer.json::<Value>().await.unwrap(), json!({ "error": UNAVAILABLE }));
+async fn expect_unavailable(response: Response) {
+    assert_eq!(response.status(), 503);
+    assert!(response.headers().contains_key("retry-after"), "{response:?}");
+    assert_eq!(response.json::<Value>().await.unwrap(), json!({ "error": UNAVAILABLE }));
 }
 
 async fn readiness(vault: &Vault) -> (u16, String) {
-    let answer = vault.request(Method::GET, "/readyz").send().await.unwrap();
-    (answer.status().as_u16(), answer.text().await.unwrap())
+    let response = vault.request(Method::GET, "/readyz").send().await.unwrap();
+    (response.status().as_u16(), response.text().await.unwrap())
 }
 
 /// Returns the value of a metric, or 0 if it is absent.

@@ -11,7 +11,7 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use sha2::{Digest, Sha256};
 
 /// Fragment length: long enough to avoid chance matches, short enough to detect partial leaks.
-const PIECE_BYTES: usize = 12;
+const FRAGMENT_BYTES: usize = 12;
 
 /// Derives a unique, deterministic 43-character base64url string from `label`.
 pub(crate) fn canary(label: &str) -> String {
@@ -29,7 +29,7 @@ pub(crate) struct Canaries {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Leak {
     pub(crate) label: String,
-    pub(crate) form: &'static str,
+    pub(crate) encoding: &'static str,
     pub(crate) at: usize,
 }
 
@@ -39,50 +39,50 @@ impl Canaries {
         self.known.push((label.to_owned(), secret.as_bytes().to_vec()));
         let decoded = STANDARD.decode(secret).or_else(|_| URL_SAFE_NO_PAD.decode(secret));
         if let Ok(decoded) = decoded
-            && decoded.len() >= PIECE_BYTES
+            && decoded.len() >= FRAGMENT_BYTES
         {
             self.known.push((format!("{label}, decoded"), decoded));
         }
     }
 
     pub(crate) fn searcher(&self) -> Searcher {
-        let (mut needles, mut meanings) = (Vec::new(), Vec::new());
+        let (mut needles, mut labels) = (Vec::new(), Vec::new());
         for (label, secret) in &self.known {
-            assert!(secret.len() >= PIECE_BYTES, "{label} is too short to be told from chance");
+            assert!(secret.len() >= FRAGMENT_BYTES, "{label} is too short to rule out chance matches");
             // Add an overlapping final fragment to cover the trailing bytes.
-            let starts = (0..=secret.len() - PIECE_BYTES).step_by(PIECE_BYTES);
-            for start in starts.chain([secret.len() - PIECE_BYTES]) {
-                for (form, needle) in forms(&secret[start..start + PIECE_BYTES]) {
+            let starts = (0..=secret.len() - FRAGMENT_BYTES).step_by(FRAGMENT_BYTES);
+            for start in starts.chain([secret.len() - FRAGMENT_BYTES]) {
+                for (encoding, needle) in encodings(&secret[start..start + FRAGMENT_BYTES]) {
                     needles.push(needle);
-                    meanings.push((label.clone(), form));
+                    labels.push((label.clone(), encoding));
                 }
             }
         }
-        Searcher { automaton: AhoCorasick::new(needles).unwrap(), meanings }
+        Searcher { automaton: AhoCorasick::new(needles).unwrap(), labels }
     }
 }
 
-/// Returns every encoding of `piece`, omitting characters that depend on adjacent bytes.
-fn forms(piece: &[u8]) -> Vec<(&'static str, Vec<u8>)> {
-    let decimal = piece.iter().map(u8::to_string).collect::<Vec<_>>();
-    let mut forms = vec![
-        ("raw", piece.to_vec()),
-        ("hex", hex::encode(piece).into_bytes()),
-        ("HEX", hex::encode_upper(piece).into_bytes()),
+/// Returns every encoding of `fragment`, omitting characters that depend on adjacent bytes.
+fn encodings(fragment: &[u8]) -> Vec<(&'static str, Vec<u8>)> {
+    let decimal = fragment.iter().map(u8::to_string).collect::<Vec<_>>();
+    let mut encodings = vec![
+        ("raw", fragment.to_vec()),
+        ("hex", hex::encode(fragment).into_bytes()),
+        ("HEX", hex::encode_upper(fragment).into_bytes()),
         ("decimal", decimal.join(", ").into_bytes()),
         ("decimal", decimal.join(",").into_bytes()),
     ];
     for alignment in 0..3 {
-        forms.push(("base64", base64_inside(&STANDARD, piece, alignment)));
-        forms.push(("base64url", base64_inside(&URL_SAFE_NO_PAD, piece, alignment)));
+        encodings.push(("base64", base64_inside(&STANDARD, fragment, alignment)));
+        encodings.push(("base64url", base64_inside(&URL_SAFE_NO_PAD, fragment, alignment)));
     }
-    forms
+    encodings
 }
 
-/// Encodes `piece` at offset `alignment` in a three-byte group, keeping only the characters that do not depend on
+/// Encodes `fragment` at offset `alignment` in a three-byte group, keeping only the characters that do not depend on
 /// adjacent bytes.
-fn base64_inside(engine: &impl Engine, piece: &[u8], alignment: usize) -> Vec<u8> {
-    let padded: Vec<u8> = [vec![0; alignment], piece.to_vec()].concat();
+fn base64_inside(engine: &impl Engine, fragment: &[u8], alignment: usize) -> Vec<u8> {
+    let padded: Vec<u8> = [vec![0; alignment], fragment.to_vec()].concat();
     let encoded = engine.encode(&padded).into_bytes();
     let first = (alignment * 8).div_ceil(6);
     let end = padded.len() * 8 / 6;
@@ -92,23 +92,23 @@ fn base64_inside(engine: &impl Engine, piece: &[u8], alignment: usize) -> Vec<u8
 /// Finds any of the canaries.
 pub(crate) struct Searcher {
     automaton: AhoCorasick,
-    meanings: Vec<(String, &'static str)>,
+    labels: Vec<(String, &'static str)>,
 }
 
 impl Searcher {
     /// Returns the first leak in `haystack`.
     pub(crate) fn find(&self, haystack: &[u8]) -> Option<Leak> {
         let found = self.automaton.find(haystack)?;
-        let (label, form) = self.meanings[found.pattern().as_usize()].clone();
-        Some(Leak { label, form, at: found.start() })
+        let (label, encoding) = self.labels[found.pattern().as_usize()].clone();
+        Some(Leak { label, encoding, at: found.start() })
     }
 
     #[track_caller]
-    pub(crate) fn expect_none(&self, place: &str, haystack: &[u8]) {
+    pub(crate) fn expect_none(&self, location: &str, haystack: &[u8]) {
         if let Some(leak) = self.find(haystack) {
             let around = leak.at.saturating_sub(120)..(leak.at + 120).min(haystack.len());
             let around = String::from_utf8_lossy(&haystack[around]);
-            panic!("{place} holds {leak:?}: …{around}…");
+            panic!("{location} holds {leak:?}: …{around}…");
         }
     }
 
@@ -133,7 +133,7 @@ pub(crate) fn files_under(directory: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn the_search_finds_a_planted_canary_in_every_form_wherever_it_stands() {
+fn finds_canary_in_every_encoding_and_alignment() {
     let mut canaries = Canaries::default();
     let secret = canary("planted");
     canaries.add("planted", &secret);
@@ -151,13 +151,13 @@ fn the_search_finds_a_planted_canary_in_every_form_wherever_it_stands() {
             ("base64", URL_SAFE_NO_PAD.encode(&inside).into_bytes()),
             ("raw", URL_SAFE_NO_PAD.decode(&secret).unwrap()),
         ];
-        for (form, haystack) in planted {
-            let leak = searcher.find(&haystack).unwrap_or_else(|| panic!("{form} after {before} bytes"));
+        for (encoding, haystack) in planted {
+            let leak = searcher.find(&haystack).unwrap_or_else(|| panic!("{encoding} after {before} bytes"));
             // The two base64 alphabets often produce identical text.
-            assert!(leak.form.starts_with(form), "{form} was found as {}", leak.form);
+            assert!(leak.encoding.starts_with(encoding), "{encoding} was found as {}", leak.encoding);
         }
     }
     for part in [&secret[..30], &secret[13..]] {
-        assert!(searcher.find(part.as_bytes()).is_some(), "a part of it is found too");
+        assert!(searcher.find(part.as_bytes()).is_some(), "partial leak was not detected");
     }
 }

@@ -11,7 +11,7 @@ async fn create(vault: &Vault, body: Value, status: u16) -> Value {
     vault.expect(Method::POST, "/v1/secrets", body, status).await
 }
 
-/// A manual secret with these members beside, or in place of, its own.
+/// Returns the request body for a manual secret, with the given fields added or replaced.
 fn manual(more: Value) -> Value {
     with(json!({"name": "a", "kind": "manual", "value": "v"}), more)
 }
@@ -28,7 +28,7 @@ async fn delete(vault: &Vault, name: &str) {
 }
 
 #[tokio::test]
-async fn a_name_has_1_to_512_bytes_in_whole_segments() {
+async fn limits_name_to_512_bytes() {
     let vault = Vault::start(&[]);
     let long = "n".repeat(512);
     for name in ["a", "A-Z_a.z/0-9", "...", "a/..b/.c", "-", &long] {
@@ -45,14 +45,14 @@ async fn a_name_has_1_to_512_bytes_in_whole_segments() {
 }
 
 #[tokio::test]
-async fn a_value_has_at_most_one_mebibyte() {
+async fn limits_value_to_1_mib() {
     let vault = Vault::start(&[]);
     // The limit counts bytes, not characters.
     for longest in ["x".repeat(1 << 20), "ä".repeat(1 << 19)] {
         let more = format!("{longest}x");
         create(&vault, manual(json!({"value": longest})), 201).await;
         let read = expect(vault.request(Method::GET, "/v1/secrets/a"), 200).await;
-        assert!(read["value"] == longest, "the longest value came back otherwise");
+        assert!(read["value"] == longest, "maximum-size value did not round-trip");
         vault.expect(Method::PUT, "/v1/secrets/a", json!({"value": more}), 400).await;
         delete(&vault, "a").await;
         create(&vault, manual(json!({"value": more})), 400).await;
@@ -60,7 +60,7 @@ async fn a_value_has_at_most_one_mebibyte() {
 }
 
 #[tokio::test]
-async fn a_username_and_a_password_have_at_most_65_536_bytes_each() {
+async fn limits_username_and_password_to_64_kib() {
     let vault = Vault::start(&[]);
     for longest in ["x".repeat(65_536), "ä".repeat(32_768)] {
         let more = format!("{longest}x");
@@ -77,7 +77,7 @@ async fn a_username_and_a_password_have_at_most_65_536_bytes_each() {
 }
 
 #[tokio::test]
-async fn a_value_may_be_empty_and_a_username_or_password_may_not() {
+async fn allows_empty_value_but_not_empty_credentials() {
     let vault = Vault::start(&[]);
     let created = create(&vault, manual(json!({"value": ""})), 201).await;
     assert_eq!(created["value"], "");
@@ -94,7 +94,7 @@ async fn a_value_may_be_empty_and_a_username_or_password_may_not() {
 }
 
 #[tokio::test]
-async fn a_description_has_at_most_1_024_characters() {
+async fn limits_description_to_1024_characters() {
     let vault = Vault::start(&[]);
     let (longest, more) = ("\u{1f511}".repeat(1_024), "d".repeat(1_025));
     create(&vault, manual(json!({"description": more})), 400).await;
@@ -107,7 +107,7 @@ async fn a_description_has_at_most_1_024_characters() {
 }
 
 #[tokio::test]
-async fn an_interval_and_a_grace_period_have_at_most_ten_years() {
+async fn limits_durations_to_ten_years() {
     let vault = Vault::start(&[]);
     let automatic = json!({"name": "a", "kind": "automatic", "rotation_interval_secs": TEN_YEARS_SECS,
         "grace_period_secs": TEN_YEARS_SECS});
@@ -135,7 +135,7 @@ async fn an_interval_and_a_grace_period_have_at_most_ten_years() {
 }
 
 #[tokio::test]
-async fn a_batch_has_at_most_256_names() {
+async fn limits_batch_to_256_names() {
     let vault = Vault::start(&[]);
     for name in ["a", "b", "c"] {
         create(&vault, manual(json!({"name": name, "value": name})), 201).await;
@@ -153,7 +153,7 @@ async fn a_batch_has_at_most_256_names() {
     let read = expect(batch(names(256)), 200).await;
     let values: Vec<_> =
         read.as_array().unwrap().iter().map(|value| value["value"].as_str().unwrap()).collect();
-    assert_eq!(values, ["c", "a", "b"], "in the order asked, missing ones left out");
+    assert_eq!(values, ["c", "a", "b"], "expected request order without missing names");
     expect(batch(names(257)), 400).await;
     expect(batch(vec!["a/".to_owned()]), 400).await;
     assert_eq!(expect(batch(Vec::new()), 200).await, json!([]));
@@ -161,7 +161,7 @@ async fn a_batch_has_at_most_256_names() {
 
 /// Each byte escapes to six in JSON, so 64 values of 64 KiB make a 24 MiB response.
 #[tokio::test]
-async fn a_batch_of_the_largest_values_is_answered_whole() {
+async fn returns_large_batch_in_full() {
     let vault = Vault::start(&[]);
     let value = "\u{1}".repeat(65_536);
     create(&vault, manual(json!({"value": value})), 201).await;

@@ -6,14 +6,14 @@ use reqwest::header::RETRY_AFTER;
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 
-use crate::callers::{behind_proxy, from_address, issue_token, revoke_token, token_granted};
+use crate::callers::{behind_proxy, from_address, issue_token, revoke_token, token_with_permissions};
 use crate::vault::{Vault, expect};
 
 /// An allowlisted address.
 const READER: &str = "10.0.0.7";
 const OTHER_READER: &str = "10.0.0.8";
 /// An address outside the allowlist.
-const STRANGER: &str = "198.51.100.7";
+const OUTSIDER: &str = "198.51.100.7";
 
 async fn vault(settings: &[(&str, &str)]) -> Vault {
     let vault = Vault::start(&behind_proxy(settings));
@@ -42,26 +42,26 @@ fn verify(vault: &Vault, address: &str) -> RequestBuilder {
 }
 
 /// Seconds that the refusal asks to wait.
-async fn locked_out(request: RequestBuilder) -> u64 {
-    let answer = request.send().await.unwrap();
-    assert_eq!(answer.status(), 429);
-    let wait = answer.headers()[RETRY_AFTER].to_str().unwrap().parse().unwrap();
-    let body: Value = answer.json().await.unwrap();
+async fn expect_lockout(request: RequestBuilder) -> u64 {
+    let response = request.send().await.unwrap();
+    assert_eq!(response.status(), 429);
+    let wait = response.headers()[RETRY_AFTER].to_str().unwrap().parse().unwrap();
+    let body: Value = response.json().await.unwrap();
     assert!(body["error"].as_str().unwrap().contains("too many"), "{body}");
     wait
 }
 
 /// Missing, placeholder or expired tokens must not lock out every client that shares the address.
 #[tokio::test]
-async fn only_what_could_be_a_guess_counts() {
+async fn counts_only_possible_guesses() {
     let vault = vault(&[("VAULT_AUTH_MAX_FAILURES", "2")]).await;
     let brief = issue_token(&vault, json!({"name": "brief", "role": "admin", "expires_in_secs": 1})).await;
-    let revoked = token_granted(&vault, "revoked", &[("*", "*")]).await;
-    let replaced = token_granted(&vault, "replaced", &[("*", "*")]).await;
+    let revoked = token_with_permissions(&vault, "revoked", &[("*", "*")]).await;
+    let replaced = token_with_permissions(&vault, "replaced", &[("*", "*")]).await;
     revoke_token(&vault, "revoked").await;
     revoke_token(&vault, "replaced").await;
     issue_token(&vault, json!({"name": "replaced", "role": "replaced"})).await;
-    let creator = token_granted(&vault, "creator", &[("create", "*")]).await;
+    let creator = token_with_permissions(&vault, "creator", &[("create", "*")]).await;
     let from = |method: Method, path: &str| from_address(vault.request(method, path), READER);
     for _ in 0..3 {
         expect(from(Method::GET, "/v1/secrets"), 401).await;
@@ -74,9 +74,9 @@ async fn only_what_could_be_a_guess_counts() {
         expect(from(Method::GET, "/v1/nowhere"), 404).await;
         expect(from(Method::POST, "/v1/batch/secrets").body("{}"), 415).await;
         // A valid token is not a guess, even from a denied address.
-        let read = from_address(vault.request(Method::GET, "/v1/secrets/a"), STRANGER);
+        let read = from_address(vault.request(Method::GET, "/v1/secrets/a"), OUTSIDER);
         expect(read.bearer_auth(&creator), 403).await;
-        expect(from_address(vault.request(Method::GET, "/metrics"), STRANGER), 403).await;
+        expect(from_address(vault.request(Method::GET, "/metrics"), OUTSIDER), 403).await;
     }
     let expired = || from(Method::GET, "/v1/secrets").bearer_auth(&brief).send();
     while expired().await.unwrap().status() != 401 {
@@ -86,7 +86,7 @@ async fn only_what_could_be_a_guess_counts() {
         assert_eq!(expired().await.unwrap().status(), 401);
     }
     expect(verify(&vault, READER), 200).await;
-    expect(verify(&vault, STRANGER), 403).await;
+    expect(verify(&vault, OUTSIDER), 403).await;
 
     fail(&vault, READER).await;
     let wrong = from(Method::POST, "/v1/secrets/a/verify").json(&json!({"value": "guess"}));
@@ -97,7 +97,7 @@ async fn only_what_could_be_a_guess_counts() {
 
 /// Legitimate clients may share an address with an attacker.
 #[tokio::test]
-async fn a_locked_address_is_served_what_can_not_be_a_guess() {
+async fn lockout_allows_requests_that_cannot_be_guesses() {
     let vault = vault(&[("VAULT_AUTH_MAX_FAILURES", "5")]).await;
     let issued = issue_token(&vault, json!({"name": "issued", "role": "admin"})).await;
     for _ in 0..5 {
@@ -122,20 +122,20 @@ async fn a_locked_address_is_served_what_can_not_be_a_guess() {
     ] {
         // The bootstrap token is blocked too, because it may be guessable.
         for request in [from(method.clone(), path), from_address(vault.admin(method.clone(), path), READER)] {
-            let wait = locked_out(request).await;
+            let wait = expect_lockout(request).await;
             assert!((890..=900).contains(&wait), "{wait}");
         }
     }
-    locked_out(from(Method::GET, "/v1/secrets").bearer_auth("hvt_a-guess")).await;
-    locked_out(verify(&vault, READER)).await;
-    locked_out(verify(&vault, READER).bearer_auth(&issued)).await;
+    expect_lockout(from(Method::GET, "/v1/secrets").bearer_auth("hvt_a-guess")).await;
+    expect_lockout(verify(&vault, READER)).await;
+    expect_lockout(verify(&vault, READER).bearer_auth(&issued)).await;
     expect(verify(&vault, OTHER_READER), 200).await;
 }
 
 #[tokio::test]
-async fn with_read_auth_a_locked_address_reads_by_a_token_alone() {
+async fn locked_address_reads_with_valid_token() {
     let vault = vault(&[("VAULT_AUTH_MAX_FAILURES", "1"), ("VAULT_READ_AUTH", "token")]).await;
-    let reader = token_granted(&vault, "reader", &[("read", "*")]).await;
+    let reader = token_with_permissions(&vault, "reader", &[("read", "*")]).await;
     fail(&vault, READER).await;
     read(&vault, READER, 429).await;
     let request = from_address(vault.request(Method::GET, "/v1/secrets/a"), READER);
@@ -143,17 +143,17 @@ async fn with_read_auth_a_locked_address_reads_by_a_token_alone() {
 }
 
 #[tokio::test]
-async fn reads_from_a_denied_address_count() {
+async fn counts_reads_from_denied_address() {
     let vault = vault(&[("VAULT_AUTH_MAX_FAILURES", "5")]).await;
     for _ in 0..5 {
-        read(&vault, STRANGER, 403).await;
+        read(&vault, OUTSIDER, 403).await;
     }
-    read(&vault, STRANGER, 429).await;
+    read(&vault, OUTSIDER, 429).await;
     read(&vault, "198.51.100.8", 403).await;
 }
 
 #[tokio::test]
-async fn an_admin_at_another_address_lists_and_lifts_lockouts() {
+async fn admin_lists_and_lifts_lockouts() {
     let vault = vault(&[("VAULT_AUTH_MAX_FAILURES", "5")]).await;
     for _ in 0..5 {
         fail(&vault, READER).await;
@@ -178,7 +178,7 @@ async fn an_admin_at_another_address_lists_and_lifts_lockouts() {
 }
 
 #[tokio::test]
-async fn an_ipv6_client_is_its_64_bit_network() {
+async fn groups_ipv6_clients_by_64_bit_prefix() {
     let vault = vault(&[("VAULT_AUTH_MAX_FAILURES", "5")]).await;
     for host in 1..=5 {
         fail(&vault, &format!("2001:db8:1:2:{host}::{host}")).await;
@@ -192,7 +192,7 @@ async fn an_ipv6_client_is_its_64_bit_network() {
 }
 
 #[tokio::test]
-async fn a_mapped_address_is_the_ipv4_address_it_stands_for() {
+async fn treats_mapped_address_as_ipv4() {
     let vault = vault(&[("VAULT_AUTH_MAX_FAILURES", "2")]).await;
     fail(&vault, &format!("::ffff:{READER}")).await;
     fail(&vault, READER).await;
@@ -202,7 +202,7 @@ async fn a_mapped_address_is_the_ipv4_address_it_stands_for() {
 }
 
 #[tokio::test]
-async fn failures_age_out_and_lockouts_end() {
+async fn failures_and_lockouts_expire() {
     let settings =
         [("VAULT_AUTH_MAX_FAILURES", "2"), ("VAULT_AUTH_WINDOW_SECS", "1"), ("VAULT_AUTH_LOCKOUT_SECS", "1")];
     let vault = vault(&settings).await;
@@ -214,13 +214,13 @@ async fn failures_age_out_and_lockouts_end() {
     // Two failures within the one-second window.
     fail(&vault, OTHER_READER).await;
     fail(&vault, OTHER_READER).await;
-    assert_eq!(locked_out(verify(&vault, OTHER_READER)).await, 1);
+    assert_eq!(expect_lockout(verify(&vault, OTHER_READER)).await, 1);
     tokio::time::sleep(Duration::from_millis(1_050)).await;
     expect(verify(&vault, OTHER_READER), 200).await;
 }
 
 #[tokio::test]
-async fn a_header_that_can_not_be_read_is_no_failure_of_the_proxy() {
+async fn malformed_header_does_not_lock_out_proxy() {
     let vault = vault(&[("VAULT_AUTH_MAX_FAILURES", "2")]).await;
     for _ in 0..4 {
         read(&vault, "unknown", 403).await;

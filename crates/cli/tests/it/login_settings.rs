@@ -3,12 +3,12 @@
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::trail::records;
+use crate::audit_log::records;
 use crate::vault::{Vault, expect};
 
 /// Ignoring `bound_claim`, a typo for `bound_claims`, would let any GitHub job log in with the role.
 #[tokio::test]
-async fn a_mistyped_limit_is_refused_and_other_unknown_fields_are_named() {
+async fn rejects_misspelled_limits_and_warns_on_unknown_fields() {
     let vault = Vault::start(&[]);
     vault.expect(Method::POST, "/v1/sys/auth/github", json!({"type": "jwt"}), 204).await;
     let role = |own: Value| {
@@ -25,21 +25,21 @@ async fn a_mistyped_limit_is_refused_and_other_unknown_fields_are_named() {
 
     let odd =
         role(json!({"bound_claims": {"repository": "org/shop"}, "colour": "red", "token_roles": "shop"}));
-    let answer = vault.expect(Method::POST, path, odd, 200).await;
-    let warnings = answer["warnings"].to_string();
-    assert!(warnings.contains("[colour]") && warnings.contains("does not exist"), "{answer}");
+    let response = vault.expect(Method::POST, path, odd, 200).await;
+    let warnings = response["warnings"].to_string();
+    assert!(warnings.contains("[colour]") && warnings.contains("does not exist"), "{response}");
     let last = records(&vault).into_iter().rfind(|record| record["action"] == "login_setting.write").unwrap();
-    assert_eq!(last["status"], 200, "one record, as the answer was");
+    assert_eq!(last["status"], 200, "audited status should match the response");
     let plain = role(json!({"bound_claims": {"repository": "org/shop"}, "max_age": 0}));
     vault.expect(Method::POST, path, plain, 204).await;
 
-    let made = vault.expect(Method::POST, "/v1/auth/token/create", json!({"policy": "shop"}), 400).await;
-    assert!(made["errors"][0].as_str().unwrap().contains("did you mean policies?"), "{made}");
+    let created = vault.expect(Method::POST, "/v1/auth/token/create", json!({"policy": "shop"}), 400).await;
+    assert!(created["errors"][0].as_str().unwrap().contains("did you mean policies?"), "{created}");
 }
 
 /// Regression test: deprecated field names used to be ignored.
 #[tokio::test]
-async fn the_older_names_of_limits_hold() {
+async fn honors_deprecated_field_names() {
     let vault = Vault::start(&[]);
     for kind in ["approle", "userpass"] {
         vault.expect(Method::POST, &format!("/v1/sys/auth/{kind}"), json!({"type": kind}), 204).await;
@@ -60,13 +60,13 @@ async fn the_older_names_of_limits_hold() {
 
 /// `bao auth disable` is documented to revoke the method's tokens immediately.
 #[tokio::test]
-async fn a_token_ends_with_the_method_that_gave_it() {
+async fn disabling_method_revokes_tokens() {
     let vault = Vault::start(&[]);
     vault.expect(Method::POST, "/v1/sys/auth/people", json!({"type": "userpass"}), 204).await;
     vault.expect(Method::POST, "/v1/auth/people/users/ada", json!({"password": "right"}), 204).await;
     let login = vault.request(Method::POST, "/v1/auth/people/login/ada").json(&json!({"password": "right"}));
-    let given = expect(login, 200).await;
-    let token = given["auth"]["client_token"].as_str().unwrap();
+    let issued = expect(login, 200).await;
+    let token = issued["auth"]["client_token"].as_str().unwrap();
     let own = || vault.request(Method::GET, "/v1/auth/token/lookup-self").header("x-vault-token", token);
     expect(own(), 200).await;
     vault.expect(Method::DELETE, "/v1/sys/auth/people", Value::Null, 204).await;
@@ -78,7 +78,7 @@ async fn a_token_ends_with_the_method_that_gave_it() {
 
 /// Listing `oidc` as `jwt` would make Terraform recreate the method on every run.
 #[tokio::test]
-async fn a_method_is_listed_as_it_was_enabled() {
+async fn lists_method_with_original_type() {
     let vault = Vault::start(&[]);
     for kind in ["jwt", "oidc"] {
         vault.expect(Method::POST, &format!("/v1/sys/auth/{kind}"), json!({"type": kind}), 204).await;

@@ -12,7 +12,7 @@ const OTHER_KEY: &str = "YW5vdGhlciBrZXkgb2YgMzIgYnl0ZXMgZXhhY3RseSE=";
 
 /// Tokens cannot be verified without the integrity key. These failures must not count towards lockout.
 #[tokio::test]
-async fn with_a_wrong_master_key_no_token_counts_and_the_log_and_readyz_say_why() {
+async fn wrong_master_key_rejects_tokens_and_reports_cause() {
     let mut vault = Vault::start(&[("VAULT_AUTH_MAX_FAILURES", "2")]);
     vault
         .expect(Method::POST, "/v1/secrets", json!({"name": "a", "kind": "manual", "value": "v"}), 201)
@@ -41,7 +41,7 @@ async fn with_a_wrong_master_key_no_token_counts_and_the_log_and_readyz_say_why(
 }
 
 #[tokio::test]
-async fn secrets_of_a_lost_master_key_hold_up_no_rotation_but_their_own() {
+async fn undecryptable_secrets_do_not_block_other_rotations() {
     const LOST: usize = 300;
     let mut vault = Vault::start(&[("VAULT_ROTATION_POLL_SECS", "1")]);
     let automatic = |name: String, format: &str| {

@@ -8,7 +8,9 @@ use reqwest::header::{CONTENT_TYPE, WWW_AUTHENTICATE};
 use reqwest::{Method, Response};
 use serde_json::{Value, json};
 
-use crate::callers::{behind_proxy, create_role, from_address, issue_token, revoke_token, token_granted};
+use crate::callers::{
+    behind_proxy, create_role, from_address, issue_token, revoke_token, token_with_permissions,
+};
 use crate::vault::{ADMIN, Vault, expect};
 
 /// The authorization that a route requires.
@@ -23,7 +25,7 @@ enum Access {
     /// A token whose role has a matching rule.
     Rule,
     /// A matching rule and an allowlisted address.
-    RuleFromInside,
+    RuleAndAddress,
     /// An admin token.
     Admin,
     /// An admin token, or an allowlisted address if no token is sent.
@@ -45,8 +47,8 @@ const TABLE: [(&str, Access); 44] = [
     ("GET /v1/versions/{name}", Access::Rule),
     ("POST /v1/secrets/{name}/undelete", Access::Rule),
     ("GET /v1/deleted", Access::Token),
-    ("POST /v1/secrets/{name}/move", Access::RuleFromInside),
-    ("POST /v1/secrets/{name}/copy", Access::RuleFromInside),
+    ("POST /v1/secrets/{name}/move", Access::RuleAndAddress),
+    ("POST /v1/secrets/{name}/copy", Access::RuleAndAddress),
     ("POST /v1/shares", Access::Token),
     ("POST /v1/shares/open", Access::Probe),
     ("POST /v1/roles", Access::Admin),
@@ -125,26 +127,26 @@ fn grid(access: Access, read_auth: &str) -> Grid {
         Access::Reader => READER,
         Access::Token => TOKEN,
         Access::Rule => RULE,
-        Access::RuleFromInside => RULE_FROM_INSIDE,
+        Access::RuleAndAddress => RULE_FROM_INSIDE,
         Access::Admin => ADMINS,
         Access::Metrics => METRICS,
     }
 }
 
 #[test]
-fn every_route_stands_in_the_table() {
+fn table_covers_every_route() {
     let routes: BTreeSet<_> = ROUTES.iter().map(|route| format!("{} {}", route.method, route.path)).collect();
     let table: BTreeSet<_> = TABLE.iter().map(|(route, _)| (*route).to_owned()).collect();
     assert_eq!(routes, table);
 }
 
 #[tokio::test]
-async fn every_route_answers_every_caller_as_the_table_says() {
+async fn routes_match_table() {
     check("none").await;
 }
 
 #[tokio::test]
-async fn every_route_answers_as_the_table_says_where_reads_ask_for_a_token() {
+async fn routes_match_table_with_read_auth() {
     check("token").await;
 }
 
@@ -154,13 +156,13 @@ async fn check(read_auth: &'static str) {
         // Two failures set up a lockout to lift. Every other address is used only once.
         ("VAULT_AUTH_MAX_FAILURES", "2"),
     ]);
-    let mut wrong = String::new();
+    let mut failures = String::new();
     let mut listed = Matrix::start(&settings, read_auth).await;
-    listed.check(&[0, 1], &mut wrong).await;
+    listed.check(&[0, 1], &mut failures).await;
     let nobody = [("VAULT_ALLOWED_IPS", ""), ("VAULT_METRICS_ALLOWED_IPS", "")];
     let mut empty = Matrix::start(&[&settings[..], &nobody].concat(), read_auth).await;
-    empty.check(&[2], &mut wrong).await;
-    assert!(wrong.is_empty(), "{wrong}");
+    empty.check(&[2], &mut failures).await;
+    assert!(failures.is_empty(), "{failures}");
 }
 
 /// A server and the tokens of its callers.
@@ -176,7 +178,7 @@ struct Matrix {
 /// A request and its expected status.
 struct Cell {
     route: &'static Route,
-    what: String,
+    label: String,
     address: String,
     token: Option<String>,
     path: String,
@@ -187,8 +189,8 @@ struct Cell {
 impl Matrix {
     async fn start(settings: &[(&str, &str)], read_auth: &'static str) -> Matrix {
         let vault = Vault::start(settings);
-        let with = token_granted(&vault, "with", &[("*", "cell/*")]).await;
-        let without = token_granted(&vault, "without", &[("*", "other/*")]).await;
+        let with = token_with_permissions(&vault, "with", &[("*", "cell/*")]).await;
+        let without = token_with_permissions(&vault, "without", &[("*", "other/*")]).await;
         let revoked = issue_token(&vault, json!({"name": "revoked", "role": "admin"})).await;
         revoke_token(&vault, "revoked").await;
         let expiring = json!({"name": "expired", "role": "admin", "expires_in_secs": 1});
@@ -208,7 +210,7 @@ impl Matrix {
     }
 
     /// Checks every route and caller for the given grid rows, appending mismatches to `failures`.
-    async fn check(&mut self, addresses: &[usize], wrong: &mut String) {
+    async fn check(&mut self, addresses: &[usize], failures: &mut String) {
         for (named, access) in TABLE {
             let route =
                 ROUTES.iter().find(|route| format!("{} {}", route.method, route.path) == named).unwrap();
@@ -218,7 +220,7 @@ impl Matrix {
                     cells.push(self.cell(route, access, *address, caller).await);
                 }
             }
-            self.send(cells, wrong).await;
+            self.send(cells, failures).await;
         }
     }
 
@@ -228,7 +230,7 @@ impl Matrix {
         let (path, body) = self.request(route, self.cells).await;
         Cell {
             route,
-            what: format!(
+            label: format!(
                 "{} {}: {}, address {}",
                 route.method, route.path, CALLERS[caller], ADDRESSES[address]
             ),
@@ -349,34 +351,34 @@ impl Matrix {
     }
 
     /// Sends the unauthorized requests and checks that the state is unchanged, then sends the authorized ones.
-    async fn send(&self, cells: Vec<Cell>, wrong: &mut String) {
+    async fn send(&self, cells: Vec<Cell>, failures: &mut String) {
         let (refused, granted): (Vec<_>, Vec<_>) =
             cells.into_iter().partition(|cell| cell.expected != granted(cell.route));
         let before = self.state().await;
         for cell in &refused {
-            let answer = self.answer(cell).await;
-            let challenged = answer.headers().contains_key(WWW_AUTHENTICATE);
-            let status = answer.status().as_u16();
-            let text = answer.text().await.unwrap();
+            let response = self.response(cell).await;
+            let challenged = response.headers().contains_key(WWW_AUTHENTICATE);
+            let status = response.status().as_u16();
+            let text = response.text().await.unwrap();
             let body: Value = serde_json::from_str(&text).unwrap_or_default();
-            let says_why_alone =
+            let has_only_error =
                 body.as_object().is_some_and(|body| body.len() == 1 && body.contains_key("error"));
-            if status != cell.expected || !says_why_alone || challenged != (status == 401) {
-                writeln!(wrong, "{}: {} expected, {status} {text}", cell.what, cell.expected).unwrap();
+            if status != cell.expected || !has_only_error || challenged != (status == 401) {
+                writeln!(failures, "{}: {} expected, {status} {text}", cell.label, cell.expected).unwrap();
             }
         }
         if self.state().await != before {
-            writeln!(wrong, "{}: a refused request changed something", refused[0].what).unwrap();
+            writeln!(failures, "{}: a refused request changed something", refused[0].label).unwrap();
         }
         for cell in &granted {
-            let status = self.answer(cell).await.status().as_u16();
+            let status = self.response(cell).await.status().as_u16();
             if status != cell.expected {
-                writeln!(wrong, "{}: {} expected, {status}", cell.what, cell.expected).unwrap();
+                writeln!(failures, "{}: {} expected, {status}", cell.label, cell.expected).unwrap();
             }
         }
     }
 
-    async fn answer(&self, cell: &Cell) -> Response {
+    async fn response(&self, cell: &Cell) -> Response {
         let method = cell.route.method.parse().unwrap();
         let mut request = from_address(self.vault.request(method, &cell.path), &cell.address);
         if let Some(token) = &cell.token {
@@ -414,7 +416,7 @@ const ACTIONS: [(&str, &str, &str); 5] = [
 ];
 
 #[tokio::test]
-async fn a_rule_grants_its_own_action_on_its_own_path_and_no_other() {
+async fn rule_grants_only_its_action_and_path() {
     let vault = Vault::start(&[("VAULT_READ_AUTH", "token")]);
     let one = json!({"name": "db/one", "kind": "automatic", "rotation_interval_secs": 86_400});
     for (granted, ..) in ACTIONS {
@@ -422,31 +424,31 @@ async fn a_rule_grants_its_own_action_on_its_own_path_and_no_other() {
             [("db/one", true), ("db/*", true), ("*", true), ("db/o", false), ("DB/*", false)]
         {
             let name = format!("{granted}-{}", path.replace(['/', '*'], "_"));
-            let token = token_granted(&vault, &name, &[(granted, path)]).await;
-            for (asked, method, target) in ACTIONS {
+            let token = token_with_permissions(&vault, &name, &[(granted, path)]).await;
+            for (requested, method, target) in ACTIONS {
                 // The secret must exist for every action except `create`.
-                let other = if asked == "create" { Method::DELETE } else { Method::POST };
-                let target_of_setup = if asked == "create" { "/v1/secrets/db/one" } else { "/v1/secrets" };
-                let setup = vault.admin(other, target_of_setup);
-                let _ = if asked == "create" { setup } else { setup.json(&one) }.send().await.unwrap();
+                let other = if requested == "create" { Method::DELETE } else { Method::POST };
+                let setup_path = if requested == "create" { "/v1/secrets/db/one" } else { "/v1/secrets" };
+                let setup = vault.admin(other, setup_path);
+                let _ = if requested == "create" { setup } else { setup.json(&one) }.send().await.unwrap();
 
                 let mut request = vault.request(method.parse().unwrap(), target).bearer_auth(&token);
-                match asked {
+                match requested {
                     "create" => request = request.json(&one),
                     "update" => request = request.json(&json!({"description": "changed"})),
                     _ => {}
                 }
                 let status = request.send().await.unwrap().status().as_u16();
-                let is_granted = covers && asked == granted;
-                assert_eq!(status < 300, is_granted, "{asked} with {granted} on {path}: {status}");
-                assert!(is_granted || status == 403, "{asked} with {granted} on {path}: {status}");
+                let is_granted = covers && requested == granted;
+                assert_eq!(status < 300, is_granted, "{requested} with {granted} on {path}: {status}");
+                assert!(is_granted || status == 403, "{requested} with {granted} on {path}: {status}");
             }
         }
     }
 }
 
 #[tokio::test]
-async fn a_list_shows_what_the_rules_are_about_and_nothing_else() {
+async fn list_shows_only_permitted_secrets() {
     let vault = Vault::start(&[]);
     for name in ["app/one", "app/two", "db/one", "apple"] {
         let body = json!({"name": name, "kind": "manual", "value": "v"});
@@ -458,7 +460,7 @@ async fn a_list_shows_what_the_rules_are_about_and_nothing_else() {
         ("exact", &[("read", "db/one"), ("update", "apple")], &["apple", "db/one"]),
         ("all", &[("create", "*")], &["app/one", "app/two", "apple", "db/one"]),
     ] {
-        let token = token_granted(&vault, name, permissions).await;
+        let token = token_with_permissions(&vault, name, permissions).await;
         let list = expect(vault.request(Method::GET, "/v1/secrets").bearer_auth(&token), 200).await;
         let names: Vec<_> =
             list.as_array().unwrap().iter().map(|secret| secret["name"].as_str().unwrap()).collect();

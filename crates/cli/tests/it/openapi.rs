@@ -20,11 +20,11 @@ fn checked_in() -> std::path::PathBuf {
 }
 
 #[tokio::test]
-async fn the_vault_serves_what_is_checked_in_and_every_route_stands_in_it() {
+async fn served_document_is_current_and_complete() {
     let vault = Vault::start(&[]);
     let served = expect(vault.request(Method::GET, "/v1/openapi.json"), 200).await;
     let written: Value = serde_json::from_slice(&std::fs::read(checked_in()).unwrap()).unwrap();
-    assert!(served == written, "docs/openapi.json is out of step: run `cargo xtask fix`");
+    assert!(served == written, "docs/openapi.json is out of date: run `cargo xtask fix`");
     assert_eq!(served["openapi"], "3.1.0");
     let paths = served["paths"].as_object().unwrap();
     let operations: usize = paths.values().map(|path| path.as_object().unwrap().len()).sum();
@@ -32,23 +32,23 @@ async fn the_vault_serves_what_is_checked_in_and_every_route_stands_in_it() {
 }
 
 #[test]
-fn an_independent_validator_has_nothing_to_say() {
+fn document_passes_validator() {
     let mut validator = tool("python");
     validator.args(["-m", "openapi_spec_validator"]).arg(checked_in());
     let output = validator.output().expect("the tools are not set up: run `cargo xtask setup`");
-    let said =
+    let diagnostics =
         String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && said.contains("OK"), "{said}");
+    assert!(output.status.success() && diagnostics.contains("OK"), "{diagnostics}");
 }
 
 /// The API viewer loads its assets and the OpenAPI document from the server itself.
 #[tokio::test]
-async fn the_page_for_people_needs_nothing_from_elsewhere() {
+async fn viewer_uses_no_external_assets() {
     let vault = Vault::start(&[]);
-    let answer = vault.request(Method::GET, "/docs").send().await.unwrap();
-    let policy = answer.headers()["content-security-policy"].to_str().unwrap().to_owned();
+    let response = vault.request(Method::GET, "/docs").send().await.unwrap();
+    let policy = response.headers()["content-security-policy"].to_str().unwrap().to_owned();
     assert!(policy.starts_with("default-src 'self'"), "{policy}");
-    let page = answer.text().await.unwrap();
+    let page = response.text().await.unwrap();
     let named = page.split(['"', '\'']).filter(|name| name.ends_with(".css") || name.ends_with(".js"));
     let named: Vec<_> = named.map(|name| name.trim_start_matches("./").to_owned()).collect();
     assert!(named.len() >= 4 && page.contains(r#"<base href="/docs/">"#), "{page}");
@@ -67,7 +67,7 @@ async fn the_page_for_people_needs_nothing_from_elsewhere() {
 /// reuses response data and could revoke its own token, so `RevokeToken` runs last. It cannot generate backups, which
 /// `backup/damage.rs` covers.
 #[test]
-fn whatever_is_sent_by_the_description_is_answered_by_the_description() {
+fn responses_match_schema() {
     let vault = Vault::start(&[]);
     let hooks = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/schemathesis_hooks.py");
     for which in ["--exclude-operation-id", "--include-operation-id"] {
@@ -81,8 +81,8 @@ fn whatever_is_sent_by_the_description_is_answered_by_the_description() {
             .env("SCHEMATHESIS_HOOKS", &hooks)
             .current_dir(vault.home());
         let output = schemathesis.output().expect("the tools are not set up: run `cargo xtask setup`");
-        let said = String::from_utf8_lossy(&output.stdout).into_owned();
-        assert!(output.status.success() && said.contains("passed"), "{said}");
+        let diagnostics = String::from_utf8_lossy(&output.stdout).into_owned();
+        assert!(output.status.success() && diagnostics.contains("passed"), "{diagnostics}");
     }
 }
 

@@ -10,7 +10,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::trail::records;
+use crate::audit_log::records;
 use crate::vault::{ADMIN, Vault, expect};
 
 /// Builds a CLI command that runs in the server's directory, with its address and the admin token.
@@ -27,15 +27,15 @@ fn run(vault: &Vault, words: &[&str]) -> Output {
     program(vault, words).output().unwrap()
 }
 
-fn said(output: &Output) -> String {
+fn output_text(output: &Output) -> String {
     format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
 }
 
 #[track_caller]
 fn expect_code(output: &Output, code: i32, words: &str) {
-    let said = said(output);
-    assert!(output.status.code() == Some(code) && said.contains(words), "{:?}: {said}", output.status);
-    assert!(!said.contains(ADMIN));
+    let text = output_text(output);
+    assert!(output.status.code() == Some(code) && text.contains(words), "{:?}: {text}", output.status);
+    assert!(!text.contains(ADMIN));
 }
 
 async fn put(vault: &Vault, name: &str) {
@@ -44,7 +44,7 @@ async fn put(vault: &Vault, name: &str) {
 }
 
 #[tokio::test]
-async fn a_backup_is_written_verified_planned_and_restored() {
+async fn backup_verify_and_restore() {
     let vault = Vault::start(&[]);
     put(&vault, "shop/db").await;
     expect_code(&run(&vault, &["backup", "b.jsonl"]), 0, "b.jsonl: whole");
@@ -68,7 +68,7 @@ async fn a_backup_is_written_verified_planned_and_restored() {
 }
 
 #[tokio::test]
-async fn a_damaged_file_and_a_vault_that_says_no_are_told_with_what_to_do() {
+async fn reports_corrupt_backup_and_request_errors() {
     let vault = Vault::start(&[]);
     put(&vault, "shop/db").await;
     run(&vault, &["backup", "b.jsonl"]);
@@ -77,17 +77,17 @@ async fn a_damaged_file_and_a_vault_that_says_no_are_told_with_what_to_do() {
     fs::write(&path, whole.replacen("shop/db", "shop/dc", 1)).unwrap();
     expect_code(&run(&vault, &["backup", "verify", "b.jsonl"]), 1, "damaged backup, line 5");
     expect_code(&run(&vault, &["restore", "b.jsonl", "--yes"]), 1, "damaged backup, line 5");
-    let mut stranger = program(&vault, &["backup", "c.jsonl"]);
-    expect_code(&stranger.env("VAULT_TOKEN", "hvt_wrong").output().unwrap(), 4, "set VAULT_TOKEN");
-    let mut nobody = program(&vault, &["backup", "c.jsonl"]);
-    expect_code(&nobody.env("VAULT_ADDR", "not an address").output().unwrap(), 1, "invalid address");
+    let mut unauthorized = program(&vault, &["backup", "c.jsonl"]);
+    expect_code(&unauthorized.env("VAULT_TOKEN", "hvt_wrong").output().unwrap(), 4, "set VAULT_TOKEN");
+    let mut misconfigured = program(&vault, &["backup", "c.jsonl"]);
+    expect_code(&misconfigured.env("VAULT_ADDR", "not an address").output().unwrap(), 1, "invalid address");
     assert!(!vault.home().join("c.jsonl").exists());
     let left: Vec<_> = fs::read_dir(vault.home()).unwrap().map(|file| file.unwrap().file_name()).collect();
     assert!(left.iter().all(|name| !name.to_string_lossy().starts_with(".hyperion")), "{left:?}");
 }
 
 #[tokio::test]
-async fn a_node_that_is_gone_is_passed_over() {
+async fn skips_unreachable_node() {
     let vault = Vault::start(&[]);
     let mut command = program(&vault, &["backup", "b.jsonl"]);
     command.env("VAULT_ADDR", format!("http://127.0.0.1:1,http://{}", vault.address()));
@@ -132,7 +132,7 @@ impl Tampered {
         run(&self.vault, &["audit", "verify", "--path", self.copy.to_str().unwrap()])
     }
 
-    fn against_the_heads(&self) -> Output {
+    fn with_anchors(&self) -> Output {
         let url = format!("http://{}", self.vault.address());
         run(&self.vault, &["audit", "verify", "--path", self.copy.to_str().unwrap(), "--against", &url])
     }
@@ -154,15 +154,15 @@ fn segments(directory: &Path) -> Vec<std::path::PathBuf> {
 }
 
 #[tokio::test]
-async fn an_untouched_trail_is_whole_and_holds_all_that_was_anchored() {
+async fn verifies_intact_audit_log() {
     let untouched = Tampered::with(|_| ()).await;
-    assert!(segments(untouched.copy.parent().unwrap()).len() >= 3, "it has several files");
+    assert!(segments(untouched.copy.parent().unwrap()).len() >= 3, "expected several segments");
     expect_code(&untouched.offline(), 0, "not compared with anchored heads");
-    expect_code(&untouched.against_the_heads(), 0, "matches all");
+    expect_code(&untouched.with_anchors(), 0, "matches all");
 }
 
 #[tokio::test]
-async fn what_is_changed_left_out_or_moved_is_found_in_the_files_alone_and_named() {
+async fn detects_tampering_offline() {
     type Tampering = fn(&Path);
     let tamperings: [(Tampering, &str); 5] = [
         (
@@ -183,19 +183,19 @@ async fn what_is_changed_left_out_or_moved_is_found_in_the_files_alone_and_named
             "the segment was replaced",
         ),
     ];
-    for (tamper, what) in tamperings {
+    for (tamper, label) in tamperings {
         let tampered = Tampered::with(tamper).await;
         let output = tampered.offline();
         expect_code(&output, 1, "NOT WHOLE");
-        expect_code(&output, 1, what);
+        expect_code(&output, 1, label);
     }
 }
 
 #[tokio::test]
-async fn a_cut_tail_and_a_trail_written_anew_are_found_against_the_anchored_heads_alone() {
+async fn anchors_detect_truncation_and_replacement() {
     let cut = Tampered::with(|copy| edit(&copy.join("audit.jsonl"), |lines| drop(lines.pop()))).await;
     expect_code(&cut.offline(), 0, "whole");
-    expect_code(&cut.against_the_heads(), 1, "the log is truncated");
+    expect_code(&cut.with_anchors(), 1, "the log is truncated");
 
     let rewritten = Tampered::with(|copy| {
         for file in fs::read_dir(copy).unwrap() {
@@ -207,12 +207,12 @@ async fn a_cut_tail_and_a_trail_written_anew_are_found_against_the_anchored_head
     })
     .await;
     expect_code(&rewritten.offline(), 0, "whole");
-    let output = rewritten.against_the_heads();
+    let output = rewritten.with_anchors();
     expect_code(&output, 1, "NOT WHOLE");
 }
 
 /// Alters the records and recomputes the hash chain, as an attacker who knows the format could.
-fn chain_anew(copy: &Path) {
+fn recompute_chain(copy: &Path) {
     let mut prev = [0; 32];
     let mut files = segments(copy);
     files.push(copy.join("audit.jsonl"));
@@ -231,25 +231,25 @@ fn chain_anew(copy: &Path) {
 }
 
 #[tokio::test]
-async fn a_trail_whose_chain_was_computed_anew_is_found_against_the_anchored_heads() {
-    let forged = Tampered::with(chain_anew).await;
+async fn anchors_detect_recomputed_chain() {
+    let forged = Tampered::with(recompute_chain).await;
     expect_code(&forged.offline(), 0, "whole");
-    expect_code(&forged.against_the_heads(), 1, "the log was rewritten");
+    expect_code(&forged.with_anchors(), 1, "the log was rewritten");
 }
 
 /// Regression test: missing leading records used to be attributed to retention.
 #[tokio::test]
-async fn a_deleted_beginning_is_found_against_the_anchored_heads() {
-    let beheaded = Tampered::with(|copy| {
+async fn anchors_detect_missing_first_segment() {
+    let truncated = Tampered::with(|copy| {
         segments(copy).iter().take(2).for_each(|segment| fs::remove_file(segment).unwrap());
     })
     .await;
-    expect_code(&beheaded.offline(), 0, "not compared with anchored heads");
-    expect_code(&beheaded.against_the_heads(), 1, "records 1 to ");
+    expect_code(&truncated.offline(), 0, "not compared with anchored heads");
+    expect_code(&truncated.with_anchors(), 1, "records 1 to ");
 }
 
 #[tokio::test]
-async fn a_trail_that_was_cut_before_a_restart_is_told_for_ever() {
+async fn reports_truncation_after_restart() {
     let mut vault = stopped_vault().await;
     edit(&vault.audit_path(), |lines| drop(lines.pop()));
     vault.resume();
@@ -261,7 +261,7 @@ async fn a_trail_that_was_cut_before_a_restart_is_told_for_ever() {
 }
 
 #[tokio::test]
-async fn what_can_not_be_checked_is_another_exit_code() {
+async fn inconclusive_verification_exits_with_2() {
     let vault = Vault::start(&[]);
     expect_code(&run(&vault, &["audit", "verify", "--path", "/nowhere/audit.jsonl"]), 2, "/nowhere");
     let path = vault.audit_path();
@@ -270,7 +270,7 @@ async fn what_can_not_be_checked_is_another_exit_code() {
 }
 
 #[tokio::test]
-async fn the_tail_is_printed_and_followed_without_a_gap() {
+async fn tail_follows_without_gaps() {
     let vault = Vault::start(&[]);
     for name in ["a", "b", "c"] {
         put(&vault, name).await;
@@ -310,7 +310,7 @@ async fn the_tail_is_printed_and_followed_without_a_gap() {
 
 /// Each poll is itself audited, so printing those records would produce endless output.
 #[tokio::test]
-async fn a_tail_that_is_followed_leaves_out_its_own_looks_and_no_others() {
+async fn tail_omits_only_its_own_polls() {
     let vault = Vault::start(&[]);
     let file = fs::File::create(vault.home().join("followed")).unwrap();
     let mut following = program(&vault, &["audit", "tail", "-f", "-n", "1"]).stdout(file).spawn().unwrap();
@@ -322,9 +322,9 @@ async fn a_tail_that_is_followed_leaves_out_its_own_looks_and_no_others() {
     following.wait().unwrap();
     let followed = fs::read_to_string(vault.home().join("followed")).unwrap();
     let followed: Vec<Value> = followed.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    let looks: Vec<_> = followed.iter().filter(|record| record["action"] == "audit.read").collect();
-    assert_eq!(looks.len(), 1, "{looks:?}");
-    assert_eq!(looks[0]["request_id"], other.headers()["x-request-id"].to_str().unwrap());
+    let polls: Vec<_> = followed.iter().filter(|record| record["action"] == "audit.read").collect();
+    assert_eq!(polls.len(), 1, "{polls:?}");
+    assert_eq!(polls[0]["request_id"], other.headers()["x-request-id"].to_str().unwrap());
     assert_eq!(followed.last().unwrap()["action"], "secret.create");
     assert!(records(&vault).iter().filter(|record| record["action"] == "audit.read").count() > 4);
 }

@@ -9,7 +9,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::trail::records;
+use crate::audit_log::records;
 use crate::vault::{MASTER_KEY, Vault, expect};
 
 fn recover(data_dir: &Path, more: &[&str]) -> Output {
@@ -22,7 +22,7 @@ fn recover(data_dir: &Path, more: &[&str]) -> Output {
         .unwrap()
 }
 
-fn complaint(output: &Output) -> String {
+fn error_output(output: &Output) -> String {
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     String::from_utf8(output.stderr.clone()).unwrap()
 }
@@ -33,7 +33,7 @@ async fn cluster_id(vault: &Vault) -> String {
 }
 
 #[tokio::test]
-async fn a_recovered_node_has_what_it_had_and_is_another_cluster() {
+async fn recovery_keeps_data_and_changes_cluster_id() {
     let mut vault = Vault::start(&[]);
     vault
         .expect(Method::POST, "/v1/secrets", json!({"name": "a", "kind": "manual", "value": "x"}), 201)
@@ -42,42 +42,45 @@ async fn a_recovered_node_has_what_it_had_and_is_another_cluster() {
     vault.kill();
     let output = recover(&vault.data_dir(), &["--yes"]);
     assert!(output.status.success(), "{output:?}");
-    let said = String::from_utf8(output.stdout).unwrap();
-    assert!(said.starts_with("node 1 is now a single-node cluster; its log is kept up to entry "), "{said}");
+    let message = String::from_utf8(output.stdout).unwrap();
+    assert!(
+        message.starts_with("node 1 is now a single-node cluster; its log is kept up to entry "),
+        "{message}"
+    );
     vault.resume();
     assert_eq!(expect(vault.request(Method::GET, "/v1/secrets/a"), 200).await["value"], "x");
     assert_ne!(cluster_id(&vault).await, formed);
 }
 
 #[tokio::test]
-async fn nothing_is_done_unasked_or_to_a_node_that_runs() {
+async fn requires_confirmation_and_stopped_node() {
     let mut vault = Vault::start(&[]);
     let formed = cluster_id(&vault).await;
-    let in_use = complaint(&recover(&vault.data_dir(), &["--yes"]));
+    let in_use = error_output(&recover(&vault.data_dir(), &["--yes"]));
     assert!(
         in_use.contains("nothing was changed") && in_use.contains("in use by another process"),
         "{in_use}"
     );
     vault.terminate();
-    let unasked = complaint(&recover(&vault.data_dir(), &[]));
-    assert!(unasked.contains("pass --yes to proceed"), "{unasked}");
+    let unconfirmed = error_output(&recover(&vault.data_dir(), &[]));
+    assert!(unconfirmed.contains("pass --yes to proceed"), "{unconfirmed}");
     vault.resume();
     assert_eq!(cluster_id(&vault).await, formed);
 }
 
 #[test]
-fn where_there_is_no_vault_none_is_made() {
+fn missing_vault_is_not_created() {
     let home = TempDir::new().unwrap();
     let data_dir = home.path().join("data");
-    let said = complaint(&recover(&data_dir, &["--yes"]));
+    let message = error_output(&recover(&data_dir, &["--yes"]));
     assert!(
-        said.contains(&format!("there is no vault at {}", data_dir.join("vault.redb").display())),
-        "{said}"
+        message.contains(&format!("there is no vault at {}", data_dir.join("vault.redb").display())),
+        "{message}"
     );
     assert!(!data_dir.exists());
 }
 
-/// The command as an operator has it, beside the vault's own settings.
+/// Runs the admin recovery command with the server's settings and the given master key.
 pub(crate) fn recover_admin(vault: &Vault, master_key: &str) -> Output {
     Command::new(env!("CARGO_BIN_EXE_hyperion-vault"))
         .env_clear()
@@ -88,16 +91,16 @@ pub(crate) fn recover_admin(vault: &Vault, master_key: &str) -> Output {
         .unwrap()
 }
 
-/// There was no way back in but to begin anew.
+/// Regression test: losing the last admin token used to require a new vault.
 #[tokio::test]
-async fn who_lost_the_last_admin_token_makes_another_on_a_stopped_node() {
+async fn recovers_admin_token_offline() {
     let mut vault = Vault::start(&[]);
-    let in_use = complaint(&recover_admin(&vault, MASTER_KEY));
+    let in_use = error_output(&recover_admin(&vault, MASTER_KEY));
     assert!(in_use.contains("in use by another process"), "{in_use}");
     vault.terminate();
     let other_key = MASTER_KEY.replace("dG", "dH");
     assert!(
-        complaint(&recover_admin(&vault, &other_key))
+        error_output(&recover_admin(&vault, &other_key))
             .contains("failed to unwrap the cluster's integrity key")
     );
 
@@ -108,19 +111,20 @@ async fn who_lost_the_last_admin_token_makes_another_on_a_stopped_node() {
     let kept = std::fs::read_to_string(&order).unwrap();
     assert!(!kept.contains(&token));
     vault.resume();
-    let with_it = |vault: &Vault, method, path: &str| vault.request(method, path).bearer_auth(&token);
-    expect(with_it(&vault, Method::DELETE, "/v1/tokens/bootstrap-admin"), 204).await;
+    let with_token = |vault: &Vault, method, path: &str| vault.request(method, path).bearer_auth(&token);
+    expect(with_token(&vault, Method::DELETE, "/v1/tokens/bootstrap-admin"), 204).await;
     assert!(!order.exists());
-    let told = records(&vault).into_iter().find(|record| record["action"] == "token.recover").unwrap();
-    assert_eq!((&told["name"], &told["outcome"]), (&json!("recovered-admin"), &json!("ok")));
+    let audit_record =
+        records(&vault).into_iter().find(|record| record["action"] == "token.recover").unwrap();
+    assert_eq!((&audit_record["name"], &audit_record["outcome"]), (&json!("recovered-admin"), &json!("ok")));
 
-    // The order itself is worth nothing to who finds it, nor is one that somebody else wrote.
-    expect(with_it(&vault, Method::DELETE, "/v1/tokens/recovered-admin"), 204).await;
+    // Replayed and forged recovery files must not grant access.
+    expect(with_token(&vault, Method::DELETE, "/v1/tokens/recovered-admin"), 204).await;
     let forged = format!("{}{}\n", &kept[..kept.len() - 65], "0".repeat(64));
     for old in [kept, forged] {
         vault.terminate();
         std::fs::write(&order, old).unwrap();
         vault.resume();
-        expect(with_it(&vault, Method::GET, "/v1/tokens"), 401).await;
+        expect(with_token(&vault, Method::GET, "/v1/tokens"), 401).await;
     }
 }

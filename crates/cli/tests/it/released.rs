@@ -1,5 +1,5 @@
-//! Two promises about every release: what was stored with it opens whole, and what was written against it goes on
-//! working. `tests/released` has a folder for each release; its README says what is in it and how it is made.
+//! Backward compatibility: data stored by a release still opens, and its clients still work.
+//! `tests/released` has a directory per release. Its README describes the fixtures and how to record them.
 
 mod api;
 mod exchange;
@@ -26,16 +26,18 @@ use stored::{Manifest, ready, releases, unpack};
 use crate::backup::restore;
 use crate::vault::{ADMIN, Vault};
 
-const STORED: &str =
-    "what was stored with a release opens whole, and what was asked of it has the same answers";
-const WRITTEN: &str = "what was written against a release goes on working";
+const STORED: &str = "data stored by a release must open intact and produce the same responses";
+const WRITTEN: &str = "clients written against a release must keep working";
 
-/// What `promise` says of this release is so: there is nothing to tell.
-fn expect_kept(promise: &str, release: &Path, broken: &[String]) {
+/// Fails with the list of violations if the guarantee does not hold for `release`.
+fn assert_compatible(guarantee: &str, release: &Path, broken: &[String]) {
     let release = release.file_name().unwrap().to_string_lossy();
-    let advice =
-        "If the release was wrong there, and that is what was mended, correct its file in tests/released";
-    assert!(broken.is_empty(), "{promise}. Not so for {release}:\n  {}\n{advice}.", broken.join("\n  "));
+    let advice = "If the change fixes a bug in that release, update its fixture in tests/released";
+    assert!(
+        broken.is_empty(),
+        "{guarantee}. Violations for {release}:\n  {}\n{advice}.",
+        broken.join("\n  ")
+    );
 }
 
 /// Opens the files of one node.
@@ -46,32 +48,32 @@ async fn open(release: &Path, name: &str) -> (Manifest, Vault) {
     verify(&vault.audit_path(), None).unwrap();
     vault.resume();
     ready(&vault).await;
-    expect_answers(release, &manifest, &vault).await;
-    expect_changes(release, &manifest, &vault).await;
+    assert_reads_replay(release, &manifest, &vault).await;
+    assert_changes_replay(release, &manifest, &vault).await;
     (manifest, vault)
 }
 
-async fn expect_answers(release: &Path, manifest: &Manifest, vault: &Vault) {
-    let broken = manifest.door(vault).repeat(&manifest.exchanges).await;
-    expect_kept(STORED, release, &broken);
+async fn assert_reads_replay(release: &Path, manifest: &Manifest, vault: &Vault) {
+    let broken = manifest.client(vault).repeat(&manifest.exchanges).await;
+    assert_compatible(STORED, release, &broken);
 }
 
-async fn expect_changes(release: &Path, manifest: &Manifest, vault: &Vault) {
-    let broken = manifest.door(vault).repeat_changes(&manifest.exchanges).await;
-    expect_kept(STORED, release, &broken);
+async fn assert_changes_replay(release: &Path, manifest: &Manifest, vault: &Vault) {
+    let broken = manifest.client(vault).replay_changes(&manifest.exchanges).await;
+    assert_compatible(STORED, release, &broken);
 }
 
-/// The trails of a node, with what was anchored of them.
+/// Returns a node's audit trails with their anchored heads.
 async fn anchored(vault: &Vault, node_id: u64) -> Vec<Value> {
     let heads = vault.expect(Method::GET, "/v1/admin/audit/heads", Value::Null, 200).await;
     let own = heads["nodes"].as_array().unwrap().iter().find(|node| node["node_id"] == node_id);
     own.map_or(Vec::new(), |node| node["trails"].as_array().unwrap().clone())
 }
 
-/// The audit trail goes on from that of the release, and holds all that was ever anchored of it.
-async fn expect_whole_trail(vault: &Vault, node_id: u64) {
+/// Asserts that the audit log continues the release's log and contains every anchored head.
+async fn assert_audit_log_intact(vault: &Vault, node_id: u64) {
     let trails = anchored(vault, node_id).await;
-    assert_eq!(trails.len(), 1, "one trail all along: {trails:?}");
+    assert_eq!(trails.len(), 1, "expected a single audit trail: {trails:?}");
     let heads = trails[0]["heads"].as_array().unwrap().iter().map(|head| {
         let hash = hex::decode(head["hash"].as_str().unwrap()).unwrap();
         Head { seq: head["seq"].as_u64().unwrap(), hash: Hash::from_bytes(hash.try_into().unwrap()) }
@@ -87,23 +89,23 @@ async fn expect_write(vault: &Vault, name: &str) {
 }
 
 #[tokio::test]
-async fn the_files_of_a_stopped_node_open_whole_and_programs_go_on_with_them() {
+async fn opens_data_of_stopped_node() {
     for release in releases() {
         let (manifest, vault) = open(&release, "stopped").await;
         let metrics = vault.admin(Method::GET, "/metrics").send().await.unwrap().text().await.unwrap();
         let (shown, known) =
             (metrics::series(&metrics), fs::read_to_string(release.join("metrics.txt")).unwrap());
         let gone = known.lines().filter(|series| !shown.contains(*series));
-        let gone: Vec<_> = gone.map(|series| format!("the metric {series} is gone")).collect();
-        expect_kept(WRITTEN, &release, &gone);
-        expect_whole_trail(&vault, 1).await;
+        let gone: Vec<_> = gone.map(|series| format!("the metric {series} was removed")).collect();
+        assert_compatible(WRITTEN, &release, &gone);
+        assert_audit_log_intact(&vault, 1).await;
 
-        // Some data keys are still wrapped by the key before the present one.
+        // Some data keys are still wrapped by the previous master key.
         let pass = vault.expect(Method::POST, "/v1/admin/kms/rewrap", Value::Null, 200).await;
         assert!(pass["failed"] == 0 && pass["rewrapped"].as_u64() > Some(0), "{pass}");
         let reads = manifest.exchanges.iter().filter(|exchange| is_read_of_value(exchange));
         let reads: Vec<_> = reads.cloned().collect();
-        expect_kept(STORED, &release, &manifest.door(&vault).repeat(&reads).await);
+        assert_compatible(STORED, &release, &manifest.client(&vault).repeat(&reads).await);
         run_programs(&vault).await;
     }
 }
@@ -124,32 +126,32 @@ fn is_read_of_value(exchange: &Exchange) -> bool {
 }
 
 #[tokio::test]
-async fn the_files_of_a_killed_node_open_whole_and_take_a_backup_of_another() {
+async fn opens_data_of_crashed_node_and_restores_backup() {
     for release in releases() {
         let (_, vault) = open(&release, "killed").await;
-        expect_whole_trail(&vault, 1).await;
+        assert_audit_log_intact(&vault, 1).await;
         expect_write(&vault, "amid/today").await;
         let backup = fs::read(release.join("backup.jsonl")).unwrap();
         let restored = restore(&vault, "?other_cluster=true", backup).await;
         assert_eq!(restored.status(), StatusCode::NO_CONTENT);
         let manifest = Manifest::read(&release, "restored");
-        expect_answers(&release, &manifest, &vault).await;
-        expect_changes(&release, &manifest, &vault).await;
+        assert_reads_replay(&release, &manifest, &vault).await;
+        assert_changes_replay(&release, &manifest, &vault).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_files_of_a_cluster_open_whole_on_each_of_its_nodes() {
+async fn opens_data_of_cluster() {
     for release in releases() {
         let manifest = Manifest::read(&release, "cluster");
         let mut nodes = Nodes::prepare(&manifest, &[]);
         nodes.unpack(&release);
         nodes.start().await;
         for (node, id) in nodes.all().iter().zip(1..) {
-            expect_answers(&release, &manifest, node).await;
-            expect_whole_trail(node, id).await;
+            assert_reads_replay(&release, &manifest, node).await;
+            assert_audit_log_intact(node, id).await;
         }
-        expect_changes(&release, &manifest, nodes.node(2)).await;
+        assert_changes_replay(&release, &manifest, nodes.node(2)).await;
         expect_write(nodes.node(2), "team/today").await;
     }
 }

@@ -4,9 +4,9 @@ use hyperion_vault_core::limits::VALUE_BYTES_MAX;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::callers::token_granted;
-use crate::knob;
-use crate::trail::record_of;
+use crate::audit_log::find_record;
+use crate::callers::token_with_permissions;
+use crate::test_env;
 use crate::vault::{Vault, expect};
 
 /// Creates a secret with one version per value. Old versions stay in their grace period.
@@ -19,7 +19,7 @@ async fn create(vault: &Vault, name: &str, values: &[&str]) {
     }
 }
 
-async fn ask(vault: &Vault, path: &str, to: &str, status: u16) -> Value {
+async fn relocate(vault: &Vault, path: &str, to: &str, status: u16) -> Value {
     vault.expect(Method::POST, &format!("/v1/secrets/{path}"), json!({"to": to}), status).await
 }
 
@@ -34,33 +34,33 @@ async fn values(vault: &Vault, name: &str, versions: usize) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_secret_moves_with_its_history_and_its_old_name_is_free() {
+async fn move_keeps_history_and_frees_name() {
     let vault = Vault::start(&[]);
     create(&vault, "old/a", &["1", "2", "3"]).await;
-    let moved = ask(&vault, "old/a/move", "new/b", 200).await;
+    let moved = relocate(&vault, "old/a/move", "new/b", 200).await;
     assert_eq!(
         [&moved["name"], &moved["version"], &moved["description"]],
         [&json!("new/b"), &json!(3), &json!("d")]
     );
     assert_eq!(values(&vault, "new/b", 3).await, ["1", "2", "3"]);
     expect(vault.request(Method::GET, "/v1/secrets/old/a"), 404).await;
-    ask(&vault, "old/a/move", "new/c", 404).await;
+    relocate(&vault, "old/a/move", "new/c", 404).await;
     create(&vault, "old/a", &["another"]).await;
     assert_eq!(values(&vault, "new/b", 3).await, ["1", "2", "3"]);
 }
 
 #[tokio::test]
-async fn a_copy_is_a_secret_of_its_own() {
+async fn copy_is_independent() {
     let vault = Vault::start(&[]);
     create(&vault, "a", &["1", "2"]).await;
     let login =
         json!({"name": "login", "kind": "automatic", "username": "app", "rotation_interval_secs": 3_600});
     let login = vault.expect(Method::POST, "/v1/secrets", login, 201).await;
-    ask(&vault, "a/copy", "b", 200).await;
+    relocate(&vault, "a/copy", "b", 200).await;
     vault.expect(Method::PUT, "/v1/secrets/a", json!({"value": "3"}), 200).await;
     assert_eq!(values(&vault, "b", 2).await, ["1", "2"]);
     assert_eq!(values(&vault, "a", 3).await, ["1", "2", "3"]);
-    ask(&vault, "login/copy", "login-2", 200).await;
+    relocate(&vault, "login/copy", "login-2", 200).await;
     let copy = expect(vault.request(Method::GET, "/v1/secrets/login-2"), 200).await;
     assert_eq!([&copy["username"], &copy["password"]], [&login["username"], &login["password"]]);
     vault.expect(Method::POST, "/v1/secrets/login-2/rotate", Value::Null, 200).await;
@@ -69,15 +69,15 @@ async fn a_copy_is_a_secret_of_its_own() {
 }
 
 #[tokio::test]
-async fn nothing_is_overwritten_and_what_has_changed_is_not_moved() {
+async fn rejects_overwrite_and_stale_etag() {
     let vault = Vault::start(&[]);
     create(&vault, "a", &["1", "2"]).await;
     create(&vault, "b", &["b"]).await;
     for verb in ["move", "copy"] {
         for (to, status) in [("b", 409), ("a", 409), ("a*", 400), ("", 400)] {
-            ask(&vault, &format!("a/{verb}"), to, status).await;
+            relocate(&vault, &format!("a/{verb}"), to, status).await;
         }
-        ask(&vault, &format!("none/{verb}"), "c", 404).await;
+        relocate(&vault, &format!("none/{verb}"), "c", 404).await;
         let stale = vault.admin(Method::POST, &format!("/v1/secrets/a/{verb}")).header("If-Match", "\"1\"");
         expect(stale.json(&json!({"to": "c"})), 412).await;
     }
@@ -92,17 +92,17 @@ async fn nothing_is_overwritten_and_what_has_changed_is_not_moved() {
 
 /// The history is too large for a single Raft log entry.
 #[tokio::test]
-async fn a_large_history_moves_whole() {
+async fn moves_large_history() {
     let vault = Vault::start(&[]);
     let large: Vec<_> = (0..12).map(|number| number.to_string().repeat(30_000)).collect();
     let large: Vec<_> = large.iter().map(String::as_str).collect();
     create(&vault, "a", &large).await;
-    ask(&vault, "a/move", "b", 200).await;
+    relocate(&vault, "a/move", "b", 200).await;
     assert_eq!(values(&vault, "b", 12).await, large);
 }
 
 #[tokio::test]
-async fn a_copy_takes_read_and_create_and_a_move_delete_too() {
+async fn copy_and_move_require_permissions() {
     let vault = Vault::start(&[]);
     create(&vault, "from/a", &["v"]).await;
     for (rules, copies, moves) in [
@@ -113,7 +113,7 @@ async fn a_copy_takes_read_and_create_and_a_move_delete_too() {
         (&[("read", "from/*"), ("create", "to/*"), ("delete", "from/*")], true, true),
     ] {
         let role = format!("r{}", fastrand::u64(..));
-        let token = token_granted(&vault, &role, rules).await;
+        let token = token_with_permissions(&vault, &role, rules).await;
         for (verb, is_granted) in [("copy", copies), ("move", moves)] {
             let request =
                 vault.request(Method::POST, &format!("/v1/secrets/from/a/{verb}")).bearer_auth(&token);
@@ -124,21 +124,21 @@ async fn a_copy_takes_read_and_create_and_a_move_delete_too() {
 }
 
 #[tokio::test]
-async fn the_audit_log_has_both_names() {
+async fn audits_source_and_destination() {
     let vault = Vault::start(&[]);
     create(&vault, "a", &["v"]).await;
-    let answer = vault.admin(Method::POST, "/v1/secrets/a/move").json(&json!({"to": "b"}));
-    let answer = answer.send().await.unwrap();
-    assert_eq!(answer.status(), 200);
-    let record = record_of(&vault, answer.headers()["x-request-id"].to_str().unwrap());
+    let response = vault.admin(Method::POST, "/v1/secrets/a/move").json(&json!({"to": "b"}));
+    let response = response.send().await.unwrap();
+    assert_eq!(response.status(), 200);
+    let record = find_record(&vault, response.headers()["x-request-id"].to_str().unwrap());
     assert_eq!((&record["action"], &record["name"]), (&json!("secret.move"), &json!("a")));
     assert_eq!(record["secrets"], json!([{"name": "a", "version": null}, {"name": "b", "version": null}]));
 }
 
 /// Uses the maximum number of versions only with `VAULT_TEST_LONG=1`, because writing 500 MB would slow other tests.
 #[tokio::test]
-async fn the_longest_history_moves_is_copied_and_comes_back_while_others_write() {
-    let versions = if knob::long() { 101 } else { 8 };
+async fn relocates_the_longest_history_during_writes() {
+    let versions = if test_env::long() { 101 } else { 8 };
     let vault = Vault::start(&[]);
     let value = |version: usize| format!("{version:03}{}", "v".repeat(VALUE_BYTES_MAX - 3));
     let body = json!({"name": "a", "kind": "manual", "value": value(1), "versions_max": 100});
@@ -146,9 +146,9 @@ async fn the_longest_history_moves_is_copied_and_comes_back_while_others_write()
     for version in 2..=versions {
         vault.expect(Method::PUT, "/v1/secrets/a", json!({"value": value(version)}), 200).await;
     }
-    let chores = async {
-        ask(&vault, "a/move", "b", 200).await;
-        ask(&vault, "b/copy", "c", 200).await;
+    let relocations = async {
+        relocate(&vault, "a/move", "b", 200).await;
+        relocate(&vault, "b/copy", "c", 200).await;
         vault.expect(Method::DELETE, "/v1/secrets/c?recoverable=true", Value::Null, 204).await;
         vault.expect(Method::POST, "/v1/secrets/c/undelete", json!({}), 200).await;
     };
@@ -158,7 +158,7 @@ async fn the_longest_history_moves_is_copied_and_comes_back_while_others_write()
         }
     };
     tokio::select! {
-        () = chores => {}
+        () = relocations => {}
         () = small_writes => {}
     }
     for version in [1, versions / 2, versions] {

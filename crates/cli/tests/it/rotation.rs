@@ -37,7 +37,7 @@ pub(crate) fn secret(server: &Server, interval_secs: u64) -> Value {
 }
 
 /// Polls the metadata of `db/app` until `done` holds, for about 30 seconds at most.
-async fn until(vault: &Vault, what: &str, done: impl Fn(&Value) -> bool) -> Value {
+async fn until(vault: &Vault, label: &str, done: impl Fn(&Value) -> bool) -> Value {
     for _ in 0..600 {
         let listed = vault.expect(Method::GET, "/v1/secrets?prefix=db/app", Value::Null, 200).await;
         if done(&listed[0]) {
@@ -45,7 +45,7 @@ async fn until(vault: &Vault, what: &str, done: impl Fn(&Value) -> bool) -> Valu
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    panic!("never: {what}");
+    panic!("never: {label}");
 }
 
 async fn password(vault: &Vault) -> String {
@@ -55,7 +55,7 @@ async fn password(vault: &Vault) -> String {
 
 /// A new cluster starts at the lowest feature level, and must raise it before reporting ready.
 #[tokio::test]
-async fn a_secret_with_a_target_is_taken_right_after_a_start() {
+async fn accepts_target_immediately_after_startup() {
     let (server, vault) = (server(), Vault::start(&[]));
     let ready =
         async || vault.request(Method::GET, "/readyz").send().await.is_ok_and(|it| it.status() == 200);
@@ -66,7 +66,7 @@ async fn a_secret_with_a_target_is_taken_right_after_a_start() {
 }
 
 #[tokio::test]
-async fn a_rotation_on_request_answers_with_a_password_that_logs_in() {
+async fn manual_rotation_returns_working_password() {
     let (server, vault) = (server(), Vault::start(&[]));
     vault.expect(Method::POST, "/v1/secrets", secret(&server, 86_400), 201).await;
     assert!(server.lets_in("app", FIRST));
@@ -87,24 +87,24 @@ async fn a_rotation_on_request_answers_with_a_password_that_logs_in() {
 }
 
 #[tokio::test]
-async fn a_schedule_rotates_again_and_again() {
+async fn rotates_repeatedly_on_schedule() {
     let (server, vault) = (server(), Vault::start(&[("VAULT_ROTATION_POLL_SECS", "1")]));
     vault.expect(Method::POST, "/v1/secrets", secret(&server, 1), 201).await;
     let metadata = until(&vault, "three rotations", |secret| secret["version"].as_u64() >= Some(4)).await;
     assert_eq!(metadata["rotation"]["failures"], 0);
     vault.expect(Method::PUT, SECRET, json!({"rotation_interval_secs": 86_400}), 200).await;
-    until(&vault, "at rest", |secret| secret["rotation"]["state"] == "scheduled").await;
+    until(&vault, "idle", |secret| secret["rotation"]["state"] == "scheduled").await;
     assert!(server.lets_in("app", &password(&vault).await));
 }
 
 /// A copy restored for a recovery drill must not rotate production database passwords.
 #[tokio::test]
-async fn a_copy_that_is_told_not_to_rotate_leaves_the_database_alone() {
+async fn disabled_rotation_leaves_database_unchanged() {
     let (server, mut vault) = (server(), Vault::start(&[("VAULT_ROTATION_ENABLED", "false")]));
     vault.expect(Method::POST, "/v1/secrets", secret(&server, 1), 201).await;
     tokio::time::sleep(Duration::from_secs(3)).await;
     let listed = vault.expect(Method::GET, "/v1/secrets?prefix=db/app", Value::Null, 200).await;
-    assert_eq!(listed[0]["version"], 1, "it was due two seconds ago");
+    assert_eq!(listed[0]["version"], 1, "the overdue rotation must not run");
     assert!(server.lets_in("app", FIRST));
     let refused = vault.expect(Method::POST, &format!("{SECRET}/rotate"), Value::Null, 409).await;
     assert!(refused["error"].as_str().unwrap().contains("VAULT_ROTATION_ENABLED"), "{refused}");
@@ -115,7 +115,7 @@ async fn a_copy_that_is_told_not_to_rotate_leaves_the_database_alone() {
 }
 
 #[tokio::test]
-async fn while_the_database_is_away_it_says_so_and_goes_on_by_itself_when_it_is_back() {
+async fn reports_database_outage_and_recovers() {
     let (mut server, vault) = (server(), Vault::start(&[]));
     vault.expect(Method::POST, "/v1/secrets", secret(&server, 86_400), 201).await;
     server.kill();
@@ -139,7 +139,7 @@ async fn while_the_database_is_away_it_says_so_and_goes_on_by_itself_when_it_is_
 }
 
 #[tokio::test]
-async fn a_password_that_was_changed_by_hand_is_told_to_the_vault() {
+async fn recovers_from_external_password_change() {
     let (server, vault) = (server(), Vault::start(&[]));
     vault.expect(Method::POST, "/v1/secrets", secret(&server, 86_400), 201).await;
     server.sql("ALTER ROLE app PASSWORD 'by hand'");
@@ -154,7 +154,7 @@ async fn a_password_that_was_changed_by_hand_is_told_to_the_vault() {
 }
 
 #[tokio::test]
-async fn two_roles_take_turns_and_the_one_in_use_goes_on_logging_in() {
+async fn alternating_roles_keep_previous_login_valid() {
     let (server, vault) = (server(), Vault::start(&[]));
     server.sql("CREATE ROLE app_b LOGIN");
     let rotator =
@@ -177,7 +177,7 @@ async fn two_roles_take_turns_and_the_one_in_use_goes_on_logging_in() {
 
 /// Kills and restarts the server after each step of a rotation.
 #[tokio::test]
-async fn killed_at_any_step_it_ends_with_a_password_that_logs_in() {
+async fn password_survives_crash_at_any_step() {
     let server = server();
     let mut vault = Vault::start(&[]);
     vault.expect(Method::POST, "/v1/secrets", secret(&server, 86_400), 201).await;
@@ -185,10 +185,10 @@ async fn killed_at_any_step_it_ends_with_a_password_that_logs_in() {
         vault.kill();
         vault.set(PAUSE, step);
         vault.resume();
-        let asked =
+        let pending =
             vault.admin(Method::POST, &format!("{SECRET}/rotate")).timeout(Duration::from_secs(2)).send();
         // The request times out unless the response was sent before the pause.
-        let _ = asked.await;
+        let _ = pending.await;
         let paused = format!("rotation paused: {step}");
         for _ in 0..200 {
             if vault.log().contains(&paused) {
@@ -209,12 +209,12 @@ async fn killed_at_any_step_it_ends_with_a_password_that_logs_in() {
 }
 
 #[tokio::test]
-async fn a_target_that_does_not_fit_is_refused_with_the_reason() {
+async fn rejects_invalid_targets() {
     let vault = Vault::start(&[]);
     let target = json!({"type": "postgres", "hosts": ["db1:5432"]});
     let whole = json!({"name": "db/app", "kind": "automatic", "username": "app", "password": "p",
                        "rotation_interval_secs": 60, "target": target});
-    for (member, value, reason) in [
+    for (field, value, reason) in [
         ("kind", json!("manual"), "rotation_interval_secs is for automatic secrets only"),
         ("password", Value::Null, "current username and password"),
         ("target", json!({"type": "mysql", "hosts": ["h"]}), "target.type must be one of"),
@@ -227,23 +227,23 @@ async fn a_target_that_does_not_fit_is_refused_with_the_reason() {
         ("generator", json!({"length": 8, "alphabet": "0123456789"}), "bits of entropy"),
     ] {
         let mut body = whole.clone();
-        body[member] = value;
+        body[field] = value;
         let refused = vault.expect(Method::POST, "/v1/secrets", body, 400).await;
         assert!(refused["error"].as_str().unwrap().contains(reason), "{refused}");
     }
     vault.expect(Method::POST, "/v1/secrets", whole, 201).await;
-    let read = until(&vault, "there", |secret| secret["target"].is_object()).await;
+    let read = until(&vault, "target set", |secret| secret["target"].is_object()).await;
     assert_eq!(
         read["target"],
         json!({"type": "postgres", "hosts": ["db1:5432"], "database": "postgres", "sslmode": "require"})
     );
     vault.expect(Method::PUT, SECRET, json!({"target": null}), 200).await;
-    until(&vault, "gone", |secret| secret["target"].is_null()).await;
+    until(&vault, "target removed", |secret| secret["target"].is_null()).await;
 }
 
 /// Otherwise a caller with only `update` could make the server send the credentials to a host that they control.
 #[tokio::test]
-async fn a_target_is_set_by_those_alone_who_may_read_what_logs_in_there() {
+async fn setting_target_requires_read_on_credentials() {
     let vault = Vault::start(&[]);
     let changes = json!({"name": "changer", "permissions": [{"action": "create", "path": "db/*"},
                          {"action": "update", "path": "db/*"}, {"action": "read", "path": "db/app"}]});
@@ -251,8 +251,8 @@ async fn a_target_is_set_by_those_alone_who_may_read_what_logs_in_there() {
     let issued = vault.expect(Method::POST, "/v1/tokens", json!({"name": "t", "role": "changer"}), 201).await;
     let token = issued["token"].as_str().unwrap();
     let put = async |target: Value, status: u16| {
-        let asked = vault.request(Method::PUT, SECRET).bearer_auth(token).json(&json!({"target": target}));
-        expect(asked, status).await
+        let pending = vault.request(Method::PUT, SECRET).bearer_auth(token).json(&json!({"target": target}));
+        expect(pending, status).await
     };
     let body = json!({"name": "db/app", "kind": "automatic", "username": "app", "password": "p",
                       "rotation_interval_secs": 60});
@@ -263,7 +263,7 @@ async fn a_target_is_set_by_those_alone_who_may_read_what_logs_in_there() {
 
 /// Otherwise a caller with `update` could name any database role and obtain a password for it through `login_secret`.
 #[tokio::test]
-async fn whose_password_a_login_secret_changes_is_said_with_the_target() {
+async fn login_secret_rotates_only_target_roles() {
     let vault = Vault::start(&[]);
     let target = json!({"type": "postgres", "hosts": ["db:1"], "login_secret": "db/rotator"});
     let rotator = json!({"name": "db/rotator", "kind": "manual", "username": "rotator", "password": "p"});
@@ -278,15 +278,15 @@ async fn whose_password_a_login_secret_changes_is_said_with_the_target() {
 }
 
 #[tokio::test]
-async fn material_is_generated_as_the_secret_says() {
+async fn honors_generator_settings() {
     let vault = Vault::start(&[]);
     let body = json!({"name": "db/app", "kind": "automatic", "username": "app", "rotation_interval_secs": 60,
                       "generator": {"length": 30, "alphabet": "abcdef0123456789"}});
-    for made in [
+    for created in [
         vault.expect(Method::POST, "/v1/secrets", body, 201).await,
         vault.expect(Method::POST, &format!("{SECRET}/rotate"), Value::Null, 200).await,
     ] {
-        let password = made["password"].as_str().unwrap();
+        let password = created["password"].as_str().unwrap();
         assert!(
             password.len() == 30 && password.bytes().all(|byte| b"abcdef0123456789".contains(&byte)),
             "{password}"

@@ -5,8 +5,8 @@ use hyperion_vault_fixtures::wait::until;
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 
-use crate::callers::{behind_proxy, from_address, token_granted};
-use crate::trail::records;
+use crate::audit_log::records;
+use crate::callers::{behind_proxy, from_address, token_with_permissions};
 use crate::vault::{Vault, expect};
 
 async fn share(vault: &Vault, body: Value) -> String {
@@ -20,16 +20,16 @@ fn open(vault: &Vault, code: &str) -> RequestBuilder {
 }
 
 #[tokio::test]
-async fn a_shared_value_is_shown_once_to_whoever_has_the_code() {
+async fn share_opens_once() {
     let vault = Vault::start(&[("VAULT_ALLOWED_IPS", "")]);
-    let token = token_granted(&vault, "nothing", &[]).await;
+    let token = token_with_permissions(&vault, "nothing", &[]).await;
     let value = "line\n\"quoted\" é";
     let request =
         vault.request(Method::POST, "/v1/shares").bearer_auth(&token).json(&json!({"value": value}));
     let shared = expect(request, 201).await;
-    let mut members: Vec<_> = shared.as_object().unwrap().keys().collect();
-    members.sort_unstable();
-    assert_eq!(members, ["code", "expires_at"]);
+    let mut fields: Vec<_> = shared.as_object().unwrap().keys().collect();
+    fields.sort_unstable();
+    assert_eq!(fields, ["code", "expires_at"]);
     let code = shared["code"].as_str().unwrap();
     assert!(code.len() == 64 && code.bytes().all(|byte| byte.is_ascii_alphanumeric()), "{code}");
 
@@ -37,27 +37,31 @@ async fn a_shared_value_is_shown_once_to_whoever_has_the_code() {
     let gone = expect(open(&vault, code), 404).await;
     assert_eq!(gone["error"], "the code is not valid or was used already");
     let records = records(&vault);
-    let of = |action: &str| records.iter().find(|record| record["action"] == action).unwrap().clone();
-    let (created, opened) = (of("share.create"), of("share.open"));
+    let find_record =
+        |action: &str| records.iter().find(|record| record["action"] == action).unwrap().clone();
+    let (created, opened) = (find_record("share.create"), find_record("share.open"));
     assert_eq!(created["actor"], "nothing");
-    assert!(created["name"].is_string() && created["name"] == opened["name"], "one leads to the other");
+    assert!(
+        created["name"].is_string() && created["name"] == opened["name"],
+        "both records should have the same accessor"
+    );
 }
 
 #[tokio::test]
-async fn of_many_who_ask_at_once_one_gets_the_value() {
+async fn concurrent_opens_have_one_winner() {
     let vault = Vault::start(&[]);
     for _ in 0..5 {
         let code = share(&vault, json!({"value": "v"})).await;
-        let answers = join_all((0..8).map(|_| open(&vault, &code).send())).await;
+        let responses = join_all((0..8).map(|_| open(&vault, &code).send())).await;
         let mut statuses: Vec<_> =
-            answers.into_iter().map(|answer| answer.unwrap().status().as_u16()).collect();
+            responses.into_iter().map(|response| response.unwrap().status().as_u16()).collect();
         statuses.sort_unstable();
         assert_eq!(statuses, [200, 404, 404, 404, 404, 404, 404, 404]);
     }
 }
 
 #[tokio::test]
-async fn wrong_codes_lock_their_address_out_and_typing_errors_do_not() {
+async fn only_well_formed_wrong_codes_trigger_lockout() {
     let vault = Vault::start(&behind_proxy(&[("VAULT_AUTH_MAX_FAILURES", "2")]));
     let code = share(&vault, json!({"value": "v"})).await;
     let from = |address: &str, code: &str| from_address(open(&vault, code), address);
@@ -72,7 +76,7 @@ async fn wrong_codes_lock_their_address_out_and_typing_errors_do_not() {
 }
 
 #[tokio::test]
-async fn a_share_ends_and_a_code_stands_in_a_body_alone() {
+async fn share_expires_and_requires_code_in_body() {
     let vault = Vault::start(&[]);
     let brief = share(&vault, json!({"value": "v", "expires_in_secs": 1})).await;
     let lasting = share(&vault, json!({"value": "v", "expires_in_secs": 604_800})).await;
@@ -90,8 +94,8 @@ async fn a_share_ends_and_a_code_stands_in_a_body_alone() {
     }
     expect(vault.request(Method::POST, "/v1/shares").json(&json!({"value": "v"})), 401).await;
     // Polling would consume the share, so wait for it to expire and try once.
-    let begun = tokio::time::Instant::now();
-    until("its time is over", async || (begun.elapsed().as_millis() > 1_100).then_some(())).await;
+    let started = tokio::time::Instant::now();
+    until("the share expires", async || (started.elapsed().as_millis() > 1_100).then_some(())).await;
     expect(open(&vault, &brief), 404).await;
     expect(open(&vault, &lasting), 200).await;
 }

@@ -36,7 +36,7 @@ impl SmallDisk {
         while ballast.write_all(&[1; 1_024]).is_ok() {}
     }
 
-    /// Gives it back.
+    /// Frees the space used by [`SmallDisk::fill`].
     pub(crate) fn free(&self) {
         std::fs::remove_file(self.ballast()).unwrap();
     }

@@ -1,7 +1,7 @@
 //! Graceful shutdown under load. On SIGTERM the server stops accepting connections, completes in-flight requests and
 //! exits with 0. After a restart, exactly the acknowledged writes are present.
 
-#![allow(clippy::print_stdout, reason = "a test says what it measured and how to have it again")]
+#![allow(clippy::print_stdout, reason = "prints measurements and how to reproduce them")]
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,37 +21,37 @@ const CLIENTS: usize = 16;
 
 /// The outcomes of one client's writes.
 #[derive(Default)]
-struct Seen {
+struct Outcomes {
     acknowledged: BTreeSet<String>,
     /// Writes whose connection failed before a response arrived.
     unanswered: BTreeSet<String>,
 }
 
 /// Creates secrets until it can't connect any more.
-async fn create_until_refused(client: usize, url: String, http: reqwest::Client) -> Seen {
-    let mut seen = Seen::default();
+async fn create_until_refused(client: usize, url: String, http: reqwest::Client) -> Outcomes {
+    let mut outcomes = Outcomes::default();
     for number in 0.. {
         let name = format!("load/{client}/{number}");
         let body = json!({"name": name, "kind": "manual", "value": name});
         let request = http.post(format!("{url}/v1/secrets")).bearer_auth(ADMIN).json(&body);
         match request.send().await {
-            Ok(response) if response.status() == 201 => seen.acknowledged.insert(name),
+            Ok(response) if response.status() == 201 => outcomes.acknowledged.insert(name),
             Ok(response) => panic!("{name}: {}", response.status()),
-            Err(error) if error.is_connect() => return seen,
-            Err(_) => seen.unanswered.insert(name),
+            Err(error) if error.is_connect() => return outcomes,
+            Err(_) => outcomes.unanswered.insert(name),
         };
     }
-    seen
+    outcomes
 }
 
 /// A create request whose last byte has not been sent.
-struct Unfinished {
+struct PartialRequest {
     stream: TcpStream,
     rest: u8,
 }
 
-impl Unfinished {
-    async fn begin(vault: &Vault, name: &str) -> Unfinished {
+impl PartialRequest {
+    async fn begin(vault: &Vault, name: &str) -> PartialRequest {
         let body = json!({"name": name, "kind": "manual", "value": name}).to_string();
         let (last, most) = body.as_bytes().split_last().unwrap();
         let head = format!(
@@ -62,23 +62,23 @@ impl Unfinished {
         let mut stream = TcpStream::connect(vault.address()).await.unwrap();
         stream.write_all(head.as_bytes()).await.unwrap();
         stream.write_all(most).await.unwrap();
-        Unfinished { stream, rest: *last }
+        PartialRequest { stream, rest: *last }
     }
 
     /// Sends the last byte and reads until the connection closes.
     async fn finish(mut self) -> String {
         self.stream.write_all(&[self.rest]).await.unwrap();
-        let mut answer = String::new();
-        self.stream.read_to_string(&mut answer).await.unwrap();
-        answer
+        let mut response = String::new();
+        self.stream.read_to_string(&mut response).await.unwrap();
+        response
     }
 }
 
 /// Waits until the server refuses new connections.
-async fn refused(address: &str) {
-    let begun = Instant::now();
+async fn wait_until_refused(address: &str) {
+    let started = Instant::now();
     while TcpStream::connect(address).await.is_ok() {
-        assert!(begun.elapsed() < STOP_MAX, "still accepts");
+        assert!(started.elapsed() < STOP_MAX, "server still accepts connections");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
@@ -100,35 +100,35 @@ fn text(value: &Value) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stop_under_load_answers_what_is_in_flight_and_loses_nothing() {
+async fn shutdown_drains_in_flight_requests() {
     let mut vault = Vault::start(&[]);
     let url = format!("http://{}", vault.address());
     let mut load = JoinSet::new();
     for client in 0..CLIENTS {
         load.spawn(create_until_refused(client, url.clone(), vault.http.clone()));
     }
-    let unfinished = Unfinished::begin(&vault, "unfinished").await;
+    let unfinished = PartialRequest::begin(&vault, "unfinished").await;
     tokio::time::sleep(Duration::from_millis(500)).await;
 
-    let asked = Instant::now();
-    vault.ask_to_stop();
-    refused(&url["http://".len()..]).await;
-    let answer = unfinished.finish().await;
-    assert!(answer.starts_with("HTTP/1.1 201 "), "{answer}");
-    assert_eq!(vault.ended().code(), Some(0));
-    assert!(asked.elapsed() < STOP_MAX, "took {:?}", asked.elapsed());
+    let signaled_at = Instant::now();
+    vault.request_stop();
+    wait_until_refused(&url["http://".len()..]).await;
+    let response = unfinished.finish().await;
+    assert!(response.starts_with("HTTP/1.1 201 "), "{response}");
+    assert_eq!(vault.wait_for_exit().code(), Some(0));
+    assert!(signaled_at.elapsed() < STOP_MAX, "took {:?}", signaled_at.elapsed());
 
-    let seen = load.join_all().await;
+    let outcomes = load.join_all().await;
     let mut acknowledged = BTreeSet::from(["unfinished".to_owned()]);
     let mut unanswered = BTreeSet::new();
-    for seen in seen {
-        acknowledged.extend(seen.acknowledged);
-        unanswered.extend(seen.unanswered);
+    for outcomes in outcomes {
+        acknowledged.extend(outcomes.acknowledged);
+        unanswered.extend(outcomes.unanswered);
     }
     println!("{} acknowledged, {} cut before they were read", acknowledged.len(), unanswered.len());
     assert!(acknowledged.len() > CLIENTS, "too little load");
     vault.resume();
-    assert_eq!(names(&vault).await, acknowledged, "of those without an answer, none: {unanswered:?}");
+    assert_eq!(names(&vault).await, acknowledged, "unacknowledged writes must not be stored: {unanswered:?}");
     for name in acknowledged.iter().step_by(10) {
         let read = expect(vault.request(Method::GET, &format!("/v1/secrets/{name}")), 200).await;
         assert_eq!(read["value"], name.as_str());
@@ -136,16 +136,16 @@ async fn a_stop_under_load_answers_what_is_in_flight_and_loses_nothing() {
 }
 
 #[tokio::test]
-async fn a_client_that_never_ends_its_request_does_not_keep_the_vault_from_stopping() {
+async fn stalled_request_does_not_block_shutdown() {
     let mut vault = Vault::start(&[]);
-    let _unfinished = Unfinished::begin(&vault, "unfinished").await;
+    let _unfinished = PartialRequest::begin(&vault, "unfinished").await;
     vault
         .expect(Method::POST, "/v1/secrets", json!({"name": "a", "kind": "manual", "value": "x"}), 201)
         .await;
-    let asked = Instant::now();
+    let signaled_at = Instant::now();
     assert_eq!(vault.terminate().code(), Some(0));
     let slack = Duration::from_secs(3);
-    assert!(asked.elapsed() < STOP_MAX + slack, "took {:?}", asked.elapsed());
+    assert!(signaled_at.elapsed() < STOP_MAX + slack, "took {:?}", signaled_at.elapsed());
     vault.resume();
     assert_eq!(names(&vault).await, BTreeSet::from(["a".to_owned()]));
 }

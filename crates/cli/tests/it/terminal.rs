@@ -30,7 +30,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::vault::{ADMIN, NO_AUTHORITIES, Vault, expect};
+use crate::vault::{ADMIN, NO_SYSTEM_CAS, Vault, expect};
 
 const VALUE: &str = "the value that nobody is to see";
 
@@ -212,7 +212,7 @@ async fn destructive_commands_require_confirmation() {
 #[test]
 fn plain_http_works_without_ca_store() {
     let vault = Vault::start(&[]);
-    let (name, folder) = NO_AUTHORITIES;
+    let (name, folder) = NO_SYSTEM_CAS;
     let output = command(&vault, &["status"]).env(name, folder).output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
     let with_tls = format!("https://{}", vault.address());

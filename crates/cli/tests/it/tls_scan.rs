@@ -7,12 +7,12 @@ use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, KeyUsagePurpose, date_time_ymd,
 };
 
-use crate::validators::{said, validator};
+use crate::validators::{run_captured, validator};
 use crate::vault::Vault;
 
 const DAY: Duration = Duration::from_secs(86_400);
 
-#[expect(clippy::disallowed_methods, reason = "a certificate that a scanner is to believe now")]
+#[expect(clippy::disallowed_methods, reason = "the scanner validates the certificate against the real clock")]
 fn since_the_epoch() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap()
 }
@@ -22,13 +22,13 @@ fn vault(min_version: &str) -> Vault {
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+    let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(vec!["localhost".to_owned()]).unwrap();
     params.use_authority_key_identifier_extension = true;
     let today = date_time_ymd(1970, 1, 1) + since_the_epoch();
     (params.not_before, params.not_after) = (today - DAY, today + 60 * DAY);
-    let certificate = params.signed_by(&key, &authority).unwrap();
+    let certificate = params.signed_by(&key, &ca).unwrap();
 
     let mut vault = Vault::prepare(&[("VAULT_TLS_MIN_VERSION", min_version)]);
     for (setting, name, content) in
@@ -38,14 +38,14 @@ fn vault(min_version: &str) -> Vault {
         fs::write(&path, content).unwrap();
         vault.set(setting, path.to_str().unwrap());
     }
-    fs::write(vault.home().join("ca.crt"), authority.pem()).unwrap();
+    fs::write(vault.home().join("ca.crt"), ca.pem()).unwrap();
     vault.resume();
     vault
 }
 
 /// Checks Mozilla's "modern" (TLS 1.3 only) and "intermediate" (TLS 1.2 and later) profiles.
 #[test]
-fn a_scanner_finds_nothing_to_say() {
+fn meets_mozilla_tls_profiles() {
     for (min_version, recommendation) in [("1.3", "modern"), ("1.2", "intermediate")] {
         let vault = vault(min_version);
         let port = vault.address().rsplit_once(':').unwrap().1.to_owned();
@@ -53,7 +53,7 @@ fn a_scanner_finds_nothing_to_say() {
         scan.arg(format!("--mozilla_config={recommendation}"))
             .arg(format!("--certinfo_ca_file={}", vault.home().join("ca.crt").display()))
             .arg(format!("localhost:{port}"));
-        let (is_content, said) = said(&mut scan);
-        assert!(is_content && said.contains("Compliant") && !said.contains("VULNERABLE"), "{said}");
+        let (succeeded, report) = run_captured(&mut scan);
+        assert!(succeeded && report.contains("Compliant") && !report.contains("VULNERABLE"), "{report}");
     }
 }

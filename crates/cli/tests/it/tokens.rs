@@ -6,7 +6,9 @@ use hyperion_vault_api::time::parse_rfc3339;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::callers::{behind_proxy, create_role, from_address, issue_token, revoke_token, token_granted};
+use crate::callers::{
+    behind_proxy, create_role, from_address, issue_token, revoke_token, token_with_permissions,
+};
 use crate::vault::{ADMIN, Vault, expect};
 
 #[expect(clippy::disallowed_methods, reason = "compared with the clock of another process")]
@@ -25,7 +27,7 @@ async fn token_info(vault: &Vault, name: &str) -> Value {
 }
 
 #[tokio::test]
-async fn a_token_expires_at_the_moment_it_says_and_not_before() {
+async fn token_expires_on_time() {
     let vault = Vault::start(&[]);
     let body = json!({"name": "brief", "role": "admin", "expires_in_secs": 2});
     let token = issue_token(&vault, body).await;
@@ -36,15 +38,15 @@ async fn a_token_expires_at_the_moment_it_says_and_not_before() {
     assert!((1_000..=2_000).contains(&(expires_ms - time_ms("created_at"))));
     let (mut before, mut after) = (0, 0);
     while after < 5 {
-        let asked_ms = now_ms();
+        let sent_ms = now_ms();
         let request = vault.request(Method::GET, "/v1/roles").bearer_auth(&token);
         match request.send().await.unwrap().status().as_u16() {
             200 => {
-                assert!(asked_ms < expires_ms, "it still counted when it had expired");
+                assert!(sent_ms < expires_ms, "token was accepted after expiry");
                 before += 1;
             }
             401 => {
-                assert!(now_ms() >= expires_ms, "it did not count any more before it expired");
+                assert!(now_ms() >= expires_ms, "token was rejected before expiry");
                 after += 1;
             }
             other => panic!("{other}"),
@@ -55,7 +57,7 @@ async fn a_token_expires_at_the_moment_it_says_and_not_before() {
 }
 
 #[tokio::test]
-async fn a_token_with_addresses_of_its_own_counts_from_nowhere_else() {
+async fn enforces_token_address_restrictions() {
     let vault = Vault::start(&behind_proxy(&[]));
     let body = json!({"name": "tied", "role": "admin", "allowed_ips": ["192.0.2.1", "2001:db8::/32"]});
     let token = issue_token(&vault, body).await;
@@ -79,7 +81,7 @@ async fn a_token_with_addresses_of_its_own_counts_from_nowhere_else() {
 }
 
 #[tokio::test]
-async fn a_revoked_token_is_refused_at_once_and_its_name_is_free() {
+async fn revocation_is_immediate_and_frees_name() {
     let vault = Vault::start(&[]);
     for round in 0..10 {
         let token = issue_token(&vault, json!({"name": "again", "role": "admin"})).await;
@@ -93,7 +95,7 @@ async fn a_revoked_token_is_refused_at_once_and_its_name_is_free() {
 }
 
 #[tokio::test]
-async fn the_scheme_is_bearer_in_any_case_and_there_is_one_token() {
+async fn parses_authorization_header() {
     let vault = Vault::start(&[]);
     for (header, status) in [
         (format!("Bearer {ADMIN}"), 200),
@@ -114,9 +116,9 @@ async fn the_scheme_is_bearer_in_any_case_and_there_is_one_token() {
 }
 
 #[tokio::test]
-async fn a_role_in_use_stays_and_what_it_grants_changes_at_once() {
+async fn role_in_use_can_be_updated_but_not_deleted() {
     let vault = Vault::start(&[]);
-    let token = token_granted(&vault, "ops", &[("create", "app/*")]).await;
+    let token = token_with_permissions(&vault, "ops", &[("create", "app/*")]).await;
     let create = |name: &str| {
         let body = json!({"name": name, "kind": "manual", "value": "v"});
         vault.request(Method::POST, "/v1/secrets").bearer_auth(&token).json(&body)
@@ -138,7 +140,7 @@ async fn a_role_in_use_stays_and_what_it_grants_changes_at_once() {
 }
 
 #[tokio::test]
-async fn the_admin_role_is_there_from_the_start_and_nobodys_to_change() {
+async fn admin_role_is_built_in_and_immutable() {
     let vault = Vault::start(&[]);
     let admin = vault.expect(Method::GET, "/v1/roles/admin", Value::Null, 200).await;
     assert_eq!(admin["is_admin"], true);
@@ -148,7 +150,7 @@ async fn the_admin_role_is_there_from_the_start_and_nobodys_to_change() {
 }
 
 #[tokio::test]
-async fn a_revoked_bootstrap_token_does_not_come_back() {
+async fn revoked_bootstrap_token_stays_revoked() {
     let mut vault = Vault::start(&[]);
     let own = issue_token(&vault, json!({"name": "own", "role": "admin"})).await;
     revoke_token(&vault, "bootstrap-admin").await;
@@ -160,7 +162,7 @@ async fn a_revoked_bootstrap_token_does_not_come_back() {
 }
 
 #[tokio::test]
-async fn another_bootstrap_token_is_taken_only_while_no_admin_token_lives() {
+async fn bootstraps_only_without_valid_admin_token() {
     let mut vault = Vault::start(&[]);
     let second = "hvt_the-second-bootstrap-token-of-all";
     let restart_with = |vault: &mut Vault, token: &str| {
@@ -174,7 +176,7 @@ async fn another_bootstrap_token_is_taken_only_while_no_admin_token_lives() {
     assert!(vault.log().contains("VAULT_BOOTSTRAP_TOKEN was ignored"), "{}", vault.log());
 
     // A valid non-admin token does not prevent bootstrapping.
-    let reader = token_granted(&vault, "reader", &[("read", "*")]).await;
+    let reader = token_with_permissions(&vault, "reader", &[("read", "*")]).await;
     revoke_token(&vault, "bootstrap-admin").await;
     restart_with(&mut vault, second);
     list_with(&vault, second, 200).await;

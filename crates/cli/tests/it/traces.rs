@@ -19,10 +19,10 @@ use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep};
 
-use crate::vault::{ADMIN, NO_AUTHORITIES, Vault};
+use crate::vault::{ADMIN, NO_SYSTEM_CAS, Vault};
 
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
-const CALLERS_STEP: &str = "b7ad6b7169203331";
+const PARENT_SPAN: &str = "b7ad6b7169203331";
 
 /// A mock OTLP/HTTP collector that stores raw request bodies.
 #[derive(Clone, Default)]
@@ -75,27 +75,27 @@ impl Collector {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_request_is_a_step_of_its_callers_trace_and_has_what_it_waited_for_below_it() {
+async fn exports_spans_under_caller_trace() {
     let collector = Collector::default();
     let address = collector.listen().await;
     let mut vault = Vault::start(&[
         ("VAULT_OTLP_ENDPOINT", &address),
         ("OTEL_BSP_SCHEDULE_DELAY", "100"),
         ("OTEL_SERVICE_NAME", "the-vault-of-the-test"),
-        NO_AUTHORITIES,
+        NO_SYSTEM_CAS,
     ]);
     let body = json!({"name": "app/hidden-name", "kind": "manual", "value": "the hidden value"});
     let request = vault.admin(Method::POST, "/v1/secrets").json(&body);
-    let request = request.header("traceparent", format!("00-{TRACE}-{CALLERS_STEP}-01"));
-    let answer = request.header("tracestate", "vendor=whatever-the-caller-likes").send().await.unwrap();
-    assert_eq!(answer.status(), 201);
-    let request_id = answer.headers()["x-request-id"].to_str().unwrap().to_owned();
+    let request = request.header("traceparent", format!("00-{TRACE}-{PARENT_SPAN}-01"));
+    let response = request.header("tracestate", "vendor=whatever-the-caller-likes").send().await.unwrap();
+    assert_eq!(response.status(), 201);
+    let request_id = response.headers()["x-request-id"].to_str().unwrap().to_owned();
     assert_eq!(vault.request(Method::GET, "/v1/secrets/app/hidden-name").send().await.unwrap().status(), 200);
 
     let created = collector.span("CreateSecret").await;
     assert_eq!(
         (hex::encode(&created.trace_id), hex::encode(&created.parent_span_id)),
-        (TRACE.into(), CALLERS_STEP.into())
+        (TRACE.into(), PARENT_SPAN.into())
     );
     let attributes = format!("{:?}", created.attributes);
     for known in ["/v1/secrets", "POST", "201", &request_id] {
@@ -103,8 +103,8 @@ async fn a_request_is_a_step_of_its_callers_trace_and_has_what_it_waited_for_bel
     }
     for step in ["key_management", "audit", "propose"] {
         let spans = collector.spans();
-        let below = spans.iter().find(|span| span.name == step && span.parent_span_id == created.span_id);
-        assert!(below.is_some_and(|span| span.trace_id == created.trace_id), "{step}: {spans:?}");
+        let child = spans.iter().find(|span| span.name == step && span.parent_span_id == created.span_id);
+        assert!(child.is_some_and(|span| span.trace_id == created.trace_id), "{step}: {spans:?}");
     }
     let read = collector.span("ReadSecret").await;
     assert!(read.parent_span_id.is_empty() && read.trace_id != created.trace_id, "{read:?}");
@@ -122,7 +122,7 @@ async fn a_request_is_a_step_of_its_callers_trace_and_has_what_it_waited_for_bel
 }
 
 #[tokio::test]
-async fn a_collector_that_hangs_holds_up_nobody() {
+async fn stalled_collector_does_not_block_requests() {
     // Accepts connections but never responds.
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = format!("http://{}", listener.local_addr().unwrap());
@@ -131,14 +131,14 @@ async fn a_collector_that_hangs_holds_up_nobody() {
         ("OTEL_BSP_SCHEDULE_DELAY", "50"),
         ("OTEL_BSP_MAX_QUEUE_SIZE", "64"),
     ]);
-    let begun = Instant::now();
+    let started = Instant::now();
     for _ in 0..300 {
         let listed = vault.admin(Method::GET, "/v1/secrets").send().await.unwrap();
         assert_eq!(listed.status(), 200);
     }
-    assert!(begun.elapsed() < Duration::from_secs(10), "{:?}", begun.elapsed());
-    let begun = Instant::now();
+    assert!(started.elapsed() < Duration::from_secs(10), "{:?}", started.elapsed());
+    let started = Instant::now();
     assert_eq!(vault.terminate().code(), Some(0));
-    assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
+    assert!(started.elapsed() < Duration::from_secs(5), "{:?}", started.elapsed());
     drop(listener);
 }

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use crate::vault::{ADMIN, Vault};
 
 /// Maximum shutdown time, including the wait to flush the log.
-const STOP_WITHIN: Duration = Duration::from_secs(20);
+const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The value of a metric without labels.
 async fn metric(http: &reqwest::Client, address: &str, name: &str) -> u64 {
@@ -22,7 +22,7 @@ async fn metric(http: &reqwest::Client, address: &str, name: &str) -> u64 {
 
 /// Regression test: a full pipe used to block shutdown and every request, including `/healthz`.
 #[tokio::test]
-async fn a_vault_whose_output_nobody_reads_answers_and_stops_and_counts_what_it_left_out() {
+async fn full_output_pipe_does_not_block_server() {
     let mut vault = Vault::start(&[("VAULT_AUDIT_STDOUT", "true")]);
     let address = vault.address().to_owned();
     vault.terminate();
@@ -47,6 +47,6 @@ async fn a_vault_whose_output_nobody_reads_answers_and_stops_and_counts_what_it_
     assert_eq!(get("/healthz").await.unwrap().status(), 200);
     let pid = process.id().unwrap().to_string();
     assert!(std::process::Command::new("kill").args(["-s", "TERM", &pid]).status().unwrap().success());
-    let ended = timeout(STOP_WITHIN, process.wait()).await.expect("the vault should stop").unwrap();
+    let ended = timeout(STOP_TIMEOUT, process.wait()).await.expect("the vault should stop").unwrap();
     assert_eq!(ended.code(), Some(0));
 }

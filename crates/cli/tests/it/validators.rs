@@ -14,8 +14,8 @@ pub(crate) fn root() -> PathBuf {
 }
 
 /// Runs `command`, and returns whether it succeeded and its combined stdout and stderr.
-pub(crate) fn said(command: &mut Command) -> (bool, String) {
+pub(crate) fn run_captured(command: &mut Command) -> (bool, String) {
     let output = command.output().expect("the tools are not set up: run `cargo xtask setup`");
-    let said = [output.stdout, output.stderr].concat();
-    (output.status.success(), String::from_utf8_lossy(&said).into_owned())
+    let report = [output.stdout, output.stderr].concat();
+    (output.status.success(), String::from_utf8_lossy(&report).into_owned())
 }

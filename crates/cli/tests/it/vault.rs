@@ -16,10 +16,10 @@ pub(crate) const ADMIN: &str = "hvt_the-bootstrap-token-of-the-tests";
 /// 32 bytes in base64.
 pub(crate) const MASTER_KEY: &str = "dGhpcyBpcyBhIDMyIGJ5dGUgbWFzdGVyIGtleSAhISE=";
 /// Simulates a system without CA certificates, which plain HTTP must not require.
-pub(crate) const NO_AUTHORITIES: (&str, &str) = ("SSL_CERT_DIR", "/nonexistent");
+pub(crate) const NO_SYSTEM_CAS: (&str, &str) = ("SSL_CERT_DIR", "/nonexistent");
 
 /// Generous enough for startup on a loaded machine.
-const START_WITHIN: Duration = Duration::from_secs(30);
+const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A server's data directory and settings, and its process while it is running.
 pub(crate) struct Vault {
@@ -44,7 +44,7 @@ impl Vault {
         vault
     }
 
-    /// The same, not started yet.
+    /// Like [`Vault::start`], but does not start the process.
     pub(crate) fn prepare(settings: &[(&str, &str)]) -> Vault {
         let defaults = [
             ("VAULT_KMS_MODE", "local"),
@@ -62,7 +62,7 @@ impl Vault {
         Vault { dir, launcher: Vec::new(), settings, running: None, http: Client::new() }
     }
 
-    /// The same vault, started by this command, which must replace itself with the vault's process.
+    /// Sets a wrapper command, which must `exec` the server.
     pub(crate) fn launched_by(mut self, launcher: Vec<String>) -> Vault {
         self.launcher = launcher;
         self
@@ -80,7 +80,7 @@ impl Vault {
 
     /// Starts the process on the existing data and waits until it is serving.
     pub(crate) fn resume(&mut self) {
-        assert!(self.running.is_none(), "runs already");
+        assert!(self.running.is_none(), "server is already running");
         let child = self.command().spawn().unwrap();
         let mut running = Running { child, address: String::new() };
         running.address = wait_for_address(&mut running.child, &self.log_path());
@@ -89,16 +89,16 @@ impl Vault {
 
     /// Starts the process and doesn't wait for it. `VAULT_API_LISTEN` must name a port.
     pub(crate) fn spawn(&mut self) {
-        assert!(self.running.is_none(), "runs already");
+        assert!(self.running.is_none(), "server is already running");
         let child = self.command().spawn().unwrap();
         self.running = Some(Running { child, address: self.settings["VAULT_API_LISTEN"].clone() });
     }
 
     /// Starts the process and kills it after the given delay, even during startup.
     pub(crate) fn resume_and_kill(&mut self, after: Duration) {
-        assert!(self.running.is_none(), "runs already");
+        assert!(self.running.is_none(), "server is already running");
         let mut child = self.command().spawn().unwrap();
-        #[expect(clippy::disallowed_methods, reason = "a test that waits for a process")]
+        #[expect(clippy::disallowed_methods, reason = "blocks while waiting for a child process")]
         std::thread::sleep(after);
         child.kill().unwrap();
         child.wait().unwrap();
@@ -129,12 +129,12 @@ impl Vault {
 
     /// Sends SIGTERM and returns the exit status.
     pub(crate) fn terminate(&mut self) -> ExitStatus {
-        self.ask_to_stop();
-        self.ended()
+        self.request_stop();
+        self.wait_for_exit()
     }
 
     /// Sends SIGTERM without waiting.
-    pub(crate) fn ask_to_stop(&self) {
+    pub(crate) fn request_stop(&self) {
         self.signal("TERM");
     }
 
@@ -148,7 +148,7 @@ impl Vault {
     }
 
     /// Waits for the process to exit.
-    pub(crate) fn ended(&mut self) -> ExitStatus {
+    pub(crate) fn wait_for_exit(&mut self) -> ExitStatus {
         self.running.take().unwrap().child.wait().unwrap()
     }
 
@@ -238,16 +238,16 @@ fn wait_until_stopped(pid: &str) {
     let is_stopped = |thread: std::fs::DirEntry| {
         std::fs::read_to_string(thread.path().join("status")).is_ok_and(|status| status.contains("State:\tT"))
     };
-    let begun = Instant::now();
+    let started = Instant::now();
     while !std::fs::read_dir(format!("/proc/{pid}/task")).unwrap().flatten().any(is_stopped) {
-        assert!(begun.elapsed() < START_WITHIN, "process {pid} did not stop");
-        #[expect(clippy::disallowed_methods, reason = "a test that waits for a process")]
+        assert!(started.elapsed() < START_TIMEOUT, "process {pid} did not stop");
+        #[expect(clippy::disallowed_methods, reason = "blocks while waiting for a child process")]
         std::thread::sleep(Duration::from_millis(1));
     }
 }
 
 fn wait_for_address(child: &mut Child, log: &Path) -> String {
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
         let text = std::fs::read_to_string(log).unwrap_or_default();
         let lines = text.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
@@ -256,10 +256,10 @@ fn wait_for_address(child: &mut Child, log: &Path) -> String {
             return fields["address"].as_str().unwrap().to_owned();
         }
         if let Some(status) = child.try_wait().unwrap() {
-            panic!("the vault ended with {status}: {text}");
+            panic!("server exited with {status}: {text}");
         }
-        assert!(begun.elapsed() < START_WITHIN, "the vault doesn't start: {text}");
-        #[expect(clippy::disallowed_methods, reason = "a test that waits for a process")]
+        assert!(started.elapsed() < START_TIMEOUT, "server did not start: {text}");
+        #[expect(clippy::disallowed_methods, reason = "blocks while waiting for a child process")]
         std::thread::sleep(Duration::from_millis(20));
     }
 }

@@ -55,8 +55,8 @@ impl Api {
 
     /// Returns the login body for a new secret ID of the AppRole `shop`, whose role ID must be `shop`.
     async fn secret_id(&self, options: Value) -> Value {
-        let made = self.post(ADMIN, "auth/approle/role/shop/secret-id", options, 200).await;
-        json!({"role_id": "shop", "secret_id": made["data"]["secret_id"]})
+        let created = self.post(ADMIN, "auth/approle/role/shop/secret-id", options, 200).await;
+        json!({"role_id": "shop", "secret_id": created["data"]["secret_id"]})
     }
 }
 

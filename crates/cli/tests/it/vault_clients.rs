@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-use crate::knob;
-use crate::validators::{root, said};
+use crate::test_env;
+use crate::validators::{root, run_captured};
 
 fn python() -> Command {
     let mut python = Command::new(root().join("target/tools/vault-clients/bin/python"));
@@ -13,12 +13,12 @@ fn python() -> Command {
 
 #[expect(clippy::print_stdout, reason = "a long run reports its statistics")]
 fn assert_succeeds(command: &mut Command) {
-    let (succeeded, output) = said(command);
+    let (succeeded, output) = run_captured(command);
     assert!(succeeded, "{output}");
     println!("{output}");
 }
 
-fn ask(groups: &[&str]) {
+fn run_groups(groups: &[&str]) {
     let mut tests = python();
     tests.args([
         "vault-client-tests/run.py",
@@ -31,15 +31,15 @@ fn ask(groups: &[&str]) {
     assert_succeeds(&mut tests);
 }
 
-/// Takes half a minute: 250 tests of calls whose answers wait for a disk.
+/// Takes about 30 seconds, because it runs 250 tests that wait for disk syncs.
 #[test]
-fn secrets_tokens_and_policies_are_answered_as_their_clients_expect() {
-    ask(&["core"]);
+fn clients_manage_secrets_tokens_and_policies() {
+    run_groups(&["core"]);
 }
 
 #[test]
-fn wrapped_answers_and_logins_are_answered_as_their_clients_expect() {
-    ask(&["wrapping", "approle", "kubernetes", "jwt", "userpass", "cert"]);
+fn clients_use_wrapping_and_logins() {
+    run_groups(&["wrapping", "approle", "kubernetes", "jwt", "userpass", "cert"]);
 }
 
 /// A fixed sample of `cargo xtask soak differential`: two sequences per area.
@@ -48,7 +48,7 @@ fn random_operations_get_the_same_responses_as_from_openbao() {
     let mut test = python();
     test.args(["-m", "differential", "--program", env!("CARGO_BIN_EXE_hyperion-vault")]);
     for (option, variable) in [("--seed", "VAULT_TEST_SEED"), ("--operations", "VAULT_TEST_OPERATIONS")] {
-        test.args(knob::text(variable).map(|value| format!("{option}={value}")));
+        test.args(test_env::text(variable).map(|value| format!("{option}={value}")));
     }
     assert_succeeds(&mut test);
 }

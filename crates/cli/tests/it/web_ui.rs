@@ -12,8 +12,8 @@ use browser::Browser;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::callers::token_granted;
-use crate::trail::records;
+use crate::audit_log::records;
+use crate::callers::token_with_permissions;
 use crate::vault::{ADMIN, Vault};
 
 const AXE: &str =
@@ -174,7 +174,7 @@ async fn works_on_phone_without_javascript() {
     let vault = Vault::start(&[]);
     put(&vault, "shop/db", "shop-password").await;
     put(&vault, "bank/db", "bank-password").await;
-    let token = token_granted(&vault, "seller", &[("read", "shop/*")]).await;
+    let token = token_with_permissions(&vault, "seller", &[("read", "shop/*")]).await;
     let mut browser = Browser::start(360, 740);
     browser.disable_scripts();
     let base = format!("http://{}", vault.address());

@@ -11,7 +11,7 @@ use super::caller::Caller;
 use super::cases::CASES;
 use super::fixture::{CANARY, Fixture, State};
 use super::policy::Rules;
-use crate::knob;
+use crate::test_env;
 
 const EVERYTHING: (&str, &str) = ("*", "create read update patch delete list sudo");
 
@@ -141,9 +141,9 @@ async fn without_a_deny_the_canary_is_detected_on_indirect_paths() {
 /// A sample of the run in `cargo xtask soak`.
 #[tokio::test]
 async fn a_denied_value_appears_in_no_response() {
-    let seed = knob::seed();
+    let seed = test_env::seed();
     let mut rng = fastrand::Rng::with_seed(seed);
-    for round in 0..knob::rounds(2) {
+    for round in 0..test_env::rounds(2) {
         let mut rules = Rules::of(&[EVERYTHING]);
         if round > 0 {
             rules.0.extend(Rules::random(&mut rng).0);

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::caller::Caller;
 use super::fixture::{CANARY, Fixture, State};
 use super::policy::{self, ALL, Rules};
-use crate::callers::token_granted;
+use crate::callers::token_with_permissions;
 use crate::vault::expect;
 
 const WRITE: &str = r#"PUT /v1/secrets/app/db {"data":{"key":"new"}}"#;
@@ -20,12 +20,16 @@ async fn start(state: State, rules: &[(&str, &str)]) -> (Fixture, Caller) {
 }
 
 async fn role_holder(fixture: &Fixture, action: &str) -> Caller {
-    Caller::sign_in(&fixture.vault, &token_granted(&fixture.vault, action, &[(action, "app/db")]).await).await
+    Caller::sign_in(
+        &fixture.vault,
+        &token_with_permissions(&fixture.vault, action, &[(action, "app/db")]).await,
+    )
+    .await
 }
 
 /// Regression test: `secret/*` matches `secret/rotate/`, so a rotation returned a denied value.
 #[tokio::test]
-async fn a_deny_on_the_data_path_covers_native_only_operations() {
+async fn deny_on_the_data_path_covers_native_only_operations() {
     let (fixture, caller) =
         start(State::Automatic, &[("secret/*", ALL), ("secret/data/app/*", "deny")]).await;
     for request in [
@@ -46,7 +50,7 @@ async fn a_deny_on_the_data_path_covers_native_only_operations() {
 
 /// Regression test: signing in created a session without a use limit.
 #[tokio::test]
-async fn the_web_ui_and_the_apis_share_the_uses_of_a_token() {
+async fn web_ui_and_the_apis_share_the_uses_of_a_token() {
     let (fixture, _) = start(State::Map, &[("secret/*", "read")]).await;
     let token = fixture.token(json!({"policies": [policy::NAME], "num_uses": 3})).await;
     let caller = Caller::sign_in(&fixture.vault, &token).await;
@@ -84,7 +88,7 @@ async fn writing_data_does_not_allow_erasing_history() {
 
 /// Regression test: permission to read metadata was enough to list.
 #[tokio::test]
-async fn a_policy_lists_only_with_list_and_a_role_lists_its_names() {
+async fn policy_lists_only_with_list_and_a_role_lists_its_names() {
     let (fixture, caller) = start(State::Map, &[("secret/*", "read")]).await;
     assert_eq!(caller.json("GET /v1/secrets?prefix=app/d").await, json!([]));
     assert!(!caller.expect("GET /ui/secrets/", 200).await.contains("app/db"));
@@ -135,7 +139,7 @@ async fn data_capabilities_are_enough_in_the_web_ui() {
 
 /// Settings and keys were saved by two commands, and the first stayed when the second was refused.
 #[tokio::test]
-async fn a_refused_save_changes_nothing() {
+async fn refused_save_changes_nothing() {
     let (fixture, caller) =
         start(State::Absent, &[("secret/data/*", ALL), ("secret/metadata/*", "read")]).await;
     let half = "x".repeat(600_000);
@@ -167,7 +171,7 @@ async fn copying_deleted_versions_requires_undelete_on_source() {
     const COPY: &str = r#"POST /v1/secrets/app/db/copy {"to":"lab/db"}"#;
     let (fixture, caller) =
         start(State::VersionDeleted, &[("secret/*", ALL), ("secret/undelete/app/*", "deny")]).await;
-    let token = token_granted(&fixture.vault, "copier", &[("read", "app/*"), ("*", "lab/*")]).await;
+    let token = token_with_permissions(&fixture.vault, "copier", &[("read", "app/*"), ("*", "lab/*")]).await;
     Caller::sign_in(&fixture.vault, &token).await.expect(COPY, 403).await;
     for action in ["copy", "move"] {
         assert!(caller.expect(&COPY.replace("copy", action), 403).await.contains("deleted versions"));

@@ -8,9 +8,9 @@ use super::{backup, content, put, refusal, restore};
 use crate::vault::Vault;
 
 /// Length of the checksum suffix on the last line. See `backup/format.rs`.
-const SUM_BYTES: usize = ",\"sha256\":\"\"}\n".len() + 64;
+const CHECKSUM_BYTES: usize = ",\"sha256\":\"\"}\n".len() + 64;
 
-async fn filled() -> Vault {
+async fn populated_vault() -> Vault {
     let vault = Vault::start(&[]);
     for name in ["a", "b", "c"] {
         put(&vault, name, "one").await;
@@ -20,14 +20,14 @@ async fn filled() -> Vault {
 }
 
 /// Recomputes the checksum, which requires no key.
-fn summed(file: &str) -> String {
-    let end = file.len() - SUM_BYTES;
+fn with_checksum(file: &str) -> String {
+    let end = file.len() - CHECKSUM_BYTES;
     format!("{},\"sha256\":\"{}\"}}\n", &file[..end], hex::encode(Sha256::digest(&file.as_bytes()[..end])))
 }
 
 #[tokio::test]
-async fn every_flipped_byte_of_the_first_and_the_last_line_and_many_others_are_refused() {
-    let vault = filled().await;
+async fn rejects_flipped_bytes() {
+    let vault = populated_vault().await;
     let (before, file) = (content(&vault).await, backup(&vault).await);
     let (first, last) = (file.find('\n').unwrap(), file[..file.len() - 1].rfind('\n').unwrap());
     let between = (first + 1..last).step_by(97);
@@ -40,8 +40,8 @@ async fn every_flipped_byte_of_the_first_and_the_last_line_and_many_others_are_r
 }
 
 #[tokio::test]
-async fn cut_lengthened_spliced_reordered_and_repeated_files_are_refused_with_the_reason() {
-    let vault = filled().await;
+async fn rejects_structural_corruption() {
+    let vault = populated_vault().await;
     let file = backup(&vault).await;
     put(&vault, "a", "three").await;
     let (before, other) = (content(&vault).await, backup(&vault).await);
@@ -53,7 +53,7 @@ async fn cut_lengthened_spliced_reordered_and_repeated_files_are_refused_with_th
     repeated.insert(5, lines[5]);
     let spliced = [&lines[..lines.len() / 2], &others[lines.len() / 2..]].concat();
     let last = lines.len() - 1;
-    for (damaged, why) in [
+    for (damaged, reason) in [
         (String::new(), "not a backup"),
         ("\n".to_owned(), "not a backup"),
         (joined(&lines[..last]), "truncated"),
@@ -69,16 +69,16 @@ async fn cut_lengthened_spliced_reordered_and_repeated_files_are_refused_with_th
         (file.replacen("\"feature_level\":", "\"feature_level\":9", 1), "feature level"),
         (format!("{}{}\n", lines[0], "x".repeat(2 << 20)), "too long"),
     ] {
-        let said = refusal(restore(&vault, "", damaged).await, 400).await;
-        assert!(said.contains(why), "{why}: {said}");
+        let message = refusal(restore(&vault, "", damaged).await, 400).await;
+        assert!(message.contains(reason), "{reason}: {message}");
     }
     assert_eq!(content(&vault).await, before);
 }
 
 /// Git and mail clients convert line endings, and PowerShell writes UTF-16.
 #[tokio::test]
-async fn a_file_with_other_ends_of_lines_is_the_same_backup_and_one_in_utf_16_is_named() {
-    let vault = filled().await;
+async fn accepts_crlf_and_rejects_utf_16() {
+    let vault = populated_vault().await;
     let (before, file) = (content(&vault).await, backup(&vault).await);
     put(&vault, "a", "later").await;
     let converted = format!("\u{feff}{}", file.replace('\n', "\r\n"));
@@ -90,31 +90,31 @@ async fn a_file_with_other_ends_of_lines_is_the_same_backup_and_one_in_utf_16_is
 
 /// Anyone can recompute the checksum, so only the MAC authenticates a backup.
 #[tokio::test]
-async fn a_file_that_somebody_else_made_right_is_refused_for_its_mac() {
-    let vault = filled().await;
+async fn rejects_forgery_with_valid_checksum() {
+    let vault = populated_vault().await;
     let (before, file) = (content(&vault).await, backup(&vault).await);
     // Drop the record of the used bootstrap token and adjust the record count.
     let kept: Vec<&str> = file.lines().filter(|line| !line.contains(r#""type":"bootstrap""#)).collect();
     let records = format!("\"records\":{}", kept.len() - 2);
     let forged = kept.join("\n").replacen(&format!("\"records\":{}", kept.len() - 1), &records, 1) + "\n";
-    let said = refusal(restore(&vault, "", summed(&forged)).await, 400).await;
-    assert!(said.contains("modified or forged"), "{said}");
+    let message = refusal(restore(&vault, "", with_checksum(&forged)).await, 400).await;
+    assert!(message.contains("modified or forged"), "{message}");
     // Substitute another cluster's header, including its key.
-    let stranger = filled().await;
-    let theirs = backup(&stranger).await;
+    let other_cluster = populated_vault().await;
+    let theirs = backup(&other_cluster).await;
     let swapped = [theirs.lines().next().unwrap(), file.split_once('\n').unwrap().1].join("\n");
-    let said = refusal(restore(&vault, "", summed(&swapped)).await, 400).await;
-    assert!(said.contains("modified or forged"), "{said}");
+    let message = refusal(restore(&vault, "", with_checksum(&swapped)).await, 400).await;
+    assert!(message.contains("modified or forged"), "{message}");
     assert_eq!(content(&vault).await, before);
 }
 
 #[tokio::test]
-async fn another_media_type_and_a_body_that_breaks_off_are_refused() {
-    let vault = filled().await;
+async fn rejects_wrong_media_type_and_aborted_upload() {
+    let vault = populated_vault().await;
     let (before, file) = (content(&vault).await, backup(&vault).await);
     let typed = vault.admin(Method::POST, "/v1/restore").header("content-type", "application/json");
-    let said = refusal(typed.body(file.clone()).send().await.unwrap(), 415).await;
-    assert!(said.contains(BACKUP_MEDIA_TYPE), "{said}");
+    let message = refusal(typed.body(file.clone()).send().await.unwrap(), 415).await;
+    assert!(message.contains(BACKUP_MEDIA_TYPE), "{message}");
     let half = file[..file.len() / 2].to_owned();
     let chunks = futures::stream::iter([Ok(half), Err(std::io::Error::other("gone"))]);
     let request = vault.admin(Method::POST, "/v1/restore").header("content-type", BACKUP_MEDIA_TYPE);
@@ -124,6 +124,6 @@ async fn another_media_type_and_a_body_that_breaks_off_are_refused() {
         std::fs::read_dir(vault.data_dir()).unwrap().map(|file| file.unwrap().file_name()).collect();
     assert!(
         files.iter().all(|name| !name.to_string_lossy().contains("tmp")),
-        "nothing is left of it: {files:?}"
+        "temporary files remain: {files:?}"
     );
 }

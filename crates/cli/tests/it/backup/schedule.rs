@@ -13,7 +13,7 @@ use hyperion_vault_fixtures::wait::until;
 use tokio::time::sleep;
 
 use super::{put, restore};
-use crate::trail::records;
+use crate::audit_log::records;
 use crate::vault::{Vault, expect};
 
 fn files(directory: &Path) -> Vec<PathBuf> {
@@ -23,19 +23,19 @@ fn files(directory: &Path) -> Vec<PathBuf> {
     files
 }
 
-fn name_of(path: &Path) -> String {
+fn file_name(path: &Path) -> String {
     path.file_name().unwrap().to_string_lossy().into_owned()
 }
 
 #[track_caller]
-fn expect_whole(path: &Path) {
+fn assert_valid_backup(path: &Path) {
     let file = BufReader::new(fs::File::open(path).unwrap());
     read_all(file, |_, _| Ok::<(), FormatError>(()))
         .unwrap_or_else(|error| panic!("{}: {error}", path.display()));
 }
 
 #[tokio::test]
-async fn a_directory_gets_whole_backups_and_keeps_the_newest_and_what_is_not_its_own() {
+async fn prunes_only_own_old_backups() {
     let mut vault = Vault::prepare(&[("VAULT_BACKUP_INTERVAL_SECS", "1"), ("VAULT_BACKUP_KEEP", "2")]);
     let directory = vault.home().join("backups");
     vault.set("VAULT_BACKUP_DIR", directory.to_str().unwrap());
@@ -48,18 +48,18 @@ async fn a_directory_gets_whole_backups_and_keeps_the_newest_and_what_is_not_its
     fs::write(directory.join(".partial-hyperion-vault-x"), "half").unwrap();
     let own = || -> Vec<PathBuf> {
         let all = files(&directory).into_iter();
-        all.filter(|path| !others.contains(&name_of(path).as_str()) && !name_of(path).starts_with('.'))
+        all.filter(|path| !others.contains(&file_name(path).as_str()) && !file_name(path).starts_with('.'))
             .collect()
     };
     let first = until("there is a backup", async || own().first().cloned()).await;
-    until("the oldest is gone", async || (!first.exists()).then_some(())).await;
+    until("the oldest backup is pruned", async || (!first.exists()).then_some(())).await;
     let kept = own();
     assert!(kept.len() <= 3, "{kept:?}");
     kept.iter().filter(|path| path.exists()).for_each(|path| {
-        assert!(BackupName::parse(&name_of(path)).is_some());
+        assert!(BackupName::parse(&file_name(path)).is_some());
     });
     vault.terminate();
-    own().iter().for_each(|path| expect_whole(path));
+    own().iter().for_each(|path| assert_valid_backup(path));
     assert!(others.iter().all(|other| directory.join(other).exists()));
     assert!(!directory.join(".partial-hyperion-vault-x").exists());
     let taken = records(&vault).into_iter().filter(|record| record["action"] == "backup.take");
@@ -67,7 +67,7 @@ async fn a_directory_gets_whole_backups_and_keeps_the_newest_and_what_is_not_its
 }
 
 #[tokio::test]
-async fn after_a_restart_the_next_is_taken_an_interval_after_the_last() {
+async fn schedule_survives_restart() {
     let mut vault = Vault::prepare(&[]);
     let directory = vault.home().join("backups");
     vault.set("VAULT_BACKUP_DIR", directory.to_str().unwrap());
@@ -86,9 +86,10 @@ async fn after_a_restart_the_next_is_taken_an_interval_after_the_last() {
 }
 
 #[tokio::test]
-async fn a_directory_that_takes_nothing_is_told_of_and_stops_nothing_else() {
+async fn unwritable_directory_is_reported_and_not_fatal() {
     let vault = Vault::start(&[("VAULT_BACKUP_DIR", "/proc/nowhere")]);
-    until("it is told", async || vault.log().contains("scheduled backup failed").then_some(())).await;
+    until("the failure is logged", async || vault.log().contains("scheduled backup failed").then_some(()))
+        .await;
     put(&vault, "a", "one").await;
     let metrics = vault.admin(reqwest::Method::GET, "/metrics").send().await.unwrap().text().await.unwrap();
     assert!(metrics.contains(r#"hyperion_vault_scheduled_backups_total{result="failed"} 1"#), "{metrics}");
@@ -109,16 +110,16 @@ impl S3 {
             .stderr(Stdio::piped())
             .spawn()
             .expect("the emulators are not set up: run `cargo xtask setup`");
-        let mut said = BufReader::new(process.stderr.take().unwrap()).lines();
-        let url = said.find_map(|line| {
+        let mut stderr_lines = BufReader::new(process.stderr.take().unwrap()).lines();
+        let url = stderr_lines.find_map(|line| {
             let line = line.unwrap();
             Some(line.split_once("http://")?.1.split_whitespace().next()?.to_owned())
         });
-        let reader = std::thread::Builder::new().name("what moto says".to_owned());
-        reader.spawn(move || said.for_each(drop)).unwrap();
+        let reader = std::thread::Builder::new().name("moto-stderr".to_owned());
+        reader.spawn(move || stderr_lines.for_each(drop)).unwrap();
         let s3 = S3 { process, url: format!("http://{}", url.unwrap()) };
-        let made = reqwest::Client::new().put(format!("{}/bucket", s3.url)).send().await.unwrap();
-        assert_eq!(made.status(), 200);
+        let created = reqwest::Client::new().put(format!("{}/bucket", s3.url)).send().await.unwrap();
+        assert_eq!(created.status(), 200);
         s3
     }
 
@@ -160,19 +161,22 @@ impl Drop for S3 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn s3_storage_gets_backups_that_can_be_restored_and_keeps_the_newest() {
+async fn uploads_and_prunes_s3_backups() {
     let s3 = S3::start().await;
     let settings =
         [&s3.settings()[..], &[("VAULT_BACKUP_INTERVAL_SECS", "1"), ("VAULT_BACKUP_KEEP", "2")]].concat();
     let mut vault = Vault::start(&settings);
     put(&vault, "a", "one").await;
-    let holds_a = |file: &str| file.contains(r#""name":"a""#);
+    let contains_a = |file: &str| file.contains(r#""name":"a""#);
     let found =
-        until("the backup is there", async || s3.stored().into_iter().find(|(_, file)| holds_a(file))).await;
+        until("the backup is there", async || s3.stored().into_iter().find(|(_, file)| contains_a(file)))
+            .await;
     let name = found.0.strip_prefix("vaults/prod/").unwrap();
     assert!(BackupName::parse(name).is_some(), "{name}");
-    until("the oldest is gone", async || s3.stored().iter().all(|(key, _)| *key != found.0).then_some(()))
-        .await;
+    until("the oldest backup is pruned", async || {
+        s3.stored().iter().all(|(key, _)| *key != found.0).then_some(())
+    })
+    .await;
     assert!(s3.stored().len() <= 3);
     vault.terminate();
     vault.unset("VAULT_BACKUP_S3_URL");
@@ -184,10 +188,13 @@ async fn s3_storage_gets_backups_that_can_be_restored_and_keeps_the_newest() {
 }
 
 #[test]
-fn a_place_that_is_none_is_no_start() {
+fn invalid_destination_prevents_startup() {
     let vault = Vault::prepare(&[("VAULT_BACKUP_S3_URL", "bucket/prefix")]);
     let output = vault.command().stderr(Stdio::piped()).output().unwrap();
     assert!(!output.status.success());
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(said.contains("VAULT_BACKUP_S3_URL") && said.contains("s3://bucket/prefix"), "{said}");
+    let stderr_lines = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(
+        stderr_lines.contains("VAULT_BACKUP_S3_URL") && stderr_lines.contains("s3://bucket/prefix"),
+        "{stderr_lines}"
+    );
 }

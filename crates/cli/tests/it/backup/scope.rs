@@ -12,7 +12,7 @@ use crate::vault::{MASTER_KEY, Vault, expect};
 const OTHER_KEY: &str = "QW5vdGhlciBrZXksIGFsc28gb2YgMzIgYnl0ZXMuLi4=";
 
 #[tokio::test]
-async fn a_prefix_restores_the_secrets_under_it_and_nothing_else() {
+async fn restores_only_given_prefix() {
     let vault = Vault::start(&[]);
     for name in ["app/a", "app/b", "other"] {
         put(&vault, name, "one").await;
@@ -31,22 +31,22 @@ async fn a_prefix_restores_the_secrets_under_it_and_nothing_else() {
     assert!(!after.contains_key("/v1/secrets/app/new"));
     assert_eq!(after["/v1/secrets/other"]["value"]["value"], "two");
     assert!(after.contains_key("/v1/tokens/later"));
-    for (query, why) in [
+    for (query, reason) in [
         ("?prefix=none/", "no secret under this prefix"),
         ("?prefix=", "prefix"),
         ("?prefix=/x", "prefix must not start or end"),
         ("?prefix=app/&revive_tokens=true", "cannot be combined with prefix"),
         ("?dry_run=perhaps", "must be true or false"),
     ] {
-        let said = refusal(restore(&vault, query, file.clone()).await, 400).await;
-        assert!(said.contains(why), "{query}: {said}");
+        let message = refusal(restore(&vault, query, file.clone()).await, 400).await;
+        assert!(message.contains(reason), "{query}: {message}");
     }
     assert_eq!(content(&vault).await, after);
 }
 
 /// Disaster recovery after the loss of all nodes and disks.
 #[tokio::test]
-async fn a_new_cluster_takes_the_backup_of_a_lost_one_and_its_tokens_count() {
+async fn new_cluster_restores_secrets_and_tokens() {
     let lost = Vault::start(&[]);
     put(&lost, "app/a", "one").await;
     let service =
@@ -67,10 +67,10 @@ async fn a_new_cluster_takes_the_backup_of_a_lost_one_and_its_tokens_count() {
 }
 
 #[tokio::test]
-async fn a_token_that_was_revoked_since_stays_revoked_unless_it_is_revived() {
+async fn revoked_tokens_stay_revoked_by_default() {
     let vault = Vault::start(&[]);
-    let made = vault.expect(Method::POST, "/v1/tokens", json!({"name": "t", "role": "admin"}), 201).await;
-    let token = made["token"].as_str().unwrap();
+    let created = vault.expect(Method::POST, "/v1/tokens", json!({"name": "t", "role": "admin"}), 201).await;
+    let token = created["token"].as_str().unwrap();
     let file = backup(&vault).await;
     vault.expect(Method::DELETE, "/v1/tokens/t", Value::Null, 204).await;
     for (query, status) in [("", 401), ("?revive_tokens=true", 200)] {
@@ -80,13 +80,13 @@ async fn a_token_that_was_revoked_since_stays_revoked_unless_it_is_revived() {
 }
 
 #[tokio::test]
-async fn a_vault_of_another_master_key_says_which_one_the_backup_needs_and_takes_it_once_it_has_that() {
+async fn restore_requires_original_master_key() {
     let old = Vault::start(&[]);
     put(&old, "app/a", "one").await;
     let file = backup(&old).await;
     let mut new = Vault::start(&[("VAULT_LOCAL_MASTER_KEY", OTHER_KEY)]);
-    let said = refusal(restore(&new, "", file.clone()).await, 400).await;
-    assert!(said.contains("local:") && said.contains("this vault can use that key"), "{said}");
+    let message = refusal(restore(&new, "", file.clone()).await, 400).await;
+    assert!(message.contains("local:") && message.contains("this vault can use that key"), "{message}");
     expect(new.request(Method::GET, "/v1/secrets/app/a"), 404).await;
     new.terminate();
     new.set("VAULT_LOCAL_PREVIOUS_KEYS", MASTER_KEY);
@@ -103,7 +103,7 @@ async fn a_vault_of_another_master_key_says_which_one_the_backup_needs_and_takes
 }
 
 #[tokio::test]
-async fn values_that_could_not_be_read_here_are_taken_only_if_that_is_asked_for() {
+async fn undecryptable_values_require_opt_in() {
     let mut both = Vault::start(&[]);
     put(&both, "app/old", "one").await;
     both.terminate();
@@ -115,8 +115,8 @@ async fn values_that_could_not_be_read_here_are_taken_only_if_that_is_asked_for(
     let vault = Vault::start(&[]);
     put(&vault, "app/here", "three").await;
     let before = content(&vault).await;
-    let said = refusal(restore(&vault, "?other_cluster=true", file.clone()).await, 400).await;
-    assert!(said.contains("master keys that this vault cannot use: local:"), "{said}");
+    let message = refusal(restore(&vault, "?other_cluster=true", file.clone()).await, 400).await;
+    assert!(message.contains("master keys that this vault cannot use: local:"), "{message}");
     assert_eq!(content(&vault).await, before);
     assert_eq!(restore(&vault, "?unreadable=true&other_cluster=true", file).await.status(), 204);
     assert_eq!(expect(vault.request(Method::GET, "/v1/secrets/app/old"), 200).await["value"], "one");
@@ -126,13 +126,13 @@ async fn values_that_could_not_be_read_here_are_taken_only_if_that_is_asked_for(
 
 /// Guards against restoring a staging backup into a production cluster that shares its master key.
 #[tokio::test]
-async fn another_cluster_s_backup_takes_the_place_of_secrets_only_if_that_is_asked_for() {
-    let (rehearsal, production) = (Vault::start(&[]), Vault::start(&[]));
-    put(&rehearsal, "app/a", "of the rehearsal").await;
+async fn foreign_backup_requires_opt_in() {
+    let (staging, production) = (Vault::start(&[]), Vault::start(&[]));
+    put(&staging, "app/a", "of the rehearsal").await;
     put(&production, "app/a", "of production").await;
-    let (before, file) = (content(&production).await, backup(&rehearsal).await);
-    let said = refusal(restore(&production, "", file.clone()).await, 400).await;
-    assert!(said.contains("from another cluster"), "{said}");
+    let (before, file) = (content(&production).await, backup(&staging).await);
+    let message = refusal(restore(&production, "", file.clone()).await, 400).await;
+    assert!(message.contains("from another cluster"), "{message}");
     assert_eq!(content(&production).await, before);
     assert_eq!(restore(&production, "?other_cluster=true", file).await.status(), 204);
     let read = expect(production.request(Method::GET, "/v1/secrets/app/a"), 200).await;
@@ -141,7 +141,7 @@ async fn another_cluster_s_backup_takes_the_place_of_secrets_only_if_that_is_ask
 
 /// Otherwise an overdue rotation would replace the restored value within seconds.
 #[tokio::test]
-async fn schedules_begin_anew_and_a_dry_run_says_what_that_means() {
+async fn restore_resets_rotation_schedules() {
     let vault = Vault::start(&[("VAULT_ROTATION_ENABLED", "false")]);
     let target = json!({"type": "postgres", "hosts": ["db.invalid:5432"]});
     let body = json!({"name": "db/app", "kind": "automatic", "username": "app", "password": "p",

@@ -6,7 +6,7 @@ use super::{backup, content, put, restore};
 use crate::vault::Vault;
 
 /// Generous enough for a small restore on a loaded machine.
-const WITHIN: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Pauses a restore at `step`, then kills and restarts the server.
 async fn kill_at(vault: &mut Vault, step: &str, file: String) {
@@ -22,8 +22,8 @@ async fn kill_at(vault: &mut Vault, step: &str, file: String) {
         };
         tokio::select! {
             () = paused => {}
-            answer = restoring => panic!("it went on past {step}: {answer:?}"),
-            () = tokio::time::sleep(WITHIN) => panic!("it never came to {step}"),
+            response = restoring => panic!("restore did not pause at {step}: {response:?}"),
+            () = tokio::time::sleep(TIMEOUT) => panic!("it never came to {step}"),
         }
     }
     vault.kill();
@@ -32,7 +32,7 @@ async fn kill_at(vault: &mut Vault, step: &str, file: String) {
 }
 
 #[tokio::test]
-async fn killed_at_any_step_a_vault_has_the_old_content_or_the_restored_one() {
+async fn restore_is_atomic_across_crashes() {
     for (step, is_restored) in [("begun", false), ("staging", false), ("staged", false), ("switched", true)] {
         let mut vault = Vault::start(&[]);
         put(&vault, "a", "one").await;
@@ -43,21 +43,21 @@ async fn killed_at_any_step_a_vault_has_the_old_content_or_the_restored_one() {
         let old = content(&vault).await;
         kill_at(&mut vault, step, file.clone()).await;
         let expected = if is_restored { &backed_up } else { &old };
-        assert_eq!(content(&vault).await, *expected, "killed when {step}");
+        assert_eq!(content(&vault).await, *expected, "killed at step {step}");
         put(&vault, "d", "it goes on").await;
     }
 }
 
 /// A partially staged restore blocks new ones until it is abandoned after two minutes.
 #[tokio::test]
-async fn a_restore_that_nobody_goes_on_with_keeps_another_waiting_and_nothing_else() {
+async fn stalled_restore_blocks_only_other_restores() {
     let mut vault = Vault::start(&[]);
     put(&vault, "a", "one").await;
     let file = backup(&vault).await;
     kill_at(&mut vault, "staging", file.clone()).await;
-    let answer = restore(&vault, "", file.clone()).await;
-    assert_eq!(answer.status(), 409);
-    assert!(answer.text().await.unwrap().contains("another restore is running"));
+    let response = restore(&vault, "", file.clone()).await;
+    assert_eq!(response.status(), 409);
+    assert!(response.text().await.unwrap().contains("another restore is running"));
     put(&vault, "a", "two").await;
     assert_eq!(restore(&vault, "?dry_run=true", file).await.status(), 200);
 }

@@ -9,7 +9,7 @@ use serde_json::json;
 use tokio::io::AsyncWriteExt;
 use tokio::time::Instant;
 
-use crate::knob;
+use crate::test_env;
 use crate::vault::{Vault, expect, resident_bytes};
 
 /// Allowed memory growth once the page cache is full, regardless of the number of secrets.
@@ -30,44 +30,44 @@ async fn create_all(vault: &Vault, count: usize) {
 /// Returns the server's peak memory growth in bytes while `work` runs, and the result of `work`.
 async fn growth<T>(vault: &Vault, work: impl Future<Output = T>) -> (u64, T) {
     let (pid, before) = (vault.pid(), resident_bytes(vault.pid()));
-    let mut most = before;
+    let mut peak = before;
     let mut work = std::pin::pin!(work);
     loop {
         tokio::select! {
-            done = &mut work => return (most.saturating_sub(before), done),
-            () = tokio::time::sleep(Duration::from_millis(20)) => most = most.max(resident_bytes(pid)),
+            done = &mut work => return (peak.saturating_sub(before), done),
+            () = tokio::time::sleep(Duration::from_millis(20)) => peak = peak.max(resident_bytes(pid)),
         }
     }
 }
 
 /// Uses a million secrets with `VAULT_TEST_LONG=1`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn backup_and_restore_take_no_more_memory_for_more_secrets() {
-    let count = if knob::long() { SECRETS_LONG } else { SECRETS };
+async fn backup_and_restore_use_bounded_memory() {
+    let count = if test_env::long() { SECRETS_LONG } else { SECRETS };
     let vault = Vault::start(&[]);
     create_all(&vault, count).await;
     let path = vault.home().join("backup.jsonl");
     let (cache, _) = growth(&vault, save(&vault, &path)).await;
-    println!("the cache of pages took {cache} bytes");
+    println!("page cache grew by {cache} bytes");
     assert!(cache < CACHE_BYTES, "the first backup took {cache} bytes");
-    let begun = Instant::now();
+    let started = Instant::now();
     let (grown, bytes) = growth(&vault, save(&vault, &path)).await;
-    println!("backup of {count}: {bytes} bytes in {:?}, memory grew by {grown}", begun.elapsed());
+    println!("backup of {count}: {bytes} bytes in {:?}, memory grew by {grown}", started.elapsed());
     assert!(grown < GROWTH_BYTES_MAX, "backing up took {grown} bytes");
     vault.expect(Method::DELETE, "/v1/secrets/many/0000000", json!(null), 204).await;
 
     // Restore only once in the long run, where cleaning up the replaced state takes minutes.
-    for is_cache_full in if knob::long() { vec![true] } else { vec![false, true] } {
-        let begun = Instant::now();
+    for is_cache_full in if test_env::long() { vec![true] } else { vec![false, true] } {
+        let started = Instant::now();
         let upload = async {
             let file = tokio_util::io::ReaderStream::new(tokio::fs::File::open(&path).await.unwrap());
             super::restore(&vault, "", reqwest::Body::wrap_stream(file)).await
         };
-        let (grown, answer) = growth(&vault, upload).await;
-        println!("restore of {count} in {:?}, memory grew by {grown}", begun.elapsed());
-        assert_eq!(answer.status(), 204);
-        let room = if is_cache_full { 0 } else { CACHE_BYTES };
-        assert!(grown < GROWTH_BYTES_MAX + room, "restoring took {grown} bytes");
+        let (grown, response) = growth(&vault, upload).await;
+        println!("restore of {count} in {:?}, memory grew by {grown}", started.elapsed());
+        assert_eq!(response.status(), 204);
+        let allowance = if is_cache_full { 0 } else { CACHE_BYTES };
+        assert!(grown < GROWTH_BYTES_MAX + allowance, "restoring took {grown} bytes");
     }
     let last = count - 1;
     for number in [0, count / 2, last] {
@@ -78,8 +78,8 @@ async fn backup_and_restore_take_no_more_memory_for_more_secrets() {
 
 /// Streams a backup to `path` and returns its size in bytes.
 async fn save(vault: &Vault, path: &std::path::Path) -> u64 {
-    let answer = vault.admin(Method::GET, "/v1/backup").send().await.unwrap();
-    let (mut chunks, mut bytes) = (answer.bytes_stream(), 0);
+    let response = vault.admin(Method::GET, "/v1/backup").send().await.unwrap();
+    let (mut chunks, mut bytes) = (response.bytes_stream(), 0);
     let mut file = tokio::fs::File::create(path).await.unwrap();
     while let Some(chunk) = chunks.next().await {
         let chunk = chunk.unwrap();

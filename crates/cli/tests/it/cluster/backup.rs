@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::writers::create_one;
 use super::{Cluster, http_client, until};
-use crate::knob;
+use crate::test_env;
 use crate::vault::expect;
 
 const WRITERS: u64 = 4;
@@ -225,7 +225,7 @@ async fn restore_survives_follower_crash() {
 async fn restore_with_peer_crash(kill_leader: bool) {
     let mut cluster = Cluster::start(3).await;
     // Use several chunks, so that the node can be killed between them.
-    let secrets = if knob::long() { 5_000 } else { 1_500 };
+    let secrets = if test_env::long() { 5_000 } else { 1_500 };
     super::writers::create_many(&cluster.client(), "many", secrets, 16, 0).await;
     let leader = cluster.leader().await;
     let [follower, other] = cluster.others(&[leader])[..] else { unreachable!() };

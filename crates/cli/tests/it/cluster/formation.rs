@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::writers::create_many;
 use super::{Cluster, RESPONSE_TIME_MAX};
-use crate::knob;
+use crate::test_env;
 
 /// Seconds after which nodes 1, 2 and 3 start.
 const DELAYS_SECS: [[u64; 3]; 3] = [[0, 2, 5], [5, 0, 2], [2, 5, 0]];
@@ -20,7 +20,7 @@ const WAIT: Duration = Duration::from_secs(4);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn forms_one_cluster_in_any_start_order() {
-    let delays = if knob::long() { &LONG_DELAYS_SECS[..] } else { &DELAYS_SECS[..] };
+    let delays = if test_env::long() { &LONG_DELAYS_SECS[..] } else { &DELAYS_SECS[..] };
     join_all(delays.iter().copied().map(form)).await;
 }
 

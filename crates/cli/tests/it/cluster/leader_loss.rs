@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 
 use super::writers::{WriteResults, Writers, create_one};
 use super::{Cluster, RESPONSE_TIME_MAX};
-use crate::knob;
+use crate::test_env;
 
 const WRITERS: usize = 4;
 /// How long the writers run before and after the fault.
@@ -57,7 +57,7 @@ async fn follower_crash_affects_only_its_clients() {
 async fn writes_resume_quickly_after_leader_crash() {
     const MEDIAN_MAX: Duration = Duration::from_millis(1_500);
     const WORST_MAX: Duration = Duration::from_secs(4);
-    let kills = if knob::long() { 20 } else { 3 };
+    let kills = if test_env::long() { 20 } else { 3 };
     let mut cluster = Cluster::start(3).await;
     let (mut times, mut written) = (Vec::new(), WriteResults::default());
     for kill in 0..kills {
@@ -81,6 +81,7 @@ async fn writes_resume_quickly_after_leader_crash() {
     println!("failover time: median {median:.0?}, worst {worst:.0?}; {times:.0?}");
     cluster.expect_equal_state(&written).await;
     // Timing is unreliable while other tests run, so the short mode checks only the request deadline.
-    let bounds = if knob::long() { (MEDIAN_MAX, WORST_MAX) } else { (RESPONSE_TIME_MAX, RESPONSE_TIME_MAX) };
+    let bounds =
+        if test_env::long() { (MEDIAN_MAX, WORST_MAX) } else { (RESPONSE_TIME_MAX, RESPONSE_TIME_MAX) };
     assert!(median <= bounds.0 && worst <= bounds.1, "median {median:?}, worst {worst:?}");
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::writers::{Writers, create_many};
 use super::{Cluster, REQUEST_MAX, until};
-use crate::knob;
+use crate::test_env;
 use crate::vault::expect;
 
 const LARGE_BYTES: usize = 65_000;
@@ -42,7 +42,7 @@ impl Cluster {
 /// cover snapshot transfer on every run.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replaces_node_under_load() {
-    let (state_bytes, small) = if knob::long() { (100 * MIB, 4_500) } else { (4 * MIB, 100) };
+    let (state_bytes, small) = if test_env::long() { (100 * MIB, 4_500) } else { (4 * MIB, 100) };
     let mut cluster = Cluster::start(3).await;
     let client = cluster.client();
     let mut written = create_many(&client, "large", state_bytes / LARGE_BYTES, 8, LARGE_BYTES).await;

@@ -7,7 +7,7 @@ use super::network::Network;
 use super::writers::create_many;
 use super::{Cluster, until};
 use crate::emulator::Emulator;
-use crate::kms::settings_of;
+use crate::kms::kms_settings;
 
 /// At 10 keys per second, this leaves time to kill the leader during the pass.
 const SECRETS: usize = 30;
@@ -25,7 +25,7 @@ async fn new_leader_resumes_rewrap() {
     ];
     for id in 1..=3 {
         cluster.unset(id, "VAULT_LOCAL_MASTER_KEY");
-        for (name, value) in settings_of(&emulator, &key) {
+        for (name, value) in kms_settings(&emulator, &key) {
             cluster.set(id, name, &value);
         }
         own.iter().for_each(|(name, value)| cluster.set(id, name, value));

@@ -27,7 +27,7 @@ use hyperion_vault_server::adapters::clock::SystemClock;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
-use crate::knob;
+use crate::test_env;
 use crate::vault::MASTER_KEY;
 
 /// A node ID that is not in the cluster.
@@ -47,7 +47,7 @@ const HTTP_1: &[u8] = b"GET /v1/secrets HTTP/1.1\r\nHost: vault\r\n\r\n";
 
 /// `VAULT_TEST_LONG=1` makes more attempts, to detect smaller leaks.
 fn tries() -> usize {
-    if knob::long() { 200 } else { 60 }
+    if test_env::long() { 200 } else { 60 }
 }
 
 /// The cluster secret that nodes derive from the local master key.

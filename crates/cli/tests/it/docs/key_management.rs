@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::{block, document, free_port, has, path, run_in_a_demo_folder};
 use crate::emulator::{Emulator, REGION};
-use crate::kms::settings_of;
+use crate::kms::kms_settings;
 use crate::vault::Vault;
 
 const PAGE: &str = "docs/key-management.md";
@@ -50,7 +50,7 @@ async fn the_policy_of_the_page_is_enough_and_its_second_statement_is_for_re_wra
         emulator.allow_policy(&policy);
         let mut vault = Vault::prepare(&[("VAULT_DEK_CACHE_TTL_SECS", "0")]);
         vault.unset("VAULT_LOCAL_MASTER_KEY");
-        for (name, value) in settings_of(&emulator, &key) {
+        for (name, value) in kms_settings(&emulator, &key) {
             vault.set(name, &value);
         }
         vault.resume();

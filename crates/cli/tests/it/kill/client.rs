@@ -4,7 +4,7 @@ use fastrand::Rng;
 use reqwest::Method;
 use serde_json::Value;
 
-use super::known::{Change, Known};
+use super::model::{Change, Model};
 use crate::vault::{ADMIN, Vault, expect};
 
 /// Number of secrets per client.
@@ -14,7 +14,7 @@ const VERSIONS_MAX: usize = 12;
 
 /// An applied change, which must have an audit record.
 #[derive(Debug)]
-pub(super) struct Done {
+pub(super) struct AppliedChange {
     /// `None` if no response arrived.
     pub(super) request_id: Option<String>,
     name: String,
@@ -23,8 +23,8 @@ pub(super) struct Done {
     version: Option<u64>,
 }
 
-impl Done {
-    pub(super) fn is_told_by(&self, record: &Value) -> bool {
+impl AppliedChange {
+    pub(super) fn matches_record(&self, record: &Value) -> bool {
         record["name"] == self.name.as_str()
             && record["action"] == self.action
             && record["outcome"] == "ok"
@@ -37,16 +37,16 @@ pub(super) struct Client {
     rng: Rng,
     /// Counter that makes every written value unique.
     changes: u64,
-    secrets: Vec<Option<Known>>,
+    secrets: Vec<Option<Model>>,
     /// The unacknowledged change and the index of its secret.
     pending: Option<(usize, Change)>,
-    done: Vec<Done>,
+    applied: Vec<AppliedChange>,
 }
 
 impl Client {
     pub(super) fn new(number: usize, seed: u64) -> Client {
         let (rng, secrets) = (Rng::with_seed(seed), vec![None; SECRETS]);
-        Client { number, rng, changes: 0, secrets, pending: None, done: Vec::new() }
+        Client { number, rng, changes: 0, secrets, pending: None, applied: Vec::new() }
     }
 
     pub(super) fn number(&self) -> usize {
@@ -58,7 +58,7 @@ impl Client {
     }
 
     /// Sends random changes until the connection fails.
-    pub(super) async fn write_until_cut(mut self, url: String, http: reqwest::Client) -> Client {
+    pub(super) async fn write_until_disconnected(mut self, url: String, http: reqwest::Client) -> Client {
         loop {
             let index = self.rng.usize(..SECRETS);
             let change = self.next_change(index);
@@ -68,7 +68,7 @@ impl Client {
             if let Some(body) = change.body(&name) {
                 request = request.json(&body);
             }
-            match answer(request, &change).await {
+            match try_send(request, &change).await {
                 Some((request_id, generated)) => self.acknowledge(index, &change, request_id, generated),
                 None => {
                     self.pending = Some((index, change));
@@ -81,60 +81,73 @@ impl Client {
     fn next_change(&mut self, index: usize) -> Change {
         self.changes += 1;
         let text = format!("{}-{}", self.number, self.changes);
-        let Some(known) = &self.secrets[index] else {
+        let Some(model) = &self.secrets[index] else {
             return Change::Create { automatic: self.rng.bool(), text };
         };
         match self.rng.u8(..10) {
-            _ if known.values.len() >= VERSIONS_MAX => Change::Delete,
+            _ if model.values.len() >= VERSIONS_MAX => Change::Delete,
             0 => Change::Delete,
             1 | 2 => Change::Describe { text },
-            _ if known.automatic => Change::Rotate,
+            _ if model.automatic => Change::Rotate,
             _ => Change::Update { text },
         }
     }
 
     fn acknowledge(&mut self, index: usize, change: &Change, id: String, generated: Option<String>) {
-        let after = change.of(self.secrets[index].as_ref(), generated);
-        self.note(index, change, Some(id), after);
+        let after = change.apply(self.secrets[index].as_ref(), generated);
+        self.record_change(index, change, Some(id), after);
     }
 
-    fn note(&mut self, index: usize, change: &Change, request_id: Option<String>, after: Option<Known>) {
-        let version = after.as_ref().map(Known::version);
-        self.done.push(Done { request_id, name: self.name(index), action: change.action(), version });
+    fn record_change(
+        &mut self,
+        index: usize,
+        change: &Change,
+        request_id: Option<String>,
+        after: Option<Model>,
+    ) {
+        let version = after.as_ref().map(Model::version);
+        self.applied.push(AppliedChange {
+            request_id,
+            name: self.name(index),
+            action: change.action(),
+            version,
+        });
         self.secrets[index] = after;
     }
 
     /// Compares every secret with the model, and determines whether the unacknowledged change was applied.
-    pub(super) async fn settle(&mut self, vault: &Vault, round: u64) -> Vec<Done> {
+    pub(super) async fn reconcile(&mut self, vault: &Vault, round: u64) -> Vec<AppliedChange> {
         let pending = self.pending.take();
         for index in 0..SECRETS {
             let name = self.name(index);
-            let seen = look(vault, &name).await;
+            let observed = read_state(vault, &name).await;
             let before = self.secrets[index].take();
-            let change = pending.as_ref().filter(|(of, _)| *of == index).map(|(_, change)| change);
-            let after = change.map(|change| change.of(before.as_ref(), None));
-            if matches(before.as_ref(), seen.as_ref()) {
-                self.secrets[index] = seen;
-            } else if after.is_some_and(|after| matches(after.as_ref(), seen.as_ref())) {
-                self.note(index, change.unwrap(), None, seen);
+            let change = pending.as_ref().filter(|(apply, _)| *apply == index).map(|(_, change)| change);
+            let after = change.map(|change| change.apply(before.as_ref(), None));
+            if matches(before.as_ref(), observed.as_ref()) {
+                self.secrets[index] = observed;
+            } else if after.is_some_and(|after| matches(after.as_ref(), observed.as_ref())) {
+                self.record_change(index, change.unwrap(), None, observed);
             } else {
-                panic!("round {round}: {name} was {before:?}, then maybe {change:?}, and is {seen:?}");
+                panic!(
+                    "round {round}: {name}: previous state {before:?}, pending {change:?}, actual {observed:?}"
+                );
             }
         }
-        std::mem::take(&mut self.done)
+        std::mem::take(&mut self.applied)
     }
 }
 
-fn matches(known: Option<&Known>, seen: Option<&Known>) -> bool {
-    match (known, seen) {
+fn matches(model: Option<&Model>, observed: Option<&Model>) -> bool {
+    match (model, observed) {
         (None, None) => true,
-        (Some(known), Some(seen)) => known.is(seen),
+        (Some(model), Some(observed)) => model.matches(observed),
         _ => false,
     }
 }
 
 /// Returns the request ID and the value in the response, or `None` if the connection failed.
-async fn answer(request: reqwest::RequestBuilder, change: &Change) -> Option<(String, Option<String>)> {
+async fn try_send(request: reqwest::RequestBuilder, change: &Change) -> Option<(String, Option<String>)> {
     let response = request.send().await.ok()?;
     let status = response.status().as_u16();
     let id = response.headers()["x-request-id"].to_str().unwrap().to_owned();
@@ -145,7 +158,7 @@ async fn answer(request: reqwest::RequestBuilder, change: &Change) -> Option<(St
 }
 
 /// Reads a secret's metadata, versions and values, and asserts that they are consistent.
-async fn look(vault: &Vault, name: &str) -> Option<Known> {
+async fn read_state(vault: &Vault, name: &str) -> Option<Model> {
     let list = vault.admin(Method::GET, &format!("/v1/secrets?limit=1&prefix={name}"));
     let metadata = expect(list, 200).await[0].clone();
     let path = format!("/v1/secrets/{name}");
@@ -170,5 +183,5 @@ async fn look(vault: &Vault, name: &str) -> Option<Known> {
     assert_eq!(current["version"], versions.len(), "{name}");
     assert_eq!(current["value"].as_str(), values.last().unwrap().as_deref(), "{name}");
     let description = metadata["description"].as_str().unwrap().to_owned();
-    Some(Known { automatic: metadata["kind"] == "automatic", description, values })
+    Some(Model { automatic: metadata["kind"] == "automatic", description, values })
 }

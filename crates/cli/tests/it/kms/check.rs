@@ -2,7 +2,7 @@
 
 use std::process::{Command, Output};
 
-use super::settings_of;
+use super::kms_settings;
 use crate::emulator::Emulator;
 
 fn check(settings: &[(&str, String)]) -> Output {
@@ -14,25 +14,25 @@ fn check(settings: &[(&str, String)]) -> Output {
         .unwrap()
 }
 
-fn said(output: &Output) -> String {
+fn output_text(output: &Output) -> String {
     String::from_utf8(output.stdout.clone()).unwrap()
 }
 
 #[test]
-fn a_key_that_all_is_permitted_with_is_found_well() {
+fn passes_with_all_permissions() {
     let emulator = Emulator::start();
     let key = emulator.create_key();
-    let output = check(&settings_of(&emulator, &key));
-    let said = said(&output);
-    assert_eq!(output.status.code(), Some(0), "{said}");
-    assert!(said.contains(&key) && said.contains("can run and rewrap"), "{said}");
-    assert!(!said.contains("FAILED") && !said.contains("missing"), "{said}");
+    let output = check(&kms_settings(&emulator, &key));
+    let text = output_text(&output);
+    assert_eq!(output.status.code(), Some(0), "{text}");
+    assert!(text.contains(&key) && text.contains("can run and rewrap"), "{text}");
+    assert!(!text.contains("FAILED") && !text.contains("missing"), "{text}");
 }
 
 #[test]
-fn every_permission_that_is_missing_is_named() {
+fn reports_each_missing_permission() {
     let emulator = Emulator::start();
-    let settings = settings_of(&emulator, &emulator.create_key());
+    let settings = kms_settings(&emulator, &emulator.create_key());
     let all = [
         "kms:GenerateDataKey",
         "kms:Decrypt",
@@ -40,33 +40,33 @@ fn every_permission_that_is_missing_is_named() {
         "kms:ReEncryptFrom",
         "kms:ReEncryptTo",
     ];
-    for (index, lacking) in all.iter().enumerate() {
-        let rest: Vec<_> = all.iter().copied().filter(|action| action != lacking).collect();
+    for (index, missing) in all.iter().enumerate() {
+        let rest: Vec<_> = all.iter().copied().filter(|action| action != missing).collect();
         emulator.allow_only(&rest);
         let output = check(&settings);
-        let said = said(&output);
-        assert_eq!(output.status.code(), Some(if index < 2 { 1 } else { 0 }), "{lacking}: {said}");
+        let text = output_text(&output);
+        assert_eq!(output.status.code(), Some(if index < 2 { 1 } else { 0 }), "{missing}: {text}");
         let mark = if index < 2 { "FAILED" } else { "missing" };
         let line =
-            said.lines().find(|line| line.starts_with(mark)).unwrap_or_else(|| panic!("{lacking}: {said}"));
-        assert!(line.contains(lacking), "{lacking}: {said}");
+            text.lines().find(|line| line.starts_with(mark)).unwrap_or_else(|| panic!("{missing}: {text}"));
+        assert!(line.contains(missing), "{missing}: {text}");
     }
 }
 
 #[test]
-fn a_service_that_is_away_and_a_key_that_is_not_there_are_told_apart() {
+fn distinguishes_outage_from_missing_key() {
     let emulator = Emulator::start();
     let key = emulator.create_key();
-    let gone = check(&settings_of(&emulator, "alias/no-such"));
-    assert!(said(&gone).contains("NotFoundException"), "{}", said(&gone));
+    let gone = check(&kms_settings(&emulator, "alias/no-such"));
+    assert!(output_text(&gone).contains("NotFoundException"), "{}", output_text(&gone));
     emulator.close_port();
-    let away = check(&settings_of(&emulator, &key));
-    assert!(said(&away).contains("unreachable"), "{}", said(&away));
-    assert_eq!((gone.status.code(), away.status.code()), (Some(1), Some(1)));
+    let unreachable = check(&kms_settings(&emulator, &key));
+    assert!(output_text(&unreachable).contains("unreachable"), "{}", output_text(&unreachable));
+    assert_eq!((gone.status.code(), unreachable.status.code()), (Some(1), Some(1)));
 }
 
 #[test]
-fn without_settings_it_says_which_are_needed() {
+fn reports_missing_settings() {
     let output = check(&[]);
     assert_eq!(output.status.code(), Some(1));
     let errors = String::from_utf8(output.stderr).unwrap();

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{AwsVault, UNAVAILABLE, metric, until};
 
 #[tokio::test]
-async fn a_secret_is_created_read_changed_and_rotated_under_a_key_of_aws() {
+async fn secret_lifecycle_with_aws_kms() {
     let aws = AwsVault::start(&[]);
     aws.create("a", "one").await;
     aws.expect_value("a", "one").await;
@@ -22,19 +22,23 @@ async fn a_secret_is_created_read_changed_and_rotated_under_a_key_of_aws() {
 }
 
 #[tokio::test]
-async fn a_key_that_may_not_be_used_is_said_so_at_readyz_and_in_the_log_and_promises_nothing() {
+async fn reports_disabled_key() {
     let aws = AwsVault::start(&[("VAULT_DEK_CACHE_TTL_SECS", "0")]);
     aws.create("a", "v").await;
     aws.emulator.disable(&aws.key);
     for _ in 0..5 {
-        let answer = aws.read("a").await;
-        assert_eq!(answer.status(), 503);
-        assert_eq!(answer.headers()["retry-after"], "60", "trying again at once changes nothing");
-        assert_eq!(answer.json::<Value>().await.unwrap(), json!({ "error": UNAVAILABLE }));
+        let response = aws.read("a").await;
+        assert_eq!(response.status(), 503);
+        assert_eq!(response.headers()["retry-after"], "60", "an immediate retry cannot succeed");
+        assert_eq!(response.json::<Value>().await.unwrap(), json!({ "error": UNAVAILABLE }));
     }
-    let said = aws.vault.log().matches("DisabledException").count();
-    assert!((1..=3).contains(&said), "once, not for each request: {said}\n{}", aws.vault.log());
-    let reason = until("readyz says so", async || {
+    let log_count = aws.vault.log().matches("DisabledException").count();
+    assert!(
+        (1..=3).contains(&log_count),
+        "expected 1 to 3 log entries, found {log_count}\n{}",
+        aws.vault.log()
+    );
+    let reason = until("/readyz reports the failure", async || {
         let (status, reason) = aws.readiness().await;
         (status == 503).then_some(reason)
     })
@@ -49,26 +53,26 @@ async fn a_key_that_may_not_be_used_is_said_so_at_readyz_and_in_the_log_and_prom
 }
 
 #[tokio::test]
-async fn a_missing_permission_is_named_in_the_log() {
+async fn logs_missing_permission() {
     let aws = AwsVault::start(&[]);
     aws.emulator.allow_only(&["kms:Decrypt"]);
     let body = json!({"name": "a", "kind": "manual", "value": "v"});
-    let answer = aws.vault.admin(Method::POST, "/v1/secrets").json(&body).send().await.unwrap();
-    assert_eq!(answer.status(), 503);
+    let response = aws.vault.admin(Method::POST, "/v1/secrets").json(&body).send().await.unwrap();
+    assert_eq!(response.status(), 503);
     let log = aws.vault.log();
     assert!(log.contains("AccessDeniedException") && log.contains("kms:GenerateDataKey"), "{log}");
 }
 
 /// A tampered data key must cause an error, never return another secret's value.
 #[tokio::test]
-async fn a_data_key_that_kms_does_not_know_for_this_place_is_an_internal_error_and_no_other_value() {
+async fn tampered_data_key_is_internal_error() {
     let aws = AwsVault::start(&[("VAULT_DEK_CACHE_TTL_SECS", "0")]);
     aws.create("a", "v").await;
     for code in ["InvalidCiphertextException", "IncorrectKeyException"] {
         aws.emulator.fail(&["Decrypt"], crate::emulator::Failure::Code(code));
-        let answer = aws.read("a").await;
-        assert_eq!(answer.status(), 500);
-        assert_eq!(answer.json::<Value>().await.unwrap(), json!({ "error": "internal error" }));
+        let response = aws.read("a").await;
+        assert_eq!(response.status(), 500);
+        assert_eq!(response.json::<Value>().await.unwrap(), json!({ "error": "internal error" }));
         assert!(aws.vault.log().contains(code), "{code}");
         aws.emulator.heal();
     }

@@ -10,7 +10,7 @@ use crate::vault::{ADMIN, MASTER_KEY, Vault};
 const NEW_KEY: &str = "BAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQ=";
 
 #[tokio::test]
-async fn a_forced_pass_moves_everything_from_a_previous_key_to_the_current_one() {
+async fn rewraps_from_previous_key() {
     let mut vault = Vault::start(&[("VAULT_KMS_REWRAP_MAX_PER_SEC", "0")]);
     for name in ["a", "b"] {
         create(&vault, name, name).await;
@@ -36,7 +36,7 @@ async fn a_forced_pass_moves_everything_from_a_previous_key_to_the_current_one()
 }
 
 #[tokio::test]
-async fn a_vault_with_the_wrong_key_says_so_lets_no_token_in_and_loses_nothing() {
+async fn wrong_key_rejects_tokens_and_preserves_data() {
     let mut vault = Vault::start(&[]);
     create(&vault, "a", "v").await;
     assert_eq!(vault.terminate().code(), Some(0));

@@ -12,12 +12,12 @@ use crate::emulator::EVERY_OPERATION;
 use crate::vault::{ADMIN, expect};
 
 /// Maximum latency of a 503 while KMS is known to be unavailable.
-const SAYS_SO_WITHIN: Duration = Duration::from_millis(1_000);
+const FAIL_FAST_MAX: Duration = Duration::from_millis(1_000);
 /// Maximum time that any request may wait for KMS.
-const ANSWER_MAX: Duration = Duration::from_secs(10);
+const RESPONSE_TIME_MAX: Duration = Duration::from_secs(10);
 
 #[tokio::test]
-async fn while_kms_is_stopped_cached_reads_go_on_and_the_rest_is_refused_within_a_second() {
+async fn outage_serves_cached_reads_and_fails_fast() {
     let aws = AwsVault::start(&[]);
     for name in ["read/lately", "not/read"] {
         aws.create(name, "v").await;
@@ -32,11 +32,11 @@ async fn while_kms_is_stopped_cached_reads_go_on_and_the_rest_is_refused_within_
     }
     // Tolerate one outlier caused by machine load.
     times.sort_unstable();
-    assert!(times[18] < SAYS_SO_WITHIN, "{times:?}");
-    let begun = Instant::now();
+    assert!(times[18] < FAIL_FAST_MAX, "{times:?}");
+    let started = Instant::now();
     let write = json!({"name": "new", "kind": "manual", "value": "v"});
     expect_unavailable(aws.vault.admin(Method::POST, "/v1/secrets").json(&write).send().await.unwrap()).await;
-    assert!(begun.elapsed() < SAYS_SO_WITHIN, "{:?}", begun.elapsed());
+    assert!(started.elapsed() < FAIL_FAST_MAX, "{:?}", started.elapsed());
     let (status, reason) = aws.readiness().await;
     assert!(status == 503 && reason.contains("KMS is unavailable"), "{status} {reason}");
 
@@ -49,7 +49,7 @@ async fn while_kms_is_stopped_cached_reads_go_on_and_the_rest_is_refused_within_
     let refused = aws.emulator.seen().total();
     aws.emulator.open_port();
     let back = Instant::now();
-    until("it recovers by itself", async || (aws.read("not/read").await.status() == 200).then_some(())).await;
+    until("reads recover", async || (aws.read("not/read").await.status() == 200).then_some(())).await;
     assert!(back.elapsed() < Duration::from_secs(8), "{:?}", back.elapsed());
     assert!(aws.emulator.seen().total() > refused);
     aws.wait_ready().await;
@@ -57,59 +57,63 @@ async fn while_kms_is_stopped_cached_reads_go_on_and_the_rest_is_refused_within_
 }
 
 #[tokio::test]
-async fn a_kms_that_never_answers_holds_no_client_longer_than_ten_seconds() {
+async fn unresponsive_kms_times_out() {
     let aws = AwsVault::start(&[("VAULT_DEK_CACHE_TTL_SECS", "0")]);
     for number in 0..4 {
         aws.create(&format!("s{number}"), "v").await;
     }
     aws.emulator.stall(EVERY_OPERATION, Duration::from_secs(60));
-    let begun = Instant::now();
+    let started = Instant::now();
     let names: Vec<_> = (0..4).map(|number| format!("s{number}")).collect();
     let batch = aws.vault.request(Method::POST, "/v1/batch/secrets").json(&json!({ "names": names }));
     let (one, all) = tokio::join!(aws.read("s0"), batch.send());
     assert_eq!((one.status(), all.unwrap().status()), (503.try_into().unwrap(), 503.try_into().unwrap()));
-    assert!(begun.elapsed() < ANSWER_MAX, "{:?}", begun.elapsed());
+    assert!(started.elapsed() < RESPONSE_TIME_MAX, "{:?}", started.elapsed());
     // One request may become the circuit breaker's probe and wait for KMS.
     let (one, other) = tokio::join!(aws.expect_unavailable("s1"), aws.expect_unavailable("s2"));
-    assert!(one.min(other) < SAYS_SO_WITHIN, "the circuit is open: {one:?}, {other:?}");
+    assert!(one.min(other) < FAIL_FAST_MAX, "the circuit is open: {one:?}, {other:?}");
 
     aws.emulator.heal();
-    until("it recovers by itself", async || (aws.read("s0").await.status() == 200).then_some(())).await;
+    until("reads recover", async || (aws.read("s0").await.status() == 200).then_some(())).await;
 }
 
 /// Sends 200 concurrent reads while KMS allows 20 calls per second.
 #[tokio::test]
-async fn a_throttled_kms_serves_whom_it_can_and_the_others_are_told_to_come_back() {
+async fn throttled_requests_are_retryable() {
     let aws = AwsVault::start(&[]);
     let names: Vec<_> = (0..200).map(|number| format!("s{number}")).collect();
     for name in &names {
         aws.create(name, name).await;
     }
     aws.emulator.throttle(20);
-    let begun = Instant::now();
-    let answers = join_all(names.iter().map(|name| aws.read(name))).await;
-    assert!(begun.elapsed() < ANSWER_MAX, "{:?}", begun.elapsed());
+    let started = Instant::now();
+    let responses = join_all(names.iter().map(|name| aws.read(name))).await;
+    assert!(started.elapsed() < RESPONSE_TIME_MAX, "{:?}", started.elapsed());
     let mut served = 0;
-    for (name, answer) in names.iter().zip(answers) {
-        if answer.status() == 200 {
-            assert_eq!(answer.json::<Value>().await.unwrap()["value"], **name);
+    for (name, response) in names.iter().zip(responses) {
+        if response.status() == 200 {
+            assert_eq!(response.json::<Value>().await.unwrap()["value"], **name);
             served += 1;
         } else {
-            expect_unavailable(answer).await;
+            expect_unavailable(response).await;
         }
     }
     assert!(served >= 20, "{served}");
     assert!(aws.emulator.seen().throttled > 0);
-    assert_eq!(metric(&aws.vault, "hyperion_vault_kms_circuit_open").await, 0.0, "throttling is no outage");
+    assert_eq!(
+        metric(&aws.vault, "hyperion_vault_kms_circuit_open").await,
+        0.0,
+        "throttling must not open the circuit"
+    );
 
     // Clients that retry eventually succeed.
     for name in &names {
-        until("it is served", async || (aws.read(name).await.status() == 200).then_some(())).await;
+        until("the read succeeds", async || (aws.read(name).await.status() == 200).then_some(())).await;
     }
 }
 
 #[tokio::test]
-async fn what_was_read_lately_is_readable_through_an_outage_if_that_is_wanted() {
+async fn outage_ttl_extends_cached_reads() {
     let mut vaults = Vec::new();
     for outage_ttl in ["0", "600"] {
         let settings = [("VAULT_DEK_CACHE_TTL_SECS", "1"), ("VAULT_DEK_CACHE_OUTAGE_TTL_SECS", outage_ttl)];
@@ -126,14 +130,14 @@ async fn what_was_read_lately_is_readable_through_an_outage_if_that_is_wanted() 
     // Once KMS reports the key as disabled, the cached data key is evicted.
     vaults[1].emulator.disable(&vaults[1].key);
     vaults[1].emulator.open_port();
-    until("it is refused", async || (vaults[1].read("a").await.status() == 503).then_some(())).await;
+    until("the read fails", async || (vaults[1].read("a").await.status() == 503).then_some(())).await;
     vaults[1].emulator.close_port();
     assert_eq!(vaults[1].read("a").await.status(), 503);
 }
 
 /// Tokens cannot be verified without KMS. Such requests must fail without counting towards lockout.
 #[tokio::test]
-async fn a_start_without_kms_serves_what_it_can_and_all_of_it_once_kms_is_back() {
+async fn recovers_after_starting_without_kms() {
     let mut aws = AwsVault::start(&[("VAULT_AUTH_MAX_FAILURES", "3")]);
     aws.create("a", "v").await;
     assert_eq!(aws.vault.terminate().code(), Some(0));
@@ -151,7 +155,7 @@ async fn a_start_without_kms_serves_what_it_can_and_all_of_it_once_kms_is_back()
 
     aws.emulator.open_port();
     aws.wait_ready().await;
-    until("tokens count again", async || {
+    until("tokens are accepted again", async || {
         let listed = aws.vault.admin(Method::GET, "/v1/tokens").send().await.unwrap();
         (listed.status() == 200).then_some(())
     })

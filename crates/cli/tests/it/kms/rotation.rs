@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::{AwsVault, rewrap, rewrap_status, until};
 use crate::emulator::Emulator;
-use crate::stopped::open_node;
+use crate::offline_storage::open_node;
 use crate::vault::Vault;
 
 const NAMES: [&str; 3] = ["a", "b/c", "in/grace"];
@@ -59,7 +59,7 @@ fn ms(time: &Value) -> u64 {
 }
 
 #[tokio::test]
-async fn a_forced_pass_re_wraps_every_version_and_changes_nothing_else_of_it() {
+async fn rewrap_changes_only_key_wrapping() {
     let mut aws = AwsVault::start(&[("VAULT_KMS_REWRAP_MAX_PER_SEC", "0")]);
     fill(&aws).await;
     let before = stored(&mut aws.vault).await;
@@ -98,7 +98,7 @@ async fn a_forced_pass_re_wraps_every_version_and_changes_nothing_else_of_it() {
 }
 
 #[tokio::test]
-async fn the_worker_adopts_the_newest_rotation_and_re_wraps_after_the_next() {
+async fn worker_rewraps_after_next_key_rotation() {
     let settings = [
         ("VAULT_KMS_REWRAP_ENABLED", "true"),
         ("VAULT_KMS_REWRAP_POLL_SECS", "1"),
@@ -115,10 +115,10 @@ async fn the_worker_adopts_the_newest_rotation_and_re_wraps_after_the_next() {
     .await;
     assert_eq!(ms(&status["last_completed_rotation_at"]), baseline);
     assert_eq!((&status["pending_versions"], &status["last_pass"]), (&json!(0), &Value::Null));
-    assert_eq!(aws.emulator.seen().of("ReEncrypt"), 0, "no sweep");
+    assert_eq!(aws.emulator.seen().of("ReEncrypt"), 0, "the baseline must not trigger a rewrap");
 
     let rotated_at = aws.emulator.rotate(&aws.key);
-    let status = until("the rotation is dealt with", async || {
+    let status = until("the rewrap completes", async || {
         let status = rewrap_status(&aws.vault).await;
         (status["last_completed_rotation_at"].as_str().is_some()
             && ms(&status["last_completed_rotation_at"]) == rotated_at)
@@ -131,7 +131,7 @@ async fn the_worker_adopts_the_newest_rotation_and_re_wraps_after_the_next() {
 }
 
 #[tokio::test]
-async fn everything_moves_to_another_key() {
+async fn rewraps_to_different_key() {
     let mut aws = AwsVault::start(&[("VAULT_KMS_REWRAP_MAX_PER_SEC", "0")]);
     fill(&aws).await;
     let other = aws.emulator.create_key();
@@ -141,7 +141,11 @@ async fn everything_moves_to_another_key() {
     aws.create("new", "v").await;
     aws.expect_value("a", "a").await;
     let done = rewrap(&aws.vault).await;
-    assert_eq!((&done["rewrapped"], &done["failed"]), (&json!(4), &json!(0)), "what is new is wrapped by it");
+    assert_eq!(
+        (&done["rewrapped"], &done["failed"]),
+        (&json!(4), &json!(0)),
+        "new versions already use the new key"
+    );
 
     // Neither secrets nor tokens need the old key now.
     aws.emulator.schedule_deletion(&aws.key);
@@ -151,7 +155,7 @@ async fn everything_moves_to_another_key() {
 }
 
 #[tokio::test]
-async fn a_pass_that_fails_leaves_the_watermark_and_what_it_could_not_do() {
+async fn failed_rewrap_keeps_watermark() {
     let mut aws = AwsVault::start(&[("VAULT_KMS_REWRAP_MAX_PER_SEC", "0")]);
     fill(&aws).await;
     aws.emulator.rotate(&aws.key);
@@ -173,13 +177,13 @@ async fn a_pass_that_fails_leaves_the_watermark_and_what_it_could_not_do() {
 }
 
 #[tokio::test]
-async fn a_pass_keeps_to_its_pace_and_a_second_one_is_refused_meanwhile() {
+async fn rewrap_is_rate_limited_and_exclusive() {
     let aws = AwsVault::start(&[("VAULT_KMS_REWRAP_MAX_PER_SEC", "4")]);
     for number in 0..12 {
         aws.create(&format!("s{number}"), "v").await;
     }
     aws.emulator.rotate(&aws.key);
-    let begun = tokio::time::Instant::now();
+    let started = tokio::time::Instant::now();
     let (first, second) = tokio::join!(rewrap(&aws.vault), async {
         until("a pass runs", async || rewrap_status(&aws.vault).await["busy"].as_bool().filter(|busy| *busy))
             .await;
@@ -187,17 +191,21 @@ async fn a_pass_keeps_to_its_pace_and_a_second_one_is_refused_meanwhile() {
     });
     assert_eq!(first["rewrapped"], json!(12));
     assert!(second["error"].as_str().unwrap().contains("pass"), "{second}");
-    assert!(begun.elapsed().as_secs_f64() > 2.0, "12 at 4 a second: {:?}", begun.elapsed());
+    assert!(
+        started.elapsed().as_secs_f64() > 2.0,
+        "rate limit exceeded: 12 rewraps in {:?}",
+        started.elapsed()
+    );
 }
 
 #[tokio::test]
-async fn an_alias_that_moves_takes_new_secrets_with_it() {
+async fn new_secrets_follow_updated_alias() {
     let emulator = Emulator::start();
     let (first, second) = (emulator.create_key(), emulator.create_key());
     emulator.create_alias("alias/vault", &first);
     let mut vault = Vault::prepare(&[("VAULT_KMS_REWRAP_MAX_PER_SEC", "0")]);
     vault.unset("VAULT_LOCAL_MASTER_KEY");
-    for (name, value) in super::settings_of(&emulator, "alias/vault") {
+    for (name, value) in super::kms_settings(&emulator, "alias/vault") {
         vault.set(name, &value);
     }
     vault.resume();

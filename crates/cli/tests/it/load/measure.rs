@@ -12,18 +12,18 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::leak::files_under;
-use crate::stopped::open_node;
+use crate::offline_storage::open_node;
 use crate::vault::Vault;
 
 #[derive(Default)]
-pub(super) struct Times(Vec<Duration>);
+pub(super) struct Latencies(Vec<Duration>);
 
-impl Times {
-    pub(super) fn add(&mut self, took: Duration) {
-        self.0.push(took);
+impl Latencies {
+    pub(super) fn add(&mut self, elapsed: Duration) {
+        self.0.push(elapsed);
     }
 
-    pub(super) fn merge(mut self, other: Times) -> Times {
+    pub(super) fn merge(mut self, other: Latencies) -> Latencies {
         self.0.extend(other.0);
         self
     }
@@ -32,7 +32,7 @@ impl Times {
         self.0.len()
     }
 
-    /// The time that this part of the requests stayed under or at; 1.0 is the longest.
+    /// Returns the latency at the given quantile, where 1.0 is the maximum.
     pub(super) fn quantile(&self, part: f64) -> Duration {
         let mut sorted = self.0.clone();
         sorted.sort_unstable();
@@ -46,10 +46,10 @@ impl Times {
     }
 }
 
-impl std::fmt::Display for Times {
+impl std::fmt::Display for Latencies {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (median, late) = (self.quantile(0.5), self.quantile(0.99));
-        write!(f, "{} times, p50 {median:.1?}, p99 {late:.1?}, max {:.1?}", self.count(), self.longest())
+        let (median, p99) = (self.quantile(0.5), self.quantile(0.99));
+        write!(f, "{} times, p50 {median:.1?}, p99 {p99:.1?}, max {:.1?}", self.count(), self.longest())
     }
 }
 
@@ -57,9 +57,9 @@ impl std::fmt::Display for Times {
 pub(super) struct Counters(String);
 
 impl Counters {
-    pub(super) async fn of(vault: &Vault) -> Counters {
-        let answer = vault.admin(Method::GET, "/metrics").send().await.unwrap();
-        Counters(answer.text().await.unwrap())
+    pub(super) async fn fetch(vault: &Vault) -> Counters {
+        let response = vault.admin(Method::GET, "/metrics").send().await.unwrap();
+        Counters(response.text().await.unwrap())
     }
 
     /// Returns the counter `hyperion_vault_<name>_total`.
@@ -114,20 +114,20 @@ pub(super) async fn row_bytes(vault: &Vault) -> u64 {
 }
 
 /// Times `count` sequential 4 KiB synced writes in `directory`.
-pub(super) fn sync_times(directory: &Path, count: usize) -> Times {
+pub(super) fn sync_times(directory: &Path, count: usize) -> Latencies {
     let mut probe = SyncProbe::new(directory);
-    (0..count).fold(Times::default(), |times, _| probe.sync(times))
+    (0..count).fold(Latencies::default(), |latencies, _| probe.sync(latencies))
 }
 
 /// Times a synced write every 10 ms until `stop` is cancelled.
-pub(super) fn sync_times_until(directory: &Path, stop: &CancellationToken) -> Times {
-    let (mut probe, mut times) = (SyncProbe::new(directory), Times::default());
+pub(super) fn sync_times_until(directory: &Path, stop: &CancellationToken) -> Latencies {
+    let (mut probe, mut latencies) = (SyncProbe::new(directory), Latencies::default());
     while !stop.is_cancelled() {
-        times = probe.sync(times);
-        #[expect(clippy::disallowed_methods, reason = "a thread of its own")]
+        latencies = probe.sync(latencies);
+        #[expect(clippy::disallowed_methods, reason = "runs on a blocking thread")]
         std::thread::sleep(Duration::from_millis(10));
     }
-    times
+    latencies
 }
 
 struct SyncProbe(File);
@@ -137,11 +137,11 @@ impl SyncProbe {
         SyncProbe(tempfile::tempfile_in(directory).unwrap())
     }
 
-    fn sync(&mut self, mut times: Times) -> Times {
-        let begun = Instant::now();
+    fn sync(&mut self, mut latencies: Latencies) -> Latencies {
+        let started = Instant::now();
         self.0.write_all(&[0; 4_096]).unwrap();
         self.0.sync_data().unwrap();
-        times.add(begun.elapsed());
-        times
+        latencies.add(started.elapsed());
+        latencies
     }
 }

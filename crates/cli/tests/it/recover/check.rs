@@ -17,13 +17,13 @@ fn assert_intact(vault: &Vault) {
 
 /// Regression: listing and backup failed permanently, and the secret couldn't be deleted.
 #[tokio::test]
-async fn a_damaged_row_is_named_and_a_restart_restores_listing_backup_and_delete() {
+async fn reports_and_repairs_corrupt_row() {
     let mut vault = Vault::start(&[]);
     let secret = json!({"name": "db/victim", "kind": "manual", "value": "x", "description": "find-me"});
     vault.expect(Method::POST, "/v1/secrets", secret, 201).await;
     // A restore moves the rows to the second slot, where their stored keys differ.
     assert!(restore(&vault, "", backup(&vault).await).await.status().is_success());
-    assert!(complaint(&check(&vault.data_dir())).contains("in use by another process"));
+    assert!(error_output(&check(&vault.data_dir())).contains("in use by another process"));
     vault.terminate();
     assert_intact(&vault);
 
@@ -34,7 +34,7 @@ async fn a_damaged_row_is_named_and_a_restart_restores_listing_backup_and_delete
     }
     fs::write(&path, state).unwrap();
     let output = check(&vault.data_dir());
-    assert!(complaint(&output).contains("no data is lost"), "{output:?}");
+    assert!(error_output(&output).contains("no data is lost"), "{output:?}");
     assert!(String::from_utf8_lossy(&output.stdout).contains(r#"secret "db/victim""#), "{output:?}");
 
     vault.resume();
@@ -47,8 +47,8 @@ async fn a_damaged_row_is_named_and_a_restart_restores_listing_backup_and_delete
 }
 
 #[test]
-fn checking_a_directory_without_a_vault_creates_nothing() {
+fn missing_vault_is_not_created_by_check() {
     let home = TempDir::new().unwrap();
-    assert!(complaint(&check(home.path())).contains("there is no vault at"));
+    assert!(error_output(&check(home.path())).contains("there is no vault at"));
     assert_eq!(fs::read_dir(home.path()).unwrap().count(), 0);
 }

@@ -1,5 +1,5 @@
-//! The routes of a release, by its OpenAPI description: today's takes every request that the release took, and every
-//! answer is one that a client of the release can read.
+//! Compares the current OpenAPI document with each release's. Old requests must remain valid, and old clients must be
+//! able to parse every response.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,27 +8,27 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 
 use super::stored::releases;
-use super::{WRITTEN, expect_kept};
+use super::{WRITTEN, assert_compatible};
 
 /// One OpenAPI document.
 #[derive(Clone, Copy)]
 struct Document<'a>(&'a Value);
 
-/// Which way a value goes: that decides who must put up with whom.
+/// Determines the compatibility rule: request schemas may only widen, and response schemas may only narrow.
 #[derive(Clone, Copy, PartialEq)]
-enum Way {
+enum Direction {
     Request,
-    Answer,
+    Response,
 }
 
-/// A schema and the document that its references lead to.
+/// A schema and the document in which its references are resolved.
 #[derive(Clone, Copy)]
 struct Schema<'a> {
     document: Document<'a>,
     schema: &'a Value,
 }
 
-fn members(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
+fn fields(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
     value.as_object().into_iter().flatten()
 }
 
@@ -37,13 +37,13 @@ fn items(value: &Value) -> &[Value] {
 }
 
 impl<'a> Document<'a> {
-    /// Every operation by its method and path. What a parameter of a path is called is nobody's business but the page's.
+    /// Returns all operations by method and path. Path parameter names are ignored because clients never send them.
     fn operations(self) -> BTreeMap<String, &'a Value> {
         let mut operations = BTreeMap::new();
-        for (path, methods) in members(&self.0["paths"]) {
+        for (path, methods) in fields(&self.0["paths"]) {
             let path: Vec<_> =
                 path.split('/').map(|part| if part.starts_with('{') { "{}" } else { part }).collect();
-            for (method, operation) in members(methods) {
+            for (method, operation) in fields(methods) {
                 operations.insert(format!("{} {}", method.to_uppercase(), path.join("/")), operation);
             }
         }
@@ -63,7 +63,7 @@ impl<'a> Document<'a> {
 }
 
 impl<'a> Schema<'a> {
-    /// Each kind of value that it stands for, as a type and what is said of it.
+    /// Returns each allowed type with its schema.
     fn kinds(self) -> Vec<(&'a str, Schema<'a>)> {
         let schema = self.document.resolve(self.schema);
         let one_of = items(&schema["oneOf"]);
@@ -78,7 +78,7 @@ impl<'a> Schema<'a> {
         }
     }
 
-    fn member(self, name: &str) -> Option<Schema<'a>> {
+    fn field(self, name: &str) -> Option<Schema<'a>> {
         self.schema["properties"].get(name).map(|schema| self.document.schema(schema))
     }
 
@@ -87,27 +87,32 @@ impl<'a> Schema<'a> {
     }
 }
 
-/// Why not every value of `narrow` is one of `wide`. `way` says which of the two the release is: what was sent to it must
-/// still be taken, and what comes from today's build must be what it would have said.
-fn unfit(narrow: Schema<'_>, wide: Schema<'_>, way: Way, at: &str) -> Vec<String> {
+/// Returns the reasons why `narrow` is not a subset of `wide`. The release's schema is `narrow` for requests and
+/// `wide` for responses.
+fn incompatibilities(narrow: Schema<'_>, wide: Schema<'_>, direction: Direction, at: &str) -> Vec<String> {
     let taken = wide.kinds();
     let mut found = Vec::new();
     for (kind, one) in narrow.kinds() {
         let fits = |other: &str| other == kind || other == "any" || (kind, other) == ("integer", "number");
         let candidates = taken.iter().filter(|(other, _)| fits(other));
-        let reasons = candidates.map(|(_, other)| unfit_kind(one, *other, way, at));
+        let reasons = candidates.map(|(_, other)| type_incompatibilities(one, *other, direction, at));
         found.extend(reasons.min_by_key(Vec::len).unwrap_or_else(|| {
-            vec![match way {
-                Way::Request => format!("{at} no longer takes {kind}"),
-                Way::Answer => format!("{at} may be {kind}, which it never was"),
+            vec![match direction {
+                Direction::Request => format!("{at} no longer accepts {kind}"),
+                Direction::Response => format!("{at} may be {kind} now"),
             }]
         }));
     }
     found
 }
 
-/// Of two schemas of one type.
-fn unfit_kind(narrow: Schema<'_>, wide: Schema<'_>, way: Way, at: &str) -> Vec<String> {
+/// Compares two schemas of the same type.
+fn type_incompatibilities(
+    narrow: Schema<'_>,
+    wide: Schema<'_>,
+    direction: Direction,
+    at: &str,
+) -> Vec<String> {
     let (mut found, taken) = (Vec::new(), items(&wide.schema["enum"]));
     let words = items(&narrow.schema["enum"]);
     let is_confined =
@@ -117,68 +122,74 @@ fn unfit_kind(narrow: Schema<'_>, wide: Schema<'_>, way: Way, at: &str) -> Vec<S
         && bound(wide, "maximum", f64::MAX) >= bound(narrow, "maximum", f64::MAX);
     let is_as_long = wide.schema["format"] != "int32" || narrow.schema["format"] == "int32";
     if !(is_confined && is_in_range && is_as_long) {
-        found.push(match way {
-            Way::Request => format!("{at} takes fewer values"),
-            Way::Answer => format!("{at} has values that it never had"),
+        found.push(match direction {
+            Direction::Request => format!("{at} accepts fewer values"),
+            Direction::Response => format!("{at} has new values"),
         });
     }
     if let (Some(narrow_items), Some(wide_items)) = (narrow.schema.get("items"), wide.schema.get("items")) {
         let (narrow, wide) = (narrow.document.schema(narrow_items), wide.document.schema(wide_items));
-        found.extend(unfit(narrow, wide, way, &format!("{at}[]")));
+        found.extend(incompatibilities(narrow, wide, direction, &format!("{at}[]")));
     }
-    found.extend(unfit_members(narrow, wide, way, at));
+    found.extend(field_incompatibilities(narrow, wide, direction, at));
     found
 }
 
-fn unfit_members(narrow: Schema<'_>, wide: Schema<'_>, way: Way, at: &str) -> Vec<String> {
+fn field_incompatibilities(
+    narrow: Schema<'_>,
+    wide: Schema<'_>,
+    direction: Direction,
+    at: &str,
+) -> Vec<String> {
     let mut found = Vec::new();
-    let (before, now) = if way == Way::Request { (narrow, wide) } else { (wide, narrow) };
-    for (name, _) in members(&before.schema["properties"]) {
-        if now.member(name).is_none() {
-            found.push(format!("{at}.{name} is gone"));
+    let (before, now) = if direction == Direction::Request { (narrow, wide) } else { (wide, narrow) };
+    for (name, _) in fields(&before.schema["properties"]) {
+        if now.field(name).is_none() {
+            found.push(format!("{at}.{name} was removed"));
         }
     }
-    for (name, _) in members(&wide.schema["properties"]) {
+    for (name, _) in fields(&wide.schema["properties"]) {
         let at = format!("{at}.{name}");
         if wide.requires(name) && !narrow.requires(name) {
-            found.push(match way {
-                Way::Request => format!("{at} must be given, which it needn't"),
-                Way::Answer => format!("{at} may be missing, which it never was"),
+            found.push(match direction {
+                Direction::Request => format!("{at} is now required"),
+                Direction::Response => format!("{at} may be missing now"),
             });
         }
-        if let (Some(narrow), Some(wide)) = (narrow.member(name), wide.member(name)) {
-            found.extend(unfit(narrow, wide, way, &at));
+        if let (Some(narrow), Some(wide)) = (narrow.field(name), wide.field(name)) {
+            found.extend(incompatibilities(narrow, wide, direction, &at));
         }
     }
     found
 }
 
-/// What a program that was written by `before` finds missing or changed in `now`.
+/// Returns the changes from `before` to `now` that would break a client.
 fn broken(before: Document<'_>, now: Document<'_>) -> Vec<String> {
     let operations = now.operations();
-    let of_each = before.operations().into_iter().map(|(name, operation)| match operations.get(&name) {
-        Some(today) => broken_operation((before, operation), (now, *today), &name),
-        None => vec![format!("{name} is gone")],
-    });
-    of_each.flatten().collect()
+    let per_operation =
+        before.operations().into_iter().map(|(name, operation)| match operations.get(&name) {
+            Some(current) => compare_operation((before, operation), (now, *current), &name),
+            None => vec![format!("{name} was removed")],
+        });
+    per_operation.flatten().collect()
 }
 
-fn broken_operation(before: (Document<'_>, &Value), now: (Document<'_>, &Value), name: &str) -> Vec<String> {
-    let mut found = broken_parameters(before, now, name);
-    let (takes, takes_now) = (&before.1["requestBody"], &now.1["requestBody"]);
-    if takes.is_null() && takes_now["required"] == true {
-        found.push(format!("{name} must be given a body, which it needn't"));
+fn compare_operation(before: (Document<'_>, &Value), now: (Document<'_>, &Value), name: &str) -> Vec<String> {
+    let mut found = compare_parameters(before, now, name);
+    let (request_body, current_body) = (&before.1["requestBody"], &now.1["requestBody"]);
+    if request_body.is_null() && current_body["required"] == true {
+        found.push(format!("{name} now requires a body"));
     }
-    found.extend(broken_content((before.0, takes), (now.0, takes_now), Way::Request, name));
-    for (status, answer) in members(&before.1["responses"]).filter(|(status, _)| status.starts_with('2')) {
-        let Some(answer_now) = now.1["responses"].get(status) else {
-            found.push(format!("{name} no longer answers {status}"));
+    found.extend(compare_content((before.0, request_body), (now.0, current_body), Direction::Request, name));
+    for (status, response) in fields(&before.1["responses"]).filter(|(status, _)| status.starts_with('2')) {
+        let Some(current_response) = now.1["responses"].get(status) else {
+            found.push(format!("{name} no longer returns {status}"));
             continue;
         };
-        found.extend(broken_content(
-            (before.0, answer),
-            (now.0, answer_now),
-            Way::Answer,
+        found.extend(compare_content(
+            (before.0, response),
+            (now.0, current_response),
+            Direction::Response,
             &format!("{name} {status}"),
         ));
     }
@@ -186,12 +197,16 @@ fn broken_operation(before: (Document<'_>, &Value), now: (Document<'_>, &Value),
         operation["security"].is_null() || items(&operation["security"]).contains(&json!({}))
     };
     if is_open(before.1) && !is_open(now.1) {
-        found.push(format!("{name} needs a token, which it didn't"));
+        found.push(format!("{name} now requires a token"));
     }
     found
 }
 
-fn broken_parameters(before: (Document<'_>, &Value), now: (Document<'_>, &Value), name: &str) -> Vec<String> {
+fn compare_parameters(
+    before: (Document<'_>, &Value),
+    now: (Document<'_>, &Value),
+    name: &str,
+) -> Vec<String> {
     let mut found = Vec::new();
     let (known, known_now) = (items(&before.1["parameters"]), items(&now.1["parameters"]));
     let is_same = |one: &Value, other: &Value| {
@@ -199,37 +214,38 @@ fn broken_parameters(before: (Document<'_>, &Value), now: (Document<'_>, &Value)
     };
     for parameter in known {
         let at = format!("{name} ?{}", parameter["name"].as_str().unwrap());
-        let Some(today) = known_now.iter().find(|today| is_same(parameter, today)) else {
-            found.push(format!("{at} is gone"));
+        let Some(current) = known_now.iter().find(|current| is_same(parameter, current)) else {
+            found.push(format!("{at} was removed"));
             continue;
         };
         let schema = before.0.schema(&parameter["schema"]);
-        found.extend(unfit(schema, now.0.schema(&today["schema"]), Way::Request, &at));
+        found.extend(incompatibilities(schema, now.0.schema(&current["schema"]), Direction::Request, &at));
     }
-    let asked = known_now.iter().filter(|today| today["required"] == true);
-    let added = asked.filter(|today| {
-        !known.iter().any(|parameter| is_same(parameter, today) && parameter["required"] == true)
+    let required = known_now.iter().filter(|current| current["required"] == true);
+    let added = required.filter(|current| {
+        !known.iter().any(|parameter| is_same(parameter, current) && parameter["required"] == true)
     });
-    found.extend(added.map(|today| format!("{name} ?{} must be given, which it needn't", today["name"])));
+    found.extend(added.map(|current| format!("{name} ?{} is now required", current["name"])));
     found
 }
 
-/// Of the bodies that a request or an answer may have, by their media types.
-fn broken_content(
+/// Compares the request or response bodies for each media type.
+fn compare_content(
     before: (Document<'_>, &Value),
     now: (Document<'_>, &Value),
-    way: Way,
+    direction: Direction,
     name: &str,
 ) -> Vec<String> {
     let mut found = Vec::new();
-    for (media_type, content) in members(&before.1["content"]) {
-        let Some(today) = now.1["content"].get(media_type) else {
-            found.push(format!("{name} knows no {media_type}"));
+    for (media_type, content) in fields(&before.1["content"]) {
+        let Some(current) = now.1["content"].get(media_type) else {
+            found.push(format!("{name} no longer supports {media_type}"));
             continue;
         };
-        let (schema, today) = (before.0.schema(&content["schema"]), now.0.schema(&today["schema"]));
-        let (narrow, wide) = if way == Way::Request { (schema, today) } else { (today, schema) };
-        found.extend(unfit(narrow, wide, way, name));
+        let (schema, current) = (before.0.schema(&content["schema"]), now.0.schema(&current["schema"]));
+        let (narrow, wide) =
+            if direction == Direction::Request { (schema, current) } else { (current, schema) };
+        found.extend(incompatibilities(narrow, wide, direction, name));
     }
     found
 }
@@ -237,98 +253,95 @@ fn broken_content(
 fn read(path: &Path) -> Value {
     let mut document: Value = serde_json::from_slice(&fs::read(path).unwrap()).unwrap();
     let whole = document.clone();
-    join_parts(&mut document, Document(&whole));
+    merge_all_of(&mut document, Document(&whole));
     document
 }
 
-/// Puts an object in the place of each `allOf`, which says the members of one in parts.
-fn join_parts(value: &mut Value, whole: Document<'_>) {
+/// Merges each `allOf` into a single object schema.
+fn merge_all_of(value: &mut Value, whole: Document<'_>) {
     match value {
-        Value::Object(members) => {
-            let Some(Value::Array(parts)) = members.remove("allOf") else {
-                return members.values_mut().for_each(|member| join_parts(member, whole));
+        Value::Object(fields) => {
+            let Some(Value::Array(parts)) = fields.remove("allOf") else {
+                return fields.values_mut().for_each(|field| merge_all_of(field, whole));
             };
             let (mut properties, mut required) = (serde_json::Map::new(), Vec::new());
             for part in parts {
                 let mut part = whole.resolve(&part).clone();
-                join_parts(&mut part, whole);
+                merge_all_of(&mut part, whole);
                 properties.extend(part["properties"].as_object().cloned().unwrap_or_default());
                 required.extend_from_slice(items(&part["required"]));
             }
             *value = json!({"type": "object", "properties": properties, "required": required});
         }
-        Value::Array(items) => items.iter_mut().for_each(|item| join_parts(item, whole)),
+        Value::Array(items) => items.iter_mut().for_each(|item| merge_all_of(item, whole)),
         _ => {}
     }
 }
 
-/// What the vault serves, too: `openapi.rs` holds the two against each other.
-pub(super) fn path_of_today() -> PathBuf {
+/// Returns the path of the checked-in document. `openapi.rs` verifies that the server serves the same one.
+pub(super) fn current_path() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/openapi.json")
 }
 
-fn of_today() -> Value {
-    read(&path_of_today())
+fn load_current() -> Value {
+    read(&current_path())
 }
 
 #[test]
-fn every_route_of_a_release_takes_and_answers_what_it_did() {
+fn api_is_backward_compatible() {
     for release in releases() {
-        let (known, today) = (read(&release.join("openapi.json")), of_today());
-        expect_kept(WRITTEN, &release, &broken(Document(&known), Document(&today)));
+        let (known, current) = (read(&release.join("openapi.json")), load_current());
+        assert_compatible(WRITTEN, &release, &broken(Document(&known), Document(&current)));
     }
 }
 
-/// Changes one place of today's description, and tells what a program misses then.
+/// Modifies the current document at `pointer` and returns the resulting breaking changes.
 fn broken_by(pointer: &str, change: impl Fn(&mut Value)) -> Vec<String> {
-    let today = of_today();
-    let mut changed = today.clone();
+    let current = load_current();
+    let mut changed = current.clone();
     change(changed.pointer_mut(pointer).unwrap_or_else(|| panic!("no {pointer}")));
-    broken(Document(&today), Document(&changed))
+    broken(Document(&current), Document(&changed))
 }
 
 #[test]
-fn whatever_is_gone_or_narrower_is_told_and_what_is_new_is_fine() {
+fn detects_breaking_changes_and_allows_additions() {
     let schema = "/components/schemas/CreateSecretRequest";
     let metadata = "/components/schemas/SecretMetadata";
     let remove =
         |name: &'static str| move |value: &mut Value| drop(value.as_object_mut().unwrap().remove(name));
     let text = |value: &mut Value| *value = json!({"type": "string"});
-    for (broken, told) in [
-        (broken_by("/paths", remove("/v1/secrets/{name}/verify")), "POST /v1/secrets/{}/verify is gone"),
-        (broken_by(&format!("{schema}/properties"), remove("target")), "POST /v1/secrets.target is gone"),
+    for (broken, expected) in [
+        (broken_by("/paths", remove("/v1/secrets/{name}/verify")), "POST /v1/secrets/{}/verify was removed"),
+        (broken_by(&format!("{schema}/properties"), remove("target")), "POST /v1/secrets.target was removed"),
         (
             broken_by(&format!("{schema}/required"), |required| {
                 required.as_array_mut().unwrap().push(json!("value"))
             }),
-            "POST /v1/secrets.value must be given, which it needn't",
+            "POST /v1/secrets.value is now required",
         ),
-        (broken_by(&format!("{schema}/properties/grace_period_secs"), text), "no longer takes integer"),
+        (broken_by(&format!("{schema}/properties/grace_period_secs"), text), "no longer accepts integer"),
         (
             broken_by(&format!("{metadata}/properties"), remove("version")),
-            "GET /v1/secrets 200[].version is gone",
+            "GET /v1/secrets 200[].version was removed",
         ),
-        (
-            broken_by(&format!("{metadata}/properties/version"), text),
-            "200[].version may be string, which it never was",
-        ),
+        (broken_by(&format!("{metadata}/properties/version"), text), "200[].version may be string now"),
         (
             broken_by("/components/schemas/Format/enum", |words| {
                 words.as_array_mut().unwrap().push(json!("map"))
             }),
-            "never had",
+            "new values",
         ),
         (
             broken_by("/components/schemas/Kind/enum", |words| drop(words.as_array_mut().unwrap().pop())),
-            "takes fewer",
+            "accepts fewer",
         ),
         (
             broken_by("/paths/~1v1~1secrets/get/parameters", |all| all.as_array_mut().unwrap().clear()),
-            "?prefix is gone",
+            "?prefix was removed",
         ),
         (broken_by("/paths/~1healthz/get", |get| get["security"] = json!([{"bearer": []}])), "needs a token"),
     ] {
-        assert!(broken.iter().any(|broken| broken.contains(told)), "{told}: {broken:#?}");
+        assert!(broken.iter().any(|broken| broken.contains(expected)), "{expected}: {broken:#?}");
     }
     for pointer in [format!("{schema}/properties"), format!("{metadata}/properties")] {
         let broken = broken_by(&pointer, |properties| properties["new"] = json!({"type": "string"}));

@@ -1,4 +1,4 @@
-//! Requests that a release answered, and what it answered: asked again of today's build, they have the same answers.
+//! Records requests and responses from a release, and replays them against the current build.
 
 use std::collections::BTreeMap;
 
@@ -7,19 +7,19 @@ use reqwest::{Client, Method};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// Where requests come from, unless they say otherwise.
+/// Default client address.
 const READER: &str = "10.0.0.1";
-/// Requests under way at once.
-const AT_ONCE: usize = 8;
-/// What later requests change in answers.
-const CHANGING: [&str; 1] = ["last_used_at"];
+/// Maximum number of concurrent requests.
+const CONCURRENCY: usize = 8;
+/// Response fields that later requests modify.
+const VOLATILE_FIELDS: [&str; 1] = ["last_used_at"];
 
-/// One request and its answer.
+/// A request and its recorded response.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Exchange {
     pub(super) method: String,
     pub(super) path: String,
-    /// The name of the token that it is made with.
+    /// Name of the token that authenticates the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) token: Option<String>,
     #[serde(default = "reader", skip_serializing_if = "is_reader")]
@@ -31,9 +31,9 @@ pub(super) struct Exchange {
     pub(super) once: bool,
     #[serde(default)]
     pub(super) status: u16,
-    /// Of a success: a refusal's words may become clearer.
-    #[serde(default, skip_serializing_if = "Value::is_null")]
-    pub(super) answer: Value,
+    /// Recorded only on success, because error messages may be reworded.
+    #[serde(rename = "answer", default, skip_serializing_if = "Value::is_null")]
+    pub(super) response: Value,
 }
 
 fn reader() -> String {
@@ -55,7 +55,7 @@ impl Exchange {
             body: Value::Null,
             once: false,
             status: 0,
-            answer: Value::Null,
+            response: Value::Null,
         }
     }
 
@@ -73,7 +73,7 @@ impl Exchange {
 
     /// Keeps only `fields` of the response object at the JSON `pointer`. A replay ignores the others.
     pub(super) fn keep(mut self, pointer: &str, fields: &[&str]) -> Exchange {
-        if let Some(Value::Object(object)) = self.answer.pointer_mut(pointer) {
+        if let Some(Value::Object(object)) = self.response.pointer_mut(pointer) {
             object.retain(|field, _| fields.contains(&field.as_str()));
         }
         self
@@ -96,8 +96,8 @@ impl Exchange {
         Exchange { body, ..self }
     }
 
-    /// Asks, and notes what is answered now.
-    pub(super) async fn asked(mut self, vault: &Door) -> Exchange {
+    /// Sends the request and records the response.
+    pub(super) async fn record(mut self, vault: &ReplayClient) -> Exchange {
         let method = Method::from_bytes(self.method.as_bytes()).unwrap();
         let mut request = vault.http.request(method, format!("{}{}", vault.url, self.path));
         request = request.header("x-forwarded-for", &self.from);
@@ -107,74 +107,74 @@ impl Exchange {
         if !self.body.is_null() {
             request = request.json(&self.body);
         }
-        let answer = request.send().await.unwrap();
-        self.status = answer.status().as_u16();
-        self.answer = match self.status {
-            200..300 => serde_json::from_slice(&answer.bytes().await.unwrap()).unwrap_or(Value::Null),
+        let response = request.send().await.unwrap();
+        self.status = response.status().as_u16();
+        self.response = match self.status {
+            200..300 => serde_json::from_slice(&response.bytes().await.unwrap()).unwrap_or(Value::Null),
             _ => Value::Null,
         };
         self
     }
 
-    /// Asks again; what is missing in the answer, if anything is.
-    async fn repeated(&self, vault: &Door) -> Option<String> {
-        let now = self.clone().asked(vault).await;
-        let of_whom = self.token.as_deref().unwrap_or("nobody");
-        let request = format!("{} {} with the token of {of_whom}", self.method, self.path);
+    /// Replays the request and describes the first incompatibility, if any.
+    async fn replay(&self, vault: &ReplayClient) -> Option<String> {
+        let now = self.clone().record(vault).await;
+        let token_name = self.token.as_deref().unwrap_or("nobody");
+        let request = format!("{} {} with the token of {token_name}", self.method, self.path);
         if now.status != self.status {
-            return Some(format!("{request}: was answered with {}, is with {}", self.status, now.status));
+            return Some(format!("{request}: status changed from {} to {}", self.status, now.status));
         }
-        lost(&lasting(&self.answer), &lasting(&now.answer), "").map(|what| format!("{request}: {what}"))
+        find_difference(&without_expired(&self.response), &without_expired(&now.response), "")
+            .map(|label| format!("{request}: {label}"))
     }
 }
 
-/// A way to a vault: behind a proxy that it trusts, with every token that there is.
-pub(super) struct Door {
+/// A client that acts as a trusted proxy and holds all of the fixture's tokens.
+pub(super) struct ReplayClient {
     pub(super) http: Client,
     pub(super) url: String,
     pub(super) tokens: BTreeMap<String, String>,
 }
 
-impl Door {
+impl ReplayClient {
     /// Replays the read-only requests and returns the differences.
     pub(super) async fn repeat(&self, exchanges: &[Exchange]) -> Vec<String> {
         let reads = exchanges.iter().filter(|exchange| !exchange.once);
-        let asked = stream::iter(reads).map(|exchange| exchange.repeated(self)).buffered(AT_ONCE);
-        asked.filter_map(async |lost| lost).collect().await
+        let replays = stream::iter(reads).map(|exchange| exchange.replay(self)).buffered(CONCURRENCY);
+        replays.filter_map(async |find_difference| find_difference).collect().await
     }
 
     /// Replays the requests marked [`Exchange::once`] and returns the differences.
-    pub(super) async fn repeat_changes(&self, exchanges: &[Exchange]) -> Vec<String> {
+    pub(super) async fn replay_changes(&self, exchanges: &[Exchange]) -> Vec<String> {
         let changes = exchanges.iter().filter(|exchange| exchange.once);
-        stream::iter(changes).filter_map(|exchange| exchange.repeated(self)).collect().await
+        stream::iter(changes).filter_map(|exchange| exchange.replay(self)).collect().await
     }
 }
 
-/// Without the tokens that count no longer: a month after their end they leave the list.
-fn lasting(answer: &Value) -> Value {
+/// Filters out tokens that are no longer valid, since the server stops listing them after a month.
+fn without_expired(response: &Value) -> Value {
     let lasts =
         |item: &&Value| item.get("revoked_at").is_none_or(|at| at.is_null() && item["name"] != "expired");
-    match answer {
+    match response {
         Value::Array(items) => items.iter().filter(lasts).cloned().collect(),
-        answer => answer.clone(),
+        response => response.clone(),
     }
 }
 
-/// What `before` has and `now` lacks or has otherwise. More members are fine: whoever reads an answer passes over what is
-/// new to it.
-fn lost(before: &Value, now: &Value, at: &str) -> Option<String> {
+/// Describes the first field of `before` that is missing or different in `now`. Clients ignore added fields.
+fn find_difference(before: &Value, now: &Value, at: &str) -> Option<String> {
     match (before, now) {
         (Value::Object(before), Value::Object(now)) => {
-            let mut kept = before.iter().filter(|(member, _)| !CHANGING.contains(&member.as_str()));
-            kept.find_map(|(member, value)| {
-                let at = format!("{at}.{member}");
-                let Some(now) = now.get(member) else { return Some(format!("{at} is gone")) };
-                lost(value, now, &at)
+            let mut kept = before.iter().filter(|(field, _)| !VOLATILE_FIELDS.contains(&field.as_str()));
+            kept.find_map(|(field, value)| {
+                let at = format!("{at}.{field}");
+                let Some(now) = now.get(field) else { return Some(format!("{at} was removed")) };
+                find_difference(value, now, &at)
             })
         }
         (Value::Array(before), Value::Array(now)) if before.len() == now.len() => {
             let mut items = before.iter().zip(now).enumerate();
-            items.find_map(|(index, (before, now))| lost(before, now, &format!("{at}[{index}]")))
+            items.find_map(|(index, (before, now))| find_difference(before, now, &format!("{at}[{index}]")))
         }
         _ if before == now => None,
         _ => Some(format!("{at} was {before}, is {now}")),
@@ -182,25 +182,27 @@ fn lost(before: &Value, now: &Value, at: &str) -> Option<String> {
 }
 
 #[test]
-fn an_answer_may_say_more_and_not_less() {
+fn response_may_only_gain_fields() {
     let before = serde_json::json!([{"a": 1, "b": {"c": null}, "last_used_at": null}]);
-    let more = serde_json::json!([{"a": 1, "b": {"c": null, "d": 2}, "last_used_at": "now", "e": 3}]);
-    assert_eq!(lost(&before, &more, ""), None);
-    for (less, what) in [
-        (serde_json::json!([{"a": 1, "b": {}}]), "[0].b.c is gone"),
+    let extra = serde_json::json!([{"a": 1, "b": {"c": null, "d": 2}, "last_used_at": "now", "e": 3}]);
+    assert_eq!(find_difference(&before, &extra, ""), None);
+    for (less, expected) in [
+        (serde_json::json!([{"a": 1, "b": {}}]), "[0].b.c was removed"),
         (serde_json::json!([{"a": "1", "b": {"c": null}}]), "[0].a was 1, is \"1\""),
     ] {
-        assert_eq!(lost(&before, &less, "").as_deref(), Some(what));
+        assert_eq!(find_difference(&before, &less, "").as_deref(), Some(expected));
     }
-    assert!(lost(&before, &serde_json::json!([]), "").is_some());
+    assert!(find_difference(&before, &serde_json::json!([]), "").is_some());
 }
 
 #[test]
-fn a_token_that_counts_no_longer_may_leave_the_list() {
-    let lasting = |name: &str, revoked_at: Value| {
-        lasting(&serde_json::json!([{"name": name, "revoked_at": revoked_at}])).as_array().map(Vec::len)
+fn ignores_revoked_tokens_in_lists() {
+    let without_expired = |name: &str, revoked_at: Value| {
+        without_expired(&serde_json::json!([{"name": name, "revoked_at": revoked_at}]))
+            .as_array()
+            .map(Vec::len)
     };
-    assert_eq!(lasting("reader", Value::Null), Some(1));
-    assert_eq!(lasting("expired", Value::Null), Some(0));
-    assert_eq!(lasting("revoked", "2026-12-18T04:45:44.125Z".into()), Some(0));
+    assert_eq!(without_expired("reader", Value::Null), Some(1));
+    assert_eq!(without_expired("expired", Value::Null), Some(0));
+    assert_eq!(without_expired("revoked", "2026-12-18T04:45:44.125Z".into()), Some(0));
 }

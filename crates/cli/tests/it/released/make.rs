@@ -1,10 +1,10 @@
-//! Has the binary of a release store one of everything, and notes what it answers of it.
+//! Generates fixtures: stores every kind of data with a release's binary and records its responses.
 
 mod access;
 mod content;
 mod credentials;
 mod history;
-mod questions;
+mod probes;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -27,29 +27,29 @@ use super::stored::{Manifest, folder, pack, ready, unpack};
 use super::{anchored, api, settings};
 use crate::backup::{backup, restore};
 use crate::vault::{ADMIN, Vault};
-use crate::{knob, rotation};
+use crate::{rotation, test_env};
 
-/// Each is 32 bytes in base64 that say what they are for.
+/// Test master keys, each 32 bytes in base64.
 const FIRST_KEY: &str = "dGhlIDFzdCBtYXN0ZXIga2V5LCBmb3IgdGVzdHMgISE=";
 const SECOND_KEY: &str = "dGhlIDJuZCBtYXN0ZXIga2V5LCBmb3IgdGVzdHMgISE=";
 const THIRD_KEY: &str = "dGhlIDNyZCBtYXN0ZXIga2V5LCBmb3IgdGVzdHMgISE=";
-/// What the vault that is killed has acknowledged by then.
+/// Number of writes to acknowledge before the server is killed.
 const ACKNOWLEDGED: usize = 40;
 const WRITERS: usize = 4;
-/// Changes after which the log no longer reaches back to where a node stopped, which takes a snapshot to catch up.
-const PAST_THE_LOG: usize = 5_500;
-const AT_ONCE: usize = 50;
+/// Enough changes to compact the log, so that a stopped node needs a snapshot to catch up.
+const CHANGES_FOR_SNAPSHOT: usize = 5_500;
+const CONCURRENCY: usize = 50;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "writes what the other tests of releases read: see tests/released/README.md"]
+#[ignore = "generates the release fixtures: see tests/released/README.md"]
 async fn write_the_release() {
-    let release = folder().join(knob::text("VAULT_RELEASED_NAME").expect("set VAULT_RELEASED_NAME"));
+    let release = folder().join(test_env::text("VAULT_RELEASED_NAME").expect("set VAULT_RELEASED_NAME"));
     fs::create_dir_all(&release).unwrap();
-    let settings = serde_json::to_string_pretty(&settings::of_today()).unwrap();
+    let settings = serde_json::to_string_pretty(&settings::load_current()).unwrap();
     fs::write(release.join("settings.json"), settings + "\n").unwrap();
-    fs::copy(api::path_of_today(), release.join("openapi.json")).unwrap();
-    // The second word of what is started is today's binary. In its place runs that of the release.
-    let launcher = match knob::text("VAULT_RELEASED_BINARY") {
+    fs::copy(api::current_path(), release.join("openapi.json")).unwrap();
+    // The launcher substitutes the release's binary for the current one.
+    let launcher = match test_env::text("VAULT_RELEASED_BINARY") {
         Some(binary) => ["sh", "-c", r#"exec "$0" "$2""#, &binary].map(str::to_owned).to_vec(),
         None => Vec::new(),
     };
@@ -67,14 +67,14 @@ struct Auth {
 impl Auth {
     async fn fill(vault: &Vault, manifest: &mut Manifest) -> Auth {
         let access = Access::fill(vault).await;
-        let credentials = Credentials::issue(vault, manifest.door(vault), &access).await;
+        let credentials = Credentials::issue(vault, manifest.client(vault), &access).await;
         manifest.tokens.extend(credentials.tokens.clone());
         Auth { access, credentials }
     }
 }
 
-/// What a vault is opened with.
-fn manifest(more: &[(&str, &str)]) -> Manifest {
+/// Returns a manifest with the settings needed to open a fixture.
+fn manifest(extra: &[(&str, &str)]) -> Manifest {
     let settings = [
         ("VAULT_KMS_MODE", "local"),
         ("VAULT_LOCAL_MASTER_KEY", THIRD_KEY),
@@ -87,14 +87,15 @@ fn manifest(more: &[(&str, &str)]) -> Manifest {
         ("VAULT_TRUSTED_PROXIES", "127.0.0.0/8"),
         ("VAULT_AUDIT_SEGMENT_BYTES", "65536"),
         ("VAULT_AUDIT_ANCHOR_SECS", "1"),
-        // The databases of the targets are gone.
+        // The target databases do not exist during a replay.
         ("VAULT_ROTATION_ENABLED", "false"),
     ];
-    let settings = settings.iter().chain(more).map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+    let settings =
+        settings.iter().chain(extra).map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
     Manifest { settings: settings.collect(), tokens: BTreeMap::new(), clock: None, exchanges: Vec::new() }
 }
 
-/// A node that was stopped: it rotated the password of a database, restored a backup, and has seen three master keys.
+/// Records a cleanly stopped node that has rotated a database password, restored a backup and used three master keys.
 async fn stopped(launcher: &[String], release: &Path) -> Auth {
     let mut manifest = manifest(&[]);
     let first = [("VAULT_LOCAL_MASTER_KEY", FIRST_KEY), ("VAULT_ROTATION_ENABLED", "true")];
@@ -113,7 +114,7 @@ async fn stopped(launcher: &[String], release: &Path) -> Auth {
         vault.set("VAULT_ROTATION_ENABLED", "false");
         vault.resume();
         ready(&vault).await;
-        // What the third key should wrap is left to whoever opens the files.
+        // Leave the rewrap to the third key for the test that opens the fixture.
         if key == SECOND_KEY {
             let pass = vault.expect(Method::POST, "/v1/admin/kms/rewrap", Value::Null, 200).await;
             assert_eq!(pass["failed"], 0, "{pass}");
@@ -132,7 +133,7 @@ async fn stopped(launcher: &[String], release: &Path) -> Auth {
     auth
 }
 
-/// One rotation that was taken through, and one that waits for a database that is gone.
+/// Completes one rotation and leaves another pending on an unreachable database.
 async fn rotate_with_a_database(vault: &Vault) {
     let mut server = rotation::server();
     let mut secret = rotation::secret(&server, 86_400);
@@ -144,7 +145,7 @@ async fn rotate_with_a_database(vault: &Vault) {
     vault.expect(Method::POST, &path, Value::Null, 503).await;
 }
 
-/// Opens what was packed, with the release itself, and notes its answers.
+/// Opens the archived files with the release's binary and records its responses.
 async fn open(
     launcher: &[String],
     release: &Path,
@@ -156,14 +157,14 @@ async fn open(
     unpack(release, name, &vault);
     vault.resume();
     ready(&vault).await;
-    note(release, name, manifest, &vault, auth).await;
+    record_manifest(release, name, manifest, &vault, auth).await;
     vault
 }
 
-async fn note(release: &Path, name: &str, manifest: &mut Manifest, vault: &Vault, auth: &Auth) {
-    let (client, Auth { access, credentials }) = (manifest.door(vault), auth);
+async fn record_manifest(release: &Path, name: &str, manifest: &mut Manifest, vault: &Vault, auth: &Auth) {
+    let (client, Auth { access, credentials }) = (manifest.client(vault), auth);
     let role_tokens = manifest.tokens.keys().filter(|name| !credentials.tokens.contains_key(*name));
-    let mut exchanges = questions::ask_all(&client, role_tokens).await;
+    let mut exchanges = probes::record_all(&client, role_tokens).await;
     exchanges.extend(history::record(&client).await);
     exchanges.extend(access.record(&client).await);
     exchanges.extend(credentials.record_tokens(&client).await);
@@ -181,7 +182,7 @@ fn next_second() -> String {
     String::from_utf8(date.stdout).unwrap().trim().to_owned()
 }
 
-/// A node that was killed while it was written to, and what a backup makes of it.
+/// Records a node killed during writes, and its state after restoring a backup.
 async fn killed(launcher: &[String], release: &Path, backed_up: &Auth) {
     let mut manifest = manifest(&[]);
     let mut vault = manifest.vault(&[]).launched_by(launcher.to_vec());
@@ -198,16 +199,16 @@ async fn killed(launcher: &[String], release: &Path, backed_up: &Auth) {
     let opened = open(launcher, release, "killed", &mut manifest, &auth).await;
     for name in acknowledged {
         let path = format!("/v1/secrets/{name}");
-        let is_there = |exchange: &Exchange| exchange.path == path && exchange.answer["value"] == name;
-        assert!(manifest.exchanges.iter().any(is_there), "{name} was acknowledged");
+        let is_there = |exchange: &Exchange| exchange.path == path && exchange.response["value"] == name;
+        assert!(manifest.exchanges.iter().any(is_there), "acknowledged secret {name} is missing");
     }
     let stopped = Manifest::read(release, "stopped");
     let taken = fs::read(release.join("backup.jsonl")).unwrap();
     assert_eq!(restore(&opened, "?other_cluster=true", taken).await.status(), StatusCode::NO_CONTENT);
     manifest.tokens = stopped.tokens;
-    note(release, "restored", &mut manifest, &opened, backed_up).await;
+    record_manifest(release, "restored", &mut manifest, &opened, backed_up).await;
     // These times count from the restore, so they differ in each replay.
-    let lists = manifest.exchanges.iter_mut().filter_map(|exchange| exchange.answer.as_array_mut());
+    let lists = manifest.exchanges.iter_mut().filter_map(|exchange| exchange.response.as_array_mut());
     for item in lists.flatten().filter_map(Value::as_object_mut) {
         item.retain(|field, _| !["next_rotation_at", "kept_until"].contains(&field.as_str()));
         if let Some(Value::Object(rotation)) = item.get_mut("rotation") {
@@ -217,7 +218,7 @@ async fn killed(launcher: &[String], release: &Path, backed_up: &Auth) {
     manifest.write(release, "restored");
 }
 
-/// The names, which are the values too, of what was acknowledged.
+/// Returns the names of the acknowledged secrets. Each secret's value equals its name.
 async fn write_until_killed(vault: &mut Vault) -> Vec<String> {
     let count = Arc::new(AtomicUsize::new(0));
     let writers = (0..WRITERS).map(|writer| {
@@ -229,7 +230,7 @@ async fn write_until_killed(vault: &mut Vault) -> Vec<String> {
                 let name = format!("amid/{writer}-{}", acknowledged.len());
                 let body = json!({"name": name, "kind": "manual", "value": name});
                 match http.post(&url).bearer_auth(ADMIN).json(&body).send().await {
-                    Ok(answer) if answer.status() == StatusCode::CREATED => acknowledged.push(name),
+                    Ok(response) if response.status() == StatusCode::CREATED => acknowledged.push(name),
                     _ => return acknowledged,
                 }
                 count.fetch_add(1, Ordering::Relaxed);
@@ -244,10 +245,10 @@ async fn write_until_killed(vault: &mut Vault) -> Vec<String> {
     join_all(writers).await.into_iter().flat_map(Result::unwrap).collect()
 }
 
-/// Three nodes, of which the third stopped so long before the others that their logs no longer reach back to it.
+/// Records a three-node cluster whose third node lags so far that it needs a snapshot.
 async fn cluster(launcher: &[String], release: &Path) {
     let mut manifest = manifest(&Nodes::settings());
-    // The changes leave more records than anybody needs here.
+    // These changes produce more audit records than the fixture needs.
     manifest.settings.insert("VAULT_AUDIT_SEGMENTS_MAX".to_owned(), "2".to_owned());
     let mut nodes = Nodes::prepare(&manifest, launcher);
     nodes.start().await;
@@ -261,19 +262,20 @@ async fn cluster(launcher: &[String], release: &Path) {
     nodes.terminate(1);
     nodes.terminate(0);
     nodes.pack(release);
-    // It holds the addresses.
+    // Release the addresses.
     drop(nodes);
 
     let mut opened = Nodes::prepare(&manifest, launcher);
     opened.unpack(release);
     opened.start().await;
-    note(release, "cluster", &mut manifest, opened.node(0), &auth).await;
+    record_manifest(release, "cluster", &mut manifest, opened.node(0), &auth).await;
 }
 
 async fn change_often(vault: &Vault) {
-    for _ in 0..PAST_THE_LOG / AT_ONCE {
+    for _ in 0..CHANGES_FOR_SNAPSHOT / CONCURRENCY {
         let path = "/v1/roles/nothing/permissions";
-        let changes = (0..AT_ONCE).map(|_| vault.expect(Method::PUT, path, json!({"permissions": []}), 200));
+        let changes =
+            (0..CONCURRENCY).map(|_| vault.expect(Method::PUT, path, json!({"permissions": []}), 200));
         join_all(changes).await;
     }
 }

@@ -1,8 +1,8 @@
-//! Metrics by their names and labels, which dashboards and alarms ask for.
+//! Metric names and labels, on which dashboards and alerts depend.
 
 use std::collections::BTreeSet;
 
-/// Every series in a text of OpenMetrics, without its figure. The buckets of a histogram count as one.
+/// Returns the series in OpenMetrics text, without values. A histogram's buckets count as one series.
 pub(super) fn series(text: &str) -> BTreeSet<String> {
     let samples = text.lines().filter(|line| !line.starts_with('#'));
     samples.filter_map(|line| line.rsplit_once(' ')).map(|(series, _)| without_bucket(series)).collect()
@@ -15,7 +15,7 @@ fn without_bucket(series: &str) -> String {
 }
 
 #[test]
-fn a_series_is_a_name_and_its_labels() {
+fn extracts_series_names_and_labels() {
     let text = "# TYPE a counter\na_total{b=\"c\"} 1\nh_bucket{le=\"0.1\",b=\"c\"} 0\nh_bucket{le=\"+Inf\",b=\"c\"} 1\nd 2.5\n# EOF\n";
     let expected = ["a_total{b=\"c\"}", "d", "h_bucket{b=\"c\"}"].map(str::to_owned);
     assert_eq!(series(text), BTreeSet::from(expected));

@@ -1,4 +1,4 @@
-//! Three nodes at the addresses that their files name. What a cluster stored can be opened nowhere else.
+//! A three-node cluster on fixed addresses, which must match the stored membership.
 
 use std::io::ErrorKind;
 use std::net::TcpListener;
@@ -12,29 +12,29 @@ use crate::vault::Vault;
 const NODES: usize = 3;
 const PEERS: &str = "1=127.19.0.1:8300,2=127.19.0.2:8300,3=127.19.0.3:8300";
 
-const TAKEN: &str = "127.19.0.1:8299";
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+const LOCK_ADDRESS: &str = "127.19.0.1:8299";
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) struct Nodes {
     nodes: Vec<Vault>,
-    /// On this machine the addresses are taken by one test at a time: who listens here.
+    /// A machine-wide lock: only the test that holds this listener may use the addresses.
     _addresses: TcpListener,
 }
 
 impl Nodes {
-    /// What all of them are started with.
+    /// Returns the settings common to all nodes.
     pub(super) fn settings() -> [(&'static str, &'static str); 2] {
         [("VAULT_PEERS", PEERS), ("VAULT_CLUSTER_SECRET", "the cluster secret of tests alone")]
     }
 
-    /// Waits until the addresses are free. None is started; `launcher` as [`Vault::launched_by`] takes it.
-    #[expect(clippy::disallowed_methods, reason = "a test that waits for another")]
+    /// Waits until the addresses are free and prepares the nodes. See [`Vault::launched_by`] for `launcher`.
+    #[expect(clippy::disallowed_methods, reason = "waits for another test to release the addresses")]
     pub(super) fn prepare(manifest: &Manifest, launcher: &[String]) -> Nodes {
         let addresses = loop {
-            match TcpListener::bind(TAKEN) {
+            match TcpListener::bind(LOCK_ADDRESS) {
                 Ok(listener) => break listener,
-                Err(error) if error.kind() == ErrorKind::AddrInUse => sleep(LOOK_INTERVAL),
-                Err(error) => panic!("{TAKEN}: {error}"),
+                Err(error) if error.kind() == ErrorKind::AddrInUse => sleep(POLL_INTERVAL),
+                Err(error) => panic!("{LOCK_ADDRESS}: {error}"),
             }
         };
         let node = |id: usize| {
@@ -53,7 +53,7 @@ impl Nodes {
         &self.nodes[index]
     }
 
-    /// Starts all, and waits until all are ready.
+    /// Starts all nodes and waits until they are ready.
     pub(super) async fn start(&mut self) {
         self.nodes.iter_mut().for_each(Vault::spawn);
         for node in &self.nodes {

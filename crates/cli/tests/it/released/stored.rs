@@ -1,4 +1,4 @@
-//! What a release left on its disks, as it lies in `tests/released`.
+//! Access to the release fixtures in `tests/released`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -11,18 +11,18 @@ use reqwest::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use super::exchange::{Door, Exchange};
+use super::exchange::{Exchange, ReplayClient};
 use crate::vault::Vault;
 
 /// How long a start may take on a busy machine.
-const READY_WITHIN: Duration = Duration::from_secs(40);
+const READY_TIMEOUT: Duration = Duration::from_secs(40);
 
-/// Where the releases are, a folder each.
+/// Returns the fixture root, which has one directory per release.
 pub(super) fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released")
 }
 
-/// Every release that is kept.
+/// Returns the directory of each recorded release.
 pub(super) fn releases() -> Vec<PathBuf> {
     let entries = fs::read_dir(folder()).unwrap().map(|entry| entry.unwrap().path());
     let mut releases: Vec<_> = entries.filter(|path| path.is_dir()).collect();
@@ -31,12 +31,12 @@ pub(super) fn releases() -> Vec<PathBuf> {
     releases
 }
 
-/// What there is to know of one set of files: `<name>.jsonl`, this on its first line and an exchange on each after it.
+/// Describes a fixture. Stored as the first line of `<name>.jsonl`, followed by one exchange per line.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Manifest {
-    /// What the vault was started with, but for its addresses and its directory.
+    /// Server settings, excluding addresses and the data directory.
     pub(super) settings: BTreeMap<String, String>,
-    /// By their names in the vault.
+    /// Token values by name.
     pub(super) tokens: BTreeMap<String, String>,
     /// The time (`YYYY-MM-DD hh:mm:ss`, UTC) at which the server's clock starts in a replay. Shares and service tokens
     /// live for days at most, so the real clock would expire them.
@@ -60,10 +60,10 @@ impl Manifest {
         fs::write(release.join(format!("{name}.jsonl")), lines.join("\n") + "\n").unwrap();
     }
 
-    /// A vault with these settings, not started.
-    pub(super) fn vault(&self, more: &[(&str, &str)]) -> Vault {
+    /// Prepares a server with these settings, without starting it.
+    pub(super) fn vault(&self, extra: &[(&str, &str)]) -> Vault {
         let settings = self.settings.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        let mut vault = Vault::prepare(&settings.chain(more.iter().copied()).collect::<Vec<_>>());
+        let mut vault = Vault::prepare(&settings.chain(extra.iter().copied()).collect::<Vec<_>>());
         if let Some(clock) = &self.clock {
             let environment = faketime::environment(&format!("@{clock}"));
             for (name, value) in environment.expect("faketime is not installed: run `cargo xtask setup`") {
@@ -73,14 +73,14 @@ impl Manifest {
         vault
     }
 
-    /// The way to a vault that runs.
-    pub(super) fn door(&self, vault: &Vault) -> Door {
+    /// Returns a client for the running server.
+    pub(super) fn client(&self, vault: &Vault) -> ReplayClient {
         let url = format!("http://{}", vault.address());
-        Door { http: vault.http.clone(), url, tokens: self.tokens.clone() }
+        ReplayClient { http: vault.http.clone(), url, tokens: self.tokens.clone() }
     }
 }
 
-/// Puts the files of `archive` where the vault looks for its own.
+/// Extracts `archive` into the server's data directory.
 pub(super) fn unpack(release: &Path, archive: &str, vault: &Vault) {
     let mut tar = Command::new("tar");
     tar.arg("-xzf").arg(release.join(format!("{archive}.tar.gz"))).arg("-C").arg(vault.home());
@@ -88,7 +88,7 @@ pub(super) fn unpack(release: &Path, archive: &str, vault: &Vault) {
     assert!(vault.data_dir().is_dir());
 }
 
-/// Packs the files of a vault that doesn't run. Most of a database's file is room.
+/// Archives the files of a stopped server. The database file is mostly unused space.
 pub(super) fn pack(release: &Path, archive: &str, vault: &Vault) {
     let mut tar = Command::new("tar");
     tar.args([
@@ -107,12 +107,13 @@ pub(super) fn pack(release: &Path, archive: &str, vault: &Vault) {
     assert!(tar.status().unwrap().success());
 }
 
-/// Waits until the vault can answer for its cluster.
+/// Waits until `/readyz` succeeds.
 pub(super) async fn ready(vault: &Vault) {
-    let begun = Instant::now();
-    let is_ready = async || vault.request(Method::GET, "/readyz").send().await.map(|answer| answer.status());
+    let started = Instant::now();
+    let is_ready =
+        async || vault.request(Method::GET, "/readyz").send().await.map(|response| response.status());
     while !is_ready().await.is_ok_and(|status| status == StatusCode::OK) {
-        assert!(begun.elapsed() < READY_WITHIN, "not ready: {}", vault.log());
+        assert!(started.elapsed() < READY_TIMEOUT, "not ready: {}", vault.log());
         sleep(Duration::from_millis(10)).await;
     }
 }

@@ -25,7 +25,7 @@ pub(super) fn keep_parameters_out_of_the_log(server: &Server) {
 }
 
 #[tokio::test]
-async fn a_wrong_login_secret_is_named_as_the_reason_until_it_is_put_right() {
+async fn reports_wrong_login_secret_until_fixed() {
     let (server, vault) = (server(), Vault::start(&[]));
     let rotator =
         json!({"name": "db/rotator", "kind": "manual", "username": "rotator", "password": "of nobody"});
@@ -54,7 +54,7 @@ async fn a_wrong_login_secret_is_named_as_the_reason_until_it_is_put_right() {
 }
 
 #[tokio::test]
-async fn a_function_of_the_database_changes_the_password() {
+async fn rotates_through_database_function() {
     let (server, vault) = (server(), Vault::start(&[]));
     let mut body = secret(&server, 86_400);
     body["target"]["type"] = json!("pg_replica");
@@ -74,7 +74,7 @@ async fn a_function_of_the_database_changes_the_password() {
 }
 
 #[tokio::test]
-async fn the_command_line_names_a_target_and_tells_the_vault_what_the_database_has() {
+async fn cli_sets_target_and_current_password() {
     let (server, vault) = (server(), Vault::start(&[]));
     let file = |name: &str, text: &str| std::fs::write(vault.home().join(name), text).unwrap();
     file("target", &json!({"type": "postgres", "hosts": [server.host()], "sslmode": "disable"}).to_string());
@@ -83,9 +83,9 @@ async fn the_command_line_names_a_target_and_tells_the_vault_what_the_database_h
     let run = |words: &str| {
         let words: Vec<_> = words.split(", ").collect();
         let output = command(&vault, &words).output().unwrap();
-        let said = [output.stdout, output.stderr].concat();
-        assert!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&said));
-        String::from_utf8(said).unwrap()
+        let combined = [output.stdout, output.stderr].concat();
+        assert!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&combined));
+        String::from_utf8(combined).unwrap()
     };
     run("secret, put, db/app, --kind, automatic, --rotate-every, 1d, --username, app, --value-file, first, \
          --target, target, --generator, 24:abcdef0123456789");

@@ -12,20 +12,21 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::target;
-use crate::knob;
 use crate::postgres_server::Server;
+use crate::test_env;
 use crate::vault::Vault;
 
 /// Maximum number of concurrent connections to one host.
 const CONNECTIONS_MAX: usize = 16;
-const VAULTS: &str = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'hyperion-vault'";
-const DONE_WITHIN: Duration = Duration::from_secs(60);
+const COUNT_CONNECTIONS: &str =
+    "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'hyperion-vault'";
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Uses 300 secrets with `VAULT_TEST_LONG=1`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn many_secrets_due_at_once_take_their_turns_at_the_database() {
+async fn limits_connections_per_host() {
     const INTERVAL: Duration = Duration::from_secs(3);
-    let secrets = if knob::long() { 300 } else { 60 };
+    let secrets = if test_env::long() { 300 } else { 60 };
     let (server, mut vault) = (Server::start(), Vault::start(&[]));
     server.sql(&format!(
         "DO $$ BEGIN FOR i IN 0..{} LOOP EXECUTE format('CREATE ROLE r%s LOGIN PASSWORD %L', i, 'first'); END LOOP; END $$",
@@ -42,7 +43,7 @@ async fn many_secrets_due_at_once_take_their_turns_at_the_database() {
     sleep(INTERVAL + INTERVAL / 10).await;
 
     let stop = CancellationToken::new();
-    let seen = connections_seen(server, stop.clone());
+    let seen = sample_connections(server, stop.clone());
     vault.resume();
     until(&vault, "all are rotated", |now| before.iter().all(|(name, version)| now[name] > *version)).await;
     vault.terminate();
@@ -50,20 +51,20 @@ async fn many_secrets_due_at_once_take_their_turns_at_the_database() {
     let (server, mut seen) = seen.await.unwrap();
     seen.retain(|connections| *connections > 0);
     // Use the median, because PostgreSQL may briefly count closed connections.
-    let usual = seen[seen.len() / 2];
-    assert!((2..=CONNECTIONS_MAX).contains(&usual), "{usual} connections at once: {seen:?}");
+    let median = seen[seen.len() / 2];
+    assert!((2..=CONNECTIONS_MAX).contains(&median), "{median} connections at once: {seen:?}");
     vault.resume();
     for number in (0..secrets).step_by(secrets / 6) {
         let role = format!("r{number}");
-        assert!(server.lets_in(&role, &password_at_rest(&vault, &format!("db/{role}")).await), "{role}");
+        assert!(server.lets_in(&role, &settled_password(&vault, &format!("db/{role}")).await), "{role}");
     }
 }
 
 /// Postpones further rotations, waits for any in progress and returns the password.
-async fn password_at_rest(vault: &Vault, name: &str) -> String {
+async fn settled_password(vault: &Vault, name: &str) -> String {
     let path = format!("/v1/secrets/{name}");
     vault.expect(Method::PUT, &path, json!({"rotation_interval_secs": 86_400}), 200).await;
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
         let listed = vault.expect(Method::GET, &format!("/v1/secrets?prefix={name}"), Value::Null, 200).await;
         let secrets = listed.as_array().unwrap();
@@ -72,13 +73,13 @@ async fn password_at_rest(vault: &Vault, name: &str) -> String {
             let read = vault.expect(Method::GET, &path, Value::Null, 200).await;
             return read["password"].as_str().unwrap().to_owned();
         }
-        assert!(begun.elapsed() < DONE_WITHIN, "never at rest: {secret}");
+        assert!(started.elapsed() < TIMEOUT, "rotation did not finish: {secret}");
         sleep(Duration::from_millis(50)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_database_that_accepts_and_never_answers_holds_up_no_other_rotation() {
+async fn unresponsive_database_does_not_block_other_rotations() {
     /// Exceeds the concurrency limit. Each attempt times out after three seconds.
     const SILENT: usize = 40;
     const PLAIN: usize = 10;
@@ -104,12 +105,12 @@ async fn a_database_that_accepts_and_never_answers_holds_up_no_other_rotation() 
         |number| json!({"name": format!("plain/{number}"), "kind": "automatic", "rotation_interval_secs": 1}),
     );
     create_all(&vault, plain).await;
-    let begun = Instant::now();
+    let started = Instant::now();
     until(&vault, "the others are rotated three times", |now| {
         now.iter().filter(|(name, _)| name.starts_with("plain/")).all(|(_, version)| *version >= 4)
     })
     .await;
-    assert!(begun.elapsed() < THREE_ROTATIONS_WITHIN, "{:?}", begun.elapsed());
+    assert!(started.elapsed() < THREE_ROTATIONS_WITHIN, "{:?}", started.elapsed());
     let now = versions(&vault).await;
     assert!(now.iter().all(|(name, version)| name.starts_with("plain/") || *version == 1), "{now:?}");
     let listed = vault.expect(Method::GET, "/v1/secrets?prefix=db/", Value::Null, 200).await;
@@ -132,20 +133,20 @@ async fn versions(vault: &Vault) -> BTreeMap<String, u64> {
     listed.as_array().unwrap().iter().map(named).collect()
 }
 
-async fn until(vault: &Vault, what: &str, so: impl Fn(&BTreeMap<String, u64>) -> bool) {
-    let begun = Instant::now();
-    while !so(&versions(vault).await) {
-        assert!(begun.elapsed() < DONE_WITHIN, "waited in vain until {what}");
+async fn until(vault: &Vault, label: &str, condition: impl Fn(&BTreeMap<String, u64>) -> bool) {
+    let started = Instant::now();
+    while !condition(&versions(vault).await) {
+        assert!(started.elapsed() < TIMEOUT, "timed out waiting until {label}");
         sleep(Duration::from_millis(100)).await;
     }
 }
 
 /// Samples the number of database connections until `stop` is cancelled. Returns the samples in ascending order.
-fn connections_seen(server: Server, stop: CancellationToken) -> JoinHandle<(Server, Vec<usize>)> {
+fn sample_connections(server: Server, stop: CancellationToken) -> JoinHandle<(Server, Vec<usize>)> {
     tokio::task::spawn_blocking(move || {
         let mut seen = Vec::new();
         while !stop.is_cancelled() {
-            seen.push(server.sql(VAULTS).parse().unwrap());
+            seen.push(server.sql(COUNT_CONNECTIONS).parse().unwrap());
         }
         seen.sort_unstable();
         (server, seen)

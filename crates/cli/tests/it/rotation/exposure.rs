@@ -10,7 +10,7 @@ use crate::postgres_server::Server;
 use crate::vault::Vault;
 
 #[tokio::test]
-async fn no_password_old_or_new_is_in_a_log_of_the_vaults_or_the_databases_or_in_the_metrics() {
+async fn rotated_passwords_do_not_leak() {
     for kind in ["postgres", "pg_replica"] {
         let (mut server, mut canaries) = (Server::start(), Canaries::default());
         let first = canary("the first password");

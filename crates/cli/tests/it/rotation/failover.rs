@@ -7,7 +7,7 @@ use super::{SECRET, password, secret, server, until};
 use crate::vault::Vault;
 
 #[tokio::test]
-async fn the_primary_is_found_behind_a_standby_and_again_when_the_standby_has_become_it() {
+async fn follows_primary_across_failover() {
     let (mut primary, vault) = (server(), Vault::start(&[]));
     let standby = primary.standby();
     primary.wait_for(&standby);

@@ -6,7 +6,7 @@ use super::Api;
 use crate::vault::{ADMIN, Vault};
 
 #[tokio::test]
-async fn a_deny_holds_for_every_spelling() {
+async fn deny_holds_for_every_spelling() {
     let api = Api::start().await;
     let denied = ["sys/policies/acl/limited", "sys/policy/limited", "auth/userpass/users/Lead"];
     let mut rules = vec![("*", "create read update delete")];
@@ -28,7 +28,7 @@ async fn a_deny_holds_for_every_spelling() {
 }
 
 #[tokio::test]
-async fn a_deny_stops_a_list_with_or_without_a_slash() {
+async fn deny_stops_a_list_with_or_without_a_slash() {
     let api = Api::start().await;
     for rule in ["auth/approle/role", "auth/approle/role/"] {
         let token = api.limited(&[("auth/*", "list"), (rule, "deny")]).await;
@@ -71,7 +71,7 @@ async fn create_adds_and_update_changes() {
 }
 
 #[tokio::test]
-async fn the_password_and_policies_endpoints_change_only_their_field() {
+async fn password_and_policies_endpoints_change_only_their_field() {
     let api = Api::start().await;
     let user = "auth/userpass/users/lead";
     api.set(user, json!({"password": "first", "token_bound_cidrs": "127.0.0.0/8"})).await;
@@ -89,7 +89,7 @@ async fn the_password_and_policies_endpoints_change_only_their_field() {
 }
 
 #[tokio::test]
-async fn a_policy_write_warns_while_reads_need_no_token() {
+async fn policy_write_warns_while_reads_need_no_token() {
     let api = Api(Vault::start(&[]));
     let body = json!({"policy": r#"path "secret/*" { capabilities = ["deny"] }"#});
     let response = api.post(ADMIN, "sys/policies/acl/none", body, 200).await;

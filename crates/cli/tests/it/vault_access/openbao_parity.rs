@@ -52,7 +52,7 @@ async fn lookup_shows_the_path_suffix_and_inherited_cidrs() {
 }
 
 #[tokio::test]
-async fn the_mount_maximum_bounds_the_ttl_of_a_secret_id() {
+async fn mount_maximum_bounds_the_ttl_of_a_secret_id() {
     const HOUR: u64 = 3_600;
     let api = Api::start().await;
     // In hours, as measured on OpenBao. Zero means "not set".
@@ -78,7 +78,7 @@ async fn the_mount_maximum_bounds_the_ttl_of_a_secret_id() {
 
 /// A recipient that checks the creation path could not tell a wrapped list from a wrapped read.
 #[tokio::test]
-async fn the_creation_path_of_a_wrapped_list_ends_with_a_slash() {
+async fn creation_path_of_a_wrapped_list_ends_with_a_slash() {
     let api = Api::start().await;
     let request = api.0.request(Method::GET, "/v1/sys/policies/acl?list=true");
     let wrapped = expect(request.header("x-vault-token", ADMIN).header("x-vault-wrap-ttl", "60"), 200).await;

@@ -14,7 +14,7 @@ pub(super) async fn renew(api: &Api, auth: &Value, status: u16) -> Option<u64> {
 }
 
 #[tokio::test]
-async fn a_demoted_user_cannot_renew() {
+async fn demoted_user_cannot_renew() {
     let api = Api::start().await;
     for demotion in [json!({"token_policies": "shop"}), json!({"token_roles": []})] {
         let user = json!({"password": "p", "token_policies": "prod", "token_roles": "admin"});
@@ -27,7 +27,7 @@ async fn a_demoted_user_cannot_renew() {
 }
 
 #[tokio::test]
-async fn a_restricted_or_deleted_token_role_stops_renewals() {
+async fn restricted_or_deleted_token_role_stops_renewals() {
     let api = Api::start().await;
     let path = "auth/token/roles/job";
     for (method, change) in [
@@ -44,7 +44,7 @@ async fn a_restricted_or_deleted_token_role_stops_renewals() {
 }
 
 #[tokio::test]
-async fn a_removed_period_no_longer_applies() {
+async fn removed_period_no_longer_applies() {
     let api = Api::start().await;
     api.set("auth/approle/role/shop", json!({"role_id": "shop", "token_period": 3600})).await;
     let auth = api.auth("auth/approle/login", api.secret_id(json!({})).await).await;

@@ -8,7 +8,7 @@ use crate::vault::ADMIN;
 const CREATE: &str = "auth/token/create";
 
 #[tokio::test]
-async fn a_use_limited_token_creates_no_tokens() {
+async fn use_limited_token_creates_no_tokens() {
     let api = Api::start().await;
     api.set("auth/token/roles/job", json!({"orphan": true})).await;
     let parent = api.auth(CREATE, json!({"num_uses": 3})).await;
@@ -18,7 +18,7 @@ async fn a_use_limited_token_creates_no_tokens() {
 }
 
 #[tokio::test]
-async fn an_expiring_root_token_creates_no_permanent_one() {
+async fn expiring_root_token_creates_no_permanent_one() {
     let api = Api::start().await;
     let root = api.auth(CREATE, json!({"explicit_max_ttl": 600})).await;
     assert_eq!((&root["policies"], &root["lease_duration"]), (&json!(["root"]), &json!(600)));
@@ -27,7 +27,7 @@ async fn an_expiring_root_token_creates_no_permanent_one() {
 }
 
 #[tokio::test]
-async fn a_child_gets_the_default_policy_only_from_its_parent() {
+async fn child_gets_the_default_policy_only_from_its_parent() {
     let api = Api::start().await;
     api.limited(&[(CREATE, "update")]).await;
     let parent = api.auth(CREATE, json!({"policies": "limited", "no_default_policy": true})).await;
@@ -37,7 +37,7 @@ async fn a_child_gets_the_default_policy_only_from_its_parent() {
 }
 
 #[tokio::test]
-async fn a_request_cannot_loosen_a_token_role() {
+async fn request_cannot_loosen_a_token_role() {
     let api = Api::start().await;
     let role = json!({"renewable": false, "token_num_uses": 2, "token_no_default_policy": true});
     api.set("auth/token/roles/job", role).await;
@@ -47,7 +47,7 @@ async fn a_request_cannot_loosen_a_token_role() {
 }
 
 #[tokio::test]
-async fn a_secret_id_cannot_widen_the_cidrs_of_its_role() {
+async fn secret_id_cannot_widen_the_cidrs_of_its_role() {
     let api = Api::start().await;
     let network = "127.0.0.0/16";
     let role = json!({"role_id": "shop", "secret_id_bound_cidrs": network, "token_bound_cidrs": network});
@@ -62,7 +62,7 @@ async fn a_secret_id_cannot_widen_the_cidrs_of_its_role() {
 }
 
 #[tokio::test]
-async fn the_tuned_maximum_bounds_ttl_and_period() {
+async fn tuned_maximum_bounds_ttl_and_period() {
     let api = Api::start().await;
     const DAY: u64 = 86_400;
     for (field, max) in [("ttl", 60 * DAY), ("period", 60 * DAY), ("period", 600)] {

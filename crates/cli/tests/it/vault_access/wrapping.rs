@@ -12,7 +12,7 @@ async fn wrap(api: &Api) -> Value {
 }
 
 #[tokio::test]
-async fn a_revoked_wrapping_token_does_not_unwrap() {
+async fn revoked_wrapping_token_does_not_unwrap() {
     let api = Api::start().await;
     for route in ["revoke", "revoke-accessor", "revoke-self"] {
         let wrapped = wrap(&api).await;
@@ -60,7 +60,7 @@ async fn unwrap_and_rewrap_honor_the_wrap_ttl_header() {
 }
 
 #[tokio::test]
-async fn the_accessor_list_includes_wrapping_tokens_but_not_shares() {
+async fn accessor_list_includes_wrapping_tokens_but_not_shares() {
     let api = Api::start().await;
     let (kept, used) = (wrap(&api).await, wrap(&api).await);
     api.post(ADMIN, "sys/wrapping/unwrap", used, 200).await;

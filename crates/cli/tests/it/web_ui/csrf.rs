@@ -4,7 +4,7 @@ use hyperion_vault_web::endpoints::{Endpoint, ROUTES};
 use reqwest::{Client, Method, RequestBuilder, redirect};
 use serde_json::json;
 
-use crate::trail::records;
+use crate::audit_log::records;
 use crate::vault::{ADMIN, Vault};
 
 /// Signs in as the admin. Returns the client, the session cookie and the CSRF token.

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::browser::Browser;
 use super::{put, read_secret, sign_in};
-use crate::trail::records;
+use crate::audit_log::records;
 use crate::vault::{ADMIN, Vault};
 
 /// Selects a file containing `bytes` in the `.env` file input.

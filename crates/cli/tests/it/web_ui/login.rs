@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use super::browser::Browser;
 use super::issuer::{Issuer, UserAgent, post_json};
 use super::put;
-use crate::trail::records;
+use crate::audit_log::records;
 use crate::validators::root;
 use crate::vault::Vault;
 

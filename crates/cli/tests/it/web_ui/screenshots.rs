@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::browser::Browser;
 use super::sign_in;
-use crate::callers::token_granted;
+use crate::callers::token_with_permissions;
 use crate::validators::root;
 use crate::vault::{ADMIN, Vault, expect};
 
@@ -28,7 +28,7 @@ async fn capture_doc_screenshots() {
 async fn store_demo_secrets(vault: &Vault) {
     let mut tokens = Vec::new();
     for author in ["terraform", "ci-deploy", "platform-oncall"] {
-        tokens.push(token_granted(vault, author, &[("*", "*")]).await);
+        tokens.push(token_with_permissions(vault, author, &[("*", "*")]).await);
     }
     for (service, count) in SERVICES.into_iter().zip([7, 5, 4, 11, 9, 6]) {
         for environment in ["dev", "prod", "staging"] {

@@ -7,11 +7,11 @@ use serde_json::Value;
 use tokio::task::JoinHandle;
 
 use super::RotationFixture;
+use crate::audit_log::records_at;
 use crate::cluster::until;
 use crate::cluster::writers::WriteResults;
 use crate::postgres_server::Held;
 use crate::rotation::SECRET;
-use crate::trail::records_at;
 use crate::vault::expect;
 
 const SESSIONS: &str = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'hyperion-vault'";

@@ -7,8 +7,8 @@ use tokio::time::Instant;
 
 use super::{NEVER_DUE_SECS, RotationFixture};
 use crate::cluster::until;
-use crate::knob;
 use crate::rotation::PAUSE;
+use crate::test_env;
 
 /// The node that pauses at the failpoint and is killed.
 const KILLED: u64 = 1;
@@ -42,7 +42,7 @@ async fn survives_crash_after_promotion() {
 /// Repeats 20 times if `VAULT_TEST_LONG=1`.
 async fn killed_at(step: &str) {
     let mut fixture = RotationFixture::start_with(|cluster| cluster.set(KILLED, PAUSE, step)).await;
-    let rounds = if knob::long() { ROUNDS_LONG } else { 1 };
+    let rounds = if test_env::long() { ROUNDS_LONG } else { 1 };
     let mut longest = Duration::ZERO;
     for version in 2..=rounds + 1 {
         fixture.cluster.make_leader(KILLED).await;

@@ -4,7 +4,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::jwt_issuer::JwtIssuer;
-use crate::released::exchange::{Door, Exchange};
+use crate::released::exchange::{Exchange, ReplayClient};
 use crate::vault::Vault;
 
 pub(super) const PASSWORD: &str = "a password for tests only";
@@ -42,9 +42,9 @@ impl Access {
     }
 
     /// Reads back the fields that were written.
-    pub(super) async fn record(&self, vault: &Door) -> Vec<Exchange> {
+    pub(super) async fn record(&self, vault: &ReplayClient) -> Vec<Exchange> {
         let get =
-            async |path: &str| Exchange::get(format!("/v1/{path}")).with_token("admin").asked(vault).await;
+            async |path: &str| Exchange::get(format!("/v1/{path}")).with_token("admin").record(vault).await;
         let mut recorded = Vec::new();
         for (path, body) in &self.settings {
             let fields: Vec<_> = body.as_object().unwrap().keys().map(String::as_str).collect();

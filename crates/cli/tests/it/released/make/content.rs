@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 use crate::callers::{issue_token, revoke_token};
 use crate::vault::{ADMIN, Vault};
 
-/// The longest period there is: what is kept for so long is there whenever the tests run.
+/// The maximum duration, which keeps fixture data from expiring.
 pub(super) const TEN_YEARS_SECS: u64 = 315_576_000;
 
-/// Fills an empty vault. The tokens, by name.
+/// Populates an empty vault and returns its tokens by name.
 pub(super) async fn fill(vault: &Vault) -> BTreeMap<String, String> {
     add_secrets(vault).await;
     add_changed_secrets(vault).await;
@@ -62,14 +62,14 @@ async fn add_changed_secrets(vault: &Vault) {
     create(vault, json!({"name": "team/without-grace", "kind": "manual", "value": "1"})).await;
     change(vault, "team/without-grace", json!({"value": "2", "description": "of two"})).await;
     let generator = json!({"length": 24, "alphabet": "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789#+!"});
-    for (name, more) in [
+    for (name, extra) in [
         ("team/generated", json!({"generator": generator})),
         ("team/robot", json!({"username": "robot"})),
         ("team/given", json!({"value": "given"})),
     ] {
         let mut body = json!({"name": name, "kind": "automatic", "rotation_interval_secs": TEN_YEARS_SECS,
             "grace_period_secs": TEN_YEARS_SECS});
-        body.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        body.as_object_mut().unwrap().extend(extra.as_object().unwrap().clone());
         create(vault, body).await;
         rotate(vault, name).await;
     }
@@ -80,7 +80,7 @@ async fn add_changed_secrets(vault: &Vault) {
     create(vault, json!({"name": "team/created-again", "kind": "manual", "value": "of the second"})).await;
 }
 
-/// Never rotated, so that nobody asks for the hosts.
+/// These secrets never rotate, so their hosts are never contacted.
 async fn add_targets(vault: &Vault) {
     create(vault, json!({"name": "db/login", "kind": "manual", "username": "rotator", "password": "r"}))
         .await;
@@ -134,7 +134,7 @@ async fn add_tokens(vault: &Vault) -> BTreeMap<String, String> {
         ("admin".to_owned(), ADMIN.to_owned()),
         ("unknown".to_owned(), "hvt_a-token-that-never-was".to_owned()),
     ]);
-    for (name, role, more) in [
+    for (name, role, extra) in [
         ("deploy", "deploy", json!({})),
         ("reader", "reader", json!({})),
         ("rotator", "rotator", json!({})),
@@ -149,7 +149,7 @@ async fn add_tokens(vault: &Vault) -> BTreeMap<String, String> {
         ("issued-again", "reader", json!({})),
     ] {
         let mut body = json!({"name": name, "role": role});
-        body.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        body.as_object_mut().unwrap().extend(extra.as_object().unwrap().clone());
         tokens.insert(name.to_owned(), issue_token(vault, body).await);
     }
     revoke_token(vault, "revoked").await;

@@ -6,8 +6,8 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::access::{Access, PASSWORD};
-use super::questions::BOUND;
-use crate::released::exchange::{Door, Exchange};
+use super::probes::BOUND;
+use crate::released::exchange::{Exchange, ReplayClient};
 use crate::vault::{Vault, expect};
 
 /// The fields of a token lookup that stay the same as time passes.
@@ -33,13 +33,13 @@ pub(super) struct Credentials {
 }
 
 impl Credentials {
-    pub(super) async fn issue(vault: &Vault, mut client: Door, access: &Access) -> Credentials {
+    pub(super) async fn issue(vault: &Vault, mut client: ReplayClient, access: &Access) -> Credentials {
         let logins = logins(vault, access).await;
         let mut tokens = BTreeMap::new();
         for (name, request) in token_requests().into_iter().chain(logins.clone()) {
-            let issued = request.asked(&client).await;
+            let issued = request.record(&client).await;
             assert_eq!(issued.status, 200, "{name}");
-            let token = issued.answer["auth"]["client_token"].as_str().unwrap();
+            let token = issued.response["auth"]["client_token"].as_str().unwrap();
             client.tokens.insert(name.to_owned(), token.to_owned());
             tokens.insert(name.to_owned(), token.to_owned());
         }
@@ -53,11 +53,11 @@ impl Credentials {
     }
 
     /// Records the properties and the permissions of each token.
-    pub(super) async fn record_tokens(&self, vault: &Door) -> Vec<Exchange> {
+    pub(super) async fn record_tokens(&self, vault: &ReplayClient) -> Vec<Exchange> {
         let mut recorded = Vec::new();
         for (name, token) in &self.tokens {
             let lookup = Exchange::post("/v1/auth/token/lookup", json!({"token": token})).with_token("admin");
-            recorded.push(lookup.asked(vault).await.keep_data().keep("/data", &TOKEN_FIELDS));
+            recorded.push(lookup.record(vault).await.keep_data().keep("/data", &TOKEN_FIELDS));
             if name == "one-use" {
                 continue;
             }
@@ -69,24 +69,24 @@ impl Credentials {
                 "data/team/edited",
             ] {
                 let read = Exchange::get(format!("/v1/secret/{path}")).with_token(name).from(BOUND);
-                recorded.push(read.asked(vault).await.keep_data().keep("/data", &["data"]));
+                recorded.push(read.record(vault).await.keep_data().keep("/data", &["data"]));
             }
-            recorded.push(Exchange::get("/v1/secrets/app/moved").with_token(name).asked(vault).await);
+            recorded.push(Exchange::get("/v1/secrets/app/moved").with_token(name).record(vault).await);
         }
         recorded
     }
 
-    pub(super) async fn record_logins(&self, vault: &Door) -> Vec<Exchange> {
+    pub(super) async fn record_logins(&self, vault: &ReplayClient) -> Vec<Exchange> {
         let mut recorded = Vec::new();
         for (_, login) in &self.logins {
-            let login = login.clone().once().asked(vault).await;
+            let login = login.clone().once().record(vault).await;
             recorded.push(login.keep("", &["auth"]).keep("/auth", &["policies", "lease_duration"]));
         }
         recorded
     }
 
     /// Renews and revokes tokens, and uses each one-time credential twice.
-    pub(super) async fn record_uses(&self, vault: &Door) -> Vec<Exchange> {
+    pub(super) async fn record_uses(&self, vault: &ReplayClient) -> Vec<Exchange> {
         let own = |action: &str, name: &str| {
             Exchange::post(format!("/v1/auth/token/{action}-self"), json!({})).with_token(name)
         };
@@ -107,7 +107,7 @@ impl Credentials {
         }
         let mut recorded = Vec::new();
         for request in requests {
-            recorded.push(request.once().asked(vault).await.keep("", &["data", "value"]));
+            recorded.push(request.once().record(vault).await.keep("", &["data", "value"]));
         }
         recorded
     }

@@ -3,7 +3,7 @@
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::released::exchange::{Door, Exchange};
+use crate::released::exchange::{Exchange, ReplayClient};
 use crate::vault::Vault;
 
 /// Secrets whose whole history is recorded.
@@ -44,15 +44,15 @@ pub(super) async fn fill(vault: &Vault) {
 }
 
 /// Reads every version through both APIs.
-pub(super) async fn record(vault: &Door) -> Vec<Exchange> {
-    let get = async |path: &str| Exchange::get(format!("/v1/{path}")).with_token("admin").asked(vault).await;
+pub(super) async fn record(vault: &ReplayClient) -> Vec<Exchange> {
+    let get = async |path: &str| Exchange::get(format!("/v1/{path}")).with_token("admin").record(vault).await;
     let mut recorded = vec![get("deleted").await, get("secrets/app/config?field=url").await];
     for path in ["secret/config", "secret/metadata/app?list=true", "secret/data/shop/mail"] {
         recorded.push(get(path).await.keep_data());
     }
     for name in NAMES {
         let history = get(&format!("versions/{name}?past=true")).await;
-        for entry in history.answer.as_array().into_iter().flatten() {
+        for entry in history.response.as_array().into_iter().flatten() {
             let version = &entry["version"];
             recorded.push(get(&format!("secrets/{name}?version={version}")).await);
             recorded.push(get(&format!("secret/data/{name}?version={version}")).await.keep_data());
@@ -63,7 +63,7 @@ pub(super) async fn record(vault: &Door) -> Vec<Exchange> {
 }
 
 /// Recovers the deleted secret and the deleted version, and reads them.
-pub(super) async fn record_undeletes(vault: &Door) -> Vec<Exchange> {
+pub(super) async fn record_undeletes(vault: &ReplayClient) -> Vec<Exchange> {
     let mut recorded = Vec::new();
     for request in [
         Exchange::post("/v1/secrets/app/deleted/undelete", json!({})),
@@ -71,7 +71,7 @@ pub(super) async fn record_undeletes(vault: &Door) -> Vec<Exchange> {
         Exchange::post("/v1/secret/undelete/app/config", json!({"versions": [2]})),
         Exchange::get("/v1/secrets/app/config?version=2"),
     ] {
-        let exchange = request.with_token("admin").once().asked(vault).await;
+        let exchange = request.with_token("admin").once().record(vault).await;
         recorded.push(exchange.keep("", &["name", "version", "value"]));
     }
     recorded

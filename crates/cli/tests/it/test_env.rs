@@ -11,7 +11,7 @@ pub(crate) fn rounds(default: u64) -> u64 {
 }
 
 /// Reads an environment variable.
-#[expect(clippy::disallowed_methods, reason = "a test's own knob, not a setting of the vault")]
+#[expect(clippy::disallowed_methods, reason = "test configuration, not a server setting")]
 pub(crate) fn text(name: &str) -> Option<String> {
     std::env::var(name).ok()
 }

@@ -3,7 +3,7 @@
 use reqwest::Method;
 use serde_json::json;
 
-use super::{ask, assert_unharmed, request, send};
+use super::{assert_healthy, request, round_trip, send};
 use crate::vault::{ADMIN, Vault};
 
 /// Builds a raw `GET /v1/secrets` with `headers` and no default token.
@@ -17,11 +17,11 @@ fn list_with(headers: &[&[u8]]) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn there_is_one_bearer_token_or_none() {
+async fn rejects_malformed_authorization() {
     let vault = Vault::start(&[]);
     let right = format!("Authorization: Bearer {ADMIN}");
     let right = right.as_bytes();
-    assert_eq!(ask(&vault, &list_with(&[right])).await.status, 200);
+    assert_eq!(round_trip(&vault, &list_with(&[right])).await.status, 200);
     let joined = format!("Authorization: Bearer {ADMIN}, Bearer {ADMIN}");
     let more = format!("Authorization: Bearer {ADMIN} CANARY");
     let less = format!("Authorization: Bearer {}", &ADMIN[..ADMIN.len() - 1]);
@@ -46,18 +46,18 @@ async fn there_is_one_bearer_token_or_none() {
         &[b"Authorization: \xffBearer CANARY"],
         &[b"Proxy-Authorization: Bearer CANARY"],
     ] {
-        let answer = ask(&vault, &list_with(headers)).await;
-        answer.refused(
+        let response = round_trip(&vault, &list_with(headers)).await;
+        response.assert_rejected(
             401,
             &format!("{:?}", headers.iter().map(|h| String::from_utf8_lossy(h)).collect::<Vec<_>>()),
         );
-        assert!(answer.head.to_lowercase().contains("www-authenticate: bearer"), "{answer:?}");
+        assert!(response.head.to_lowercase().contains("www-authenticate: bearer"), "{response:?}");
     }
-    assert_unharmed(&vault).await;
+    assert_healthy(&vault).await;
 }
 
 #[tokio::test]
-async fn headers_of_sixty_kibibytes_are_read_and_more_are_refused() {
+async fn limits_header_size() {
     let vault = Vault::start(&[]);
     let right = format!("Authorization: Bearer {ADMIN}");
     let one = format!("X-Filler: {}", "CANARY".repeat(10_000));
@@ -65,21 +65,21 @@ async fn headers_of_sixty_kibibytes_are_read_and_more_are_refused() {
         (0..60).map(|number| format!("X-Filler-{number}: {}", "CANARY".repeat(160))).collect();
     let many: Vec<&[u8]> = many.iter().map(String::as_bytes).chain([right.as_bytes()]).collect();
     for headers in [&[right.as_bytes(), one.as_bytes()][..], &many] {
-        let answer = ask(&vault, &list_with(headers)).await;
-        assert_eq!((answer.status, answer.body.as_str()), (200, "[]"));
+        let response = round_trip(&vault, &list_with(headers)).await;
+        assert_eq!((response.status, response.body.as_str()), (200, "[]"));
     }
     let too_long = format!("X-Filler: {}", "CANARY".repeat(12_000));
     let too_many = vec![&b"X-Filler: CANARY"[..]; 1_000];
     for headers in [&[right.as_bytes(), too_long.as_bytes()][..], &too_many] {
-        let answer = ask(&vault, &list_with(headers)).await;
-        assert_eq!(answer.status, 431);
-        answer.says_nothing("too much of headers");
+        let response = round_trip(&vault, &list_with(headers)).await;
+        assert_eq!(response.status, 431);
+        response.assert_no_leak("too much of headers");
     }
-    assert_unharmed(&vault).await;
+    assert_healthy(&vault).await;
 }
 
 #[tokio::test]
-async fn what_is_no_header_is_no_request() {
+async fn rejects_malformed_headers() {
     let vault = Vault::start(&[]);
     for header in [
         &b"CANARY"[..],
@@ -91,15 +91,15 @@ async fn what_is_no_header_is_no_request() {
         b"X: CANARY\x1b[2J",
         b"X\xff: CANARY",
     ] {
-        let answer = ask(&vault, &list_with(&[header])).await;
-        answer.says_nothing(&String::from_utf8_lossy(header));
-        assert_eq!(answer.status, 400, "{:?}", String::from_utf8_lossy(header));
+        let response = round_trip(&vault, &list_with(&[header])).await;
+        response.assert_no_leak(&String::from_utf8_lossy(header));
+        assert_eq!(response.status, 400, "{:?}", String::from_utf8_lossy(header));
     }
-    assert_unharmed(&vault).await;
+    assert_healthy(&vault).await;
 }
 
 #[tokio::test]
-async fn if_match_is_a_star_or_a_list_of_tags_in_quotes() {
+async fn validates_if_match_syntax() {
     let vault = Vault::start(&[]);
     let create = json!({"name": "a", "kind": "manual", "value": "v"});
     vault.expect(Method::POST, "/v1/secrets", create, 201).await;
@@ -108,24 +108,24 @@ async fn if_match_is_a_star_or_a_list_of_tags_in_quotes() {
         request("PUT", b"/v1/secrets/a", &headers, br#"{"description": "d"}"#)
     };
     for form in ["1", "\"1", "1\"", "\"1 \"", "", "'1'", "CANARY", "*, \"1\""] {
-        ask(&vault, &change(&[&format!("If-Match: {form}")])).await.refused(400, form);
+        round_trip(&vault, &change(&[&format!("If-Match: {form}")])).await.assert_rejected(400, form);
     }
     for other in
         ["\"0\"", "\"2\", \"3\"", "W/\"1\"", "\"\"", "\"+1\"", "\"CANARY\"", "\"18446744073709551616\""]
     {
-        ask(&vault, &change(&[&format!("If-Match: {other}")])).await.refused(412, other);
+        round_trip(&vault, &change(&[&format!("If-Match: {other}")])).await.assert_rejected(412, other);
     }
     for headers in [&["If-Match:   \"1\"  "][..], &["If-Match: \"2\"", "If-Match: \"1\""], &["If-Match: *"]] {
-        let answer = ask(&vault, &change(headers)).await;
-        assert_eq!(answer.status, 200, "{answer:?}");
-        assert!(answer.head.contains("etag: \"1-"), "{answer:?}");
+        let response = round_trip(&vault, &change(headers)).await;
+        assert_eq!(response.status, 200, "{response:?}");
+        assert!(response.head.contains("etag: \"1-"), "{response:?}");
     }
-    assert_unharmed(&vault).await;
+    assert_healthy(&vault).await;
 }
 
 /// Headers must not allow log injection.
 #[tokio::test]
-async fn a_header_does_not_reach_the_log() {
+async fn headers_are_not_logged() {
     let vault = Vault::start(&[("VAULT_LOG", "debug")]);
     let headers = [
         "User-Agent: CANARY",
@@ -135,8 +135,8 @@ async fn a_header_does_not_reach_the_log() {
         "Referer: CANARY",
         "Traceparent: CANARY",
     ];
-    let answer = send(&vault, &request("GET", b"/v1/secrets/none", &headers, b"")).await;
-    assert!(!String::from_utf8_lossy(&answer).contains("CANARY"));
-    assert_unharmed(&vault).await;
+    let response = send(&vault, &request("GET", b"/v1/secrets/none", &headers, b"")).await;
+    assert!(!String::from_utf8_lossy(&response).contains("CANARY"));
+    assert_healthy(&vault).await;
     assert!(!std::fs::read_to_string(vault.audit_path()).unwrap().contains("CANARY"));
 }

@@ -7,7 +7,7 @@ use proptest::test_runner::TestRunner;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{CANARY, assert_unharmed};
+use super::{CANARY, assert_healthy};
 use crate::vault::{Vault, expect};
 
 /// Number of random strings per test.
@@ -15,7 +15,7 @@ const TEXTS: usize = 60;
 
 /// Characters that often break text handling: JSON and terminal escapes, control characters, bidirectional marks,
 /// joiners, line separators and boundary code points.
-const ODD: [char; 28] = [
+const SPECIAL_CHARS: [char; 28] = [
     '\0',
     '\u{1}',
     '\u{7}',
@@ -48,10 +48,11 @@ const ODD: [char; 28] = [
 
 /// Generates a deterministic set of test strings.
 fn texts() -> Vec<String> {
-    let character = prop_oneof![2 => select(&ODD[..]), 1 => any::<char>(), 1 => select(&['a', 'Z', ' '][..])];
+    let character =
+        prop_oneof![2 => select(&SPECIAL_CHARS[..]), 1 => any::<char>(), 1 => select(&['a', 'Z', ' '][..])];
     let text = proptest::collection::vec(character, 1..40).prop_map(|text| text.into_iter().collect());
     let mut runner = TestRunner::deterministic();
-    let alone = ODD.iter().map(char::to_string);
+    let alone = SPECIAL_CHARS.iter().map(char::to_string);
     let mixed = (0..TEXTS).map(|_| text.new_tree(&mut runner).unwrap().current());
     alone.chain(mixed).collect()
 }
@@ -62,7 +63,7 @@ fn escaped(text: &str) -> String {
 }
 
 #[tokio::test]
-async fn any_text_comes_back_as_it_was() {
+async fn arbitrary_text_round_trips() {
     let vault = Vault::start(&[]);
     let opaque = json!({"name": "opaque", "kind": "manual", "value": "v"});
     vault.expect(Method::POST, "/v1/secrets", opaque, 201).await;
@@ -83,11 +84,11 @@ async fn any_text_comes_back_as_it_was() {
         let verify = vault.request(Method::POST, "/v1/secrets/login/verify").json(&json!({"value": text}));
         assert_eq!(expect(verify, 200).await["valid"], true, "{text:?}");
     }
-    assert_unharmed(&vault).await;
+    assert_healthy(&vault).await;
 }
 
 /// Returns one request for each validated field, with `text` as its value.
-fn places(text: &str) -> [(Method, &'static str, Value); 11] {
+fn field_requests(text: &str) -> [(Method, &'static str, Value); 11] {
     let rule = |action: &str, path: &str| json!([{"action": action, "path": path}]);
     [
         (Method::POST, "/v1/secrets", json!({"name": text, "kind": "manual", "value": "v"})),
@@ -105,19 +106,19 @@ fn places(text: &str) -> [(Method, &'static str, Value); 11] {
 }
 
 #[tokio::test]
-async fn a_text_that_is_no_name_is_refused_without_an_echo() {
+async fn rejects_invalid_text_without_echo() {
     let vault = Vault::start(&[]);
     for text in texts() {
         // A `*` before the end makes the string invalid both as a name and as a pattern.
         let text = format!("{CANARY}* {text}");
-        for (method, path, body) in places(&text) {
-            let answer = vault.admin(method, path).json(&body).send().await.unwrap();
-            let (status, answer) = (answer.status(), answer.text().await.unwrap());
-            assert_eq!(status, 400, "{path} {body}: {answer}");
-            assert!(!answer.contains(CANARY), "{path} {body}: {answer}");
-            let error: Value = serde_json::from_str(&answer).unwrap();
-            assert!(error["error"].is_string(), "{answer}");
+        for (method, path, body) in field_requests(&text) {
+            let response = vault.admin(method, path).json(&body).send().await.unwrap();
+            let (status, response) = (response.status(), response.text().await.unwrap());
+            assert_eq!(status, 400, "{path} {body}: {response}");
+            assert!(!response.contains(CANARY), "{path} {body}: {response}");
+            let error: Value = serde_json::from_str(&response).unwrap();
+            assert!(error["error"].is_string(), "{response}");
         }
     }
-    assert_unharmed(&vault).await;
+    assert_healthy(&vault).await;
 }

@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 use crate::vault::{Vault, expect};
 
 #[tokio::test]
-async fn a_secret_is_created_read_changed_verified_and_deleted() {
+async fn secret_lifecycle() {
     let vault = Vault::start(&[]);
     let body = json!({"name": "db/password", "kind": "manual", "value": "one", "grace_period_secs": 60});
     let created = vault.expect(Method::POST, "/v1/secrets", body.clone(), 201).await;
@@ -35,7 +35,7 @@ async fn a_secret_is_created_read_changed_verified_and_deleted() {
 }
 
 #[tokio::test]
-async fn an_automatic_secret_is_generated_and_rotates_on_its_schedule() {
+async fn automatic_secret_rotates_on_schedule() {
     let vault = Vault::start(&[]);
     let body = json!({"name": "auto", "kind": "automatic", "username": "app",
         "rotation_interval_secs": 1, "grace_period_secs": 1});
@@ -50,13 +50,13 @@ async fn an_automatic_secret_is_generated_and_rotates_on_its_schedule() {
             sleep(Duration::from_millis(50)).await;
         }
     };
-    let second = timeout(Duration::from_secs(20), rotated).await.expect("it should rotate");
+    let second = timeout(Duration::from_secs(20), rotated).await.expect("secret should rotate");
     assert_eq!(second["username"], "app");
     assert_ne!(second["password"], first["password"]);
 }
 
 #[tokio::test]
-async fn what_was_acknowledged_is_there_after_a_stop_and_after_a_kill() {
+async fn writes_survive_shutdown_and_crash() {
     let mut vault = Vault::start(&[]);
     for (name, stop) in [("stopped", true), ("killed", false)] {
         let body = json!({"name": name, "kind": "manual", "value": name});

@@ -10,45 +10,45 @@ use crate::leak::{Canaries, canary};
 use crate::vault::{ADMIN, MASTER_KEY, Vault, expect};
 
 /// Asserts exit code 1 and returns stderr without the leading JSON log lines.
-fn complaint(output: &Output) -> String {
+fn error_output(output: &Output) -> String {
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     assert!(output.stdout.is_empty(), "{output:?}");
-    let said = String::from_utf8(output.stderr.clone()).unwrap();
-    let log_lines = said.lines().take_while(|line| line.starts_with('{')).count();
-    let complaint: Vec<_> = said.lines().skip(log_lines).collect();
-    complaint.join("\n")
+    let message = String::from_utf8(output.stderr.clone()).unwrap();
+    let log_lines = message.lines().take_while(|line| line.starts_with('{')).count();
+    let error_output: Vec<_> = message.lines().skip(log_lines).collect();
+    error_output.join("\n")
 }
 
-fn start_in_vain(vault: &Vault) -> String {
+fn startup_error(vault: &Vault) -> String {
     let mut command = vault.command();
-    complaint(&command.stdout(Stdio::piped()).stderr(Stdio::piped()).output().unwrap())
+    error_output(&command.stdout(Stdio::piped()).stderr(Stdio::piped()).output().unwrap())
 }
 
 #[tokio::test]
-async fn a_second_process_on_the_same_data_is_refused_and_the_first_goes_on() {
+async fn rejects_data_directory_in_use() {
     let vault = Vault::start(&[]);
-    let said = start_in_vain(&vault);
+    let message = startup_error(&vault);
     let directory = vault.data_dir();
     let expected =
         format!("hyperion-vault: the data in {} is in use by another process", directory.display());
-    assert_eq!(said, expected);
+    assert_eq!(message, expected);
     vault
         .expect(Method::POST, "/v1/secrets", json!({"name": "a", "kind": "manual", "value": "x"}), 201)
         .await;
 }
 
 #[tokio::test]
-async fn a_port_in_use_is_named() {
+async fn reports_port_in_use() {
     let vault = Vault::start(&[]);
     let address = vault.address();
     let other = Vault::prepare(&[("VAULT_API_LISTEN", address)]);
     let reason = "the port is in use by another process: Address already in use (os error 98)";
-    assert_eq!(start_in_vain(&other), format!("hyperion-vault: can't listen on {address}: {reason}"));
-    assert!(!other.data_dir().exists(), "what can't start leaves nothing behind");
+    assert_eq!(startup_error(&other), format!("hyperion-vault: can't listen on {address}: {reason}"));
+    assert!(!other.data_dir().exists(), "a failed start must not create the data directory");
 }
 
 #[test]
-fn every_bad_setting_is_named_on_a_line_of_its_own_and_no_secret_is_shown() {
+fn reports_all_invalid_settings_without_secrets() {
     let key = canary("a key that is") + &canary("too long");
     let token = format!("{} {}", canary("two"), canary("words"));
     let vault = Vault::prepare(&[
@@ -72,9 +72,9 @@ fn every_bad_setting_is_named_on_a_line_of_its_own_and_no_secret_is_shown() {
         ("VAULT_LOG", "hyperion_vault=loud"),
         ("VAULT_LOG_FORMAT", "xml"),
     ]);
-    let said = start_in_vain(&vault);
+    let message = startup_error(&vault);
     let named: Vec<_> =
-        said.lines().skip(1).map(|line| line.trim_start().split(':').next().unwrap()).collect();
+        message.lines().skip(1).map(|line| line.trim_start().split(':').next().unwrap()).collect();
     assert_eq!(
         named,
         [
@@ -99,19 +99,19 @@ fn every_bad_setting_is_named_on_a_line_of_its_own_and_no_secret_is_shown() {
             "VAULT_LOG",
             "VAULT_LOG_FORMAT",
         ],
-        "{said}"
+        "{message}"
     );
-    assert_eq!(said.lines().next(), Some("hyperion-vault: invalid settings:"));
+    assert_eq!(message.lines().next(), Some("hyperion-vault: invalid settings:"));
     let mut secrets = Canaries::default();
     secrets.add("key", &key);
     secrets.add("token", &token);
-    secrets.searcher().expect_none("the complaint", said.as_bytes());
+    secrets.searcher().expect_none("the error output", message.as_bytes());
     assert!(!vault.data_dir().exists());
 }
 
 /// Tested separately because the key is validated by different code than the other settings.
 #[test]
-fn a_master_key_that_is_none_is_refused_without_being_shown() {
+fn rejects_invalid_master_key_without_echo() {
     for (key, reason) in [
         ("not base64, but secret all the same", "is not base64"),
         ("c2hvcnQ=", "must decode to 32 bytes, but decodes to 5"),
@@ -119,12 +119,12 @@ fn a_master_key_that_is_none_is_refused_without_being_shown() {
     ] {
         let vault = Vault::prepare(&[("VAULT_LOCAL_MASTER_KEY", key)]);
         let expected = "hyperion-vault: invalid settings:\n  VAULT_LOCAL_MASTER_KEY: ".to_owned();
-        assert_eq!(start_in_vain(&vault), expected + reason);
+        assert_eq!(startup_error(&vault), expected + reason);
     }
 }
 
 #[tokio::test]
-async fn secrets_are_taken_out_of_files() {
+async fn reads_secrets_from_files() {
     let mut vault = Vault::prepare(&[]);
     for (name, secret) in [("VAULT_LOCAL_MASTER_KEY", MASTER_KEY), ("VAULT_BOOTSTRAP_TOKEN", ADMIN)] {
         let path = vault.home().join(name);
@@ -147,14 +147,14 @@ async fn secrets_are_taken_out_of_files() {
 }
 
 #[test]
-fn a_file_of_a_secret_that_can_not_be_used_is_named() {
+fn reports_unusable_secret_file() {
     let mut vault = Vault::prepare(&[]);
     vault.set("VAULT_LOCAL_MASTER_KEY_FILE", "/no/such/file");
     vault.unset("VAULT_BOOTSTRAP_TOKEN");
     vault.set("VAULT_BOOTSTRAP_TOKEN_FILE", "/no/such/file");
-    let said = start_in_vain(&vault);
+    let message = startup_error(&vault);
     assert_eq!(
-        said.lines().skip(1).map(str::trim_start).collect::<Vec<_>>(),
+        message.lines().skip(1).map(str::trim_start).collect::<Vec<_>>(),
         [
             "VAULT_LOCAL_MASTER_KEY_FILE: set together with VAULT_LOCAL_MASTER_KEY; set only one of them",
             "VAULT_BOOTSTRAP_TOKEN_FILE: can't read \"/no/such/file\": No such file or directory (os error 2)",
@@ -163,14 +163,14 @@ fn a_file_of_a_secret_that_can_not_be_used_is_named() {
 }
 
 #[test]
-fn an_unknown_name_is_warned_of_with_the_nearest_one() {
+fn suggests_nearest_setting_name() {
     let vault = Vault::start(&[("VAULT_ALOWED_IPS", "10.0.0.0/8")]);
     let warning = "VAULT_ALOWED_IPS: unknown setting, ignored; did you mean VAULT_ALLOWED_IPS?";
     assert!(vault.log().contains(warning), "{}", vault.log());
 }
 
 #[test]
-fn the_files_of_a_vault_are_its_owners_alone() {
+fn data_files_are_owner_only() {
     let vault = Vault::start(&[]);
     let mode = |path: &std::path::Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
     assert_eq!(mode(&vault.data_dir()), 0o700);

@@ -4,8 +4,8 @@ use std::collections::HashSet;
 
 use serde_json::Value;
 
-use crate::connection::{Answer, Connection};
-use crate::trail::record_of;
+use crate::audit_log::find_record;
+use crate::connection::{Connection, RawResponse};
 use crate::vault::{ADMIN, Vault};
 
 const JSON: (&str, &str) = ("content-type", "application/json");
@@ -17,12 +17,12 @@ struct Caller {
 }
 
 impl Caller {
-    async fn of(vault: &Vault) -> Caller {
+    async fn connect(vault: &Vault) -> Caller {
         Caller { connection: Connection::open(vault.address()).await, bearer: format!("Bearer {ADMIN}") }
     }
 
     /// Sends a request with the admin token.
-    async fn ask(&mut self, method: &str, path: &str, headers: &[(&str, &str)], body: &str) -> Answer {
+    async fn send(&mut self, method: &str, path: &str, headers: &[(&str, &str)], body: &str) -> RawResponse {
         let mut all = vec![("authorization", self.bearer.as_str())];
         all.extend(headers);
         self.connection.exchange(method, path, &all, body).await
@@ -30,17 +30,17 @@ impl Caller {
 }
 
 #[track_caller]
-fn error_of(answer: &Answer) -> String {
-    assert_eq!(answer.header("content-type"), Some("application/json"), "{answer:?}");
-    let body: Value = serde_json::from_str(&answer.body).unwrap();
+fn error_message(response: &RawResponse) -> String {
+    assert_eq!(response.header("content-type"), Some("application/json"), "{response:?}");
+    let body: Value = serde_json::from_str(&response.body).unwrap();
     assert_eq!(body.as_object().unwrap().len(), 1, "{body}");
     body["error"].as_str().unwrap().to_owned()
 }
 
 #[tokio::test]
-async fn a_method_that_a_path_has_not_is_refused_with_those_it_has() {
+async fn unsupported_method_returns_405_with_allow() {
     let vault = Vault::start(&[]);
-    let mut caller = Caller::of(&vault).await;
+    let mut caller = Caller::connect(&vault).await;
     for (method, path, allowed) in [
         ("PATCH", "/v1/secrets", "POST, GET"),
         ("POST", "/v1/secrets/a", "GET, PUT, PATCH, DELETE"),
@@ -53,17 +53,17 @@ async fn a_method_that_a_path_has_not_is_refused_with_those_it_has() {
         ("DELETE", "/metrics", "GET"),
         ("POST", "/healthz", "GET"),
     ] {
-        let answer = caller.ask(method, path, &[], "").await;
-        assert_eq!((answer.status, answer.header("allow")), (405, Some(allowed)), "{method} {path}");
-        error_of(&answer);
+        let response = caller.send(method, path, &[], "").await;
+        assert_eq!((response.status, response.header("allow")), (405, Some(allowed)), "{method} {path}");
+        error_message(&response);
     }
 }
 
 #[tokio::test]
-async fn errors_are_json_and_say_nothing_of_what_was_sent() {
+async fn errors_are_json_and_do_not_echo_input() {
     let vault = Vault::start(&[]);
-    let mut caller = Caller::of(&vault).await;
-    assert_eq!(caller.ask("POST", "/v1/secrets", &[JSON], CREATE).await.status, 201);
+    let mut caller = Caller::connect(&vault).await;
+    assert_eq!(caller.send("POST", "/v1/secrets", &[JSON], CREATE).await.status, 201);
     let canary = "canary-4711";
     let with_canary = format!(r#"{{"name": "b", "kind": "manual", "value": "{canary}""#);
     let unknown_field = format!(r#"{with_canary}, "{canary}": 1}}"#);
@@ -86,62 +86,62 @@ async fn errors_are_json_and_say_nothing_of_what_was_sent() {
         ("PUT", "/v1/secrets/a", &[JSON, ("if-match", "canary-4711")], r#"{"value": "x"}"#, 400),
         ("POST", "/v1/secrets/a/rotate", &[], "", 400),
     ] {
-        let answer = caller.ask(method, path, headers, body).await;
-        assert_eq!(answer.status, status, "{method} {path} {body}: {answer:?}");
-        let error = error_of(&answer);
+        let response = caller.send(method, path, headers, body).await;
+        assert_eq!(response.status, status, "{method} {path} {body}: {response:?}");
+        let error = error_message(&response);
         assert!(!error.contains(canary), "{error}");
     }
 }
 
 #[tokio::test]
-async fn a_charset_beside_the_content_type_is_fine_and_if_match_lets_the_right_version_through() {
+async fn accepts_charset_and_honors_if_match() {
     let vault = Vault::start(&[]);
-    let mut caller = Caller::of(&vault).await;
+    let mut caller = Caller::connect(&vault).await;
     let with_charset = ("content-type", "Application/JSON; charset=utf-8");
-    let created = caller.ask("POST", "/v1/secrets", &[with_charset], CREATE).await;
-    assert_eq!((created.status, version_of(&created)), (201, "1"));
+    let created = caller.send("POST", "/v1/secrets", &[with_charset], CREATE).await;
+    assert_eq!((created.status, etag_version(&created)), (201, "1"));
     let change = r#"{"value": "two"}"#;
-    let changed = caller.ask("PUT", "/v1/secrets/a", &[JSON, ("if-match", "\"1\"")], change).await;
-    assert_eq!((changed.status, version_of(&changed)), (200, "2"));
-    let late = caller.ask("PUT", "/v1/secrets/a", &[JSON, ("if-match", "\"1\"")], change).await;
+    let changed = caller.send("PUT", "/v1/secrets/a", &[JSON, ("if-match", "\"1\"")], change).await;
+    assert_eq!((changed.status, etag_version(&changed)), (200, "2"));
+    let late = caller.send("PUT", "/v1/secrets/a", &[JSON, ("if-match", "\"1\"")], change).await;
     assert_eq!(late.status, 412);
-    let read = caller.ask("GET", "/v1/secrets/a", &[], "").await;
-    assert_eq!(version_of(&read), "2");
+    let read = caller.send("GET", "/v1/secrets/a", &[], "").await;
+    assert_eq!(etag_version(&read), "2");
     let current = read.header("etag").unwrap().to_owned();
-    let tagged = caller.ask("PUT", "/v1/secrets/a", &[JSON, ("if-match", &current)], change).await;
-    assert_eq!((tagged.status, version_of(&tagged)), (200, "3"));
+    let tagged = caller.send("PUT", "/v1/secrets/a", &[JSON, ("if-match", &current)], change).await;
+    assert_eq!((tagged.status, etag_version(&tagged)), (200, "3"));
 }
 
 /// Returns the version number in a secret's `ETag`.
-fn version_of(answer: &Answer) -> &str {
-    answer.header("etag").and_then(|tag| tag.strip_prefix('"')?.split_once('-')).unwrap().0
+fn etag_version(response: &RawResponse) -> &str {
+    response.header("etag").and_then(|tag| tag.strip_prefix('"')?.split_once('-')).unwrap().0
 }
 
 /// Both secrets are at version 1, so the version number alone cannot detect the conflict.
 #[tokio::test]
-async fn a_tag_tells_a_secret_from_a_later_one_of_its_name() {
+async fn etag_detects_recreated_secret() {
     let vault = Vault::start(&[]);
-    let mut caller = Caller::of(&vault).await;
-    let first = caller.ask("POST", "/v1/secrets", &[JSON], CREATE).await;
+    let mut caller = Caller::connect(&vault).await;
+    let first = caller.send("POST", "/v1/secrets", &[JSON], CREATE).await;
     let first = first.header("etag").unwrap().to_owned();
-    assert_eq!(caller.ask("DELETE", "/v1/secrets/a", &[], "").await.status, 204);
-    assert_eq!(caller.ask("POST", "/v1/secrets", &[JSON], CREATE).await.status, 201);
+    assert_eq!(caller.send("DELETE", "/v1/secrets/a", &[], "").await.status, 204);
+    assert_eq!(caller.send("POST", "/v1/secrets", &[JSON], CREATE).await.status, 201);
     let change = r#"{"value": "two"}"#;
-    let stale = caller.ask("PUT", "/v1/secrets/a", &[JSON, ("if-match", &first)], change).await;
+    let stale = caller.send("PUT", "/v1/secrets/a", &[JSON, ("if-match", &first)], change).await;
     assert_eq!(stale.status, 412);
-    assert!(error_of(&stale).contains("deleted"), "{stale:?}");
-    let read = caller.ask("GET", "/v1/secrets/a", &[], "").await;
+    assert!(error_message(&stale).contains("deleted"), "{stale:?}");
+    let read = caller.send("GET", "/v1/secrets/a", &[], "").await;
     let either = format!("{first}, {}", read.header("etag").unwrap());
     for tags in [either.as_str(), "\"2\"", "*", "\"9\", \"4\""] {
-        let changed = caller.ask("PUT", "/v1/secrets/a", &[JSON, ("if-match", tags)], change).await;
+        let changed = caller.send("PUT", "/v1/secrets/a", &[JSON, ("if-match", tags)], change).await;
         assert_eq!(changed.status, 200, "{tags}");
     }
 }
 
 #[tokio::test]
-async fn every_answer_has_a_request_id_of_its_own_and_may_not_be_stored() {
+async fn responses_have_unique_request_id_and_no_store() {
     let vault = Vault::start(&[("VAULT_ALLOWED_IPS", "")]);
-    let mut caller = Caller::of(&vault).await;
+    let mut caller = Caller::connect(&vault).await;
     let mut ids = HashSet::new();
     for (method, path, body, status) in [
         ("POST", "/v1/secrets", CREATE, 201),
@@ -157,17 +157,17 @@ async fn every_answer_has_a_request_id_of_its_own_and_may_not_be_stored() {
     ] {
         // A client-supplied request ID is ignored, because it could impersonate another request.
         let headers = [JSON, ("x-request-id", "mine")];
-        let answer = caller.ask(method, path, &headers, body).await;
-        assert_eq!(answer.status, status, "{method} {path}: {answer:?}");
-        assert_eq!(answer.header("cache-control"), Some("no-store"), "{method} {path}");
-        assert_eq!(answer.header("www-authenticate"), None, "{method} {path}");
-        assert!(ids.insert(answer.request_id().to_owned()), "{answer:?}");
+        let response = caller.send(method, path, &headers, body).await;
+        assert_eq!(response.status, status, "{method} {path}: {response:?}");
+        assert_eq!(response.header("cache-control"), Some("no-store"), "{method} {path}");
+        assert_eq!(response.header("www-authenticate"), None, "{method} {path}");
+        assert!(ids.insert(response.request_id().to_owned()), "{response:?}");
         if !path.ends_with('z') {
-            assert_eq!(record_of(&vault, answer.request_id())["status"], status, "{method} {path}");
+            assert_eq!(find_record(&vault, response.request_id())["status"], status, "{method} {path}");
         }
         if path == "/metrics" {
             let open_metrics = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-            assert_eq!(answer.header("content-type"), Some(open_metrics));
+            assert_eq!(response.header("content-type"), Some(open_metrics));
         }
     }
     let anonymous = caller.connection.exchange("GET", "/v1/roles", &[], "").await;

@@ -84,7 +84,7 @@ async fn rejects_invalid_membership_changes() {
     for path in ["/1", "/1?force=true"] {
         let message =
             error_message(&vault, Method::DELETE, &format!("{NODES}{path}"), Value::Null, 409).await;
-        assert_eq!(message, "it would cost the quorum: too few voters would be left");
+        assert_eq!(message, "the cluster would lose its quorum: too few voters would be left");
     }
     let message = error_message(&vault, Method::POST, "/v1/admin/cluster/step-down", Value::Null, 409).await;
     assert_eq!(message, "cannot transfer leadership: there is no other voter");

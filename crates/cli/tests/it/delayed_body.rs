@@ -8,7 +8,7 @@ use crate::connection::Connection;
 use crate::vault::Vault;
 
 /// Sends a request except for the last byte of its body.
-async fn hold_back(vault: &Vault, path: &str, token: &str, body: &str) -> Connection {
+async fn send_partial(vault: &Vault, path: &str, token: &str, body: &str) -> Connection {
     let mut connection = Connection::open(vault.address()).await;
     let (bearer, length) = (format!("Bearer {token}"), body.len().to_string());
     let headers = [
@@ -21,39 +21,39 @@ async fn hold_back(vault: &Vault, path: &str, token: &str, body: &str) -> Connec
 }
 
 #[tokio::test]
-async fn a_token_revoked_while_its_request_is_under_way_does_nothing_more() {
+async fn rejects_token_revoked_mid_request() {
     let vault = Vault::start(&[]);
     let issued =
         vault.expect(Method::POST, "/v1/tokens", json!({"name": "mallory", "role": "admin"}), 201).await;
     let body = r#"{"name":"heir","role":"admin"}"#;
-    let mut held = hold_back(&vault, "/v1/tokens", issued["token"].as_str().unwrap(), body).await;
+    let mut pending = send_partial(&vault, "/v1/tokens", issued["token"].as_str().unwrap(), body).await;
     tokio::time::sleep(std::time::Duration::from_millis(200)).await;
     vault.expect(Method::DELETE, "/v1/tokens/mallory", Value::Null, 204).await;
-    held.finish("}").await;
-    assert_eq!(held.answer().await.status, 401);
+    pending.finish("}").await;
+    assert_eq!(pending.response().await.status, 401);
     let tokens = vault.expect(Method::GET, "/v1/tokens", Value::Null, 200).await;
     assert!(!tokens.to_string().contains("heir"), "{tokens}");
 }
 
 #[tokio::test]
-async fn guesses_that_are_let_in_together_are_not_answered_beyond_the_limit() {
+async fn lockout_applies_to_in_flight_guesses() {
     let vault = Vault::start(&[("VAULT_AUTH_MAX_FAILURES", "5")]);
     let secret = json!({"name": "pin", "kind": "manual", "value": "0077"});
     vault.expect(Method::POST, "/v1/secrets", secret, 201).await;
-    let mut held = Vec::new();
+    let mut pending = Vec::new();
     for guess in 0..40 {
         let body = format!(r#"{{"value":"{guess:04}"}}"#);
-        held.push(hold_back(&vault, "/v1/secrets/pin/verify", "none", &body).await);
+        pending.push(send_partial(&vault, "/v1/secrets/pin/verify", "none", &body).await);
     }
     tokio::time::sleep(std::time::Duration::from_millis(200)).await;
-    for connection in &mut held {
+    for connection in &mut pending {
         connection.finish("}").await;
     }
     let mut verdicts = 0;
-    for connection in &mut held {
-        let answer = connection.answer().await;
-        assert!([200, 429].contains(&answer.status), "{answer:?}");
-        verdicts += u32::from(answer.status == 200);
+    for connection in &mut pending {
+        let response = connection.response().await;
+        assert!([200, 429].contains(&response.status), "{response:?}");
+        verdicts += u32::from(response.status == 200);
     }
     assert!(verdicts <= 5, "{verdicts} guesses were answered");
 }

@@ -1,14 +1,14 @@
 //! Malformed paths and query strings.
 
-use super::{Answer, ask, assert_unharmed, request};
+use super::{RawResponse, assert_healthy, request, round_trip};
 use crate::vault::Vault;
 
-async fn get(vault: &Vault, target: &str) -> Answer {
-    ask(vault, &request("GET", target.as_bytes(), &[], b"")).await
+async fn get(vault: &Vault, target: &str) -> RawResponse {
+    round_trip(vault, &request("GET", target.as_bytes(), &[], b"")).await
 }
 
 /// Invalid names and the expected status: 400, or 404 if the name is not valid UTF-8.
-const HOSTILE: [(&str, u16); 17] = [
+const INVALID_NAMES: [(&str, u16); 17] = [
     ("%00", 400),
     ("CANARY%00", 400),
     ("..", 400),
@@ -29,7 +29,7 @@ const HOSTILE: [(&str, u16); 17] = [
 ];
 
 /// Names that are valid for secrets but not for roles or tokens.
-const STRANGE: [&str; 9] = [
+const SECRET_ONLY_NAMES: [&str; 9] = [
     "%252e%252e",
     "a%252FCANARY",
     "CANARY%20x",
@@ -42,16 +42,16 @@ const STRANGE: [&str; 9] = [
 ];
 
 #[tokio::test]
-async fn a_hostile_name_in_a_path_is_refused() {
+async fn rejects_invalid_names_in_path() {
     let vault = Vault::start(&[]);
-    for name in STRANGE {
+    for name in SECRET_ONLY_NAMES {
         for (path, status) in [("secrets", 404), ("versions", 404), ("roles", 400)] {
             let path = format!("/v1/{path}/{name}");
-            get(&vault, &path).await.refused(status, &path);
+            get(&vault, &path).await.assert_rejected(status, &path);
         }
     }
     let long = [("x".repeat(513), 400), ("CANARY/".repeat(2_000), 400), ("%41".repeat(5_000), 400)];
-    let hostile = HOSTILE.iter().map(|(name, status)| ((*name).to_owned(), *status)).chain(long);
+    let hostile = INVALID_NAMES.iter().map(|(name, status)| ((*name).to_owned(), *status)).chain(long);
     for (name, status) in hostile {
         for (method, path) in [
             ("GET", format!("/v1/secrets/{name}")),
@@ -59,8 +59,8 @@ async fn a_hostile_name_in_a_path_is_refused() {
             ("POST", format!("/v1/secrets/{name}/rotate")),
             ("GET", format!("/v1/versions/{name}")),
         ] {
-            let answer = ask(&vault, &request(method, path.as_bytes(), &[], b"")).await;
-            answer.refused(status, &format!("{method} {path}"));
+            let response = round_trip(&vault, &request(method, path.as_bytes(), &[], b"")).await;
+            response.assert_rejected(status, &format!("{method} {path}"));
         }
         // These routes take one path segment, so an unescaped slash matches no route.
         let status = if name.contains('/') { 404 } else { status };
@@ -70,15 +70,15 @@ async fn a_hostile_name_in_a_path_is_refused() {
             ("DELETE", format!("/v1/tokens/{name}")),
             ("DELETE", format!("/v1/admin/lockouts/{name}")),
         ] {
-            let answer = ask(&vault, &request(method, path.as_bytes(), &[], b"")).await;
-            answer.refused(status, &format!("{method} {path}"));
+            let response = round_trip(&vault, &request(method, path.as_bytes(), &[], b"")).await;
+            response.assert_rejected(status, &format!("{method} {path}"));
         }
     }
-    assert_unharmed(&vault).await;
+    assert_healthy(&vault).await;
 }
 
 #[tokio::test]
-async fn a_path_that_only_looks_like_one_is_none() {
+async fn rejects_lookalike_paths() {
     let vault = Vault::start(&[]);
     for target in [
         "//v1/secrets",
@@ -98,7 +98,7 @@ async fn a_path_that_only_looks_like_one_is_none() {
         "/v1/roles/",
         "/CANARY",
     ] {
-        get(&vault, target).await.refused(404, target);
+        get(&vault, target).await.assert_rejected(404, target);
     }
     for (method, target, status) in [
         ("OPTIONS", "*", 404),
@@ -108,16 +108,16 @@ async fn a_path_that_only_looks_like_one_is_none() {
         ("TRACE", "/v1/secrets", 405),
         ("PATCH", "/v1/roles/CANARY", 405),
     ] {
-        let answer = ask(&vault, &request(method, target.as_bytes(), &[], b"")).await;
-        answer.refused(status, &format!("{method} {target}"));
+        let response = round_trip(&vault, &request(method, target.as_bytes(), &[], b"")).await;
+        response.assert_rejected(status, &format!("{method} {target}"));
     }
     // The absolute form (RFC 9112 §3.2.2) routes to the same path.
     assert_eq!(get(&vault, "http://elsewhere/v1/secrets").await.status, 200);
-    assert_unharmed(&vault).await;
+    assert_healthy(&vault).await;
 }
 
 #[tokio::test]
-async fn a_query_has_known_parameters_once_and_within_bounds() {
+async fn validates_query_parameters() {
     let vault = Vault::start(&[]);
     let many = format!("/v1/secrets?{}", "prefix=CANARY&".repeat(500));
     for target in [
@@ -158,7 +158,7 @@ async fn a_query_has_known_parameters_once_and_within_bounds() {
         "/v1/admin/audit?action=CANARY",
         "/v1/admin/audit?outcome=CANARY",
     ] {
-        get(&vault, target).await.refused(400, target);
+        get(&vault, target).await.assert_rejected(400, target);
     }
     for target in [
         "/v1/secrets?",
@@ -172,18 +172,18 @@ async fn a_query_has_known_parameters_once_and_within_bounds() {
         "/v1/secrets?limit=10000",
         "/v1/secrets?limit=0001",
     ] {
-        let answer = get(&vault, target).await;
-        assert_eq!((answer.status, answer.body.as_str()), (200, "[]"), "{target}: {answer:?}");
+        let response = get(&vault, target).await;
+        assert_eq!((response.status, response.body.as_str()), (200, "[]"), "{target}: {response:?}");
     }
     for target in ["/v1/secrets/a?version=0", "/v1/secrets/a?version=18446744073709551615"] {
-        get(&vault, target).await.refused(404, target);
+        get(&vault, target).await.assert_rejected(404, target);
     }
-    assert_unharmed(&vault).await;
+    assert_healthy(&vault).await;
 }
 
 /// The HTTP layer rejects these before routing, so the response need not be JSON.
 #[tokio::test]
-async fn a_request_line_that_is_none_ends_the_connection() {
+async fn malformed_request_line_closes_connection() {
     let vault = Vault::start(&[]);
     let long = format!("/v1/secrets/{}", "CANARY".repeat(20_000));
     for (target, statuses) in [
@@ -194,9 +194,9 @@ async fn a_request_line_that_is_none_ends_the_connection() {
         (b"CANARY", &[400, 404]),
         (long.as_bytes(), &[414, 431]),
     ] {
-        let answer = ask(&vault, &request("GET", target, &[], b"")).await;
-        answer.says_nothing(&format!("{target:?}"));
-        assert!(statuses.contains(&answer.status), "{answer:?}");
+        let response = round_trip(&vault, &request("GET", target, &[], b"")).await;
+        response.assert_no_leak(&format!("{target:?}"));
+        assert!(statuses.contains(&response.status), "{response:?}");
     }
-    assert_unharmed(&vault).await;
+    assert_healthy(&vault).await;
 }

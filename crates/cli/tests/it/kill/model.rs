@@ -7,7 +7,7 @@ const GRACE_SECS: u64 = 86_400;
 
 /// The expected state of a secret, including all versions.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Known {
+pub(super) struct Model {
     pub(super) automatic: bool,
     /// Updated together with a manual secret's value, which exposes partially applied changes.
     pub(super) description: String,
@@ -15,18 +15,19 @@ pub(super) struct Known {
     pub(super) values: Vec<Option<String>>,
 }
 
-impl Known {
+impl Model {
     pub(super) fn version(&self) -> u64 {
         self.values.len() as u64
     }
 
-    /// Whether `seen`, in which every value is known, is what this says.
-    pub(super) fn is(&self, seen: &Known) -> bool {
-        let same = |(known, seen): (&Option<String>, &Option<String>)| known.is_none() || known == seen;
-        self.automatic == seen.automatic
-            && self.description == seen.description
-            && self.values.len() == seen.values.len()
-            && self.values.iter().zip(&seen.values).all(same)
+    /// Returns whether the observed state matches this model. Unknown values match anything.
+    pub(super) fn matches(&self, observed: &Model) -> bool {
+        let same =
+            |(model, observed): (&Option<String>, &Option<String>)| model.is_none() || model == observed;
+        self.automatic == observed.automatic
+            && self.description == observed.description
+            && self.values.len() == observed.values.len()
+            && self.values.iter().zip(&observed.values).all(same)
     }
 }
 
@@ -97,24 +98,24 @@ impl Change {
         }
     }
 
-    /// What the change makes of the secret; `generated` is the value in the answer, if there was one.
-    pub(super) fn of(&self, before: Option<&Known>, generated: Option<String>) -> Option<Known> {
-        let mut known = before.cloned();
-        match (self, &mut known) {
+    /// Returns the state after this change. `generated` is the value in the response, if any.
+    pub(super) fn apply(&self, before: Option<&Model>, generated: Option<String>) -> Option<Model> {
+        let mut model = before.cloned();
+        match (self, &mut model) {
             (Change::Create { automatic, text }, _) => {
                 let value = if *automatic { generated } else { Some(text.clone()) };
                 let description = text.clone();
-                return Some(Known { automatic: *automatic, description, values: vec![value] });
+                return Some(Model { automatic: *automatic, description, values: vec![value] });
             }
-            (Change::Update { text }, Some(known)) => {
-                known.values.push(Some(text.clone()));
-                known.description.clone_from(text);
+            (Change::Update { text }, Some(model)) => {
+                model.values.push(Some(text.clone()));
+                model.description.clone_from(text);
             }
-            (Change::Describe { text }, Some(known)) => known.description.clone_from(text),
-            (Change::Rotate, Some(known)) => known.values.push(generated),
+            (Change::Describe { text }, Some(model)) => model.description.clone_from(text),
+            (Change::Rotate, Some(model)) => model.values.push(generated),
             (Change::Delete, _) => return None,
             (change, None) => panic!("{change:?} of a secret that isn't there"),
         }
-        known
+        model
     }
 }

@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Answer, BOUNDED, ask, assert_unharmed, request, send};
+use super::{RESPONSE_TIMEOUT, RawResponse, assert_healthy, request, round_trip, send};
 use crate::vault::{ADMIN, Vault, expect};
 
 /// Returns the status code of each response in `bytes`.
@@ -27,28 +27,28 @@ async fn exists(vault: &Vault, name: &str) -> bool {
 }
 
 #[tokio::test]
-async fn http_1_0_is_answered() {
+async fn serves_http_1_0() {
     let vault = Vault::start(&[]);
-    let answer = ask(&vault, b"GET /healthz HTTP/1.0\r\n\r\n").await;
-    assert_eq!((answer.status, answer.body.as_str()), (200, "ok"));
+    let response = round_trip(&vault, b"GET /healthz HTTP/1.0\r\n\r\n").await;
+    assert_eq!((response.status, response.body.as_str()), (200, "ok"));
     let list = format!("GET /v1/secrets HTTP/1.0\r\nAuthorization: Bearer {ADMIN}\r\n\r\n");
-    assert_eq!(ask(&vault, list.as_bytes()).await.body, "[]");
+    assert_eq!(round_trip(&vault, list.as_bytes()).await.body, "[]");
     let body = create("old-style");
     let post = format!(
         "POST /v1/secrets HTTP/1.0\r\nAuthorization: Bearer {ADMIN}\r\nContent-Type: application/json\r\n\
          Content-Length: {}\r\n\r\n{body}",
         body.len()
     );
-    assert_eq!(ask(&vault, post.as_bytes()).await.status, 201);
+    assert_eq!(round_trip(&vault, post.as_bytes()).await.status, 201);
     for line in ["GET /healthz HTTP/0.9", "GET /healthz HTTP/3.0", "GET /healthz", "HELLO"] {
-        let answer = send(&vault, format!("{line}\r\nHost: vault\r\n\r\n").as_bytes()).await;
-        assert!(matches!(statuses(&answer)[..], [] | [400..=505]), "{line}");
+        let response = send(&vault, format!("{line}\r\nHost: vault\r\n\r\n").as_bytes()).await;
+        assert!(matches!(statuses(&response)[..], [] | [400..=505]), "{line}");
     }
-    assert_unharmed(&vault).await;
+    assert_healthy(&vault).await;
 }
 
 #[tokio::test]
-async fn pipelined_requests_are_answered_in_their_order() {
+async fn serves_pipelined_requests_in_order() {
     let vault = Vault::start(&[]);
     let body = create("a");
     let head = format!("Host: vault\r\nAuthorization: Bearer {ADMIN}\r\n");
@@ -61,11 +61,11 @@ async fn pipelined_requests_are_answered_in_their_order() {
     let last = format!("GET /v1/secrets/a HTTP/1.1\r\n{head}Connection: close\r\n\r\n");
     let all = [read.as_str(), &post, &post, &read, &delete, &last].concat();
     assert_eq!(statuses(&send(&vault, all.as_bytes()).await), [404, 201, 409, 200, 204, 404]);
-    assert_unharmed(&vault).await;
+    assert_healthy(&vault).await;
 }
 
 #[tokio::test]
-async fn a_chunked_body_is_read_whatever_its_trailers_say() {
+async fn reads_chunked_body_and_ignores_trailers() {
     let vault = Vault::start(&[]);
     let body = create("chunked");
     let (first, second) = body.split_at(7);
@@ -77,7 +77,7 @@ async fn a_chunked_body_is_read_whatever_its_trailers_say() {
     let headers = ["Transfer-Encoding: chunked", "Trailer: X", "Content-Type: application/json"];
     let mut bytes = request("POST", b"/v1/secrets", &headers, b"");
     bytes.extend_from_slice(chunks.as_bytes());
-    assert_eq!(ask(&vault, &bytes).await.status, 201);
+    assert_eq!(round_trip(&vault, &bytes).await.status, 201);
 
     for chunks in [
         "CANARY\r\n",
@@ -90,18 +90,18 @@ async fn a_chunked_body_is_read_whatever_its_trailers_say() {
         let mut bytes = request("POST", b"/v1/secrets", &headers, b"");
         bytes.extend_from_slice(chunks.as_bytes());
         bytes.extend_from_slice(b"\r\n\r\n");
-        ask(&vault, &bytes).await.refused(400, chunks);
+        round_trip(&vault, &bytes).await.assert_rejected(400, chunks);
     }
     let mut endless = request("POST", b"/v1/secrets", &headers, b"");
     endless.extend_from_slice("1;x=CANARY\r\n{\r\n".repeat(100_000).as_bytes());
-    let answer = ask(&vault, &endless).await;
-    assert!(matches!(answer.status, 400 | 413), "{answer:?}");
-    answer.says_nothing("endless extensions of chunks");
-    assert_unharmed(&vault).await;
+    let response = round_trip(&vault, &endless).await;
+    assert!(matches!(response.status, 400 | 413), "{response:?}");
+    response.assert_no_leak("endless extensions of chunks");
+    assert_healthy(&vault).await;
 }
 
 #[tokio::test]
-async fn a_client_that_waits_for_continue_is_told_to() {
+async fn honors_expect_continue() {
     let vault = Vault::start(&[]);
     let body = create("continued");
     let expects = [
@@ -113,28 +113,28 @@ async fn a_client_that_waits_for_continue_is_told_to() {
     let expects: Vec<&str> = expects.iter().map(String::as_str).collect();
     let mut stream = TcpStream::connect(vault.address()).await.unwrap();
     stream.write_all(&request("POST", b"/v1/secrets", &expects, b"")).await.unwrap();
-    let mut go_on = [0; 25];
-    timeout(BOUNDED, stream.read_exact(&mut go_on)).await.unwrap().unwrap();
-    assert_eq!(&go_on, b"HTTP/1.1 100 Continue\r\n\r\n");
+    let mut interim = [0; 25];
+    timeout(RESPONSE_TIMEOUT, stream.read_exact(&mut interim)).await.unwrap().unwrap();
+    assert_eq!(&interim, b"HTTP/1.1 100 Continue\r\n\r\n");
     stream.write_all(body.as_bytes()).await.unwrap();
-    let mut answer = Vec::new();
-    timeout(BOUNDED, stream.read_to_end(&mut answer)).await.unwrap().unwrap();
-    assert_eq!(Answer::parse(&answer).status, 201);
+    let mut response = Vec::new();
+    timeout(RESPONSE_TIMEOUT, stream.read_to_end(&mut response)).await.unwrap().unwrap();
+    assert_eq!(RawResponse::parse(&response).status, 201);
 
     // An oversized body is rejected before the client sends it.
     let mut stream = TcpStream::connect(vault.address()).await.unwrap();
     let too_much = ["Expect: 100-continue", "Content-Type: application/json", "Content-Length: 2097153"];
     stream.write_all(&request("POST", b"/v1/secrets", &too_much, b"")).await.unwrap();
-    let mut answer = Vec::new();
-    timeout(BOUNDED, stream.read_to_end(&mut answer)).await.unwrap().unwrap();
-    Answer::parse(&answer).refused(413, "announced, not sent");
-    assert_unharmed(&vault).await;
+    let mut response = Vec::new();
+    timeout(RESPONSE_TIMEOUT, stream.read_to_end(&mut response)).await.unwrap().unwrap();
+    RawResponse::parse(&response).assert_rejected(413, "oversized Content-Length");
+    assert_healthy(&vault).await;
 }
 
 /// A proxy and the server could disagree about an ambiguous body length. The server must then handle at most one
 /// request on the connection, and never the smuggled one.
 #[tokio::test]
-async fn a_request_hidden_in_another_s_body_is_not_served() {
+async fn prevents_request_smuggling() {
     let vault = Vault::start(&[]);
     vault.expect(Method::POST, "/v1/secrets", serde_json::from_str(&create("kept")).unwrap(), 201).await;
     let hidden =
@@ -163,69 +163,71 @@ async fn a_request_hidden_in_another_s_body_is_not_served() {
         ("an unknown encoding", vec!["Transfer-Encoding: xchunked"], format!("0\r\n\r\n{hidden}")),
         ("a tab before chunked", vec!["Transfer-Encoding:\tchunked", &own], format!("0\r\n\r\n{hidden}")),
     ];
-    for (what, headers, body) in forms {
+    for (label, headers, body) in forms {
         let mut head =
             format!("POST /v1/secrets HTTP/1.1\r\nHost: vault\r\nAuthorization: Bearer {ADMIN}\r\n");
         for header in headers.iter().chain(&["Content-Type: application/json"]) {
             head.push_str(header);
             head.push_str("\r\n");
         }
-        let answer = send(&vault, format!("{head}\r\n{body}").as_bytes()).await;
-        assert!(matches!(statuses(&answer)[..], [400]), "{what}: {}", String::from_utf8_lossy(&answer));
-        assert!(exists(&vault, "kept").await, "{what}");
+        let response = send(&vault, format!("{head}\r\n{body}").as_bytes()).await;
+        assert!(matches!(statuses(&response)[..], [400]), "{label}: {}", String::from_utf8_lossy(&response));
+        assert!(exists(&vault, "kept").await, "{label}");
     }
     // HTTP/1.0 has no chunked encoding.
     let old = format!("POST /v1/secrets HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n{hidden}");
     assert_eq!(statuses(&send(&vault, old.as_bytes()).await), [400]);
     assert!(exists(&vault, "kept").await);
-    assert_unharmed(&vault).await;
+    assert_healthy(&vault).await;
 }
 
 #[tokio::test]
-async fn a_client_that_closes_its_half_holds_nothing_up() {
+async fn closes_half_closed_connection() {
     let vault = Vault::start(&[]);
     let whole = request("POST", b"/v1/secrets", &["Content-Type: application/json"], create("a").as_bytes());
     for bytes in [&whole[..], &whole[..whole.len() - 3], &whole[..60], b"GET", b""] {
         let mut stream = TcpStream::connect(vault.address()).await.unwrap();
         stream.write_all(bytes).await.unwrap();
         stream.shutdown().await.unwrap();
-        let begun = Instant::now();
-        let mut answer = Vec::new();
-        let _ = timeout(BOUNDED, stream.read_to_end(&mut answer)).await.expect("it should be closed");
-        assert!(begun.elapsed() < Duration::from_secs(5), "held for {:?}", begun.elapsed());
-        assert!(matches!(statuses(&answer)[..], [] | [201] | [400]), "{answer:?}");
+        let started = Instant::now();
+        let mut response = Vec::new();
+        let _ = timeout(RESPONSE_TIMEOUT, stream.read_to_end(&mut response))
+            .await
+            .expect("server should close the connection");
+        assert!(started.elapsed() < Duration::from_secs(5), "held for {:?}", started.elapsed());
+        assert!(matches!(statuses(&response)[..], [] | [201] | [400]), "{response:?}");
     }
-    assert_unharmed(&vault).await;
+    assert_healthy(&vault).await;
 }
 
 /// Sends `start`, then one byte of `drip` per second. Returns the connection's lifetime and the response statuses.
 async fn lifetime(vault: &Vault, start: &str, drip: &'static [u8]) -> (Duration, Vec<u16>) {
-    let begun = Instant::now();
+    let started = Instant::now();
     let stream = TcpStream::connect(vault.address()).await.unwrap();
-    let (mut reading, mut writing) = stream.into_split();
-    writing.write_all(start.as_bytes()).await.unwrap();
+    let (mut reader, mut writer) = stream.into_split();
+    writer.write_all(start.as_bytes()).await.unwrap();
     let dripping = async {
         for byte in drip.iter().cycle() {
             sleep(Duration::from_secs(1)).await;
-            if writing.write_all(&[*byte]).await.is_err() {
+            if writer.write_all(&[*byte]).await.is_err() {
                 break;
             }
         }
         std::future::pending::<()>().await;
     };
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     tokio::select! {
-        _ = reading.read_to_end(&mut answer) => {}
+        _ = reader.read_to_end(&mut response) => {}
         () = dripping => {}
-        () = sleep(BOUNDED) => panic!("nobody cut {start:?}"),
+        () = sleep(RESPONSE_TIMEOUT) => panic!("nobody cut {start:?}"),
     }
-    (begun.elapsed(), statuses(&answer))
+    (started.elapsed(), statuses(&response))
 }
 
 /// Stalls connections at each stage of a request while serving other clients. Uses the default timeouts, so it takes
 /// about ten seconds.
 #[tokio::test]
-async fn who_is_slow_is_cut_and_keeps_nobody_waiting() {
+async fn slow_clients_time_out_without_blocking_others() {
     let vault = Vault::start(&[]);
     let head = format!(
         "POST /v1/secrets HTTP/1.1\r\nHost: vault\r\nAuthorization: Bearer {ADMIN}\r\nContent-Type: application/json\r\n"
@@ -233,7 +235,7 @@ async fn who_is_slow_is_cut_and_keeps_nobody_waiting() {
     let sized = format!("{head}Content-Length: 100\r\n\r\n");
     let half = format!("{sized}{{\"name\":");
     let chunk = format!("{head}Transfer-Encoding: chunked\r\n\r\n5\r\n{{\"na");
-    let slow = futures_of(
+    let slow = assert_all_time_out(
         &vault,
         [
             ("", &b""[..], None),
@@ -247,17 +249,17 @@ async fn who_is_slow_is_cut_and_keeps_nobody_waiting() {
     );
     let served = async {
         for _ in 0..20 {
-            let begun = Instant::now();
+            let started = Instant::now();
             expect(vault.admin(Method::GET, "/v1/secrets"), 200).await;
-            assert!(begun.elapsed() < Duration::from_secs(5), "kept waiting for {:?}", begun.elapsed());
+            assert!(started.elapsed() < Duration::from_secs(5), "kept waiting for {:?}", started.elapsed());
             sleep(Duration::from_millis(400)).await;
         }
     };
     tokio::join!(slow, served);
-    assert_unharmed(&vault).await;
+    assert_healthy(&vault).await;
 }
 
-async fn futures_of(vault: &Vault, slow: [(&str, &'static [u8], Option<u16>); 7]) {
+async fn assert_all_time_out(vault: &Vault, slow: [(&str, &'static [u8], Option<u16>); 7]) {
     let [a, b, c, d, e, f, g] = slow.map(|(start, drip, status)| async move {
         let (lived, statuses) = lifetime(vault, start, drip).await;
         assert!((9..20).contains(&lived.as_secs()), "{start:?} lived {lived:?}");
@@ -267,21 +269,21 @@ async fn futures_of(vault: &Vault, slow: [(&str, &'static [u8], Option<u16>); 7]
 }
 
 /// The total body timeout is thirty seconds. Run with `cargo nextest run -p hyperion-vault --run-ignored all
-/// a_body_that_trickles`.
+/// times_out_a_body_that_trickles`.
 #[tokio::test]
 #[ignore = "waits for half a minute"]
-async fn a_body_that_trickles_is_cut() {
+async fn times_out_a_body_that_trickles() {
     let vault = Vault::start(&[]);
     let head = ["Content-Type: application/json", "Content-Length: 1000"];
     let start = String::from_utf8(request("POST", b"/v1/secrets", &head, b"")).unwrap();
     let (lived, statuses) = lifetime(&vault, &start, b" ").await;
     assert!((29..40).contains(&lived.as_secs()), "lived {lived:?}");
     assert_eq!(statuses, [408]);
-    assert_unharmed(&vault).await;
+    assert_healthy(&vault).await;
 }
 
 #[tokio::test]
-async fn noise_is_answered_by_closing() {
+async fn garbage_closes_connection() {
     let vault = Vault::start(&[]);
     let noise: Vec<u8> = (0..=255).cycle().take(4_096).collect();
     for bytes in [
@@ -294,11 +296,13 @@ async fn noise_is_answered_by_closing() {
         let mut stream = TcpStream::connect(vault.address()).await.unwrap();
         stream.write_all(bytes).await.unwrap();
         stream.shutdown().await.unwrap();
-        let mut answer = Vec::new();
-        let _ = timeout(BOUNDED, stream.read_to_end(&mut answer)).await.expect("it should be closed");
-        assert!(!answer.windows(6).any(|window| window == b"CANARY"));
+        let mut response = Vec::new();
+        let _ = timeout(RESPONSE_TIMEOUT, stream.read_to_end(&mut response))
+            .await
+            .expect("server should close the connection");
+        assert!(!response.windows(6).any(|window| window == b"CANARY"));
     }
     let list: Value = expect(vault.admin(Method::GET, "/v1/secrets"), 200).await;
     assert_eq!(list, json!([]));
-    assert_unharmed(&vault).await;
+    assert_healthy(&vault).await;
 }

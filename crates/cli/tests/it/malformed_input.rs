@@ -20,41 +20,41 @@ use crate::vault::{ADMIN, Vault};
 const CANARY: &str = "CANARY";
 
 /// Exceeds every server-side request timeout, with a margin for loaded machines.
-const BOUNDED: Duration = Duration::from_secs(40);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(40);
 
 #[derive(Debug, Clone)]
-struct Answer {
+struct RawResponse {
     status: u16,
     head: String,
     body: String,
 }
 
-impl Answer {
+impl RawResponse {
     /// Parses the first response in `bytes`.
-    fn parse(bytes: &[u8]) -> Answer {
+    fn parse(bytes: &[u8]) -> RawResponse {
         let text = String::from_utf8_lossy(bytes).into_owned();
         let (head, body) = text.split_once("\r\n\r\n").unwrap_or((&text, ""));
         let status = head.split(' ').nth(1).and_then(|status| status.parse().ok());
-        let status = status.unwrap_or_else(|| panic!("no answer: {text:?}"));
-        Answer { status, head: head.to_owned(), body: body.to_owned() }
+        let status = status.unwrap_or_else(|| panic!("invalid HTTP response: {text:?}"));
+        RawResponse { status, head: head.to_owned(), body: body.to_owned() }
     }
 
     /// Asserts the status, and that the body is a JSON error that does not echo the input.
     #[track_caller]
-    fn refused(&self, status: u16, what: &str) {
-        assert_eq!(self.status, status, "{what}: {self:?}");
-        self.says_nothing(what);
-        assert!(self.head.to_lowercase().contains("content-type: application/json"), "{what}: {self:?}");
-        let error: Value = serde_json::from_str(&self.body).unwrap_or_else(|_| panic!("{what}: {self:?}"));
-        let members = error.as_object().unwrap();
-        assert!(members.len() == 1 && members["error"].is_string(), "{what}: {self:?}");
+    fn assert_rejected(&self, status: u16, label: &str) {
+        assert_eq!(self.status, status, "{label}: {self:?}");
+        self.assert_no_leak(label);
+        assert!(self.head.to_lowercase().contains("content-type: application/json"), "{label}: {self:?}");
+        let error: Value = serde_json::from_str(&self.body).unwrap_or_else(|_| panic!("{label}: {self:?}"));
+        let fields = error.as_object().unwrap();
+        assert!(fields.len() == 1 && fields["error"].is_string(), "{label}: {self:?}");
     }
 
     /// Asserts that the response is not a 5xx and does not contain the canary.
     #[track_caller]
-    fn says_nothing(&self, what: &str) {
-        assert!(self.status < 500, "{what}: {self:?}");
-        assert!(!self.head.contains(CANARY) && !self.body.contains(CANARY), "{what}: {self:?}");
+    fn assert_no_leak(&self, label: &str) {
+        assert!(self.status < 500, "{label}: {self:?}");
+        assert!(!self.head.contains(CANARY) && !self.body.contains(CANARY), "{label}: {self:?}");
     }
 }
 
@@ -77,28 +77,28 @@ fn request(method: &str, target: &[u8], headers: &[&str], body: &[u8]) -> Vec<u8
 /// Sends `bytes` on a new connection and reads until the server closes it.
 async fn send(vault: &Vault, bytes: &[u8]) -> Vec<u8> {
     let stream = TcpStream::connect(vault.address()).await.unwrap();
-    let (mut reading, mut writing) = stream.into_split();
-    let mut answer = Vec::new();
+    let (mut reader, mut writer) = stream.into_split();
+    let mut response = Vec::new();
     let exchange = async {
         // The server may respond and close before it has read the whole request.
-        let (_, read) = tokio::join!(writing.write_all(bytes), reading.read_to_end(&mut answer));
+        let (_, read) = tokio::join!(writer.write_all(bytes), reader.read_to_end(&mut response));
         let _ = read;
     };
-    timeout(BOUNDED, exchange).await.expect("the vault should answer and close");
-    answer
+    timeout(RESPONSE_TIMEOUT, exchange).await.expect("server should respond and close the connection");
+    response
 }
 
-async fn ask(vault: &Vault, bytes: &[u8]) -> Answer {
-    Answer::parse(&send(vault, bytes).await)
+async fn round_trip(vault: &Vault, bytes: &[u8]) -> RawResponse {
+    RawResponse::parse(&send(vault, bytes).await)
 }
 
 /// Asserts that the server is ready and has logged no panic, error or canary.
-async fn assert_unharmed(vault: &Vault) {
+async fn assert_healthy(vault: &Vault) {
     let health = vault.request(Method::GET, "/readyz").send().await.unwrap();
     assert_eq!(health.status(), 200);
     let log = vault.log();
     for word in ["panicked", "\"level\":\"ERROR\"", CANARY] {
         let line = log.lines().find(|line| line.contains(word));
-        assert_eq!(line, None, "in the log");
+        assert_eq!(line, None, "unexpected log line");
     }
 }

@@ -19,13 +19,13 @@ pub(crate) fn records_at(path: &Path) -> Vec<Value> {
 }
 
 /// Keeps only the records of client requests, dropping those of background work.
-pub(crate) fn of_requests(records: Vec<Value>) -> Vec<Value> {
+pub(crate) fn request_records(records: Vec<Value>) -> Vec<Value> {
     records.into_iter().filter(|record| !record["client"].is_null()).collect()
 }
 
 /// Returns the record for `request_id`, asserting that there is exactly one.
 #[track_caller]
-pub(crate) fn record_of(vault: &Vault, request_id: &str) -> Value {
+pub(crate) fn find_record(vault: &Vault, request_id: &str) -> Value {
     let mut found: Vec<_> =
         records(vault).into_iter().filter(|record| record["request_id"] == request_id).collect();
     assert_eq!(found.len(), 1, "{request_id}: {found:?}");
@@ -33,7 +33,7 @@ pub(crate) fn record_of(vault: &Vault, request_id: &str) -> Value {
 }
 
 /// Removes the hash chain fields, which the API omits.
-pub(crate) fn unchained(record: &Value) -> Value {
+pub(crate) fn without_chain_fields(record: &Value) -> Value {
     let mut shown = record.as_object().unwrap().clone();
     shown.retain(|member, _| member != "prev" && member != "hash");
     Value::Object(shown)
