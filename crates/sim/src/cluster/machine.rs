@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use hyperion_vault_core::ports::Entropy;
-use hyperion_vault_raft::{Fault, Node, NodeConfig, RANDOM_ID_BYTES, RandomIds};
+use hyperion_vault_raft::{DataDirError, Fault, Node, NodeConfig, RANDOM_ID_BYTES, RandomIds, StartError};
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
@@ -81,7 +81,19 @@ impl Machine {
         let on_fault = Arc::new(move |fault: &Fault| exit(&halting, "halted", fault));
         let node = match Node::start(config, disk.clone(), self.clock.clone(), on_fault).await {
             Ok(node) => Arc::new(node),
-            Err(error) => return exit(&disk, "refused to start", error),
+            Err(error) => {
+                // A damaged header can look like a newer or foreign file, which only an operator may discard.
+                let needs_operator = matches!(
+                    error,
+                    StartError::DataDir(DataDirError::Newer { .. } | DataDirError::Foreign { .. })
+                );
+                exit(&disk, "refused to start", error);
+                if needs_operator {
+                    self.world.trace.event("disk: replaced after a refusal", self.id);
+                    self.drive.lock().erase();
+                }
+                return;
+            }
         };
         self.world.trace.event("node: started", self.id);
         // Lets consensus publish its first status.

@@ -71,7 +71,8 @@ fn config(world: &World, node_id: u64, size: u64) -> NodeConfig {
         checkpoint_bytes_max: random.pick(&[8 << 10, 8 << 20]),
         snapshot_every_entries: random.pick(&[10, 25, 60, 4_000]),
         snapshot_every_bytes: random.pick(&[32 << 10, 16 << 20, 16 << 20]),
-        log_entries_kept: random.pick(&[0, 3, 20]),
+        // Fewer than between two snapshots, as in production.
+        log_entries_kept: random.pick(&[0, 3, 9]),
         scrub_interval: random.millis(3_000..20_000),
         state_cache_bytes: random.pick(&[0, 1 << 20]),
         ..NodeConfig::new(node_id, [0; RANDOM_ID_BYTES])
