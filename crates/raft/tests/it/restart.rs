@@ -4,8 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_core::state::Command;
+use hyperion_vault_fixtures::wait::until;
 use hyperion_vault_raft::Node;
 
+use crate::files::{STATE, read_files, write_files};
 use crate::fixture::*;
 
 async fn propose_all(node: &Node, commands: &[Command]) {
@@ -143,4 +145,22 @@ async fn shutdown_during_snapshot_is_clean() {
         tokio::time::sleep(Duration::from_micros(round * 200)).await;
         node.shutdown().await.unwrap();
     }
+}
+
+#[tokio::test]
+async fn a_state_ahead_of_the_log_gets_a_snapshot_that_covers_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = start(config(), directory.path()).await;
+    node.propose(create(1, 10)).await.unwrap();
+    node.request_snapshot().await.unwrap();
+    until("a snapshot exists", async || node.status().snapshot_index).await;
+    let crashed = write_files(&read_files(directory.path()));
+    let unsynced = node.propose(create(2, 10)).await.unwrap().log_index;
+    node.shutdown().await.unwrap();
+    std::fs::copy(directory.path().join(STATE), crashed.path().join(STATE)).unwrap();
+
+    let node = start(config(), crashed.path()).await;
+    assert!(node.status().snapshot_index >= Some(unsynced), "{:?}", node.status());
+    assert_eq!(rows(&node.view()), apply_all(&[create(1, 10), create(2, 10)]));
+    node.shutdown().await.unwrap();
 }

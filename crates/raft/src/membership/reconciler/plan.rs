@@ -54,7 +54,7 @@ pub(super) fn next_step(view: &ClusterView<'_>) -> Option<Step> {
     view.unreached()
         .or_else(|| view.local_update())
         .or_else(|| others().find_map(|(id, member)| view.member_update(*id, member)))
-        .or_else(|| others().find_map(|(id, member)| view.promotion(*id, member)))
+        .or_else(|| members.nodes().find_map(|(id, member)| view.promotion(*id, member)))
         .or_else(|| view.feature_level())
 }
 
@@ -105,6 +105,10 @@ impl ClusterView<'_> {
     fn promotion(&self, node_id: u64, member: &MemberNode) -> Option<Step> {
         if !member.votes || self.is_voter(node_id) {
             return None;
+        }
+        // A node that is elected halfway through its own removal continues to lead as a learner.
+        if node_id == self.local.node_id {
+            return Some(Step::Promote { node_id });
         }
         let peer = self.peers.get(&node_id).filter(|peer| peer.identity == PeerIdentity::Same)?;
         let acknowledged = peer.acknowledged_index?;

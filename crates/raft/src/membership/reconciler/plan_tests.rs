@@ -204,3 +204,8 @@ fn raises_feature_level_to_common_minimum() {
     silent.peers.remove(&3);
     assert_eq!(silent.next_step(), None, "an unreachable member may be older");
 }
+
+#[test]
+fn promotes_a_leader_that_is_a_learner() {
+    assert_eq!(Scenario::new(&[2, 3], &[1]).next_step(), Some(Step::Promote { node_id: 1 }));
+}

@@ -57,10 +57,10 @@ impl Compaction {
         if !is_low && self.stats.log_file_bytes.get() <= self.snapshot_every_bytes / 2 {
             return Ok(());
         }
-        let (snapshot, applied) = {
+        let (snapshot, purged, applied) = {
             let metrics = self.raft.data_metrics();
             let metrics = metrics.borrow_watched();
-            (metrics.snapshot, metrics.last_applied)
+            (metrics.snapshot, metrics.purged, metrics.last_applied)
         };
         // The limit grows with the snapshot, which bounds write amplification. A nearly full disk keeps no log at all.
         let snapshots = Arc::clone(&self.snapshots);
@@ -70,6 +70,10 @@ impl Compaction {
         let limit = if is_low { 0 } else { self.snapshot_every_bytes.max(snapshot_bytes) };
         if let Some(index) = snapshot.and_then(|last| self.log.purge_point(last.index, limit / 2)) {
             self.raft.trigger().purge_log(index).await?;
+            // Replication can delay the purge. A snapshot in the meantime would make openraft move the purge back.
+            if !is_low && purged.is_none_or(|purged| purged.index < index) {
+                return Ok(());
+            }
         }
         let uncovered = snapshot.map_or(0, |last| last.index.saturating_add(1));
         if applied.is_some_and(|applied| self.log.bytes_between(uncovered, applied.index) > limit) {
