@@ -21,17 +21,22 @@ pub(super) async fn replace(cluster: Arc<Cluster>, machine: Arc<Machine>) {
         damage::erase(&machine);
     }
     loop {
-        readmit(&cluster, node_id).await;
+        readmit(&cluster, &machine).await;
         sleep(random.millis(200..800)).await;
     }
 }
 
 /// Takes the next step towards making the node a voter.
-async fn readmit(cluster: &Cluster, node_id: u64) {
+async fn readmit(cluster: &Cluster, machine: &Machine) {
+    let node_id = machine.id;
     let Some(status) = cluster.likely_leader().server().map(|server| server.node.cluster()) else { return };
     let (name, change) = match status.members.iter().find(|member| member.node_id == node_id) {
         Some(member) if member.voter => return,
         Some(_) => ("promote", MemberChange::Promote { node_id }),
+        // Only a member rebuilds itself from its peers.
+        None if machine.server().is_none() && machine.drive.lock().is_damaged => {
+            return damage::erase(machine);
+        }
         None => ("add", MemberChange::Add { node_id, address: address(node_id) }),
     };
     cluster.change_members(name, change).await;

@@ -162,6 +162,8 @@ async fn exchange(machine: &Machine, request: &Request) -> Option<Response> {
         let (head, body) = server.handle(http).await.into_parts();
         Some(Response { status: head.status.as_u16(), body: to_bytes(body, usize::MAX).await.ok()? })
     });
-    let task = async move { if uses_blocking_pool { synchronous(handle).await } else { handle.await } };
+    let world = Arc::clone(&machine.process().world);
+    let task =
+        async move { if uses_blocking_pool { synchronous(&world, handle).await } else { handle.await } };
     timeout(TIMEOUT, machine.process().run(task)).await.ok()??
 }

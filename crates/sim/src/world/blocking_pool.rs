@@ -9,11 +9,13 @@ use std::time::Duration;
 
 use futures::task::AtomicWaker;
 
+use super::World;
+
 const WORK_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Makes the blocking work that `future` starts complete within the same poll. The pool must have a single thread, and
 /// the work must not wait for `future`: a backup has to fit into the channel between them.
-pub(crate) async fn synchronous<F: Future>(future: F) -> F::Output {
+pub(crate) async fn synchronous<F: Future>(world: &World, future: F) -> F::Output {
     let (mut future, relay) = (pin!(future), Arc::new(Relay::default()));
     let waker = Waker::from(Arc::clone(&relay));
     poll_fn(|context| {
@@ -22,6 +24,7 @@ pub(crate) async fn synchronous<F: Future>(future: F) -> F::Output {
             relay.is_woken.store(false, Ordering::SeqCst);
             let poll = future.as_mut().poll(&mut Context::from_waker(&waker));
             wait_until_idle();
+            world.scheduler.accept_foreign_wakes();
             if poll.is_ready() || !relay.is_woken.load(Ordering::SeqCst) {
                 relay.task.register(context.waker());
                 return poll;

@@ -75,6 +75,11 @@ impl Scheduler {
         tasks.by_id.insert(id, Task { process, future, waker });
     }
 
+    /// Accepts the wakes from other threads so far. They are deterministic if the current poll waited for those threads.
+    pub(super) fn accept_foreign_wakes(&self) {
+        self.runnable.has_foreign_wake.store(false, Ordering::Relaxed);
+    }
+
     pub(super) fn wake_tasks_of(&self, process: &Process) {
         for task in self.tasks.lock().by_id.values().filter(|task| std::ptr::eq(&*task.process, process)) {
             task.waker.wake_by_ref();
