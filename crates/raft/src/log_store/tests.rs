@@ -326,3 +326,21 @@ async fn replication_from_a_purged_index_gets_no_entries() {
     assert_eq!(indices(&reader.limited_get_log_entries(6, 8).await.unwrap()), [6, 7]);
     assert!(!log.halted.load(Ordering::SeqCst));
 }
+
+#[tokio::test]
+async fn entries_queued_around_an_installed_snapshot_keep_their_indexes() {
+    let mut log = open(20);
+    let syncing = Arc::clone(&log.disk.syncing);
+    let (held, syncs) = (syncing.lock().unwrap(), log.stats.log_syncs.get());
+    let _first = log.append([entry(1, 10)]).await;
+    while log.stats.log_syncs.get() == syncs {
+        tokio::task::yield_now().await;
+    }
+    let _before = log.append([entry(2, 10)]).await;
+    log.store.purge(log_id(20)).await.unwrap();
+    let after = log.append([entry(21, 10), entry(22, 10)]).await;
+    drop(held);
+    after.await.unwrap().unwrap();
+    log.writer.stop().await.unwrap();
+    assert_eq!(indices(&open_on(log.disk, 20).read(0..30).await), [21, 22]);
+}

@@ -208,7 +208,11 @@ impl Group {
     }
 
     fn is_full(&self) -> bool {
-        self.commands.len() >= GROUP_COMMANDS_MAX || self.bytes >= GROUP_BYTES_MAX || self.stop.is_some()
+        // A group stores only its first index, and the entries after a purge may continue at a later one.
+        matches!(self.commands.last(), Some(LogCommand::Purge { .. }))
+            || self.commands.len() >= GROUP_COMMANDS_MAX
+            || self.bytes >= GROUP_BYTES_MAX
+            || self.stop.is_some()
     }
 }
 
