@@ -1,6 +1,6 @@
-//! What the parts of a request cost by themselves: `cargo bench --package hyperion-vault-bench`.
+//! Microbenchmarks of the stages of a request: `cargo bench --package hyperion-vault-bench`.
 
-#![allow(clippy::unwrap_used, reason = "a benchmark that can't run has nothing to say")]
+#![allow(clippy::unwrap_used, reason = "a failure should abort the benchmark")]
 
 use std::hint::black_box;
 use std::net::IpAddr;
@@ -18,7 +18,7 @@ use hyperion_vault_crypto::{AssociatedData, DataKey, open, seal};
 use hyperion_vault_server::adapters::clock::SystemClock;
 use redb::{Database, ReadableDatabase, TableDefinition};
 
-/// As long as a password that the vault generates.
+/// Has the length of a generated password.
 const VALUE: &[u8] = &[b'x'; 43];
 
 fn name() -> SecretName {
@@ -27,12 +27,13 @@ fn name() -> SecretName {
 
 fn envelope(criterion: &mut Criterion) {
     let (id, name, key) = (SecretId::from_bytes([1; 16]), name(), [2; 32]);
-    let place = AssociatedData { secret_id: &id, name: &name, version: VersionNumber::new(1) };
-    let sealed = || seal(DataKey::from_bytes(&key), [3; 24], &place, &VALUE.into()).unwrap();
+    let associated_data = AssociatedData { secret_id: &id, name: &name, version: VersionNumber::new(1) };
+    let sealed = || seal(DataKey::from_bytes(&key), [3; 24], &associated_data, &VALUE.into()).unwrap();
     criterion.bench_function("seal", |bencher| bencher.iter(sealed));
     let (version, key) =
         (sealed().with_wrapped_key("key".to_owned(), vec![4; 72]), DataKey::from_bytes(&key));
-    criterion.bench_function("open", |bencher| bencher.iter(|| open(&key, &version, &place).unwrap()));
+    criterion
+        .bench_function("open", |bencher| bencher.iter(|| open(&key, &version, &associated_data).unwrap()));
 
     let encoded = minicbor::to_vec(&version).unwrap();
     criterion
@@ -92,14 +93,14 @@ fn audit(criterion: &mut Criterion) {
 }
 
 const ROWS: TableDefinition<&[u8], &[u8]> = TableDefinition::new("rows");
-/// Secrets that are updated in turn, as in `hyperion-vault-bench`.
-const UPDATED: u64 = 1_000;
-/// Versions that a secret keeps.
-const KEPT: u64 = 11;
-/// Changes that one flush writes.
-const FLUSHED: u64 = 2_000;
+/// Number of secrets updated, as in `hyperion-vault-bench`.
+const UPDATED_SECRETS: u64 = 1_000;
+/// Versions retained per secret.
+const VERSIONS_KEPT: u64 = 11;
+/// Changes written per flush.
+const CHANGES_PER_FLUSH: u64 = 2_000;
 
-/// The least that a change of a secret costs the vault's data file: its rows, as long as they are there, in a bare database.
+/// Measures the minimum storage cost of a write by inserting rows of realistic size directly into redb.
 fn rows(criterion: &mut Criterion) {
     let home = tempfile::tempdir().unwrap();
     let database = Database::create(home.path().join("rows")).unwrap();
@@ -113,56 +114,58 @@ fn rows(criterion: &mut Criterion) {
             let mut put = |table_tag, version, bytes| {
                 table.insert(&*key(table_tag, secret, version), &*vec![7; bytes]).unwrap();
             };
-            // The secret, the version, and what wrapped its data key.
+            // Rows for the secret, the version and the wrapping key index.
             put(b's', 0, 130);
             put(b'v', version, 290);
             put(b'w', version, 60);
             if version > 1 {
                 put(b'h', 0, 550);
             }
-            if version > KEPT {
-                table.remove(&*key(b'v', secret, version - KEPT)).unwrap();
-                table.remove(&*key(b'w', secret, version - KEPT)).unwrap();
+            if version > VERSIONS_KEPT {
+                table.remove(&*key(b'v', secret, version - VERSIONS_KEPT)).unwrap();
+                table.remove(&*key(b'w', secret, version - VERSIONS_KEPT)).unwrap();
             }
         }
         drop(table);
         transaction.commit().unwrap();
     };
-    for version in 1..=KEPT {
-        flush(&mut (0..UPDATED).map(|secret| (secret, version)));
+    for version in 1..=VERSIONS_KEPT {
+        flush(&mut (0..UPDATED_SECRETS).map(|secret| (secret, version)));
     }
-    let mut created = UPDATED;
+    let mut created = UPDATED_SECRETS;
     criterion.bench_function("store the rows of 2,000 new secrets", |bencher| {
         bencher.iter(|| {
-            flush(&mut (created..created + FLUSHED).map(|secret| (secret, 1)));
-            created += FLUSHED;
+            flush(&mut (created..created + CHANGES_PER_FLUSH).map(|secret| (secret, 1)));
+            created += CHANGES_PER_FLUSH;
         });
     });
-    let mut updates = UPDATED * KEPT;
+    let mut updates = UPDATED_SECRETS * VERSIONS_KEPT;
     criterion.bench_function("store the rows of 2,000 updates", |bencher| {
         bencher.iter(|| {
-            // Scattered: 7,919 is prime.
-            let changes = updates..updates + FLUSHED;
-            flush(&mut changes.map(|change| (change * 7_919 % UPDATED, change / UPDATED + 1)));
-            updates += FLUSHED;
+            // Multiplying by a prime scatters the updates.
+            let changes = updates..updates + CHANGES_PER_FLUSH;
+            flush(
+                &mut changes.map(|change| (change * 7_919 % UPDATED_SECRETS, change / UPDATED_SECRETS + 1)),
+            );
+            updates += CHANGES_PER_FLUSH;
         });
     });
 }
 
-/// The least that a batch costs: what 50 secrets take without a vault, from their rows among many others to their values.
+/// Measures the minimum cost of a batch read: looking up and decrypting 50 of 100,000 secrets without a server.
 fn batch(criterion: &mut Criterion) {
     let home = tempfile::tempdir().unwrap();
     let database = Database::create(home.path().join("rows")).unwrap();
     let (id, name, key) = (SecretId::from_bytes([1; 16]), name(), DataKey::from_bytes(&[2; 32]));
-    let place = AssociatedData { secret_id: &id, name: &name, version: VersionNumber::new(1) };
-    let sealed = seal(DataKey::from_bytes(key.expose()), [3; 24], &place, &VALUE.into()).unwrap();
+    let associated_data = AssociatedData { secret_id: &id, name: &name, version: VersionNumber::new(1) };
+    let sealed = seal(DataKey::from_bytes(key.expose()), [3; 24], &associated_data, &VALUE.into()).unwrap();
     let version = minicbor::to_vec(sealed.with_wrapped_key("key".to_owned(), vec![4; 72])).unwrap();
-    let key_of = |table: char, secret: u32| format!("{table}load/{secret}").into_bytes();
+    let row_key = |table: char, secret: u32| format!("{table}load/{secret}").into_bytes();
     let transaction = database.begin_write().unwrap();
     let mut table = transaction.open_table(ROWS).unwrap();
     for secret in 0..100_000 {
-        table.insert(&*key_of('s', secret), &*vec![7; 130]).unwrap();
-        table.insert(&*key_of('v', secret), &*version).unwrap();
+        table.insert(&*row_key('s', secret), &*vec![7; 130]).unwrap();
+        table.insert(&*row_key('v', secret), &*version).unwrap();
     }
     drop(table);
     transaction.commit().unwrap();
@@ -170,9 +173,9 @@ fn batch(criterion: &mut Criterion) {
     criterion.bench_function("look up and open 50 values", |bencher| {
         bencher.iter(|| {
             for secret in 0..50 {
-                black_box(table.get(&*key_of('s', secret)).unwrap().unwrap().value().to_vec());
-                let row = table.get(&*key_of('v', secret)).unwrap().unwrap();
-                black_box(open(&key, &minicbor::decode(row.value()).unwrap(), &place).unwrap());
+                black_box(table.get(&*row_key('s', secret)).unwrap().unwrap().value().to_vec());
+                let row = table.get(&*row_key('v', secret)).unwrap().unwrap();
+                black_box(open(&key, &minicbor::decode(row.value()).unwrap(), &associated_data).unwrap());
             }
         });
     });

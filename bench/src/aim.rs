@@ -1,15 +1,15 @@
-//! What is to be reached. Nearly all of it are ratios of two figures of one run: the machine's own speed is in both.
+//! Performance targets. Most are ratios within one run, which reduces their dependence on the machine's speed.
 
 use std::fmt;
 
 use serde::Serialize;
 
-use crate::rounds::{Figures, Row};
+use crate::rounds::{Metrics, Row};
 
-/// The median of a figure of the case of this name.
-pub(crate) type Median = (&'static str, fn(&Figures) -> f64);
+/// Selects a median by case name and metric.
+pub(crate) type Median = (&'static str, fn(&Metrics) -> f64);
 
-/// What became of an aim.
+/// A measured value compared with its target.
 #[derive(Debug, Serialize)]
 pub(crate) struct Verdict {
     what: String,
@@ -25,63 +25,63 @@ enum Bound {
     AtMost(f64),
 }
 
-pub(crate) fn per_second(figures: &Figures) -> f64 {
-    figures.per_second
+pub(crate) fn per_second(metrics: &Metrics) -> f64 {
+    metrics.per_second
 }
 
-pub(crate) fn p50_us(figures: &Figures) -> f64 {
-    figures.p50_us
+pub(crate) fn p50_us(metrics: &Metrics) -> f64 {
+    metrics.p50_us
 }
 
-pub(crate) fn p99_us(figures: &Figures) -> f64 {
-    figures.p99_us
+pub(crate) fn p99_us(metrics: &Metrics) -> f64 {
+    metrics.p99_us
 }
 
-pub(crate) fn p999_us(figures: &Figures) -> f64 {
-    figures.p999_us
+pub(crate) fn p999_us(metrics: &Metrics) -> f64 {
+    metrics.p999_us
 }
 
-pub(crate) fn cpu_us(figures: &Figures) -> f64 {
-    figures.cpu_us
+pub(crate) fn cpu_us(metrics: &Metrics) -> f64 {
+    metrics.cpu_us
 }
 
-pub(crate) fn written_bytes(figures: &Figures) -> f64 {
-    figures.written_bytes
+pub(crate) fn written_bytes(metrics: &Metrics) -> f64 {
+    metrics.written_bytes
 }
 
-/// How many times the one is the other. A case that wasn't measured reaches nothing.
-fn ratio(rows: &[Row], of: Median, beside: Median) -> (String, f64) {
-    let median = |(name, figure): Median| {
-        rows.iter().find(|row| row.name == name).map_or(f64::NAN, |row| row.median(figure))
+/// Returns a label and the ratio of two medians. A missing case yields NaN, which fails every target.
+fn ratio(rows: &[Row], subject: Median, baseline: Median) -> (String, f64) {
+    let median = |(name, metric): Median| {
+        rows.iter().find(|row| row.name == name).map_or(f64::NAN, |row| row.median(metric))
     };
-    (format!("{} / {}", of.0, beside.0), median(of) / median(beside))
+    (format!("{} / {}", subject.0, baseline.0), median(subject) / median(baseline))
 }
 
 impl Verdict {
-    pub(crate) fn at_least(what: &str, value: f64, least: f64) -> Verdict {
-        Verdict { what: what.to_owned(), value, bound: Bound::AtLeast(least), is_reached: value >= least }
+    pub(crate) fn at_least(what: &str, value: f64, min: f64) -> Verdict {
+        Verdict { what: what.to_owned(), value, bound: Bound::AtLeast(min), is_reached: value >= min }
     }
 
-    pub(crate) fn at_most(what: &str, value: f64, most: f64) -> Verdict {
-        Verdict { what: what.to_owned(), value, bound: Bound::AtMost(most), is_reached: value <= most }
+    pub(crate) fn at_most(what: &str, value: f64, max: f64) -> Verdict {
+        Verdict { what: what.to_owned(), value, bound: Bound::AtMost(max), is_reached: value <= max }
     }
 
-    pub(crate) fn ratio_at_least(rows: &[Row], least: f64, of: Median, beside: Median) -> Verdict {
-        let (what, ratio) = ratio(rows, of, beside);
-        Verdict::at_least(&what, ratio, least)
+    pub(crate) fn ratio_at_least(rows: &[Row], min: f64, subject: Median, baseline: Median) -> Verdict {
+        let (what, ratio) = ratio(rows, subject, baseline);
+        Verdict::at_least(&what, ratio, min)
     }
 
-    pub(crate) fn ratio_at_most(rows: &[Row], most: f64, of: Median, beside: Median) -> Verdict {
-        let (what, ratio) = ratio(rows, of, beside);
-        Verdict::at_most(&what, ratio, most)
+    pub(crate) fn ratio_at_most(rows: &[Row], max: f64, subject: Median, baseline: Median) -> Verdict {
+        let (what, ratio) = ratio(rows, subject, baseline);
+        Verdict::at_most(&what, ratio, max)
     }
 }
 
 impl fmt::Display for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (word, bound) = match self.bound {
-            Bound::AtLeast(least) => ("at least", least),
-            Bound::AtMost(most) => ("at most", most),
+            Bound::AtLeast(min) => ("at least", min),
+            Bound::AtMost(max) => ("at most", max),
         };
         let verdict = if self.is_reached { "reached" } else { "MISSED" };
         write!(f, "{:<64}{:>9.2}  {word} {bound:.2}: {verdict}", self.what, self.value)

@@ -1,5 +1,4 @@
-//! The least that a server of this kind does: an axum route that answers 100 bytes of JSON, and another that answers once 4 KiB
-//! are on the disk, for all that wait at once.
+//! Baseline axum server. GET returns about 100 bytes of JSON; POST appends 4 KiB to a file with group commit.
 
 use std::fs::File;
 use std::io::Write;
@@ -15,16 +14,15 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::disk::BLOCK_BYTES;
 
-/// 100 bytes.
-const ANSWER: &str = r#"{"name":"load/1","kind":"manual","format":"opaque","version":1,"value":"000000000000000000000000000"}"#;
-/// Requests that wait for the disk at once.
+const RESPONSE_BODY: &str = r#"{"name":"load/1","kind":"manual","format":"opaque","version":1,"value":"000000000000000000000000000"}"#;
+/// Maximum number of queued writes.
 const WAITING_MAX: usize = 1_024;
 
 pub(crate) async fn serve(address: &str, folder: &Path) -> anyhow::Result<()> {
     let (writes, waiting) = mpsc::channel(WAITING_MAX);
     let file = File::create(folder.join("synced"))?;
     thread::Builder::new().name("appends".to_owned()).spawn(move || append(file, waiting))?;
-    let read = async || ([(CONTENT_TYPE, "application/json")], ANSWER);
+    let read = async || ([(CONTENT_TYPE, "application/json")], RESPONSE_BODY);
     let write = async move || {
         let (done, synced) = oneshot::channel();
         let is_synced = writes.send(done).await.is_ok() && synced.await.is_ok();
@@ -34,7 +32,7 @@ pub(crate) async fn serve(address: &str, folder: &Path) -> anyhow::Result<()> {
     Ok(axum::serve(TcpListener::bind(address).await?, router).await?)
 }
 
-/// One write and one sync for all that wait. Ends with the first that fails: those who wait are answered by that.
+/// Writes and syncs once per batch. Stops at the first error, which fails all pending requests.
 fn append(mut file: File, mut waiting: mpsc::Receiver<oneshot::Sender<()>>) {
     let mut group = Vec::new();
     while waiting.blocking_recv_many(&mut group, WAITING_MAX) > 0 {
@@ -42,7 +40,7 @@ fn append(mut file: File, mut waiting: mpsc::Receiver<oneshot::Sender<()>>) {
             return;
         }
         for done in group.drain(..) {
-            // Who went away needs no answer.
+            // The client may have disconnected.
             let _ = done.send(());
         }
     }

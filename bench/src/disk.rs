@@ -1,4 +1,4 @@
-//! What the disk can do: appends of 4 KiB, each brought to it by `fdatasync`, one after the other.
+//! Disk baseline: sequential 4 KiB appends, each followed by `fdatasync`.
 
 use std::fs::File;
 use std::io::Write;
@@ -9,11 +9,11 @@ use tokio::time::Instant;
 
 pub(crate) const BLOCK_BYTES: usize = 4096;
 
-/// Times of single appends over `seconds`, in microseconds, sorted.
+/// Appends for `seconds` and returns the sorted latencies in microseconds.
 pub(crate) fn append_times_us(directory: &Path, seconds: u32) -> anyhow::Result<Vec<f64>> {
     let mut file = File::create(directory.join("appends"))?;
-    let (begun, mut times) = (Instant::now(), Vec::new());
-    while begun.elapsed() < Duration::from_secs(u64::from(seconds)) {
+    let (start, mut times) = (Instant::now(), Vec::new());
+    while start.elapsed() < Duration::from_secs(u64::from(seconds)) {
         let append = Instant::now();
         file.write_all(&[7; BLOCK_BYTES])?;
         file.sync_data()?;

@@ -1,10 +1,10 @@
-//! Requests at full speed, made by `wrk`, which costs the machine little itself.
+//! Generates load with `wrk`, which has little CPU overhead.
 
 use anyhow::{Context, ensure};
 use serde::Deserialize;
 use tokio::process::Command;
 
-/// What is sent for a while. `#` in path and body stands for a number, `@` for what no other run has.
+/// A request template. In the path and body, `#` is replaced by a number and `@` by a tag unique to the case and round.
 #[derive(Clone)]
 pub(crate) struct Load {
     /// `http://host:port`
@@ -12,25 +12,25 @@ pub(crate) struct Load {
     pub(crate) connections: u32,
     pub(crate) method: &'static str,
     pub(crate) path: String,
-    /// Empty for none.
+    /// Empty if the request has no body.
     pub(crate) body: String,
     pub(crate) numbers: Numbers,
-    /// Each as `Name: value`.
+    /// Headers in the form `Name: value`.
     pub(crate) headers: Vec<String>,
 }
 
-/// Which numbers take the place of `#`.
+/// The sequence of numbers substituted for `#`.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Numbers {
-    /// Those below this one, again and again.
+    /// Cycles through the numbers below this bound.
     Cycle(u32),
-    /// A new one each time.
+    /// Uses a new number for each request.
     CountUp,
 }
 
-/// What `wrk` saw.
+/// Statistics reported by `wrk`.
 #[derive(Debug, Clone, Copy, Deserialize)]
-pub(crate) struct Answers {
+pub(crate) struct LoadStats {
     pub(crate) requests: u64,
     pub(crate) duration_us: u64,
     pub(crate) p50_us: f64,
@@ -40,21 +40,21 @@ pub(crate) struct Answers {
     broken: u64,
 }
 
-/// The line on which `workload.lua` tells what it saw.
+/// Prefix of the result line printed by `workload.lua`.
 const RESULT: &str = "RESULT ";
 
 impl Load {
-    /// As it is sent in one round.
-    pub(crate) fn of_run(&self, case: &str, round: u32) -> Load {
+    /// Substitutes the tag of this case and round for `@`.
+    pub(crate) fn for_round(&self, case: &str, round: u32) -> Load {
         let tag = format!("{}-{round}", case.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-"));
         Load { path: self.path.replace('@', &tag), body: self.body.replace('@', &tag), ..self.clone() }
     }
 
-    /// Sends it for `seconds`. `script` is the path of `workload.lua`.
+    /// Runs the load for `seconds`. `script` is the path of `workload.lua`.
     ///
     /// # Errors
-    /// When `wrk` can't run, or any answer wasn't a success: a refusal is cheaper than what was to be measured.
-    pub(crate) async fn run(&self, script: &str, seconds: u32) -> anyhow::Result<Answers> {
+    /// If `wrk` cannot run or any request fails. Error responses are cheap and would inflate the throughput.
+    pub(crate) async fn run(&self, script: &str, seconds: u32) -> anyhow::Result<LoadStats> {
         let (mode, length) = match self.numbers {
             Numbers::Cycle(length) => ("cycle", length),
             Numbers::CountUp => ("count", 0),
@@ -67,19 +67,19 @@ impl Load {
             .kill_on_drop(true)
             .output()
             .await
-            .context("wrk can't be started; it is Debian's package of this name")?;
-        let said = String::from_utf8_lossy(&output.stdout);
-        let result = said.lines().find_map(|line| line.strip_prefix(RESULT));
-        let result = result.with_context(|| format!("wrk said no result: {said}{:?}", output.stderr))?;
-        let answers: Answers = serde_json::from_str(result)?;
+            .context("cannot start wrk; install the wrk package")?;
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        let result = stdout.lines().find_map(|line| line.strip_prefix(RESULT));
+        let result = result.with_context(|| format!("wrk printed no result: {stdout}{:?}", output.stderr))?;
+        let stats: LoadStats = serde_json::from_str(result)?;
         ensure!(
-            answers.refused == 0 && answers.broken == 0,
-            "{} {}: {} answers were refusals and {} connections broke",
+            stats.refused == 0 && stats.broken == 0,
+            "{} {}: {} error responses and {} socket errors",
             self.method,
             self.path,
-            answers.refused,
-            answers.broken
+            stats.refused,
+            stats.broken
         );
-        Ok(answers)
+        Ok(stats)
     }
 }

@@ -1,8 +1,7 @@
-//! How fast the vault is beside what the machine itself can do, and beside its peers: `cargo xtask bench`.
+//! Benchmarks the vault against machine baselines and OpenBao: `cargo xtask bench`.
 //!
-//! Each part starts what it measures, on loopback and in a folder of its own, and ends it. The measurements of a part take
-//! turns, round by round, so that whatever else the machine does meets them all. `docs/performance.md` says what is
-//! measured and what came of it.
+//! Each part starts its own servers on loopback, in a temporary directory. Its cases are interleaved in rounds so that
+//! background load affects them all. See `docs/performance.md` for the method and results.
 
 mod aim;
 mod bare_route;
@@ -21,7 +20,7 @@ use clap::{Parser, Subcommand, ValueEnum};
 
 use part::{builds, growth, one_node, peer, three_nodes};
 use report::Report;
-use rounds::Pace;
+use rounds::Schedule;
 
 #[derive(Parser)]
 struct Arguments {
@@ -31,38 +30,38 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Task {
-    /// Measures and prints a table
+    /// Run the benchmark and print the results
     Run(RunArguments),
-    /// Serves the route that others are measured against
+    /// Run the baseline HTTP server
     BareRoute { address: String, folder: PathBuf },
 }
 
 #[derive(clap::Args)]
 struct RunArguments {
-    /// The vault that is measured
+    /// Path of the hyperion-vault binary
     #[arg(long)]
     vault: PathBuf,
     /// The `--release` build, which the part `builds` compares with `--vault`
     #[arg(long)]
     release: Option<PathBuf>,
-    /// OpenBao, measured beside it
+    /// Path of the OpenBao binary to compare with
     #[arg(long)]
     openbao: Option<PathBuf>,
-    /// Where the result is written as JSON
+    /// Output file for the JSON results
     #[arg(long)]
     json: PathBuf,
-    /// Folder on the disk that is measured
+    /// Working directory on the disk to measure
     #[arg(long)]
     folder: PathBuf,
-    /// Parts to run; all when left out
+    /// Parts to run (default: all)
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<Part>,
     #[arg(long, default_value_t = 3)]
     rounds: u32,
-    /// How long each measurement of a round takes
+    /// Duration of each measurement
     #[arg(long, default_value_t = 3)]
     seconds: u32,
-    /// Secrets that the growth ends with
+    /// Maximum number of secrets in the `growth` part
     #[arg(long, default_value_t = 1_000_000)]
     secrets: u32,
 }
@@ -86,27 +85,30 @@ async fn main() -> anyhow::Result<()> {
 
 async fn run(arguments: &RunArguments) -> anyhow::Result<()> {
     std::fs::create_dir_all(&arguments.folder)?;
-    let means = servers::Means::new(arguments.vault.clone(), arguments.folder.clone())?;
-    let pace = Pace { rounds: arguments.rounds, seconds: arguments.seconds };
+    let environment = servers::Environment::new(arguments.vault.clone(), arguments.folder.clone())?;
+    let schedule = Schedule { rounds: arguments.rounds, seconds: arguments.seconds };
     let is_wanted = |part| arguments.only.is_empty() || arguments.only.contains(&part);
     let mut report = Report::default();
     if is_wanted(Part::Builds) {
         let release = arguments.release.as_deref().context("the part `builds` needs --release")?;
-        report
-            .add(builds::run(&means, release, arguments.openbao.as_deref(), pace).await.context("builds")?)?;
+        report.add(
+            builds::run(&environment, release, arguments.openbao.as_deref(), schedule)
+                .await
+                .context("builds")?,
+        )?;
     }
     if is_wanted(Part::OneNode) {
-        report.add(one_node::run(&means, pace).await.context("one node")?)?;
+        report.add(one_node::run(&environment, schedule).await.context("one node")?)?;
     }
     if is_wanted(Part::ThreeNodes) {
-        report.add(three_nodes::run(&means, pace).await.context("three nodes")?)?;
+        report.add(three_nodes::run(&environment, schedule).await.context("three nodes")?)?;
     }
     if let Some(openbao) = arguments.openbao.as_ref().filter(|_| is_wanted(Part::Peer)) {
-        report.add(peer::run(&means, openbao, 1, pace).await.context("peer, one node")?)?;
-        report.add(peer::run(&means, openbao, 3, pace).await.context("peer, three nodes")?)?;
+        report.add(peer::run(&environment, openbao, 1, schedule).await.context("peer, one node")?)?;
+        report.add(peer::run(&environment, openbao, 3, schedule).await.context("peer, three nodes")?)?;
     }
     if is_wanted(Part::Growth) {
-        report.add(growth::run(&means, arguments.secrets, pace).await.context("growth")?)?;
+        report.add(growth::run(&environment, arguments.secrets, schedule).await.context("growth")?)?;
     }
     report.write(&arguments.json)
 }

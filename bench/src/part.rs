@@ -1,4 +1,4 @@
-//! The parts of a run: each starts what it measures and ends it.
+//! The parts of the benchmark. Each starts and stops its own servers.
 
 pub(crate) mod builds;
 pub(crate) mod growth;

@@ -1,4 +1,4 @@
-//! The result: a table for people, JSON for programs.
+//! Reports results as a table and as JSON.
 
 use std::io::Write;
 use std::path::Path;
@@ -8,18 +8,18 @@ use serde::Serialize;
 use crate::aim::Verdict;
 use crate::rounds::Row;
 
-/// Measurements that took turns.
+/// The results of one part of the benchmark.
 #[derive(Debug, Serialize)]
 pub(crate) struct Part {
     name: String,
     rows: Vec<Row>,
-    facts: Vec<Fact>,
+    facts: Vec<Measurement>,
     aims: Vec<Verdict>,
 }
 
-/// What was measured once.
+/// A value that is measured once rather than in rounds.
 #[derive(Debug, Serialize)]
-pub(crate) struct Fact {
+pub(crate) struct Measurement {
     pub(crate) what: String,
     pub(crate) value: f64,
     pub(crate) unit: &'static str,
@@ -35,13 +35,13 @@ impl Part {
         Part { name: name.to_owned(), rows, facts: Vec::new(), aims }
     }
 
-    pub(crate) fn with(self, facts: Vec<Fact>) -> Part {
+    pub(crate) fn with(self, facts: Vec<Measurement>) -> Part {
         Part { facts, ..self }
     }
 }
 
 impl Report {
-    /// Prints it too, so that a long run shows how far it is.
+    /// Adds a part and prints it immediately to show progress.
     pub(crate) fn add(&mut self, part: Part) -> anyhow::Result<()> {
         print(&part)?;
         self.parts.push(part);
@@ -55,24 +55,24 @@ impl Report {
 
 fn print(part: &Part) -> std::io::Result<()> {
     let mut out = std::io::stdout().lock();
-    let columns = ["each second", "lowest", "highest", "p50 µs", "p99 µs", "p99.9 µs", "CPU µs", "written B"];
+    let columns = ["per second", "lowest", "highest", "p50 µs", "p99 µs", "p99.9 µs", "CPU µs", "written B"];
     let columns = columns.map(|column| format!("{column:>12}")).concat();
     writeln!(out, "\n{:<44}{columns}", part.name.to_uppercase())?;
     for row in &part.rows {
         let (lowest, highest) = row.spread();
-        let figures = [
-            row.median(|figures| figures.per_second),
+        let metrics = [
+            row.median(|metrics| metrics.per_second),
             lowest,
             highest,
-            row.median(|figures| figures.p50_us),
-            row.median(|figures| figures.p99_us),
-            row.median(|figures| figures.p999_us),
-            row.median(|figures| figures.cpu_us),
-            row.median(|figures| figures.written_bytes),
+            row.median(|metrics| metrics.p50_us),
+            row.median(|metrics| metrics.p99_us),
+            row.median(|metrics| metrics.p999_us),
+            row.median(|metrics| metrics.cpu_us),
+            row.median(|metrics| metrics.written_bytes),
         ];
-        writeln!(out, "{:<44}{}", row.name, figures.map(|figure| format!("{figure:>12.0}")).concat())?;
+        writeln!(out, "{:<44}{}", row.name, metrics.map(|metric| format!("{metric:>12.0}")).concat())?;
     }
-    for Fact { what, value, unit } in &part.facts {
+    for Measurement { what, value, unit } in &part.facts {
         writeln!(out, "{what:<64}{value:>9.2}  {unit}")?;
     }
     part.aims.iter().try_for_each(|aim| writeln!(out, "{aim}"))

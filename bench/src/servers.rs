@@ -1,4 +1,4 @@
-//! What is measured: vaults of one node and of several, each node a process of its own.
+//! Starts the servers under test, with one process per node.
 
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, TcpListener};
@@ -20,38 +20,37 @@ use zeroize::Zeroizing;
 use crate::load::{Load, Numbers};
 use crate::rounds::Case;
 
-/// For vaults that live as long as a measurement.
+/// Bootstrap token of the temporary vaults.
 pub(crate) const TOKEN: &str = "hvt_of-a-vault-that-is-measured";
 const MASTER_KEY: &str = "dGhpcyBpcyBhIDMyIGJ5dGUgbWFzdGVyIGtleSAhISE=";
-/// As long as a password that the vault generates.
+/// Has the length of a generated password.
 pub(crate) const VALUE: &str = "0123456789012345678901234567890123456789012";
-/// Longest that a start may take.
-const START_WITHIN: Duration = Duration::from_secs(60);
-/// Secrets that are created at the same time while a vault is filled.
-const CREATED_AT_ONCE: usize = 128;
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// Number of concurrent requests used to populate a vault.
+const FILL_CONCURRENCY: usize = 128;
 
-/// What all parts need.
-pub(crate) struct Means {
+/// Paths shared by all parts of the benchmark.
+pub(crate) struct Environment {
     vault: PathBuf,
     pub(crate) folder: PathBuf,
     /// Path of the script for `wrk`.
     pub(crate) script: String,
 }
 
-impl Means {
-    pub(crate) fn new(vault: PathBuf, folder: PathBuf) -> anyhow::Result<Means> {
+impl Environment {
+    pub(crate) fn new(vault: PathBuf, folder: PathBuf) -> anyhow::Result<Environment> {
         let script = folder.join("workload.lua");
         fs::write(&script, include_str!("workload.lua"))?;
         let script = script.to_str().context("the folder's name isn't UTF-8")?.to_owned();
-        Ok(Means { vault, folder, script })
+        Ok(Environment { vault, folder, script })
     }
 
-    /// A folder that ends with whoever holds it.
+    /// Creates a temporary directory on the measured disk.
     pub(crate) fn home(&self) -> anyhow::Result<TempDir> {
         Ok(tempfile::tempdir_in(&self.folder)?)
     }
 
-    /// The vault's program with the settings that all nodes have, to be started in `home`.
+    /// Returns the server command with the common settings. Data and logs are stored in `home`.
     fn command(&self, home: &Path, name: &str) -> anyhow::Result<Command> {
         let mut command = Command::new(&self.vault);
         command
@@ -70,7 +69,6 @@ impl Means {
     }
 }
 
-/// A port that nobody listens on.
 pub(crate) fn free_port() -> anyhow::Result<u16> {
     Ok(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port())
 }
@@ -84,24 +82,24 @@ pub(crate) struct Server {
 
 impl Server {
     pub(crate) fn start(command: &mut Command, address: String) -> anyhow::Result<Server> {
-        Ok(Server { address, process: command.spawn().context("a server can't be started")? })
+        Ok(Server { address, process: command.spawn().context("cannot start the server")? })
     }
 
     pub(crate) fn pid(&self) -> anyhow::Result<u32> {
-        self.process.id().context("a server ended")
+        self.process.id().context("the server has exited")
     }
 
-    /// `kill -9`
+    /// Sends SIGKILL and waits for the process to exit.
     pub(crate) async fn kill(&mut self) -> anyhow::Result<()> {
         Ok(self.process.kill().await?)
     }
 }
 
-/// The route that others are measured against, served by this program in another process.
+/// The baseline server, run as a child process.
 pub(crate) struct BareRoute(Server);
 
 impl BareRoute {
-    /// `folder` is on the disk that it writes to.
+    /// Starts the server, which appends to a file in `folder`.
     pub(crate) async fn start(folder: &Path) -> anyhow::Result<BareRoute> {
         let address = format!("127.0.0.1:{}", free_port()?);
         let mut command = Command::new(std::env::current_exe()?);
@@ -119,15 +117,15 @@ impl BareRoute {
         Ok(Case::new("bare route", self.load("GET", connections), vec![self.0.pid()?]))
     }
 
-    /// Of requests that are answered once 4 KiB are on the disk.
+    /// Returns a case in which each request durably appends 4 KiB.
     pub(crate) fn synced_case(&self, connections: u32) -> anyhow::Result<Case> {
         Ok(Case::new("bare route, synced", self.load("POST", connections), vec![self.0.pid()?]))
     }
 
-    /// Reads while as many write.
+    /// Returns a read case with an equal number of concurrent writers.
     pub(crate) fn mixed_case(&self, connections: u32) -> anyhow::Result<Case> {
-        let case = Case::new("bare route beside synced", self.load("GET", connections), vec![self.0.pid()?]);
-        Ok(case.beside(self.load("POST", connections)))
+        let case = Case::new("bare route during writes", self.load("GET", connections), vec![self.0.pid()?]);
+        Ok(case.with_background(self.load("POST", connections)))
     }
 
     fn load(&self, method: &'static str, connections: u32) -> Load {
@@ -146,30 +144,31 @@ pub(crate) struct Vault {
 
 impl Vault {
     pub(crate) async fn start(
-        means: &Means,
+        environment: &Environment,
         nodes: usize,
         settings: &[(&'static str, String)],
     ) -> anyhow::Result<Vault> {
         let ports = (1..=nodes).map(|id| anyhow::Ok(format!("{id}=127.0.0.1:{}", free_port()?)));
         let peers = ports.collect::<Result<Vec<_>, _>>()?.join(",");
-        let mut vault = Vault { nodes: Vec::new(), home: means.home()?, peers, settings: settings.to_vec() };
+        let mut vault =
+            Vault { nodes: Vec::new(), home: environment.home()?, peers, settings: settings.to_vec() };
         for _ in 0..nodes {
-            vault.add_node(means)?;
+            vault.add_node(environment)?;
         }
         vault.wait_ready().await?;
         Ok(vault)
     }
 
-    /// Starts one more, which knows the members as they were named in the beginning, and itself.
-    fn add_node(&mut self, means: &Means) -> anyhow::Result<()> {
-        let node = self.start_node(means, self.nodes.len() + 1, free_port()?)?;
+    /// Starts the next node with the current peer list.
+    fn add_node(&mut self, environment: &Environment) -> anyhow::Result<()> {
+        let node = self.start_node(environment, self.nodes.len() + 1, free_port()?)?;
         self.nodes.push(node);
         Ok(())
     }
 
-    fn start_node(&self, means: &Means, id: usize, port: u16) -> anyhow::Result<Server> {
+    fn start_node(&self, environment: &Environment, id: usize, port: u16) -> anyhow::Result<Server> {
         let is_tls = self.settings.iter().any(|(name, _)| *name == "VAULT_TLS_CERT");
-        let mut command = means.command(self.home.path(), &format!("node{id}"))?;
+        let mut command = environment.command(self.home.path(), &format!("node{id}"))?;
         command
             .env("NODE_ID", id.to_string())
             .env("VAULT_PEERS", &self.peers)
@@ -180,64 +179,64 @@ impl Vault {
     }
 
     /// Kills the first node and starts it again.
-    pub(crate) async fn restart(&mut self, means: &Means) -> anyhow::Result<()> {
-        let first = self.nodes.first_mut().context("no node")?;
+    pub(crate) async fn restart(&mut self, environment: &Environment) -> anyhow::Result<()> {
+        let first = self.nodes.first_mut().context("the cluster has no nodes")?;
         first.kill().await?;
         let port = first.address.rsplit(':').next().and_then(|port| port.parse().ok());
-        let started = self.start_node(means, 1, port.context("no port")?)?;
-        *self.nodes.first_mut().context("no node")? = started;
+        let started = self.start_node(environment, 1, port.context("the node address has no port")?)?;
+        *self.nodes.first_mut().context("the cluster has no nodes")? = started;
         self.wait_ready().await
     }
 
-    /// Adds a node and waits until it has all that the others have.
-    pub(crate) async fn join(&mut self, means: &Means) -> anyhow::Result<()> {
+    /// Adds a node and waits until it has caught up.
+    pub(crate) async fn join(&mut self, environment: &Environment) -> anyhow::Result<()> {
         let id = self.nodes.len() + 1;
         let address = format!("127.0.0.1:{}", free_port()?);
         self.peers = format!("{},{id}={address}", self.peers);
-        self.add_node(means)?;
+        self.add_node(environment)?;
         let (client, id) = (self.client()?, u64::try_from(id)?);
         let added = async {
-            // It has to answer before it is let in.
+            // The cluster rejects the node until it is reachable.
             while client.add_node(id, &address).await.is_err() {
                 sleep(Duration::from_millis(50)).await;
             }
         };
-        timeout(START_WITHIN, added).await.context("a new node isn't let in")?;
+        timeout(START_TIMEOUT, added).await.context("timed out adding a node")?;
         self.wait_ready().await
     }
 
-    /// Takes the node away that came last.
+    /// Removes the most recently added node.
     pub(crate) async fn remove_last(&mut self) -> anyhow::Result<()> {
         let id = self.nodes.len();
         self.client()?.remove_node(u64::try_from(id)?, false).await?;
-        self.nodes.pop().context("no node")?.kill().await?;
-        // The next of this number is another node, at another address.
+        self.nodes.pop().context("the cluster has no nodes")?.kill().await?;
+        // The next node reuses this ID with a different address.
         if let Some((others, _)) = self.peers.rsplit_once(',') {
             self.peers = others.to_owned();
         }
         Ok(fs::remove_dir_all(self.home.path().join(format!("node{id}")))?)
     }
 
-    /// Downloads a backup and keeps nothing of it; its bytes, and how long it took.
-    #[expect(clippy::cast_precision_loss, reason = "a size")]
+    /// Downloads and discards a backup. Returns its size in bytes and the elapsed time.
+    #[expect(clippy::cast_precision_loss, reason = "sizes are far below 2^53")]
     pub(crate) async fn back_up(&self) -> anyhow::Result<(f64, Duration)> {
-        let (begun, mut bytes) = (Instant::now(), 0);
+        let (start, mut bytes) = (Instant::now(), 0);
         let mut download = self.client()?.backup(false).await?;
         while let Some(chunk) = download.chunk().await? {
             bytes += chunk.len();
         }
-        Ok((bytes as f64, begun.elapsed()))
+        Ok((bytes as f64, start.elapsed()))
     }
 
-    /// This operation, asked of the first node.
+    /// Returns a case that sends `operation` to the first node.
     pub(crate) fn case(&self, work: &str, operation: Operation, connections: u32) -> anyhow::Result<Case> {
-        let first = self.nodes.first().context("no node")?;
+        let first = self.nodes.first().context("the cluster has no nodes")?;
         Ok(Case::new(work, operation.load(first, connections), self.pids()?))
     }
 
     async fn wait_ready(&self) -> anyhow::Result<()> {
         for node in &self.nodes {
-            client(&node.address, self.authority()?)?.ready().await.with_context(|| {
+            client(&node.address, self.ca_certificate()?)?.ready().await.with_context(|| {
                 let logs = fs::read_dir(self.home.path()).into_iter().flatten().flatten();
                 let logs = logs.filter_map(|entry| fs::read_to_string(entry.path()).ok());
                 format!("a node isn't ready; the logs: {}", logs.collect::<String>())
@@ -246,33 +245,33 @@ impl Vault {
         Ok(())
     }
 
-    fn authority(&self) -> anyhow::Result<Option<Vec<u8>>> {
+    fn ca_certificate(&self) -> anyhow::Result<Option<Vec<u8>>> {
         let certificate = self.settings.iter().find(|(name, _)| *name == "VAULT_TLS_CERT");
         Ok(certificate.map(|(_, path)| fs::read(path)).transpose()?)
     }
 
     pub(crate) fn client(&self) -> anyhow::Result<Client> {
-        client(&self.nodes.first().context("no node")?.address, self.authority()?)
+        client(&self.nodes.first().context("the cluster has no nodes")?.address, self.ca_certificate()?)
     }
 
     pub(crate) fn pids(&self) -> anyhow::Result<Vec<u32>> {
         self.nodes.iter().map(Server::pid).collect()
     }
 
-    /// The node that leads, and one that follows.
+    /// Returns the leader and a follower. With a single node, both are that node.
     pub(crate) async fn leader_and_follower(&self) -> anyhow::Result<(&Server, &Server)> {
         let leader = self.client()?.cluster().await?.leader.context("no leader")?;
         let at = usize::try_from(leader)? - 1;
         let follower = self.nodes.get((at + 1) % self.nodes.len());
-        self.nodes.get(at).zip(follower).context("the leader is none of the nodes")
+        self.nodes.get(at).zip(follower).context("the leader is not a known node")
     }
 
-    /// Creates the secrets `load/<number>` of these numbers.
+    /// Creates the secret `load/<number>` for each number.
     pub(crate) async fn fill(&self, numbers: std::ops::Range<u32>) -> anyhow::Result<()> {
         let client = &self.client()?;
         let created = stream::iter(numbers)
             .map(async |number| client.create_secret(&secret(format!("load/{number}"))).await.map(drop));
-        Ok(created.buffer_unordered(CREATED_AT_ONCE).try_collect().await?)
+        Ok(created.buffer_unordered(FILL_CONCURRENCY).try_collect().await?)
     }
 }
 
@@ -283,7 +282,7 @@ fn client(address: &str, authorities: Option<Vec<u8>>) -> anyhow::Result<Client>
         token,
         authorities,
         identity: None,
-        try_for: START_WITHIN,
+        try_for: START_TIMEOUT,
     };
     Ok(Client::new(config)?)
 }
@@ -303,26 +302,26 @@ fn secret(name: String) -> CreateSecretRequest {
     }
 }
 
-/// What is asked of the vault.
+/// The type of request to benchmark.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Operation {
-    /// One name, or names spread over so many.
+    /// Reads spread over this many secrets.
     Read(u32),
-    /// One name, by somebody who says who he is.
+    /// Authenticated reads of one secret.
     ReadWithToken,
     ReadLinearizable,
     Batch,
     Verify,
     Create,
-    /// As Vault's clients create secrets.
+    /// Creates key-value secrets, as Vault clients do.
     CreateMap,
-    /// Spread over so many names.
+    /// Updates spread over this many secrets.
     Update(u32),
 }
 
-/// Secrets that a batch has.
+/// Number of secrets per batch read.
 pub(crate) const BATCH_SECRETS: u32 = 50;
-/// Secrets that updates are spread over, where nothing else is said.
+/// Default number of distinct secrets updated.
 pub(crate) const UPDATED_SECRETS: u32 = 1_000;
 
 impl Operation {
@@ -367,10 +366,10 @@ impl Operation {
     }
 }
 
-/// A certificate of this machine's own, as settings of a vault.
+/// Generates a self-signed certificate and returns the TLS settings that use it.
 pub(crate) async fn tls(home: &Path) -> anyhow::Result<Vec<(&'static str, String)>> {
     let (certificate, key) = (home.join("tls.crt"), home.join("tls.key"));
-    let made = Command::new("openssl")
+    let output = Command::new("openssl")
         .args(["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes"])
         .args([
             "-days",
@@ -388,7 +387,7 @@ pub(crate) async fn tls(home: &Path) -> anyhow::Result<Vec<(&'static str, String
         .arg(&certificate)
         .output()
         .await?;
-    ensure!(made.status.success(), "openssl made no certificate");
+    ensure!(output.status.success(), "openssl failed to generate a certificate");
     let path = |path: &Path| path.to_string_lossy().into_owned();
     Ok(vec![("VAULT_TLS_CERT", path(&certificate)), ("VAULT_TLS_KEY", path(&key))])
 }

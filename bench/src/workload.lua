@@ -1,8 +1,8 @@
--- What wrk sends: one request in many numbered forms.
+-- wrk script that generates numbered requests from a template.
 --
--- Arguments: method, path, body, "cycle" or "count", how many numbers, then headers as "Name: value". `#` in path and
--- body stands for the number. A cycle repeats the numbers below its length, in a scattered order, and is made before
--- the clock runs; a count never repeats one.
+-- Arguments: method, path, body, "cycle" or "count", cycle length, then headers as "Name: value". `#` in the path and
+-- body is replaced by the number. "cycle" repeats the numbers below the length in scattered order, using requests built
+-- before timing starts. "count" never repeats a number.
 
 local method, path, body, length, headers
 local prepared, sent = nil, 0
@@ -18,11 +18,11 @@ function init(args)
     local name, value = args[at]:match("^([^:]+): (.*)$")
     headers[name] = value
   end
-  -- wrk puts its own headers in front, the host among them.
+  -- Keep wrk's default headers, including Host.
   for name, value in pairs(wrk.headers) do headers[name] = headers[name] or value end
   if args[4] == "cycle" then
     prepared = {}
-    -- 7,919 is prime and divides no length that is asked for, so that every number comes once.
+    -- 7,919 is coprime to every length used, so each number occurs once per cycle.
     for at = 1, length do prepared[at] = numbered(tostring((at * 7919) % length)) end
   end
 end

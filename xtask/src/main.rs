@@ -1,38 +1,38 @@
-//! The project's chores: `cargo xtask <task>`.
+//! Development tasks: `cargo xtask <task>`.
 //!
-//! Exit codes: 0 when all is well, 1 when something was found or failed, 2 when the task isn't known.
+//! Exits with 0 on success, 1 if a check or step failed, and 2 for an unknown task.
 
 mod package;
-mod say;
 mod step;
 mod task;
+mod terminal;
 mod tidy;
 
 use std::path::Path;
 use std::process::ExitCode;
 
-use say::say;
+use terminal::print_line;
 
 const USAGE: &str = "\
 cargo xtask <task>
 
-  test     check everything, as continuous integration does: format, tidy, clippy, tests, rustdoc, lint
+  test     run the CI checks: format, tidy, clippy, tests, rustdoc, lint
   lint     run ruff, mypy and cargo-deny
   fix      format, apply clippy's suggestions, regenerate docs/settings.md and docs/openapi.json
-  setup    set up what the tests need beyond Rust, and say what stays missing
-  soak     run what is long or random, for hours if need be; --help says what there is
-  bench    measure the vault beside this machine's limits and beside OpenBao; --help says with what
-  package  make what is installed: .deb, tarball, image, Helm chart, list of parts; --help says more
-  pictures make the pictures in docs/images anew
-  compat   run Vault's own clients against OpenBao or this vault; --help says with what
-  tidy     check what no compiler checks: lengths, names, rooms, dependencies, links";
+  setup    install the test prerequisites and report any that remain missing
+  soak     run the long and randomized tests (see --help)
+  bench    benchmark the vault against machine baselines and OpenBao (see --help)
+  package  build the .deb, tarball, container image, Helm chart and SBOM (see --help)
+  pictures regenerate the screenshots in docs/images
+  compat   run Vault clients against OpenBao or this vault (see --help)
+  tidy     check project rules: lengths, names, crate boundaries, dependencies, links";
 
 fn main() -> ExitCode {
     let task: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = task.iter().map(String::as_str).collect();
     let root = workspace_root();
     let outcome = match words.as_slice() {
-        // `verify` is what it was called before.
+        // `verify` is an alias kept for existing scripts.
         ["test" | "verify"] => task::check(root),
         ["lint"] => task::lint(root),
         ["fix"] => task::fix(root),
@@ -44,7 +44,7 @@ fn main() -> ExitCode {
         ["compat", arguments @ ..] => task::compat(root, arguments),
         ["tidy"] => tidy::run(root),
         _ => {
-            say(USAGE);
+            print_line(USAGE);
             return ExitCode::from(2);
         }
     };
@@ -52,7 +52,7 @@ fn main() -> ExitCode {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::from(1),
         Err(error) => {
-            say(&format!("error: {error:#}"));
+            print_line(&format!("error: {error:#}"));
             ExitCode::from(1)
         }
     }

@@ -1,7 +1,7 @@
-//! What is installed: `cargo xtask package`.
+//! Builds the release packages: `cargo xtask package`.
 //!
-//! One binary goes into all packages. The same commit gives the same bytes: every file has the time of the commit, and
-//! archives have an order and no owner of this machine.
+//! All packages contain the same binary. For reproducibility, files carry the commit time, and archives have sorted
+//! entries and fixed owners.
 
 mod chart;
 mod contents;
@@ -22,20 +22,20 @@ use std::process::Command;
 
 use anyhow::Context;
 
-use crate::say::say;
+use crate::terminal::print_line;
 use program::Program;
 use release::Release;
 
-/// Where the packages are left, unless something else is said.
-const FOLDER: &str = "target/package";
+/// Default output directory.
+const DEFAULT_OUTPUT_DIR: &str = "target/package";
 
 struct Package {
     name: &'static str,
-    what: &'static str,
-    made_of: Source,
+    description: &'static str,
+    source: Source,
 }
 
-/// What a package is made of. Either answers its file.
+/// A package's build function, which returns the path of the package.
 enum Source {
     Program(fn(&Release, &Program) -> anyhow::Result<PathBuf>),
     Sources(fn(&Release) -> anyhow::Result<PathBuf>),
@@ -44,57 +44,57 @@ enum Source {
 const PACKAGES: &[Package] = &[
     Package {
         name: "deb",
-        what: "for Debian and its relatives, with the service of systemd, manual pages and completions",
-        made_of: Source::Program(deb::make),
+        description: "Debian package with the systemd unit, manual pages and shell completions",
+        source: Source::Program(deb::make),
     },
     Package {
         name: "tarball",
-        what: "the same files for any Linux, to unpack below /usr/local",
-        made_of: Source::Program(tarball::make),
+        description: "the same files for other Linux distributions, to unpack in /usr/local",
+        source: Source::Program(tarball::make),
     },
     Package {
         name: "image",
-        what: "for containers, as an archive that `docker load` and `podman load` take",
-        made_of: Source::Program(image::make),
+        description: "container image archive for `docker load` or `podman load`",
+        source: Source::Program(image::make),
     },
-    Package { name: "chart", what: "for Helm", made_of: Source::Sources(chart::make) },
+    Package { name: "chart", description: "Helm chart", source: Source::Sources(chart::make) },
     Package {
         name: "sbom",
-        what: "what the binary is made of, as CycloneDX has it",
-        made_of: Source::Sources(sbom::make),
+        description: "software bill of materials in CycloneDX format",
+        source: Source::Sources(sbom::make),
     },
 ];
 
-/// What a person asked for.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Asked<'a> {
-    /// A binary that is there already.
+struct Options<'a> {
+    /// A prebuilt binary to package.
     binary: Option<&'a str>,
     folder: Option<&'a str>,
     is_quick: bool,
     names: Vec<&'a str>,
 }
 
-/// Makes the packages that are named, or all, and says what came of them.
+/// Builds the named packages (by default all) and prints their paths and sizes.
 ///
 /// # Errors
-/// When a package can't be made. Those before it are there.
+/// Stops at the first package that fails to build. Earlier packages are kept.
 pub(crate) fn run(root: &Path, arguments: &[&str]) -> anyhow::Result<bool> {
-    let Some(asked) = parse(arguments) else {
-        say(&usage());
+    let Some(options) = parse(arguments) else {
+        print_line(&usage());
         return Ok(arguments == ["--help"]);
     };
-    let folder = std::path::absolute(asked.folder.map_or_else(|| root.join(FOLDER), PathBuf::from))?;
+    let folder =
+        std::path::absolute(options.folder.map_or_else(|| root.join(DEFAULT_OUTPUT_DIR), PathBuf::from))?;
     std::fs::create_dir_all(&folder).with_context(|| folder.display().to_string())?;
-    let release = Release::new(root, folder, asked.is_quick)?;
-    let is_asked_for = |package: &&Package| asked.names.is_empty() || asked.names.contains(&package.name);
+    let release = Release::new(root, folder, options.is_quick)?;
+    let is_selected = |package: &&Package| options.names.is_empty() || options.names.contains(&package.name);
     let (mut program, mut files) = (None, Vec::new());
-    for package in PACKAGES.iter().filter(is_asked_for) {
-        files.push(match package.made_of {
+    for package in PACKAGES.iter().filter(is_selected) {
+        files.push(match package.source {
             Source::Sources(make) => make(&release)?,
             Source::Program(make) => {
                 if program.is_none() {
-                    program = Some(Program::find_or_build(&release, asked.binary)?);
+                    program = Some(Program::find_or_build(&release, options.binary)?);
                 }
                 make(&release, program.as_ref().context("there is no binary")?)?
             }
@@ -104,45 +104,45 @@ pub(crate) fn run(root: &Path, arguments: &[&str]) -> anyhow::Result<bool> {
     Ok(true)
 }
 
-/// Leaves the checksums of the files beside them.
+/// Writes `SHA256SUMS` and lists the files.
 fn finish(release: &Release, files: &[PathBuf]) -> anyhow::Result<()> {
     let names = files.iter().filter_map(|file| file.file_name());
     let sums = tool::output(Command::new("sha256sum").args(names).current_dir(&release.folder))?;
     std::fs::write(release.folder.join("SHA256SUMS"), &sums)?;
     for file in files {
         let kilobytes = std::fs::metadata(file)?.len().div_ceil(1000);
-        say(&format!("{kilobytes:>7} kB  {}", file.display()));
+        print_line(&format!("{kilobytes:>7} kB  {}", file.display()));
     }
     Ok(())
 }
 
-/// `None` for what isn't known.
-fn parse<'a>(arguments: &[&'a str]) -> Option<Asked<'a>> {
-    let mut asked = Asked::default();
+/// Returns `None` for an unknown argument or a missing option value.
+fn parse<'a>(arguments: &[&'a str]) -> Option<Options<'a>> {
+    let mut options = Options::default();
     let mut rest = arguments.iter().copied();
     while let Some(argument) = rest.next() {
         match argument {
-            "--binary" => asked.binary = Some(rest.next()?),
-            "--out" => asked.folder = Some(rest.next()?),
-            "--quick" => asked.is_quick = true,
-            name if PACKAGES.iter().any(|package| package.name == name) => asked.names.push(name),
+            "--binary" => options.binary = Some(rest.next()?),
+            "--out" => options.folder = Some(rest.next()?),
+            "--quick" => options.is_quick = true,
+            name if PACKAGES.iter().any(|package| package.name == name) => options.names.push(name),
             _ => return None,
         }
     }
-    Some(asked)
+    Some(options)
 }
 
 fn usage() -> String {
     let mut text = format!(
         "cargo xtask package [--binary FILE] [--out DIR] [--quick] [NAME...]\n
-  --binary FILE  take this binary of the vault; without it, one is built that runs from glibc {} on
-  --out DIR      leave the packages there and not in {FOLDER}
-  --quick        compress little, to try the packages out\n
-Without a name, all of them:\n",
+  --binary FILE  package this binary instead of building one for glibc {} or later
+  --out DIR      output directory (default: {DEFAULT_OUTPUT_DIR})
+  --quick        use fast compression, for testing\n
+Packages (default: all):\n",
         program::GLIBC
     );
     for package in PACKAGES {
-        let _ = writeln!(text, "  {:<8} {}", package.name, package.what);
+        let _ = writeln!(text, "  {:<8} {}", package.name, package.description);
     }
     text
 }
@@ -152,13 +152,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_and_options_are_taken_and_nothing_else() {
-        let asked = parse(&["--binary", "a", "deb", "--quick", "--out", "b", "sbom"]);
+    fn parses_names_and_options() {
+        let options = parse(&["--binary", "a", "deb", "--quick", "--out", "b", "sbom"]);
         assert_eq!(
-            asked,
-            Some(Asked { binary: Some("a"), folder: Some("b"), is_quick: true, names: vec!["deb", "sbom"] })
+            options,
+            Some(Options {
+                binary: Some("a"),
+                folder: Some("b"),
+                is_quick: true,
+                names: vec!["deb", "sbom"]
+            })
         );
-        assert_eq!(parse(&[]), Some(Asked::default()));
+        assert_eq!(parse(&[]), Some(Options::default()));
         for unknown in [&["rpm"][..], &["--help"], &["--binary"]] {
             assert_eq!(parse(unknown), None, "{unknown:?}");
         }

@@ -6,14 +6,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 
-use crate::say::say;
+use crate::terminal::print_line;
 
 /// One command, shown before it runs so that it can be repeated by hand.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Step {
     pub(crate) program: &'static str,
     pub(crate) args: &'static [&'static str],
-    /// What its environment has besides that of this process.
+    /// Variables added to the inherited environment.
     pub(crate) env: &'static [(&'static str, &'static str)],
 }
 
@@ -32,68 +32,72 @@ impl Step {
 
     fn command(self, root: &Path) -> Command {
         let mut command = Command::new(self.program);
-        // A snapshot that differs is a failure, never a new file.
+        // A snapshot mismatch must fail the test without writing a new snapshot.
         command.args(self.args).current_dir(root).env("INSTA_UPDATE", "no").envs(self.env.iter().copied());
         command
     }
 
-    pub(crate) fn shown(self) -> String {
+    pub(crate) fn command_line(self) -> String {
         format!("{}{} {}", assignments(self.env), self.program, self.args.join(" "))
     }
 
-    /// Runs it with this terminal's input and output; `false` when it fails.
+    /// Runs the command with inherited standard streams and returns whether it succeeded.
     pub(crate) fn run(self, root: &Path) -> anyhow::Result<bool> {
         self.run_with(&[], &[], root)
     }
 
-    /// The same with more arguments, and more in its environment.
+    /// Runs the command with additional arguments and environment variables.
     pub(crate) fn run_with(self, args: &[&str], env: &[(&str, &str)], root: &Path) -> anyhow::Result<bool> {
-        let shown = format!("{}{} {}", assignments(env), self.shown(), args.join(" "));
-        say(&format!("\n$ {}", shown.trim_end()));
-        let (status, took) = timed(|| self.command(root).args(args).envs(env.iter().copied()).status());
-        let status = status.with_context(|| format!("can't run {shown}"))?;
-        say(&format!("  {} after {} s", if status.success() { "ok" } else { "FAILED" }, took.as_secs()));
+        let command_line = format!("{}{} {}", assignments(env), self.command_line(), args.join(" "));
+        print_line(&format!("\n$ {}", command_line.trim_end()));
+        let (status, elapsed) = timed(|| self.command(root).args(args).envs(env.iter().copied()).status());
+        let status = status.with_context(|| format!("can't run {command_line}"))?;
+        print_line(&format!(
+            "  {} after {} s",
+            if status.success() { "ok" } else { "FAILED" },
+            elapsed.as_secs()
+        ));
         Ok(status.success())
     }
 
-    /// What it prints, if it succeeds.
+    /// Runs the command and returns its standard output.
     pub(crate) fn output(self, root: &Path) -> anyhow::Result<Vec<u8>> {
         let output = self.command(root).stderr(Stdio::inherit()).output();
-        let output = output.with_context(|| format!("can't run {}", self.shown()))?;
-        anyhow::ensure!(output.status.success(), "{} failed", self.shown());
+        let output = output.with_context(|| format!("can't run {}", self.command_line()))?;
+        anyhow::ensure!(output.status.success(), "{} failed", self.command_line());
         Ok(output.stdout)
     }
 
-    /// Whether it runs and succeeds, silently: the way to ask whether a tool is installed.
+    /// Runs the command silently and returns whether it succeeded. Used to detect installed tools.
     pub(crate) fn succeeds(self, root: &Path) -> bool {
         let status = self.command(root).stdout(Stdio::null()).stderr(Stdio::null()).status();
         status.is_ok_and(|status| status.success())
     }
 }
 
-/// As they stand before a command in a shell.
+/// Formats variables as a shell command prefix.
 fn assignments(env: &[(&str, &str)]) -> String {
     env.iter().map(|(name, value)| format!("{name}={value} ")).collect()
 }
 
-/// What `work` comes to, and how long it takes.
-#[expect(clippy::disallowed_methods, reason = "tells how long a step took; nothing depends on it")]
+/// Returns the result and duration of `work`.
+#[expect(clippy::disallowed_methods, reason = "the duration is only reported")]
 pub(crate) fn timed<T>(work: impl FnOnce() -> T) -> (T, Duration) {
     let start = Instant::now();
     let done = work();
     (done, start.elapsed())
 }
 
-/// Runs all of them, whatever becomes of each, so that one run tells everything; `false` when any fails.
+/// Runs every step, continuing after a non-zero exit status. Returns whether all succeeded.
 pub(crate) fn run_all(steps: &[Step], root: &Path) -> anyhow::Result<bool> {
     let mut failed = Vec::new();
     for step in steps {
         if !step.run(root)? {
-            failed.push(step.shown());
+            failed.push(step.command_line());
         }
     }
     for step in &failed {
-        say(&format!("failed: {step}"));
+        print_line(&format!("failed: {step}"));
     }
     Ok(failed.is_empty())
 }

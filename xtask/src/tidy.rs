@@ -1,9 +1,9 @@
-//! What no compiler checks: lengths, names, which words belong in which room, links, what must not be named.
+//! Project rules that the compiler does not enforce: lengths, names, crate boundaries, links and forbidden paths.
 //!
-//! A rule takes the whole tree and returns what it finds. Each rule has a file of its own with its tests, and
-//! stands in [`RULES`].
+//! Each rule is a function from the source tree to its findings. It has its own module and is listed in [`RULES`].
 
 mod arrows;
+mod boundaries;
 mod dependencies;
 mod docs;
 mod examples;
@@ -15,14 +15,13 @@ mod links;
 mod manifest;
 mod names;
 mod purity;
-mod rooms;
 mod secrecy;
 mod skips;
 mod tree;
 
 use std::path::Path;
 
-use crate::say::say;
+use crate::terminal::print_line;
 use finding::Finding;
 use tree::Tree;
 
@@ -34,7 +33,7 @@ const RULES: &[Rule] = &[
     docs::check,
     examples::check,
     purity::check,
-    rooms::check,
+    boundaries::check,
     arrows::check,
     layers::check,
     dependencies::check,
@@ -44,7 +43,7 @@ const RULES: &[Rule] = &[
     skips::check,
 ];
 
-/// Checks the tracked files under `root` and prints what it finds; `false` when that is anything.
+/// Checks the files under `root` and prints the findings. Returns `true` if there are none.
 ///
 /// # Errors
 /// When the files can't be listed or read, or a Rust file can't be parsed.
@@ -54,8 +53,8 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<bool> {
     findings.sort();
     findings.dedup();
     for finding in &findings {
-        say(&finding.to_string());
+        print_line(&finding.to_string());
     }
-    say(&format!("tidy: {}; {} found", length::summary(&tree), findings.len()));
+    print_line(&format!("tidy: {}; {} found", length::summary(&tree), findings.len()));
     Ok(findings.is_empty())
 }

@@ -1,17 +1,17 @@
-//! One node beside the machine's limits: a bare route, and appends that are synced.
+//! Compares one node with the HTTP and disk baselines.
 
 use tokio::time::sleep;
 
 use crate::aim::{Verdict, cpu_us, p50_us, p99_us, p999_us, per_second, written_bytes};
-use crate::process::{IDLE, MIB, own_bytes};
-use crate::report::{Fact, Part};
-use crate::rounds::{Case, Pace, Row, measure};
-use crate::servers::{BareRoute, Means, Operation, UPDATED_SECRETS, Vault, tls};
+use crate::process::{IDLE, MIB, anonymous_bytes};
+use crate::report::{Measurement, Part};
+use crate::rounds::{Case, Row, Schedule, measure};
+use crate::servers::{BareRoute, Environment, Operation, UPDATED_SECRETS, Vault, tls};
 
 const CONNECTIONS: [u32; 3] = [1, 16, 64];
-/// Names that reads are spread over.
+/// Number of distinct secrets in the spread cases.
 const NAMES: u32 = 100_000;
-/// Connections that read while as many write.
+/// Number of reading connections, and of writing connections, in the mixed cases.
 const READERS: u32 = 16;
 
 const OPERATIONS: [(&str, Operation); 7] = [
@@ -24,14 +24,14 @@ const OPERATIONS: [(&str, Operation); 7] = [
     ("update spread", Operation::Update(NAMES)),
 ];
 
-pub(crate) async fn run(means: &Means, pace: Pace) -> anyhow::Result<Part> {
-    let home = means.home()?;
+pub(crate) async fn run(environment: &Environment, schedule: Schedule) -> anyhow::Result<Part> {
+    let home = environment.home()?;
     let bare = BareRoute::start(home.path()).await?;
-    let vault = Vault::start(means, 1, &[]).await?;
+    let vault = Vault::start(environment, 1, &[]).await?;
     sleep(IDLE).await;
-    let idle_mib = vault.pids()?.into_iter().map(own_bytes).sum::<anyhow::Result<f64>>()? / MIB;
-    let synced = Vault::start(means, 1, &[("VAULT_AUDIT_SYNC", "always".to_owned())]).await?;
-    let with_tls = Vault::start(means, 1, &tls(home.path()).await?).await?;
+    let idle_mib = vault.pids()?.into_iter().map(anonymous_bytes).sum::<anyhow::Result<f64>>()? / MIB;
+    let synced = Vault::start(environment, 1, &[("VAULT_AUDIT_SYNC", "always".to_owned())]).await?;
+    let with_tls = Vault::start(environment, 1, &tls(home.path()).await?).await?;
     vault.fill(0..NAMES).await?;
     synced.fill(0..1).await?;
     with_tls.fill(0..1).await?;
@@ -44,20 +44,24 @@ pub(crate) async fn run(means: &Means, pace: Pace) -> anyhow::Result<Part> {
             cases.push(vault.case(name, operation, connections)?);
         }
     }
-    for (how, vault) in [("audit synced", &synced), ("TLS", &with_tls)] {
+    for (variant, vault) in [("audit synced", &synced), ("TLS", &with_tls)] {
         for (work, operation) in [("read", Operation::Read(1)), ("create", Operation::Create)] {
-            cases.push(vault.case(&format!("{work}, {how}"), operation, 64)?);
+            cases.push(vault.case(&format!("{work}, {variant}"), operation, 64)?);
         }
     }
     cases.push(vault.case("read with a token", Operation::ReadWithToken, 64)?);
     cases.push(bare.mixed_case(READERS)?);
     cases.push(vault.case("read alone", Operation::Read(1), READERS)?);
-    let [node] = vault.nodes.as_slice() else { anyhow::bail!("one node is measured") };
+    let [node] = vault.nodes.as_slice() else { anyhow::bail!("expected exactly one node") };
     let writes = Operation::Create.load(node, READERS);
-    cases.push(vault.case("read beside writes", Operation::Read(1), READERS)?.beside(writes));
-    let rows = measure(&cases, &means.script, pace).await?;
+    cases.push(vault.case("read during writes", Operation::Read(1), READERS)?.with_background(writes));
+    let rows = measure(&cases, &environment.script, schedule).await?;
     let aims = aims(&rows);
-    let memory = Fact { what: "own memory of an empty, idle vault".to_owned(), value: idle_mib, unit: "MiB" };
+    let memory = Measurement {
+        what: "anonymous memory of an empty, idle vault".to_owned(),
+        value: idle_mib,
+        unit: "MiB",
+    };
     Ok(Part::new("one node", rows, aims).with(vec![memory]))
 }
 
@@ -76,9 +80,9 @@ fn aims(rows: &[Row]) -> Vec<Verdict> {
         Verdict::ratio_at_least(
             rows,
             0.7,
-            ("read beside writes, 16", per_second),
+            ("read during writes, 16", per_second),
             ("read alone, 16", per_second),
         ),
-        Verdict::ratio_at_most(rows, 3.0, ("read beside writes, 16", p99_us), ("read alone, 16", p99_us)),
+        Verdict::ratio_at_most(rows, 3.0, ("read during writes, 16", p99_us), ("read alone, 16", p99_us)),
     ]
 }

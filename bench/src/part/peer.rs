@@ -1,5 +1,5 @@
-//! The vault beside OpenBao, each with its audit log in a file and on the same disk. Both are asked where they lead, and the
-//! vault by its own API and by OpenBao's.
+//! Compares the native and Vault-compatible APIs with OpenBao. Both servers use the same disk and write an audit file.
+//! Requests go to the leader.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,16 +15,21 @@ use tokio::time::{sleep, timeout};
 use crate::aim::{Verdict, per_second};
 use crate::load::{Load, Numbers};
 use crate::report::Part;
-use crate::rounds::{Case, Pace, measure};
-use crate::servers::{Means, Operation, Server, TOKEN, UPDATED_SECRETS, VALUE, Vault, free_port};
+use crate::rounds::{Case, Schedule, measure};
+use crate::servers::{Environment, Operation, Server, TOKEN, UPDATED_SECRETS, VALUE, Vault, free_port};
 
 const CONNECTIONS: u32 = 64;
-/// Longest until a new cluster of the peer's takes requests.
-const START_WITHIN: Duration = Duration::from_secs(60);
+/// Timeout for each OpenBao setup command, including retries.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(crate) async fn run(means: &Means, program: &Path, nodes: usize, pace: Pace) -> anyhow::Result<Part> {
-    let peer = OpenBao::start(means, program, nodes).await?;
-    let vault = Vault::start(means, nodes, &[]).await?;
+pub(crate) async fn run(
+    environment: &Environment,
+    program: &Path,
+    nodes: usize,
+    schedule: Schedule,
+) -> anyhow::Result<Part> {
+    let peer = OpenBao::start(environment, program, nodes).await?;
+    let vault = Vault::start(environment, nodes, &[]).await?;
     vault.fill(0..1_000).await?;
     let (leader, _) = vault.leader_and_follower().await?;
     let mut cases = Vec::new();
@@ -34,26 +39,27 @@ pub(crate) async fn run(means: &Means, program: &Path, nodes: usize, pace: Pace)
         ("read", Operation::ReadWithToken),
     ] {
         cases.push(Case::new(name, operation.load(leader, CONNECTIONS), vault.pids()?));
-        let by_its_api = load_by_vaults_api(operation, &leader.address, TOKEN)?;
-        cases.push(Case::new(&format!("{name} by Vault's API"), by_its_api, vault.pids()?));
+        let kv2 = kv2_load(operation, &leader.address, TOKEN)?;
+        cases.push(Case::new(&format!("{name} via KV v2"), kv2, vault.pids()?));
         cases.push(Case::new(&format!("OpenBao {name}"), peer.load(operation)?, peer.pids()?));
     }
-    let rows = measure(&cases, &means.script, pace).await?;
+    let rows = measure(&cases, &environment.script, schedule).await?;
     let aims = [
         (5.0, "read, 64", "OpenBao read, 64"),
         (2.0, "create, 64", "OpenBao create, 64"),
         (2.0, "update, 64", "OpenBao update, 64"),
-        (7.0, "read by Vault's API, 64", "OpenBao read, 64"),
-        (3.0, "create by Vault's API, 64", "OpenBao create, 64"),
-        (3.0, "update by Vault's API, 64", "OpenBao update, 64"),
-        (0.9, "read by Vault's API, 64", "read, 64"),
-        (0.9, "create by Vault's API, 64", "create, 64"),
-        (0.9, "update by Vault's API, 64", "update, 64"),
+        (7.0, "read via KV v2, 64", "OpenBao read, 64"),
+        (3.0, "create via KV v2, 64", "OpenBao create, 64"),
+        (3.0, "update via KV v2, 64", "OpenBao update, 64"),
+        (0.9, "read via KV v2, 64", "read, 64"),
+        (0.9, "create via KV v2, 64", "create, 64"),
+        (0.9, "update via KV v2, 64", "update, 64"),
     ];
-    let verdict =
-        |(least, of, beside)| Verdict::ratio_at_least(&rows, least, (of, per_second), (beside, per_second));
+    let verdict = |(min, subject, baseline)| {
+        Verdict::ratio_at_least(&rows, min, (subject, per_second), (baseline, per_second))
+    };
     let aims = aims.into_iter().map(verdict).collect();
-    Ok(Part::new(&format!("beside OpenBao, nodes: {nodes}"), rows, aims))
+    Ok(Part::new(&format!("OpenBao comparison, nodes: {nodes}"), rows, aims))
 }
 
 pub(super) struct OpenBao {
@@ -63,35 +69,39 @@ pub(super) struct OpenBao {
     home: TempDir,
 }
 
-/// What `operator init` says that is needed here.
+/// Output of `operator init`.
 #[derive(Deserialize)]
-struct Initialized {
+struct InitResponse {
     root_token: String,
 }
 
 impl OpenBao {
-    pub(super) async fn start(means: &Means, program: &Path, nodes: usize) -> anyhow::Result<OpenBao> {
+    pub(super) async fn start(
+        environment: &Environment,
+        program: &Path,
+        nodes: usize,
+    ) -> anyhow::Result<OpenBao> {
         let mut bao = OpenBao {
             nodes: Vec::new(),
             program: program.to_owned(),
             token: String::new(),
-            home: means.home()?,
+            home: environment.home()?,
         };
         fs::write(bao.home.path().join("key"), [7; 32])?;
         for id in 1..=nodes {
             bao.add_node(id)?;
             if id == 1 {
-                let said = bao.until_it_succeeds(&["operator", "init", "-format=json"]).await?;
-                bao.token = serde_json::from_slice::<Initialized>(&said)?.root_token;
+                let stdout = bao.run_until_success(&["operator", "init", "-format=json"]).await?;
+                bao.token = serde_json::from_slice::<InitResponse>(&stdout)?.root_token;
             }
         }
-        bao.until_it_succeeds(&["secrets", "enable", "-path=secret", "kv-v2"]).await?;
-        // The first write after that may still be refused.
-        bao.until_it_succeeds(&["kv", "put", "-mount=secret", "load/0", &format!("value={VALUE}")]).await?;
+        bao.run_until_success(&["secrets", "enable", "-path=secret", "kv-v2"]).await?;
+        // A new mount may briefly reject writes.
+        bao.run_until_success(&["kv", "put", "-mount=secret", "load/0", &format!("value={VALUE}")]).await?;
         let followers = nodes.saturating_sub(1);
         let is_follower =
-            |said: &[u8]| String::from_utf8_lossy(said).matches("follower").count() == followers;
-        while !is_follower(&bao.until_it_succeeds(&["operator", "raft", "list-peers"]).await?) {
+            |stdout: &[u8]| String::from_utf8_lossy(stdout).matches("follower").count() == followers;
+        while !is_follower(&bao.run_until_success(&["operator", "raft", "list-peers"]).await?) {
             sleep(Duration::from_millis(200)).await;
         }
         Ok(bao)
@@ -125,9 +135,9 @@ impl OpenBao {
         Ok(())
     }
 
-    /// Runs its command line against the first node.
-    async fn until_it_succeeds(&self, arguments: &[&str]) -> anyhow::Result<Vec<u8>> {
-        let first = self.nodes.first().context("no node")?;
+    /// Runs the OpenBao CLI against the first node, retrying until it succeeds or times out.
+    async fn run_until_success(&self, arguments: &[&str]) -> anyhow::Result<Vec<u8>> {
+        let first = self.nodes.first().context("the cluster has no nodes")?;
         let mut command = Command::new(&self.program);
         command.args(arguments).env("BAO_ADDR", &first.address).env("BAO_TOKEN", &self.token);
         command.stdin(Stdio::null());
@@ -140,8 +150,9 @@ impl OpenBao {
                 sleep(Duration::from_millis(200)).await;
             }
         };
-        let succeeded = timeout(START_WITHIN, succeeded).await;
-        succeeded.with_context(|| format!("OpenBao didn't manage {arguments:?}"))?
+        let succeeded = timeout(START_TIMEOUT, succeeded).await;
+        succeeded
+            .with_context(|| format!("OpenBao command {arguments:?} did not succeed before the timeout"))?
     }
 
     pub(super) fn pids(&self) -> anyhow::Result<Vec<u32>> {
@@ -149,20 +160,20 @@ impl OpenBao {
     }
 
     pub(super) fn load(&self, operation: Operation) -> anyhow::Result<Load> {
-        ensure!(!self.token.is_empty(), "no token");
-        let first = self.nodes.first().context("no node")?;
-        load_by_vaults_api(operation, &first.address, &self.token)
+        ensure!(!self.token.is_empty(), "OpenBao is not initialized");
+        let first = self.nodes.first().context("the cluster has no nodes")?;
+        kv2_load(operation, &first.address, &self.token)
     }
 }
 
-/// The same requests, whoever answers them.
-pub(super) fn load_by_vaults_api(operation: Operation, address: &str, token: &str) -> anyhow::Result<Load> {
+/// Builds KV v2 requests, which are identical for both servers.
+pub(super) fn kv2_load(operation: Operation, address: &str, token: &str) -> anyhow::Result<Load> {
     let written = format!("{{\"data\":{{\"value\":\"{VALUE}\"}}}}");
     let (method, path, body, numbers) = match operation {
         Operation::ReadWithToken => ("GET", "/v1/secret/data/load/#", String::new(), Numbers::Cycle(1)),
         Operation::CreateMap => ("POST", "/v1/secret/data/@/#", written, Numbers::CountUp),
         Operation::Update(names) => ("POST", "/v1/secret/data/load/#", written, Numbers::Cycle(names)),
-        other => anyhow::bail!("{other:?} has no counterpart"),
+        other => anyhow::bail!("{other:?} has no KV v2 equivalent"),
     };
     Ok(Load {
         address: address.to_owned(),

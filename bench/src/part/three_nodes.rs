@@ -1,17 +1,17 @@
-//! Three nodes on one machine, asked where they lead and where they follow.
+//! Measures the leader and a follower of a three-node cluster on one machine.
 
 use crate::aim::{Verdict, per_second};
 use crate::report::Part;
-use crate::rounds::{Case, Pace, measure};
-use crate::servers::{Means, Operation, UPDATED_SECRETS, Vault};
+use crate::rounds::{Case, Schedule, measure};
+use crate::servers::{Environment, Operation, UPDATED_SECRETS, Vault};
 
 const CONNECTIONS: [u32; 3] = [1, 16, 64];
-/// Names that reads are spread over.
+/// Number of distinct secrets in the spread cases.
 const NAMES: u32 = 100_000;
 
-pub(crate) async fn run(means: &Means, pace: Pace) -> anyhow::Result<Part> {
-    let home = means.home()?;
-    let vault = Vault::start(means, 3, &[]).await?;
+pub(crate) async fn run(environment: &Environment, schedule: Schedule) -> anyhow::Result<Part> {
+    let home = environment.home()?;
+    let vault = Vault::start(environment, 3, &[]).await?;
     vault.fill(0..NAMES).await?;
     let (leader, follower) = vault.leader_and_follower().await?;
     let mut cases = vec![Case::disk(home.path())];
@@ -31,7 +31,7 @@ pub(crate) async fn run(means: &Means, pace: Pace) -> anyhow::Result<Part> {
             cases.push(Case::new(name, operation.load(node, connections), vault.pids()?));
         }
     }
-    let rows = measure(&cases, &means.script, pace).await?;
+    let rows = measure(&cases, &environment.script, schedule).await?;
     let aims = [
         Verdict::ratio_at_least(
             &rows,

@@ -1,4 +1,4 @@
-//! For Helm: `deploy/helm/hyperion-vault`, packed as `helm package` does.
+//! Archives `deploy/helm/hyperion-vault` in the format of `helm package`.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -12,8 +12,8 @@ pub(super) fn make(release: &Release) -> anyhow::Result<PathBuf> {
     let mut copy = Command::new("cp");
     copy.arg("-R").arg(release.root.join("deploy/helm/hyperion-vault")).arg(staging.path("hyperion-vault")?);
     tool::output(&mut copy)?;
-    staging.open_to_all()?;
-    // What it is called follows from the chart's name and version.
+    staging.make_world_readable()?;
+    // Helm names the archive after the chart and its version.
     let file = release.file(&format!("hyperion-vault-{}.tgz", Release::VERSION));
     staging.compressed_archive(&file, 0)?;
     Ok(file)

@@ -1,11 +1,11 @@
-//! For Debian and its relatives. `dpkg-deb` is a part of each of them, so that nothing is compiled for this.
+//! Builds the Debian package with the system's `dpkg-deb`.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::contents::{self, DOCUMENTS, SYSTEM};
+use super::contents::{self, DOC_DIR, SYSTEM};
 use super::program::Program;
 use super::release::{Release, architecture};
 use super::staging::{Staging, compress};
@@ -16,14 +16,13 @@ const SCRIPTS: [&str; 3] = ["postinst", "prerm", "postrm"];
 
 pub(super) fn make(release: &Release, program: &Program) -> anyhow::Result<PathBuf> {
     let staging = Staging::new(release, "deb")?;
-    contents::lay_out(release, program, &staging, "usr", &SYSTEM)?;
+    contents::stage(release, program, &staging, "usr", &SYSTEM)?;
     staging.copy(&release.root.join("deploy/systemd/vault.env"), SETTINGS)?;
-    // The README leads to it.
-    staging.copy(&release.root.join("LICENSE"), &format!("usr/{DOCUMENTS}/LICENSE"))?;
-    staging.copy(&release.root.join("deploy/debian/copyright"), &format!("usr/{DOCUMENTS}/copyright"))?;
-    staging.write(&format!("usr/{DOCUMENTS}/changelog"), changelog(release)?)?;
-    for path in
-        ["share/man", &format!("{DOCUMENTS}/changelog"), &format!("{DOCUMENTS}/third-party-licenses.txt")]
+    // The README links to this file.
+    staging.copy(&release.root.join("LICENSE"), &format!("usr/{DOC_DIR}/LICENSE"))?;
+    staging.copy(&release.root.join("deploy/debian/copyright"), &format!("usr/{DOC_DIR}/copyright"))?;
+    staging.write(&format!("usr/{DOC_DIR}/changelog"), changelog(release)?)?;
+    for path in ["share/man", &format!("{DOC_DIR}/changelog"), &format!("{DOC_DIR}/third-party-licenses.txt")]
     {
         compress(&staging.path(&format!("usr/{path}"))?, false)?;
     }
@@ -33,11 +32,11 @@ pub(super) fn make(release: &Release, program: &Program) -> anyhow::Result<PathB
     for script in SCRIPTS {
         staging.copy(&release.root.join("deploy/debian").join(script), &format!("DEBIAN/{script}"))?;
     }
-    staging.open_to_all()?;
+    staging.make_world_readable()?;
     for script in SCRIPTS {
         fs::set_permissions(staging.path(&format!("DEBIAN/{script}"))?, Permissions::from_mode(0o755))?;
     }
-    // It may come to hold what only the administrator should see.
+    // The administrator may add secrets to this file.
     fs::set_permissions(staging.path(SETTINGS)?, Permissions::from_mode(0o600))?;
     staging.private_folder("etc/hyperion-vault")?;
     build(release, &staging)
@@ -48,7 +47,7 @@ fn build(release: &Release, staging: &Staging) -> anyhow::Result<PathBuf> {
     let compression = if release.is_quick { ["-Zgzip", "-z1"] } else { ["-Zxz", "-z6"] };
     let mut build = Command::new("dpkg-deb");
     build.env("SOURCE_DATE_EPOCH", &release.time_secs);
-    // One thread compresses to other bytes than several.
+    // Single-threaded and multi-threaded compression produce different bytes.
     build.arg("--threads-max=2").args(compression).arg("--root-owner-group");
     tool::output(build.arg("--build").arg(staging.path("")?).arg(&file))?;
     Ok(file)
@@ -68,7 +67,7 @@ fn control(release: &Release, program: &Program, staging: &Staging) -> anyhow::R
         .replace("@DEPENDS@", &needed.collect::<Vec<_>>().join(", ")))
 }
 
-/// As Debian's tools read it. What changed is in the project's own.
+/// Renders the changelog that Debian's tools require. The release notes are in `CHANGELOG.md`.
 fn changelog(release: &Release) -> anyhow::Result<String> {
     let mut date = Command::new("date");
     date.args(["--utc", "--rfc-email", "--date"]).arg(format!("@{}", release.time_secs)).env("LC_ALL", "C");
@@ -77,7 +76,7 @@ fn changelog(release: &Release) -> anyhow::Result<String> {
         .replace("@DATE@", tool::output(&mut date)?.trim()))
 }
 
-/// By which `dpkg --verify` finds files that were changed.
+/// Returns the checksums that `dpkg --verify` uses to detect modified files.
 fn checksums(folder: &Path) -> anyhow::Result<String> {
     const SUMS: &str = r#"cd "$0/.." && find usr -type f -print0 | LC_ALL=C sort -z | xargs -0 md5sum"#;
     tool::output(Command::new("sh").args(["-c", SUMS]).arg(folder))

@@ -1,5 +1,5 @@
-//! An image for containers, made without an engine. It holds what `deploy/docker/Dockerfile` describes: the binary, the
-//! libraries that it loads, the authorities of the web, and no shell.
+//! Builds the container image without a container engine. Like `deploy/docker/Dockerfile`, it includes the binary, its
+//! shared libraries and the public CA certificates, but no shell.
 
 mod layout;
 mod system;
@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use serde_json::{Value, json};
 
-use super::contents::DOCUMENTS;
+use super::contents::DOC_DIR;
 use super::licenses;
 use super::program::Program;
 use super::release::{Release, architecture};
@@ -16,16 +16,16 @@ use super::staging::Staging;
 use layout::{Layer, Layout};
 
 const PROGRAM: &str = "/usr/local/bin/hyperion-vault";
-/// Who runs it: nobody special. Kubernetes can only tell by a number that it isn't root.
+/// An unprivileged user. Kubernetes needs a numeric ID to enforce `runAsNonRoot`.
 const USER: u32 = 65532;
 const DATA: &str = "/data";
 
 pub(super) fn make(release: &Release, program: &Program) -> anyhow::Result<PathBuf> {
     let layout = Layout::new(release)?;
     let layers = [
-        layout.layer(&system::stage(release, program)?, 0, "Debian's libraries and authorities")?,
+        layout.layer(&system::stage(release, program)?, 0, "Debian libraries and CA certificates")?,
         layout.layer(&vault(release, program)?, 0, "hyperion-vault")?,
-        layout.layer(&data(release)?, USER, "a folder for its data")?,
+        layout.layer(&data(release)?, USER, "data directory")?,
     ];
     let architecture = architecture()?;
     let file = release.file(&format!("hyperion-vault-{}-{architecture}.oci.tar", Release::VERSION));
@@ -36,9 +36,9 @@ pub(super) fn make(release: &Release, program: &Program) -> anyhow::Result<PathB
 fn vault<'a>(release: &'a Release<'a>, program: &Program) -> anyhow::Result<Staging<'a>> {
     let staging = Staging::new(release, "image-vault")?;
     staging.copy(&program.path, PROGRAM.trim_start_matches('/'))?;
-    staging.copy(&release.root.join("LICENSE"), &format!("usr/{DOCUMENTS}/LICENSE"))?;
-    staging.write(&format!("usr/{DOCUMENTS}/third-party-licenses.txt"), licenses::text(release.parts()?)?)?;
-    staging.open_to_all()?;
+    staging.copy(&release.root.join("LICENSE"), &format!("usr/{DOC_DIR}/LICENSE"))?;
+    staging.write(&format!("usr/{DOC_DIR}/third-party-licenses.txt"), licenses::text(release.parts()?)?)?;
+    staging.make_world_readable()?;
     Ok(staging)
 }
 
@@ -48,10 +48,11 @@ fn data<'a>(release: &'a Release<'a>) -> anyhow::Result<Staging<'a>> {
     Ok(staging)
 }
 
-/// How a container of it is started.
+/// Returns the OCI image configuration.
 fn config(release: &Release, architecture: &str, layers: &[Layer]) -> Value {
-    let digests: Vec<_> = layers.iter().map(|layer| &layer.plain_digest).collect();
-    let history = layers.iter().map(|layer| json!({"created": release.time, "created_by": layer.what}));
+    let digests: Vec<_> = layers.iter().map(|layer| &layer.uncompressed_digest).collect();
+    let history =
+        layers.iter().map(|layer| json!({"created": release.time, "created_by": layer.description}));
     json!({
         "created": release.time,
         "architecture": architecture,

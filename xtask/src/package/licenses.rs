@@ -1,4 +1,4 @@
-//! The licences of the crates in the binary. Most ask that their text goes along.
+//! Collects the licences of the linked crates. Most require their text to be distributed with the binary.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -11,27 +11,27 @@ use super::parts::Part;
 
 const NAMES: [&str; 6] = ["license", "licence", "copying", "copyright", "notice", "unlicense"];
 
-/// Each text once, below the crates that have it.
+/// Lists the third-party crates, followed by each distinct licence text and the crates that use it.
 pub(super) fn text(parts: &[Part]) -> anyhow::Result<String> {
-    let mut of_text: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    let mut all = "The binary is made of these crates, with their licences; the texts follow.\n\n".to_owned();
+    let mut crates_by_text: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let mut all = "The binary includes these crates. Their licence texts follow.\n\n".to_owned();
     for part in parts.iter().filter(|part| part.checksum.is_some()) {
         let name = format!("{} {}", part.name, part.version);
-        writeln!(all, "{name}: {}", part.license.as_deref().unwrap_or("see its text"))?;
+        writeln!(all, "{name}: {}", part.license.as_deref().unwrap_or("see the licence text"))?;
         for text in texts(&part.folder)? {
-            let names = of_text.entry(text).or_default();
+            let names = crates_by_text.entry(text).or_default();
             if names.last() != Some(&name) {
                 names.push(name.clone());
             }
         }
     }
-    for (text, names) in of_text {
+    for (text, names) in crates_by_text {
         write!(all, "\n{}\n{}\n\n{}\n", "=".repeat(80), names.join(", "), text.trim_end())?;
     }
     Ok(all)
 }
 
-/// What lies in a crate's own folder.
+/// Reads the licence files in a crate's root directory.
 fn texts(folder: &Path) -> anyhow::Result<Vec<String>> {
     let mut texts = Vec::new();
     for entry in fs::read_dir(folder).with_context(|| folder.display().to_string())? {

@@ -1,4 +1,4 @@
-//! The crates that the binary is made of, as cargo tells them: without those that only build or test it.
+//! Lists the crates linked into the binary, excluding build, proc-macro and test dependencies.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
@@ -19,11 +19,11 @@ pub(super) struct Part {
     /// An SPDX expression.
     pub(super) license: Option<String>,
     pub(super) repository: Option<String>,
-    /// Of its archive, as SHA-256; the project's own crates have none.
+    /// SHA-256 of the crate archive. `None` for workspace crates.
     pub(super) checksum: Option<String>,
-    /// Where its sources are.
+    /// Source directory.
     pub(super) folder: PathBuf,
-    /// Names and versions of the parts that it uses.
+    /// Names and versions of the direct dependencies.
     pub(super) uses: Vec<(String, String)>,
 }
 
@@ -54,7 +54,7 @@ struct Node {
     dependencies: Vec<String>,
 }
 
-/// All of them, in the order of their names.
+/// Returns the linked crates, sorted by name.
 pub(super) fn parts(root: &Path) -> anyhow::Result<Vec<Part>> {
     let target = format!("{}-unknown-linux-gnu", std::env::consts::ARCH);
     let mut tree = Command::new("cargo");
@@ -67,7 +67,7 @@ pub(super) fn parts(root: &Path) -> anyhow::Result<Vec<Part>> {
     join(&tool::output(tree.current_dir(root))?, serde_json::from_str(&metadata)?, &lock)
 }
 
-/// The tree says which crates are in it, with these features; the metadata say what they are.
+/// Selects crates from the `cargo tree` output, which reflects the enabled features, and adds their metadata.
 fn join(tree: &str, metadata: Metadata, lock: &str) -> anyhow::Result<Vec<Part>> {
     let mut uses: HashMap<String, Vec<String>> =
         metadata.resolve.nodes.into_iter().map(|node| (node.id, node.dependencies)).collect();
@@ -77,9 +77,11 @@ fn join(tree: &str, metadata: Metadata, lock: &str) -> anyhow::Result<Vec<Part>>
     let mut parts = BTreeMap::new();
     for line in tree.lines() {
         let mut words = line.split_whitespace();
-        let name = words.next().context("a crate without a name")?.to_owned();
-        let version =
-            words.next().and_then(|word| word.strip_prefix('v')).context("a crate without a version")?;
+        let name = words.next().context("missing crate name in cargo tree output")?.to_owned();
+        let version = words
+            .next()
+            .and_then(|word| word.strip_prefix('v'))
+            .context("missing crate version in cargo tree output")?;
         parts.entry((name, version.to_owned())).or_insert(None);
     }
     let names: Vec<_> = parts.keys().cloned().collect();
@@ -94,14 +96,19 @@ fn join(tree: &str, metadata: Metadata, lock: &str) -> anyhow::Result<Vec<Part>>
             checksum: checksums.remove(&key),
             license: package.license.as_ref().map(|license| license.replace('/', " OR ")),
             repository: package.repository.clone(),
-            folder: package.manifest_path.parent().context("a manifest without a folder")?.to_owned(),
+            folder: package
+                .manifest_path
+                .parent()
+                .context("manifest path has no parent directory")?
+                .to_owned(),
             uses,
             name: key.0,
             version: key.1,
         });
     }
-    let found =
-        parts.into_iter().map(|((name, _), part)| part.with_context(|| format!("cargo knows no {name}")));
+    let found = parts
+        .into_iter()
+        .map(|((name, _), part)| part.with_context(|| format!("{name} is missing from cargo metadata")));
     found.collect()
 }
 
@@ -109,7 +116,7 @@ fn key(package: &Package) -> (String, String) {
     (package.name.clone(), package.version.clone())
 }
 
-/// Of the crates in a `Cargo.lock`, by name and version.
+/// Returns the checksums in a `Cargo.lock`, keyed by crate name and version.
 fn checksums(lock: &str) -> HashMap<(String, String), String> {
     let entries = lock.split("[[package]]").skip(1);
     let field = |entry: &str, name: &str| {
@@ -128,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_in_the_tree_is_a_part_and_nothing_else() {
+    fn includes_only_linked_crates() {
         let package = |name: &str| {
             serde_json::json!({"id": name, "name": name, "version": "1.0.0", "license": "MIT/Apache-2.0",
                 "repository": null, "manifest_path": format!("/x/{name}/Cargo.toml")})

@@ -1,4 +1,4 @@
-//! The binary that all packages hold: built for old systems too, or one that is there already.
+//! Builds the packaged binary and determines its runtime requirements.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -7,40 +7,45 @@ use anyhow::Context;
 
 use super::release::Release;
 use super::tool;
-use crate::say::say;
 use crate::task::needs;
+use crate::terminal::print_line;
 
-/// The oldest C library that what is built here runs with: that of Debian 11 and Ubuntu 20.04.
+/// Minimum supported glibc version, as in Debian 11 and Ubuntu 20.04.
 pub(super) const GLIBC: &str = "2.31";
 
-/// `$0` is the environment that has the linker, and the rest are arguments. Paths of this machine, which are in messages of
-/// panics, would make two builds of one commit differ, and tell of it.
+/// `$0` is the virtual environment with the linker and `$1` the target. Host paths are remapped because they would
+/// appear in panic messages and make the build unreproducible.
 const BUILD: &str = r#"PATH="$0/bin:$PATH" \
 RUSTFLAGS="--remap-path-prefix=${CARGO_HOME:-$HOME/.cargo}=cargo --remap-path-prefix=$PWD=." \
 exec cargo zigbuild --locked --profile dist --package hyperion-vault --target-dir target --target "$@" >&2"#;
 
-/// Debian's packages of the libraries that a binary of this project may load. The C library is a part of each.
+/// Shared libraries, other than glibc, that the binary may load, with their Debian packages.
 const LIBRARIES: &[(&str, &str)] = &[("libgcc_s.so.1", "libgcc-s1")];
 const C_LIBRARY: &str = "libc6";
-const OF_C_LIBRARY: &[&str] = &["ld-linux", "libc.", "libdl.", "libm.", "libpthread.", "librt.", "libutil."];
+const GLIBC_PREFIXES: &[&str] =
+    &["ld-linux", "libc.", "libdl.", "libm.", "libpthread.", "librt.", "libutil."];
 
 pub(super) struct Program {
     pub(super) path: PathBuf,
-    /// The oldest C library that it starts with.
+    /// Minimum glibc version that the binary requires.
     pub(super) glibc: String,
-    /// Debian's packages of the libraries that it loads, that of the C library first.
+    /// Debian packages of the required shared libraries, with glibc first.
     pub(super) libraries: Vec<&'static str>,
 }
 
 impl Program {
-    /// The binary at `path`, or one that is built.
+    /// Inspects the binary at `path`, or builds one if no path is given.
     pub(super) fn find_or_build(release: &Release, path: Option<&str>) -> anyhow::Result<Program> {
         match path {
             Some(path) => Program::inspect(std::path::absolute(path)?),
             None => {
                 let program = Program::inspect(build(release.root)?)?;
-                let (needed, promised) = (number(&program.glibc), number(GLIBC));
-                anyhow::ensure!(needed <= promised, "the binary takes glibc {}, not {GLIBC}", program.glibc);
+                let (needed, supported) = (parse_version(&program.glibc), parse_version(GLIBC));
+                anyhow::ensure!(
+                    needed <= supported,
+                    "the binary requires glibc {}, but must run on {GLIBC}",
+                    program.glibc
+                );
                 Ok(program)
             }
         }
@@ -49,53 +54,57 @@ impl Program {
     fn inspect(path: PathBuf) -> anyhow::Result<Program> {
         let mut readelf = Command::new("readelf");
         readelf.args(["--dynamic", "--version-info", "--wide"]).arg(&path).env("LC_ALL", "C");
-        let told = tool::output(&mut readelf)?;
-        let glibc = oldest_glibc(&told).with_context(|| format!("{} loads no glibc", path.display()))?;
-        let libraries = libraries(&told)?;
-        say(&format!("{} runs from glibc {glibc} on", path.display()));
+        let elf_info = tool::output(&mut readelf)?;
+        let glibc = required_glibc(&elf_info)
+            .with_context(|| format!("{} is not dynamically linked to glibc", path.display()))?;
+        let libraries = libraries(&elf_info)?;
+        print_line(&format!("{} requires glibc {glibc} or later", path.display()));
         Ok(Program { path, glibc, libraries })
     }
 
-    /// What it prints when it is run with these arguments.
+    /// Runs the binary and returns its standard output.
     pub(super) fn output(&self, arguments: &[&str]) -> anyhow::Result<String> {
         tool::output(Command::new(&self.path).args(arguments))
     }
 }
 
 fn build(root: &Path) -> anyhow::Result<PathBuf> {
-    needs::meet(needs::PACKAGE_NEEDS, root)?;
+    needs::ensure_installed(needs::PACKAGE_NEEDS, root)?;
     let target = format!("{}-unknown-linux-gnu", std::env::consts::ARCH);
     let mut build = Command::new("sh");
     build.args(["-c", BUILD]).arg(root.join(needs::ZIG_ENVIRONMENT)).arg(format!("{target}.{GLIBC}"));
-    say("\nbuilding the binary");
+    print_line("\nbuilding the binary");
     tool::output(build.current_dir(root))?;
     Ok(root.join("target").join(target).join("dist/hyperion-vault"))
 }
 
-/// The newest version of the C library that what `readelf` tells of a binary asks for.
-fn oldest_glibc(told: &str) -> Option<String> {
-    let asked_for = told.split("GLIBC_").skip(1).map(|rest| {
+/// Returns the highest glibc symbol version in `readelf` output.
+fn required_glibc(elf_info: &str) -> Option<String> {
+    let versions = elf_info.split("GLIBC_").skip(1).map(|rest| {
         let end = rest.find(|char: char| !char.is_ascii_digit() && char != '.').unwrap_or(rest.len());
         rest.split_at(end).0
     });
-    // Some aren't numbers, such as that of what is private.
-    asked_for.filter(|version| !version.is_empty()).max_by_key(|version| number(version)).map(str::to_owned)
+    // Skip non-numeric versions such as `GLIBC_PRIVATE`.
+    versions
+        .filter(|version| !version.is_empty())
+        .max_by_key(|version| parse_version(version))
+        .map(str::to_owned)
 }
 
-fn number(version: &str) -> Vec<u32> {
+fn parse_version(version: &str) -> Vec<u32> {
     version.split('.').filter_map(|part| part.parse().ok()).collect()
 }
 
-fn libraries(told: &str) -> anyhow::Result<Vec<&'static str>> {
+fn libraries(elf_info: &str) -> anyhow::Result<Vec<&'static str>> {
     let mut packages = vec![C_LIBRARY];
-    for line in told.lines().filter(|line| line.contains("(NEEDED)")) {
+    for line in elf_info.lines().filter(|line| line.contains("(NEEDED)")) {
         let name = line.split(['[', ']']).nth(1).unwrap_or(line);
-        if OF_C_LIBRARY.iter().any(|known| name.starts_with(known)) {
+        if GLIBC_PREFIXES.iter().any(|known| name.starts_with(known)) {
             continue;
         }
         let known = LIBRARIES.iter().find(|(library, _)| *library == name);
         packages.push(
-            known.with_context(|| format!("the binary loads {name}, which no package is known for"))?.1,
+            known.with_context(|| format!("no Debian package is known for {name}; add it to LIBRARIES"))?.1,
         );
     }
     Ok(packages)
@@ -105,7 +114,7 @@ fn libraries(told: &str) -> anyhow::Result<Vec<&'static str>> {
 mod tests {
     use super::*;
 
-    const TOLD: &str = "\
+    const ELF_INFO: &str = "\
  0x0000000000000001 (NEEDED)             Shared library: [libgcc_s.so.1]
  0x0000000000000001 (NEEDED)             Shared library: [libc.so.6]
   000:   0 (*local*)       2 (GLIBC_2.2.5)   2 (GLIBC_2.9)   2 (GLIBC_PRIVATE)
@@ -113,14 +122,16 @@ mod tests {
 
     #[test]
     fn versions_are_compared_as_numbers() {
-        assert_eq!(oldest_glibc(TOLD).as_deref(), Some("2.28"));
-        assert_eq!(oldest_glibc("nothing"), None);
-        assert!(number("2.31") < number("2.34") && number("2.4") < number("2.31"));
+        assert_eq!(required_glibc(ELF_INFO).as_deref(), Some("2.28"));
+        assert_eq!(required_glibc("nothing"), None);
+        assert!(
+            parse_version("2.31") < parse_version("2.34") && parse_version("2.4") < parse_version("2.31")
+        );
     }
 
     #[test]
-    fn a_library_that_no_package_is_known_for_is_named() {
-        assert_eq!(libraries(TOLD).unwrap(), ["libc6", "libgcc-s1"]);
+    fn reports_unknown_library() {
+        assert_eq!(libraries(ELF_INFO).unwrap(), ["libc6", "libgcc-s1"]);
         let error = libraries("(NEEDED) Shared library: [libssl.so.3]").unwrap_err().to_string();
         assert!(error.contains("libssl.so.3"), "{error}");
     }

@@ -1,4 +1,4 @@
-//! What all packages of a release have in common.
+//! Settings shared by all packages of a release.
 
 use std::cell::OnceCell;
 use std::path::{Path, PathBuf};
@@ -10,15 +10,15 @@ use super::parts::{Part, parts};
 use super::tool;
 
 pub(super) struct Release<'a> {
-    /// Of the project.
+    /// Workspace root.
     pub(super) root: &'a Path,
-    /// Where the packages go.
+    /// Output directory.
     pub(super) folder: PathBuf,
-    /// Whether to compress little.
+    /// Whether to use fast compression.
     pub(super) is_quick: bool,
-    /// Of every file, in seconds since 1970.
+    /// Modification time of every packaged file, in Unix seconds.
     pub(super) time_secs: String,
-    /// The same, as RFC 3339 has it.
+    /// The modification time in RFC 3339 format.
     pub(super) time: String,
     parts: OnceCell<Vec<Part>>,
 }
@@ -28,8 +28,8 @@ impl Release<'_> {
     pub(super) const VERSION: &'static str = env!("CARGO_PKG_VERSION");
 
     pub(super) fn new(root: &Path, folder: PathBuf, is_quick: bool) -> anyhow::Result<Release<'_>> {
-        let time_secs = match said_time() {
-            Some(said) => said,
+        let time_secs = match source_date_epoch() {
+            Some(epoch) => epoch,
             None => tool::output(Command::new("git").args(["log", "-1", "--format=%ct"]).current_dir(root))?,
         };
         let time_secs = time_secs.trim().to_owned();
@@ -39,37 +39,34 @@ impl Release<'_> {
         Ok(Release { root, folder, is_quick, time_secs, time, parts: OnceCell::new() })
     }
 
-    /// What the binary is made of. Cargo is asked once.
+    /// Returns the linked crates, running Cargo only on the first call.
     pub(super) fn parts(&self) -> anyhow::Result<&[Part]> {
         if self.parts.get().is_none() {
             let _ = self.parts.set(parts(self.root)?);
         }
-        self.parts.get().map(Vec::as_slice).context("no parts")
+        self.parts.get().map(Vec::as_slice).context("component list is not initialized")
     }
 
-    /// A new package's path.
+    /// Returns the path of `name` in the output directory.
     pub(super) fn file(&self, name: &str) -> PathBuf {
         self.folder.join(name)
     }
 }
 
-/// As <https://reproducible-builds.org/specs/source-date-epoch/> has it.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "what every tool that makes packages heeds, and no setting of the vault"
-)]
-fn said_time() -> Option<String> {
+/// See <https://reproducible-builds.org/specs/source-date-epoch/>.
+#[expect(clippy::disallowed_methods, reason = "a standard packaging variable, not a vault setting")]
+fn source_date_epoch() -> Option<String> {
     std::env::var("SOURCE_DATE_EPOCH").ok()
 }
 
-/// As Debian and container images call the processor that this runs on.
+/// Returns the Debian and OCI name of the host architecture.
 ///
 /// # Errors
-/// On a processor that nobody has packaged the vault for.
+/// If the architecture is not supported.
 pub(super) fn architecture() -> anyhow::Result<&'static str> {
     match std::env::consts::ARCH {
         "x86_64" => Ok("amd64"),
         "aarch64" => Ok("arm64"),
-        other => anyhow::bail!("there are no packages for {other}"),
+        other => anyhow::bail!("packaging is not supported on {other}"),
     }
 }

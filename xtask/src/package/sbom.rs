@@ -1,4 +1,4 @@
-//! What the binary is made of, as CycloneDX 1.6 has it: for those who have to know where a weak crate is.
+//! Writes the software bill of materials in CycloneDX 1.6 format, for vulnerability tracking.
 
 use std::path::PathBuf;
 
@@ -16,12 +16,14 @@ pub(super) fn make(release: &Release) -> anyhow::Result<PathBuf> {
 }
 
 fn document(parts: &[Part], time: &str) -> anyhow::Result<Value> {
-    let program =
-        parts.iter().find(|part| part.name == PROGRAM).context("the program isn't a part of itself")?;
+    let program = parts
+        .iter()
+        .find(|part| part.name == PROGRAM)
+        .context("the binary's crate is missing from the dependency tree")?;
     let libraries = parts.iter().filter(|part| part.name != PROGRAM);
     let uses = parts.iter().map(|part| {
-        let uses: Vec<_> = part.uses.iter().map(|(name, version)| address(name, version)).collect();
-        json!({"ref": address(&part.name, &part.version), "dependsOn": uses})
+        let uses: Vec<_> = part.uses.iter().map(|(name, version)| purl(name, version)).collect();
+        json!({"ref": purl(&part.name, &part.version), "dependsOn": uses})
     });
     Ok(json!({
         "bomFormat": "CycloneDX",
@@ -34,13 +36,13 @@ fn document(parts: &[Part], time: &str) -> anyhow::Result<Value> {
 }
 
 fn component(part: &Part, kind: &str) -> Value {
-    let address = address(&part.name, &part.version);
+    let purl = purl(&part.name, &part.version);
     let mut component = Map::from_iter([
         ("type".to_owned(), json!(kind)),
-        ("bom-ref".to_owned(), json!(address)),
+        ("bom-ref".to_owned(), json!(purl)),
         ("name".to_owned(), json!(part.name)),
         ("version".to_owned(), json!(part.version)),
-        ("purl".to_owned(), json!(address)),
+        ("purl".to_owned(), json!(purl)),
     ]);
     if let Some(license) = &part.license {
         component.insert("licenses".to_owned(), json!([{"expression": license}]));
@@ -54,7 +56,7 @@ fn component(part: &Part, kind: &str) -> Value {
     Value::Object(component)
 }
 
-/// As every such list calls a crate.
-fn address(name: &str, version: &str) -> String {
+/// Returns the package URL (purl) of a crate.
+fn purl(name: &str, version: &str) -> String {
     format!("pkg:cargo/{name}@{version}")
 }

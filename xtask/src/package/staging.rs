@@ -1,4 +1,4 @@
-//! A folder that becomes a package. It is gone when this is dropped.
+//! A temporary directory for a package's contents, removed on drop.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -16,7 +16,7 @@ pub(super) struct Staging<'a> {
 }
 
 impl<'a> Staging<'a> {
-    /// An empty one, beside the packages.
+    /// Creates an empty staging directory inside the output directory.
     pub(super) fn new(release: &'a Release<'a>, name: &str) -> anyhow::Result<Staging<'a>> {
         let folder = release.folder.join(format!(".{name}"));
         if folder.exists() {
@@ -26,7 +26,7 @@ impl<'a> Staging<'a> {
         Ok(Staging { release, folder })
     }
 
-    /// `path` in it; the folders that lead there are made.
+    /// Resolves `path` in the staging directory and creates its parent directories.
     pub(super) fn path(&self, path: &str) -> anyhow::Result<PathBuf> {
         let path = self.folder.join(path);
         let parent = path.parent().unwrap_or(&self.folder);
@@ -38,13 +38,13 @@ impl<'a> Staging<'a> {
         fs::write(self.path(path)?, content).with_context(|| path.to_owned())
     }
 
-    /// With the permissions that the original has.
+    /// Copies a file, preserving its permissions.
     pub(super) fn copy(&self, from: &Path, path: &str) -> anyhow::Result<()> {
         fs::copy(from, self.path(path)?).with_context(|| from.display().to_string())?;
         Ok(())
     }
 
-    /// With all that is in it.
+    /// Copies a directory recursively.
     pub(super) fn copy_folder(&self, from: &Path, path: &str) -> anyhow::Result<()> {
         for entry in fs::read_dir(from).with_context(|| from.display().to_string())? {
             let entry = entry?;
@@ -58,7 +58,7 @@ impl<'a> Staging<'a> {
         Ok(())
     }
 
-    /// A folder that its owner alone looks into.
+    /// Creates a directory that only its owner can access.
     pub(super) fn private_folder(&self, path: &str) -> anyhow::Result<()> {
         let path = self.path(path)?;
         fs::create_dir_all(&path)?;
@@ -66,13 +66,13 @@ impl<'a> Staging<'a> {
         Ok(())
     }
 
-    /// Everybody may read everything, whatever the permissions that this machine gives to new files.
-    pub(super) fn open_to_all(&self) -> anyhow::Result<()> {
+    /// Makes all files world-readable, regardless of the umask.
+    pub(super) fn make_world_readable(&self) -> anyhow::Result<()> {
         tool::output(Command::new("chmod").args(["-R", "u=rwX,go=rX"]).arg(&self.folder))?;
         Ok(())
     }
 
-    /// An archive of all that is in it, with one owner, who is told by a number.
+    /// Writes a tar archive in which every entry has `owner` as its user and group ID.
     pub(super) fn archive(&self, file: &Path, owner: u32) -> anyhow::Result<()> {
         let mut names = fs::read_dir(&self.folder)?
             .map(|entry| entry.map(|entry| entry.file_name()))
@@ -87,7 +87,7 @@ impl<'a> Staging<'a> {
         Ok(())
     }
 
-    /// The same, compressed.
+    /// Writes a gzip-compressed tar archive.
     pub(super) fn compressed_archive(&self, file: &Path, owner: u32) -> anyhow::Result<()> {
         let plain = file.with_extension("");
         self.archive(&plain, owner)?;
@@ -101,8 +101,8 @@ impl Drop for Staging<'_> {
     }
 }
 
-/// Puts a compressed file in the place of `file`, or of every file in that folder, without its name and time. Answers what the
-/// compressed file is called.
+/// Compresses a file, or every file in a directory, in place, omitting names and timestamps from the gzip headers.
+/// Returns `file` with `.gz` appended.
 pub(super) fn compress(file: &Path, is_quick: bool) -> anyhow::Result<PathBuf> {
     let effort = if is_quick { "--fast" } else { "--best" };
     tool::output(Command::new("gzip").args(["--force", "--no-name", "--recursive", effort]).arg(file))?;

@@ -1,4 +1,4 @@
-//! For any Linux: what is unpacked below `/usr/local`, or run where it lies.
+//! Builds a tarball that can be unpacked in `/usr/local` or run from any directory.
 
 use std::path::PathBuf;
 
@@ -10,13 +10,13 @@ use super::staging::Staging;
 pub(super) fn make(release: &Release, program: &Program) -> anyhow::Result<PathBuf> {
     let name = format!("hyperion-vault-{}-{}-linux", Release::VERSION, std::env::consts::ARCH);
     let staging = Staging::new(release, "tarball")?;
-    contents::lay_out(release, program, &staging, &name, &LOCAL)?;
-    staging.copy(&release.root.join("LICENSE"), &format!("{name}/{}/LICENSE", contents::DOCUMENTS))?;
+    contents::stage(release, program, &staging, &name, &LOCAL)?;
+    staging.copy(&release.root.join("LICENSE"), &format!("{name}/{}/LICENSE", contents::DOC_DIR))?;
     staging.copy(
         &release.root.join("deploy/systemd/vault.env"),
-        &format!("{name}/{}/vault.env", contents::DOCUMENTS),
+        &format!("{name}/{}/vault.env", contents::DOC_DIR),
     )?;
-    staging.open_to_all()?;
+    staging.make_world_readable()?;
     let file = release.file(&format!("{name}.tar.gz"));
     staging.compressed_archive(&file, 0)?;
     Ok(file)

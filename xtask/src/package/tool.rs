@@ -1,10 +1,10 @@
-//! Programs of the system that packages are made with.
+//! Runs external packaging tools.
 
 use std::process::{Command, Stdio};
 
 use anyhow::Context;
 
-/// Runs it, and answers what it prints. What it complains of goes to the terminal.
+/// Runs the command and returns its standard output. Standard error is inherited.
 pub(super) fn output(command: &mut Command) -> anyhow::Result<String> {
     let name = command.get_program().to_string_lossy().into_owned();
     let output = command.stdin(Stdio::null()).stderr(Stdio::inherit()).output();

@@ -1,4 +1,4 @@
-//! The check that lets a change in, for continuous integration and for everybody else.
+//! The checks that every change must pass, locally and in CI.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -9,20 +9,20 @@ use anyhow::Context;
 
 use super::skipped::SkipLog;
 use super::{python, slowest};
-use crate::say::say;
 use crate::step::{Step, timed};
+use crate::terminal::print_line;
 use crate::tidy;
 
 const FORMAT: Step = Step::cargo(&["fmt", "--all", "--check"]);
 
-/// What `cargo clippy` does, but with a real build: one build of the dependencies serves the lints, the tests and the
-/// binary that the tests start. Clippy takes its arguments with this between them.
+/// Runs Clippy during the build, so that lints, tests and the tested binary share one build of the dependencies.
+/// `__CLIPPY_HACKERY__` is Clippy's argument separator.
 const LINTS: &[(&str, &str)] =
     &[("RUSTC_WORKSPACE_WRAPPER", "clippy-driver"), ("CLIPPY_ARGS", "--deny__CLIPPY_HACKERY__warnings")];
 const BUILD: Step = Step::cargo(&["build", "--workspace", "--all-targets", "--locked"]).with_env(LINTS);
 
 const HAS_NEXTEST: Step = Step::cargo(&["nextest", "--version"]);
-/// Each test in a process of its own, as many at once as the tests can bear.
+/// Runs each test in its own process. Concurrency is set in `.config/nextest.toml`.
 const NEXTEST: Step =
     Step::cargo(&["nextest", "run", "--workspace", "--locked", "--no-fail-fast"]).with_env(LINTS);
 const PLAIN_TESTS: Step =
@@ -41,23 +41,23 @@ pub(super) const DENY: Step = Step::new(
 const HAS_OWN_DENY: Step = Step::cargo(&["deny", "--version"]);
 const ADVISORIES: Step = Step::cargo(&["deny", "--workspace", "check", "advisories"]);
 
-/// Checks everything and writes nothing but to `target`, and what the tests need on the machine. Prints what each step
-/// took, and the slowest tests.
+/// Installs the prerequisites and runs all checks without modifying source files. Prints the duration of each step and
+/// the slowest tests.
 pub(crate) fn check(root: &Path) -> anyhow::Result<bool> {
-    let needs = SettingUp::start(root)?;
+    let needs = BackgroundSetup::start(root)?;
     let skipped = SkipLog::create(root, "test")?;
     let mut steps = Steps::default();
     steps.run(FORMAT, root);
     steps.record("cargo xtask tidy", || tidy::run(root));
     let is_built = steps.run(BUILD, root);
-    steps.record("cargo xtask setup, rest of", || needs.finish());
+    steps.record("waiting for cargo xtask setup", || needs.finish());
     let has_nextest = HAS_NEXTEST.succeeds(root);
     if is_built {
-        slowest::forget(root);
+        slowest::remove_report(root);
         let tests = if has_nextest { NEXTEST } else { PLAIN_TESTS };
-        steps.record(&tests.shown(), || tests.run_with(&[], &[skipped.variable()], root));
+        steps.record(&tests.command_line(), || tests.run_with(&[], &[skipped.variable()], root));
     } else {
-        say("\nno test was run: the build failed, perhaps for a warning alone");
+        print_line("\nno tests were run because the build failed (warnings are errors)");
     }
     steps.run(DOC, root);
     steps.record("ruff and mypy", || python::lint(root));
@@ -65,72 +65,79 @@ pub(crate) fn check(root: &Path) -> anyhow::Result<bool> {
     if HAS_OWN_DENY.succeeds(root) {
         steps.run(ADVISORIES, root);
     } else {
-        say("advisories were not checked: install cargo-deny on the PATH to enable that");
+        print_line("advisories were not checked: install cargo-deny on the PATH to enable that");
     }
     if is_built
         && has_nextest
-        && let Err(error) = slowest::say_slowest(root)
+        && let Err(error) = slowest::print_slowest(root)
     {
-        say(&format!("the slowest tests can't be told: {error:#}"));
+        print_line(&format!("cannot list the slowest tests: {error:#}"));
     }
     let succeeded = steps.summary();
-    say(&format!("\n{}", skipped.summary()?));
+    print_line(&format!("\n{}", skipped.summary()?));
     Ok(succeeded)
 }
 
-/// What was run, what came of it, and how long it took.
+/// The name, success and duration of each completed step.
 #[derive(Default)]
 struct Steps(Vec<(String, bool, Duration)>);
 
 impl Steps {
     fn run(&mut self, step: Step, root: &Path) -> bool {
-        self.record(&step.shown(), || step.run(root))
+        self.record(&step.command_line(), || step.run(root))
     }
 
-    /// Goes on after a failure, so that one run tells everything.
-    fn record(&mut self, what: &str, work: impl FnOnce() -> anyhow::Result<bool>) -> bool {
-        let (succeeded, took) = timed(work);
+    /// Records an error as a failed step, so that later steps still run.
+    fn record(&mut self, name: &str, work: impl FnOnce() -> anyhow::Result<bool>) -> bool {
+        let (succeeded, elapsed) = timed(work);
         let succeeded = succeeded.unwrap_or_else(|error| {
-            say(&format!("error: {error:#}"));
+            print_line(&format!("error: {error:#}"));
             false
         });
-        self.0.push((what.to_owned(), succeeded, took));
+        self.0.push((name.to_owned(), succeeded, elapsed));
         succeeded
     }
 
-    /// Prints all of them; whether all succeeded.
+    /// Prints the results and returns whether all steps succeeded.
     fn summary(&self) -> bool {
-        say("\n   took  step");
-        for (what, succeeded, took) in &self.0 {
-            say(&format!("{:>5} s  {what}{}", took.as_secs(), if *succeeded { "" } else { ": FAILED" }));
+        print_line("\n   time  step");
+        for (name, succeeded, elapsed) in &self.0 {
+            print_line(&format!(
+                "{:>5} s  {name}{}",
+                elapsed.as_secs(),
+                if *succeeded { "" } else { ": FAILED" }
+            ));
         }
-        say(&format!("{:>5} s  in all", self.0.iter().map(|(_, _, took)| took.as_secs()).sum::<u64>()));
+        print_line(&format!(
+            "{:>5} s  total",
+            self.0.iter().map(|(_, _, elapsed)| elapsed.as_secs()).sum::<u64>()
+        ));
         self.0.iter().all(|(_, succeeded, _)| *succeeded)
     }
 }
 
-/// `cargo xtask setup` beside the build: it waits for the network, which the build doesn't need.
-struct SettingUp {
+/// Runs `cargo xtask setup` concurrently with the build, since it mostly waits for downloads.
+struct BackgroundSetup {
     process: Child,
     log: PathBuf,
 }
 
-impl SettingUp {
-    fn start(root: &Path) -> anyhow::Result<SettingUp> {
+impl BackgroundSetup {
+    fn start(root: &Path) -> anyhow::Result<BackgroundSetup> {
         let log = root.join("target/setup.log");
-        // A clean clone has none where something else is said to be the target folder.
+        // The directory may not exist if `CARGO_TARGET_DIR` is set.
         std::fs::create_dir_all(root.join("target"))?;
         let output = File::create(&log).with_context(|| log.display().to_string())?;
         let mut command = Command::new(std::env::current_exe()?);
         command.arg("setup").current_dir(root).stdout(output.try_clone()?).stderr(output);
-        Ok(SettingUp { process: command.spawn().context("can't run cargo xtask setup")?, log })
+        Ok(BackgroundSetup { process: command.spawn().context("can't run cargo xtask setup")?, log })
     }
 
-    /// Waits for it and shows what it said.
+    /// Waits for the process and prints its output.
     fn finish(mut self) -> anyhow::Result<bool> {
         let status = self.process.wait()?;
-        say("\n$ cargo xtask setup");
-        say(String::from_utf8_lossy(&std::fs::read(&self.log)?).trim_end());
+        print_line("\n$ cargo xtask setup");
+        print_line(String::from_utf8_lossy(&std::fs::read(&self.log)?).trim_end());
         Ok(status.success())
     }
 }
@@ -140,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_step_that_fails_fails_the_check_and_not_those_after_it() {
+    fn continues_after_failed_step() {
         let mut steps = Steps::default();
         assert!(!steps.run(Step::new("false", &[]), Path::new("/")));
         assert!(!steps.run(Step::new("/no/such/program", &[]), Path::new("/")));

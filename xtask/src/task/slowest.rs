@@ -1,45 +1,42 @@
-//! Which tests took longest, as nextest's report in the form of JUnit tells.
+//! Lists the slowest tests from nextest's JUnit report.
 
 use std::path::Path;
 
 use anyhow::Context;
 
-use crate::say::say;
+use crate::terminal::print_line;
 
-/// Where `.config/nextest.toml` has nextest write its report.
+/// Report path, as configured in `.config/nextest.toml`.
 const REPORT: &str = "target/nextest/default/junit.xml";
-const SHOWN: usize = 20;
+const LISTED_MAX: usize = 20;
 
-/// A test's name and how long it took, in seconds.
-type Taken<'a> = (f64, &'a str, &'a str);
+/// Duration in seconds, test binary and test name.
+type TestTiming<'a> = (f64, &'a str, &'a str);
 
 /// Removes the report of an earlier run.
-pub(super) fn forget(root: &Path) {
+pub(super) fn remove_report(root: &Path) {
     let _ = std::fs::remove_file(root.join(REPORT));
 }
 
-pub(super) fn say_slowest(root: &Path) -> anyhow::Result<()> {
+pub(super) fn print_slowest(root: &Path) -> anyhow::Result<()> {
     let path = root.join(REPORT);
     let text = std::fs::read_to_string(&path).with_context(|| path.display().to_string())?;
     let report = roxmltree::Document::parse(&text).with_context(|| path.display().to_string())?;
     let tests = slowest_first(&report);
-    let all: f64 = tests.iter().map(|(took, ..)| took).sum();
-    say(&format!(
-        "\n   took  test: the slowest of {}, which took {all:.0} s one after the other",
-        tests.len()
-    ));
-    for (took, binary, name) in tests.iter().take(SHOWN) {
-        say(&format!("{took:>5.1} s  {binary} {name}"));
+    let all: f64 = tests.iter().map(|(elapsed, ..)| elapsed).sum();
+    print_line(&format!("\n   time  slowest of {} tests ({all:.0} s in total)", tests.len()));
+    for (elapsed, binary, name) in tests.iter().take(LISTED_MAX) {
+        print_line(&format!("{elapsed:>5.1} s  {binary} {name}"));
     }
     Ok(())
 }
 
-fn slowest_first<'a>(report: &'a roxmltree::Document<'_>) -> Vec<Taken<'a>> {
+fn slowest_first<'a>(report: &'a roxmltree::Document<'_>) -> Vec<TestTiming<'a>> {
     let cases = report.descendants().filter(|node| node.has_tag_name("testcase"));
-    let mut tests: Vec<Taken<'a>> = cases
+    let mut tests: Vec<TestTiming<'a>> = cases
         .filter_map(|case| {
-            let took = case.attribute("time")?.parse().ok()?;
-            Some((took, case.attribute("classname")?, case.attribute("name")?))
+            let elapsed = case.attribute("time")?.parse().ok()?;
+            Some((elapsed, case.attribute("classname")?, case.attribute("name")?))
         })
         .collect();
     tests.sort_by(|one, other| other.0.total_cmp(&one.0));
@@ -51,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_slowest_test_comes_first_whichever_suite_it_is_of() {
+    fn sorts_by_duration_across_suites() {
         let report = r#"<?xml version="1.0" encoding="UTF-8"?>
 <testsuites name="nextest-run" tests="3" time="2.5">
   <testsuite name="a" tests="2"><testcase name="quick" classname="a" time="0.5"/>

@@ -1,6 +1,6 @@
-//! What is too long, too random or too rare for every change: `cargo xtask soak`.
+//! Long and randomized tests: `cargo xtask soak`.
 //!
-//! Each run is the full form of something of which the check keeps a sample, or holds what the check has no time for.
+//! Most are larger runs of tests that `cargo xtask test` runs on a small sample.
 
 use std::collections::HashSet;
 use std::fmt::Write;
@@ -11,18 +11,18 @@ use anyhow::Context;
 
 use super::needs::{self, NEEDS, Need};
 use super::skipped::SkipLog;
-use crate::say::say;
 use crate::step::{Step, timed};
+use crate::terminal::print_line;
 
-/// Where the last run's results are left, as a table.
+/// Results of the last run, as a Markdown table.
 const RESULT: &str = "target/soak.md";
 
 struct Soak {
     name: &'static str,
-    shows: &'static str,
+    description: &'static str,
     needs: &'static [Need],
     step: Step,
-    /// What follows the step's own arguments.
+    /// Appended to the step's arguments.
     args: &'static [&'static str],
 }
 
@@ -45,56 +45,56 @@ const LATEST_RELEASE: &str = "53bdfd7";
 const SOAKS: &[Soak] = &[
     Soak {
         name: "kill",
-        shows: "2,000 kills of a vault amid writes lose nothing acknowledged",
+        description: "no acknowledged write is lost in 2,000 kills under write load",
         needs: NEEDS,
         step: TESTS.with_env(&[("VAULT_TEST_ROUNDS", "2000")]),
         args: &["--package", "hyperion-vault", "kill::"],
     },
     Soak {
         name: "crash-images",
-        shows: "a kill and a power cut at every moment of a run lose nothing acknowledged",
+        description: "no acknowledged write is lost after a kill or power loss at any point of a run",
         needs: &[],
         step: TESTS,
         args: &["--package", "hyperion-vault-raft", "--run-ignored", "only", "at_every_moment"],
     },
     Soak {
         name: "properties",
-        shows: "the properties of core and crypto hold in 20,000 cases each",
+        description: "the properties of core and crypto hold in 20,000 cases each",
         needs: &[],
         step: TESTS.with_env(&[("PROPTEST_CASES", "20000")]),
         args: &["--package", "hyperion-vault-core", "--package", "hyperion-vault-crypto"],
     },
     Soak {
         name: "clusters",
-        shows: "clusters that start up to a minute apart, 100 MB of state, 20 dead leaders, 100 rotations cut short",
+        description: "clusters handle starts a minute apart, 100 MB of state, 20 leader failures and 100 interrupted rotations",
         needs: NEEDS,
         step: LONG_TESTS,
         args: &["--package", "hyperion-vault", "--no-capture", "cluster::"],
     },
     Soak {
         name: "rotation",
-        shows: "300 rotations at once overrun no database",
+        description: "300 simultaneous rotations do not overload the database",
         needs: NEEDS,
         step: LONG_TESTS,
         args: &["--package", "hyperion-vault", "rotation::crowd"],
     },
     Soak {
         name: "growth",
-        shows: "the files of 20,000 secrets take less than four times their rows",
+        description: "with 20,000 secrets, the data files are less than four times the size of their rows",
         needs: &[],
         step: LONG_TESTS,
         args: &["--package", "hyperion-vault-raft", "growth::"],
     },
     Soak {
         name: "volume",
-        shows: "a million secrets are backed up and restored within bounds of memory",
+        description: "a million secrets are backed up and restored in bounded memory",
         needs: NEEDS,
         step: LONG_TESTS,
         args: &["--release", "--package", "hyperion-vault", "--no-capture", "backup::volume"],
     },
     Soak {
         name: "load",
-        shows: "20,000 secrets and a million logins by 32 clients: files, memory, no request that waits for a worker",
+        description: "file size, memory and latency stay bounded with 20,000 secrets and a million logins from 32 clients",
         needs: NEEDS,
         step: LONG_TESTS,
         args: &[
@@ -108,42 +108,42 @@ const SOAKS: &[Soak] = &[
     },
     Soak {
         name: "trickle",
-        shows: "a body that trickles is cut after thirty seconds",
+        description: "a slow request body times out after 30 seconds",
         needs: NEEDS,
         step: TESTS,
         args: &["--package", "hyperion-vault", "--run-ignored", "only", "a_body_that_trickles"],
     },
     Soak {
         name: "packages",
-        shows: "what is shipped installs and starts on Debian 11, the oldest system that it is for",
+        description: "the packages install and start on Debian 11, the oldest supported release",
         needs: &[needs::DEBOOTSTRAP],
         step: TESTS,
-        args: &["--package", "xtask", "--run-ignored", "only", "what_is_shipped"],
+        args: &["--package", "xtask", "--run-ignored", "only", "packages_run_on_debian_11"],
     },
     Soak {
         name: "least-features",
-        shows: "the vault builds without what is optional, and clippy finds nothing",
+        description: "the workspace passes clippy without default features",
         needs: &[],
         step: CLIPPY,
         args: &["--no-default-features", "--", "--deny", "warnings"],
     },
     Soak {
         name: "simulation",
-        shows: "2,000 simulated clusters stay linearizable under network, disk, clock and membership faults",
+        description: "2,000 simulated clusters stay linearizable under network, disk, clock and membership faults",
         needs: &[],
         step: Step::cargo(&["test", "--config", "crates/sim/optimized.toml"]),
         args: &["--package", "hyperion-vault-sim", "--", "--ignored", "--nocapture", "tests::soak"],
     },
     Soak {
         name: "simulation-bugs",
-        shows: "the simulation finds every bug in crates/sim/bugs",
+        description: "the simulation finds every bug in crates/sim/bugs",
         needs: &[],
         step: Step::new("sh", &["crates/sim/bugs/run.sh"]),
         args: &[],
     },
     Soak {
         name: "corruption",
-        shows: "truncating, zeroing or flipping any region of a node's files ends in recovery or a refusal",
+        description: "truncating, zeroing or flipping any region of a node's files ends in recovery or a refusal",
         needs: &[],
         step: TESTS,
         args: &[
@@ -157,7 +157,7 @@ const SOAKS: &[Soak] = &[
     },
     Soak {
         name: "differential",
-        shows: "200,000 random operations get the same responses as from OpenBao",
+        description: "200,000 random operations get the same responses as from OpenBao",
         needs: needs::COMPAT_NEEDS,
         step: TESTS.with_env(&[("VAULT_TEST_OPERATIONS", "200000")]),
         args: &[
@@ -170,28 +170,28 @@ const SOAKS: &[Soak] = &[
     },
     Soak {
         name: "agreement",
-        shows: "all frontends agree on 500 random policies",
+        description: "all frontends agree on 500 random policies",
         needs: &[],
         step: TESTS.with_env(&[("VAULT_TEST_ROUNDS", "500")]),
         args: &["--package", "hyperion-vault", "agreement::all_frontends_agree"],
     },
     Soak {
         name: "denied-value",
-        shows: "a denied value appears in no response, in 50 random rounds",
+        description: "a denied value appears in no response, in 50 random rounds",
         needs: &[],
         step: TESTS.with_env(&[("VAULT_TEST_ROUNDS", "50")]),
         args: &["--package", "hyperion-vault", "agreement::canary::a_denied_value"],
     },
     Soak {
         name: "fuzz",
-        shows: "eight parsers keep their invariants through five minutes of fuzzing each",
+        description: "eight parsers keep their invariants through five minutes of fuzzing each",
         needs: &[needs::CARGO_FUZZ, needs::CXX],
         step: Step::new("sh", &["fuzz/run.sh"]),
         args: &["300"],
     },
     Soak {
         name: "semver",
-        shows: "the Rust client has no breaking change since the latest release",
+        description: "the Rust client has no breaking change since the latest release",
         needs: &[needs::CARGO_SEMVER_CHECKS],
         step: SEMVER_CHECKS,
         args: &[
@@ -205,39 +205,39 @@ const SOAKS: &[Soak] = &[
     },
     Soak {
         name: "mutants",
-        shows: "tests detect every mutation of the ACL, token limits, allowlist and envelope",
+        description: "tests detect every mutation of the ACL, token limits, allowlist and envelope",
         needs: &[needs::CARGO_MUTANTS],
         step: MUTANTS,
         args: &["--package=hyperion-vault-core", "--package=hyperion-vault-crypto"],
     },
 ];
 
-/// Runs those that are named, or all, and leaves a table of what came of them.
+/// Runs the named soak tests (by default all) and writes the results to [`RESULT`].
 pub(crate) fn soak(root: &Path, arguments: &[&str]) -> anyhow::Result<bool> {
     let Some((seed, names)) = parse(arguments) else {
-        say(&usage());
+        print_line(&usage());
         return Ok(arguments == ["--help"]);
     };
     let chosen: Vec<&Soak> = SOAKS.iter().filter(|s| names.is_empty() || names.contains(&s.name)).collect();
     let mut seen = HashSet::new();
-    let needed = chosen.iter().flat_map(|soak| soak.needs).filter(|need| seen.insert(need.what));
-    needs::meet(&needed.copied().collect::<Vec<_>>(), root)?;
+    let needed = chosen.iter().flat_map(|soak| soak.needs).filter(|need| seen.insert(need.name));
+    needs::ensure_installed(&needed.copied().collect::<Vec<_>>(), root)?;
     let skipped = SkipLog::create(root, "soak")?;
-    let seed = seed.unwrap_or_else(seed_of_now).to_string();
+    let seed = seed.unwrap_or_else(seed_from_clock).to_string();
     let env = [("VAULT_TEST_SEED", seed.as_str()), ("PROPTEST_RNG_SEED", seed.as_str()), skipped.variable()];
     let mut results = Vec::new();
     for soak in chosen {
-        say(&format!("\n{}: {}", soak.name, soak.shows));
-        let (succeeded, took) = timed(|| soak.step.run_with(soak.args, &env, root));
-        results.push((soak, succeeded?, took));
+        print_line(&format!("\n{}: {}", soak.name, soak.description));
+        let (succeeded, elapsed) = timed(|| soak.step.run_with(soak.args, &env, root));
+        results.push((soak, succeeded?, elapsed));
     }
     let table = format!("{}\n{}\n", table(&results, &seed), skipped.summary()?);
-    say(&format!("\n{table}"));
+    print_line(&format!("\n{table}"));
     std::fs::write(root.join(RESULT), table).context(RESULT)?;
     Ok(results.iter().all(|(_, succeeded, _)| *succeeded))
 }
 
-/// The seed, if one is given, and names that exist; `None` for anything else.
+/// Returns the optional seed and the test names, or `None` if an argument is invalid.
 fn parse<'a>(arguments: &[&'a str]) -> Option<(Option<u64>, Vec<&'a str>)> {
     let (seed, names) = match arguments {
         ["--seed", seed, names @ ..] => (Some(seed.parse().ok()?), names),
@@ -247,25 +247,25 @@ fn parse<'a>(arguments: &[&'a str]) -> Option<(Option<u64>, Vec<&'a str>)> {
 }
 
 #[expect(clippy::disallowed_methods, reason = "a new seed for each run; it is printed")]
-fn seed_of_now() -> u64 {
+fn seed_from_clock() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }
 
 fn usage() -> String {
-    let mut text = "cargo xtask soak [--seed NUMBER] [NAME...]\n\nWithout a name, all of them:\n".to_owned();
+    let mut text = "cargo xtask soak [--seed NUMBER] [NAME...]\n\nTests (default: all):\n".to_owned();
     for soak in SOAKS {
-        let _ = writeln!(text, "  {:<15} {}", soak.name, soak.shows);
+        let _ = writeln!(text, "  {:<15} {}", soak.name, soak.description);
     }
     text
 }
 
 fn table(results: &[(&Soak, bool, Duration)], seed: &str) -> String {
-    let mut text = format!(
-        "Seed {seed}.\n\n| `cargo xtask soak` | what it shows | result | took |\n|---|---|---|---|\n"
-    );
-    for (soak, succeeded, took) in results {
-        let result = if *succeeded { "holds" } else { "**failed**" };
-        let _ = writeln!(text, "| `{}` | {} | {result} | {} s |", soak.name, soak.shows, took.as_secs());
+    let mut text =
+        format!("Seed {seed}.\n\n| `cargo xtask soak` | Property | Result | Duration |\n|---|---|---|---|\n");
+    for (soak, succeeded, elapsed) in results {
+        let result = if *succeeded { "passed" } else { "**failed**" };
+        let _ =
+            writeln!(text, "| `{}` | {} | {result} | {} s |", soak.name, soak.description, elapsed.as_secs());
     }
     text
 }
@@ -275,7 +275,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_and_names_are_taken_and_a_name_that_nothing_has_is_not() {
+    fn parses_seed_and_names() {
         assert_eq!(parse(&["--seed", "7", "kill"]), Some((Some(7), vec!["kill"])));
         assert_eq!(parse(&[]), Some((None, vec![])));
         assert_eq!(parse(&["--seed", "x"]), None);
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_says_which_failed_and_with_which_seed() {
+    fn table_reports_failures_and_seed() {
         let table = table(&[(&SOAKS[0], false, Duration::from_secs(3))], "42");
         assert!(table.starts_with("Seed 42."), "{table}");
         assert!(table.contains("| `kill` |") && table.contains("| **failed** | 3 s |"), "{table}");

@@ -1,4 +1,4 @@
-//! A dependency that nothing names is fetched, built and watched for advisories in vain.
+//! Finds unused dependencies.
 
 use std::collections::HashSet;
 
@@ -9,42 +9,42 @@ use super::manifest::{Section, dependencies};
 use super::tree::{TextFile, Tree};
 
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
-    let manifests = tree.texts.iter().filter_map(|file| Some((file, folder_of(&file.path)?)));
+    let manifests = tree.texts.iter().filter_map(|file| Some((file, manifest_dir(&file.path)?)));
     manifests.flat_map(|(manifest, folder)| unused(tree, manifest, folder)).collect()
 }
 
-/// With its last `/`; empty for the manifest of the root.
-fn folder_of(path: &str) -> Option<&str> {
+/// Returns a manifest's directory with a trailing `/`, or an empty string for the root manifest.
+fn manifest_dir(path: &str) -> Option<&str> {
     path.strip_suffix("Cargo.toml").filter(|folder| folder.is_empty() || folder.ends_with('/'))
 }
 
 fn unused(tree: &Tree, manifest: &TextFile, folder: &str) -> Vec<Finding> {
-    let product = crates_named(tree, folder, &["src/", "build.rs"]);
-    let tests = crates_named(tree, folder, &["tests/", "examples/", "benches/"]);
-    let asked_for = asked_for(tree);
+    let product = referenced_crates(tree, folder, &["src/", "build.rs"]);
+    let tests = referenced_crates(tree, folder, &["tests/", "examples/", "benches/"]);
+    let member_dependencies = member_dependencies(tree);
     let unused = dependencies(&manifest.text).filter(|dependency| {
         let in_code = dependency.name.replace('-', "_");
         !match dependency.section {
             Section::Product => product.contains(&in_code),
             Section::Tests => product.contains(&in_code) || tests.contains(&in_code),
-            Section::Workspace => asked_for.contains(dependency.name),
+            Section::Workspace => member_dependencies.contains(dependency.name),
         }
     });
     let finding = |name: &str, line| {
-        Finding::new(&manifest.path, line, format!("nothing here uses `{name}`: remove the dependency"))
+        Finding::new(&manifest.path, line, format!("unused dependency `{name}`: remove it"))
     };
     unused.map(|dependency| finding(dependency.name, dependency.line)).collect()
 }
 
-/// What the crates' manifests ask for.
-fn asked_for(tree: &Tree) -> HashSet<&str> {
-    let manifests = tree.texts.iter().filter(|file| folder_of(&file.path).is_some());
+/// Returns the dependencies declared by any workspace member.
+fn member_dependencies(tree: &Tree) -> HashSet<&str> {
+    let manifests = tree.texts.iter().filter(|file| manifest_dir(&file.path).is_some());
     let all = manifests.flat_map(|file| dependencies(&file.text));
-    all.filter(|asked| asked.section != Section::Workspace).map(|asked| asked.name).collect()
+    all.filter(|entry| entry.section != Section::Workspace).map(|entry| entry.name).collect()
 }
 
-/// What may be a crate's name in the Rust files of these parts of a crate, their tests included.
-fn crates_named(tree: &Tree, folder: &str, parts: &[&str]) -> HashSet<String> {
+/// Returns the identifiers that could be crate names in the given paths of a crate, including unit tests.
+fn referenced_crates(tree: &Tree, folder: &str, parts: &[&str]) -> HashSet<String> {
     let mut named = HashSet::new();
     for file in tree.texts.iter().filter(|file| file.path.ends_with(".rs")) {
         let inside = file.path.strip_prefix(folder);
@@ -57,7 +57,7 @@ fn crates_named(tree: &Tree, folder: &str, parts: &[&str]) -> HashSet<String> {
     named
 }
 
-/// Every `name` of `name::…` that stands first in its path, and of `use name;`. Comments are no tokens.
+/// Collects the first segment of each `name::…` path and of `use name`. Comments are ignored.
 fn collect_roots(tokens: TokenStream, roots: &mut HashSet<String>) {
     let tokens: Vec<TokenTree> = tokens.into_iter().collect();
     for (at, token) in tokens.iter().enumerate() {
@@ -73,7 +73,7 @@ fn collect_roots(tokens: TokenStream, roots: &mut HashSet<String>) {
     }
 }
 
-/// Whether a name between these tokens begins a path that leads on, or is all of what `use` imports.
+/// Returns whether the identifier between these tokens starts a longer path or is imported on its own.
 fn is_root(before: &[TokenTree], after: &[TokenTree]) -> bool {
     match (before, after) {
         ([.., TokenTree::Ident(_), colon, second], _) if is_punct(colon, ':') && is_punct(second, ':') => {
@@ -95,25 +95,25 @@ fn is_punct(token: &TokenTree, sign: char) -> bool {
 mod tests {
     use super::*;
 
-    fn found(files: &[(&str, &str)]) -> Vec<String> {
-        check(&Tree::sketch(files)).iter().map(ToString::to_string).collect()
+    fn findings(files: &[(&str, &str)]) -> Vec<String> {
+        check(&Tree::from_files(files)).iter().map(ToString::to_string).collect()
     }
 
     #[test]
-    fn a_dependency_that_no_source_names_is_found() {
+    fn reports_unused_dependency() {
         let manifest = "[dependencies]\narc-swap.workspace = true\nhex = \"0.4\"\n";
-        // A field, a module of its own and a comment of that name are no use of the crate.
+        // A field, local module or comment with the crate's name does not count as a use.
         let source = "// arc_swap::ArcSwap\nuse hex::encode;\nstruct S { arc_swap: crate::arc_swap::A }";
         let files = [("crates/x/Cargo.toml", manifest), ("crates/x/src/lib.rs", source)];
         let elsewhere = ("crates/y/src/lib.rs", "use arc_swap::ArcSwap;");
         assert_eq!(
-            found(&[files[0], files[1], elsewhere]),
-            ["crates/x/Cargo.toml:2: nothing here uses `arc-swap`: remove the dependency"]
+            findings(&[files[0], files[1], elsewhere]),
+            ["crates/x/Cargo.toml:2: unused dependency `arc-swap`: remove it"]
         );
     }
 
     #[test]
-    fn every_way_of_naming_a_crate_is_a_use() {
+    fn recognizes_all_reference_forms() {
         for source in [
             "use a_b::C;",
             "use a_b;",
@@ -124,25 +124,25 @@ mod tests {
             "#[cfg(test)] mod tests { fn f() { use a_b::*; } }",
         ] {
             let manifest = ("crates/x/Cargo.toml", "[dependencies]\na-b = \"1\"\n");
-            assert!(found(&[manifest, ("crates/x/src/a/b.rs", source)]).is_empty(), "{source}");
+            assert!(findings(&[manifest, ("crates/x/src/a/b.rs", source)]).is_empty(), "{source}");
         }
     }
 
     #[test]
-    fn what_only_tests_use_is_a_dependency_of_tests() {
+    fn test_only_use_requires_dev_dependency() {
         let test = ("crates/x/tests/it/main.rs", "use hex::encode;");
-        assert!(found(&[("crates/x/Cargo.toml", "[dev-dependencies]\nhex = \"1\"\n"), test]).is_empty());
-        assert_eq!(found(&[("crates/x/Cargo.toml", "[dependencies]\nhex = \"1\"\n"), test]).len(), 1);
-        assert_eq!(found(&[("crates/x/Cargo.toml", "[dev-dependencies]\nhex = \"1\"\n")]).len(), 1);
+        assert!(findings(&[("crates/x/Cargo.toml", "[dev-dependencies]\nhex = \"1\"\n"), test]).is_empty());
+        assert_eq!(findings(&[("crates/x/Cargo.toml", "[dependencies]\nhex = \"1\"\n"), test]).len(), 1);
+        assert_eq!(findings(&[("crates/x/Cargo.toml", "[dev-dependencies]\nhex = \"1\"\n")]).len(), 1);
     }
 
     #[test]
-    fn the_workspace_lists_what_some_crate_asks_for() {
+    fn reports_unused_workspace_dependency() {
         let root = ("Cargo.toml", "[workspace.dependencies]\nhex = \"1\"\ninsta = \"1\"\n");
         let member = ("xtask/Cargo.toml", "[dependencies]\nhex.workspace = true\n");
         assert_eq!(
-            found(&[root, member, ("xtask/src/main.rs", "use hex::encode;")]),
-            ["Cargo.toml:3: nothing here uses `insta`: remove the dependency"]
+            findings(&[root, member, ("xtask/src/main.rs", "use hex::encode;")]),
+            ["Cargo.toml:3: unused dependency `insta`: remove it"]
         );
     }
 }

@@ -1,4 +1,4 @@
-//! Examples in the documentation of code: nextest runs none, so that one of Rust would rot unseen.
+//! Rejects Rust examples in doc comments, because nextest does not run doctests.
 
 use super::finding::Finding;
 use super::tree::{TextFile, Tree};
@@ -10,18 +10,18 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
 }
 
 fn untested(file: &TextFile) -> Vec<Finding> {
-    let (mut found, mut is_open) = (Vec::new(), false);
+    let (mut findings, mut is_open) = (Vec::new(), false);
     for (line, number) in file.text.lines().zip(1..) {
         let line = line.trim_start();
-        let said = line.strip_prefix("///").or_else(|| line.strip_prefix("//!"));
-        let Some(language) = said.and_then(|said| said.trim().strip_prefix(FENCE)) else { continue };
+        let comment = line.strip_prefix("///").or_else(|| line.strip_prefix("//!"));
+        let Some(language) = comment.and_then(|comment| comment.trim().strip_prefix(FENCE)) else { continue };
         if !is_open && matches!(language, "" | "rust") {
-            let what = "no test runs an example here: write a test, or say that it is `text`";
-            found.push(Finding::new(&file.path, number, what));
+            let message = "doctests are not run: move the example into a test, or mark it as `text`";
+            findings.push(Finding::new(&file.path, number, message));
         }
         is_open = !is_open;
     }
-    found
+    findings
 }
 
 #[cfg(test)]
@@ -29,10 +29,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_example_of_rust_is_found_and_text_is_not() {
-        let found = |text: &str| check(&Tree::sketch(&[("crates/x/src/lib.rs", text)])).len();
-        assert_eq!(found("/// ```text\n/// a\n/// ```\nfn f() {}"), 0);
-        assert_eq!(found("/// ```\n/// f();\n/// ```\nfn f() {}"), 1);
-        assert_eq!(found("//! ```rust\n//! f();\n//! ```"), 1);
+    fn rejects_rust_examples_only() {
+        let findings = |text: &str| check(&Tree::from_files(&[("crates/x/src/lib.rs", text)])).len();
+        assert_eq!(findings("/// ```text\n/// a\n/// ```\nfn f() {}"), 0);
+        assert_eq!(findings("/// ```\n/// f();\n/// ```\nfn f() {}"), 1);
+        assert_eq!(findings("//! ```rust\n//! f();\n//! ```"), 1);
     }
 }

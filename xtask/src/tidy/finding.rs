@@ -1,24 +1,24 @@
-//! What a rule finds.
+//! Rule violations.
 
 use std::fmt;
 
-/// One place that is not as it should be. Shows as `file:line: what is wrong and what to do`.
+/// A violation, displayed as `file:line: message`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Finding {
     path: String,
-    /// From 1.
+    /// One-based line number.
     line: usize,
-    what: String,
+    message: String,
 }
 
 impl Finding {
-    pub(super) fn new(path: &str, line: usize, what: impl Into<String>) -> Finding {
-        Finding { path: path.to_owned(), line, what: what.into() }
+    pub(super) fn new(path: &str, line: usize, message: impl Into<String>) -> Finding {
+        Finding { path: path.to_owned(), line, message: message.into() }
     }
 }
 
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}: {}", self.path, self.line, self.what)
+        write!(f, "{}:{}: {}", self.path, self.line, self.message)
     }
 }

@@ -1,14 +1,14 @@
-//! What must not be named in any tracked file: somebody's own machine, and where it fetches crates from.
+//! Rejects machine-specific paths and crate sources other than crates.io.
 
 use super::finding::Finding;
 use super::tree::{TextFile, Tree};
 
-/// Folders of one machine. In two halves, so that this file doesn't name them itself.
+/// Machine-specific directories, split so that this file does not match.
 const MACHINE_FOLDERS: [&str; 3] = [concat!("/wo", "rk/"), concat!("/ro", "ot/"), concat!("/ho", "me/")];
 
-/// The one place that `Cargo.lock` may fetch from.
+/// The only source allowed in `Cargo.lock`.
 const CRATES_IO: &str = "\"registry+https://github.com/rust-lang/crates.io-index\"";
-/// Sections of a cargo configuration that send others elsewhere, and would name the place.
+/// Cargo configuration sections that can select another registry.
 const SOURCE_SECTIONS: [&str; 3] = ["[source", "[registries", "[registry"];
 
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
@@ -18,12 +18,12 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
 fn machine_folders(file: &TextFile) -> impl Iterator<Item = Finding> {
     file.text.lines().zip(1..).filter_map(|(line, number)| {
         let folder = MACHINE_FOLDERS.iter().find(|folder| begins_a_path(line, folder))?;
-        let what = format!("`{folder}` is a folder of one machine: write a path from the project's root");
-        Some(Finding::new(&file.path, number, what))
+        let message = format!("`{folder}` is machine-specific: use a path relative to the workspace root");
+        Some(Finding::new(&file.path, number, message))
     })
 }
 
-/// Whether `folder` stands in `line` other than in the middle of a longer path or address.
+/// Returns whether `folder` occurs in `line` at the start of a path.
 fn begins_a_path(line: &str, folder: &str) -> bool {
     line.match_indices(folder).any(|(at, _)| {
         let before = line.get(..at).and_then(|before| before.chars().next_back());
@@ -44,8 +44,8 @@ fn foreign_sources(file: &TextFile) -> impl Iterator<Item = Finding> {
             ));
         }
         let redirects = SOURCE_SECTIONS.iter().any(|section| line.trim_start().starts_with(section));
-        let what = "sends everybody to another registry: keep it in your own cargo home";
-        (config && redirects).then(|| Finding::new(&file.path, number, what))
+        let message = "registry override in the repository: move it to the configuration in your CARGO_HOME";
+        (config && redirects).then(|| Finding::new(&file.path, number, message))
     })
 }
 
@@ -53,12 +53,12 @@ fn foreign_sources(file: &TextFile) -> impl Iterator<Item = Finding> {
 mod tests {
     use super::*;
 
-    fn found(path: &str, text: &str) -> usize {
-        check(&Tree::sketch(&[(path, text)])).len()
+    fn findings(path: &str, text: &str) -> usize {
+        check(&Tree::from_files(&[(path, text)])).len()
     }
 
     #[test]
-    fn folders_of_one_machine_are_found() {
+    fn rejects_machine_specific_paths() {
         for folder in MACHINE_FOLDERS {
             for text in [
                 format!("see {folder}x"),
@@ -66,20 +66,20 @@ mod tests {
                 format!("\"{folder}\""),
                 format!("({folder}a)"),
             ] {
-                assert_eq!(found("a.md", &text), 1, "{text}");
+                assert_eq!(findings("a.md", &text), 1, "{text}");
             }
             for text in [format!("target{folder}x"), format!("..{folder}x"), format!("${{X}}{folder}y")] {
-                assert_eq!(found("a.md", &text), 0, "{text}");
+                assert_eq!(findings("a.md", &text), 0, "{text}");
             }
         }
     }
 
     #[test]
-    fn crates_come_from_crates_io_alone() {
-        assert_eq!(found("Cargo.lock", &format!("source = {CRATES_IO}\n")), 0);
-        assert_eq!(found("Cargo.lock", "source = \"git+https://example.org/x\"\n"), 1);
-        assert_eq!(found("Cargo.lock", "source = \"sparse+https://mirror.example/index/\"\n"), 1);
-        assert_eq!(found(".cargo/config.toml", "[source.crates-io]\nreplace-with = \"mirror\"\n"), 1);
-        assert_eq!(found(".cargo/config.toml", "[alias]\nxtask = \"run\"\n"), 0);
+    fn rejects_other_registries() {
+        assert_eq!(findings("Cargo.lock", &format!("source = {CRATES_IO}\n")), 0);
+        assert_eq!(findings("Cargo.lock", "source = \"git+https://example.org/x\"\n"), 1);
+        assert_eq!(findings("Cargo.lock", "source = \"sparse+https://mirror.example/index/\"\n"), 1);
+        assert_eq!(findings(".cargo/config.toml", "[source.crates-io]\nreplace-with = \"mirror\"\n"), 1);
+        assert_eq!(findings(".cargo/config.toml", "[alias]\nxtask = \"run\"\n"), 0);
     }
 }

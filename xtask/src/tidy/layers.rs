@@ -1,13 +1,12 @@
-//! Within a crate, a module knows only those in the layers below its own, so that its modules can't come to import each
-//! other in a circle.
+//! Prevents import cycles within a crate: a module may import only from lower layers.
 
 use super::finding::Finding;
 use super::tree::{RustFile, Tree};
 
-/// A crate's modules, those directly in its `src`.
+/// The layering of a crate's top-level modules.
 struct Layers {
     src: &'static str,
-    /// From the bottom up. Modules of one layer don't know each other.
+    /// Lowest layer first. Modules in the same layer may not import each other.
     layers: &'static [&'static [&'static str]],
 }
 
@@ -28,30 +27,29 @@ const CRATES: &[Layers] = &[Layers {
     ],
 }];
 
-/// What puts the modules together.
+/// Crate roots, which may import any module.
 const ROOTS: [&str; 2] = ["lib", "main"];
 
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
-    tree.product().flat_map(|file| CRATES.iter().flat_map(move |layers| layers.wrong_arrows(file))).collect()
+    tree.product().flat_map(|file| CRATES.iter().flat_map(move |layers| layers.violations(file))).collect()
 }
 
 impl Layers {
-    fn wrong_arrows(&self, file: &RustFile) -> Vec<Finding> {
+    fn violations(&self, file: &RustFile) -> Vec<Finding> {
         let Some(own) = file.path.strip_prefix(self.src).and_then(module) else { return Vec::new() };
         if ROOTS.contains(&own) {
             return Vec::new();
         }
         let Some(own_layer) = self.layer(own) else {
-            let what = format!("`{own}` stands in no layer: give it one in `xtask/src/tidy/layers.rs`");
-            return vec![Finding::new(&file.path, 1, what)];
+            let message = format!("`{own}` has no layer: assign one in `xtask/src/tidy/layers.rs`");
+            return vec![Finding::new(&file.path, 1, message)];
         };
-        let named = file.named.iter().filter(|path| path.begins_with(&["crate"]));
+        let named = file.named.iter().filter(|path| path.starts_with(&["crate"]));
         let wrong = named.filter_map(|path| {
             let other = path.segments.get(1).filter(|other| *other != own)?;
             let is_below = self.layer(other)? < own_layer;
-            let what =
-                format!("`{own}` must not know `{other}`, which isn't below it: take what it would give");
-            (!is_below).then(|| Finding::new(&file.path, path.line, what))
+            let message = format!("`{own}` must not import `{other}`, which is not in a lower layer");
+            (!is_below).then(|| Finding::new(&file.path, path.line, message))
         });
         wrong.collect()
     }
@@ -61,7 +59,7 @@ impl Layers {
     }
 }
 
-/// The module directly in `src` that a file belongs to: `node/start.rs` and `node.rs` are both of `node`.
+/// Returns a file's top-level module: `node` for both `node/start.rs` and `node.rs`.
 fn module(path: &str) -> Option<&str> {
     path.split('/').next()?.split('.').next()
 }
@@ -70,40 +68,48 @@ fn module(path: &str) -> Option<&str> {
 mod tests {
     use super::*;
 
-    fn found(path: &str, text: &str) -> Vec<String> {
-        check(&Tree::sketch(&[(path, text)])).iter().map(ToString::to_string).collect()
+    fn findings(path: &str, text: &str) -> Vec<String> {
+        check(&Tree::from_files(&[(path, text)])).iter().map(ToString::to_string).collect()
     }
 
     #[test]
-    fn a_module_may_know_itself_and_those_below() {
+    fn allows_imports_from_lower_layers() {
         let text =
             "use crate::message::{Call, frame}; use crate::transport::limits; fn f() { crate::types::g() }";
-        assert!(found("crates/raft/src/transport/server.rs", text).is_empty());
-        assert!(found("crates/raft/src/lib.rs", "pub use crate::node::Node;").is_empty());
+        assert!(findings("crates/raft/src/transport/server.rs", text).is_empty());
+        assert!(findings("crates/raft/src/lib.rs", "pub use crate::node::Node;").is_empty());
     }
 
     #[test]
-    fn a_module_above_or_beside_is_found() {
-        let above = "`message` must not know `transport`, which isn't below it: take what it would give";
+    fn rejects_imports_from_same_or_higher_layer() {
+        let above = "`message` must not import `transport`, which is not in a lower layer";
         let text = "\nuse crate::{transport::connection::Connection, types::Vote};";
         assert_eq!(
-            found("crates/raft/src/message/frame.rs", text),
+            findings("crates/raft/src/message/frame.rs", text),
             [format!("crates/raft/src/message/frame.rs:2: {above}")]
         );
-        assert_eq!(found("crates/raft/src/message.rs", "fn f() { crate::disk::g() }").len(), 1, "beside it");
-    }
-
-    #[test]
-    fn a_module_without_a_layer_is_found() {
-        let what = "`attic` stands in no layer: give it one in `xtask/src/tidy/layers.rs`";
-        assert_eq!(found("crates/raft/src/attic.rs", ""), [format!("crates/raft/src/attic.rs:1: {what}")]);
-    }
-
-    #[test]
-    fn tests_and_other_crates_may_import_as_they_like() {
-        assert!(
-            found("crates/raft/src/types.rs", "#[cfg(test)] mod tests { use crate::node::Node; }").is_empty()
+        assert_eq!(
+            findings("crates/raft/src/message.rs", "fn f() { crate::disk::g() }").len(),
+            1,
+            "same layer"
         );
-        assert!(found("crates/core/src/limits.rs", "use crate::state::Rows;").is_empty());
+    }
+
+    #[test]
+    fn reports_module_without_layer() {
+        let message = "`attic` has no layer: assign one in `xtask/src/tidy/layers.rs`";
+        assert_eq!(
+            findings("crates/raft/src/attic.rs", ""),
+            [format!("crates/raft/src/attic.rs:1: {message}")]
+        );
+    }
+
+    #[test]
+    fn ignores_tests_and_other_crates() {
+        assert!(
+            findings("crates/raft/src/types.rs", "#[cfg(test)] mod tests { use crate::node::Node; }")
+                .is_empty()
+        );
+        assert!(findings("crates/core/src/limits.rs", "use crate::state::Rows;").is_empty());
     }
 }

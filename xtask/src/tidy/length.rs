@@ -1,4 +1,4 @@
-//! Files and functions short enough to be read at once.
+//! Limits the length of files and functions.
 
 use proc_macro2::Span;
 use quote::ToTokens;
@@ -16,19 +16,19 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let rust = tree.texts.iter().filter(|file| file.path.ends_with(".rs"));
     let files = rust.filter_map(|file| {
         let lines = file.text.lines().count();
-        let what = format!("{lines} lines, at most {FILE_LINES_MAX}: is this one room or two? Take it apart");
-        (lines > FILE_LINES_MAX).then(|| Finding::new(&file.path, 1, what))
+        let message = format!("file has {lines} lines (limit {FILE_LINES_MAX}): split it into modules");
+        (lines > FILE_LINES_MAX).then(|| Finding::new(&file.path, 1, message))
     });
     let long = functions(tree).filter(|(_, function)| function.lines > FUNCTION_LINES_MAX);
     let functions = long.map(|(path, function)| {
         let (name, lines) = (&function.name, function.lines);
-        let what = format!("`{name}` has {lines} lines, at most {FUNCTION_LINES_MAX}: give its parts names");
-        Finding::new(path, function.line, what)
+        let message = format!("`{name}` has {lines} lines (limit {FUNCTION_LINES_MAX}): split it");
+        Finding::new(path, function.line, message)
     });
     files.chain(functions).collect()
 }
 
-/// How long the product's functions are.
+/// Summarizes the lengths of non-test functions.
 pub(super) fn summary(tree: &Tree) -> String {
     let mut lines: Vec<_> = functions(tree).map(|(_, function)| function.lines).collect();
     lines.sort_unstable();
@@ -56,7 +56,7 @@ struct Function {
 struct Functions(Vec<Function>);
 
 impl Functions {
-    fn note(&mut self, signature: &Signature, body: &impl ToTokens) {
+    fn record(&mut self, signature: &Signature, body: &impl ToTokens) {
         let (start, end): (Span, Span) = (signature.fn_token.span(), body.span());
         let (first, last) = (start.start().line, end.end().line);
         let name = signature.ident.to_string();
@@ -66,18 +66,18 @@ impl Functions {
 
 impl<'ast> Visit<'ast> for Functions {
     fn visit_item_fn(&mut self, function: &'ast ItemFn) {
-        self.note(&function.sig, &function.block);
+        self.record(&function.sig, &function.block);
         visit::visit_item_fn(self, function);
     }
 
     fn visit_impl_item_fn(&mut self, function: &'ast ImplItemFn) {
-        self.note(&function.sig, &function.block);
+        self.record(&function.sig, &function.block);
         visit::visit_impl_item_fn(self, function);
     }
 
     fn visit_trait_item_fn(&mut self, function: &'ast TraitItemFn) {
         if let Some(block) = &function.default {
-            self.note(&function.sig, block);
+            self.record(&function.sig, block);
         }
         visit::visit_trait_item_fn(self, function);
     }
@@ -87,8 +87,8 @@ impl<'ast> Visit<'ast> for Functions {
 mod tests {
     use super::*;
 
-    fn found(text: &str) -> Vec<String> {
-        check(&Tree::sketch(&[("a.rs", text)])).iter().map(ToString::to_string).collect()
+    fn findings(text: &str) -> Vec<String> {
+        check(&Tree::from_files(&[("a.rs", text)])).iter().map(ToString::to_string).collect()
     }
 
     fn function(lines: usize) -> String {
@@ -97,28 +97,28 @@ mod tests {
 
     #[test]
     fn a_function_may_have_seventy_lines() {
-        assert!(found(&function(70)).is_empty());
-        assert_eq!(found(&function(71)), ["a.rs:1: `f` has 71 lines, at most 70: give its parts names"]);
+        assert!(findings(&function(70)).is_empty());
+        assert_eq!(findings(&function(71)), ["a.rs:1: `f` has 71 lines (limit 70): split it"]);
     }
 
     #[test]
     fn methods_count_and_tests_do_not() {
         let long = function(71);
-        assert_eq!(found(&format!("struct S;\nimpl S {{\n{long}}}")).len(), 1);
-        assert_eq!(found(&format!("trait T {{\n{long}}}")).len(), 1);
-        assert!(found(&format!("#[cfg(test)]\nmod tests {{\n{long}}}")).is_empty());
+        assert_eq!(findings(&format!("struct S;\nimpl S {{\n{long}}}")).len(), 1);
+        assert_eq!(findings(&format!("trait T {{\n{long}}}")).len(), 1);
+        assert!(findings(&format!("#[cfg(test)]\nmod tests {{\n{long}}}")).is_empty());
     }
 
     #[test]
     fn a_file_may_have_six_hundred_lines() {
-        assert!(found(&"\n".repeat(600)).is_empty());
-        assert_eq!(found(&"\n".repeat(601)).len(), 1);
+        assert!(findings(&"\n".repeat(600)).is_empty());
+        assert_eq!(findings(&"\n".repeat(601)).len(), 1);
     }
 
     #[test]
-    fn the_summary_tells_the_ninetieth_percentile() {
+    fn summary_reports_p90() {
         let functions: Vec<_> = (2..12).map(|lines| (format!("{lines}.rs"), function(lines))).collect();
         let files: Vec<_> = functions.iter().map(|(path, text)| (path.as_str(), text.as_str())).collect();
-        assert_eq!(summary(&Tree::sketch(&files)), "10 functions, p90 11 lines, longest 11");
+        assert_eq!(summary(&Tree::from_files(&files)), "10 functions, p90 11 lines, longest 11");
     }
 }

@@ -22,7 +22,7 @@ fn fault(tree: &Tree, document: &TextFile, link: &str) -> Option<String> {
     let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
     let path = if file.is_empty() { document.path.clone() } else { resolve(&document.path, file) };
     if !tree.has(&path) {
-        return Some(format!("`{file}` is not there: mend the link or add the file"));
+        return Some(format!("`{file}` does not exist: fix the link or add the file"));
     }
     let target = documents(tree).find(|target| target.path == path)?;
     let is_broken = !anchor.is_empty() && !anchors(target).contains(anchor);
@@ -67,7 +67,7 @@ fn anchors(document: &TextFile) -> HashSet<String> {
     anchors
 }
 
-/// `target` as seen from the folder of `document`; a leading `/` means the root.
+/// Resolves `target` relative to `document`, or to the workspace root if it starts with `/`.
 fn resolve(document: &str, target: &str) -> String {
     let folder = document.rsplit_once('/').map_or("", |(folder, _)| folder);
     let folder = if target.starts_with('/') { "" } else { folder };
@@ -86,19 +86,19 @@ fn resolve(document: &str, target: &str) -> String {
 mod tests {
     use super::*;
 
-    fn found(path: &str, text: &str) -> Vec<String> {
-        let tree = Tree::sketch(&[(path, text), ("README.md", ""), ("docs/adr/0001-x.md", "## Why")]);
+    fn findings(path: &str, text: &str) -> Vec<String> {
+        let tree = Tree::from_files(&[(path, text), ("README.md", ""), ("docs/adr/0001-x.md", "## Why")]);
         check(&tree).iter().map(ToString::to_string).collect()
     }
 
     #[test]
-    fn links_that_lead_nowhere_are_found() {
+    fn reports_broken_links() {
         let text = "[a](gone.md) and [b](adr/0001-x.md#why)\n[c](../gone.md)\n";
         assert_eq!(
-            found("docs/guide.md", text),
+            findings("docs/guide.md", text),
             [
-                "docs/guide.md:1: `gone.md` is not there: mend the link or add the file",
-                "docs/guide.md:2: `../gone.md` is not there: mend the link or add the file"
+                "docs/guide.md:1: `gone.md` does not exist: fix the link or add the file",
+                "docs/guide.md:2: `../gone.md` does not exist: fix the link or add the file"
             ]
         );
     }
@@ -106,7 +106,7 @@ mod tests {
     #[test]
     fn an_anchor_must_match_a_heading_outside_code() {
         let headings = "# Vault's `kv_get`: a tour\n## Twice\n## Twice\n```sh\n# comment\n```\n";
-        let faults = |link: &str| found("docs/guide.md", &format!("{headings}[a]({link})"));
+        let faults = |link: &str| findings("docs/guide.md", &format!("{headings}[a]({link})"));
         for link in ["#vaults-kv_get-a-tour", "#twice", "guide.md#twice-1"] {
             assert!(faults(link).is_empty(), "{link}");
         }
@@ -116,10 +116,10 @@ mod tests {
     }
 
     #[test]
-    fn files_folders_anchors_and_addresses_are_fine() {
+    fn accepts_valid_links() {
         let text =
             "[a](../README.md) [b](adr) [c](adr/) [d](#here) [e](https://example.org/x) [f](/README.md)
             [g](mailto:a@example.org)\n```\n[h](gone.md)\n```\n# Here\n";
-        assert!(found("docs/guide.md", text).is_empty());
+        assert!(findings("docs/guide.md", text).is_empty());
     }
 }

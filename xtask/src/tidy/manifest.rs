@@ -1,32 +1,31 @@
-//! What a `Cargo.toml` depends on.
+//! Reads the dependencies of a `Cargo.toml`.
 
-/// Whom a dependency is for.
+/// The manifest section that declares a dependency.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Section {
-    /// What is built, and what builds it.
+    /// Normal and build dependencies.
     Product,
     /// Tests, benches and examples.
     Tests,
-    /// Whichever crate of the workspace asks for it.
+    /// Shared declarations in `[workspace.dependencies]`.
     Workspace,
 }
 
-/// One entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Dependency<'a> {
     pub(super) section: Section,
-    /// From 1.
+    /// One-based line number.
     pub(super) line: usize,
-    /// As the manifest spells it, with `-`.
+    /// The name as written in the manifest, including hyphens.
     pub(super) name: &'a str,
 }
 
-/// All entries, in the order of the manifest.
+/// Returns the dependencies in manifest order.
 pub(super) fn dependencies(manifest: &str) -> impl Iterator<Item = Dependency<'_>> {
     let mut section = None;
     manifest.lines().zip(1..).filter_map(move |(text, line)| {
         if let Some(header) = text.trim().strip_prefix('[') {
-            section = section_of(header);
+            section = parse_section(header);
             return None;
         }
         let name = text.split(['=', '.']).next()?.trim();
@@ -35,8 +34,8 @@ pub(super) fn dependencies(manifest: &str) -> impl Iterator<Item = Dependency<'_
     })
 }
 
-/// `header` without its opening bracket.
-fn section_of(header: &str) -> Option<Section> {
+/// Parses a section header whose opening bracket has been removed.
+fn parse_section(header: &str) -> Option<Section> {
     if !header.ends_with("dependencies]") {
         return None;
     }
@@ -51,14 +50,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_section_of_dependencies_is_read_and_nothing_else() {
+    fn parses_dependency_sections_only() {
         let manifest = "[package]\nname = \"x\"\n[dependencies]\n# why\na-b = \"1\"\nc.workspace = true\n
 [target.'cfg(unix)'.dependencies]\nd = \"1\"\n[build-dependencies]\ne = \"1\"\n[dev-dependencies]\nf = \"1\"
 [workspace.dependencies]\ng = \"1\"\n[features]\nh = []\n";
-        let found: Vec<_> =
-            dependencies(manifest).map(|found| (found.section, found.line, found.name)).collect();
+        let findings: Vec<_> =
+            dependencies(manifest).map(|findings| (findings.section, findings.line, findings.name)).collect();
         assert_eq!(
-            found,
+            findings,
             [
                 (Section::Product, 5, "a-b"),
                 (Section::Product, 6, "c"),

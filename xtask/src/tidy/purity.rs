@@ -6,8 +6,8 @@ use super::tree::{NamedPath, Tree};
 
 const PURE: [&str; 3] = ["crates/core/src/", "crates/crypto/src/", "crates/formats/src/"];
 
-/// What reaches out, by where its path begins.
-const OUTWARD: &[&[&str]] = &[
+/// Path prefixes of APIs with side effects.
+const IMPURE_PREFIXES: &[&[&str]] = &[
     &["std", "env"],
     &["std", "fs"],
     &["std", "io"],
@@ -24,40 +24,37 @@ const OUTWARD: &[&[&str]] = &[
     &["tokio"],
 ];
 
-/// What reaches out, whatever its path.
-const OUTWARD_ANYWHERE: [&str; 5] = ["SystemTime", "Instant", "OsRng", "async", "await"];
+/// Identifiers that are forbidden anywhere in a path.
+const IMPURE_NAMES: [&str; 5] = ["SystemTime", "Instant", "OsRng", "async", "await"];
 
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
-    let pure = tree.product().filter(|file| PURE.iter().any(|room| file.path.starts_with(room)));
+    let pure = tree.product().filter(|file| PURE.iter().any(|prefix| file.path.starts_with(prefix)));
     let impure = pure.flat_map(|file| {
-        let outward = file.named.iter().filter(|path| reaches_out(path));
-        outward.map(|path| Finding::new(&file.path, path.line, advice(path)))
+        let forbidden = file.named.iter().filter(|path| is_impure(path));
+        forbidden.map(|path| Finding::new(&file.path, path.line, advice(path)))
     });
     impure.collect()
 }
 
-fn reaches_out(path: &NamedPath) -> bool {
-    OUTWARD.iter().any(|outward| path.begins_with(outward))
-        || OUTWARD_ANYWHERE.iter().any(|outward| path.holds(outward))
+fn is_impure(path: &NamedPath) -> bool {
+    IMPURE_PREFIXES.iter().any(|forbidden| path.starts_with(forbidden))
+        || IMPURE_NAMES.iter().any(|forbidden| path.contains(forbidden))
 }
 
 fn advice(path: &NamedPath) -> String {
-    format!(
-        "`{}` reaches out of a pure crate: take what it would give as an argument",
-        path.segments.join("::")
-    )
+    format!("`{}` is not allowed in a pure crate: pass the value in as an argument", path.segments.join("::"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn found(path: &str, text: &str) -> usize {
-        check(&Tree::sketch(&[(path, text)])).len()
+    fn findings(path: &str, text: &str) -> usize {
+        check(&Tree::from_files(&[(path, text)])).len()
     }
 
     #[test]
-    fn every_way_out_is_found() {
+    fn rejects_side_effects_in_pure_crates() {
         for text in [
             "use std::fs;",
             "use std::{fmt, net::TcpStream};",
@@ -68,16 +65,16 @@ mod tests {
             "async fn f() {}",
             "fn f() { m!(tokio::spawn(x)) }",
         ] {
-            assert!(found("crates/core/src/a.rs", text) > 0, "{text}");
-            assert!(found("crates/crypto/src/a.rs", text) > 0, "{text}");
-            assert_eq!(found("crates/server/src/a.rs", text), 0, "{text}");
-            assert_eq!(found("crates/core/tests/it/a.rs", text), 0, "{text}");
+            assert!(findings("crates/core/src/a.rs", text) > 0, "{text}");
+            assert!(findings("crates/crypto/src/a.rs", text) > 0, "{text}");
+            assert_eq!(findings("crates/server/src/a.rs", text), 0, "{text}");
+            assert_eq!(findings("crates/core/tests/it/a.rs", text), 0, "{text}");
         }
     }
 
     #[test]
     fn values_and_ports_are_pure() {
         let text = "use std::net::IpAddr; use std::time::Duration; use crate::ports::{Clock, Entropy};";
-        assert_eq!(found("crates/core/src/a.rs", text), 0);
+        assert_eq!(findings("crates/core/src/a.rs", text), 0);
     }
 }

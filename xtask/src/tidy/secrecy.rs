@@ -1,4 +1,4 @@
-//! A type that is zeroized holds a secret, and a secret has no derived way into a log or an answer.
+//! Zeroized types hold secrets, so they must not derive traits that could expose them in a log or response.
 
 use proc_macro2::{TokenStream, TokenTree};
 use quote::ToTokens;
@@ -8,58 +8,58 @@ use syn::{Attribute, Fields, Ident, ItemEnum, ItemStruct};
 use super::finding::Finding;
 use super::tree::Tree;
 
-const MARKS_A_SECRET: [&str; 2] = ["Zeroize", "ZeroizeOnDrop"];
-const HOLDS_A_SECRET: &str = "Zeroizing";
+const SECRET_DERIVES: [&str; 2] = ["Zeroize", "ZeroizeOnDrop"];
+const SECRET_WRAPPER: &str = "Zeroizing";
 const LEAKS: [&str; 3] = ["Debug", "Display", "Serialize"];
 
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let files = tree.product().flat_map(|file| {
         let mut leaks = Leaks::default();
         leaks.visit_file(&file.syntax);
-        leaks.0.into_iter().map(|(line, what)| Finding::new(&file.path, line, what))
+        leaks.0.into_iter().map(|(line, message)| Finding::new(&file.path, line, message))
     });
     files.collect()
 }
 
-/// Lines and advice.
+/// Line numbers and messages.
 #[derive(Default)]
 struct Leaks(Vec<(usize, String)>);
 
 impl Leaks {
-    fn judge<'a>(
+    fn check_type<'a>(
         &mut self,
         name: &Ident,
         attributes: &[Attribute],
         fields: impl Iterator<Item = &'a Fields>,
     ) {
         let derived: Vec<String> = attributes.iter().flat_map(derives).collect();
-        let is_secret = derived.iter().any(|name| MARKS_A_SECRET.contains(&name.as_str()))
-            || fields.flatten().any(|field| mentions(field.ty.to_token_stream(), HOLDS_A_SECRET));
+        let is_secret = derived.iter().any(|name| SECRET_DERIVES.contains(&name.as_str()))
+            || fields.flatten().any(|field| mentions(field.ty.to_token_stream(), SECRET_WRAPPER));
         if !is_secret {
             return;
         }
         for leak in derived.iter().filter(|name| LEAKS.contains(&name.as_str())) {
-            let what = format!(
-                "`{name}` holds a secret and derives `{leak}`: leave it out, or write one by hand that shows nothing"
+            let message = format!(
+                "`{name}` holds a secret and derives `{leak}`: remove the derive, or write a redacting implementation"
             );
-            self.0.push((name.span().start().line, what));
+            self.0.push((name.span().start().line, message));
         }
     }
 }
 
 impl<'ast> Visit<'ast> for Leaks {
     fn visit_item_struct(&mut self, item: &'ast ItemStruct) {
-        self.judge(&item.ident, &item.attrs, std::iter::once(&item.fields));
+        self.check_type(&item.ident, &item.attrs, std::iter::once(&item.fields));
         visit::visit_item_struct(self, item);
     }
 
     fn visit_item_enum(&mut self, item: &'ast ItemEnum) {
-        self.judge(&item.ident, &item.attrs, item.variants.iter().map(|variant| &variant.fields));
+        self.check_type(&item.ident, &item.attrs, item.variants.iter().map(|variant| &variant.fields));
         visit::visit_item_enum(self, item);
     }
 }
 
-/// The last names of what `#[derive(…)]` lists, within `cfg_attr` too.
+/// Returns the identifiers in a `derive` or `cfg_attr` attribute.
 fn derives(attribute: &Attribute) -> Vec<String> {
     let syn::Meta::List(list) = &attribute.meta else { return Vec::new() };
     if list.path.is_ident("derive") || list.path.is_ident("cfg_attr") {
@@ -86,12 +86,12 @@ fn mentions(tokens: TokenStream, name: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn found(text: &str) -> usize {
-        check(&Tree::sketch(&[("a.rs", text)])).len()
+    fn findings(text: &str) -> usize {
+        check(&Tree::from_files(&[("a.rs", text)])).len()
     }
 
     #[test]
-    fn derived_ways_out_of_a_secret_are_found() {
+    fn rejects_derives_that_expose_secrets() {
         for text in [
             "#[derive(Zeroize, Debug)] struct Key([u8; 32]);",
             "#[derive(Clone, zeroize::ZeroizeOnDrop)] #[derive(serde::Serialize)] struct Key([u8; 32]);",
@@ -100,18 +100,18 @@ mod tests {
             "#[derive(ZeroizeOnDrop)] #[cfg_attr(feature = \"x\", derive(Debug))] struct Key([u8; 32]);",
             "mod inner { #[derive(Zeroize, Debug)] struct Key([u8; 32]); }",
         ] {
-            assert_eq!(found(text), 1, "{text}");
+            assert_eq!(findings(text), 1, "{text}");
         }
     }
 
     #[test]
-    fn what_is_written_by_hand_or_holds_none_is_fine() {
+    fn allows_manual_impls_and_non_secret_types() {
         for text in [
             "#[derive(Zeroize, ZeroizeOnDrop)] struct Key([u8; 32]); impl fmt::Debug for Key {}",
             "#[derive(Debug)] struct Name(String);",
             "#[cfg(test)] mod tests { #[derive(Zeroize, Debug)] struct Key; }",
         ] {
-            assert_eq!(found(text), 0, "{text}");
+            assert_eq!(findings(text), 0, "{text}");
         }
     }
 }

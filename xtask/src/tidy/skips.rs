@@ -25,7 +25,7 @@ mod tests {
     #[test]
     fn only_the_helper_may_report_a_skip() {
         let source = format!("fn f() {{ println!({MARKER}\"); }}");
-        assert_eq!(check(&Tree::sketch(&[("crates/x/tests/it/main.rs", &source)])).len(), 1);
-        assert!(check(&Tree::sketch(&[(HELPER, &source)])).is_empty());
+        assert_eq!(check(&Tree::from_files(&[("crates/x/tests/it/main.rs", &source)])).len(), 1);
+        assert!(check(&Tree::from_files(&[(HELPER, &source)])).is_empty());
     }
 }

@@ -1,4 +1,4 @@
-//! The tracked files, read once, the Rust ones parsed.
+//! Loads the repository's files and parses the Rust sources.
 
 mod rust;
 
@@ -11,17 +11,16 @@ use anyhow::Context;
 use crate::step::Step;
 pub(super) use rust::{NamedPath, RustFile};
 
-/// Tracked files, and new ones that nothing ignores.
+/// Lists tracked files and untracked files that are not ignored.
 const LIST_FILES: Step = Step::new("git", &["ls-files", "-z", "--cached", "--others", "--exclude-standard"]);
 
-/// A file that is text.
 pub(super) struct TextFile {
-    /// From the root, with `/`.
+    /// Path relative to the workspace root.
     pub(super) path: String,
     pub(super) text: String,
 }
 
-/// All of it. Files that aren't UTF-8 count as there, and nothing in them is looked at.
+/// The repository's files. Only the path is recorded for files that are not UTF-8.
 #[derive(Default)]
 pub(super) struct Tree {
     pub(super) texts: Vec<TextFile>,
@@ -42,10 +41,10 @@ impl Tree {
                 files.push((path.to_owned(), fs::read(root.join(path)).with_context(|| path.to_owned())?));
             }
         }
-        Tree::of(files)
+        Tree::parse(files)
     }
 
-    fn of(files: Vec<(String, Vec<u8>)>) -> anyhow::Result<Tree> {
+    fn parse(files: Vec<(String, Vec<u8>)>) -> anyhow::Result<Tree> {
         let mut tree = Tree::default();
         for (path, bytes) in files {
             tree.paths.insert(path.clone());
@@ -60,7 +59,7 @@ impl Tree {
         Ok(tree)
     }
 
-    /// A file is a test's too when another one declares it as `#[cfg(test)] mod name;`.
+    /// Marks files declared with `#[cfg(test)] mod name;` as test code.
     fn mark_test_modules(&mut self) {
         let declared: HashSet<String> = self.rust.iter().flat_map(RustFile::test_module_paths).collect();
         for file in &mut self.rust {
@@ -68,21 +67,21 @@ impl Tree {
         }
     }
 
-    /// Whether there is a file or a directory of that path.
+    /// Returns whether `path` is a file or directory in the tree.
     pub(super) fn has(&self, path: &str) -> bool {
         let below = format!("{path}/");
         self.paths.contains(path) || self.paths.iter().any(|other| other.starts_with(&below))
     }
 
-    /// The Rust files that become part of the product.
+    /// Returns the Rust files that are not test code.
     pub(super) fn product(&self) -> impl Iterator<Item = &RustFile> {
         self.rust.iter().filter(|file| !file.is_test)
     }
 
-    /// A tree of these paths and texts.
+    /// Builds a tree from pairs of path and content.
     #[cfg(test)]
-    pub(super) fn sketch(files: &[(&str, &str)]) -> Tree {
+    pub(super) fn from_files(files: &[(&str, &str)]) -> Tree {
         let owned = files.iter().map(|(path, text)| ((*path).to_owned(), text.as_bytes().to_vec()));
-        Tree::of(owned.collect()).unwrap()
+        Tree::parse(owned.collect()).unwrap()
     }
 }

@@ -1,4 +1,4 @@
-//! The package for Debian, on a root that has nothing else.
+//! Installs the Debian package into an empty root directory.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -79,7 +79,7 @@ fn only_a_first_installation_requires_tokens_for_reads() {
 }
 
 #[test]
-fn the_debian_package_installs_and_goes_without_the_files_of_the_owner() {
+fn installs_and_purges_without_removing_user_data() {
     let packages = Packages::make(&["deb"]);
     let (package, root) = (packages.file(".deb"), empty_root());
     let root = root.path();
@@ -94,9 +94,9 @@ fn the_debian_package_installs_and_goes_without_the_files_of_the_owner() {
         "usr/share/zsh/vendor-completions/_hyperion-vault",
         "usr/share/fish/vendor_completions.d/hyperion-vault.fish",
         "usr/share/doc/hyperion-vault/copyright",
-        // What the service calls its documentation.
+        // Referenced by the systemd unit.
         "usr/share/doc/hyperion-vault/docs/operations.md",
-        // What its pages lead to.
+        // Linked from the documentation.
         "usr/share/doc/hyperion-vault/README.md",
         "usr/share/doc/hyperion-vault/docs/openapi.json",
         "usr/share/doc/hyperion-vault/docs/images/web-ui.png",
@@ -109,7 +109,7 @@ fn the_debian_package_installs_and_goes_without_the_files_of_the_owner() {
     let files = format!("\nEnvironmentFile=-/{DEFAULTS}\nEnvironmentFile=/{SETTINGS}\n");
     assert!(service.contains(&files), "{service}");
 
-    // A newer version asks before it takes back what the owner wrote, and here the answer is no.
+    // Reinstalling with `--force-confold` keeps the administrator's settings.
     let (settings, key) =
         (root.join("etc/hyperion-vault/vault.env"), root.join("etc/hyperion-vault/cluster.secret"));
     fs::write(&settings, "VAULT_KMS_MODE=local\n").unwrap();

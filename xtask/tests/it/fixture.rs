@@ -1,4 +1,4 @@
-//! Packages of the vault that the other tests start, and a vault that is started from one.
+//! Builds packages and starts a vault from them.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -8,12 +8,11 @@ use std::process::{Command, Stdio};
 use hyperion_vault_fixtures::prerequisite::skip;
 use tempfile::TempDir;
 
-/// The root of the project.
 pub(crate) fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_owned()
 }
 
-/// The vault that was built with these tests. Where they were built alone, it is built now.
+/// Returns the workspace's vault binary, building it if it does not exist.
 fn vault() -> PathBuf {
     let vault = Path::new(env!("CARGO_BIN_EXE_xtask")).with_file_name("hyperion-vault");
     if !vault.exists() {
@@ -25,7 +24,7 @@ fn vault() -> PathBuf {
 pub(crate) struct Packages(TempDir);
 
 impl Packages {
-    /// Of the vault of the tests, without what debuggers need of it.
+    /// Packages a stripped copy of the test binary.
     pub(crate) fn make(names: &[&str]) -> Packages {
         let (packages, folder) = (Packages(TempDir::new().unwrap()), TempDir::new().unwrap());
         let stripped = folder.path().join("hyperion-vault");
@@ -34,8 +33,8 @@ impl Packages {
         packages
     }
 
-    /// Of a vault that is built for it as it is shipped, or without one.
-    pub(crate) fn make_as_shipped(names: &[&str]) -> Packages {
+    /// Builds packages with the release settings, compiling the binary if they need one.
+    pub(crate) fn make_release(names: &[&str]) -> Packages {
         let packages = Packages(TempDir::new().unwrap());
         packages.make_with(&[], names);
         packages
@@ -52,47 +51,47 @@ impl Packages {
         std::fs::read_to_string(self.0.path().join("SHA256SUMS")).unwrap()
     }
 
-    /// The one whose name ends so.
+    /// Returns the package whose file name ends with `ending`.
     pub(crate) fn file(&self, ending: &str) -> PathBuf {
         let mut files = std::fs::read_dir(self.0.path()).unwrap().map(|entry| entry.unwrap().path());
         files.find(|path| path.to_str().unwrap().ends_with(ending)).unwrap()
     }
 }
 
-/// Runs it to a good end, and answers all that it says.
+/// Asserts that the command succeeds and returns its standard output and standard error.
 pub(crate) fn run(command: &mut Command) -> String {
     let output = command.stdin(Stdio::null()).output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert!(output.status.success(), "{command:?}: {said}");
-    said
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert!(output.status.success(), "{command:?}: {text}");
+    text
 }
 
-/// One of the tools that `cargo xtask setup` installs.
+/// Returns the Python interpreter that has the validators installed.
 pub(crate) fn python() -> Command {
     Command::new(root().join("target/tools/validators/bin/python"))
 }
 
-/// Whether a command runs to a good end. Where it doesn't, says so: the test is skipped.
-pub(crate) fn can(command: &mut Command) -> bool {
-    let can =
+/// Returns whether the command succeeds, and records the test as skipped if it does not.
+pub(crate) fn succeeds_or_skip(command: &mut Command) -> bool {
+    let succeeded =
         command.stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok_and(|status| status.success());
-    if !can {
+    if !succeeded {
         skip(&format!("{command:?} to succeed"));
     }
-    can
+    succeeded
 }
 
-/// Starts a development vault by `program`, on `data`, and answers whether it says that it is ready.
+/// Starts `program` as a development server and returns whether `/readyz` succeeds.
 pub(crate) fn is_ready(program: &mut Command, data: &str) -> bool {
     program.args(["server", "--dev", "--port", "0", "--data-dir", data]);
     let mut vault = program.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
     let mut printed = BufReader::new(vault.stdout.take().unwrap()).lines().map(Result::unwrap);
     let address = printed.find_map(|line| Some(line.strip_prefix("address  http://")?.to_owned()));
-    let mut connection = TcpStream::connect(address.expect("it should print its address")).unwrap();
+    let mut connection = TcpStream::connect(address.expect("the server should print its address")).unwrap();
     connection.write_all(b"GET /readyz HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n").unwrap();
-    let mut answer = String::new();
-    connection.read_to_string(&mut answer).unwrap();
+    let mut response = String::new();
+    connection.read_to_string(&mut response).unwrap();
     vault.kill().unwrap();
     vault.wait().unwrap();
-    answer.starts_with("HTTP/1.1 200") && answer.ends_with("ready")
+    response.starts_with("HTTP/1.1 200") && response.ends_with("ready")
 }

@@ -1,4 +1,4 @@
-//! The image, unpacked by a tool that knows its form, and run as a container engine would.
+//! Unpacks the image with umoci and runs it in a chroot.
 
 use std::fs;
 use std::process::Command;
@@ -6,16 +6,17 @@ use std::process::Command;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::fixture::{Packages, can, is_ready, root, run};
+use crate::fixture::{Packages, is_ready, root, run, succeeds_or_skip};
 
-/// `$0` is the root, and the rest what is run in it, by nobody special and without a place to write to but `/data`.
+/// Runs the arguments as an unprivileged user in root directory `$0`, where only `/data` is writable.
 const CONTAINER: &str = r#"mount --bind "$0" "$0" && mount -o remount,bind,ro "$0" &&
 mount -t tmpfs -o uid=65532,gid=65532,mode=0700 data "$0/data" &&
 exec chroot --userspec=65532:65532 "$0" "$@""#;
 
 #[test]
-fn the_image_starts_without_rights_on_a_root_that_nobody_can_write() {
-    if !can(Command::new("umoci").arg("--version")) || !can(Command::new("unshare").args(["--mount", "true"]))
+fn starts_unprivileged_on_read_only_root() {
+    if !succeeds_or_skip(Command::new("umoci").arg("--version"))
+        || !succeeds_or_skip(Command::new("unshare").args(["--mount", "true"]))
     {
         return;
     }
@@ -40,13 +41,13 @@ fn the_image_starts_without_rights_on_a_root_that_nobody_can_write() {
     assert!(is_ready(container.arg("/usr/local/bin/hyperion-vault"), "/data/dev"));
 }
 
-/// Two ways to the same image: one for those who build it, one for those who have docker.
+/// The image can be built by xtask or from the Dockerfile, and both must configure it identically.
 #[test]
-fn the_image_is_started_as_the_dockerfile_says() {
+fn image_config_matches_dockerfile() {
     let dockerfile = fs::read_to_string(root().join("deploy/docker/Dockerfile")).unwrap();
     let source = fs::read_to_string(root().join("xtask/src/package/image.rs")).unwrap();
     let last_stage = dockerfile.rsplit_once("\nFROM ").unwrap().1;
-    for (instruction, said) in [
+    for (instruction, expected) in [
         ("USER 65532:65532", "const USER: u32 = 65532;"),
         ("ENV VAULT_DATA_DIR=/data", "VAULT_DATA_DIR={DATA}"),
         ("VOLUME /data", "const DATA: &str = \"/data\";"),
@@ -58,6 +59,6 @@ fn the_image_is_started_as_the_dockerfile_says() {
         (r#"CMD ["server"]"#, r#""Cmd": ["server"]"#),
     ] {
         assert!(last_stage.contains(&format!("\n{instruction}\n")), "{instruction}");
-        assert!(source.contains(said), "{said}");
+        assert!(source.contains(expected), "{expected}");
     }
 }

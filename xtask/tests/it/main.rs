@@ -1,4 +1,4 @@
-//! What `cargo xtask package` makes, tried as those who install it do.
+//! Installation tests for the output of `cargo xtask package`.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 

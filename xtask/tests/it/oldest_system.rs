@@ -1,4 +1,4 @@
-//! What is shipped, on the oldest Debian that it is for: `cargo xtask soak packages`.
+//! Tests the release packages on the oldest supported Debian: `cargo xtask soak packages`.
 
 use std::fs;
 use std::process::Command;
@@ -8,13 +8,13 @@ use tempfile::TempDir;
 use crate::fixture::{Packages, is_ready, run};
 
 #[test]
-#[ignore = "builds what is shipped, and a system to try it on"]
-fn what_is_shipped_runs_on_debian_11() {
+#[ignore = "builds the release packages and a Debian chroot"]
+fn packages_run_on_debian_11() {
     let system = TempDir::new().unwrap();
     let system = system.path();
     run(Command::new("debootstrap").args(["--variant=minbase", "bullseye"]).arg(system));
-    // It takes many minutes: what can fail before comes before.
-    let packages = Packages::make_as_shipped(&["deb", "tarball"]);
+    // Build after debootstrap has succeeded, because the build takes many minutes.
+    let packages = Packages::make_release(&["deb", "tarball"]);
     fs::copy(packages.file(".deb"), system.join("vault.deb")).unwrap();
     run(Command::new("chroot").arg(system).args(["dpkg", "--install", "/vault.deb"]));
     assert!(is_ready(Command::new("chroot").arg(system).arg("hyperion-vault"), "/tmp/installed"));

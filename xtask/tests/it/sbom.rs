@@ -1,4 +1,4 @@
-//! The list of what the binary is made of.
+//! Validates the software bill of materials.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -8,8 +8,8 @@ use serde_json::Value;
 use crate::fixture::{Packages, python, root, run};
 
 #[test]
-fn the_list_of_parts_is_cyclonedx_and_has_what_is_in_the_binary_alone() {
-    let packages = Packages::make_as_shipped(&["sbom"]);
+fn sbom_is_valid_and_lists_only_linked_crates() {
+    let packages = Packages::make_release(&["sbom"]);
     let file = packages.file(".cdx.json");
     run(python().arg(root().join("xtask/tests/sbom.py")).arg(&file));
     let list: Value = serde_json::from_slice(&fs::read(file).unwrap()).unwrap();
@@ -17,7 +17,7 @@ fn the_list_of_parts_is_cyclonedx_and_has_what_is_in_the_binary_alone() {
     let parts = list["components"].as_array().unwrap();
     let names: BTreeSet<_> = parts.iter().map(|part| part["name"].as_str().unwrap()).collect();
     assert!(names.contains("aws-lc-sys") && names.contains("hyperion-vault-core"), "{names:?}");
-    // What tests, builds and derives is no part of it.
+    // Test, build and proc-macro dependencies are excluded.
     for other in ["proptest", "cc", "syn", "hyperion-vault-fixtures"] {
         assert!(!names.contains(other), "{other}");
     }

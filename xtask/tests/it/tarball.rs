@@ -1,4 +1,4 @@
-//! The tarball, in a folder that has nothing else.
+//! Unpacks the tarball into an empty directory and runs it.
 
 use std::process::Command;
 
@@ -6,9 +6,9 @@ use tempfile::TempDir;
 
 use crate::fixture::{Packages, is_ready, run};
 
-/// It is made twice: the same commit gives the same bytes.
+/// Builds the tarball twice to check that it is reproducible.
 #[test]
-fn the_tarball_has_a_vault_that_runs_where_it_is_unpacked() {
+fn tarball_is_reproducible_and_runs_in_place() {
     let (packages, folder) = (Packages::make(&["tarball"]), TempDir::new().unwrap());
     assert_eq!(packages.checksums(), Packages::make(&["tarball"]).checksums());
     let mut tar = Command::new("tar");

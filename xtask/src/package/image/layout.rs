@@ -1,5 +1,4 @@
-//! The form of an image: the layout of the Open Container Initiative, in one archive. A second list beside it has the names
-//! that older versions of Docker look for.
+//! Writes an OCI image layout as one archive, with an additional `manifest.json` for older Docker versions.
 
 use std::fs;
 use std::path::Path;
@@ -21,7 +20,7 @@ pub(super) struct Layout<'a> {
     staging: Staging<'a>,
 }
 
-/// A file that others refer to by its checksum.
+/// A content-addressed file.
 struct Blob {
     kind: &'static str,
     digest: String,
@@ -30,9 +29,9 @@ struct Blob {
 
 pub(super) struct Layer {
     blob: Blob,
-    /// Of the archive before it was compressed.
-    pub(super) plain_digest: String,
-    pub(super) what: &'static str,
+    /// Digest of the uncompressed archive.
+    pub(super) uncompressed_digest: String,
+    pub(super) description: &'static str,
 }
 
 impl<'a> Layout<'a> {
@@ -40,15 +39,24 @@ impl<'a> Layout<'a> {
         Ok(Layout { release, staging: Staging::new(release, "image-layout")? })
     }
 
-    /// Takes what is staged into the image, as files of `owner`.
-    pub(super) fn layer(&self, staged: &Staging, owner: u32, what: &'static str) -> anyhow::Result<Layer> {
+    /// Adds the staged files as a layer, owned by `owner`.
+    pub(super) fn layer(
+        &self,
+        staged: &Staging,
+        owner: u32,
+        description: &'static str,
+    ) -> anyhow::Result<Layer> {
         let archive = self.staging.path("layer.tar")?;
         staged.archive(&archive, owner)?;
-        let plain_digest = format!("sha256:{}", sha256(&archive)?);
-        Ok(Layer { blob: self.blob(LAYER, &compress(&archive, self.release.is_quick)?)?, plain_digest, what })
+        let uncompressed_digest = format!("sha256:{}", sha256(&archive)?);
+        Ok(Layer {
+            blob: self.blob(LAYER, &compress(&archive, self.release.is_quick)?)?,
+            uncompressed_digest,
+            description,
+        })
     }
 
-    /// Puts the layers under their configuration, and all into `file`.
+    /// Writes the configuration and manifests, then archives the image as `file`.
     pub(super) fn finish(&self, config: &Value, layers: &[Layer], file: &Path) -> anyhow::Result<()> {
         let version = Release::VERSION;
         let config = self.document(CONFIG, config)?;
@@ -71,7 +79,7 @@ impl<'a> Layout<'a> {
             "Config": config.path(), "RepoTags": [format!("hyperion-vault:{version}")], "Layers": paths,
         }]);
         self.write("manifest.json", &docker)?;
-        self.staging.open_to_all()?;
+        self.staging.make_world_readable()?;
         self.staging.archive(file, 0)
     }
 
@@ -84,7 +92,7 @@ impl<'a> Layout<'a> {
         self.blob(kind, &self.staging.path("document")?)
     }
 
-    /// Keeps `file` under its checksum.
+    /// Moves `file` to its content-addressed path.
     fn blob(&self, kind: &'static str, file: &Path) -> anyhow::Result<Blob> {
         let digest = format!("sha256:{}", sha256(file)?);
         let blob = Blob { kind, digest, size_bytes: fs::metadata(file)?.len() };
@@ -98,7 +106,7 @@ impl Blob {
         json!({"mediaType": self.kind, "digest": self.digest, "size": self.size_bytes})
     }
 
-    /// Where it lies in the layout.
+    /// Returns the path relative to the layout's root.
     fn path(&self) -> String {
         format!("blobs/{}", self.digest.replace(':', "/"))
     }
@@ -106,5 +114,5 @@ impl Blob {
 
 fn sha256(file: &Path) -> anyhow::Result<String> {
     let sum = tool::output(Command::new("sha256sum").arg("--").arg(file))?;
-    Ok(sum.split_whitespace().next().context("sha256sum says nothing")?.to_owned())
+    Ok(sum.split_whitespace().next().context("sha256sum produced no output")?.to_owned())
 }

@@ -1,5 +1,4 @@
-//! What the binary needs of a system, from Debian's own packages: those of this machine may have been changed, and its
-//! authorities may be its owner's.
+//! Builds the base layer from downloaded Debian packages, because the host may have modified libraries or private CAs.
 
 use std::fs;
 use std::path::Path;
@@ -13,30 +12,30 @@ use crate::package::release::Release;
 use crate::package::staging::Staging;
 use crate::package::tool;
 
-/// A new machine has no list of packages yet. Who is root needs no other user to write here.
+/// Updates the package lists if the download fails. Apt's sandbox user may lack write access to the staging directory.
 const DOWNLOAD: &str = r#"set -- -qq --option APT::Sandbox::User=root download "$0" "$@"
 apt-get "$@" || { apt-get update >&2 && apt-get "$@"; }"#;
-/// `$0` is the system, `$1` the package, and the rest say what of it. Some releases have `lib` in `usr`, and all link it there.
+/// Extracts package `$1` into `$0`, preserving the `lib` symlinks. Further arguments are passed to `tar`.
 const UNPACK: &str = r#"package=$1; shift
 dpkg-deb --fsys-tarfile "$package" | tar --extract --keep-directory-symlink --directory "$0" "$@""#;
-/// What libraries are there without.
-const LEFT_OUT: [&str; 5] = [
+/// Paths omitted from library packages.
+const EXCLUDES: [&str; 5] = [
     "--exclude=./etc",
     "--exclude=./usr/share/lintian",
     "--exclude=./usr/share/doc/*/[!c]*",
     "--exclude=./usr/share/doc/*/changelog*",
-    // Encodings that nothing in the binary asks for.
+    // The binary does not use iconv's character sets.
     "--exclude=gconv",
 ];
 
-const RELEASE_OF_DEBIAN: &str = "base-files";
-const AUTHORITIES: &str = "ca-certificates";
+const BASE_FILES: &str = "base-files";
+const CA_CERTIFICATES: &str = "ca-certificates";
 
 pub(super) fn stage<'a>(release: &'a Release<'a>, program: &Program) -> anyhow::Result<Staging<'a>> {
     let (staging, packages) =
         (Staging::new(release, "image-system")?, Staging::new(release, "image-packages")?);
     let mut download = Command::new("sh");
-    download.args(["-c", DOWNLOAD, RELEASE_OF_DEBIAN, AUTHORITIES]).args(&program.libraries);
+    download.args(["-c", DOWNLOAD, BASE_FILES, CA_CERTIFICATES]).args(&program.libraries);
     tool::output(download.current_dir(packages.path("")?))?;
     for folder in ["lib", "lib64"] {
         fs::create_dir_all(staging.path(&format!("usr/{folder}"))?)?;
@@ -45,11 +44,11 @@ pub(super) fn stage<'a>(release: &'a Release<'a>, program: &Program) -> anyhow::
     for entry in fs::read_dir(packages.path("")?)? {
         unpack(&entry?.path(), &staging)?;
     }
-    trust(&staging)?;
+    write_ca_bundle(&staging)?;
     staging.write("etc/passwd", format!("vault:x:{USER}:{USER}::/data:/none\n"))?;
     staging.write("etc/group", format!("vault:x:{USER}:\n"))?;
     staging.write("etc/nsswitch.conf", "hosts: files dns\n")?;
-    staging.open_to_all()?;
+    staging.make_world_readable()?;
     Ok(staging)
 }
 
@@ -59,20 +58,20 @@ fn unpack(package: &Path, staging: &Staging) -> anyhow::Result<()> {
     let mut unpack = Command::new("sh");
     unpack.args(["-c", UNPACK]).arg(staging.path("")?).arg(package);
     match name {
-        RELEASE_OF_DEBIAN => unpack.args(["./usr/lib/os-release", "./usr/share/common-licenses"]),
-        AUTHORITIES => {
+        BASE_FILES => unpack.args(["./usr/lib/os-release", "./usr/share/common-licenses"]),
+        CA_CERTIFICATES => {
             unpack.args(["./usr/share/ca-certificates", "./usr/share/doc/ca-certificates/copyright"])
         }
-        _ => unpack.args(LEFT_OUT),
+        _ => unpack.args(EXCLUDES),
     };
     tool::output(&mut unpack)?;
-    // Where scanners for known weaknesses look for what an image without a package manager is made of.
+    // Vulnerability scanners read this directory in images that have no package manager.
     let fields = tool::output(Command::new("dpkg-deb").arg("--field").arg(package))?;
     staging.write(&format!("var/lib/dpkg/status.d/{name}"), fields)
 }
 
-/// One file of all authorities, which is where programs look for them.
-fn trust(staging: &Staging) -> anyhow::Result<()> {
+/// Concatenates the CA certificates into the system bundle.
+fn write_ca_bundle(staging: &Staging) -> anyhow::Result<()> {
     let folder = staging.path("usr/share/ca-certificates")?;
     let mut files = fs::read_dir(folder.join("mozilla"))?
         .map(|entry| entry.map(|entry| entry.path()))

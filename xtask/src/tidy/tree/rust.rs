@@ -1,39 +1,38 @@
-//! A Rust file without its tests: its syntax, and every path that its code names.
+//! Parses a Rust file, removes its tests and collects the paths that it references.
 
 use anyhow::Context;
 use proc_macro2::{TokenStream, TokenTree};
 use quote::ToTokens;
 use syn::{Attribute, Item, ItemUse, UseTree};
 
-/// Folders whose files are never part of the product.
+/// Directories that contain only test code.
 const TEST_FOLDERS: [&str; 5] = ["crates/sim/", "/tests/", "/benches/", "/examples/", "fixtures/"];
 
 /// One parsed file.
 pub(in crate::tidy) struct RustFile {
     pub(in crate::tidy) path: String,
-    /// Whether the whole file is a test's.
+    /// Whether the entire file is test code.
     pub(in crate::tidy) is_test: bool,
-    /// Without items that stand under `#[cfg(test)]` or `#[test]`.
+    /// The syntax tree without `#[cfg(test)]` and `#[test]` items.
     pub(in crate::tidy) syntax: syn::File,
-    /// In the order of the file. `use a::{b, c};` names `a::b` and `a::c`; so does code inside of macros.
+    /// Referenced paths, including those in macro calls. `use a::{b, c};` yields `a::b` and `a::c`.
     pub(in crate::tidy) named: Vec<NamedPath>,
     /// Names of the modules declared as `#[cfg(test)] mod name;`.
     test_modules: Vec<String>,
 }
 
-/// A path as the code names it, and where.
+/// A Rust path and the line that references it.
 pub(in crate::tidy) struct NamedPath {
     pub(in crate::tidy) segments: Vec<String>,
     pub(in crate::tidy) line: usize,
 }
 
 impl NamedPath {
-    /// Whether it names this, or something in it.
-    pub(in crate::tidy) fn begins_with(&self, segments: &[&str]) -> bool {
+    pub(in crate::tidy) fn starts_with(&self, segments: &[&str]) -> bool {
         self.segments.len() >= segments.len() && self.segments.iter().zip(segments).all(|(a, b)| a == b)
     }
 
-    pub(in crate::tidy) fn holds(&self, segment: &str) -> bool {
+    pub(in crate::tidy) fn contains(&self, segment: &str) -> bool {
         self.segments.iter().any(|own| own == segment)
     }
 }
@@ -50,7 +49,7 @@ impl RustFile {
         Ok(RustFile { path: path.to_owned(), is_test, syntax, named, test_modules })
     }
 
-    /// The files in which its test modules may lie.
+    /// Returns the possible file paths of the declared test modules.
     pub(super) fn test_module_paths(&self) -> impl Iterator<Item = String> {
         let (folder, file) = self.path.rsplit_once('/').unwrap_or(("", &self.path));
         let own_folder = match file.trim_end_matches(".rs") {
@@ -101,7 +100,7 @@ fn attributes(item: &Item) -> &[Attribute] {
     }
 }
 
-/// `#[test]`, `#[tokio::test]`, `#[cfg(test)]`, `#[cfg(all(test, …))]`; not `#[cfg(not(test))]`.
+/// Matches `#[test]`, `#[tokio::test]`, `#[cfg(test)]` and `#[cfg(all(test, …))]`, but not `#[cfg(not(test))]`.
 fn is_test_only(attribute: &Attribute) -> bool {
     if attribute.path().segments.last().is_some_and(|segment| segment.ident == "test") {
         return true;
@@ -111,7 +110,7 @@ fn is_test_only(attribute: &Attribute) -> bool {
     list.path.is_ident("cfg") && (condition == "test" || condition.starts_with("all(test,"))
 }
 
-/// Paths as runs of `name::name`.
+/// Collects token sequences of the form `name::name`.
 fn collect_paths(tokens: TokenStream, named: &mut Vec<NamedPath>) {
     let mut colons = 0;
     let mut joins = false;
@@ -135,11 +134,11 @@ fn collect_paths(tokens: TokenStream, named: &mut Vec<NamedPath>) {
     }
 }
 
-/// Paths as `use` declares them, groups taken apart.
+/// Collects the paths of `use` declarations, expanding groups.
 fn collect_imports(items: &[Item], named: &mut Vec<NamedPath>) {
     for item in items {
         match item {
-            Item::Use(ItemUse { tree, .. }) => take_apart(tree, &mut Vec::new(), named),
+            Item::Use(ItemUse { tree, .. }) => flatten_use_tree(tree, &mut Vec::new(), named),
             Item::Mod(module) => {
                 let content = module.content.as_ref();
                 collect_imports(content.map_or(&[], |(_, items)| items.as_slice()), named);
@@ -149,19 +148,19 @@ fn collect_imports(items: &[Item], named: &mut Vec<NamedPath>) {
     }
 }
 
-fn take_apart(tree: &UseTree, above: &mut Vec<String>, named: &mut Vec<NamedPath>) {
+fn flatten_use_tree(tree: &UseTree, above: &mut Vec<String>, named: &mut Vec<NamedPath>) {
     let (leaf, below) = match tree {
         UseTree::Path(path) => (&path.ident, Some(&*path.tree)),
         UseTree::Name(name) => (&name.ident, None),
         UseTree::Rename(rename) => (&rename.ident, None),
         UseTree::Group(group) => {
-            return group.items.iter().for_each(|tree| take_apart(tree, above, named));
+            return group.items.iter().for_each(|tree| flatten_use_tree(tree, above, named));
         }
         UseTree::Glob(_) => return,
     };
     above.push(leaf.to_string());
     match below {
-        Some(below) => take_apart(below, above, named),
+        Some(below) => flatten_use_tree(below, above, named),
         None => named.push(NamedPath { segments: above.clone(), line: leaf.span().start().line }),
     }
     above.pop();
@@ -172,7 +171,7 @@ mod tests {
     use crate::tidy::tree::Tree;
 
     fn named(text: &str) -> Vec<String> {
-        let tree = Tree::sketch(&[("a.rs", text)]);
+        let tree = Tree::from_files(&[("a.rs", text)]);
         tree.rust[0].named.iter().map(|path| format!("{}:{}", path.segments.join("::"), path.line)).collect()
     }
 
@@ -190,17 +189,17 @@ mod tests {
     }
 
     #[test]
-    fn names_that_only_stand_beside_each_other_are_no_path() {
+    fn does_not_join_adjacent_identifiers() {
         assert!(named("fn f(a: std, fs: u8) -> fs {}").iter().all(|path| !path.contains("::")));
         assert!(named("fn f() { g::<A>(b) }").contains(&"A:1".to_owned()));
     }
 
     #[test]
-    fn tests_are_left_out_wherever_they_stand() {
+    fn strips_nested_test_items() {
         let text = "fn a() {} #[test] fn b() {} #[cfg(test)] mod c { fn d() {} } #[cfg(not(test))] fn e() {}
             mod f { #[cfg(all(test, unix))] fn g() {} fn h() {} } impl I { #[cfg(test)] fn j() {} fn k() {} }";
         let named = named(text).join(" ");
-        for (name, there) in [
+        for (name, is_present) in [
             ("a", true),
             ("b", false),
             ("d", false),
@@ -212,16 +211,16 @@ mod tests {
         ] {
             assert_eq!(
                 named.contains(&format!("fn:1 {name}:")) || named.contains(&format!("fn:2 {name}:")),
-                there,
+                is_present,
                 "{name} in {named}"
             );
         }
     }
 
     #[test]
-    fn a_file_that_is_declared_for_tests_is_a_test() {
+    fn marks_test_module_files() {
         let declares = "#[cfg(test)] mod tests; #[cfg(test)] mod fixture; mod code;";
-        let tree = Tree::sketch(&[
+        let tree = Tree::from_files(&[
             ("x/src/lib.rs", "mod a; #[cfg(test)] mod fixture;"),
             ("x/src/a.rs", declares),
             ("x/src/a/tests.rs", ""),
