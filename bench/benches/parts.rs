@@ -56,7 +56,7 @@ fn admission(criterion: &mut Criterion) {
         ..Role::built_in(Timestamp::EPOCH).unwrap()
     };
     let token = TokenName::parse("shop-1").unwrap();
-    let (principal, name) = (Principal::of_role(token, TokenFingerprint::of(b"shop-1"), &role), name());
+    let (principal, name) = (Principal::from_role(token, TokenFingerprint::of(b"shop-1"), &role), name());
     criterion.bench_function("authorize by the last of 21 rules", |bencher| {
         bencher.iter(|| principal.authorize(Action::Read, black_box(&name)).unwrap());
     });

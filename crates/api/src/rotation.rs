@@ -166,7 +166,7 @@ impl GeneratorInfo {
     /// [`GeneratorError`](domain::GeneratorError) says which rule is broken.
     pub fn parse(&self) -> Result<domain::Generator, domain::GeneratorError> {
         let (alphabet, required) = self.parts();
-        domain::Generator::new(self.length, alphabet)?.requiring(required)
+        domain::Generator::new(self.length, alphabet)?.with_required_sets(required)
     }
 }
 

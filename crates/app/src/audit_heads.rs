@@ -22,6 +22,6 @@ impl AuditHeads {
     pub fn all(&self, _: AdminPermit) -> Result<Vec<Vec<AnchoredHead>>, AppError> {
         let view = self.replica.view();
         let nodes = audit_heads::nodes(&*view)?.into_iter();
-        Ok(nodes.map(|node_id| audit_heads::of_node(&*view, node_id)).collect::<Result<_, _>>()?)
+        Ok(nodes.map(|node_id| audit_heads::for_node(&*view, node_id)).collect::<Result<_, _>>()?)
     }
 }

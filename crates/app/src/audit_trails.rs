@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 pub use cursor::Cursor;
 use cursor::merge;
-pub use local::OwnTrail;
+pub use local::LocalAuditTrail;
 
 use crate::error::AppError;
 use crate::ports::Peers;
@@ -32,7 +32,7 @@ pub struct FoundRecords {
     /// Cursor for the next page, or `None` if all logs are exhausted.
     pub next: Option<Cursor>,
     /// Nodes that did not respond. Their records are missing from the results.
-    pub silent: Vec<u64>,
+    pub unreachable: Vec<u64>,
 }
 
 /// An audit query sent to another node.
@@ -68,7 +68,7 @@ struct TrailPage {
 
 /// Queries the local audit log and those of all peers.
 pub struct AuditTrails {
-    local: OwnTrail,
+    local: LocalAuditTrail,
     peers: Arc<dyn Peers>,
     node_id: u64,
 }
@@ -76,7 +76,7 @@ pub struct AuditTrails {
 impl AuditTrails {
     #[must_use]
     pub fn new(local: Arc<AuditLog>, peers: Arc<dyn Peers>, node_id: u64) -> AuditTrails {
-        AuditTrails { local: OwnTrail::new(local), peers, node_id }
+        AuditTrails { local: LocalAuditTrail::new(local), peers, node_id }
     }
 
     /// Returns the newest matching records from all nodes, starting at `cursor`.
@@ -93,12 +93,12 @@ impl AuditTrails {
     }
 
     /// Searches only recent records, which is cheap enough for the web UI to do on every page load.
-    pub async fn lately(&self, permit: AdminPermit, query: &Query) -> Result<Vec<Record>, AppError> {
-        Ok(self.found_lately(permit, query).await?.records)
+    pub async fn recent(&self, permit: AdminPermit, query: &Query) -> Result<Vec<Record>, AppError> {
+        Ok(self.search_recent(permit, query).await?.records)
     }
 
     /// Searches recent records, and also reports whether older records remain or a node did not respond.
-    pub async fn found_lately(&self, _: AdminPermit, query: &Query) -> Result<FoundRecords, AppError> {
+    pub async fn search_recent(&self, _: AdminPermit, query: &Query) -> Result<FoundRecords, AppError> {
         self.search_all_nodes(query, &Cursor::default(), Depth::Lately).await
     }
 
@@ -117,28 +117,34 @@ impl AuditTrails {
     ) -> Result<FoundRecords, AppError> {
         let others = self.peers.others();
         let responses =
-            join_all(others.iter().map(|node| self.ask(*node, query, cursor.before(*node), depth)));
+            join_all(others.iter().map(|node| self.request(*node, query, cursor.before(*node), depth)));
         let (local, responses) =
             tokio::join!(self.local.page(query.clone(), cursor.before(self.node_id), depth), responses);
         let local = local.map_err(|error| AppError::unavailable("failed to read the audit log", error))?;
-        let (mut pages, mut silent) = (vec![(self.node_id, local)], Vec::new());
+        let (mut pages, mut unreachable) = (vec![(self.node_id, local)], Vec::new());
         for (node, response) in others.into_iter().zip(responses) {
             match response {
                 Some(page) => pages.push((node, page)),
-                None => silent.push(node),
+                None => unreachable.push(node),
             }
         }
         let (records, next) = merge(pages, cursor, query.limit.clamp(1, PAGE_RECORDS_MAX));
-        Ok(FoundRecords { records, next, silent })
+        Ok(FoundRecords { records, next, unreachable })
     }
 
-    async fn ask(&self, node: u64, query: &Query, before: Option<u64>, depth: Depth) -> Option<TrailPage> {
+    async fn request(
+        &self,
+        node: u64,
+        query: &Query,
+        before: Option<u64>,
+        depth: Depth,
+    ) -> Option<TrailPage> {
         if before == Some(0) {
             return Some(TrailPage::default());
         }
         let request = PeerRequest::AuditRecords { search: query.clone(), before, depth };
         let request = serde_json::to_vec(&request).ok()?;
-        match self.peers.ask(node, request, PEER_QUERY_TIMEOUT).await {
+        match self.peers.request(node, request, PEER_QUERY_TIMEOUT).await {
             Ok(response) => serde_json::from_slice(&response).ok(),
             Err(reason) => {
                 tracing::debug!(node, reason, "audit query to peer failed");

@@ -59,7 +59,7 @@ impl AuthSettings {
         mount: &AuthName,
         name: &AuthName,
     ) -> Result<Option<S>, AppError> {
-        Ok(self.get(mount, S::KIND, name)?.and_then(S::of))
+        Ok(self.get(mount, S::KIND, name)?.and_then(S::from_setting))
     }
 
     /// Returns the sorted names of all settings of one kind.
@@ -129,7 +129,7 @@ impl AuthSettings {
             let (mount, name) = (mount.clone(), name.clone());
             let mut put =
                 PutAuthSetting { mount, name, setting, mac: GrantMac::from_bytes([0; 32]), replaces };
-            put.mac = self.grants.mac(&put.granted()?)?;
+            put.mac = self.grants.mac(&put.mac_input()?)?;
             match self.replica.change(Command::PutAuthSetting(put), audit).await {
                 Ok(_) => return Ok(()),
                 Err(ChangeError::Refused(Refusal::AuthSettingChanged)) => {}

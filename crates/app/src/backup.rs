@@ -27,10 +27,10 @@ use hyperion_vault_core::state::table::meta;
 use hyperion_vault_kms::KeyProvider;
 use tokio::sync::{Mutex, Semaphore};
 
-pub use check::KmsKeyNeed;
+pub use check::RequiredKmsKey;
 pub use directory::BackupDirectory;
 pub use plan::{Difference, Names, PLAN_NAMES_MAX, Plan};
-pub use restore::{Preview, TAKES_DATABASES};
+pub use restore::{Preview, SHARED_TARGET_WARNING};
 pub use rotations::RotationSummary;
 pub use s3::{S3Backups, S3Location};
 pub use schedule::{BackupName, BackupStore, Schedule, StoreError};

@@ -26,7 +26,7 @@ use hyperion_vault_telemetry::throttle::LogThrottle;
 use crate::error::AppError;
 use crate::grants::{GrantVerifier, generate_integrity_key, unwrap_integrity_key};
 use crate::ports::View;
-use crate::recovery::admin_order;
+use crate::recovery::admin_recovery_file;
 use crate::replica::{ChangeError, Replica};
 
 /// Worker name for startup actions in the audit log.
@@ -46,7 +46,7 @@ pub struct ClusterBootstrap {
     /// Fingerprint of the configured initial admin token.
     pub bootstrap_token: Option<TokenFingerprint>,
     /// Path of the admin recovery file, which may not exist.
-    pub admin_order: PathBuf,
+    pub admin_recovery_file: PathBuf,
     /// Whether the master key is generated at each start, and so cannot decrypt data from earlier runs.
     pub ephemeral_master_key: bool,
 }
@@ -57,12 +57,12 @@ pub enum BootstrapError {
     #[error("failed to generate the cluster's integrity key: {0}")]
     KeyGeneration(KmsError),
     #[error("failed to unwrap the cluster's integrity key: {0}")]
-    KeyNotOpened(KmsError),
+    KeyUnwrap(KmsError),
     #[error(
         "failed to unwrap the cluster's integrity key: the master key was randomly generated at startup; set \
          VAULT_LOCAL_MASTER_KEY and start with an empty data directory"
     )]
-    KeyOfEarlierRun,
+    EphemeralMasterKey,
     #[error(
         "cannot verify roles and tokens: the cluster's integrity key is missing although the vault contains data; \
          the data directory was altered or predates integrity keys"
@@ -75,7 +75,7 @@ pub enum BootstrapError {
 impl BootstrapError {
     /// Returns whether the failure concerns the integrity key, which unauthenticated reads do not need.
     #[must_use]
-    pub fn is_about_keys(&self) -> bool {
+    pub fn is_key_error(&self) -> bool {
         !matches!(self, BootstrapError::Failed(_))
     }
 
@@ -141,24 +141,24 @@ impl ClusterBootstrap {
     /// Issues the admin token requested by offline recovery. A recovery file that is not signed with the integrity key
     /// is logged and ignored.
     async fn apply_admin_recovery(&self) -> Result<(), BootstrapError> {
-        let order = match admin_order::read(&self.admin_order) {
+        let order = match admin_recovery_file::read(&self.admin_recovery_file) {
             Ok(None) => return Ok(()),
             Ok(Some(order)) => order,
             Err(error) => {
-                tracing::error!(file = %self.admin_order.display(), "failed to read the admin recovery file: {error}");
+                tracing::error!(file = %self.admin_recovery_file.display(), "failed to read the admin recovery file: {error}");
                 return Ok(());
             }
         };
-        let granted = order
-            .granted()
+        let mac_input = order
+            .mac_input()
             .ok_or_else(|| AppError::internal("invalid built-in name for the recovery token"))?;
-        if order.mac != Some(self.grants.mac(&granted)?) {
-            let file = self.admin_order.display();
+        if order.mac != Some(self.grants.mac(&mac_input)?) {
+            let file = self.admin_recovery_file.display();
             tracing::error!(%file, "ignoring an admin recovery file that is not signed with this cluster's key");
             return Ok(());
         }
         let command = Command::RecoverAdmin(order);
-        match self.ensure(command, Action::TokenRecover, &Refusal::BootstrapTaken).await {
+        match self.ensure(command, Action::TokenRecover, &Refusal::BootstrapTokenUsed).await {
             Ok(Ensured::Changed) => {
                 tracing::warn!("issued the admin token recovered-admin from the recovery file")
             }
@@ -174,7 +174,7 @@ impl ClusterBootstrap {
                 return Ok(());
             }
         }
-        if let Err(error) = admin_order::remove(&self.admin_order) {
+        if let Err(error) = admin_recovery_file::remove(&self.admin_recovery_file) {
             tracing::warn!("failed to remove the processed admin recovery file: {error}");
         }
         Ok(())
@@ -182,8 +182,8 @@ impl ClusterBootstrap {
 
     fn unwrap_error(&self, error: KmsError) -> BootstrapError {
         match error {
-            KmsError::Misconfigured { .. } if self.ephemeral_master_key => BootstrapError::KeyOfEarlierRun,
-            other => BootstrapError::KeyNotOpened(other),
+            KmsError::Misconfigured { .. } if self.ephemeral_master_key => BootstrapError::EphemeralMasterKey,
+            other => BootstrapError::KeyUnwrap(other),
         }
     }
 
@@ -244,12 +244,12 @@ impl ClusterBootstrap {
             return Ok(());
         }
         let mut bootstrap = Bootstrap { fingerprint, mac: None };
-        let granted = bootstrap
-            .granted()
+        let mac_input = bootstrap
+            .mac_input()
             .ok_or_else(|| AppError::internal("invalid built-in name for the bootstrap token"))?;
-        bootstrap.mac = Some(self.grants.mac(&granted)?);
+        bootstrap.mac = Some(self.grants.mac(&mac_input)?);
         let command = Command::Bootstrap(bootstrap);
-        match self.ensure(command, Action::TokenBootstrap, &Refusal::BootstrapTaken).await? {
+        match self.ensure(command, Action::TokenBootstrap, &Refusal::BootstrapTokenUsed).await? {
             Ensured::Changed => tracing::info!("the bootstrap token is now the admin token bootstrap-admin"),
             Ensured::AlreadyDone if self.is_without_admin(&fingerprint)? => tracing::warn!(
                 "VAULT_BOOTSTRAP_TOKEN was revoked, and no admin token is left: start with a new one"
@@ -283,16 +283,16 @@ impl ClusterBootstrap {
         already_done: &Refusal,
     ) -> Result<Ensured, AppError> {
         let mut audit =
-            AuditContext::of_worker(Arc::clone(&self.audit_log), self.request_ids.next(), START, action);
+            AuditContext::for_worker(Arc::clone(&self.audit_log), self.request_ids.next(), START, action);
         match command {
-            Command::Bootstrap(_) => audit.about(BOOTSTRAP_TOKEN_NAME),
-            Command::RecoverAdmin(_) => audit.about(RECOVERED_TOKEN_NAME),
+            Command::Bootstrap(_) => audit.set_name(BOOTSTRAP_TOKEN_NAME),
+            Command::RecoverAdmin(_) => audit.set_name(RECOVERED_TOKEN_NAME),
             _ => {}
         }
         match self.replica.change(command, &mut audit).await {
             Ok(_) => Ok(Ensured::Changed),
             Err(ChangeError::Refused(refusal)) if refusal == *already_done => {
-                audit.take_back(Outcome::Conflict).await?;
+                audit.retract(Outcome::Conflict).await?;
                 Ok(Ensured::AlreadyDone)
             }
             Err(ChangeError::Refused(refusal)) => {
@@ -300,7 +300,7 @@ impl ClusterBootstrap {
                 Ok(Ensured::Refused(refusal))
             }
             Err(ChangeError::Failed(error)) => {
-                audit.take_back(Outcome::Unavailable).await?;
+                audit.retract(Outcome::Unavailable).await?;
                 Err(error)
             }
         }

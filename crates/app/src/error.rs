@@ -172,7 +172,7 @@ impl From<MembershipError> for AppError {
             MembershipError::NoLeader
             | MembershipError::Unconfirmed
             | MembershipError::StillCatchingUp(_)
-            | MembershipError::NotTakenOver(_) => AppError::unavailable(reason.clone(), reason),
+            | MembershipError::TransferTimedOut(_) => AppError::unavailable(reason.clone(), reason),
             MembershipError::WouldLoseQuorum { unreachable } if !unreachable.is_empty() => {
                 AppError::NotForced(reason)
             }
@@ -182,7 +182,7 @@ impl From<MembershipError> for AppError {
             | MembershipError::Unreachable { .. }
             | MembershipError::OtherCluster(_)
             | MembershipError::FeatureLevelTooLow { .. }
-            | MembershipError::AnotherChange
+            | MembershipError::ChangeInProgress
             | MembershipError::NoSuccessor => AppError::Conflict(reason),
         }
     }

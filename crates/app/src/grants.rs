@@ -102,26 +102,26 @@ impl GrantVerifier {
 
     /// Returns whether this node accepts tokens.
     #[must_use]
-    pub fn are_in_force(&self) -> bool {
+    pub fn accepts_tokens(&self) -> bool {
         self.ready.load(Ordering::Acquire)
     }
 
     /// Fails with [`AppError::Unavailable`] until this node accepts tokens.
     pub(crate) fn ensure_ready(&self) -> Result<(), AppError> {
-        if self.are_in_force() { Ok(()) } else { Err(self.not_ready()) }
+        if self.accepts_tokens() { Ok(()) } else { Err(self.not_ready()) }
     }
 
     /// Computes the MAC of an encoded grant.
     ///
     /// # Errors
     /// [`AppError::Unavailable`] until the integrity key is installed.
-    pub fn mac(&self, granted: &[u8]) -> Result<GrantMac, AppError> {
-        Ok(self.key()?.mac(granted))
+    pub fn mac(&self, mac_input: &[u8]) -> Result<GrantMac, AppError> {
+        Ok(self.key()?.mac(mac_input))
     }
 
-    /// Calls [`IntegrityKey::code_for`]. Fails until the integrity key is installed.
-    pub(crate) fn code_for(&self, place: &[u8]) -> Result<OneTimeCode, AppError> {
-        Ok(self.key()?.code_for(place))
+    /// Calls [`IntegrityKey::derive_code`]. Fails until the integrity key is installed.
+    pub(crate) fn derive_code(&self, context: &[u8]) -> Result<OneTimeCode, AppError> {
+        Ok(self.key()?.derive_code(context))
     }
 
     /// Marks random bytes as a token that this vault issued.

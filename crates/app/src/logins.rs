@@ -27,13 +27,13 @@ use hyperion_vault_core::time::Seconds;
 use hyperion_vault_telemetry::throttle::LogThrottle;
 use tokio::sync::Semaphore;
 
-pub use approle::{AppRoleInput, MadeSecretId, SecretIdInput};
+pub use approle::{AppRoleInput, IssuedSecretId, SecretIdInput};
 pub use certificate::{CertificateRoleInput, PresentedCertificates};
-pub use identity_provider::{IdentityProvider, KubernetesApi, ProviderError, ProviderQuestion};
-pub use jwt::{GroupInput, JwtConfigInput, JwtRoleInput, KeySource, SignOn, SignedOn};
+pub use identity_provider::{IdentityProvider, KubernetesApi, ProviderError, ProviderRequest};
+pub use jwt::{GroupInput, JwtConfigInput, JwtRoleInput, KeySource, SignOn, SignOnCallback};
 pub use kubernetes::{KubernetesConfigInput, KubernetesRoleInput};
 pub use people::SingleSignOn;
-pub use settings::{Mounted, SettingInput};
+pub use settings::{MountedAuthMethod, SettingInput};
 pub use token_input::TokenSettingsInput;
 pub use userpass::UserInput;
 

@@ -212,11 +212,11 @@ fn secrets_settings(found: Option<AuthSetting>) -> SecretsMount {
 
 fn changed(mount: AuthMount, change: &MountChange) -> Result<AuthMount, AppError> {
     // A TTL of zero selects the system default.
-    let life =
+    let merge_ttl =
         |new: Option<Seconds>, old| new.map_or(old, |new| Some(new).filter(|new| *new > Seconds::ZERO));
     let changed = AuthMount {
-        default_ttl: life(change.default_ttl, mount.default_ttl),
-        max_ttl: life(change.max_ttl, mount.max_ttl),
+        default_ttl: merge_ttl(change.default_ttl, mount.default_ttl),
+        max_ttl: merge_ttl(change.max_ttl, mount.max_ttl),
         description: change.description.clone().unwrap_or(mount.description),
         ..mount
     };

@@ -41,7 +41,7 @@ pub struct NewOneTime<'a> {
     pub ttl: Seconds,
     /// The path of the request that produced the value.
     pub path: &'a str,
-    pub made_by: &'a str,
+    pub created_by: &'a str,
     /// The accessor of the token or secret ID inside, if any.
     pub wrapped_accessor: Option<Accessor>,
 }
@@ -95,12 +95,12 @@ impl OneTimeStore {
         audit: Option<&mut AuditContext>,
     ) -> Result<IssuedOneTime, ChangeError> {
         self.replica.require_level(SERVICE_TOKENS_SINCE).await?;
-        let code = OneTimeCode::filled_by(|bytes| self.entropy.fill(bytes));
-        let answer = self.seal(&code, &new)?;
-        let info = OneTimeInfo { path: new.path.to_owned(), ..OneTimeInfo::of(&answer) };
-        let command = Command::PutOneTime(PutOneTime { answer, replaces });
+        let code = OneTimeCode::init_with(|bytes| self.entropy.fill(bytes));
+        let response = self.seal(&code, &new)?;
+        let info = OneTimeInfo { path: new.path.to_owned(), ..OneTimeInfo::of(&response) };
+        let command = Command::PutOneTime(PutOneTime { response, replaces });
         if let Some(audit) = audit {
-            audit.about(&info.accessor.to_string());
+            audit.set_name(&info.accessor.to_string());
             self.replica.change(command, audit).await?;
         } else if let Outcome::Refused(refusal) = self.replica.propose_recorded(command).await? {
             return Err(refusal.into());
@@ -143,7 +143,7 @@ impl OneTimeStore {
         row: &OneTimeResponse,
         audit: &mut AuditContext,
     ) -> Result<bool, AppError> {
-        audit.about(&row.accessor.to_string());
+        audit.set_name(&row.accessor.to_string());
         let command = Command::TakeOneTime(TakeOneTime { fingerprint: row.fingerprint });
         Ok(unless_gone(self.replica.change(command, audit).await)?.is_some())
     }
@@ -160,7 +160,7 @@ impl OneTimeStore {
             created_at,
             expires_at: created_at.plus(new.ttl),
             path: truncated(new.path)?,
-            made_by: truncated(new.made_by)?,
+            created_by: truncated(new.created_by)?,
             wrapped_accessor: new.wrapped_accessor,
         })
     }
@@ -189,7 +189,7 @@ pub fn parse_code(text: &str) -> Result<OneTimeCode, AppError> {
     let mut bytes = Zeroizing::new([0; KEY_BYTES]);
     let decoded = hex::decode_to_slice(&*digits, bytes.as_mut_slice());
     decoded.map_err(|_| AppError::Invalid(format!("code must be {} hexadecimal digits", 2 * KEY_BYTES)))?;
-    Ok(OneTimeCode::filled_by(|code| code.copy_from_slice(bytes.as_slice())))
+    Ok(OneTimeCode::init_with(|code| code.copy_from_slice(bytes.as_slice())))
 }
 
 /// Uses hex, so that a double click selects the whole code and chat apps do not treat any of it as markup.
@@ -210,7 +210,7 @@ mod tests {
     #[test]
     fn parses_pasted_code() {
         let bytes: Vec<u8> = (0..=248).step_by(8).collect();
-        let code = OneTimeCode::filled_by(|code| code.copy_from_slice(&bytes));
+        let code = OneTimeCode::init_with(|code| code.copy_from_slice(&bytes));
         let text = format_code(&code);
         assert_eq!(text.as_str(), "0008101820283038404850586068707880889098a0a8b0b8c0c8d0d8e0e8f0f8");
         let (first, second) = text.split_at(31);

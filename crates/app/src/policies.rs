@@ -73,7 +73,7 @@ impl Policies {
         let policy = Policy::parse(text).map_err(|error| AppError::Invalid(error.to_string()))?;
         let name = permit.target().name.clone();
         let mut put = PutPolicy { name, text: policy.text().to_owned(), mac: GrantMac::from_bytes([0; 32]) };
-        put.mac = self.grants.mac(&put.granted())?;
+        put.mac = self.grants.mac(&put.mac_input())?;
         self.change(Command::PutPolicy(put), audit).await?;
         if reads_without_token {
             tracing::warn!(policy = permit.target().name.as_str(), "{}", tokenless_reads::WARNING);

@@ -48,7 +48,7 @@ pub trait Consensus: Send + Sync + 'static {
     }
 
     /// Whether this node is the only member, so that its state is always current.
-    fn is_alone(&self) -> bool {
+    fn is_single_node(&self) -> bool {
         false
     }
 
@@ -76,7 +76,7 @@ pub trait Consensus: Send + Sync + 'static {
     fn check_ready(&self) -> Result<(), String>;
 
     /// Fails if low disk space means that clients should use another node.
-    fn check_disk_room(&self) -> Result<(), String> {
+    fn check_disk_space(&self) -> Result<(), String> {
         Ok(())
     }
 }
@@ -88,7 +88,7 @@ pub trait Peers: Send + Sync + 'static {
     fn others(&self) -> Vec<u64>;
 
     /// Sends a request to `node` and waits at most `limit` for the response.
-    async fn ask(&self, node: u64, request: Vec<u8>, limit: Duration) -> Result<Vec<u8>, String>;
+    async fn request(&self, node: u64, request: Vec<u8>, limit: Duration) -> Result<Vec<u8>, String>;
 }
 
 /// Reads and changes cluster membership.

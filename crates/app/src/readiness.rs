@@ -34,7 +34,7 @@ impl Readiness {
             return Err(fault);
         }
         self.replica.check_ready()?;
-        self.replica.check_disk_room()?;
+        self.replica.check_disk_space()?;
         self.audit_log.health().map_err(|error| error.to_string())?;
         self.grants.ensure_ready().map_err(|error| error.to_string())?;
         self.sealing.health().await.map_err(|error| error.to_string())

@@ -1,8 +1,8 @@
 //! Offline recovery of a stopped node after the loss of quorum or of the last admin token.
 
-pub(crate) mod admin_order;
+pub(crate) mod admin_recovery_file;
 
-pub use admin_order::path as admin_order_path;
+pub use admin_recovery_file::path as admin_recovery_path;
 
 use std::path::Path;
 
@@ -37,7 +37,7 @@ pub enum RecoveryError {
     #[error(
         "failed to unwrap the cluster's integrity key; check VAULT_KMS_MODE and the related settings: {0}"
     )]
-    KeyNotOpened(#[from] KmsError),
+    KeyUnwrap(#[from] KmsError),
     #[error("failed to write the admin recovery file: {0}")]
     WriteRecoveryFile(#[from] std::io::Error),
 }
@@ -50,7 +50,7 @@ pub fn recover_node(state_file: &Path, entropy: &dyn Entropy) -> Result<Recovery
     }
     let mut lineage = [0; 16];
     entropy.fill(&mut lineage);
-    Ok(recover(&DataDir::beside(state_file)?, lineage)?)
+    Ok(recover(&DataDir::for_state_file(state_file)?, lineage)?)
 }
 
 /// Verifies the files of the stopped node with this state file, without changing them. If they are damaged, the next
@@ -59,10 +59,10 @@ pub fn recover_node(state_file: &Path, entropy: &dyn Entropy) -> Result<Recovery
 /// # Errors
 /// [`RecoveryError`] if the files can't be examined. Damage is part of the report.
 pub fn check_node(state_file: &Path) -> Result<CheckReport, RecoveryError> {
-    if !DataDir::exists_beside(state_file)? {
+    if !DataDir::exists_for_state_file(state_file)? {
         return Err(RecoveryError::Missing(state_file.display().to_string()));
     }
-    let files = DataDir::beside(state_file)?;
+    let files = DataDir::for_state_file(state_file)?;
     let report = check(&files)?;
     if !report.damage.is_empty() {
         // A normal start doesn't read all of a large state file or of the snapshot.
@@ -75,7 +75,7 @@ pub fn check_node(state_file: &Path) -> Result<CheckReport, RecoveryError> {
 
 /// Generates an admin token and writes a recovery file for a stopped node. The token becomes valid once the node starts
 /// and the cluster commits it. `keys` must be able to unwrap the integrity key.
-pub async fn order_admin(
+pub async fn request_admin_recovery(
     state_file: &Path,
     keys: &dyn KeyProvider,
     entropy: &dyn Entropy,
@@ -84,7 +84,7 @@ pub async fn order_admin(
         return Err(RecoveryError::Missing(state_file.display().to_string()));
     }
     // Holds the directory lock, so that the node cannot start concurrently.
-    let files = DataDir::beside(state_file)?;
+    let files = DataDir::for_state_file(state_file)?;
     let (cluster, wrapped) = inspect_offline(&files, |rows| {
         Ok::<_, RecoveryError>((meta::cluster(rows)?, meta::integrity_key(rows)?))
     })?;
@@ -92,7 +92,7 @@ pub async fn order_admin(
     let key = unwrap_integrity_key(keys, wrapped, &cluster.id).await?;
     let token = new_token(entropy);
     let mut order = RecoverAdmin { fingerprint: TokenFingerprint::of(token.as_bytes()), mac: None };
-    order.mac = order.granted().map(|granted| key.mac(&granted));
-    admin_order::write(&admin_order::path(state_file), &order)?;
+    order.mac = order.mac_input().map(|mac_input| key.mac(&mac_input));
+    admin_recovery_file::write(&admin_recovery_file::path(state_file), &order)?;
     Ok(token)
 }

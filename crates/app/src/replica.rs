@@ -186,10 +186,10 @@ impl Replica {
         Ok(request::basis() == Some(Basis::Local) && self.catch_up().await?)
     }
 
-    /// See [`Consensus::is_alone`].
+    /// See [`Consensus::is_single_node`].
     #[must_use]
-    pub fn is_alone(&self) -> bool {
-        self.consensus.is_alone()
+    pub fn is_single_node(&self) -> bool {
+        self.consensus.is_single_node()
     }
 
     /// See [`Consensus::staleness`].
@@ -348,9 +348,9 @@ impl Replica {
         self.consensus.check_ready()
     }
 
-    /// See [`Consensus::check_disk_room`].
-    pub fn check_disk_room(&self) -> Result<(), String> {
-        self.consensus.check_disk_room()
+    /// See [`Consensus::check_disk_space`].
+    pub fn check_disk_space(&self) -> Result<(), String> {
+        self.consensus.check_disk_space()
     }
 
     /// Checks that startup initialization can run.

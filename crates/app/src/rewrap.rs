@@ -44,7 +44,7 @@ pub struct RewrapProgress {
     /// Whether the vault polls the KMS for key rotations.
     pub enabled: bool,
     /// The replicated rewrap state, or `None` if no pass has been needed yet.
-    pub agreed: Option<Rewrap>,
+    pub rewrap_state: Option<Rewrap>,
     /// Data keys that must be rewrapped before the old master keys can be retired.
     pub pending: Pending,
     /// The latest rotation according to the KMS, or to the state if the KMS is unavailable.
@@ -76,7 +76,7 @@ impl RewrapPasses {
         let pending = rewrap::pending_under(&*self.replica.view(), Some(&current.key_id))?;
         let rotation_at = match current.rotated_at {
             // Without the rotation time, we cannot be sure that nothing needs rewrapping.
-            Err(unknown_rotation) if pending.is_nothing() => return Err(unknown_rotation.into()),
+            Err(unknown_rotation) if pending.is_empty() => return Err(unknown_rotation.into()),
             rotated_at => rotated_at.unwrap_or_default(),
         };
         let target = WrapEpoch { kms_key_id: current.key_id, rotation_at };
@@ -125,10 +125,11 @@ impl RewrapPasses {
             Err(_) => (None, None),
         };
         let view = self.replica.view();
-        let (agreed, pending) = (rewrap::get(&*view)?, rewrap::pending_under(&*view, key_id.as_deref())?);
-        let known = || agreed.as_ref().and_then(|agreed| agreed.target.rotation_at);
+        let (rewrap_state, pending) =
+            (rewrap::get(&*view)?, rewrap::pending_under(&*view, key_id.as_deref())?);
+        let known = || rewrap_state.as_ref().and_then(|rewrap_state| rewrap_state.target.rotation_at);
         let latest_rotation_at = rotated_at.unwrap_or_else(known);
-        Ok(RewrapProgress { enabled: self.enabled, agreed, pending, latest_rotation_at })
+        Ok(RewrapProgress { enabled: self.enabled, rewrap_state, pending, latest_rotation_at })
     }
 
     /// Finds the current key ID by generating a data key, which needs no permission to list rotations.

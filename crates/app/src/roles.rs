@@ -53,7 +53,7 @@ impl Roles {
             rules: limited(new.rules)?,
             mac: None,
         };
-        create.mac = Some(self.grants.mac(&create.granted())?);
+        create.mac = Some(self.grants.mac(&create.mac_input())?);
         let _lock = self.replica.lock_grants().await;
         changed_role(self.replica.change(Command::CreateRole(create), audit).await?)
     }
@@ -120,7 +120,7 @@ impl Roles {
         let (name, created_at) = (role.name.clone(), Some(role.created_at));
         let mut set_rules = SetRules { name, rules, mac: None, created_at };
         if !role.is_built_in() {
-            set_rules.mac = Some(self.grants.mac(&set_rules.granted(&role))?);
+            set_rules.mac = Some(self.grants.mac(&set_rules.mac_input(&role))?);
         }
         Ok(set_rules)
     }

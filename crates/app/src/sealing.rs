@@ -8,8 +8,8 @@ use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::secret::{SealedVersion, Secret, SecretId, VersionNumber};
 use hyperion_vault_core::state::table::rewrap;
 use hyperion_vault_crypto::{
-    AssociatedData, EncryptionContext, GENERATED_RANDOM_BYTES, Material, NONCE_BYTES, Plaintext,
-    generated_from, generated_value, generated_with, open, seal,
+    AssociatedData, EncryptionContext, GENERATED_RANDOM_BYTES, NONCE_BYTES, Plaintext, SecretPayload,
+    generate_from_alphabet, generate_with_required, generated_value, open, seal,
 };
 use hyperion_vault_kms::{KeyProvider, KmsError, WrappedDataKey};
 use zeroize::Zeroizing;
@@ -54,8 +54,8 @@ impl Sealing {
                 let (alphabet, fill) =
                     (generator.alphabet().as_bytes(), |bytes: &mut [u8]| self.entropy.fill(bytes));
                 match generator.has_rules() {
-                    true => generated_with(alphabet, generator.required(), length, fill),
-                    false => generated_from(alphabet, length, fill),
+                    true => generate_with_required(alphabet, generator.required(), length, fill),
+                    false => generate_from_alphabet(alphabet, length, fill),
                 }
             }
             None => self.generate(),
@@ -67,7 +67,7 @@ impl Sealing {
         &self,
         view: &View,
         aad: &AssociatedData<'_>,
-        material: &Material,
+        material: &SecretPayload,
     ) -> Result<SealedVersion, AppError> {
         // Read the epoch before generating the key, because a later epoch could be newer than the wrapping.
         let known = rewrap::get(&**view)?.map(|rewrap| rewrap.target);
@@ -91,14 +91,14 @@ impl Sealing {
         secret: &Secret,
         version: VersionNumber,
         sealed: &SealedVersion,
-    ) -> Result<Material, AppError> {
+    ) -> Result<SecretPayload, AppError> {
         let wrapped =
             WrappedDataKey { key_id: sealed.kms_key_id.clone(), bytes: sealed.wrapped_data_key.clone() };
         let context = EncryptionContext::for_version(&secret.name, version);
         let data_key = self.keys.unwrap_data_key(&wrapped, &context).await?;
         let aad = AssociatedData { secret_id: &secret.id, name: &secret.name, version };
         let plaintext = open(&data_key, sealed, &aad).map_err(|error| altered(secret, version, error))?;
-        let material = Material::decode(&plaintext).map_err(|error| altered(secret, version, error))?;
+        let material = SecretPayload::decode(&plaintext).map_err(|error| altered(secret, version, error))?;
         if material.format() != secret.format {
             return Err(altered(secret, version, "the decrypted value does not match the secret's format"));
         }
@@ -111,6 +111,6 @@ impl Sealing {
     }
 }
 
-fn altered(secret: &Secret, version: VersionNumber, what: impl std::fmt::Display) -> AppError {
-    AppError::internal(format!("secret {} version {}: {what}", secret.name, version.get()))
+fn altered(secret: &Secret, version: VersionNumber, reason: impl std::fmt::Display) -> AppError {
+    AppError::internal(format!("secret {} version {}: {reason}", secret.name, version.get()))
 }

@@ -23,10 +23,10 @@ use hyperion_vault_core::secret::{Secret, VersionNumber};
 use hyperion_vault_core::state::HISTORY_SINCE;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::time::{Seconds, Timestamp};
-use hyperion_vault_crypto::Material;
+use hyperion_vault_crypto::SecretPayload;
 
 pub use deletion::{DeletedCursor, DeletedPage, DeletedQuery};
-pub use input::{NewMaterial, NewSecret, SecretChange};
+pub use input::{NewSecret, NewSecretValue, SecretChange};
 pub use map::{MapError, SecretMap};
 pub use move_copy::MoveCopyPermits;
 pub use read::{DescribedSecret, ListQuery, ListedVersion, Page, VerifyOutcome, batch_too_large};
@@ -51,7 +51,7 @@ pub struct OpenedSecret {
     pub secret: Secret,
     pub version: VersionNumber,
     pub created_at: Timestamp,
-    pub material: Material,
+    pub material: SecretPayload,
 }
 
 /// Reads, writes, rotates and deletes secrets.
@@ -69,12 +69,12 @@ impl OpenedSecret {
     ///
     /// # Errors
     /// [`AppError::NotFound`] if the key is missing, or [`AppError::Invalid`] if the secret is not a map.
-    pub fn member(self, name: &str) -> Result<OpenedSecret, AppError> {
-        let Material::Map(map) = &self.material else {
+    pub fn field(self, name: &str) -> Result<OpenedSecret, AppError> {
+        let SecretPayload::Map(map) = &self.material else {
             return Err(AppError::Invalid("field is only supported for map secrets".to_owned()));
         };
-        let value = map::member(map, name)?.ok_or(AppError::NotFound("the map has no such key"))?;
-        Ok(OpenedSecret { material: Material::Opaque(value), ..self })
+        let value = map::field(map, name)?.ok_or(AppError::NotFound("the map has no such key"))?;
+        Ok(OpenedSecret { material: SecretPayload::Opaque(value), ..self })
     }
 }
 
@@ -86,7 +86,7 @@ impl Secrets {
 
     /// Overrides the default 30-day retention of soft-deleted secrets.
     #[must_use]
-    pub fn keeping_deleted_for(self, deleted_retention: Seconds) -> Secrets {
+    pub fn with_deleted_retention(self, deleted_retention: Seconds) -> Secrets {
         Secrets { deleted_retention, ..self }
     }
 

@@ -47,7 +47,7 @@ pub struct ServiceTokens {
 }
 
 /// A newly issued token. Its value cannot be retrieved again.
-pub struct MadeToken {
+pub struct IssuedServiceToken {
     pub token: Zeroizing<String>,
     pub row: ServiceToken,
     /// Describes any differences from the request, such as a capped TTL.
@@ -55,7 +55,7 @@ pub struct MadeToken {
 }
 
 /// Identifies the token to operate on.
-pub enum Which<'a> {
+pub enum TokenRef<'a> {
     Token(&'a [u8]),
     Fingerprint(TokenFingerprint),
     Accessor(Accessor),
@@ -63,23 +63,25 @@ pub enum Which<'a> {
     Name(TokenName),
 }
 
-impl<'a> Which<'a> {
+impl<'a> TokenRef<'a> {
     /// # Errors
     /// [`AppError::Invalid`] for a malformed accessor.
-    pub fn selected(selector: TokenSelector<'a>, caller: &Principal) -> Result<Which<'a>, AppError> {
+    pub fn selected(selector: TokenSelector<'a>, caller: &Principal) -> Result<TokenRef<'a>, AppError> {
         match selector {
-            TokenSelector::Own => Ok(Which::Fingerprint(caller.fingerprint)),
-            TokenSelector::Token(token) => Ok(Which::Token(token.as_bytes())),
-            TokenSelector::Accessor(accessor) => Which::by_accessor(accessor),
+            TokenSelector::Own => Ok(TokenRef::Fingerprint(caller.fingerprint)),
+            TokenSelector::Token(token) => Ok(TokenRef::Token(token.as_bytes())),
+            TokenSelector::Accessor(accessor) => TokenRef::by_accessor(accessor),
         }
     }
 
     /// Parses a service token accessor or a token name.
-    pub fn by_accessor(text: &str) -> Result<Which<'static>, AppError> {
+    pub fn by_accessor(text: &str) -> Result<TokenRef<'static>, AppError> {
         if let Some(accessor) = Accessor::parse(text) {
-            return Ok(Which::Accessor(accessor));
+            return Ok(TokenRef::Accessor(accessor));
         }
-        TokenName::parse(text).map(Which::Name).map_err(|_| AppError::Invalid("invalid accessor".to_owned()))
+        TokenName::parse(text)
+            .map(TokenRef::Name)
+            .map_err(|_| AppError::Invalid("invalid accessor".to_owned()))
     }
 }
 
@@ -96,17 +98,17 @@ impl ServiceTokens {
     }
 
     /// Looks up a valid named or service token.
-    pub fn find(&self, which: &Which<'_>) -> Result<Option<Bearer>, AppError> {
+    pub fn find(&self, which: &TokenRef<'_>) -> Result<Option<Bearer>, AppError> {
         let view = self.replica.view();
         let now = self.replica.now(&view)?;
         let found = match which {
-            Which::Token(token) => find_live_bearer(&*view, &TokenFingerprint::of(token), now)?,
-            Which::Fingerprint(fingerprint) => find_live_bearer(&*view, fingerprint, now)?,
-            Which::Accessor(accessor) => {
+            TokenRef::Token(token) => find_live_bearer(&*view, &TokenFingerprint::of(token), now)?,
+            TokenRef::Fingerprint(fingerprint) => find_live_bearer(&*view, fingerprint, now)?,
+            TokenRef::Accessor(accessor) => {
                 service_token_live(&*view, accessor, now)?.map(Box::new).map(Bearer::Service)
             }
-            Which::Name(name) => {
-                tokens::get(&*view, name)?.filter(|token| token.live(now)).map(Box::new).map(Bearer::Named)
+            TokenRef::Name(name) => {
+                tokens::get(&*view, name)?.filter(|token| token.is_live(now)).map(Box::new).map(Bearer::Named)
             }
         };
         // Ignore altered rows, which a renewal would re-sign, and tokens whose user or role no longer exists.
@@ -135,7 +137,7 @@ impl ServiceTokens {
             let page = service_tokens::page(&*view, last.as_ref(), PAGE_TOKENS)?;
             let Some(end) = page.last() else { return Ok(accessors) };
             last = Some(end.grant.accessor);
-            for token in page.into_iter().filter(|token| token.live(now)) {
+            for token in page.into_iter().filter(|token| token.is_live(now)) {
                 let accessor = token.grant.accessor;
                 if has_valid_login_chain(&*view, &Bearer::Service(Box::new(token)), now)? {
                     accessors.push(accessor);
@@ -150,12 +152,12 @@ impl ServiceTokens {
         permit: &Permit<call::RevokeToken<'_>>,
         audit: &mut AuditContext,
     ) -> Result<bool, AppError> {
-        self.revoke_token(&Which::selected(*permit.target(), permit.caller())?, audit).await
+        self.revoke_token(&TokenRef::selected(*permit.target(), permit.caller())?, audit).await
     }
 
     /// Revokes the caller's web UI session. Signing out needs no capability.
     pub async fn end_session(&self, caller: &Principal, audit: &mut AuditContext) -> Result<(), AppError> {
-        self.revoke_token(&Which::Fingerprint(caller.fingerprint), audit).await.map(drop)
+        self.revoke_token(&TokenRef::Fingerprint(caller.fingerprint), audit).await.map(drop)
     }
 
     fn token_mount_limits(&self) -> Result<MountLimits, AppError> {
@@ -163,7 +165,7 @@ impl ServiceTokens {
         Ok(mount.as_ref().map(MountLimits::from).unwrap_or_default())
     }
 
-    async fn revoke_token(&self, which: &Which<'_>, audit: &mut AuditContext) -> Result<bool, AppError> {
+    async fn revoke_token(&self, which: &TokenRef<'_>, audit: &mut AuditContext) -> Result<bool, AppError> {
         let command = match self.find(which)? {
             Some(Bearer::Service(token)) => {
                 Command::RevokeServiceToken(RevokeServiceToken { accessor: token.grant.accessor })

@@ -67,7 +67,7 @@ impl Shares {
             content: &new.value,
             ttl: new.lifetime,
             path: SHARE_PATH,
-            made_by: maker.token.as_str(),
+            created_by: maker.token.as_str(),
             wrapped_accessor: None,
         };
         let IssuedOneTime { code, info } = self.0.put(new, None, Some(audit)).await?;
@@ -84,13 +84,13 @@ impl Shares {
     /// # Errors
     /// [`AppError::NotFound`] if another request opened it first.
     pub async fn open(&self, found: FoundOneTime, audit: &mut AuditContext) -> Result<Plaintext, AppError> {
-        self.0.remove(&found.row, audit).await?.then_some(found.content).ok_or_else(not_valid)
+        self.0.remove(&found.row, audit).await?.then_some(found.content).ok_or_else(invalid_error)
     }
 }
 
 /// The error for an unknown, expired or used code. It does not reveal which.
 #[must_use]
-pub fn not_valid() -> AppError {
+pub fn invalid_error() -> AppError {
     AppError::NotFound("the code is not valid or was used already")
 }
 

@@ -105,7 +105,7 @@ impl Tokens {
             expires_at: new.lifetime.map(|lifetime| now.plus(lifetime)),
             mac: None,
         };
-        issue.mac = Some(self.grants.mac(&issue.granted())?);
+        issue.mac = Some(self.grants.mac(&issue.mac_input())?);
         let _lock = self.replica.lock_grants().await;
         let command = match marks {
             true => Command::IssueMarkedToken(IssueMarkedToken { issue }),

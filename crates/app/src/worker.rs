@@ -20,7 +20,7 @@ pub use backup::{BackupTimer, ScheduledBackup};
 pub use expiry::Expiry;
 pub use grant_check::GrantCheck;
 pub use purge_deleted::Purge;
-pub use restore::RestoreCleaning;
+pub use restore::RestoreCleanup;
 pub use rewrap::{Rewrap, RewrapConfig, RewrapTimers};
 pub use rotation::{Rotation, RotationAttempts};
 pub use stale_tokens::StaleTokens;

@@ -44,7 +44,7 @@ impl Wrapping {
         max_ttl: Option<Seconds>,
         audit: &mut AuditContext,
     ) -> Result<IssuedOneTime, AppError> {
-        let found = self.find(token).await?.ok_or_else(not_valid)?;
+        let found = self.find(token).await?.ok_or_else(invalid_error)?;
         let OneTimeInfo { ttl, path, .. } = OneTimeInfo::of(&found.row);
         self.replace(found, max_ttl.map_or(ttl, |max| ttl.min(max)), &path, audit).await
     }
@@ -60,7 +60,7 @@ impl Wrapping {
         ttl: Seconds,
         audit: &mut AuditContext,
     ) -> Result<IssuedOneTime, AppError> {
-        let found = self.find(token).await?.ok_or_else(not_valid)?;
+        let found = self.find(token).await?.ok_or_else(invalid_error)?;
         self.replace(found, ttl, "sys/wrapping/unwrap", audit).await
     }
 
@@ -79,8 +79,8 @@ impl Wrapping {
     /// # Errors
     /// [`AppError::Invalid`] for an invalid token.
     pub async fn unwrap(&self, token: &str, audit: &mut AuditContext) -> Result<Plaintext, AppError> {
-        let FoundOneTime { row, content } = self.find(token).await?.ok_or_else(not_valid)?;
-        self.0.remove(&row, audit).await?.then_some(content).ok_or_else(not_valid)
+        let FoundOneTime { row, content } = self.find(token).await?.ok_or_else(invalid_error)?;
+        self.0.remove(&row, audit).await?.then_some(content).ok_or_else(invalid_error)
     }
 
     /// Revokes a wrapping token. Returns `false` if the permit doesn't name one.
@@ -106,9 +106,9 @@ impl Wrapping {
         path: &str,
         audit: &mut AuditContext,
     ) -> Result<IssuedOneTime, AppError> {
-        let (made_by, wrapped_accessor) = (row.made_by.as_str(), row.wrapped_accessor);
-        let new = NewOneTime { content: &content, ttl, path, made_by, wrapped_accessor };
-        unless_gone(self.0.put(new, Some(row.fingerprint), Some(audit)).await)?.ok_or_else(not_valid)
+        let (created_by, wrapped_accessor) = (row.created_by.as_str(), row.wrapped_accessor);
+        let new = NewOneTime { content: &content, ttl, path, created_by, wrapped_accessor };
+        unless_gone(self.0.put(new, Some(row.fingerprint), Some(audit)).await)?.ok_or_else(invalid_error)
     }
 
     async fn select(&self, selector: TokenSelector<'_>) -> Result<Option<OneTimeResponse>, AppError> {
@@ -130,6 +130,6 @@ impl Wrapping {
 
 /// The one error for an unknown, used, revoked or expired wrapping token.
 #[must_use]
-pub fn not_valid() -> AppError {
+pub fn invalid_error() -> AppError {
     AppError::Invalid("wrapping token is not valid or does not exist".to_owned())
 }

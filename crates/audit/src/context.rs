@@ -33,7 +33,7 @@ pub struct AuditContext {
 impl AuditContext {
     /// Creates a context for a request that has not been routed or authenticated yet.
     #[must_use]
-    pub fn of_request(log: Arc<AuditLog>, request_id: String, client: IpAddr) -> AuditContext {
+    pub fn for_request(log: Arc<AuditLog>, request_id: String, client: IpAddr) -> AuditContext {
         let mut audit = AuditContext::start(log, request_id, Action::Unknown, Actor::Anonymous);
         audit.event.client = Some(client);
         audit
@@ -41,7 +41,7 @@ impl AuditContext {
 
     /// Creates a context for a background operation.
     #[must_use]
-    pub fn of_worker(
+    pub fn for_worker(
         log: Arc<AuditLog>,
         request_id: String,
         worker: &'static str,
@@ -68,13 +68,13 @@ impl AuditContext {
     }
 
     /// Sets the requested action and the HTTP status to record on success.
-    pub fn asks(&mut self, action: Action, success_status: u16) {
+    pub fn set_action(&mut self, action: Action, success_status: u16) {
         self.event.action = action;
         self.success_status = Some(success_status);
     }
 
     /// Overrides the success status, for example with 200 instead of 204 when the response carries a warning.
-    pub fn succeeds_with(&mut self, status: u16) {
+    pub fn set_success_status(&mut self, status: u16) {
         self.success_status = Some(status);
     }
 
@@ -93,12 +93,12 @@ impl AuditContext {
     }
 
     /// Sets the name of the secret, role or token, as supplied by the client.
-    pub fn about(&mut self, name: &str) {
+    pub fn set_name(&mut self, name: &str) {
         self.event.name = Some(name.to_owned());
     }
 
     /// Sets the secrets requested by a batch. Their versions are set later by [`versions`](Self::versions).
-    pub fn about_all(&mut self, names: &[SecretName]) {
+    pub fn set_secrets(&mut self, names: &[SecretName]) {
         let secrets = names.iter().map(|name| BatchSecret { name: name.clone(), version: None });
         self.event.secrets = secrets.collect();
     }
@@ -109,7 +109,7 @@ impl AuditContext {
     }
 
     /// Sets the affected versions of a secret. Multiple versions are recorded as a list of name and version pairs.
-    pub fn about_versions(&mut self, name: &SecretName, versions: &[u64]) {
+    pub fn set_affected_versions(&mut self, name: &SecretName, versions: &[u64]) {
         match versions {
             [version] => self.version(*version),
             versions => {
@@ -168,7 +168,7 @@ impl AuditContext {
     }
 
     /// Corrects an earlier record of a change that did not happen. Does nothing if no record was written.
-    pub async fn take_back(&mut self, outcome: Outcome) -> Result<(), AuditError> {
+    pub async fn retract(&mut self, outcome: Outcome) -> Result<(), AuditError> {
         match self.recorded {
             Some(_) => self.finish(Completion { status: None, outcome }).await,
             None => Ok(()),

@@ -12,7 +12,7 @@ pub enum Step {
     Encode,
     Write,
     /// Truncating a partial write.
-    Cut,
+    Truncate,
     Sync,
     /// Creating a new active file or renaming a full one.
     Rotate,
@@ -23,7 +23,7 @@ impl fmt::Display for Step {
         f.write_str(match self {
             Step::Encode => "encoding a record",
             Step::Write => "writing",
-            Step::Cut => "truncating a partial write",
+            Step::Truncate => "truncating a partial write",
             Step::Sync => "syncing",
             Step::Rotate => "rotating the file",
         })

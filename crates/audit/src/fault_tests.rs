@@ -13,7 +13,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use hyperion_vault_fixtures::clock::SetClock;
+use hyperion_vault_fixtures::clock::MockClock;
 
 use super::disk::{Disk, OsDisk};
 use super::{
@@ -151,7 +151,7 @@ fn config(directory: &Path, sync: AuditSync) -> AuditConfig {
 
 fn open(disk: &Arc<FaultyDisk>, config: AuditConfig) -> AuditLog {
     let disk: Arc<dyn Disk> = Arc::<FaultyDisk>::clone(disk);
-    AuditLog::open_on(disk, config, SetClock::new(), 1).unwrap()
+    AuditLog::open_on(disk, config, MockClock::new(), 1).unwrap()
 }
 
 /// Returns the secret names in the log, oldest first.

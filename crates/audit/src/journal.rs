@@ -147,7 +147,7 @@ impl Journal {
     /// Truncates a file whose sync failed to its synced length, then rotates it.
     fn retire(&mut self, synced: u64) -> Result<(), AuditError> {
         let Some(active) = &mut self.active else { return Ok(()) };
-        self.disk.truncate(&active.file, synced).map_err(AuditError::at(Step::Cut))?;
+        self.disk.truncate(&active.file, synced).map_err(AuditError::at(Step::Truncate))?;
         self.disk.sync(&active.file).map_err(AuditError::at(Step::Sync))?;
         active.len = synced;
         active.is_dirty = false;
@@ -157,7 +157,7 @@ impl Journal {
 
     fn truncate_partial_write(&mut self) -> Result<(), AuditError> {
         if let Some(active) = self.active.as_mut().filter(|active| active.is_dirty) {
-            self.disk.truncate(&active.file, active.len).map_err(AuditError::at(Step::Cut))?;
+            self.disk.truncate(&active.file, active.len).map_err(AuditError::at(Step::Truncate))?;
             active.is_dirty = false;
         }
         Ok(())

@@ -53,7 +53,7 @@ pub struct AuditStats {
     /// Number of times the log did not match its anchored head.
     pub breaks: u64,
     /// Records dropped from the stdout copy.
-    pub unprinted: u64,
+    pub stdout_dropped: u64,
 }
 
 /// The node's audit log, opened for exclusive writing.
@@ -227,8 +227,8 @@ impl AuditLog {
     }
 
     /// Counts a mismatch between the log and its anchored head.
-    pub fn note_break(&self) {
-        self.shared.note_break();
+    pub fn record_anchor_mismatch(&self) {
+        self.shared.record_anchor_mismatch();
     }
 
     /// Writes and syncs pending records, then closes the files. Later calls to [`append`](Self::append) fail.

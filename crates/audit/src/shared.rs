@@ -103,7 +103,7 @@ impl Shared {
         Ok(())
     }
 
-    pub(super) fn note_break(&self) {
+    pub(super) fn record_anchor_mismatch(&self) {
         self.breaks.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -115,7 +115,7 @@ impl Shared {
             sync_time: Duration::from_nanos(self.syncs.nanoseconds.load(Ordering::Relaxed)),
             failures: self.failures.load(Ordering::Relaxed),
             breaks: self.breaks.load(Ordering::Relaxed),
-            unprinted: self.stdout_copy.as_ref().map_or(0, StdoutCopy::dropped),
+            stdout_dropped: self.stdout_copy.as_ref().map_or(0, StdoutCopy::dropped),
         }
     }
 }

@@ -38,14 +38,14 @@ pub struct Summary {
 
 /// The first integrity failure found in a log.
 #[derive(Debug, Error)]
-#[error("{}:{line}: record {seq}: {what}", file.display())]
+#[error("{}:{line}: record {seq}: {kind}", file.display())]
 pub struct VerifyError {
     pub file: PathBuf,
     /// Line number, starting at 1.
     pub line: u64,
     /// The sequence number expected on this line.
     pub seq: u64,
-    pub what: Damage,
+    pub kind: Damage,
 }
 
 /// The kind of integrity failure.
@@ -60,7 +60,7 @@ pub enum Damage {
     #[error("broken hash chain: this record or the previous one was replaced")]
     Unlinked,
     #[error("the line is truncated")]
-    Cut,
+    Truncated,
     #[error("the segment is empty: its records were removed")]
     Emptied,
     #[error("records up to {last} are missing between two files: a segment was deleted or truncated")]
@@ -68,11 +68,11 @@ pub enum Damage {
     #[error("the segment was replaced: it does not continue the previous segment")]
     ReplacedSegment,
     #[error("the log is truncated: expected records up to {last}")]
-    CutTail { last: u64 },
+    TruncatedTail { last: u64 },
     #[error("the log was rewritten: the hash does not match the expected head")]
     Rewritten,
     #[error("the expected head is older than the oldest retained record")]
-    HeadNotKept,
+    HeadNotRetained,
     #[error("audit log not found")]
     NoLog,
     #[error("cannot read: {0}")]
@@ -87,7 +87,7 @@ pub fn verify(active: &Path, expected: impl IntoIterator<Item = Head>) -> Result
     expected.sort_by_key(|head| head.seq);
     for _ in 1..LISTINGS_MAX {
         match verify_listed(active, &expected) {
-            Err(VerifyError { what: Damage::Unreadable(error), .. })
+            Err(VerifyError { kind: Damage::Unreadable(error), .. })
                 if error.kind() == io::ErrorKind::NotFound => {}
             found => return found,
         }
@@ -98,7 +98,7 @@ pub fn verify(active: &Path, expected: impl IntoIterator<Item = Head>) -> Result
 /// Verifies the current set of files. Fails if a segment is deleted before it is read.
 fn verify_listed(active: &Path, expected: &[Head]) -> Result<Summary, VerifyError> {
     let unreadable =
-        |error| VerifyError { file: active.to_owned(), line: 0, seq: 0, what: Damage::Unreadable(error) };
+        |error| VerifyError { file: active.to_owned(), line: 0, seq: 0, kind: Damage::Unreadable(error) };
     let Files { segments, newest } = Files::of(active).map_err(unreadable)?;
     let newest_expected = expected.last().copied();
     let mut verifier =
@@ -165,8 +165,8 @@ impl Verifier {
         self.head.seq.saturating_add(1)
     }
 
-    fn error_at(&self, file: &Path, what: Damage) -> VerifyError {
-        VerifyError { file: file.to_owned(), line: self.line, seq: self.next_seq(), what }
+    fn error_at(&self, file: &Path, kind: Damage) -> VerifyError {
+        VerifyError { file: file.to_owned(), line: self.line, seq: self.next_seq(), kind }
     }
 
     fn segment(&mut self, active: &Path, segment: &Segment) -> Result<(), VerifyError> {
@@ -209,11 +209,11 @@ impl Verifier {
             let checked = match lines.next().map_err(|error| self.error_at(path, error.into()))? {
                 None => return Ok(()),
                 Some(Line::Complete(line)) => check(line).map_err(Damage::Line),
-                Some(Line::Torn(_)) => Err(Damage::Cut),
+                Some(Line::Torn(_)) => Err(Damage::Truncated),
                 Some(Line::TooLong) => Err(Damage::Line(LineError::Malformed)),
             };
-            let link = checked.map_err(|what| self.error_at(path, what))?;
-            self.check_link(&link, is_segment, &mut lines).map_err(|what| self.error_at(path, what))?;
+            let link = checked.map_err(|kind| self.error_at(path, kind))?;
+            self.check_link(&link, is_segment, &mut lines).map_err(|kind| self.error_at(path, kind))?;
             self.head = link.head();
             self.prev = Some(link.hash);
             self.line += 1;
@@ -264,10 +264,10 @@ impl Verifier {
     fn finish(&self, active: &Path) -> Result<(), VerifyError> {
         let Some(expected) = self.newest_expected else { return Ok(()) };
         if expected.seq > self.head.seq {
-            return Err(self.error_at(active, Damage::CutTail { last: expected.seq }));
+            return Err(self.error_at(active, Damage::TruncatedTail { last: expected.seq }));
         }
         if expected.seq.saturating_add(1) < self.first_seq {
-            return Err(self.error_at(active, Damage::HeadNotKept));
+            return Err(self.error_at(active, Damage::HeadNotRetained));
         }
         Ok(())
     }

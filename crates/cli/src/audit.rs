@@ -153,7 +153,7 @@ fn verify_trail(args: VerifyArgs, out: &mut Vec<u8>) -> anyhow::Result<ExitCode>
             let broken = !args.accept_new_trail && print_earlier(out, &trails)?;
             Ok(if broken { ExitCode::from(EXIT_DAMAGED) } else { ExitCode::SUCCESS })
         }
-        Err(VerifyError { what: Damage::Unreadable(error), file, .. }) => {
+        Err(VerifyError { kind: Damage::Unreadable(error), file, .. }) => {
             Err(anyhow::Error::new(error).context(file.display().to_string()))
         }
         Err(finding) => {

@@ -211,8 +211,8 @@ impl Environment {
             return;
         };
         let variable = match &item.variable {
-            Naming::Secret(name) => self.variables.of_secret(name),
-            Naming::Key(key) => self.variables.of_key(key),
+            Naming::Secret(name) => self.variables.for_secret(name),
+            Naming::Key(key) => self.variables.for_key(key),
         };
         match variable {
             Ok(variable) if self.overrides.contains(&variable) => {}
@@ -223,12 +223,12 @@ impl Environment {
                 self.sources.insert(variable.clone(), source);
                 self.texts.push((variable, text));
             }
-            Err(VariableError::Clash { variable, .. }) if self.overrides.contains(&variable) => {}
-            Err(VariableError::Clash { variable, other, .. }) => {
+            Err(VariableError::Collision { variable, .. }) if self.overrides.contains(&variable) => {}
+            Err(VariableError::Collision { variable, other, .. }) => {
                 let first = self.sources.get(&variable).cloned().unwrap_or(other);
                 self.conflicts.entry(variable).or_insert_with(|| vec![first]).push(source);
             }
-            Err(VariableError::Impossible { .. }) => self.problems.push(format!(
+            Err(VariableError::InvalidName { .. }) => self.problems.push(format!(
                 "{source} does not map to a valid variable name (ASCII letters, digits and _, not starting with a digit)"
             )),
         }

@@ -18,7 +18,7 @@ use hyperion_vault_server::hardening::harden_process;
 use hyperion_vault_server::log_filter::ConsensusLogThrottle;
 use hyperion_vault_server::server::Server;
 use hyperion_vault_telemetry::log_format::WithRequestId;
-use hyperion_vault_telemetry::output::{LogWriter, StderrThread, flush_log, say};
+use hyperion_vault_telemetry::output::{LogWriter, StderrThread, flush_log, write_stderr};
 use hyperion_vault_telemetry::traces::Traces;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::filter::{FilterExt, LevelFilter, filter_fn};
@@ -216,11 +216,11 @@ fn print_dev(url: &str, token: &SecretText, link: &str) -> std::io::Result<()> {
 fn report_panic(panic: &std::panic::PanicHookInfo<'_>) {
     let location = panic.location().map_or_else(|| "an unknown location".to_owned(), ToString::to_string);
     // Do not block on a flush, because the process may keep running.
-    say(&format!("hyperion-vault: internal error: panic at {location}"));
+    write_stderr(&format!("hyperion-vault: internal error: panic at {location}"));
 }
 
 /// Prints an error or warning to standard error and flushes it.
 pub(crate) fn report_error(message: &str) {
-    say(&format!("hyperion-vault: {message}"));
+    write_stderr(&format!("hyperion-vault: {message}"));
     flush_log();
 }

@@ -11,8 +11,8 @@ mod token_fields;
 mod userpass;
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::logins::{LoginError, Mounted, Origin};
-use hyperion_vault_app::service_tokens::MadeToken;
+use hyperion_vault_app::logins::{LoginError, MountedAuthMethod, Origin};
+use hyperion_vault_app::service_tokens::IssuedServiceToken;
 use hyperion_vault_core::auth::AuthMethod;
 use hyperion_vault_pipeline::{Admission, Call, Freshness, RequestError, Route};
 use serde::Serialize;
@@ -45,7 +45,7 @@ const fn row(verb: Verb, method: &'static str, operation: Operation, admission: 
         path: PATTERN,
         success: operation.success(),
         freshness: match (verb, admission) {
-            (Verb::Read | Verb::List, Admission::Token) => Freshness::Asked,
+            (Verb::Read | Verb::List, Admission::Token) => Freshness::Configurable,
             (_, Admission::Token) => Freshness::Applied,
             // A login must see recent changes made through other nodes, such as a deleted role.
             _ => Freshness::Latest,
@@ -93,7 +93,7 @@ pub(crate) fn resolve(verb: Option<Verb>, path: &str) -> Option<(&'static Row, S
 
 /// An enabled auth method and the path segments after its mount.
 struct AuthTarget {
-    mounted: Mounted,
+    mounted: MountedAuthMethod,
     rest: Vec<String>,
 }
 
@@ -184,14 +184,14 @@ pub(crate) async fn log_in_by_password(
     let origin = Origin { path: &matched.path, client: call.client, session_max: None };
     let result = userpass::log_in((api, &target.mounted, &body), name, origin, &mut call.audit).await?;
     if !matches!(result, Err(LoginError::App(_))) {
-        call.judge_guess(!matches!(result, Err(LoginError::WrongCredentials(_))))?;
+        call.record_guess(!matches!(result, Err(LoginError::WrongCredentials(_))))?;
     }
     login_reply(result)
 }
 
-fn login_reply(result: Result<MadeToken, LoginError>) -> HandlerResult {
+fn login_reply(result: Result<IssuedServiceToken, LoginError>) -> HandlerResult {
     match result {
-        Ok(MadeToken { token, row, warnings }) => {
+        Ok(IssuedServiceToken { token, row, warnings }) => {
             let json = TokenView::from_service(&row).auth_json(&token, row.grant.created_at);
             Ok(Reply::auth(json, Some(row.grant.accessor)).with_warnings(warnings))
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hyperion_vault_app::service_tokens::Which;
+use hyperion_vault_app::service_tokens::TokenRef;
 use hyperion_vault_core::policy::Acl;
 use hyperion_vault_pipeline::{Call, RequestError};
 
@@ -24,19 +24,19 @@ pub(crate) async fn for_token(api: &VaultApi, matched: &RouteMatch, call: &mut C
     let (_, body) = matched.body(call).await?;
     let fields = Fields::parse(&body)?;
     let token = fields.text("token")?.ok_or_else(|| invalid("no token supplied"))?;
-    look_up(api, &Which::Token(token.as_bytes()), &fields, call)
+    look_up(api, &TokenRef::Token(token.as_bytes()), &fields, call)
 }
 
 pub(crate) async fn for_accessor(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
     let (_, body) = matched.body(call).await?;
     let fields = Fields::parse(&body)?;
     let accessor = fields.text("accessor")?.ok_or_else(|| invalid("no accessor supplied"))?;
-    look_up(api, &Which::by_accessor(&accessor)?, &fields, call)
+    look_up(api, &TokenRef::by_accessor(&accessor)?, &fields, call)
 }
 
-fn look_up(api: &VaultApi, which: &Which<'_>, fields: &Fields<'_>, call: &Call) -> HandlerResult {
+fn look_up(api: &VaultApi, which: &TokenRef<'_>, fields: &Fields<'_>, call: &Call) -> HandlerResult {
     let bearer = api.service_tokens.find(which)?.ok_or_else(|| invalid("invalid token or accessor"))?;
-    let acl = call.acl_of(&bearer)?;
+    let acl = call.acl_for(&bearer)?;
     capabilities_reply(&acl, fields)
 }
 

@@ -16,7 +16,7 @@ use hyperion_vault_app::secrets::Secrets;
 use hyperion_vault_app::service_tokens::ServiceTokens;
 use hyperion_vault_app::wrapping::Wrapping;
 use hyperion_vault_pipeline::query::single;
-use hyperion_vault_pipeline::{Call, Frontend, Matched, RequestError, ShownToken, bearer};
+use hyperion_vault_pipeline::{Call, Frontend, MatchedRoute, PresentedToken, RequestError, bearer};
 use percent_encoding::percent_decode_str;
 
 use crate::operation::Operation;
@@ -49,7 +49,7 @@ pub struct VaultApi {
 impl VaultApi {
     /// Returns whether an otherwise unmatched request belongs to this API, based on its path or Vault client headers.
     #[must_use]
-    pub fn is_meant_by(target: &Uri, headers: &HeaderMap) -> bool {
+    pub fn handles_request(target: &Uri, headers: &HeaderMap) -> bool {
         let has_vault_header = headers.contains_key(X_VAULT_TOKEN) || headers.contains_key(X_VAULT_REQUEST);
         VaultApi::owns(target) || (has_vault_header && target.path().starts_with("/v1/"))
     }
@@ -77,16 +77,16 @@ impl VaultApi {
 impl Frontend for VaultApi {
     type Endpoint = Endpoint;
 
-    fn route(&self, method: &str, target: &Uri) -> Result<Matched<Endpoint>, RequestError> {
+    fn route(&self, method: &str, target: &Uri) -> Result<MatchedRoute<Endpoint>, RequestError> {
         let path = percent_decode_str(target.path()).decode_utf8().map_err(|_| RequestError::NoSuchPath)?;
         let (row, parameter) = resolve(method, is_list_query(target.query()), &path);
-        Ok(Matched { route: &row.route, parameter })
+        Ok(MatchedRoute { route: &row.route, parameter })
     }
 
-    fn token(&self, headers: &HeaderMap) -> Option<ShownToken> {
+    fn token(&self, headers: &HeaderMap) -> Option<PresentedToken> {
         let header = single(headers, &X_VAULT_TOKEN).filter(|token| !token.is_empty());
         match header {
-            Some(token) => Some(ShownToken::new(token)),
+            Some(token) => Some(PresentedToken::new(token)),
             None if headers.contains_key(AUTHORIZATION) => bearer(headers),
             None => None,
         }
@@ -101,11 +101,11 @@ impl Frontend for VaultApi {
         )
     }
 
-    fn takes_foreign_index(&self) -> bool {
+    fn ignores_invalid_index(&self) -> bool {
         true
     }
 
-    fn answer<'a>(
+    fn handle<'a>(
         &'a self,
         endpoint: Endpoint,
         call: &'a mut Call,
@@ -137,7 +137,7 @@ mod tests {
     fn matches_requests_by_path_or_header() {
         let handles = |path: &str, header: Option<HeaderName>| {
             let headers = header.into_iter().map(|name| (name, "x".parse().unwrap())).collect();
-            VaultApi::is_meant_by(&path.parse().unwrap(), &headers)
+            VaultApi::handles_request(&path.parse().unwrap(), &headers)
         };
         assert!(handles("/v1/secret/data/x", None) && handles("/v1/sys/health", None));
         assert!(!handles("/v1/secrets/x", None) && !handles("/v1/kv/data/x", None));

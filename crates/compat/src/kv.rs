@@ -14,6 +14,6 @@ use crate::error::invalid;
 /// Parses the secret name from the path and adds it to the audit record.
 fn secret_name(call: &mut Call) -> Result<SecretName, RequestError> {
     let name = SecretName::parse(&call.parameter).map_err(|error| invalid(format!("path {error}")))?;
-    call.audit.about(name.as_str());
+    call.audit.set_name(name.as_str());
     Ok(name)
 }

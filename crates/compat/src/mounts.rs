@@ -181,7 +181,7 @@ pub(crate) async fn read_for_path(api: &VaultApi, _: &RouteMatch, call: &mut Cal
     let principal = call.principal()?;
     let path = call.parameter.as_str();
     let is_below = path.starts_with(SECRETS_MOUNT) || is_kv_mount(path);
-    if !is_below || !principal.acl.reaches_below(SECRETS_MOUNT) {
+    if !is_below || !principal.acl.has_access_under(SECRETS_MOUNT) {
         let text = format!(
             "preflight capability check returned 403, please ensure client's policies grant access to path {path:?}"
         );

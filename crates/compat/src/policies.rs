@@ -64,7 +64,7 @@ pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call)
     let permit = caller.permit(WritePolicy(policy_path(matched, call)?))?;
     let warning = call.reads_without_token().then_some(tokenless_reads::WARNING);
     if warning.is_some() {
-        call.audit.succeeds_with(200);
+        call.audit.set_success_status(200);
     }
     api.policies.write(&permit, &text, warning.is_some(), &mut call.audit).await?;
     Ok(Reply::no_content().with_warnings(warning.map(str::to_owned)))

@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 use axum::response::Response;
 use hyperion_vault_core::service_token::Accessor;
-use hyperion_vault_pipeline::{RequestError, answer};
+use hyperion_vault_pipeline::{RequestError, respond};
 use serde::Serialize;
 use zeroize::Zeroizing;
 
@@ -104,16 +104,16 @@ impl Reply {
         let envelope = Envelope { request_id, warnings: &self.warnings, ..Envelope::default() };
         let json = match &self.content {
             // A 204 response cannot carry warnings, so they turn it into a 200.
-            Content::Empty if self.warnings.is_empty() => return answer::no_content(),
-            Content::Empty => return answer::secret_json(StatusCode::OK, envelope.to_json()),
-            Content::Bare(json) => return answer::secret_json(status, json.clone()),
+            Content::Empty if self.warnings.is_empty() => return respond::no_content(),
+            Content::Empty => return respond::secret_json(StatusCode::OK, envelope.to_json()),
+            Content::Bare(json) => return respond::secret_json(status, json.clone()),
             Content::Data { json, is_flattened, .. } => {
                 Envelope { data: Some(json), is_flattened: *is_flattened, ..envelope }.to_json()
             }
             Content::Auth { json, .. } => Envelope { auth: Some(json), ..envelope }.to_json(),
             Content::Unwrapped(json) => envelope.unwrapped_json(json),
         };
-        answer::secret_json(status, json)
+        respond::secret_json(status, json)
     }
 }
 

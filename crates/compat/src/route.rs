@@ -97,7 +97,7 @@ const fn with_access(verb: Verb, pattern: &'static str, operation: Operation, ac
         _ => Admission::Token,
     };
     let freshness = match verb {
-        Read | List => Freshness::Asked,
+        Read | List => Freshness::Configurable,
         _ => Freshness::Applied,
     };
     let route = Route {

@@ -1,7 +1,7 @@
 //! `auth/token/…`: creates tokens, and looks up, renews and revokes them by value or accessor.
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::service_tokens::{MadeToken, TokenRequest, Which};
+use hyperion_vault_app::service_tokens::{IssuedServiceToken, TokenRef, TokenRequest};
 use hyperion_vault_core::auth::AuthName;
 use hyperion_vault_core::policy::call::{
     CreateToken, ListAccessors, RenewToken, RevokeToken, TokenKind, TokenSelector,
@@ -27,7 +27,8 @@ impl VaultApi {
         if let Some(used) = call.used_token() {
             return Ok(Bearer::Service(Box::new(used.clone())));
         }
-        let found = call.token().map(|token| self.service_tokens.find(&Which::Token(token))).transpose()?;
+        let found =
+            call.token().map(|token| self.service_tokens.find(&TokenRef::Token(token))).transpose()?;
         let revoked = AppError::Unauthenticated { detail: "revoked or expired token", may_be_guess: false };
         Ok(found.flatten().ok_or(revoked)?)
     }
@@ -38,7 +39,7 @@ impl VaultApi {
         caller: &Principal,
         selector: TokenSelector<'_>,
     ) -> Result<Option<TokenView>, AppError> {
-        Ok(match self.service_tokens.find(&Which::selected(selector, caller)?)? {
+        Ok(match self.service_tokens.find(&TokenRef::selected(selector, caller)?)? {
             Some(found) => Some(TokenView::new(&found)),
             None => self.wrapping.look_up(selector).await?.map(TokenView::from_wrapping),
         })
@@ -91,7 +92,7 @@ pub(crate) async fn create(api: &VaultApi, matched: &RouteMatch, call: &mut Call
     // If a misspelled `policies` were ignored, the token would inherit all of its parent's policies.
     let ignored = unknown_fields::check(&fields, &["token_type"])?;
     let issued = api.service_tokens.create(&permit, &parent, &request, &mut call.audit).await?;
-    let MadeToken { token, row, warnings } = issued;
+    let IssuedServiceToken { token, row, warnings } = issued;
     let json = TokenView::from_service(&row).auth_json(&token, row.grant.created_at);
     let reply = Reply::auth(json, Some(row.grant.accessor));
     Ok(reply.with_warnings(warnings).with_warnings(ignored))

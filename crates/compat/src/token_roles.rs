@@ -76,7 +76,7 @@ pub(crate) async fn list(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Han
     struct Keys {
         keys: Vec<String>,
     }
-    let roles = SettingName::<TokenRole>::of_mount(auth_name(TOKEN_MOUNT)?);
+    let roles = SettingName::<TokenRole>::for_mount(auth_name(TOKEN_MOUNT)?);
     let permit = call.principal()?.permit(ListSettings(roles))?;
     let keys = api.auth_settings.list(&permit)?;
     Ok(if keys.is_empty() { Reply::not_found() } else { Reply::json(&Keys { keys }) })
@@ -99,7 +99,7 @@ pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call)
     apply_fields(TokenRole::default(), &fields)?;
     let warnings = unknown_fields::check(&fields, &IGNORED_FIELDS)?;
     if !warnings.is_empty() {
-        call.audit.succeeds_with(200);
+        call.audit.set_success_status(200);
     }
     api.auth_settings.write(&permit, &mut call.audit, change).await?;
     Ok(Reply::no_content().with_warnings(warnings))

@@ -2,7 +2,7 @@
 
 use axum::http::{HeaderMap, HeaderName};
 use hyperion_vault_api::time::rfc3339;
-use hyperion_vault_app::wrapping::{IssuedOneTime, NewOneTime, not_valid};
+use hyperion_vault_app::wrapping::{IssuedOneTime, NewOneTime, invalid_error};
 use hyperion_vault_core::policy::call::{Rewrap, TokenSelector};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_crypto::Plaintext;
@@ -50,10 +50,15 @@ pub(crate) async fn wrap_reply(
     };
     let mut content = wrapping_payload(data, auth, &reply.warnings);
     let content = Plaintext::from(std::mem::take(&mut *content));
-    let made_by = call.audit.author().map(|author| author.to_string()).unwrap_or_default();
+    let created_by = call.audit.author().map(|author| author.to_string()).unwrap_or_default();
     let path = if matched.verb == Verb::List { format!("{}/", matched.path) } else { matched.path.clone() };
-    let new =
-        NewOneTime { content: &content, ttl, path: &path, made_by: &made_by, wrapped_accessor: accessor };
+    let new = NewOneTime {
+        content: &content,
+        ttl,
+        path: &path,
+        created_by: &created_by,
+        wrapped_accessor: accessor,
+    };
     Ok(info(&api.wrapping.wrap(new).await?))
 }
 
@@ -96,7 +101,7 @@ async fn wrapping_token(call: &mut Call) -> Result<Zeroizing<String>, RequestErr
     let body = call.bytes().await?;
     let in_body = Fields::parse(&body)?.text("token")?.filter(|token| !token.is_empty());
     let client_token = || call.token().and_then(|token| std::str::from_utf8(token).ok()).map(str::to_owned);
-    Ok(Zeroizing::new(in_body.or_else(client_token).ok_or_else(not_valid)?))
+    Ok(Zeroizing::new(in_body.or_else(client_token).ok_or_else(invalid_error)?))
 }
 
 pub(crate) async fn unwrap(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
@@ -121,7 +126,7 @@ pub(crate) async fn look_up(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> 
         creation_ttl: u64,
     }
     let token = wrapping_token(call).await?;
-    let found = api.wrapping.look_up(TokenSelector::Token(&token)).await?.ok_or_else(not_valid)?;
+    let found = api.wrapping.look_up(TokenSelector::Token(&token)).await?.ok_or_else(invalid_error)?;
     let (creation_time, creation_ttl) = (rfc3339(found.created_at), found.ttl.get());
     Ok(Reply::json(&Info { creation_path: found.path, creation_time, creation_ttl }))
 }

@@ -29,7 +29,7 @@ pub enum ProxyTrust {
 /// Reject the request, but don't count it towards a lockout of the peer: other clients share that proxy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("X-Forwarded-For contains an invalid address or more than {FORWARDED_HOPS_MAX} proxy hops")]
-pub struct UnreadableForwardedFor;
+pub struct InvalidForwardedFor;
 
 /// Returns the client address of a request, converting IPv4-mapped addresses to IPv4.
 ///
@@ -42,7 +42,7 @@ pub fn resolve(
     peer: IpAddr,
     forwarded_for: &[&[u8]],
     trust: &ProxyTrust,
-) -> Result<IpAddr, UnreadableForwardedFor> {
+) -> Result<IpAddr, InvalidForwardedFor> {
     let peer = peer.to_canonical();
     match trust {
         ProxyTrust::Nobody => Ok(peer),
@@ -62,10 +62,10 @@ pub fn resolve(
 }
 
 /// Iterates over the entries from right to left.
-fn hops(forwarded_for: &[&[u8]]) -> impl Iterator<Item = Result<IpAddr, UnreadableForwardedFor>> {
+fn hops(forwarded_for: &[&[u8]]) -> impl Iterator<Item = Result<IpAddr, InvalidForwardedFor>> {
     let entries = forwarded_for.iter().rev().flat_map(|value| value.rsplit(|byte| *byte == b','));
     entries.enumerate().map(|(index, entry)| {
-        parse_hop(entry).filter(|_| index < FORWARDED_HOPS_MAX).ok_or(UnreadableForwardedFor)
+        parse_hop(entry).filter(|_| index < FORWARDED_HOPS_MAX).ok_or(InvalidForwardedFor)
     })
 }
 

@@ -50,7 +50,7 @@ impl Generator {
     }
 
     /// Requires at least one character from each set in every value, as many password policies do.
-    pub fn requiring<'s>(
+    pub fn with_required_sets<'s>(
         mut self,
         sets: impl IntoIterator<Item = &'s str>,
     ) -> Result<Generator, GeneratorError> {
@@ -149,7 +149,7 @@ impl<'b, C> Decode<'b, C> for Generator {
             return Ok(generator);
         }
         let sets = d.array_iter::<&str>()?.take(GENERATED_SETS_MAX + 1).collect::<Result<Vec<_>, _>>()?;
-        generator.requiring(sets).map_err(minicbor::decode::Error::custom)
+        generator.with_required_sets(sets).map_err(minicbor::decode::Error::custom)
     }
 }
 
@@ -184,17 +184,17 @@ mod tests {
     #[test]
     fn validates_required_sets() {
         let generator = || Generator::new(16, "abcdefghijklmnop0123456789!").unwrap();
-        let constrained = generator().requiring(["0123456789", "!"]).unwrap();
+        let constrained = generator().with_required_sets(["0123456789", "!"]).unwrap();
         assert_eq!(constrained.required().collect::<Vec<_>>(), ["0123456789", "!"]);
         for sets in [&["?"][..], &[""], &["00"], &["!"; GENERATED_SETS_MAX + 1]] {
             assert_eq!(
-                generator().requiring(sets.iter().copied()),
+                generator().with_required_sets(sets.iter().copied()),
                 Err(GeneratorError::Required),
                 "{sets:?}"
             );
         }
         // Eight of the sixteen characters would be predictable.
-        assert_eq!(generator().requiring(["!"; GENERATED_SETS_MAX]), Err(GeneratorError::Guessable));
+        assert_eq!(generator().with_required_sets(["!"; GENERATED_SETS_MAX]), Err(GeneratorError::Guessable));
         let bytes = minicbor::to_vec(&constrained).unwrap();
         assert_eq!(minicbor::decode::<Generator>(&bytes).unwrap(), constrained);
         assert_eq!(hex::encode(&bytes[..3]), "831078", "three parts");

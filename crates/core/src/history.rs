@@ -47,7 +47,7 @@ impl VersionsMax {
 
     /// Returns the default limit for secrets of `kind`.
     #[must_use]
-    pub const fn default_of(kind: SecretKind) -> VersionsMax {
+    pub const fn default_for(kind: SecretKind) -> VersionsMax {
         match kind {
             SecretKind::Manual => VersionsMax(PAST_VERSIONS_DEFAULT),
             SecretKind::Automatic => VersionsMax(0),
@@ -77,8 +77,8 @@ impl<'b, C> Decode<'b, C> for VersionsMax {
 }
 
 /// Checks that a version lifetime is nonzero and at most [`PERIOD_MAX`].
-pub fn check_life(life: Seconds) -> Result<Seconds, HistoryError> {
-    match life {
+pub fn check_lifetime(lifetime: Seconds) -> Result<Seconds, HistoryError> {
+    match lifetime {
         Seconds::ZERO => Err(HistoryError::LifetimeZero),
         long if long > PERIOD_MAX => Err(HistoryError::LifetimeTooLong),
         valid => Ok(valid),
@@ -173,7 +173,7 @@ pub struct HistorySettings {
 impl HistorySettings {
     /// Returns the lifetime of a new version: the shorter of the secret's and the mount's `delete_after`.
     #[must_use]
-    pub fn life(&self, kind: SecretKind, mount: &SecretsMount) -> Option<Seconds> {
+    pub fn lifetime(&self, kind: SecretKind, mount: &SecretsMount) -> Option<Seconds> {
         let mount_setting = mount.delete_after.filter(|_| kind == SecretKind::Manual);
         self.delete_after.into_iter().chain(mount_setting).min()
     }
@@ -251,12 +251,12 @@ impl VersionState {
 }
 
 impl VersionMetadata {
-    /// Creates metadata for a version written at `now`. If `life` is set, the version is deleted after that time.
-    pub(crate) fn made(
+    /// Creates metadata for a version written at `now`. If `lifetime` is set, the version is deleted after that time.
+    pub(crate) fn new(
         number: VersionNumber,
         sealed: &SealedVersion,
         author: Option<&Author>,
-        life: Option<Seconds>,
+        lifetime: Option<Seconds>,
         now: Timestamp,
     ) -> VersionMetadata {
         VersionMetadata {
@@ -264,7 +264,7 @@ impl VersionMetadata {
             created_at: now,
             author: author.cloned(),
             expires_at: None,
-            deleted_at: life.map(|life| now.plus(life)),
+            deleted_at: lifetime.map(|lifetime| now.plus(lifetime)),
             ciphertext_bytes: sealed.ciphertext.len() as u64,
             has_expired: false,
             is_destroyed: false,
@@ -273,10 +273,10 @@ impl VersionMetadata {
     }
 
     /// Derives metadata from the version row, for secrets with no stored history.
-    pub(crate) fn told_by(number: VersionNumber, version: &Version) -> VersionMetadata {
+    pub(crate) fn from_version(number: VersionNumber, version: &Version) -> VersionMetadata {
         VersionMetadata {
             expires_at: version.expires_at,
-            ..VersionMetadata::made(number, &version.sealed, None, None, version.created_at)
+            ..VersionMetadata::new(number, &version.sealed, None, None, version.created_at)
         }
     }
 
@@ -328,7 +328,7 @@ impl History {
     #[must_use]
     pub fn versions_max(&self, kind: SecretKind, mount: &SecretsMount) -> VersionsMax {
         let mount_setting = mount.versions_max.filter(|_| kind == SecretKind::Manual);
-        self.settings.versions_max.max(mount_setting).unwrap_or(VersionsMax::default_of(kind))
+        self.settings.versions_max.max(mount_setting).unwrap_or(VersionsMax::default_for(kind))
     }
 
     /// Total ciphertext size of all stored versions.
@@ -376,9 +376,9 @@ mod tests {
 
     #[test]
     fn validates_version_lifetime() {
-        assert_eq!(check_life(PERIOD_MAX), Ok(PERIOD_MAX));
-        assert_eq!(check_life(Seconds::ZERO), Err(HistoryError::LifetimeZero));
-        assert_eq!(check_life(Seconds::new(PERIOD_MAX.get() + 1)), Err(HistoryError::LifetimeTooLong));
+        assert_eq!(check_lifetime(PERIOD_MAX), Ok(PERIOD_MAX));
+        assert_eq!(check_lifetime(Seconds::ZERO), Err(HistoryError::LifetimeZero));
+        assert_eq!(check_lifetime(Seconds::new(PERIOD_MAX.get() + 1)), Err(HistoryError::LifetimeTooLong));
     }
 
     #[test]

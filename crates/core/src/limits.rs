@@ -6,7 +6,7 @@ use crate::time::Seconds;
 /// Maximum length of a secret name, in UTF-8 bytes.
 pub const SECRET_NAME_BYTES_MAX: usize = 512;
 /// Maximum length of a secret name below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
-pub const FIRST_SECRET_NAME_BYTES_MAX: usize = 255;
+pub const LEGACY_SECRET_NAME_BYTES_MAX: usize = 255;
 /// Maximum length of a role or token name. These names are ASCII.
 pub const GRANT_NAME_BYTES_MAX: usize = 128;
 /// Maximum length of a description, in characters.
@@ -43,7 +43,7 @@ pub const PURGED_BYTES_MAX: u64 = 32 * 1024 * 1024;
 pub const BATCH_NAMES_MAX: usize = 256;
 /// Maximum size of a batch read response. Fits a full batch of maximum-length usernames and passwords, provided they
 /// need no escaping.
-pub const BATCH_ANSWER_BYTES_MAX: usize = 40 * 1024 * 1024;
+pub const BATCH_RESPONSE_BYTES_MAX: usize = 40 * 1024 * 1024;
 /// Maximum and default page size for listings.
 pub const PAGE_ITEMS_MAX: usize = 10_000;
 /// Maximum number of roles per cluster.
@@ -117,11 +117,11 @@ pub const TOKEN_METADATA_VALUE_BYTES_MAX: usize = 512;
 /// Batch size for commands that remove stale tokens and other access records.
 pub const SWEPT_ACCESS_MAX: usize = 1_024;
 /// Maximum number of unopened one-time responses.
-pub const ONE_TIME_ANSWERS_MAX: u64 = 100_000;
+pub const ONE_TIME_RESPONSES_MAX: u64 = 100_000;
 /// Maximum size of a sealed one-time response. Fits a response containing the largest secret.
 pub const ONE_TIME_BYTES_MAX: usize = 1024 * 1024 + 64 * 1024;
 /// Maximum combined size of all one-time responses.
-pub const ONE_TIME_ANSWERS_BYTES_MAX: u64 = 256 * 1024 * 1024;
+pub const ONE_TIME_RESPONSES_BYTES_MAX: u64 = 256 * 1024 * 1024;
 /// Maximum length of an auth mount, role, user or group name.
 pub const AUTH_NAME_BYTES_MAX: usize = 256;
 /// Maximum number of settings (such as roles, users and groups) across all auth methods.

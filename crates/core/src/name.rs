@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::limits::{
-    AUTHOR_BYTES_MAX, FIRST_SECRET_NAME_BYTES_MAX, GRANT_NAME_BYTES_MAX, SECRET_NAME_BYTES_MAX,
+    AUTHOR_BYTES_MAX, GRANT_NAME_BYTES_MAX, LEGACY_SECRET_NAME_BYTES_MAX, SECRET_NAME_BYTES_MAX,
 };
 
 /// An invalid name. Messages never include the input.
@@ -137,8 +137,8 @@ impl SecretName {
     }
 
     /// Whether builds below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE) can decode this name.
-    pub(crate) fn is_of_first_kind(&self) -> bool {
-        self.0.len() <= FIRST_SECRET_NAME_BYTES_MAX && is_of_first_alphabet(&self.0)
+    pub(crate) fn is_legacy_compatible(&self) -> bool {
+        self.0.len() <= LEGACY_SECRET_NAME_BYTES_MAX && uses_legacy_alphabet(&self.0)
     }
 }
 
@@ -240,7 +240,7 @@ pub(crate) fn is_secret_name_char(character: char) -> bool {
 
 /// Whether `text` uses only the characters allowed in names and rule paths below feature level
 /// [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
-pub(crate) fn is_of_first_alphabet(text: &str) -> bool {
+pub(crate) fn uses_legacy_alphabet(text: &str) -> bool {
     text.bytes().all(|byte| is_grant_name_byte(byte) || byte == b'/')
 }
 
@@ -279,12 +279,12 @@ mod tests {
     #[test]
     fn detects_legacy_compatible_names() {
         for first in ["a", "Prod/db-1/pass_word.v2", &"x".repeat(255)] {
-            assert!(name(first).is_of_first_kind(), "{first}");
+            assert!(name(first).is_legacy_compatible(), "{first}");
         }
         for later in ["a b", "ä", &"x".repeat(256)] {
-            assert!(!name(later).is_of_first_kind(), "{later}");
+            assert!(!name(later).is_legacy_compatible(), "{later}");
         }
-        assert!(!name("a").hidden(&ID).is_of_first_kind());
+        assert!(!name("a").hidden(&ID).is_legacy_compatible());
     }
 
     #[test]

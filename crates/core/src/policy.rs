@@ -35,8 +35,8 @@ pub use permit::{ApiCall, Permit, Requirement};
 pub use rule_path::RulePathError;
 
 use crate::grant::{self, GrantMac};
-use crate::limits::{FIRST_SECRET_NAME_BYTES_MAX, PATH_PATTERN_BYTES_MAX};
-use crate::name::{NameError, RoleName, SecretName, TokenName, is_of_first_alphabet, is_secret_name_char};
+use crate::limits::{LEGACY_SECRET_NAME_BYTES_MAX, PATH_PATTERN_BYTES_MAX};
+use crate::name::{NameError, RoleName, SecretName, TokenName, is_secret_name_char, uses_legacy_alphabet};
 use crate::secret::Description;
 use crate::time::Timestamp;
 use crate::token::TokenFingerprint;
@@ -117,9 +117,9 @@ impl PathPattern {
     }
 
     /// Whether the pattern is valid below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
-    pub(crate) fn is_of_first_kind(&self) -> bool {
+    pub(crate) fn is_legacy_compatible(&self) -> bool {
         let names = self.0.strip_suffix('*').unwrap_or(&self.0);
-        names.len() <= FIRST_SECRET_NAME_BYTES_MAX && is_of_first_alphabet(names)
+        names.len() <= LEGACY_SECRET_NAME_BYTES_MAX && uses_legacy_alphabet(names)
     }
 }
 
@@ -146,7 +146,7 @@ pub struct Role {
     pub rules: Vec<Rule>,
     #[n(4)]
     pub created_at: Timestamp,
-    /// MAC over [`Role::granted`]. A role without a MAC grants nothing, except for the built-in role.
+    /// MAC over [`Role::mac_input`]. A role without a MAC grants nothing, except for the built-in role.
     #[n(5)]
     pub mac: Option<GrantMac>,
 }
@@ -162,7 +162,7 @@ impl Role {
 
     /// Returns the MAC input for the role.
     #[must_use]
-    pub fn granted(&self) -> Vec<u8> {
+    pub fn mac_input(&self) -> Vec<u8> {
         grant::role_mac_input(&self.name, self.description.as_ref(), self.is_admin, &self.rules)
     }
 
@@ -230,8 +230,8 @@ pub struct Denied;
 impl Principal {
     /// Compiles the role on every call. Frequent callers should cache the [`Acl`] instead.
     #[must_use]
-    pub fn of_role(token: TokenName, fingerprint: TokenFingerprint, role: &Role) -> Principal {
-        Principal { token, fingerprint, role: Some(role.name.clone()), acl: Arc::new(Acl::of_role(role)) }
+    pub fn from_role(token: TokenName, fingerprint: TokenFingerprint, role: &Role) -> Principal {
+        Principal { token, fingerprint, role: Some(role.name.clone()), acl: Arc::new(Acl::from_role(role)) }
     }
 
     /// # Errors
@@ -261,8 +261,8 @@ impl Principal {
         })
     }
 
-    /// Authorizes [`Operation::Hide`] if granted, and otherwise [`Operation::DeleteCurrent`]. A hidden secret is eventually
-    /// purged, so permission for `kv delete` is not enough to hide it.
+    /// Authorizes [`Operation::Hide`] if granted, and otherwise [`Operation::DeleteCurrent`]. A hidden secret is
+    /// eventually purged, so permission for `kv delete` is not enough to hide it.
     ///
     /// # Errors
     /// [`Denied`] if neither form is granted.
@@ -280,21 +280,21 @@ impl Principal {
     /// Whether a listing by `prefix` includes the secret. A prefix that is the full name is a metadata read: it reveals
     /// no other name.
     #[must_use]
-    pub fn sees(&self, name: &SecretName, prefix: &str) -> bool {
+    pub fn is_visible(&self, name: &SecretName, prefix: &str) -> bool {
         self.may(Operation::List, name)
             || (name.as_str() == prefix && self.may(Operation::ReadMetadata, name))
     }
 
     /// Whether the token may list a folder such as `db/`. The root folder is the empty string.
     #[must_use]
-    pub fn lists(&self, folder: &str) -> bool {
-        with_joined(Folder::Metadata.path(), folder, |path| self.acl.lists(path))
+    pub fn can_list(&self, folder: &str) -> bool {
+        with_joined(Folder::Metadata.path(), folder, |path| self.acl.can_list(path))
     }
 
     /// Whether any rule allows creating a secret.
     #[must_use]
-    pub fn creates_somewhere(&self) -> bool {
-        self.acl.grants_below(Folder::Data.path(), Capability::Create)
+    pub fn can_create_any(&self) -> bool {
+        self.acl.grants_under(Folder::Data.path(), Capability::Create)
     }
 
     /// Whether `operation` would be authorized.
@@ -306,7 +306,7 @@ impl Principal {
 
 /// Authorizes a tokenless read. The caller must have checked the client address against the allowlist.
 #[must_use]
-pub fn permit_read_by_address(name: &SecretName) -> SecretPermit {
+pub fn permit_tokenless_read(name: &SecretName) -> SecretPermit {
     SecretPermit { name: name.clone(), operations: Operation::Read.bit(), role_updates: false }
 }
 
@@ -343,7 +343,7 @@ mod tests {
             created_at: Timestamp::EPOCH,
             mac: None,
         };
-        Principal::of_role(TokenName::parse("t").unwrap(), TokenFingerprint::of(b"t"), &role)
+        Principal::from_role(TokenName::parse("t").unwrap(), TokenFingerprint::of(b"t"), &role)
     }
 
     fn name(text: &str) -> SecretName {
@@ -383,16 +383,16 @@ mod tests {
 
     #[test]
     fn role_without_rules_lists_nothing() {
-        assert!(!principal(false, &[]).sees(&name("n"), ""));
-        assert!(principal(false, &[(Action::Rotate, "n")]).sees(&name("n"), ""));
+        assert!(!principal(false, &[]).is_visible(&name("n"), ""));
+        assert!(principal(false, &[(Action::Rotate, "n")]).is_visible(&name("n"), ""));
     }
 
     #[test]
     fn detects_create_permission_on_any_path() {
-        assert!(principal(false, &[(Action::Create, "db/*")]).creates_somewhere());
-        assert!(principal(false, &[(Action::Any, "db/a")]).creates_somewhere());
-        assert!(principal(true, &[]).creates_somewhere());
-        assert!(!principal(false, &[(Action::Read, "*"), (Action::Update, "db/*")]).creates_somewhere());
+        assert!(principal(false, &[(Action::Create, "db/*")]).can_create_any());
+        assert!(principal(false, &[(Action::Any, "db/a")]).can_create_any());
+        assert!(principal(true, &[]).can_create_any());
+        assert!(!principal(false, &[(Action::Read, "*"), (Action::Update, "db/*")]).can_create_any());
     }
 
     #[test]

@@ -107,7 +107,7 @@ impl PolicyNames {
 
     /// Whether the set contains `root`.
     #[must_use]
-    pub fn are_root(&self) -> bool {
+    pub fn contains_root(&self) -> bool {
         self.0.iter().any(PolicyName::is_root)
     }
 }
@@ -139,7 +139,7 @@ mod tests {
     fn sorts_and_deduplicates_names() {
         let names = PolicyNames::new(["b", "a", "B"].map(name)).unwrap();
         assert_eq!(names.as_slice(), ["a", "b"].map(name));
-        assert!(names.contains(&name("b")) && !names.contains(&name("c")) && !names.are_root());
+        assert!(names.contains(&name("b")) && !names.contains(&name("c")) && !names.contains_root());
         let many = (0..=TOKEN_POLICIES_MAX).map(|number| name(&number.to_string()));
         assert_eq!(PolicyNames::new(many), Err(TooManyPolicyNames));
     }

@@ -50,7 +50,7 @@ impl RotationProgress {
     /// Returns a copy without the pending version and failures. If there are fallbacks, schedules verification for
     /// `now`.
     #[must_use]
-    pub fn begun_anew(&self, now: Timestamp) -> RotationProgress {
+    pub fn restarted(&self, now: Timestamp) -> RotationProgress {
         RotationProgress {
             last_attempt_at: self.last_attempt_at,
             next_attempt_at: self.fallbacks.as_ref().map(|_| now),
@@ -221,7 +221,7 @@ const JITTER_MS_MAX: u64 = 60_000;
 /// Returns the jitter for a scheduled rotation, so that secrets due at the same time don't overload a database. The
 /// delay is less than both 5% of the interval and one minute, and is the same on every node.
 #[must_use]
-pub fn spread_ms(name: &SecretName, due_at: Timestamp, interval: Seconds) -> u64 {
+pub fn jitter_ms(name: &SecretName, due_at: Timestamp, interval: Seconds) -> u64 {
     let max = (interval.get().saturating_mul(1_000) / JITTER_DIVISOR).min(JITTER_MS_MAX);
     let hash = xxh3_64(name.as_str().as_bytes()) ^ xxh3_64(&due_at.as_unix_ms().to_be_bytes());
     if max == 0 { 0 } else { hash % max }
@@ -286,7 +286,7 @@ mod tests {
         for (interval_secs, max_ms) in [(1, 50), (60, 3_000), (3_600, 60_000), (31_557_600, 60_000)] {
             let delays: Vec<u64> = (0..1_000)
                 .map(|number| SecretName::parse(&format!("s/{number}")).unwrap())
-                .map(|name| spread_ms(&name, Timestamp::from_unix_ms(5), Seconds::new(interval_secs)))
+                .map(|name| jitter_ms(&name, Timestamp::from_unix_ms(5), Seconds::new(interval_secs)))
                 .collect();
             assert!(delays.iter().all(|delay| *delay < max_ms));
             let early = delays.iter().filter(|delay| **delay < max_ms / 2).count();

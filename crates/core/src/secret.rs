@@ -143,7 +143,7 @@ impl SealedVersion {
     }
 
     /// Whether the ciphertext fits the size limit below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
-    pub(crate) fn is_of_first_kind(&self) -> bool {
+    pub(crate) fn is_legacy_compatible(&self) -> bool {
         self.ciphertext.len() <= LEGACY_CIPHERTEXT_BYTES_MAX
     }
 }
@@ -239,7 +239,7 @@ impl Secret {
     /// Restarts the rotation schedule at `now` and defers any retry to the next rotation. For a hidden secret, also
     /// restarts the retention period.
     #[must_use]
-    pub fn scheduled_anew(mut self, now: Timestamp) -> Secret {
+    pub fn rescheduled(mut self, now: Timestamp) -> Secret {
         self.next_rotation_at = next_rotation(self.rotation_interval, now);
         if let Some(rotation) = &mut self.rotation {
             rotation.next_attempt_at = rotation.next_attempt_at.and(self.next_rotation_at);

@@ -168,8 +168,8 @@ pub struct TokenGrant {
     /// The token role used to create the token.
     #[n(18)]
     pub token_role: Option<AuthName>,
-    /// Maximum TTL of the role and mount at issuance. Stored only below feature level [`RENEWAL_CHECKS_SINCE`], for nodes that
-    /// don't read the current limits at renewal.
+    /// Maximum TTL of the role and mount at issuance. Stored only below feature level [`RENEWAL_CHECKS_SINCE`], for
+    /// nodes that don't read the current limits at renewal.
     #[n(19)]
     pub max_ttl: Option<Seconds>,
     /// The group mappings that applied at a JWT or OIDC login. Stored from feature level [`RENEWAL_CHECKS_SINCE`] on.
@@ -217,7 +217,7 @@ impl TokenGrant {
     }
 
     /// Returns the MAC input for the token.
-    pub fn granted(&self) -> Result<Vec<u8>, EncodeError> {
+    pub fn mac_input(&self) -> Result<Vec<u8>, EncodeError> {
         encode_after(grant::SERVICE_TOKEN_LABEL, self)
     }
 
@@ -235,14 +235,14 @@ impl TokenGrant {
     }
 
     /// Whether the token is eligible for backups, which omit login tokens and use-limited tokens.
-    pub(crate) fn is_lasting(&self) -> bool {
+    pub(crate) fn is_backup_eligible(&self) -> bool {
         !self.is_login && self.uses_max.is_none()
     }
 
     /// Whether the encoded grant exceeds [`SERVICE_TOKEN_BYTES_MAX`].
     #[must_use]
     pub fn is_too_large(&self) -> bool {
-        !self.granted().is_ok_and(|bytes| bytes.len() <= SERVICE_TOKEN_BYTES_MAX)
+        !self.mac_input().is_ok_and(|bytes| bytes.len() <= SERVICE_TOKEN_BYTES_MAX)
     }
 }
 
@@ -251,7 +251,7 @@ impl TokenGrant {
 pub struct ServiceToken {
     #[n(0)]
     pub grant: TokenGrant,
-    /// MAC over [`TokenGrant::granted`].
+    /// MAC over [`TokenGrant::mac_input`].
     #[n(1)]
     pub mac: GrantMac,
     /// Number of uses so far. Counted only if the token has a use limit.
@@ -261,7 +261,7 @@ pub struct ServiceToken {
     pub renewed_at: Option<Timestamp>,
     /// The latest previous expiry time, if a renewal shortened the lifetime. An older backup may still contain it.
     #[n(4)]
-    pub expired_latest_at: Option<Timestamp>,
+    pub latest_previous_expiry: Option<Timestamp>,
 }
 
 impl ServiceToken {
@@ -273,13 +273,13 @@ impl ServiceToken {
 
     /// Whether the token is unexpired and has uses left.
     #[must_use]
-    pub fn live(&self, now: Timestamp) -> bool {
+    pub fn is_live(&self, now: Timestamp) -> bool {
         !expired(self.grant.expires_at, now) && self.uses_left() != Some(0)
     }
 
     /// Checks that the token is valid for a request from `client` at `now`. Does not check its ancestors.
     pub fn admits(&self, client: IpAddr, now: Timestamp) -> Result<(), TokenRefusal> {
-        if !self.live(now) {
+        if !self.is_live(now) {
             return Err(TokenRefusal::Expired);
         }
         match &self.grant.allowed_ips {
@@ -289,8 +289,8 @@ impl ServiceToken {
     }
 
     /// Returns the time from which the token is expired in every backup, or `None` if it never expires.
-    pub(crate) fn is_past_at(&self) -> Option<Timestamp> {
-        self.expired_latest_at.or(self.grant.expires_at)
+    pub(crate) fn latest_expiry(&self) -> Option<Timestamp> {
+        self.latest_previous_expiry.or(self.grant.expires_at)
     }
 }
 

@@ -186,8 +186,8 @@ impl Target {
     }
 
     /// Whether builds below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE) can decode this target.
-    pub(crate) fn is_of_first_kind(&self) -> bool {
-        self.login_secret.as_ref().is_none_or(SecretName::is_of_first_kind)
+    pub(crate) fn is_legacy_compatible(&self) -> bool {
+        self.login_secret.as_ref().is_none_or(SecretName::is_legacy_compatible)
     }
 }
 

@@ -70,7 +70,7 @@ pub struct Token {
     /// Allowed client addresses and networks, as submitted. `None` allows any address.
     #[n(7)]
     pub allowed_ips: Option<Vec<String>>,
-    /// MAC over [`Token::granted`], cleared on revocation. A token without a MAC grants nothing.
+    /// MAC over [`Token::mac_input`], cleared on revocation. A token without a MAC grants nothing.
     #[n(8)]
     pub mac: Option<GrantMac>,
     /// Whether the vault can recognize the token as its own after this row is removed. `None` means false.
@@ -92,7 +92,7 @@ pub enum TokenRefusal {
 impl Token {
     /// Returns the MAC input for the token.
     #[must_use]
-    pub fn granted(&self) -> Vec<u8> {
+    pub fn mac_input(&self) -> Vec<u8> {
         let allowed_ips = self.allowed_ips.as_deref();
         grant::token_mac_input(&self.name, &self.fingerprint, &self.role, self.expires_at, allowed_ips)
     }
@@ -106,7 +106,7 @@ impl Token {
 
     /// Whether the token is neither revoked nor expired.
     #[must_use]
-    pub fn live(&self, now: Timestamp) -> bool {
+    pub fn is_live(&self, now: Timestamp) -> bool {
         self.revoked_at.is_none() && !expired(self.expires_at, now)
     }
 

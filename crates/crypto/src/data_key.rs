@@ -12,13 +12,13 @@ impl DataKey {
     /// Copies the key from `bytes`, which the caller must zeroize.
     #[must_use]
     pub fn from_bytes(bytes: &[u8; KEY_BYTES]) -> DataKey {
-        DataKey::filled_by(|key| key.copy_from_slice(bytes))
+        DataKey::init_with(|key| key.copy_from_slice(bytes))
     }
 
     /// Initializes the key in place to avoid leaving copies in memory. `fill` must write the entire buffer.
     #[must_use]
-    pub fn filled_by(fill: impl FnOnce(&mut [u8; KEY_BYTES])) -> DataKey {
-        DataKey(KeyBytes::filled_by(fill))
+    pub fn init_with(fill: impl FnOnce(&mut [u8; KEY_BYTES])) -> DataKey {
+        DataKey(KeyBytes::init_with(fill))
     }
 
     /// Returns the raw key. Any copy must be zeroized after use.

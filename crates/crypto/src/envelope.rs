@@ -7,8 +7,8 @@ use crate::cipher::{self, NONCE_BYTES};
 use crate::data_key::DataKey;
 use crate::plaintext::Plaintext;
 
-/// Format version written by [`seal`]: XChaCha20-Poly1305 over an encoded [`Material`](crate::Material), authenticated
-/// with [`AssociatedData`], with the tag appended.
+/// Format version written by [`seal`]: XChaCha20-Poly1305 over an encoded [`SecretPayload`](crate::SecretPayload),
+/// authenticated with [`AssociatedData`], with the tag appended.
 pub const ENVELOPE_FORMAT: u8 = 1;
 
 /// An encrypted value, without its wrapped data key.

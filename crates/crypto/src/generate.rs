@@ -21,7 +21,7 @@ pub fn generated_value(random: &Zeroizing<[u8; GENERATED_RANDOM_BYTES]>) -> Plai
 ///
 /// `alphabet` must contain at least two ASCII characters and no duplicates.
 #[must_use]
-pub fn generated_from(alphabet: &[u8], length: usize, mut fill: impl FnMut(&mut [u8])) -> Plaintext {
+pub fn generate_from_alphabet(alphabet: &[u8], length: usize, mut fill: impl FnMut(&mut [u8])) -> Plaintext {
     // The largest multiple of the alphabet size that does not exceed 256.
     let unbiased_limit = 256 - 256 % alphabet.len().max(1);
     let mut value = Zeroizing::new(Vec::with_capacity(length));
@@ -36,10 +36,10 @@ pub fn generated_from(alphabet: &[u8], length: usize, mut fill: impl FnMut(&mut 
     Plaintext::from(value.as_slice())
 }
 
-/// Like [`generated_from`], but includes a character from each `required` set at a random position. The sets must be
-/// subsets of `alphabet`, and there must be at most `length` of them.
+/// Like [`generate_from_alphabet`], but includes a character from each `required` set at a random position. The sets
+/// must be subsets of `alphabet`, and there must be at most `length` of them.
 #[must_use]
-pub fn generated_with<'r>(
+pub fn generate_with_required<'r>(
     alphabet: &[u8],
     required: impl IntoIterator<Item = &'r str>,
     length: usize,
@@ -47,10 +47,10 @@ pub fn generated_with<'r>(
 ) -> Plaintext {
     let mut value = Zeroizing::new(Vec::with_capacity(length));
     for set in required {
-        value.extend_from_slice(generated_from(set.as_bytes(), 1, &mut fill).expose());
+        value.extend_from_slice(generate_from_alphabet(set.as_bytes(), 1, &mut fill).expose());
     }
     let free = length.saturating_sub(value.len());
-    value.extend_from_slice(generated_from(alphabet, free, &mut fill).expose());
+    value.extend_from_slice(generate_from_alphabet(alphabet, free, &mut fill).expose());
     // Fisher-Yates shuffle.
     for last in (1..value.len()).rev() {
         value.swap(last, random_below(last + 1, &mut fill));
@@ -95,7 +95,7 @@ mod tests {
             let alphabet: Vec<u8> = (b'!'..b'!' + size).collect();
             let unbiased_limit = 256 - 256 % usize::from(size);
             // This length consumes three full cycles of the generator.
-            let value = generated_from(&alphabet, 3 * unbiased_limit, counting());
+            let value = generate_from_alphabet(&alphabet, 3 * unbiased_limit, counting());
             let mut counts = BTreeMap::new();
             for character in value.expose() {
                 *counts.entry(*character).or_insert(0) += 1;
@@ -114,7 +114,7 @@ mod tests {
         let mut fill = counting();
         let mut positions = std::collections::BTreeSet::new();
         for _ in 0..500 {
-            let value = generated_with(b"abcdefgh0123456789!", ["0123456789", "!"], 8, &mut fill);
+            let value = generate_with_required(b"abcdefgh0123456789!", ["0123456789", "!"], 8, &mut fill);
             let value = value.expose();
             assert_eq!(value.len(), 8);
             assert!(value.iter().any(u8::is_ascii_digit));
@@ -126,7 +126,7 @@ mod tests {
     #[test]
     fn generates_requested_length() {
         for length in [1, 31, 32, 33, 1_024] {
-            assert_eq!(generated_from(b"abc", length, counting()).len(), length);
+            assert_eq!(generate_from_alphabet(b"abc", length, counting()).len(), length);
         }
     }
 

@@ -28,7 +28,7 @@ impl IntegrityKey {
         let fill = |key: &mut [u8; KEY_BYTES]| {
             hkdf.expand(MAC_KEY_LABEL, key).expect("output length is valid for HKDF");
         };
-        IntegrityKey(KeyBytes::filled_by(fill))
+        IntegrityKey(KeyBytes::init_with(fill))
     }
 
     /// Computes the MAC of an encoded grant.
@@ -46,11 +46,11 @@ impl IntegrityKey {
     /// Derives the key that encrypts a credential for an external service, such as the Kubernetes TokenReview JWT. Each
     /// `context` yields a different key.
     #[must_use]
-    pub fn code_for(&self, context: &[u8]) -> OneTimeCode {
+    pub fn derive_code(&self, context: &[u8]) -> OneTimeCode {
         let derived: [u8; KEY_BYTES] =
             self.hmac(&[SEALING_LABEL, context].concat()).finalize().into_bytes().into();
         let derived = Zeroizing::new(derived);
-        OneTimeCode::filled_by(|code| code.copy_from_slice(derived.as_slice()))
+        OneTimeCode::init_with(|code| code.copy_from_slice(derived.as_slice()))
     }
 
     #[expect(clippy::expect_used, reason = "HMAC takes a key of any length")]

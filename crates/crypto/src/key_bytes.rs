@@ -10,7 +10,7 @@ pub(crate) struct KeyBytes(Box<[u8; KEY_BYTES]>);
 
 impl KeyBytes {
     /// Allocates a key and initializes it in place with `fill`.
-    pub(crate) fn filled_by(fill: impl FnOnce(&mut [u8; KEY_BYTES])) -> KeyBytes {
+    pub(crate) fn init_with(fill: impl FnOnce(&mut [u8; KEY_BYTES])) -> KeyBytes {
         let mut key = KeyBytes(Box::new([0; KEY_BYTES]));
         fill(&mut key.0);
         key

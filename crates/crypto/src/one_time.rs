@@ -29,8 +29,8 @@ pub struct OneTimeCode(KeyBytes);
 impl OneTimeCode {
     /// Initializes the code in place. `fill` must write the entire buffer, with random bytes or a client-supplied code.
     #[must_use]
-    pub fn filled_by(fill: impl FnOnce(&mut [u8; KEY_BYTES])) -> OneTimeCode {
-        OneTimeCode(KeyBytes::filled_by(fill))
+    pub fn init_with(fill: impl FnOnce(&mut [u8; KEY_BYTES])) -> OneTimeCode {
+        OneTimeCode(KeyBytes::init_with(fill))
     }
 
     /// Returns the raw code. Any copy must be zeroized after use.
@@ -64,7 +64,7 @@ impl OneTimeCode {
     #[expect(clippy::expect_used, reason = "HKDF-SHA256 supports up to 8,160 output bytes")]
     fn key(&self) -> KeyBytes {
         let hkdf = Hkdf::<Sha256>::new(None, self.0.expose());
-        KeyBytes::filled_by(|key| hkdf.expand(KEY_LABEL, key).expect("output length is valid for HKDF"))
+        KeyBytes::init_with(|key| hkdf.expand(KEY_LABEL, key).expect("output length is valid for HKDF"))
     }
 }
 

@@ -18,7 +18,7 @@ const USER_PASS: u8 = 1;
 const MAP: u8 = 2;
 
 /// The unencrypted value of a secret version.
-pub enum Material {
+pub enum SecretPayload {
     Opaque(Plaintext),
     UserPass {
         username: Plaintext,
@@ -43,14 +43,14 @@ pub enum PayloadError {
     TooLong,
 }
 
-impl Material {
+impl SecretPayload {
     /// Returns the value's format, for checking against the secret's declared format.
     #[must_use]
     pub fn format(&self) -> SecretFormat {
         match self {
-            Material::Opaque(_) => SecretFormat::Opaque,
-            Material::UserPass { .. } => SecretFormat::UserPass,
-            Material::Map(_) => SecretFormat::Map,
+            SecretPayload::Opaque(_) => SecretFormat::Opaque,
+            SecretPayload::UserPass { .. } => SecretFormat::UserPass,
+            SecretPayload::Map(_) => SecretFormat::Map,
         }
     }
 
@@ -58,17 +58,17 @@ impl Material {
     #[must_use]
     pub fn bytes(&self) -> usize {
         match self {
-            Material::Opaque(value) | Material::Map(value) => value.len(),
-            Material::UserPass { username, password } => username.len() + password.len(),
+            SecretPayload::Opaque(value) | SecretPayload::Map(value) => value.len(),
+            SecretPayload::UserPass { username, password } => username.len() + password.len(),
         }
     }
 
     /// Encodes the value for encryption. Fails only with [`PayloadError::TooLong`].
     pub fn encode(&self) -> Result<Plaintext, PayloadError> {
         match self {
-            Material::Opaque(value) => Ok(concat(&[&[PAYLOAD_FORMAT, OPAQUE], value.expose()])),
-            Material::Map(json) => Ok(concat(&[&[PAYLOAD_FORMAT, MAP], json.expose()])),
-            Material::UserPass { username, password } => {
+            SecretPayload::Opaque(value) => Ok(concat(&[&[PAYLOAD_FORMAT, OPAQUE], value.expose()])),
+            SecretPayload::Map(json) => Ok(concat(&[&[PAYLOAD_FORMAT, MAP], json.expose()])),
+            SecretPayload::UserPass { username, password } => {
                 let length = u32::try_from(username.len()).map_err(|_| PayloadError::TooLong)?;
                 Ok(concat(&[
                     &[PAYLOAD_FORMAT, USER_PASS],
@@ -81,23 +81,23 @@ impl Material {
     }
 
     /// Decodes a decrypted payload. Fails if it is truncated or has an unknown format or kind.
-    pub fn decode(plaintext: &Plaintext) -> Result<Material, PayloadError> {
+    pub fn decode(plaintext: &Plaintext) -> Result<SecretPayload, PayloadError> {
         let ([format, kind], body) = plaintext.expose().split_first_chunk().ok_or(PayloadError::Truncated)?;
         match (*format, *kind) {
-            (PAYLOAD_FORMAT, OPAQUE) => Ok(Material::Opaque(body.into())),
+            (PAYLOAD_FORMAT, OPAQUE) => Ok(SecretPayload::Opaque(body.into())),
             (PAYLOAD_FORMAT, USER_PASS) => decode_user_pass(body),
-            (PAYLOAD_FORMAT, MAP) => Ok(Material::Map(body.into())),
+            (PAYLOAD_FORMAT, MAP) => Ok(SecretPayload::Map(body.into())),
             (PAYLOAD_FORMAT, kind) => Err(PayloadError::UnknownKind(kind)),
             (format, _) => Err(PayloadError::UnknownFormat(format)),
         }
     }
 }
 
-fn decode_user_pass(body: &[u8]) -> Result<Material, PayloadError> {
+fn decode_user_pass(body: &[u8]) -> Result<SecretPayload, PayloadError> {
     let (length, rest) = body.split_first_chunk().ok_or(PayloadError::Truncated)?;
     let length = usize::try_from(u32::from_be_bytes(*length)).map_err(|_| PayloadError::Truncated)?;
     let (username, password) = rest.split_at_checked(length).ok_or(PayloadError::Truncated)?;
-    Ok(Material::UserPass { username: username.into(), password: password.into() })
+    Ok(SecretPayload::UserPass { username: username.into(), password: password.into() })
 }
 
 /// Concatenates `parts` with a single allocation. Reallocating would leave copies in freed memory.
@@ -117,22 +117,22 @@ mod tests {
     use super::*;
 
     fn decode_error(bytes: &[u8]) -> PayloadError {
-        Material::decode(&Plaintext::from(bytes)).err().unwrap()
+        SecretPayload::decode(&Plaintext::from(bytes)).err().unwrap()
     }
 
-    fn user_pass(username: &[u8], password: &[u8]) -> Material {
-        Material::UserPass { username: username.into(), password: password.into() }
+    fn user_pass(username: &[u8], password: &[u8]) -> SecretPayload {
+        SecretPayload::UserPass { username: username.into(), password: password.into() }
     }
 
     #[test]
     fn encoding_matches_documented_layout() {
-        let opaque = Material::Opaque(b"value".as_slice().into());
+        let opaque = SecretPayload::Opaque(b"value".as_slice().into());
         assert_eq!(opaque.encode().unwrap().expose(), b"\x01\x00value");
         let both = user_pass(b"user", b"pass");
         assert_eq!(both.encode().unwrap().expose(), b"\x01\x01\0\0\0\x04userpass");
-        let map = Material::Map(b"{\"a\":1}".as_slice().into()).encode().unwrap();
+        let map = SecretPayload::Map(b"{\"a\":1}".as_slice().into()).encode().unwrap();
         assert_eq!(map.expose(), b"\x01\x02{\"a\":1}");
-        let Ok(Material::Map(json)) = Material::decode(&map) else { panic!("not a map") };
+        let Ok(SecretPayload::Map(json)) = SecretPayload::decode(&map) else { panic!("not a map") };
         assert_eq!(json.expose(), b"{\"a\":1}");
     }
 
@@ -150,9 +150,9 @@ mod tests {
     proptest! {
         #[test]
         fn opaque_value_round_trips(value in proptest::collection::vec(any::<u8>(), 0..200)) {
-            let material = Material::Opaque(value.as_slice().into());
-            let decoded = Material::decode(&material.encode().unwrap()).unwrap();
-            let Material::Opaque(decoded) = decoded else { panic!("not opaque") };
+            let material = SecretPayload::Opaque(value.as_slice().into());
+            let decoded = SecretPayload::decode(&material.encode().unwrap()).unwrap();
+            let SecretPayload::Opaque(decoded) = decoded else { panic!("not opaque") };
             prop_assert_eq!(decoded.expose(), value);
         }
 
@@ -161,14 +161,14 @@ mod tests {
             user in proptest::collection::vec(any::<u8>(), 0..100),
             pass in proptest::collection::vec(any::<u8>(), 0..100),
         ) {
-            let decoded = Material::decode(&user_pass(&user, &pass).encode().unwrap()).unwrap();
-            let Material::UserPass { username, password } = decoded else { panic!("not userpass") };
+            let decoded = SecretPayload::decode(&user_pass(&user, &pass).encode().unwrap()).unwrap();
+            let SecretPayload::UserPass { username, password } = decoded else { panic!("not userpass") };
             prop_assert_eq!((username.expose(), password.expose()), (user.as_slice(), pass.as_slice()));
         }
 
         #[test]
         fn decoding_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
-            let _ = Material::decode(&Plaintext::from(bytes));
+            let _ = SecretPayload::decode(&Plaintext::from(bytes));
         }
     }
 }

@@ -69,8 +69,8 @@ impl MasterKey {
         let mut id_bytes = [0; KEY_ID_BYTES];
         expand(&hkdf, KEY_ID_LABEL, &mut id_bytes);
         MasterKey {
-            wrapping_key: KeyBytes::filled_by(|key| expand(&hkdf, WRAPPING_KEY_LABEL, key)),
-            cluster_secret: KeyBytes::filled_by(|key| expand(&hkdf, CLUSTER_SECRET_LABEL, key)),
+            wrapping_key: KeyBytes::init_with(|key| expand(&hkdf, WRAPPING_KEY_LABEL, key)),
+            cluster_secret: KeyBytes::init_with(|key| expand(&hkdf, CLUSTER_SECRET_LABEL, key)),
             id: key_id(id_bytes),
         }
     }

@@ -23,12 +23,12 @@ pub struct Entry {
     /// Whether `text` is base64-encoded binary data.
     is_base64: bool,
     line: Option<usize>,
-    remarks: Vec<Remark>,
+    warnings: Vec<Warning>,
 }
 
 /// A warning about an entry, shown in import previews.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Remark {
+pub enum Warning {
     Variable,
     Comment,
     Escape,
@@ -50,15 +50,15 @@ fn on_line(line: Option<usize>) -> String {
     line.map(|line| format!(", first defined on line {line}")).unwrap_or_default()
 }
 
-impl Remark {
+impl Warning {
     /// Returns a human-readable description.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
-            Remark::Variable => "looks like it contains a variable, which is not expanded",
-            Remark::Comment => "has a trailing # comment, which is not part of the value",
-            Remark::Escape => "contains a non-portable escape sequence, which is kept literally",
-            Remark::TrailingWhitespace => "ends with whitespace",
+            Warning::Variable => "looks like it contains a variable, which is not expanded",
+            Warning::Comment => "has a trailing # comment, which is not part of the value",
+            Warning::Escape => "contains a non-portable escape sequence, which is kept literally",
+            Warning::TrailingWhitespace => "ends with whitespace",
         }
     }
 }
@@ -119,7 +119,7 @@ impl fmt::Debug for Entries {
 
 impl Entry {
     pub(crate) fn new(text: Zeroizing<String>) -> Entry {
-        Entry { text, is_json: false, is_base64: false, line: None, remarks: Vec::new() }
+        Entry { text, is_json: false, is_base64: false, line: None, warnings: Vec::new() }
     }
 
     /// Creates an entry from the JSON encoding of a non-string value.
@@ -131,8 +131,8 @@ impl Entry {
         Entry { line: Some(line), ..self }
     }
 
-    pub(crate) fn with_remarks(self, remarks: Vec<Remark>) -> Entry {
-        Entry { remarks, ..self }
+    pub(crate) fn with_remarks(self, warnings: Vec<Warning>) -> Entry {
+        Entry { warnings, ..self }
     }
 
     /// Returns the value as text. Numbers keep their original formatting, arrays and objects are JSON-encoded, and
@@ -158,7 +158,7 @@ impl Entry {
     }
 
     #[must_use]
-    pub fn remarks(&self) -> &[Remark] {
-        &self.remarks
+    pub fn warnings(&self) -> &[Warning] {
+        &self.warnings
     }
 }

@@ -45,7 +45,7 @@ pub enum Tool {
 #[derive(Debug, Default)]
 pub struct Import {
     pub secrets: Vec<ImportedSecret>,
-    pub left_out: Vec<LeftOut>,
+    pub skipped: Vec<SkippedItem>,
 }
 
 #[derive(Debug)]
@@ -58,7 +58,7 @@ pub struct ImportedSecret {
 
 /// An item or field that was not imported.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LeftOut {
+pub struct SkippedItem {
     /// Path of the affected secret.
     pub path: String,
     /// The skipped field, or `None` if the whole item was skipped.

@@ -24,9 +24,9 @@ mod variable;
 mod write;
 mod yaml;
 
-pub use entries::{Entries, Entry, EntryError, Remark};
-pub use import::{Import, ImportedSecret, LeftOut, Reason, Tool, import};
+pub use entries::{Entries, Entry, EntryError, Warning};
+pub use import::{Import, ImportedSecret, Reason, SkippedItem, Tool, import};
 pub use read::{InputFormat, read, read_map, read_yaml_map};
 pub use read_error::{ReadError, ReadErrorCause};
 pub use variable::{VariableError, Variables};
-pub use write::{Misread, OutputFormat, Program, WriteError, Written, write};
+pub use write::{Misread, Output, OutputFormat, Program, WriteError, write};

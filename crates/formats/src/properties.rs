@@ -6,7 +6,7 @@
 use std::fmt::Write;
 use std::str::Chars;
 
-use crate::entries::{Entries, Entry, Remark};
+use crate::entries::{Entries, Entry, Warning};
 use crate::read_error::{ReadError, ReadErrorCause};
 use crate::text::SecretBuffer;
 
@@ -29,8 +29,9 @@ pub(crate) fn read(text: &str) -> Result<Entries, ReadError> {
         let (key, value) = split(logical_line.as_str());
         let key = unescape(key).map_err(|cause| ReadError::at(number, cause))?.finish();
         let text = unescape(value).map_err(|cause| ReadError::of(&key, number, cause))?;
-        let remarks = if value.ends_with(WHITESPACE) { vec![Remark::TrailingWhitespace] } else { Vec::new() };
-        let entry = Entry::new(text.finish()).on_line(number).with_remarks(remarks);
+        let warnings =
+            if value.ends_with(WHITESPACE) { vec![Warning::TrailingWhitespace] } else { Vec::new() };
+        let entry = Entry::new(text.finish()).on_line(number).with_remarks(warnings);
         let inserted = entries.insert_entry(key.as_str().to_owned(), entry);
         inserted.map_err(|error| ReadError::of(&key, number, error))?;
     }

@@ -21,7 +21,7 @@ pub enum InputFormat {
 impl InputFormat {
     /// Detects the format from a file name such as `.env.local`, `app.env` or `config/secrets.yml`.
     #[must_use]
-    pub fn of_file(name: &str) -> Option<InputFormat> {
+    pub fn from_file_name(name: &str) -> Option<InputFormat> {
         let name = name.rsplit(['/', '\\']).next().unwrap_or(name).to_ascii_lowercase();
         match name.rsplit('.').next() {
             Some("json") => Some(InputFormat::Json),
@@ -56,7 +56,7 @@ impl InputFormat {
 /// Parses a UTF-8 or UTF-16 file with any line endings. Detects the format from the content if `format` is `None`.
 ///
 /// Variables such as `$HOME` are never expanded, since they may be part of a password. They are reported in
-/// [`Entry::remarks`](crate::Entry::remarks).
+/// [`Entry::warnings`](crate::Entry::warnings).
 pub fn read(bytes: &[u8], format: Option<InputFormat>) -> Result<Entries, ReadError> {
     entries(&text(bytes)?, format)
 }

@@ -8,9 +8,9 @@ pub enum VariableError {
     #[error(
         "cannot derive a variable name from {name}: use ASCII letters, digits and _, and do not start with a digit"
     )]
-    Impossible { name: String },
+    InvalidName { name: String },
     #[error("{name} and {other} both map to the variable {variable}")]
-    Clash { name: String, other: String, variable: String },
+    Collision { name: String, other: String, variable: String },
 }
 
 /// Assigns environment variable names and detects collisions.
@@ -29,23 +29,23 @@ pub struct Variables {
 impl Variables {
     /// Assigns a variable named after the secret's last path segment, in uppercase. Fails if the result is invalid or
     /// already assigned.
-    pub fn of_secret(&mut self, name: &str) -> Result<String, VariableError> {
+    pub fn for_secret(&mut self, name: &str) -> Result<String, VariableError> {
         self.claim(name, to_variable_name(name.rsplit('/').next().unwrap_or(name)))
     }
 
     /// Assigns a variable for a map key. Keys that are valid variable names are unchanged, since they may come from a
     /// `.env` file. Fails if the result is invalid or already assigned.
-    pub fn of_key(&mut self, key: &str) -> Result<String, VariableError> {
+    pub fn for_key(&mut self, key: &str) -> Result<String, VariableError> {
         self.claim(key, if is_variable(key) { key.to_owned() } else { to_variable_name(key) })
     }
 
     fn claim(&mut self, name: &str, variable: String) -> Result<String, VariableError> {
         let name = name.to_owned();
         if !is_variable(&variable) || !variable.contains(|ch: char| ch.is_ascii_alphanumeric()) {
-            return Err(VariableError::Impossible { name });
+            return Err(VariableError::InvalidName { name });
         }
         if let Some(other) = self.sources.get(&variable) {
-            return Err(VariableError::Clash { name, other: other.clone(), variable });
+            return Err(VariableError::Collision { name, other: other.clone(), variable });
         }
         self.sources.insert(variable.clone(), name);
         Ok(variable)

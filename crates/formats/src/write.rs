@@ -30,7 +30,7 @@ pub enum OutputFormat<'a> {
 }
 
 /// Serialized output and any portability warnings.
-pub struct Written {
+pub struct Output {
     pub text: Zeroizing<String>,
     /// Values that some programs would parse incorrectly because no portable quoting exists. Only applies to `.env`
     /// output.
@@ -93,7 +93,7 @@ impl Program {
 }
 
 /// Serializes all entries in order. Fails if `format` cannot represent one of them.
-pub fn write(entries: &Entries, format: OutputFormat<'_>) -> Result<Written, WriteError> {
+pub fn write(entries: &Entries, format: OutputFormat<'_>) -> Result<Output, WriteError> {
     let is_text_only = !matches!(format, OutputFormat::KubernetesSecret { .. });
     if let Some((key, _)) = entries.iter().find(|(_, entry)| is_text_only && entry.is_base64()) {
         return Err(WriteError::NoText { key: key.to_owned() });
@@ -107,7 +107,7 @@ pub fn write(entries: &Entries, format: OutputFormat<'_>) -> Result<Written, Wri
         OutputFormat::KubernetesSecret { name } => kubernetes::write(entries, name)?,
         OutputFormat::ComposeProvider => compose_provider(entries)?,
     };
-    Ok(Written { text: text.finish(), misread: Vec::new() })
+    Ok(Output { text: text.finish(), misread: Vec::new() })
 }
 
 /// Checks that the key and value form a valid environment variable.

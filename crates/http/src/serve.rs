@@ -129,12 +129,12 @@ pub enum Drained {
     /// All in-flight requests completed.
     Complete,
     /// The drain timeout expired and the remaining requests were cancelled.
-    Cut { requests: usize },
+    TimedOut { requests: usize },
 }
 
 /// Produces a response for each request.
 pub trait Handler: Clone + Send + Sync + 'static {
-    fn answer(self, request: Request<Body>) -> impl Future<Output = Response<Body>> + Send + 'static;
+    fn handle(self, request: Request<Body>) -> impl Future<Output = Response<Body>> + Send + 'static;
 
     /// Returns the response sent when a connection is at its concurrent request limit, which includes requests the
     /// client has cancelled. Excess requests fail immediately instead of queueing.
@@ -402,7 +402,7 @@ impl<A: Handler> Server<A> {
                     // Box the large future up front to avoid copying it as it moves through hyper.
                     let response = Box::pin(async move {
                         let _guards = guards;
-                        track_body_activity(handler.answer(request).await, activity)
+                        track_body_activity(handler.handle(request).await, activity)
                     });
                     Either::Left(tasks.begin_request(response))
                 }
@@ -440,5 +440,5 @@ async fn drain(tasks: &Tasks, drain_max: Duration) -> Drained {
     let requests = tasks.requests.len();
     tasks.abort.cancel();
     tasks.finished().await;
-    Drained::Cut { requests }
+    Drained::TimedOut { requests }
 }

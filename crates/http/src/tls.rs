@@ -77,9 +77,9 @@ pub enum TlsError {
     #[error("{} and {} are not a valid certificate and key pair: {source}", certificate.display(), key.display())]
     BadIdentity { certificate: PathBuf, key: PathBuf, source: rustls::Error },
     #[error("{} contains an invalid CA certificate: {source}", path.display())]
-    BadAuthority { path: PathBuf, source: rustls::Error },
+    InvalidCa { path: PathBuf, source: rustls::Error },
     #[error("{} can't be used to verify clients: {source}", path.display())]
-    BadAuthorities { path: PathBuf, source: VerifierBuilderError },
+    InvalidCaBundle { path: PathBuf, source: VerifierBuilderError },
     #[error("unsupported TLS configuration: {0}")]
     Library(#[source] rustls::Error),
 }
@@ -107,7 +107,7 @@ pub enum Reload {
     /// The files have not changed since the last attempt.
     Unchanged,
     /// New handshakes use the reloaded files.
-    Taken,
+    Reloaded,
 }
 
 impl ReloadableTls {
@@ -136,7 +136,7 @@ impl ReloadableTls {
 
     /// Returns whether any of the certificate's DNS names matches the predicate.
     #[must_use]
-    pub fn is_for(&self, is_name: impl Fn(&str) -> bool) -> bool {
+    pub fn has_dns_name(&self, is_name: impl Fn(&str) -> bool) -> bool {
         self.current.load().dns_names.iter().any(|name| is_name(name))
     }
 
@@ -173,7 +173,7 @@ impl ReloadableTls {
 
     fn install(&self, content: &PemFiles) -> Result<Reload, TlsError> {
         self.current.store(Arc::new(content.current(&self.files)?));
-        Ok(Reload::Taken)
+        Ok(Reload::Reloaded)
     }
 
     /// Polls the files and reloads them when they change. Never returns.
@@ -194,7 +194,7 @@ impl ReloadableTls {
 pub fn report(result: Result<Reload, TlsError>) {
     match result {
         Ok(Reload::Unchanged) => {}
-        Ok(Reload::Taken) => tracing::info!("reloaded the API certificate"),
+        Ok(Reload::Reloaded) => tracing::info!("reloaded the API certificate"),
         Err(error) => {
             tracing::error!("failed to reload the API certificate; keeping the previous one: {error}")
         }
@@ -300,12 +300,12 @@ fn client_verifier(
     let Some((path, pem)) = ca_file else { return Ok(Arc::new(NoClientAuth)) };
     let mut roots = RootCertStore::empty();
     for certificate in certificates(path, pem)? {
-        roots.add(certificate).map_err(|source| TlsError::BadAuthority { path: path.to_owned(), source })?;
+        roots.add(certificate).map_err(|source| TlsError::InvalidCa { path: path.to_owned(), source })?;
     }
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(provider)).build();
     match verifier {
         Ok(verifier) => Ok(verifier),
-        Err(source) => Err(TlsError::BadAuthorities { path: path.to_owned(), source }),
+        Err(source) => Err(TlsError::InvalidCaBundle { path: path.to_owned(), source }),
     }
 }
 

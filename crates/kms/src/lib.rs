@@ -21,4 +21,4 @@ pub use hyperion_vault_crypto::EncryptionContext;
 pub use local::{LocalProvider, MasterKeyError, parse_master_key};
 pub use observe::{CallResult, KmsObserver, Operation};
 pub use provider::{CurrentKey, GeneratedDataKey, KeyProvider, KmsError, Outage, WrappedDataKey};
-pub use resilient::{ATTEMPT_MAX, CALL_MAX, ResilientConfig, RetryingKeyProvider};
+pub use resilient::{ATTEMPT_MAX, CALL_MAX, KmsRetryConfig, RetryingKeyProvider};

@@ -96,7 +96,7 @@ impl LocalProvider {
 #[async_trait]
 impl KeyProvider for LocalProvider {
     async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        let plaintext = DataKey::filled_by(|key| self.entropy.fill(key));
+        let plaintext = DataKey::init_with(|key| self.entropy.fill(key));
         let wrapped = self.wrap(&plaintext, context)?;
         Ok(GeneratedDataKey { plaintext, wrapped })
     }

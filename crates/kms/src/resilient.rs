@@ -39,7 +39,7 @@ const UNHEALTHY_TTL: Duration = Duration::from_secs(5);
 
 /// The retry policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ResilientConfig {
+pub struct KmsRetryConfig {
     /// Maximum number of retries after transient failures. Zero disables retries.
     pub retries_max: u32,
 }
@@ -47,7 +47,7 @@ pub struct ResilientConfig {
 /// A key provider wrapper that retries transient failures within a deadline.
 pub struct RetryingKeyProvider<P> {
     provider: P,
-    config: ResilientConfig,
+    config: KmsRetryConfig,
     entropy: Arc<dyn Entropy>,
     observer: Arc<dyn KmsObserver>,
     /// The service that hosts the current master key.
@@ -92,7 +92,7 @@ impl<P: KeyProvider> RetryingKeyProvider<P> {
     #[must_use]
     pub fn new(
         provider: P,
-        config: ResilientConfig,
+        config: KmsRetryConfig,
         entropy: Arc<dyn Entropy>,
         observer: Arc<dyn KmsObserver>,
     ) -> RetryingKeyProvider<P> {

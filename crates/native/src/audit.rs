@@ -9,7 +9,7 @@ use hyperion_vault_audit::{AuditLog, PAGE_RECORDS_DEFAULT, PAGE_RECORDS_MAX, Que
 use hyperion_vault_core::state::table::audit_heads::AnchoredHead;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_pipeline::query::{parse_limit, parse_number};
-use hyperion_vault_pipeline::{Call, answer};
+use hyperion_vault_pipeline::{Call, respond};
 
 use crate::HandlerResult;
 
@@ -25,7 +25,7 @@ pub(crate) async fn read(audit_log: &AuditLog, call: &mut Call) -> HandlerResult
     let records = page.records.iter().map(serde_json::value::to_raw_value);
     let records = records.collect::<Result<Vec<_>, _>>().map_err(AppError::internal)?;
     let newest = after.map(|after| page.newest.max(after));
-    Ok(answer::json(StatusCode::OK, &AuditPage { records, next_before: page.next_before, newest }))
+    Ok(respond::json(StatusCode::OK, &AuditPage { records, next_before: page.next_before, newest }))
 }
 
 fn parse_query(call: &Call) -> Result<Query, AppError> {
@@ -62,7 +62,7 @@ fn parse_seq(field: &str, text: Option<&str>) -> Result<Option<u64>, AppError> {
 
 pub(crate) async fn read_heads(audit_heads: &AnchoredHeads, call: &mut Call) -> HandlerResult {
     let nodes = audit_heads.all(call.admin()?)?.iter().map(|heads| node_heads(heads)).collect();
-    Ok(answer::json(StatusCode::OK, &AuditHeads { nodes }))
+    Ok(respond::json(StatusCode::OK, &AuditHeads { nodes }))
 }
 
 /// `heads` must belong to one node and be sorted oldest first.

@@ -11,12 +11,12 @@ use hyperion_vault_api::backup::{
 };
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::backup::{
-    self, Backups, Plan, Preview, RestoreOverrides, RestoreRequest, TAKES_DATABASES,
+    self, Backups, Plan, Preview, RestoreOverrides, RestoreRequest, SHARED_TARGET_WARNING,
 };
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_pipeline::query::parse_flag;
-use hyperion_vault_pipeline::{Call, RequestError, answer};
+use hyperion_vault_pipeline::{Call, RequestError, respond};
 
 use crate::HandlerResult;
 
@@ -40,13 +40,13 @@ pub(crate) async fn take(backups: &Backups, call: &mut Call) -> HandlerResult {
 pub(crate) async fn restore(backups: &Backups, call: &mut Call) -> HandlerResult {
     require_admin(call)?;
     let (request, is_dry_run) = parse_restore(call)?;
-    let file = backups.receive(call.body_of(BACKUP_MEDIA_TYPE)?.into_data_stream()).await?;
+    let file = backups.receive(call.take_body(BACKUP_MEDIA_TYPE)?.into_data_stream()).await?;
     // The token may have been revoked during the upload.
     let caller = require_admin(call)?;
     if is_dry_run {
         call.audit.detail("dry run");
         let preview = backups.plan(&caller, file, &request).await?;
-        return Ok(answer::json(StatusCode::OK, &restore_effects(preview)));
+        return Ok(respond::json(StatusCode::OK, &restore_effects(preview)));
     }
     let required_keys = backups.restore(&caller, file, &request, &mut call.audit).await?;
     Ok(restore_response(required_keys))
@@ -72,8 +72,8 @@ fn parse_restore(call: &Call) -> Result<(RestoreRequest, bool), AppError> {
 }
 
 /// Builds the response, with a header that lists the KMS keys required by the restored secrets.
-fn restore_response(required_keys: Vec<backup::KmsKeyNeed>) -> Response {
-    let mut response = answer::no_content();
+fn restore_response(required_keys: Vec<backup::RequiredKmsKey>) -> Response {
+    let mut response = respond::no_content();
     let key_ids: Vec<_> = required_keys.into_iter().map(|required_key| required_key.key_id).collect();
     if let Ok(key_ids) = HeaderValue::from_str(&key_ids.join(",")) {
         response.headers_mut().insert(HeaderName::from_static(KMS_KEY_IDS_HEADER), key_ids);
@@ -85,7 +85,7 @@ fn restore_effects(preview: Preview) -> RestoreEffects {
     let Preview { mut changes, rotations, is_own } = preview;
     let mut warnings = Vec::new();
     if rotations.with_target > 0 {
-        warnings.push(if is_own { STALE_PASSWORDS_WARNING } else { TAKES_DATABASES }.to_owned());
+        warnings.push(if is_own { STALE_PASSWORDS_WARNING } else { SHARED_TARGET_WARNING }.to_owned());
     }
     let rotations = RestoredRotations {
         secrets: rotations.secrets,
@@ -121,8 +121,8 @@ fn restore_plan(plan: Plan) -> RestorePlan {
     }
 }
 
-fn required_key(required_key: backup::KmsKeyNeed) -> KmsKeyNeed {
-    let backup::KmsKeyNeed { key_id, versions, usable } = required_key;
+fn required_key(required_key: backup::RequiredKmsKey) -> KmsKeyNeed {
+    let backup::RequiredKmsKey { key_id, versions, usable } = required_key;
     KmsKeyNeed { key_id, versions, usable }
 }
 

@@ -9,14 +9,14 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::{MemberStatus, Role};
 use hyperion_vault_app::tokenless_reads;
 use hyperion_vault_pipeline::query::{parse_flag, parse_number};
-use hyperion_vault_pipeline::{Call, answer};
+use hyperion_vault_pipeline::{Call, respond};
 
 use crate::HandlerResult;
 
 pub(crate) async fn read(cluster: &Cluster, call: &mut Call) -> HandlerResult {
     let overview = cluster.overview(call.admin()?)?;
     let ignores_policies = overview.has_policies && call.reads_without_token();
-    let mut response = answer::json(StatusCode::OK, &info(overview));
+    let mut response = respond::json(StatusCode::OK, &info(overview));
     if ignores_policies {
         response.headers_mut().append(WARNING_HEADER, HeaderValue::from_static(tokenless_reads::WARNING));
     }
@@ -26,16 +26,16 @@ pub(crate) async fn read(cluster: &Cluster, call: &mut Call) -> HandlerResult {
 pub(crate) async fn add_node(cluster: &Cluster, call: &mut Call) -> HandlerResult {
     let (permit, request) = call.admin_with::<AddNodeRequest>().await?;
     let new = NewNode::parse(request.id, &request.address)?;
-    call.audit.about(&request.id.to_string());
+    call.audit.set_name(&request.id.to_string());
     cluster.add(permit, new, &mut call.audit).await?;
-    Ok(answer::json(StatusCode::CREATED, &MemberAnswer { id: request.id, voter: false }))
+    Ok(respond::json(StatusCode::CREATED, &MemberAnswer { id: request.id, voter: false }))
 }
 
 pub(crate) async fn promote_node(cluster: &Cluster, call: &mut Call) -> HandlerResult {
     let permit = call.admin()?;
     let node = parse_parameter(call)?;
     cluster.promote(permit, node, &mut call.audit).await?;
-    Ok(answer::json(StatusCode::OK, &MemberAnswer { id: node.get(), voter: true }))
+    Ok(respond::json(StatusCode::OK, &MemberAnswer { id: node.get(), voter: true }))
 }
 
 pub(crate) async fn remove_node(cluster: &Cluster, call: &mut Call) -> HandlerResult {
@@ -44,18 +44,18 @@ pub(crate) async fn remove_node(cluster: &Cluster, call: &mut Call) -> HandlerRe
     let force = parse_flag("force", force.as_deref())?;
     let node = parse_parameter(call)?;
     cluster.remove(permit, node, force, &mut call.audit).await?;
-    Ok(answer::no_content())
+    Ok(respond::no_content())
 }
 
 pub(crate) async fn step_down(cluster: &Cluster, call: &mut Call) -> HandlerResult {
     let permit = call.admin()?;
     let leader = cluster.step_down(permit, &mut call.audit).await?;
-    Ok(answer::json(StatusCode::OK, &StepDownAnswer { leader }))
+    Ok(respond::json(StatusCode::OK, &StepDownAnswer { leader }))
 }
 
 fn parse_parameter(call: &mut Call) -> Result<NodeId, AppError> {
     let text = call.parameter.clone();
-    call.audit.about(&text);
+    call.audit.set_name(&text);
     let id = parse_number(&text);
     NodeId::new(id.ok_or_else(|| AppError::Invalid("the node ID in the path must be a number".to_owned()))?)
 }

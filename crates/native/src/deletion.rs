@@ -13,7 +13,7 @@ use hyperion_vault_core::name::Author;
 use hyperion_vault_core::policy::{Action, Operation, Principal};
 use hyperion_vault_core::secret::{Secret, SecretId, VersionNumber};
 use hyperion_vault_pipeline::query::{parse_flag, parse_limit, parse_number};
-use hyperion_vault_pipeline::{Call, answer};
+use hyperion_vault_pipeline::{Call, respond};
 
 use crate::secrets::{request, response};
 use crate::{HandlerResult, if_match};
@@ -39,7 +39,7 @@ pub(crate) async fn delete(secrets: &Secrets, call: &mut Call) -> HandlerResult 
     } else {
         secrets.delete(permit, expected.as_ref(), &mut call.audit).await?;
     }
-    Ok(answer::no_content())
+    Ok(respond::no_content())
 }
 
 async fn delete_version(
@@ -54,7 +54,7 @@ async fn delete_version(
     } else {
         (AuditAction::SecretDestroyVersions, Operation::DestroyVersions)
     };
-    call.audit.asks(action, StatusCode::NO_CONTENT.as_u16());
+    call.audit.set_action(action, StatusCode::NO_CONTENT.as_u16());
     let name = request::parse_parameter(call)?;
     let permit = principal.authorize(operation, &name)?;
     let number = parse_version(version)?;
@@ -65,7 +65,7 @@ async fn delete_version(
     } else {
         secrets.destroy_version(permit, number, expected.as_ref(), &mut call.audit).await?;
     }
-    Ok(answer::no_content())
+    Ok(respond::no_content())
 }
 
 pub(crate) async fn undelete(secrets: &Secrets, call: &mut Call) -> HandlerResult {
@@ -97,7 +97,7 @@ pub(crate) async fn list(secrets: &Arc<Secrets>, call: &mut Call) -> HandlerResu
     let page = tokio::task::spawn_blocking(move || secrets.list_deleted(&principal, &query));
     let page = page.await.map_err(AppError::internal)??;
     let items: Vec<_> = page.secrets.iter().filter_map(deleted_entry).collect();
-    let mut response = answer::json(StatusCode::OK, &items);
+    let mut response = respond::json(StatusCode::OK, &items);
     if let Some(next) = &page.next_after {
         let value = HeaderValue::from_str(&next.to_string()).map_err(AppError::internal)?;
         response.headers_mut().insert(response::NEXT_AFTER, value);

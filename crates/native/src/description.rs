@@ -7,7 +7,7 @@ use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_pipeline::{Call, answer};
+use hyperion_vault_pipeline::{Call, respond};
 use utoipa_swagger_ui::{Config, SwaggerFile, serve};
 
 use crate::{HandlerResult, openapi};
@@ -25,7 +25,7 @@ static VIEWER: LazyLock<Arc<Config<'static>>> = LazyLock::new(|| Arc::new(Config
 
 pub(crate) async fn describe(call: &mut Call) -> HandlerResult {
     call.no_query()?;
-    Ok(answer::json(StatusCode::OK, &*DESCRIPTION))
+    Ok(respond::json(StatusCode::OK, &*DESCRIPTION))
 }
 
 pub(crate) async fn view(call: &mut Call) -> HandlerResult {

@@ -5,10 +5,10 @@ use axum::http::header::WWW_AUTHENTICATE;
 use axum::response::Response;
 use hyperion_vault_api::error::ErrorBody;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_pipeline::{RequestError, answer};
+use hyperion_vault_pipeline::{RequestError, respond};
 
 pub(crate) fn response(error: &RequestError) -> Response {
-    let mut response = answer::json(error.status(), &ErrorBody { error: message(error) });
+    let mut response = respond::json(error.status(), &ErrorBody { error: message(error) });
     if matches!(error, RequestError::App(AppError::Unauthenticated { .. })) {
         response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
     }

@@ -6,7 +6,7 @@ use hyperion_vault_app::replica::request::set_idempotency_key;
 use hyperion_vault_app::secrets::Secrets;
 use hyperion_vault_core::policy::{Action, Operation};
 use hyperion_vault_core::state::table::receipts::Receipt;
-use hyperion_vault_pipeline::{Call, answer};
+use hyperion_vault_pipeline::{Call, respond};
 
 use crate::endpoints::{self, Endpoint};
 use crate::secrets::{request, response};
@@ -44,11 +44,11 @@ pub(crate) async fn write_once(native: &NativeApi, endpoint: Endpoint, call: &mu
 /// Authorizes again before it reveals anything, because the token may have lost permissions.
 async fn replay(secrets: &Secrets, endpoint: Endpoint, receipt: Receipt, call: &mut Call) -> HandlerResult {
     let (principal, name) = (call.principal()?, receipt.secret.name.clone());
-    call.audit.about(name.as_str());
+    call.audit.set_name(name.as_str());
     call.audit.version(receipt.secret.current.get());
     call.audit.detail("idempotent replay");
     let secret = match endpoint {
-        Endpoint::DeleteSecret => return Ok(answer::no_content()),
+        Endpoint::DeleteSecret => return Ok(respond::no_content()),
         Endpoint::CreateSecret => {
             let permit = principal.authorize(Action::Create, &name)?;
             return response::value(StatusCode::CREATED, secrets.replay_create(permit, receipt).await?);

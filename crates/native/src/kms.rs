@@ -6,7 +6,7 @@ use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::rewrap::{RewrapPasses, RewrapProgress};
 use hyperion_vault_core::state::table::rewrap::{EndedPass, Pass};
 use hyperion_vault_core::time::Timestamp;
-use hyperion_vault_pipeline::{Call, answer};
+use hyperion_vault_pipeline::{Call, respond};
 
 use crate::HandlerResult;
 
@@ -15,28 +15,30 @@ pub(crate) async fn rewrap(rewrap_passes: &RewrapPasses, call: &mut Call) -> Han
     let ended_pass = rewrap_passes.force(permit, &mut call.audit).await?;
     let Pass { scanned, rewrapped, failed, .. } = ended_pass.pass;
     let target_rotation_at = time(ended_pass.target.rotation_at);
-    Ok(answer::json(StatusCode::OK, &RewrapAnswer { scanned, rewrapped, failed, target_rotation_at }))
+    Ok(respond::json(StatusCode::OK, &RewrapAnswer { scanned, rewrapped, failed, target_rotation_at }))
 }
 
 pub(crate) async fn rewrap_status(rewrap_passes: &RewrapPasses, call: &mut Call) -> HandlerResult {
     let permit = call.admin()?;
-    Ok(answer::json(StatusCode::OK, &status(rewrap_passes.progress(permit).await?)))
+    Ok(respond::json(StatusCode::OK, &status(rewrap_passes.progress(permit).await?)))
 }
 
 fn status(progress: RewrapProgress) -> RewrapStatus {
-    let RewrapProgress { enabled, agreed, pending, latest_rotation_at } = progress;
-    let pass = agreed.as_ref().and_then(|agreed| agreed.pass);
-    let last = agreed.as_ref().and_then(|agreed| agreed.last.as_ref());
+    let RewrapProgress { enabled, rewrap_state, pending, latest_rotation_at } = progress;
+    let pass = rewrap_state.as_ref().and_then(|rewrap_state| rewrap_state.pass);
+    let last = rewrap_state.as_ref().and_then(|rewrap_state| rewrap_state.last.as_ref());
     RewrapStatus {
         enabled,
         busy: pass.is_some(),
-        last_completed_rotation_at: time(agreed.as_ref().and_then(|agreed| agreed.completed_rotation_at)),
+        last_completed_rotation_at: time(
+            rewrap_state.as_ref().and_then(|rewrap_state| rewrap_state.completed_rotation_at),
+        ),
         latest_rotation_at: time(latest_rotation_at),
         total_versions: pending.total_versions,
         pending_versions: pending.count(),
         pass: pass.map(running_pass),
         last_pass: last.map(ended_pass),
-        target_key_id: agreed.map(|agreed| agreed.target.kms_key_id),
+        target_key_id: rewrap_state.map(|rewrap_state| rewrap_state.target.kms_key_id),
     }
 }
 

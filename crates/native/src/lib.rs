@@ -41,7 +41,7 @@ use hyperion_vault_app::service_tokens::ServiceTokens;
 use hyperion_vault_app::shares::Shares;
 use hyperion_vault_app::tokens::Tokens;
 use hyperion_vault_audit::AuditLog;
-use hyperion_vault_pipeline::{Call, Frontend, Matched, RequestError};
+use hyperion_vault_pipeline::{Call, Frontend, MatchedRoute, RequestError};
 use hyperion_vault_telemetry::metrics::Metrics;
 
 type HandlerResult = Result<Response, RequestError>;
@@ -66,11 +66,11 @@ pub struct NativeApi {
 impl Frontend for NativeApi {
     type Endpoint = Endpoint;
 
-    fn route(&self, method: &str, target: &Uri) -> Result<Matched<Endpoint>, RequestError> {
+    fn route(&self, method: &str, target: &Uri) -> Result<MatchedRoute<Endpoint>, RequestError> {
         router::resolve(method, target.path())
     }
 
-    fn answer<'a>(&'a self, endpoint: Endpoint, call: &'a mut Call) -> BoxFuture<'a, HandlerResult> {
+    fn handle<'a>(&'a self, endpoint: Endpoint, call: &'a mut Call) -> BoxFuture<'a, HandlerResult> {
         if idempotency::ENDPOINTS.contains(&endpoint) && call.has_idempotency_key() {
             return Box::pin(idempotency::write_once(self, endpoint, call));
         }

@@ -7,7 +7,7 @@ use hyperion_vault_api::lockouts::LockoutInfo;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::authentication::LockoutGuard;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_pipeline::{Call, answer};
+use hyperion_vault_pipeline::{Call, respond};
 
 use crate::HandlerResult;
 
@@ -20,18 +20,18 @@ pub(crate) async fn list(lockouts: &LockoutGuard, call: &mut Call) -> HandlerRes
             locked_until: rfc3339(lockout.until),
         })
         .collect();
-    Ok(answer::json(StatusCode::OK, &infos))
+    Ok(respond::json(StatusCode::OK, &infos))
 }
 
 pub(crate) async fn lift(lockouts: &LockoutGuard, call: &mut Call) -> HandlerResult {
     let permit = call.admin()?;
     let address = call.parameter.clone();
-    call.audit.about(&address);
+    call.audit.set_name(&address);
     let address = parse_client(&address).ok_or_else(|| {
         AppError::Invalid("the path must end in an IP address or a network from the lockout list".to_owned())
     })?;
     if lockouts.lift(permit, address, &mut call.audit).await? {
-        Ok(answer::no_content())
+        Ok(respond::no_content())
     } else {
         Err(AppError::NotFound("this address is not locked out").into())
     }

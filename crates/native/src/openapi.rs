@@ -267,16 +267,7 @@ impl EndpointDoc {
                     flag_schema(),
                     "Allow a backup from another cluster to replace existing secrets",
                 ),
-            Endpoint::ReadAudit => self
-                .query("from", text_schema(), "Start time, inclusive (RFC 3339)")
-                .query("to", text_schema(), "End time, exclusive (RFC 3339)")
-                .query("actor", text_schema(), "Filter by token name or system:<worker>")
-                .query("name", text_schema(), "Filter by resource name")
-                .query("action", text_schema(), "Filter by action")
-                .query("outcome", text_schema(), "Filter by outcome")
-                .query("before", number_schema(0, i64::MAX), "Return records with a lower sequence number")
-                .query("after", number_schema(0, i64::MAX), "Return records with a higher sequence number")
-                .query("limit", number_schema(1, 1_000), "Maximum number of results"),
+            Endpoint::ReadAudit => self.with_audit_filters(),
             Endpoint::RemoveNode => self.query(
                 "force",
                 flag_schema(),
@@ -284,6 +275,18 @@ impl EndpointDoc {
             ),
             _ => self,
         }
+    }
+
+    fn with_audit_filters(self) -> EndpointDoc {
+        self.query("from", text_schema(), "Start time, inclusive (RFC 3339)")
+            .query("to", text_schema(), "End time, exclusive (RFC 3339)")
+            .query("actor", text_schema(), "Filter by token name or system:<worker>")
+            .query("name", text_schema(), "Filter by resource name")
+            .query("action", text_schema(), "Filter by action")
+            .query("outcome", text_schema(), "Filter by outcome")
+            .query("before", number_schema(0, i64::MAX), "Return records with a lower sequence number")
+            .query("after", number_schema(0, i64::MAX), "Return records with a higher sequence number")
+            .query("limit", number_schema(1, 1_000), "Maximum number of results")
     }
 
     fn with_schema<T: ToSchema>(self, schemas: &mut Schemas) -> EndpointDoc {

@@ -4,20 +4,20 @@ use axum::http::header::RETRY_AFTER;
 use axum::http::{HeaderValue, StatusCode};
 use hyperion_vault_app::error::{self, AppError};
 use hyperion_vault_app::readiness::Readiness;
-use hyperion_vault_pipeline::{Call, answer};
+use hyperion_vault_pipeline::{Call, respond};
 use hyperion_vault_telemetry::metrics::Metrics;
 
 use crate::HandlerResult;
 
 /// The liveness probe.
 pub(crate) async fn health(_: &mut Call) -> HandlerResult {
-    Ok(answer::text(StatusCode::OK, "ok"))
+    Ok(respond::text(StatusCode::OK, "ok"))
 }
 
 /// The readiness probe. Requires a leader, current state, a working KMS and a writable audit log.
 pub(crate) async fn ready(readiness: &Readiness, _: &mut Call) -> HandlerResult {
-    let Err(reason) = readiness.check().await else { return Ok(answer::text(StatusCode::OK, "ready")) };
-    let mut response = answer::text(StatusCode::SERVICE_UNAVAILABLE, reason);
+    let Err(reason) = readiness.check().await else { return Ok(respond::text(StatusCode::OK, "ready")) };
+    let mut response = respond::text(StatusCode::SERVICE_UNAVAILABLE, reason);
     response.headers_mut().insert(RETRY_AFTER, HeaderValue::from(error::RETRY_AFTER.get()));
     Ok(response)
 }
@@ -30,5 +30,5 @@ pub(crate) async fn metrics(metrics: &Metrics, call: &mut Call) -> HandlerResult
         call.check_scraper()?;
         call.no_query()?;
     }
-    Ok(answer::metrics(metrics.encode().map_err(AppError::internal)?))
+    Ok(respond::metrics(metrics.encode().map_err(AppError::internal)?))
 }

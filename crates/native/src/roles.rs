@@ -8,7 +8,7 @@ use hyperion_vault_app::roles::{NewRole, Roles};
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{Action, PathPattern, Rule};
 use hyperion_vault_core::secret::Description;
-use hyperion_vault_pipeline::{Call, answer};
+use hyperion_vault_pipeline::{Call, respond};
 
 use crate::HandlerResult;
 
@@ -23,19 +23,19 @@ pub(crate) async fn create(roles: &Roles, call: &mut Call) -> HandlerResult {
         rules: parse_rules(&request.permissions.unwrap_or_default())?,
     };
     let role = roles.create(permit, new, &mut call.audit).await?;
-    Ok(answer::json(StatusCode::CREATED, &RoleInfo::from(&role)))
+    Ok(respond::json(StatusCode::CREATED, &RoleInfo::from(&role)))
 }
 
 pub(crate) async fn list(roles: &Roles, call: &mut Call) -> HandlerResult {
     let listed = roles.list(call.admin()?)?;
-    Ok(answer::json(StatusCode::OK, &listed.iter().map(RoleInfo::from).collect::<Vec<_>>()))
+    Ok(respond::json(StatusCode::OK, &listed.iter().map(RoleInfo::from).collect::<Vec<_>>()))
 }
 
 pub(crate) async fn read(roles: &Roles, call: &mut Call) -> HandlerResult {
     let permit = call.admin()?;
     let name = parse_parameter(call)?;
     let role = roles.read(permit, &name, &mut call.audit)?;
-    Ok(answer::json(StatusCode::OK, &RoleInfo::from(&role)))
+    Ok(respond::json(StatusCode::OK, &RoleInfo::from(&role)))
 }
 
 pub(crate) async fn set_permissions(roles: &Roles, call: &mut Call) -> HandlerResult {
@@ -45,14 +45,14 @@ pub(crate) async fn set_permissions(roles: &Roles, call: &mut Call) -> HandlerRe
     let permit = call.admin()?;
     let rules = parse_rules(&request.permissions)?;
     let role = roles.set_rules(permit, name, rules, &mut call.audit).await?;
-    Ok(answer::json(StatusCode::OK, &RoleInfo::from(&role)))
+    Ok(respond::json(StatusCode::OK, &RoleInfo::from(&role)))
 }
 
 pub(crate) async fn delete(roles: &Roles, call: &mut Call) -> HandlerResult {
     let permit = call.admin()?;
     let name = parse_parameter(call)?;
     roles.delete(permit, name, &mut call.audit).await?;
-    Ok(answer::no_content())
+    Ok(respond::no_content())
 }
 
 fn parse_parameter(call: &mut Call) -> Result<RoleName, AppError> {
@@ -61,7 +61,7 @@ fn parse_parameter(call: &mut Call) -> Result<RoleName, AppError> {
 }
 
 fn parse_name(name: &str, call: &mut Call) -> Result<RoleName, AppError> {
-    call.audit.about(name);
+    call.audit.set_name(name);
     RoleName::parse(name).map_err(|error| AppError::Invalid(format!("name {error}")))
 }
 

@@ -15,7 +15,7 @@ use hyperion_vault_core::policy::{Action, Operation, SecretPermit};
 use hyperion_vault_core::secret::VersionNumber;
 use hyperion_vault_crypto::Plaintext;
 use hyperion_vault_pipeline::query::parse_flag;
-use hyperion_vault_pipeline::{Call, RequestError, answer};
+use hyperion_vault_pipeline::{Call, RequestError, respond};
 
 use crate::{HandlerResult, if_match};
 
@@ -43,12 +43,12 @@ pub(crate) async fn read(secrets: &Secrets, call: &mut Call) -> HandlerResult {
     let (version, field) = request::parse_read(call)?;
     let opened = match version {
         Some(number) if secrets.is_past(&name, number)? => {
-            secrets.read_past(call.principal_if_any()?.as_ref(), &name, number).await?
+            secrets.read_past(call.optional_principal()?.as_ref(), &name, number).await?
         }
         version => secrets.read(permit, version).await?,
     };
     let opened = match &field {
-        Some(field) => opened.member(field)?,
+        Some(field) => opened.field(field)?,
         None => opened,
     };
     call.audit.version(opened.version.get());
@@ -112,8 +112,8 @@ pub(crate) async fn verify(secrets: &Secrets, call: &mut Call) -> HandlerResult 
     let permit = call.reader()?.permit(&request::parse_parameter(call)?)?;
     let value = Plaintext::from(body.value.expose().as_bytes());
     let outcome = secrets.verify(permit, &value).await?;
-    call.judge_guess(outcome != VerifyOutcome::Invalid)?;
-    Ok(answer::json(StatusCode::OK, &verify_response(outcome, call)))
+    call.record_guess(outcome != VerifyOutcome::Invalid)?;
+    Ok(respond::json(StatusCode::OK, &verify_response(outcome, call)))
 }
 
 fn verify_response(outcome: VerifyOutcome, call: &mut Call) -> VerifyAnswer {
@@ -132,13 +132,13 @@ fn verify_response(outcome: VerifyOutcome, call: &mut Call) -> VerifyAnswer {
 pub(crate) async fn batch_read(secrets: &Secrets, call: &mut Call) -> HandlerResult {
     let (reader, body) = call.reader_with::<BatchReadRequest>().await?;
     let names = request::parse_names(&body.names)?;
-    call.audit.about_all(&names);
+    call.audit.set_secrets(&names);
     let permits = names.iter().map(|name| reader.permit(name)).collect::<Result<Vec<_>, _>>()?;
     let opened = secrets.read_batch(permits).await?;
     let versions: Vec<_> = opened.iter().map(|opened| Some(opened.as_ref()?.version.get())).collect();
-    let answer = response::values(opened)?;
+    let response = response::values(opened)?;
     call.audit.versions(versions);
-    Ok(answer)
+    Ok(response)
 }
 
 pub(crate) async fn versions(secrets: &Secrets, call: &mut Call) -> HandlerResult {

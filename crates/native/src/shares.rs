@@ -6,10 +6,10 @@ use hyperion_vault_api::history::{OpenShareRequest, OpenedShare, ShareAnswer, Sh
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::shares::{NewShare, Shares, not_valid, parse_code};
+use hyperion_vault_app::shares::{NewShare, Shares, invalid_error, parse_code};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_crypto::Plaintext;
-use hyperion_vault_pipeline::{Call, answer};
+use hyperion_vault_pipeline::{Call, respond};
 use zeroize::Zeroizing;
 
 use crate::HandlerResult;
@@ -19,18 +19,18 @@ pub(crate) async fn create(shares: &Shares, call: &mut Call) -> HandlerResult {
     let value = Plaintext::from(body.value.expose().as_bytes());
     let new = NewShare::parse(value, body.expires_in_secs.map(Seconds::new))?;
     let share = shares.create(&principal, new, &mut call.audit).await?;
-    let answer = ShareAnswer { code: share.code.to_string(), expires_at: rfc3339(share.expires_at) };
-    Ok(answer::secret_json(StatusCode::CREATED, answer.into_json()))
+    let response = ShareAnswer { code: share.code.to_string(), expires_at: rfc3339(share.expires_at) };
+    Ok(respond::secret_json(StatusCode::CREATED, response.into_json()))
 }
 
 pub(crate) async fn open(shares: &Shares, call: &mut Call) -> HandlerResult {
     call.no_query()?;
     let body: OpenShareRequest = call.json().await?;
     let found = shares.find(&parse_code(body.code.expose())?).await?;
-    call.judge_guess(found.is_some())?;
-    let value = shares.open(found.ok_or_else(not_valid)?, &mut call.audit).await?;
+    call.record_guess(found.is_some())?;
+    let value = shares.open(found.ok_or_else(invalid_error)?, &mut call.audit).await?;
     // Shares are always created from text.
     let value = std::str::from_utf8(value.expose()).map_err(AppError::internal)?;
     let opened = OpenedShare { value: SecretText::new(Zeroizing::new(value.to_owned())) };
-    Ok(answer::secret_json(StatusCode::OK, opened.to_json()))
+    Ok(respond::secret_json(StatusCode::OK, opened.to_json()))
 }

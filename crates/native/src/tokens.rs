@@ -10,7 +10,7 @@ use hyperion_vault_core::name::{RoleName, TokenName};
 use hyperion_vault_core::service_token::Accessor;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_pipeline::query::{parse_flag, parse_limit};
-use hyperion_vault_pipeline::{Call, answer};
+use hyperion_vault_pipeline::{Call, respond};
 
 use crate::HandlerResult;
 use crate::secrets::response::NEXT_AFTER;
@@ -26,7 +26,7 @@ pub(crate) async fn issue(tokens: &Tokens, call: &mut Call) -> HandlerResult {
     let new = NewToken::parse(name, role, lifetime, request.allowed_ips)?;
     let token = tokens.issue(permit, new, &mut call.audit).await?;
     let issued = IssuedToken { name: request.name, role: request.role, token: SecretText::new(token) };
-    Ok(answer::secret_json(StatusCode::CREATED, issued.to_json()))
+    Ok(respond::secret_json(StatusCode::CREATED, issued.to_json()))
 }
 
 pub(crate) async fn list(tokens: &Tokens, service_tokens: &ServiceTokens, call: &mut Call) -> HandlerResult {
@@ -40,12 +40,12 @@ pub(crate) async fn list(tokens: &Tokens, service_tokens: &ServiceTokens, call: 
         return Err(AppError::Invalid("limit and after require given=true".to_owned()).into());
     }
     let listed = tokens.list(permit)?;
-    Ok(answer::json(StatusCode::OK, &listed.iter().map(TokenInfo::from).collect::<Vec<_>>()))
+    Ok(respond::json(StatusCode::OK, &listed.iter().map(TokenInfo::from).collect::<Vec<_>>()))
 }
 
 fn service_token_page(page: &ListedTokens) -> HandlerResult {
     let items: Vec<_> = page.tokens.iter().map(GivenTokenInfo::from).collect();
-    let mut response = answer::json(StatusCode::OK, &items);
+    let mut response = respond::json(StatusCode::OK, &items);
     if let Some(next) = &page.after {
         let value = HeaderValue::from_str(&next.to_string()).map_err(AppError::internal)?;
         response.headers_mut().insert(NEXT_AFTER, value);
@@ -74,10 +74,10 @@ pub(crate) async fn revoke(
         }
         (revoked, _) => revoked?,
     }
-    Ok(answer::no_content())
+    Ok(respond::no_content())
 }
 
 fn parse_name(name: &str, call: &mut Call) -> Result<TokenName, AppError> {
-    call.audit.about(name);
+    call.audit.set_name(name);
     TokenName::parse(name).map_err(|error| AppError::Invalid(format!("name {error}")))
 }

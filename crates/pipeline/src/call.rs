@@ -23,7 +23,7 @@ use crate::caller::Guard;
 use crate::error::RequestError;
 use crate::freshness::Consistency;
 use crate::query::{decode, duplicate_parameter, parameter_name, single};
-use crate::token::ShownToken;
+use crate::token::PresentedToken;
 
 /// The query parameter that selects read consistency.
 const CONSISTENCY: &str = "consistency";
@@ -41,7 +41,7 @@ pub struct Call {
     pub certificates: Option<PeerCertificates>,
     pub(crate) method: Method,
     pub(crate) guard: Arc<Guard>,
-    pub(crate) token: Option<ShownToken>,
+    pub(crate) token: Option<PresentedToken>,
     /// The token and its permissions, if this request counted against its use limit.
     pub(crate) used_token: Option<UsedToken>,
     /// The authority of the request target, which replaces `Host` in HTTP/2.
@@ -62,7 +62,7 @@ impl Call {
         guard: Arc<Guard>,
         client: IpAddr,
         audit: AuditContext,
-        token: Option<ShownToken>,
+        token: Option<PresentedToken>,
         (head, body): (Parts, Body),
     ) -> Call {
         Call {
@@ -112,7 +112,7 @@ impl Call {
     ///
     /// # Errors
     /// [`RequestError::MediaType`].
-    pub fn body_of(&mut self, media_type: &'static str) -> Result<Body, RequestError> {
+    pub fn take_body(&mut self, media_type: &'static str) -> Result<Body, RequestError> {
         self.check_media_type(media_type)?;
         Ok(self.body.take().unwrap_or_default())
     }

@@ -15,7 +15,7 @@ use crate::call::Call;
 use crate::error::RequestError;
 use crate::host::HostNames;
 use crate::query::single;
-use crate::token::ShownToken;
+use crate::token::PresentedToken;
 
 /// The access checks shared by all requests.
 pub struct Guard {
@@ -41,17 +41,17 @@ impl Call {
 
     /// Authenticates an optional token, and returns `None` if it is missing or invalid. The lockout is enforced here,
     /// because such routes are also served to locked-out addresses.
-    pub fn principal_if_any(&mut self) -> Result<Option<Principal>, RequestError> {
+    pub fn optional_principal(&mut self) -> Result<Option<Principal>, RequestError> {
         let guard = Arc::clone(&self.guard);
         let token = self.token.as_deref();
         match guard.access.authenticate(token, self.client, &mut self.audit) {
             Ok(principal) => {
-                if !guard.access.is_beyond_guessing(token, self.client)? {
-                    self.judge_guess(true)?;
+                if !guard.access.is_valid_generated_token(token, self.client)? {
+                    self.record_guess(true)?;
                 }
                 Ok(Some(principal))
             }
-            Err(error) if error.may_be_guess() => self.judge_guess(false).map(|()| None),
+            Err(error) if error.may_be_guess() => self.record_guess(false).map(|()| None),
             Err(AppError::Unauthenticated { .. }) => Ok(None),
             Err(error) => Err(error.into()),
         }
@@ -106,8 +106,8 @@ impl Call {
     }
 
     /// Returns the ACL of another token. The handler must authorize this lookup first.
-    pub fn acl_of(&self, bearer: &Bearer) -> Result<Arc<Acl>, RequestError> {
-        Ok(self.guard.access.acl_of(bearer)?)
+    pub fn acl_for(&self, bearer: &Bearer) -> Result<Arc<Acl>, RequestError> {
+        Ok(self.guard.access.acl_for(bearer)?)
     }
 
     /// Checks the client's address against the read allowlist.
@@ -123,13 +123,13 @@ impl Call {
 
     /// Records a guess before the response is sent. Fails if concurrent guesses have locked the client out, so that the
     /// result is not revealed.
-    pub fn judge_guess(&self, is_correct: bool) -> Result<(), RequestError> {
-        Ok(self.guard.lockouts.judge(self.client, !is_correct)?)
+    pub fn record_guess(&self, is_correct: bool) -> Result<(), RequestError> {
+        Ok(self.guard.lockouts.check_and_record(self.client, !is_correct)?)
     }
 
     /// Protects address-based access from DNS rebinding. A valid token is exempt, because a malicious page has none.
     fn check_host(&mut self) -> Result<(), RequestError> {
-        if self.names_own_host() {
+        if self.has_allowed_host() {
             return Ok(());
         }
         if self.has_token() {
@@ -142,7 +142,7 @@ impl Call {
 
     /// Whether the request's host name is allowed.
     #[must_use]
-    pub fn names_own_host(&self) -> bool {
+    pub fn has_allowed_host(&self) -> bool {
         self.guard.hosts.allows_request(self.authority.as_ref(), &self.headers)
     }
 
@@ -155,7 +155,7 @@ impl Call {
 
     /// Whether the client's address is allowed to read secrets.
     #[must_use]
-    pub fn reads_from_here(&self) -> bool {
+    pub fn is_read_address_allowed(&self) -> bool {
         self.guard.access.reads_from(self.client)
     }
 
@@ -166,7 +166,7 @@ impl Call {
     }
 
     /// Replaces the request's token, for example with one from a sign-in form.
-    pub fn shows(&mut self, token: ShownToken) {
+    pub fn set_token(&mut self, token: PresentedToken) {
         self.token = Some(token);
         // It belongs to the replaced token.
         self.used_token = None;

@@ -145,7 +145,7 @@ mod tests {
 
     use super::*;
     use crate::call::Call;
-    use crate::route::Matched;
+    use crate::route::MatchedRoute;
 
     /// A frontend without routes that renders errors as plain text.
     struct Plain;
@@ -153,20 +153,20 @@ mod tests {
     impl Frontend for Plain {
         type Endpoint = ();
 
-        fn route(&self, _: &str, _: &Uri) -> Result<Matched<()>, RequestError> {
+        fn route(&self, _: &str, _: &Uri) -> Result<MatchedRoute<()>, RequestError> {
             Err(RequestError::NoSuchPath)
         }
 
-        fn answer<'a>(&'a self, (): (), _: &'a mut Call) -> BoxFuture<'a, Result<Response, RequestError>> {
+        fn handle<'a>(&'a self, (): (), _: &'a mut Call) -> BoxFuture<'a, Result<Response, RequestError>> {
             Box::pin(async { Err(RequestError::NoSuchPath) })
         }
 
         fn error(&self, error: &RequestError) -> Response {
-            crate::answer::text(error.status(), error.to_string())
+            crate::respond::text(error.status(), error.to_string())
         }
     }
 
-    async fn answer(error: KmsError) -> (StatusCode, Option<HeaderValue>, String) {
+    async fn response_parts(error: KmsError) -> (StatusCode, Option<HeaderValue>, String) {
         let (head, body) = error_response(&Plain, &AppError::from(error).into()).into_parts();
         let body = axum::body::to_bytes(body, 1_024).await.unwrap();
         (head.status, head.headers.get(RETRY_AFTER).cloned(), String::from_utf8(body.to_vec()).unwrap())
@@ -198,15 +198,15 @@ mod tests {
             [Outage::Throttled, Outage::TimedOut, Outage::Unreachable, Outage::Faulty, Outage::CircuitOpen]
         {
             let (status, retry_after, body) =
-                answer(KmsError::Unavailable { outage, detail: detail() }).await;
+                response_parts(KmsError::Unavailable { outage, detail: detail() }).await;
             assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE, "{outage}");
             assert_eq!(retry_after, Some(HeaderValue::from_static("1")), "{outage}");
             assert_eq!(body, unavailable);
         }
-        let misconfigured = answer(KmsError::Misconfigured { detail: detail() }).await;
+        let misconfigured = response_parts(KmsError::Misconfigured { detail: detail() }).await;
         let later = Some(HeaderValue::from_static("60"));
         assert_eq!(misconfigured, (StatusCode::SERVICE_UNAVAILABLE, later, unavailable));
-        let tampered = answer(KmsError::Tampered { detail: detail() }).await;
+        let tampered = response_parts(KmsError::Tampered { detail: detail() }).await;
         assert_eq!(tampered, (StatusCode::INTERNAL_SERVER_ERROR, None, "internal error".to_owned()));
     }
 }

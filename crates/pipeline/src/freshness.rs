@@ -53,7 +53,7 @@ impl Pipeline {
     pub(crate) async fn ensure_freshness<E: Sync>(
         &self,
         route: &Route<E>,
-        takes_foreign_index: bool,
+        ignores_invalid_index: bool,
         call: &mut Call,
     ) -> Result<(), AppError> {
         let freshness = route.freshness;
@@ -65,7 +65,7 @@ impl Pipeline {
             if freshness == Freshness::Latest { Consistency::Linearizable } else { self.read_consistency };
         let requested = call.take_consistency()?;
         let index = match requested_index(&call.headers) {
-            Err(_) if takes_foreign_index => None,
+            Err(_) if ignores_invalid_index => None,
             parsed => parsed?,
         };
         self.replica.check_prepared().map_err(|reason| AppError::unavailable(reason.clone(), reason))?;
@@ -91,7 +91,7 @@ impl Pipeline {
     }
 
     async fn establish_basis(&self, strategy: Strategy, call: &mut Call) -> Result<Basis, AppError> {
-        if self.replica.is_alone() {
+        if self.replica.is_single_node() {
             return Ok(Basis::Current);
         }
         let token_needs_current = self.guard.access.needs_current_state(call.token())?;

@@ -6,8 +6,8 @@ use futures::future::BoxFuture;
 
 use crate::call::Call;
 use crate::error::RequestError;
-use crate::route::Matched;
-use crate::token::{ShownToken, bearer};
+use crate::route::MatchedRoute;
+use crate::token::{PresentedToken, bearer};
 
 /// An API with its own routes, token transport and error format.
 pub trait Frontend: Send + Sync + 'static {
@@ -17,10 +17,10 @@ pub trait Frontend: Send + Sync + 'static {
     ///
     /// # Errors
     /// [`RequestError::NoSuchPath`] and [`RequestError::Method`].
-    fn route(&self, method: &str, target: &Uri) -> Result<Matched<Self::Endpoint>, RequestError>;
+    fn route(&self, method: &str, target: &Uri) -> Result<MatchedRoute<Self::Endpoint>, RequestError>;
 
     /// Extracts the token from the request headers.
-    fn token(&self, headers: &HeaderMap) -> Option<ShownToken> {
+    fn token(&self, headers: &HeaderMap) -> Option<PresentedToken> {
         bearer(headers)
     }
 
@@ -30,12 +30,12 @@ pub trait Frontend: Send + Sync + 'static {
     }
 
     /// Whether to ignore a malformed `X-Vault-Index`. A migrated client may still send one from its previous server.
-    fn takes_foreign_index(&self) -> bool {
+    fn ignores_invalid_index(&self) -> bool {
         false
     }
 
     /// Runs the endpoint's handler.
-    fn answer<'a>(
+    fn handle<'a>(
         &'a self,
         endpoint: Self::Endpoint,
         call: &'a mut Call,

@@ -48,8 +48,9 @@ impl HostNames {
 
     fn is_allowed(&self, name: &str) -> bool {
         let name = name.strip_suffix('.').unwrap_or(name);
-        let is_in_certificate =
-            || self.tls.as_ref().is_some_and(|tls| tls.is_for(|pattern| matches_pattern(pattern, name)));
+        let is_in_certificate = || {
+            self.tls.as_ref().is_some_and(|tls| tls.has_dns_name(|pattern| matches_pattern(pattern, name)))
+        };
         name.is_empty()
             || name.parse::<IpAddr>().is_ok()
             || name.eq_ignore_ascii_case("localhost")

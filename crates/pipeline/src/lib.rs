@@ -4,7 +4,6 @@
 //! Each API implements [`Frontend`] to supply its routes, token extraction and error format. Start reading at
 //! `pipeline.rs`.
 
-pub mod answer;
 pub mod body;
 mod call;
 mod caller;
@@ -15,6 +14,7 @@ mod host;
 mod idempotency;
 mod pipeline;
 pub mod query;
+pub mod respond;
 mod route;
 pub mod router;
 mod strategy;
@@ -28,5 +28,5 @@ pub use freshness::Consistency;
 pub use frontend::Frontend;
 pub use host::{AllowedHosts, HostNames};
 pub use pipeline::Pipeline;
-pub use route::{Admission, Freshness, Matched, Route};
-pub use token::{ShownToken, bearer};
+pub use route::{Admission, Freshness, MatchedRoute, Route};
+pub use token::{PresentedToken, bearer};

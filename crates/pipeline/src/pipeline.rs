@@ -28,7 +28,7 @@ use crate::caller::Guard;
 use crate::error::{RequestError, error_response};
 use crate::freshness::{Consistency, ResultKind, X_VAULT_INDEX};
 use crate::frontend::Frontend;
-use crate::route::{Admission, Matched, Route};
+use crate::route::{Admission, MatchedRoute, Route};
 use crate::{idempotency, trace};
 
 const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
@@ -51,7 +51,7 @@ pub struct Pipeline {
 impl Pipeline {
     /// Handles one request. The future must run to completion even if the client disconnects, so that no operation is
     /// left unfinished or unaudited.
-    pub async fn answer<F: Frontend>(&self, frontend: &F, request: Request) -> Response {
+    pub async fn handle<F: Frontend>(&self, frontend: &F, request: Request) -> Response {
         let started = Instant::now();
         let routing = frontend.route(request.method().as_str(), request.uri());
         let route = routing.as_ref().ok().map(|matched| matched.route);
@@ -77,7 +77,7 @@ impl Pipeline {
     async fn handle_routed<F: Frontend>(
         &self,
         frontend: &F,
-        routing: Result<Matched<F::Endpoint>, RequestError>,
+        routing: Result<MatchedRoute<F::Endpoint>, RequestError>,
         request: (Parts, Body),
         request_id: &str,
     ) -> Response {
@@ -86,7 +86,7 @@ impl Pipeline {
         };
         let client = client_address(peer.ip(), &request.0.headers, &self.proxies);
         let address = client.as_ref().copied().unwrap_or(peer.ip());
-        let audit = AuditContext::of_request(Arc::clone(&self.audit_log), request_id.to_owned(), address);
+        let audit = AuditContext::for_request(Arc::clone(&self.audit_log), request_id.to_owned(), address);
         let token = frontend.token(&request.0.headers);
         let is_http1 = request.0.version < Version::HTTP_2;
         let mut call = Call::new(Arc::clone(&self.guard), address, audit, token, request);
@@ -94,7 +94,7 @@ impl Pipeline {
         if let Ok(probe) = &route
             && probe.is_probe()
         {
-            let result = frontend.answer(probe.endpoint, &mut call).await;
+            let result = frontend.handle(probe.endpoint, &mut call).await;
             return result.unwrap_or_else(|error| error_response(frontend, &error));
         }
         let result = match client {
@@ -124,7 +124,7 @@ impl Pipeline {
             }
         };
         let started_at = self.replica.applied_index();
-        self.ensure_freshness(route, frontend.takes_foreign_index(), call).await?;
+        self.ensure_freshness(route, frontend.ignores_invalid_index(), call).await?;
         self.check_lockout(Some(route.admission), call)?;
         let mut result = self.run_handler(frontend, route.endpoint, call).await;
         let kind = ResultKind::of(&result, call);
@@ -148,7 +148,7 @@ impl Pipeline {
         if call.used_token.is_none() && frontend.spends_token_use(endpoint) {
             call.used_token = self.guard.access.count_use(call.token.as_deref(), call.client).await?;
         }
-        let result = AssertUnwindSafe(frontend.answer(endpoint, call)).catch_unwind().await;
+        let result = AssertUnwindSafe(frontend.handle(endpoint, call)).catch_unwind().await;
         result.unwrap_or_else(|_| Err(AppError::internal("a handler panicked").into()))
     }
 
@@ -159,8 +159,12 @@ impl Pipeline {
         let is_served = match admission {
             Some(Admission::Guess) => false,
             Some(Admission::Credentials) => true,
-            Some(Admission::Address) if access.reads_by_address(call.client) && call.names_own_host() => true,
-            _ => access.is_beyond_guessing(call.token.as_deref(), call.client)?,
+            Some(Admission::Address)
+                if access.allows_tokenless_read(call.client) && call.has_allowed_host() =>
+            {
+                true
+            }
+            _ => access.is_valid_generated_token(call.token.as_deref(), call.client)?,
         };
         if is_served { Ok(()) } else { Err(locked_out) }
     }
@@ -203,11 +207,14 @@ impl Pipeline {
 
 impl Call {
     /// Stores the matched route and sets the audit action, so that rejected requests are audited too.
-    fn set_route<E: 'static>(&mut self, Matched { route, parameter }: Matched<E>) -> &'static Route<E> {
-        self.audit.asks(route.action, route.success);
+    fn set_route<E: 'static>(
+        &mut self,
+        MatchedRoute { route, parameter }: MatchedRoute<E>,
+    ) -> &'static Route<E> {
+        self.audit.set_action(route.action, route.success);
         // The caller is not authenticated yet. Record only printable ASCII, to limit how much it can add to the log.
         if !parameter.is_empty() && parameter.bytes().all(|byte| byte.is_ascii_graphic()) {
-            self.audit.about(&parameter);
+            self.audit.set_name(&parameter);
         }
         self.parameter = parameter;
         self.takes_consistency = route.freshness.takes_consistency();

@@ -35,7 +35,7 @@ pub enum Freshness {
     /// The endpoint uses the applied state and does not accept `?consistency=`.
     Applied,
     /// Selected by `?consistency=`. Defaults to the server's setting.
-    Asked,
+    Configurable,
     /// Selected by `?consistency=`. Defaults to linearizable.
     Latest,
 }
@@ -44,7 +44,7 @@ impl Freshness {
     /// Whether the endpoint takes `?consistency=`.
     #[must_use]
     pub fn takes_consistency(self) -> bool {
-        matches!(self, Freshness::Asked | Freshness::Latest)
+        matches!(self, Freshness::Configurable | Freshness::Latest)
     }
 }
 
@@ -64,7 +64,7 @@ pub enum Admission {
 }
 
 /// The result of routing a request.
-pub struct Matched<E: 'static> {
+pub struct MatchedRoute<E: 'static> {
     pub route: &'static Route<E>,
     /// The path parameter, percent-decoded but not validated. Empty if the route has none.
     pub parameter: String,

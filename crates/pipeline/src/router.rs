@@ -3,7 +3,7 @@
 use percent_encoding::percent_decode_str;
 
 use crate::error::RequestError;
-use crate::route::{Matched, Route};
+use crate::route::{MatchedRoute, Route};
 
 /// The placeholder for a route's single path parameter.
 pub const PARAMETER: &str = "{name}";
@@ -18,7 +18,7 @@ pub fn resolve<E: Copy>(
     method: &str,
     path: &str,
     takes_slash: fn(E) -> bool,
-) -> Result<Matched<E>, RequestError> {
+) -> Result<MatchedRoute<E>, RequestError> {
     let mut other_methods = Vec::new();
     for route in routes {
         let Some(parameter) = match_path(route.path, path) else { continue };
@@ -28,7 +28,7 @@ pub fn resolve<E: Copy>(
         if route.method == method {
             let decoded = percent_decode_str(parameter).decode_utf8();
             let parameter = decoded.map_err(|_| RequestError::NoSuchPath)?.into_owned();
-            return Ok(Matched { route, parameter });
+            return Ok(MatchedRoute { route, parameter });
         }
         other_methods.push(route.method);
     }

@@ -38,7 +38,7 @@ impl Strategy {
             Action::SecretRead
             | Action::TokenRead
             | Action::TokenCapabilities
-            | Action::AnswerLookUp
+            | Action::ResponseLookUp
             | Action::ClusterRead
             | Action::BackupTake => Strategy::CatchUp,
             _ if is_read => Strategy::CatchUp,

@@ -2,7 +2,7 @@
 
 use axum::extract::Request;
 use axum::http::StatusCode;
-use hyperion_vault_telemetry::traces::join_caller;
+use hyperion_vault_telemetry::traces::set_parent_from_headers;
 use tracing::Span;
 use tracing::field::Empty;
 
@@ -24,7 +24,7 @@ pub(crate) fn span<E>(request: &Request, route: Option<&Route<E>>, request_id: &
         http.response.status_code = Empty,
         request_id,
     );
-    join_caller(&span, request.headers());
+    set_parent_from_headers(&span, request.headers());
     span
 }
 

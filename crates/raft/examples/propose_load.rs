@@ -22,7 +22,7 @@ use hyperion_vault_core::secret::{SealedVersion, SecretFormat, SecretId, SecretK
 use hyperion_vault_core::state::command::CreateSecret;
 use hyperion_vault_core::state::{Command, Rows};
 use hyperion_vault_core::time::Seconds;
-use hyperion_vault_fixtures::clock::SetClock;
+use hyperion_vault_fixtures::clock::MockClock;
 use hyperion_vault_raft::{DataDir, Node, NodeConfig};
 
 fn create(number: u64) -> Command {
@@ -123,7 +123,7 @@ async fn main() {
 
     let config = NodeConfig::new(1, [6; 40]);
     let started = Instant::now();
-    let node = Node::start(config, disk, SetClock::new(), Arc::new(|fault| panic!("{fault}")));
+    let node = Node::start(config, disk, MockClock::new(), Arc::new(|fault| panic!("{fault}")));
     let node = Arc::new(node.await.unwrap());
     node.wait_ready(Duration::from_secs(5)).await.unwrap();
     println!("ready after {:?}", started.elapsed());

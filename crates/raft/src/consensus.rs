@@ -30,7 +30,7 @@ pub struct Leadership {
 impl Leadership {
     /// Whether this node is the leader.
     #[must_use]
-    pub fn is_here(&self) -> bool {
+    pub fn is_local(&self) -> bool {
         self.leader == Some(self.node_id)
     }
 
@@ -83,7 +83,7 @@ impl Consensus {
 
     /// Whether this node believes that it is the leader. Does not contact a quorum.
     pub(crate) fn is_leader(&self) -> bool {
-        self.is_running() && self.known_leadership().is_here()
+        self.is_running() && self.known_leadership().is_local()
     }
 
     /// Returns the fault that halted this node, if any.

@@ -64,7 +64,7 @@ pub use identity::{Boot, LineageId};
 pub use limits::{PROPOSAL_BYTES_MAX, PROPOSE_TIMEOUT};
 pub use message::{MemberChange, MembershipError, Role};
 pub use network::{CallHandler, CallNetwork, Frames};
-pub use node::{AnswerPeers, CatchUpStatus, Node, NodeStatus, NotReadyError, StartError};
+pub use node::{CatchUpStatus, Node, NodeStatus, NotReadyError, PeerRequestHandler, StartError};
 pub use peers::{ClusterStatus, MemberStatus};
 pub use proposal::ProposeError;
 pub use state::{Applied, StateView};

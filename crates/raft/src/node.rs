@@ -22,7 +22,7 @@ use tokio::time::timeout;
 
 pub use catch_up::CatchUpStatus;
 pub use error::{NotReadyError, StartError};
-pub use peer_service::AnswerPeers;
+pub use peer_service::PeerRequestHandler;
 pub use status::NodeStatus;
 
 use crate::config::NodeConfig;
@@ -123,7 +123,7 @@ impl Node {
 
     /// Whether this node leads a cluster without other members, so that its state is always current.
     #[must_use]
-    pub fn is_alone(&self) -> bool {
+    pub fn is_single_node(&self) -> bool {
         self.consensus.membership().membership().nodes().map(|(id, _)| *id).eq([self.node_id()])
             && self.is_leader()
     }
@@ -149,7 +149,7 @@ impl Node {
         if self.peer_service.peers.is_unreachable_by_quorum() {
             return Err("a majority of the members can't connect to this node: check its Raft port");
         }
-        if self.is_alone() { Ok(()) } else { self.consensus.progress.check_replication() }
+        if self.is_single_node() { Ok(()) } else { self.consensus.progress.check_replication() }
     }
 
     /// Makes the next [`Node::view`] linearizable by waiting until this node has applied every previously
@@ -229,15 +229,15 @@ impl Node {
     }
 
     /// Registers the handler for application requests from peers. Only the first call has an effect.
-    pub fn answer_peers(&self, app_handler: Arc<dyn AnswerPeers>) {
+    pub fn set_peer_handler(&self, app_handler: Arc<dyn PeerRequestHandler>) {
         let _ = self.peer_service.app_handler.set(app_handler);
     }
 
-    /// Sends an application request to the handler that `peer` registered with [`Node::answer_peers`].
+    /// Sends an application request to the handler that `peer` registered with [`Node::set_peer_handler`].
     ///
     /// # Errors
     /// A human-readable description of the failure.
-    pub fn ask_peer(
+    pub fn call_peer(
         &self,
         peer: u64,
         request: Vec<u8>,
@@ -255,8 +255,8 @@ impl Node {
     }
 
     /// Transfers leadership before a planned shutdown, and waits for the new leader. Does nothing on a follower.
-    pub fn hand_over(&self, within: Duration) -> BoxFuture<'_, ()> {
-        Box::pin(self.changer.hand_over(within))
+    pub fn transfer_leadership(&self, within: Duration) -> BoxFuture<'_, ()> {
+        Box::pin(self.changer.transfer_leadership(within))
     }
 
     /// Whether this node believes that it is the leader. Does not contact a quorum.
@@ -292,7 +292,7 @@ impl Node {
 
     /// Whether this node's disk is nearly full while another voter has free space.
     #[must_use]
-    pub fn is_fuller_than_others(&self) -> bool {
+    pub fn is_full_while_peer_has_space(&self) -> bool {
         self.proposer.successor_with_free_space().is_some()
     }
 

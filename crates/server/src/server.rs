@@ -14,12 +14,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use hyperion_vault_app::audit_trails::OwnTrail;
+use hyperion_vault_app::audit_trails::LocalAuditTrail;
 use hyperion_vault_app::authentication::TokenUses;
 use hyperion_vault_app::backup::{BackupStore, Backups, StoreError};
 use hyperion_vault_app::bootstrap::{BootstrapError, ClusterBootstrap};
 use hyperion_vault_app::grants::GrantVerifier;
-use hyperion_vault_app::recovery::admin_order_path;
+use hyperion_vault_app::recovery::admin_recovery_path;
 use hyperion_vault_app::replica::Replica;
 use hyperion_vault_app::sealing::Sealing;
 use hyperion_vault_app::secrets::Secrets;
@@ -35,7 +35,7 @@ use hyperion_vault_raft::{
     DataDir, Node, NodeConfig, OnFault, StartError as NodeStartError, tls as node_tls,
 };
 use hyperion_vault_target::CredentialTarget;
-use hyperion_vault_target::postgres::{AuthoritiesError, PostgresTarget};
+use hyperion_vault_target::postgres::{CaFileError, PostgresTarget};
 use hyperion_vault_telemetry::metrics::Metrics;
 use hyperion_vault_telemetry::request_id::RequestIds;
 use keys::Keys;
@@ -91,7 +91,7 @@ pub enum StartError {
     #[error(transparent)]
     Audit(#[from] AuditOpenError),
     #[error("VAULT_TARGET_CA_FILE: {0}")]
-    TargetCa(#[from] AuthoritiesError),
+    TargetCa(#[from] CaFileError),
     #[error("VAULT_BACKUP_S3_URL: {0}")]
     BackupStore(#[from] StoreError),
     #[error("not ready: {0}")]
@@ -149,7 +149,7 @@ impl Server {
         let components =
             Components::open(&mut settings, node_config, clock, entropy, tls.as_ref(), on_fault).await?;
         let bootstrap = components.bootstrap(&mut settings, ephemeral_master_key);
-        if !components.is_alone(&settings) {
+        if !components.is_single_node(&settings) {
             let bootstrap = tokio::spawn(bootstrap.run_until_done());
             return Ok(components.run(settings, tls, listener, Some(bootstrap)));
         }
@@ -186,12 +186,12 @@ impl Server {
             bootstrap.abort();
         }
         if self.node.cluster().members.len() > 1 {
-            self.node.hand_over(LEADER_TRANSFER_TIMEOUT).await;
+            self.node.transfer_leadership(LEADER_TRANSFER_TIMEOUT).await;
         }
         self.stop.cancel();
         match self.serve_task.await {
             Ok(Drained::Complete) => {}
-            Ok(Drained::Cut { requests }) => {
+            Ok(Drained::TimedOut { requests }) => {
                 tracing::warn!(requests, "aborted in-flight requests after the drain timeout");
             }
             Err(error) => tracing::error!(%error, "the API server task failed"),
@@ -222,7 +222,8 @@ impl Components {
     ) -> Result<Components, StartError> {
         let target = PostgresTarget::new(Arc::clone(&entropy), settings.workers.target_ca_file.as_deref())?;
         let backup_stores = backups::stores(&settings.backup)?;
-        let disk = Arc::new(DataDir::beside(&settings.storage.state_file).map_err(NodeStartError::from)?);
+        let disk =
+            Arc::new(DataDir::for_state_file(&settings.storage.state_file).map_err(NodeStartError::from)?);
         let audit_log =
             Arc::new(AuditLog::open(settings.audit.clone(), Arc::clone(&clock), settings.node.id)?);
         let node = Arc::new(Node::start(node_config, disk, Arc::clone(&clock), on_fault).await?);
@@ -234,7 +235,7 @@ impl Components {
         let sealing = Arc::new(Sealing::new(Arc::clone(&keys) as Arc<_>, Arc::clone(&entropy)));
         let secrets =
             Secrets::new(Arc::clone(&replica), Arc::clone(&sealing), settings.workers.rotation_enabled)
-                .keeping_deleted_for(settings.workers.deleted_keep);
+                .with_deleted_retention(settings.workers.deleted_keep);
         let grants = Arc::new(GrantVerifier::default());
         let backups = Arc::new(backups::backups(&settings.storage, &replica, &grants, &keys, &entropy));
         let observed = observed_metrics::all(&audit_log, &keys, &node, &grants, tls);
@@ -260,7 +261,7 @@ impl Components {
     }
 
     /// Returns whether there are no other members, either configured or stored.
-    fn is_alone(&self, settings: &Settings) -> bool {
+    fn is_single_node(&self, settings: &Settings) -> bool {
         !settings.node.has_others() && self.node.cluster().members.len() <= 1
     }
 
@@ -277,7 +278,7 @@ impl Components {
                 .bootstrap_token
                 .take()
                 .map(|token| TokenFingerprint::of(token.expose().as_bytes())),
-            admin_order: admin_order_path(&settings.storage.state_file),
+            admin_recovery_file: admin_recovery_path(&settings.storage.state_file),
             ephemeral_master_key,
         }
     }
@@ -288,7 +289,7 @@ impl Components {
         ready.map_err(|error| StartError::NotReady(error.to_string()))?;
         match bootstrap.run().await {
             Ok(()) => Ok(None),
-            Err(error) if error.is_about_keys() => Ok(Some(tokio::spawn(bootstrap.run_until_done()))),
+            Err(error) if error.is_key_error() => Ok(Some(tokio::spawn(bootstrap.run_until_done()))),
             Err(error) => Err(StartError::Bootstrap(error)),
         }
     }
@@ -302,7 +303,8 @@ impl Components {
     ) -> Server {
         let stop = CancellationToken::new();
         let address = listener.local_addr().unwrap_or(SocketAddr::from(([0, 0, 0, 0], 0)));
-        self.node.answer_peers(Arc::new(AuditPeerHandler(OwnTrail::new(Arc::clone(&self.audit_log)))));
+        self.node
+            .set_peer_handler(Arc::new(AuditPeerHandler(LocalAuditTrail::new(Arc::clone(&self.audit_log)))));
         let audit_anchor = self.audit_anchor(settings.node.id, &settings.workers);
         let workers = self.workers(&settings, &audit_anchor, &stop);
         self.warn_about_tokenless_reads(&settings, &stop);

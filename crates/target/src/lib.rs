@@ -36,7 +36,8 @@ pub struct DatabaseError {
 pub trait CredentialTarget: Send + Sync + 'static {
     /// Sets the password of `role`, subject to a timeout.
     ///
-    /// The change may still take effect if this fails or is cancelled. Use [`CredentialTarget::prove`] to check.
+    /// The change may still take effect if this fails or is cancelled. Use [`CredentialTarget::verify_password`] to
+    /// check.
     async fn apply(
         &self,
         target: &Target,
@@ -47,7 +48,7 @@ pub trait CredentialTarget: Send + Sync + 'static {
 
     /// Checks whether `password` is correct for `role`, subject to a timeout. Returns an error if the result is
     /// inconclusive.
-    async fn prove(
+    async fn verify_password(
         &self,
         target: &Target,
         role: &DatabaseIdentifier,

@@ -60,7 +60,7 @@ use self::session::{Account, Session};
 use self::tls::TlsModes;
 use super::{CredentialTarget, DatabaseError, Login, Proof};
 
-pub use self::tls::AuthoritiesError;
+pub use self::tls::CaFileError;
 
 /// Per-host timeout for connecting, authenticating and querying recovery status. Hosts are probed concurrently.
 const CONNECT_SECONDS_MAX: u64 = 3;
@@ -78,10 +78,7 @@ pub struct PostgresTarget {
 impl PostgresTarget {
     /// Creates the target. `ca_certs` is the PEM file of CA certificates for `sslmode` `verify-ca` and `verify-full`.
     /// It is read only once.
-    pub fn new(
-        entropy: Arc<dyn Entropy>,
-        ca_certs: Option<&Path>,
-    ) -> Result<PostgresTarget, AuthoritiesError> {
+    pub fn new(entropy: Arc<dyn Entropy>, ca_certs: Option<&Path>) -> Result<PostgresTarget, CaFileError> {
         Ok(PostgresTarget { entropy, tls: TlsModes::new(ca_certs)? })
     }
 
@@ -131,7 +128,7 @@ impl CredentialTarget for PostgresTarget {
         .await
     }
 
-    async fn prove(
+    async fn verify_password(
         &self,
         target: &Target,
         role: &DatabaseIdentifier,

@@ -205,7 +205,7 @@ impl Metrics {
     }
 
     /// Records the result of a scheduled backup.
-    pub fn backup_ended(&self, taken: bool) {
+    pub fn record_backup(&self, taken: bool) {
         let result = if taken { TAKEN } else { FAILED };
         self.backups.get_or_create(&ResultLabel { result }).inc();
     }

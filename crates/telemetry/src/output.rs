@@ -189,7 +189,7 @@ impl Write for LogWriter {
 }
 
 /// Writes a line to stderr, after any queued log output.
-pub fn say(line: &str) {
+pub fn write_stderr(line: &str) {
     // If stderr is closed, there is nowhere to report the error.
     let _ = LogWriter.write_all(format!("{line}\n").as_bytes());
 }

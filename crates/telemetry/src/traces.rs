@@ -13,9 +13,9 @@ pub use export::Traces;
 pub use none::Traces;
 
 #[cfg(feature = "otlp")]
-pub use export::join_caller;
+pub use export::set_parent_from_headers;
 #[cfg(not(feature = "otlp"))]
-pub use none::join_caller;
+pub use none::set_parent_from_headers;
 
 /// An error starting the trace exporter.
 #[derive(Debug, thiserror::Error)]

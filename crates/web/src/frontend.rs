@@ -23,7 +23,7 @@ use hyperion_vault_app::shares::Shares;
 use hyperion_vault_app::tokens::Tokens;
 use hyperion_vault_audit::AuditLog;
 use hyperion_vault_core::ports::Entropy;
-use hyperion_vault_pipeline::{Call, Frontend, Matched, RequestError, ShownToken};
+use hyperion_vault_pipeline::{Call, Frontend, MatchedRoute, PresentedToken, RequestError};
 
 use crate::endpoints::{self, Endpoint};
 use crate::failure::{HandlerError, HandlerResult, error_kind};
@@ -36,7 +36,7 @@ use crate::session;
 use crate::view::{ErrorPage, StandaloneErrorPage};
 
 /// The web UI frontend and the application services that its handlers call.
-pub struct Page {
+pub struct WebUi {
     pub secrets: Arc<Secrets>,
     pub shares: Shares,
     pub roles: Roles,
@@ -58,14 +58,14 @@ pub struct Page {
     pub node_id: u64,
     /// Whether this process terminates TLS.
     pub has_tls: bool,
-    pub failures: Failures,
+    pub failures: FailureCount,
 }
 
 /// Cached failure count for the navigation badge, so that it need not be computed for every page.
 #[derive(Debug, Clone, Default)]
-pub struct Failures(Arc<AtomicU64>);
+pub struct FailureCount(Arc<AtomicU64>);
 
-impl Failures {
+impl FailureCount {
     pub(crate) fn count(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
@@ -75,10 +75,10 @@ impl Failures {
     }
 }
 
-impl Page {
+impl WebUi {
     /// Whether `path` belongs to the web UI.
     #[must_use]
-    pub fn answers(path: &str) -> bool {
+    pub fn handles(path: &str) -> bool {
         matches!(path, "/" | "/ui") || path.starts_with("/ui/")
     }
 
@@ -110,7 +110,7 @@ impl Page {
         let rendered = match failure {
             HandlerError::Request(RequestError::App(error @ AppError::Unauthenticated { .. })) => {
                 if error.may_be_guess() {
-                    call.judge_guess(false)?;
+                    call.record_guess(false)?;
                 }
                 sign_in::require_sign_in(self, call)
             }
@@ -134,18 +134,18 @@ impl Page {
     }
 }
 
-impl Frontend for Page {
+impl Frontend for WebUi {
     type Endpoint = Endpoint;
 
-    fn route(&self, method: &str, target: &Uri) -> Result<Matched<Endpoint>, RequestError> {
+    fn route(&self, method: &str, target: &Uri) -> Result<MatchedRoute<Endpoint>, RequestError> {
         router::resolve(method, target.path())
     }
 
-    fn token(&self, headers: &HeaderMap) -> Option<ShownToken> {
+    fn token(&self, headers: &HeaderMap) -> Option<PresentedToken> {
         session::token(headers)
     }
 
-    fn answer<'a>(
+    fn handle<'a>(
         &'a self,
         endpoint: Endpoint,
         call: &'a mut Call,

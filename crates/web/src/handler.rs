@@ -23,6 +23,6 @@ use hyperion_vault_pipeline::Call;
 /// Parses the secret name from the path. An invalid name is reported as not found.
 fn secret_name(call: &mut Call) -> Result<SecretName, AppError> {
     let name = call.parameter.clone();
-    call.audit.about(&name);
+    call.audit.set_name(&name);
     SecretName::parse(&name).map_err(|_| AppError::NotFound("no such secret"))
 }

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::OpenedSecret;
 use hyperion_vault_core::secret::SecretFormat;
-use hyperion_vault_crypto::{Material, Plaintext as Bytes};
+use hyperion_vault_crypto::{Plaintext as Bytes, SecretPayload};
 use hyperion_vault_formats::{Entries, OutputFormat, VariableError, Variables, read_map, write};
 use zeroize::Zeroizing;
 
@@ -44,13 +44,13 @@ impl Open<'_> {
 /// A secret's values by key. An opaque secret has one entry with an empty key.
 type Values = Vec<(String, Zeroizing<Vec<u8>>)>;
 
-pub(crate) fn values(material: &Material) -> Result<Values, AppError> {
+pub(crate) fn values(material: &SecretPayload) -> Result<Values, AppError> {
     Ok(match material {
-        Material::Opaque(value) => vec![(String::new(), copy(value))],
-        Material::UserPass { username, password } => {
+        SecretPayload::Opaque(value) => vec![(String::new(), copy(value))],
+        SecretPayload::UserPass { username, password } => {
             vec![(USERNAME.to_owned(), copy(username)), (PASSWORD.to_owned(), copy(password))]
         }
-        Material::Map(json) => {
+        SecretPayload::Map(json) => {
             let entries = entries(json)?;
             let values = entries
                 .iter()
@@ -60,14 +60,16 @@ pub(crate) fn values(material: &Material) -> Result<Values, AppError> {
     })
 }
 
-pub(crate) fn content(material: &Material, open: Open<'_>) -> Result<Content, AppError> {
+pub(crate) fn content(material: &SecretPayload, open: Open<'_>) -> Result<Content, AppError> {
     let mut values = values(material)?.into_iter().map(|(key, value)| {
         let shown =
             if open.covers(&key) { DisplayValue::Open(Plaintext::new(value)) } else { DisplayValue::Masked };
         Value { key, shown }
     });
     Ok(match material {
-        Material::Opaque(_) => Content::One(values.next().map_or(DisplayValue::Masked, |value| value.shown)),
+        SecretPayload::Opaque(_) => {
+            Content::One(values.next().map_or(DisplayValue::Masked, |value| value.shown))
+        }
         _ => Content::Multiple(values.collect()),
     })
 }
@@ -83,11 +85,11 @@ pub(crate) fn masked(format: SecretFormat) -> Content {
 }
 
 /// Returns the value of `key`. An empty key selects the opaque value, the password, or the whole map as `.env` text.
-pub(crate) fn select_value(material: &Material, key: &str) -> Result<Zeroizing<Vec<u8>>, AppError> {
+pub(crate) fn select_value(material: &SecretPayload, key: &str) -> Result<Zeroizing<Vec<u8>>, AppError> {
     match material {
-        Material::Opaque(value) => Ok(copy(value)),
-        Material::UserPass { password, .. } if key.is_empty() => Ok(copy(password)),
-        Material::Map(json) if key.is_empty() => as_env(json),
+        SecretPayload::Opaque(value) => Ok(copy(value)),
+        SecretPayload::UserPass { password, .. } if key.is_empty() => Ok(copy(password)),
+        SecretPayload::Map(json) if key.is_empty() => as_env(json),
         _ => {
             let found = values(material)?.into_iter().find(|(known, _)| known == key);
             found.map(|(_, value)| value).ok_or(AppError::NotFound("the secret has no such key"))
@@ -96,14 +98,14 @@ pub(crate) fn select_value(material: &Material, key: &str) -> Result<Zeroizing<V
 }
 
 /// Returns the file extension and content for a download. Maps that cannot be written as `.env` fall back to JSON.
-pub(crate) fn export_file(material: &Material) -> Result<(&'static str, Zeroizing<Vec<u8>>), AppError> {
+pub(crate) fn export_file(material: &SecretPayload) -> Result<(&'static str, Zeroizing<Vec<u8>>), AppError> {
     match material {
-        Material::Opaque(value) => Ok(("", copy(value))),
-        Material::Map(json) => match as_env(json) {
+        SecretPayload::Opaque(value) => Ok(("", copy(value))),
+        SecretPayload::Map(json) => match as_env(json) {
             Err(AppError::Invalid(_)) => Ok((".json", copy(json))),
             env => Ok((".env", env?)),
         },
-        Material::UserPass { username, password } => {
+        SecretPayload::UserPass { username, password } => {
             let mut environment = Environment::default();
             for (name, value) in [(USERNAME, username), (PASSWORD, password)] {
                 environment.add(name, Naming::Secret(name), value.expose())?;
@@ -114,9 +116,9 @@ pub(crate) fn export_file(material: &Material) -> Result<(&'static str, Zeroizin
 }
 
 /// Returns the content of a share link: the opaque value, the password, or the map as `.env` or JSON.
-pub(crate) fn share_payload(material: &Material) -> Result<Zeroizing<Vec<u8>>, AppError> {
+pub(crate) fn share_payload(material: &SecretPayload) -> Result<Zeroizing<Vec<u8>>, AppError> {
     match material {
-        Material::Map(_) => Ok(export_file(material)?.1),
+        SecretPayload::Map(_) => Ok(export_file(material)?.1),
         _ => select_value(material, ""),
     }
 }
@@ -130,11 +132,13 @@ pub(crate) fn folder_as_env<'a>(
         let name = secret.secret.name.as_str();
         for (key, value) in values(&secret.material)? {
             match secret.material {
-                Material::Opaque(_) => environment.add(name, Naming::Secret(name), &value)?,
-                Material::UserPass { .. } => {
+                SecretPayload::Opaque(_) => environment.add(name, Naming::Secret(name), &value)?,
+                SecretPayload::UserPass { .. } => {
                     environment.add(name, Naming::Secret(&format!("{name}_{key}")), &value)?;
                 }
-                Material::Map(_) => environment.add(&format!("{name}#{key}"), Naming::Key(&key), &value)?,
+                SecretPayload::Map(_) => {
+                    environment.add(&format!("{name}#{key}"), Naming::Key(&key), &value)?
+                }
             }
         }
     }
@@ -172,16 +176,16 @@ impl Environment {
     fn add(&mut self, source: &str, naming: Naming<'_>, value: &[u8]) -> Result<(), AppError> {
         let invalid = |reason: String| Err(AppError::Invalid(reason));
         let variable = match naming {
-            Naming::Secret(name) => self.variables.of_secret(name),
-            Naming::Key(key) => self.variables.of_key(key),
+            Naming::Secret(name) => self.variables.for_secret(name),
+            Naming::Key(key) => self.variables.for_key(key),
         };
         let variable = match variable {
             Ok(variable) => variable,
-            Err(VariableError::Clash { variable, other, .. }) => {
+            Err(VariableError::Collision { variable, other, .. }) => {
                 let first = self.sources.get(&variable).unwrap_or(&other);
                 return invalid(format!("both {first} and {source} map to the variable {variable}"));
             }
-            Err(VariableError::Impossible { .. }) => {
+            Err(VariableError::InvalidName { .. }) => {
                 return invalid(format!(
                     "cannot derive a variable name from {source}: use ASCII letters, digits and _, with no leading digit"
                 ));
@@ -215,8 +219,8 @@ fn copy(value: &Bytes) -> Zeroizing<Vec<u8>> {
 
 /// Compares two versions key by key.
 pub(crate) fn difference(
-    (from, old_value): (u64, &Material),
-    (to, new_value): (u64, &Material),
+    (from, old_value): (u64, &SecretPayload),
+    (to, new_value): (u64, &SecretPayload),
     is_open: bool,
 ) -> Result<Difference, AppError> {
     let shown =
@@ -238,7 +242,7 @@ pub(crate) fn difference(
             .map(|(key, value)| DifferenceRow { key: label(key), change: Change::Removed(shown(value)) }),
     );
     // An opaque secret has no keys to count as unchanged.
-    let same = if matches!(new_value, Material::Opaque(_)) { 0 } else { same };
+    let same = if matches!(new_value, SecretPayload::Opaque(_)) { 0 } else { same };
     Ok(Difference { from, to, may_reveal: !is_open && !rows.is_empty(), rows, same })
 }
 
@@ -251,8 +255,8 @@ fn label(key: String) -> String {
 mod tests {
     use super::*;
 
-    fn map(json: &str) -> Material {
-        Material::Map(Bytes::from(json.as_bytes()))
+    fn map(json: &str) -> SecretPayload {
+        SecretPayload::Map(Bytes::from(json.as_bytes()))
     }
 
     fn text(bytes: &[u8]) -> &str {
@@ -270,7 +274,7 @@ mod tests {
 
     #[test]
     fn empty_key_selects_default_value() {
-        let login = Material::UserPass { username: b"u"[..].into(), password: b"p"[..].into() };
+        let login = SecretPayload::UserPass { username: b"u"[..].into(), password: b"p"[..].into() };
         assert_eq!(text(&select_value(&login, "").unwrap()), "p");
         assert_eq!(text(&select_value(&login, "username").unwrap()), "u");
         assert_eq!(text(&select_value(&map(r#"{"A":"1"}"#), "").unwrap()).trim(), "A=1");

@@ -5,7 +5,7 @@ use axum::http::header::{CONTENT_DISPOSITION, LOCATION, REFRESH, SET_COOKIE};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::Response;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_pipeline::answer;
+use hyperion_vault_pipeline::respond;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use zeroize::Zeroizing;
 
@@ -35,7 +35,7 @@ pub(crate) fn render_mode(headers: &HeaderMap) -> RenderMode {
 
 pub(crate) fn render_view(status: StatusCode, view: &impl View, render_mode: RenderMode) -> HandlerResult {
     let html = view.render(render_mode)?;
-    let mut response = with_ui_headers(answer::secret_bytes(status, HTML, html.into_bytes()));
+    let mut response = with_ui_headers(respond::secret_bytes(status, HTML, html.into_bytes()));
     if view.reveals() && render_mode == RenderMode::Page {
         response.headers_mut().insert(REFRESH, HeaderValue::from(REVEALED_SECONDS));
     }
@@ -44,7 +44,7 @@ pub(crate) fn render_view(status: StatusCode, view: &impl View, render_mode: Ren
 
 /// Returns a plain-text value for use by the UI's JavaScript.
 pub(crate) fn value(bytes: Zeroizing<Vec<u8>>) -> Response {
-    with_ui_headers(answer::secret_bytes(StatusCode::OK, TEXT, bytes))
+    with_ui_headers(respond::secret_bytes(StatusCode::OK, TEXT, bytes))
 }
 
 /// Returns a file download.
@@ -59,7 +59,7 @@ pub(crate) fn file(name: &str, content_type: &'static str, body: Body) -> Respon
 /// Returns a file download whose buffer is zeroized on drop.
 pub(crate) fn secret_file(name: &str, bytes: Zeroizing<Vec<u8>>) -> Response {
     let kind = HeaderValue::from_static("application/octet-stream");
-    let mut response = answer::secret_bytes(StatusCode::OK, kind, bytes);
+    let mut response = respond::secret_bytes(StatusCode::OK, kind, bytes);
     response.headers_mut().insert(CONTENT_DISPOSITION, attachment(name));
     with_ui_headers(response)
 }

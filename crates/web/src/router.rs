@@ -1,10 +1,10 @@
 //! Resolves a method and path to an endpoint.
 
-use hyperion_vault_pipeline::{Matched, RequestError, router};
+use hyperion_vault_pipeline::{MatchedRoute, RequestError, router};
 
 use crate::endpoints::{Endpoint, ROUTES};
 
-pub(crate) fn resolve(method: &str, path: &str) -> Result<Matched<Endpoint>, RequestError> {
+pub(crate) fn resolve(method: &str, path: &str) -> Result<MatchedRoute<Endpoint>, RequestError> {
     router::resolve(&ROUTES, method, path, |_| true)
 }
 

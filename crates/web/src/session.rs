@@ -8,19 +8,19 @@ use axum::http::header::COOKIE;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::service_tokens::{SESSION_PATH, Which};
+use hyperion_vault_app::service_tokens::{SESSION_PATH, TokenRef};
 use hyperion_vault_core::name::{SecretName, TokenName};
 use hyperion_vault_core::policy::{Action, AdminPermit, Denied, Operation, Principal};
 use hyperion_vault_core::service_token::ServiceToken;
 use hyperion_vault_core::state::Bearer;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
-use hyperion_vault_pipeline::{Call, ShownToken};
+use hyperion_vault_pipeline::{Call, PresentedToken};
 use zeroize::Zeroizing;
 
 use crate::failure::HandlerError;
 use crate::form::Form;
-use crate::frontend::{Failures, Page};
+use crate::frontend::{FailureCount, WebUi};
 use crate::notice::{self, Notice};
 use crate::origin;
 use crate::view::{Frame, Identity, Sections};
@@ -42,12 +42,12 @@ pub(crate) struct User {
     pub(crate) now: Timestamp,
     roles: Vec<String>,
     form_token: TokenFingerprint,
-    failures: Failures,
+    failures: FailureCount,
 }
 
 /// Extracts the token from the session cookie.
-pub(crate) fn token(headers: &HeaderMap) -> Option<ShownToken> {
-    cookie(headers, SESSION).filter(|token| !token.is_empty()).map(ShownToken::new)
+pub(crate) fn token(headers: &HeaderMap) -> Option<PresentedToken> {
+    cookie(headers, SESSION).filter(|token| !token.is_empty()).map(PresentedToken::new)
 }
 
 /// Looks up a cookie by name. Browsers may send several `Cookie` headers.
@@ -70,10 +70,10 @@ pub(crate) fn removal_cookie(is_secure: bool) -> Zeroizing<String> {
     cookie
 }
 
-impl Page {
+impl WebUi {
     /// Authenticates the request from its session cookie.
     pub(crate) fn authenticate(&self, call: &mut Call) -> Result<User, HandlerError> {
-        if !call.names_own_host() {
+        if !call.has_allowed_host() {
             call.audit.detail("foreign host name");
             let message = "host name is not allowed: add it to VAULT_ALLOWED_HOSTS";
             return Err(AppError::Denied { message }.into());
@@ -81,7 +81,7 @@ impl Page {
         let principal = call.principal()?;
         let unknown = AppError::Unauthenticated { detail: "no bearer token", may_be_guess: false };
         let token = token(&call.headers).ok_or(unknown)?;
-        let bearer = self.service_tokens.find(&Which::Token(&token))?;
+        let bearer = self.service_tokens.find(&TokenRef::Token(&token))?;
         let form_token = TokenFingerprint::of(&Zeroizing::new([FORM_DOMAIN, &*token].concat()));
         // The last use of a use-limited token has already removed its row.
         let person =
@@ -107,10 +107,10 @@ impl Page {
     ) -> Result<Zeroizing<String>, HandlerError> {
         let principal = call.principal()?;
         let unknown = AppError::Unauthenticated { detail: "unknown token", may_be_guess: false };
-        let bearer = self.service_tokens.find(&Which::Token(token))?.ok_or(unknown)?;
+        let bearer = self.service_tokens.find(&TokenRef::Token(token))?.ok_or(unknown)?;
         let name = user_name(&bearer).unwrap_or(principal.token.as_str()).to_owned();
         call.audit.actor(&name);
-        call.audit.about(&name);
+        call.audit.set_name(&name);
         if matches!(&bearer, Bearer::Service(token) if token.grant.uses_max.is_some()) {
             return Ok(Zeroizing::new(std::str::from_utf8(token).map_err(AppError::internal)?.to_owned()));
         }
@@ -144,13 +144,13 @@ impl User {
 
     /// Checks the IP allowlist and the user's permission to read `name`.
     pub(crate) fn may_read(&self, name: &SecretName, call: &mut Call) -> Result<(), HandlerError> {
-        self.reads_from_here(call)?;
+        self.is_read_address_allowed(call)?;
         Ok(self.principal.authorize(Action::Read, name).map(|_| ())?)
     }
 
     /// Checks that the client's IP address is allowed to read secrets.
-    pub(crate) fn reads_from_here(&self, call: &mut Call) -> Result<(), HandlerError> {
-        if !call.reads_from_here() {
+    pub(crate) fn is_read_address_allowed(&self, call: &mut Call) -> Result<(), HandlerError> {
+        if !call.is_read_address_allowed() {
             call.audit.detail("address not allowed");
             return Err(HandlerError::AddressNotAllowed);
         }
@@ -178,7 +178,7 @@ impl User {
             now: self.now,
             identity: Identity { name: self.name().to_owned(), is_admin, roles: self.roles.clone() },
             sections: Sections {
-                create: self.principal.creates_somewhere(),
+                create: self.principal.can_create_any(),
                 share: true,
                 access: is_admin,
                 audit: is_admin,

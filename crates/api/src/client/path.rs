@@ -103,8 +103,8 @@ impl Path {
 }
 
 /// Builds a validation error locally, in the same form as the server's.
-pub(super) fn invalid(what: &str, error: impl Display) -> ClientError {
-    ClientError::Refused { status: INVALID, message: format!("{what} {error}"), request_id: None }
+pub(super) fn invalid(field: &str, error: impl Display) -> ClientError {
+    ClientError::Refused { status: INVALID, message: format!("{field} {error}"), request_id: None }
 }
 
 /// Percent-encodes a name, preserving `/`.

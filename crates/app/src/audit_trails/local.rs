@@ -12,22 +12,22 @@ const DEEP_SEARCH_PAGES_MAX: usize = 20;
 /// Keeps a response below the size limit for peer messages.
 const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
 
-pub struct OwnTrail(Arc<AuditLog>);
+pub struct LocalAuditTrail(Arc<AuditLog>);
 
-impl OwnTrail {
+impl LocalAuditTrail {
     #[must_use]
-    pub fn new(log: Arc<AuditLog>) -> OwnTrail {
-        OwnTrail(log)
+    pub fn new(log: Arc<AuditLog>) -> LocalAuditTrail {
+        LocalAuditTrail(log)
     }
 
     /// Handles a peer's query. Returns `None` if the request is unknown or the log cannot be read.
-    pub async fn answer(&self, request: &[u8]) -> Option<Vec<u8>> {
+    pub async fn handle(&self, request: &[u8]) -> Option<Vec<u8>> {
         let PeerRequest::AuditRecords { search, before, depth } = serde_json::from_slice(request).ok()?;
         let mut page = self.page(search, before, depth).await.ok()?;
         loop {
-            let answer = serde_json::to_vec(&page).ok()?;
-            if answer.len() <= RESPONSE_BYTES_MAX {
-                return Some(answer);
+            let response = serde_json::to_vec(&page).ok()?;
+            if response.len() <= RESPONSE_BYTES_MAX {
+                return Some(response);
             }
             page.records.truncate(page.records.len() / 2);
             page.next_before = page.records.last().map(|record| record.seq);

@@ -77,7 +77,7 @@ impl AuthSettings {
     ) -> Result<(), AppError> {
         let make = |old: Option<AuthSetting>| {
             permit.check_write(old.is_some())?;
-            let new = change(old.clone().and_then(S::of))?.into_setting();
+            let new = change(old.clone().and_then(S::from_setting))?.into_setting();
             self.check_replaceable(permit.target().mount(), old.as_ref(), &new, permit.caller())?;
             Ok(new)
         };

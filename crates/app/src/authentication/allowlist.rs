@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::policy::{Action, Principal, SecretPermit, permit_read_by_address};
+use hyperion_vault_core::policy::{Action, Principal, SecretPermit, permit_tokenless_read};
 
 use super::{Authenticator, ReadAuth, TokenError};
 use crate::error::AppError;
@@ -25,7 +25,7 @@ impl Reader {
     /// [`AppError::Denied`] if the token may not read the secret.
     pub fn permit(&self, name: &SecretName) -> Result<SecretPermit, AppError> {
         match self {
-            Reader::Address => Ok(permit_read_by_address(name)),
+            Reader::Address => Ok(permit_tokenless_read(name)),
             Reader::Token(principal) => Ok(principal.authorize(Action::Read, name)?),
         }
     }
@@ -34,7 +34,7 @@ impl Reader {
 impl Authenticator {
     /// Returns whether `client` may read without a token.
     #[must_use]
-    pub fn reads_by_address(&self, client: IpAddr) -> bool {
+    pub fn allows_tokenless_read(&self, client: IpAddr) -> bool {
         self.read_auth == ReadAuth::None && self.readers.permits(client)
     }
 

@@ -37,7 +37,7 @@ impl LockoutGuard {
 
     /// Atomically rechecks the lockout and records a failure before the response is sent, so that concurrent guesses
     /// cannot exceed the limit.
-    pub fn judge(&self, client: IpAddr, failed: bool) -> Result<(), AppError> {
+    pub fn check_and_record(&self, client: IpAddr, failed: bool) -> Result<(), AppError> {
         let now = self.clock.now();
         let mut lockouts = self.lock();
         lockouts.check(client, now).map_err(locked_out)?;

@@ -25,7 +25,7 @@ impl RoleAcls {
         {
             return cached.acl.clone();
         }
-        let acl = Arc::new(Acl::of_role(role));
+        let acl = Arc::new(Acl::from_role(role));
         let mut roles = self.0.write().unwrap_or_else(PoisonError::into_inner);
         if roles.len() >= ROLES_MAX {
             roles.clear();

@@ -30,7 +30,7 @@ pub(super) struct CheckedBackup {
 
 /// A master key required to decrypt values in a backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KmsKeyNeed {
+pub struct RequiredKmsKey {
     pub key_id: String,
     pub versions: u64,
     /// Whether this node can use the key, or `None` if it was not tested.
@@ -149,14 +149,14 @@ fn unwrap_error(key_id: &str, error: KmsError) -> AppError {
 
 impl CheckedBackup {
     /// Returns the required master keys and whether this node can use each one.
-    pub(super) async fn kms_keys(&self, keys: &dyn KeyProvider) -> Vec<KmsKeyNeed> {
+    pub(super) async fn kms_keys(&self, keys: &dyn KeyProvider) -> Vec<RequiredKmsKey> {
         let mut needs = Vec::new();
         for KmsKeyUse { key_id, versions } in self.verified.trailer.kms_keys.clone() {
             let usable = match self.samples.get(&key_id) {
                 Some(sample) => Some(can_unwrap(sample, keys).await),
                 None => None,
             };
-            needs.push(KmsKeyNeed { key_id, versions, usable });
+            needs.push(RequiredKmsKey { key_id, versions, usable });
         }
         needs
     }

@@ -27,7 +27,7 @@ impl BackupDirectory {
 
 #[async_trait]
 impl BackupStore for BackupDirectory {
-    fn place(&self) -> String {
+    fn location(&self) -> String {
         self.directory.display().to_string()
     }
 
@@ -42,7 +42,7 @@ impl BackupStore for BackupDirectory {
         .await
     }
 
-    async fn keep(&self, name: &str, file: SpooledBackup) -> Result<(), StoreError> {
+    async fn put(&self, name: &str, file: SpooledBackup) -> Result<(), StoreError> {
         let (directory, path) = (self.directory.clone(), self.directory.join(name));
         blocking(move || {
             remove_partial(&directory)?;

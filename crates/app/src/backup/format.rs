@@ -103,10 +103,10 @@ pub enum FormatError {
         "the backup requires feature level {found}, but this version supports up to {known}; use a newer version"
     )]
     NewerLevel { found: u32, known: u32 },
-    #[error("damaged backup, line {line}: {what}")]
+    #[error("damaged backup, line {line}: {reason}")]
     Damaged {
         /// One-based line number.
         line: u64,
-        what: &'static str,
+        reason: &'static str,
     },
 }

@@ -14,7 +14,7 @@ use hyperion_vault_core::state::{AccessRecord, StateFault};
 use hyperion_vault_core::token::Token;
 
 use super::RestoreRequest;
-use super::check::{CheckedBackup, KmsKeyNeed};
+use super::check::{CheckedBackup, RequiredKmsKey};
 use super::format::{FormatError, Header, Verified, read_all};
 use crate::error::AppError;
 use crate::ports::View;
@@ -28,7 +28,7 @@ const PAGE_RECORDS: usize = 256;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
     pub header: Header,
-    pub kms_keys: Vec<KmsKeyNeed>,
+    pub kms_keys: Vec<RequiredKmsKey>,
     pub secrets: Difference,
     pub roles: Difference,
     /// Excludes the caller's token, which is kept, and tokens that stay revoked.
@@ -66,7 +66,7 @@ impl Names {
 
 pub(super) async fn plan(
     checked: CheckedBackup,
-    kms_keys: Vec<KmsKeyNeed>,
+    kms_keys: Vec<RequiredKmsKey>,
     view: View,
     request: RestoreRequest,
     caller: Principal,
@@ -159,14 +159,14 @@ impl<'a> Comparison<'a> {
                 self.secrets.observe(&*secret, |current| *current == *secret)?;
             }
             ContentRecord::Role(role) if everything => {
-                self.roles.observe(&role, |current| current.granted() == role.granted())?;
+                self.roles.observe(&role, |current| current.mac_input() == role.mac_input())?;
             }
             ContentRecord::Token(token) if everything && token.name != self.caller.token => {
                 self.tokens.observe(&token, |current| is_unchanged(current, &token, revive))?;
             }
             ContentRecord::Access(record) if everything => match *record {
                 AccessRecord::Policy(policy) => {
-                    self.policies.observe(&policy, |current| current.granted() == policy.granted())?;
+                    self.policies.observe(&policy, |current| current.mac_input() == policy.mac_input())?;
                 }
                 AccessRecord::AuthSetting(setting) => {
                     self.settings.observe(&setting, |current| current.setting == setting.setting)?;
@@ -194,7 +194,7 @@ impl<'a> Comparison<'a> {
 /// Returns whether the restore leaves the token unchanged.
 fn is_unchanged(current: &Token, source: &Token, revive: bool) -> bool {
     let stays_revoked = current.revoked_at.is_some() && !revive;
-    current.granted() == source.granted()
+    current.mac_input() == source.mac_input()
         && (stays_revoked || current.revoked_at.is_some() == source.revoked_at.is_some())
 }
 
@@ -202,7 +202,7 @@ trait Named {
     fn name(&self) -> Cow<'_, str>;
 
     /// The key by which records of this kind are sorted.
-    fn place(&self) -> Cow<'_, [u8]> {
+    fn sort_key(&self) -> Cow<'_, [u8]> {
         match self.name() {
             Cow::Borrowed(name) => Cow::Borrowed(name.as_bytes()),
             Cow::Owned(name) => Cow::Owned(name.into_bytes()),
@@ -252,8 +252,8 @@ impl Named for StoredSetting {
         path.into()
     }
 
-    fn place(&self) -> Cow<'_, [u8]> {
-        StoredSetting::place(self).into()
+    fn sort_key(&self) -> Cow<'_, [u8]> {
+        StoredSetting::sort_key(self).into()
     }
 }
 
@@ -277,9 +277,9 @@ impl<'a, T: Named + Clone> RecordDiff<'a, T> {
 
     /// Compares the next backup record. `is_same` is called with the current record of the same name, if any.
     fn observe(&mut self, source: &T, is_same: impl FnOnce(&T) -> bool) -> Result<(), StateFault> {
-        let place = source.place();
-        while let Some(current) = self.next_up_to(&place)? {
-            if current.place() == place {
+        let sort_key = source.sort_key();
+        while let Some(current) = self.next_up_to(&sort_key)? {
+            if current.sort_key() == sort_key {
                 if !is_same(&current) {
                     self.difference.changed.add(&source.name());
                 }
@@ -308,9 +308,9 @@ impl<'a, T: Named + Clone> RecordDiff<'a, T> {
         }
     }
 
-    fn next_up_to(&mut self, place: &[u8]) -> Result<Option<T>, StateFault> {
+    fn next_up_to(&mut self, sort_key: &[u8]) -> Result<Option<T>, StateFault> {
         self.fill()?;
-        Ok(self.waiting.pop_front_if(|current| *current.place() <= *place))
+        Ok(self.waiting.pop_front_if(|current| *current.sort_key() <= *sort_key))
     }
 
     /// Refills the buffer if it is empty, and returns whether any records remain.

@@ -14,11 +14,11 @@ use hyperion_vault_core::state::{Command, Outcome, Refusal};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
-use super::check::{CheckedBackup, KmsKeyNeed, check, refused};
+use super::check::{CheckedBackup, RequiredKmsKey, check, refused};
 use super::format::{BackupReader, FormatError, Verified};
 use super::grants::adopt;
 use super::plan::{Plan, plan};
-use super::rotations::{RotationSummary, scheduled_anew};
+use super::rotations::{RotationSummary, rescheduled};
 use super::{Backups, RestoreRequest, SpooledBackup};
 use crate::error::AppError;
 use crate::failpoint::reached;
@@ -30,7 +30,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 const WAITING_CHUNKS_MAX: usize = 2;
 
 /// Warning shown when restoring another cluster's secrets that have rotation targets.
-pub const TAKES_DATABASES: &str = "this vault will rotate database passwords that the source cluster manages, unless all its nodes have \
+pub const SHARED_TARGET_WARNING: &str = "this vault will rotate database passwords that the source cluster manages, unless all its nodes have \
     VAULT_ROTATION_ENABLED=false";
 
 /// The result of a dry run.
@@ -55,7 +55,7 @@ impl Backups {
         file: SpooledBackup,
         request: &RestoreRequest,
         audit: &mut AuditContext,
-    ) -> Result<Vec<KmsKeyNeed>, AppError> {
+    ) -> Result<Vec<RequiredKmsKey>, AppError> {
         caller.authorize_admin()?;
         let _guard = self.restoring.try_lock().map_err(|_| AppError::from(Refusal::RestoreRunning))?;
         let (checked, needs) = self.examine(file, request).await?;
@@ -64,7 +64,7 @@ impl Backups {
         }
         let with_target = checked.rotations.with_target;
         if with_target > 0 && !self.is_own(&checked.verified)? {
-            tracing::warn!(with_target, "restoring another cluster's secrets: {TAKES_DATABASES}");
+            tracing::warn!(with_target, "restoring another cluster's secrets: {SHARED_TARGET_WARNING}");
         }
         audit.record_before_change().await?;
         let id = self.new_id();
@@ -96,7 +96,7 @@ impl Backups {
         &self,
         file: SpooledBackup,
         request: &RestoreRequest,
-    ) -> Result<(CheckedBackup, Vec<KmsKeyNeed>), AppError> {
+    ) -> Result<(CheckedBackup, Vec<RequiredKmsKey>), AppError> {
         let keys = &*self.dependencies.keys;
         let now = self.dependencies.replica.now(&self.dependencies.replica.view())?;
         let checked = check(file, keys, request, now).await?;
@@ -195,7 +195,7 @@ impl Backups {
         let mut count = 0;
         while let Some(chunk) = chunks.recv().await {
             let now = self.dependencies.replica.now(&self.dependencies.replica.view())?;
-            let records = chunk.into_iter().map(|record| scheduled_anew(record, now));
+            let records = chunk.into_iter().map(|record| rescheduled(record, now));
             let records = records.map(|record| adopt(record, &integrity_key, &self.dependencies.grants));
             let records = records.collect::<Result<_, _>>()?;
             self.step(Command::StageRecords(StageRecords { id, chunk: count, records })).await?;
@@ -244,7 +244,7 @@ impl Backups {
 }
 
 /// Prevents replacing readable values with ones that this vault cannot decrypt.
-fn refuse_unreadable(needs: &[KmsKeyNeed]) -> Result<(), AppError> {
+fn refuse_unreadable(needs: &[RequiredKmsKey]) -> Result<(), AppError> {
     let unusable = needs.iter().filter(|need| need.usable == Some(false));
     let unusable: Vec<_> = unusable.map(|need| need.key_id.as_str()).collect();
     if unusable.is_empty() {

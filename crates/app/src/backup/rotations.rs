@@ -23,7 +23,7 @@ impl RotationSummary {
         if secret.hidden.is_some() {
             return;
         }
-        let Some(next) = secret.clone().scheduled_anew(now).next_rotation_at else { return };
+        let Some(next) = secret.clone().rescheduled(now).next_rotation_at else { return };
         self.secrets += 1;
         self.overdue += u64::from(secret.due_at().is_some_and(|at| at <= now));
         self.with_target += u64::from(secret.target.is_some());
@@ -32,9 +32,9 @@ impl RotationSummary {
 }
 
 /// Restarts a secret's rotation schedule from `now`. Other records are unchanged.
-pub(super) fn scheduled_anew(record: ContentRecord, now: Timestamp) -> ContentRecord {
+pub(super) fn rescheduled(record: ContentRecord, now: Timestamp) -> ContentRecord {
     match record {
-        ContentRecord::Secret(secret) => ContentRecord::Secret(Box::new(secret.scheduled_anew(now))),
+        ContentRecord::Secret(secret) => ContentRecord::Secret(Box::new(secret.rescheduled(now))),
         other => other,
     }
 }

@@ -127,7 +127,7 @@ impl Store {
     async fn open(settings: AmazonS3Builder) -> Result<Store, StoreError> {
         let environment = AwsEnvironment::load().await;
         let mut settings = settings.with_region(environment.region());
-        if let Some(endpoint) = environment.endpoint_of("S3") {
+        if let Some(endpoint) = environment.endpoint_for("S3") {
             settings = settings.with_config(AmazonS3ConfigKey::S3Endpoint, endpoint);
         }
         let value = |settings: &AmazonS3Builder, key| settings.get_config_value(&key);
@@ -230,7 +230,7 @@ impl CredentialProvider for FromEnvironment {
 
 #[async_trait]
 impl BackupStore for S3Backups {
-    fn place(&self) -> String {
+    fn location(&self) -> String {
         format!("s3://{}/{}", self.location.bucket, self.location.prefix)
     }
 
@@ -245,7 +245,7 @@ impl BackupStore for S3Backups {
         Ok(names)
     }
 
-    async fn keep(&self, name: &str, file: SpooledBackup) -> Result<(), StoreError> {
+    async fn put(&self, name: &str, file: SpooledBackup) -> Result<(), StoreError> {
         self.remove_unverified().await;
         {
             // The upload may succeed even if its response is lost.

@@ -24,13 +24,13 @@ pub struct Schedule {
 #[async_trait]
 pub trait BackupStore: Send + Sync + 'static {
     /// Returns the store's location for log messages.
-    fn place(&self) -> String;
+    fn location(&self) -> String;
 
     /// Lists all files, including unrelated ones, except uploads that failed verification.
     async fn names(&self) -> Result<Vec<String>, StoreError>;
 
     /// Stores a file atomically and durably, then reads it back to verify it.
-    async fn keep(&self, name: &str, file: SpooledBackup) -> Result<(), StoreError>;
+    async fn put(&self, name: &str, file: SpooledBackup) -> Result<(), StoreError>;
 
     async fn remove(&self, name: &str) -> Result<(), StoreError>;
 }

@@ -80,7 +80,7 @@ async fn receive<E>(
     upload: impl Stream<Item = Result<Bytes, E>>,
     sender: mpsc::Sender<Bytes>,
 ) -> Result<(), AppError> {
-    let broken = |what: &str| AppError::Invalid(format!("the backup {what}; nothing was changed"));
+    let broken = |reason: &str| AppError::Invalid(format!("the backup {reason}; nothing was changed"));
     let mut upload = pin!(upload);
     loop {
         let next = timeout(SPOOL_IDLE_MAX, upload.next()).await.map_err(|_| broken("upload timed out"))?;

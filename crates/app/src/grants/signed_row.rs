@@ -53,7 +53,7 @@ impl SignedRow for Role {
             // The built-in role has no MAC, so its row must equal the definition.
             return Role::built_in(self.created_at).as_ref() == Some(self);
         }
-        self.mac.is_some_and(|mac| key.verify(&self.granted(), &mac))
+        self.mac.is_some_and(|mac| key.verify(&self.mac_input(), &mac))
     }
 
     fn label(&self) -> AlteredRow {
@@ -69,7 +69,7 @@ impl SignedRow for Token {
     fn is_authentic(&self, key: &IntegrityKey) -> bool {
         // Revocation removes the MAC.
         match self.mac {
-            Some(mac) => self.revoked_at.is_none() && key.verify(&self.granted(), &mac),
+            Some(mac) => self.revoked_at.is_none() && key.verify(&self.mac_input(), &mac),
             None => self.revoked_at.is_some(),
         }
     }
@@ -85,7 +85,7 @@ impl SignedRow for Token {
 
 impl SignedRow for StoredPolicy {
     fn is_authentic(&self, key: &IntegrityKey) -> bool {
-        key.verify(&self.granted(), &self.mac)
+        key.verify(&self.mac_input(), &self.mac)
     }
 
     fn label(&self) -> AlteredRow {
@@ -99,7 +99,7 @@ impl SignedRow for StoredPolicy {
 
 impl SignedRow for ServiceToken {
     fn is_authentic(&self, key: &IntegrityKey) -> bool {
-        self.grant.granted().is_ok_and(|bytes| key.verify(&bytes, &self.mac))
+        self.grant.mac_input().is_ok_and(|bytes| key.verify(&bytes, &self.mac))
     }
 
     fn label(&self) -> AlteredRow {
@@ -113,7 +113,7 @@ impl SignedRow for ServiceToken {
 
 impl SignedRow for StoredSetting {
     fn is_authentic(&self, key: &IntegrityKey) -> bool {
-        self.granted().is_ok_and(|bytes| key.verify(&bytes, &self.mac))
+        self.mac_input().is_ok_and(|bytes| key.verify(&bytes, &self.mac))
     }
 
     fn label(&self) -> AlteredRow {
@@ -127,7 +127,7 @@ impl SignedRow for StoredSetting {
 
 impl SignedRow for AppRoleSecretId {
     fn is_authentic(&self, key: &IntegrityKey) -> bool {
-        self.grant.granted().is_ok_and(|bytes| key.verify(&bytes, &self.mac))
+        self.grant.mac_input().is_ok_and(|bytes| key.verify(&bytes, &self.mac))
     }
 
     fn label(&self) -> AlteredRow {

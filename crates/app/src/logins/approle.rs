@@ -14,15 +14,15 @@ use hyperion_vault_core::state::table::{auth_settings, secret_ids as table};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_core::token::TokenFingerprint;
 
-pub use secret_ids::{MadeSecretId, SecretIdInput};
+pub use secret_ids::{IssuedSecretId, SecretIdInput};
 
 use super::issue::{LoginIdentity, allows};
 use super::settings::{invalid, name};
 use super::token_input::{TokenSettingsInput, addresses, lifetime};
-use super::{LoginError, Logins, Mounted, Origin};
+use super::{LoginError, Logins, MountedAuthMethod, Origin};
 use crate::error::AppError;
 use crate::ports::View;
-use crate::service_tokens::MadeToken;
+use crate::service_tokens::IssuedServiceToken;
 
 /// The same error for every cause, so that it reveals nothing.
 pub(super) const INVALID_CREDENTIALS: LoginError = LoginError::WrongCredentials("invalid role or secret ID");
@@ -132,11 +132,11 @@ impl Logins {
     /// [`LoginError::WrongCredentials`] if either ID is wrong, exhausted or not allowed from this address.
     pub async fn log_in_by_app_role(
         &self,
-        mounted: &Mounted,
+        mounted: &MountedAuthMethod,
         (role_id, secret_id): (&str, &str),
         origin: Origin<'_>,
         audit: &mut AuditContext,
-    ) -> Result<MadeToken, LoginError> {
+    ) -> Result<IssuedServiceToken, LoginError> {
         let issued = match self.verify_app_role(mounted, role_id, secret_id, origin.client) {
             Ok((named, secret_id)) => self.issue_to_app_role(mounted, named, secret_id, origin, audit).await,
             Err(error) => Err(error),
@@ -147,7 +147,7 @@ impl Logins {
     /// Verifies the credentials. Returns the role, and the secret ID if the role requires one.
     fn verify_app_role(
         &self,
-        mounted: &Mounted,
+        mounted: &MountedAuthMethod,
         role_id: &str,
         secret_id: &str,
         client: IpAddr,
@@ -173,12 +173,12 @@ impl Logins {
 
     async fn issue_to_app_role(
         &self,
-        mounted: &Mounted,
+        mounted: &MountedAuthMethod,
         Named { name, mut role }: Named,
         secret_id: Option<AppRoleSecretId>,
         origin: Origin<'_>,
         audit: &mut AuditContext,
-    ) -> Result<MadeToken, LoginError> {
+    ) -> Result<IssuedServiceToken, LoginError> {
         let mut metadata = Vec::new();
         if let Some(secret_id) = &secret_id {
             // The role may have been restricted since the secret ID was issued.
@@ -214,7 +214,12 @@ impl Logins {
         self.issue(mounted, origin, identity, audit, command).await
     }
 
-    fn role_by_id(&self, view: &View, mounted: &Mounted, role_id: &str) -> Result<Option<Named>, AppError> {
+    fn role_by_id(
+        &self,
+        view: &View,
+        mounted: &MountedAuthMethod,
+        role_id: &str,
+    ) -> Result<Option<Named>, AppError> {
         let Ok(role_id) = AuthName::parse(role_id) else { return Ok(None) };
         let found = auth_settings::by_role_id(&**view, mounted.name(), &role_id)?;
         let Some(name) = found.map(|found| found.name) else { return Ok(None) };
@@ -230,7 +235,7 @@ impl Logins {
     ) -> Result<Option<AppRoleSecretId>, AppError> {
         let fingerprint = TokenFingerprint::of(secret_id.as_bytes());
         let now = self.replica.now(view)?;
-        let found = table::by_fingerprint(&**view, role.id, &fingerprint)?.filter(|found| found.live(now));
+        let found = table::by_fingerprint(&**view, role.id, &fingerprint)?.filter(|found| found.is_live(now));
         found.map(|found| self.grants.authentic(found)).transpose().map(Option::flatten)
     }
 

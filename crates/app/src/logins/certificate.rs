@@ -21,9 +21,9 @@ use rustls::server::WebPkiClientVerifier;
 use super::issue::LoginIdentity;
 use super::settings::{SettingInput, invalid};
 use super::token_input::TokenSettingsInput;
-use super::{LoginError, Logins, Mounted, Origin};
+use super::{LoginError, Logins, MountedAuthMethod, Origin};
 use crate::error::AppError;
-use crate::service_tokens::{MadeToken, renewal_refused};
+use crate::service_tokens::{IssuedServiceToken, renewal_refused};
 use names::CertificateNames;
 
 /// Maximum length of a client's certificate chain.
@@ -57,9 +57,9 @@ impl SettingInput for CertificateRoleInput {
 
     fn apply(&self, old: Option<CertificateRole>) -> Result<CertificateRole, AppError> {
         let old = old.unwrap_or_default();
-        let list = |what: &str, input: &Option<Vec<String>>, old| match input {
+        let list = |field: &str, input: &Option<Vec<String>>, old| match input {
             Some(input) if input.len() > PATTERNS_MAX => {
-                Err(invalid(what, format_args!("must contain at most {PATTERNS_MAX} names")))
+                Err(invalid(field, format_args!("must contain at most {PATTERNS_MAX} names")))
             }
             Some(input) => Ok(input.iter().filter(|name| !name.is_empty()).cloned().collect()),
             None => Ok(old),
@@ -122,8 +122,8 @@ fn validate(
     }
     match names.unmet_constraint(role) {
         None => Ok(names),
-        Some(what) => {
-            let reason = format!("the certificate has no {what} that the role allows");
+        Some(field) => {
+            let reason = format!("the certificate has no {field} that the role allows");
             Err(refused("name in the client certificate", &reason))
         }
     }
@@ -170,11 +170,11 @@ impl Logins {
     /// Issues a token for a client certificate, using the requested role or else the first that accepts it.
     pub async fn log_in_by_certificate(
         &self,
-        mounted: &Mounted,
+        mounted: &MountedAuthMethod,
         (role, presented): (&str, &PresentedCertificates),
         origin: Origin<'_>,
         audit: &mut AuditContext,
-    ) -> Result<MadeToken, LoginError> {
+    ) -> Result<IssuedServiceToken, LoginError> {
         let RoleMatch { name, role, names } = self.certificate_role(mounted, role, presented)?;
         let issued = match names {
             Ok(names) => {
@@ -199,7 +199,7 @@ impl Logins {
     /// Selects a role and checks the certificate against it.
     fn certificate_role(
         &self,
-        mounted: &Mounted,
+        mounted: &MountedAuthMethod,
         role: &str,
         presented: &PresentedCertificates,
     ) -> Result<RoleMatch, LoginError> {

@@ -15,7 +15,7 @@ pub trait IdentityProvider: Send + Sync + 'static {
     ///
     /// # Errors
     /// [`ProviderError::Refused`] if the issuer rejects the credentials or form parameters.
-    async fn ask(&self, request: ProviderQuestion<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError>;
+    async fn request(&self, request: ProviderRequest<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError>;
 
     /// Submits a JSON `TokenReview` to Kubernetes and returns the JSON response.
     async fn review_token(
@@ -26,7 +26,7 @@ pub trait IdentityProvider: Send + Sync + 'static {
 }
 
 /// An authenticated request to an issuer.
-pub struct ProviderQuestion<'a> {
+pub struct ProviderRequest<'a> {
     pub url: &'a str,
     pub ca_pem: Option<&'a str>,
     /// The value of the `Authorization` header.

@@ -17,10 +17,10 @@ use hyperion_vault_core::token_limits::{
 };
 use zeroize::Zeroizing;
 
-use super::{LoginError, Logins, Mounted, Origin};
+use super::{LoginError, Logins, MountedAuthMethod, Origin};
 use crate::error::AppError;
 use crate::replica::ChangeError;
-use crate::service_tokens::{MadeToken, signed_issue};
+use crate::service_tokens::{IssuedServiceToken, signed_issue};
 use crate::tokens::marked_token;
 
 /// The TTL of a login token if neither the role nor the mount sets one.
@@ -48,12 +48,12 @@ impl Logins {
     /// Issues a token atomically. `command` builds the replicated command, which may include related changes.
     pub(super) async fn issue(
         &self,
-        mounted: &Mounted,
+        mounted: &MountedAuthMethod,
         origin: Origin<'_>,
         identity: LoginIdentity<'_>,
         audit: &mut AuditContext,
         command: impl FnOnce(IssueServiceToken) -> Command,
-    ) -> Result<MadeToken, LoginError> {
+    ) -> Result<IssuedServiceToken, LoginError> {
         let settings = identity.settings;
         if !allows(settings.allowed_ips.as_deref(), origin.client) {
             let reason = "login is not allowed for this address (token_bound_cidrs)";
@@ -65,10 +65,12 @@ impl Logins {
         let grant = grant(mounted, origin, &identity, (accessor, &token), now)?;
         // Audit the identity with the accessor, which links this login to the token's later requests.
         audit.actor(grant.identity.as_str());
-        audit.about(&accessor.to_string());
+        audit.set_name(&accessor.to_string());
         let issue = signed_issue(&self.replica, &self.grants, grant)?;
         match self.replica.change(command(issue), audit).await {
-            Ok(Effect::ServiceToken(row)) => Ok(MadeToken { token, row: *row, warnings: Vec::new() }),
+            Ok(Effect::ServiceToken(row)) => {
+                Ok(IssuedServiceToken { token, row: *row, warnings: Vec::new() })
+            }
             Ok(_) => Err(AppError::internal("unexpected result from login command").into()),
             Err(ChangeError::Refused(refusal @ Refusal::TokenTooLarge)) => {
                 Err(AppError::Invalid(refusal.to_string()).into())
@@ -85,7 +87,7 @@ impl Logins {
     /// Records a rejected login in the audit log and, throttled, in the server log. `role` is the requested role.
     pub(super) fn refused(
         &self,
-        mounted: &Mounted,
+        mounted: &MountedAuthMethod,
         role: Option<&AuthName>,
         error: &LoginError,
         audit: &mut AuditContext,
@@ -98,7 +100,7 @@ impl Logins {
         audit.detail(detail);
         let (method, role) = (mounted.name().as_str(), role.map(AuthName::as_str).unwrap_or_default());
         if !role.is_empty() {
-            audit.about(&format!("{method}/{role}"));
+            audit.set_name(&format!("{method}/{role}"));
         }
         if self.refusals.allows(&format!("{method} {role} {reason}")) {
             tracing::info!(method, role, reason, "login refused");
@@ -112,7 +114,7 @@ pub(super) fn allows(entries: Option<&[String]>, client: IpAddr) -> bool {
 }
 
 fn grant(
-    mounted: &Mounted,
+    mounted: &MountedAuthMethod,
     origin: Origin<'_>,
     identity: &LoginIdentity<'_>,
     (accessor, token): (Accessor, &Zeroizing<String>),

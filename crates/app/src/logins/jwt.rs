@@ -26,13 +26,13 @@ use zeroize::Zeroizing;
 pub use group::GroupInput;
 pub(super) use issuer_keys::IssuerKeys;
 pub use role::JwtRoleInput;
-pub use sign_on::{SignOn, SignedOn};
+pub use sign_on::{SignOn, SignOnCallback};
 
 use super::issue::LoginIdentity;
 use super::settings::{invalid, name};
-use super::{LoginError, Logins, Mounted, Origin, ProviderError};
+use super::{LoginError, Logins, MountedAuthMethod, Origin, ProviderError};
 use crate::error::AppError;
-use crate::service_tokens::MadeToken;
+use crate::service_tokens::IssuedServiceToken;
 use issuer_keys::Source;
 use keys::{KeyError, KeySet};
 
@@ -114,7 +114,7 @@ impl JwtConfigInput {
 }
 
 /// Requires HTTPS except on loopback, so that a network attacker cannot substitute keys.
-pub(super) fn checked_url(what: &str, url: &str) -> Result<String, AppError> {
+pub(super) fn checked_url(field: &str, url: &str) -> Result<String, AppError> {
     let is_loopback = ["http://localhost", "http://127.0.0.1", "http://[::1]"]
         .iter()
         .any(|own| url.strip_prefix(own).is_some_and(|rest| rest.is_empty() || rest.starts_with([':', '/'])));
@@ -122,7 +122,7 @@ pub(super) fn checked_url(what: &str, url: &str) -> Result<String, AppError> {
     if (url.starts_with("https://") || is_loopback) && is_plain && url.len() <= URL_BYTES_MAX {
         return Ok(url.to_owned());
     }
-    Err(invalid(what, "must be a URL that begins with https://"))
+    Err(invalid(field, "must be a URL that begins with https://"))
 }
 
 /// Returns the accepted algorithms, which never include `none` or HMAC.
@@ -152,7 +152,7 @@ impl Logins {
         match Source::of(&config) {
             None => drop(public_keys(&config)?),
             Some(source) => {
-                let fetched = self.issuer_keys.ask(&source).await;
+                let fetched = self.issuer_keys.force_refresh(&source).await;
                 fetched.map_err(|error| {
                     AppError::Invalid(format!("failed to fetch the issuer's keys: {error}"))
                 })?;
@@ -164,11 +164,11 @@ impl Logins {
     /// Exchanges a JWT for a token. An empty role selects the default role.
     pub async fn log_in_by_jwt(
         &self,
-        mounted: &Mounted,
+        mounted: &MountedAuthMethod,
         (role, jwt): (&str, &str),
         origin: Origin<'_>,
         audit: &mut AuditContext,
-    ) -> Result<MadeToken, LoginError> {
+    ) -> Result<IssuedServiceToken, LoginError> {
         let config: JwtConfig = self.config(mounted)?;
         let (role_name, role) = self.jwt_role(mounted, &config, role, false)?;
         let issued = match self.verify_jwt(&config, &role, jwt).await {
@@ -180,12 +180,12 @@ impl Logins {
 
     async fn issue_to_subject(
         &self,
-        mounted: &Mounted,
+        mounted: &MountedAuthMethod,
         (role_name, role): (&AuthName, JwtRole),
         subject: claims::Subject,
         origin: Origin<'_>,
         audit: &mut AuditContext,
-    ) -> Result<MadeToken, LoginError> {
+    ) -> Result<IssuedServiceToken, LoginError> {
         let claims::Subject { name, mut metadata, groups } = subject;
         metadata.push(("role".to_owned(), role_name.to_string()));
         let (settings, groups) = self.with_groups(mounted, role.token, &groups)?;
@@ -203,7 +203,7 @@ impl Logins {
     /// Looks up an OIDC role if `is_interactive`, otherwise a JWT role. The types are not interchangeable.
     fn jwt_role(
         &self,
-        mounted: &Mounted,
+        mounted: &MountedAuthMethod,
         config: &JwtConfig,
         role: &str,
         is_interactive: bool,

@@ -12,9 +12,9 @@ use super::issue::LoginIdentity;
 use super::jwt::{JWT_BYTES_MAX, checked_url};
 use super::settings::{SettingInput, invalid};
 use super::token_input::TokenSettingsInput;
-use super::{KubernetesApi, LoginError, Logins, Mounted, Origin, ProviderError, glob};
+use super::{KubernetesApi, LoginError, Logins, MountedAuthMethod, Origin, ProviderError, glob};
 use crate::error::AppError;
-use crate::service_tokens::MadeToken;
+use crate::service_tokens::IssuedServiceToken;
 
 /// Maximum entries in each of a role's account and namespace lists.
 const NAMES_MAX: usize = 256;
@@ -58,13 +58,13 @@ impl SettingInput for KubernetesRoleInput {
                 None => old.audience,
             },
         };
-        for (what, names) in [
+        for (field, names) in [
             ("bound_service_account_names", &role.service_accounts),
             ("bound_service_account_namespaces", &role.namespaces),
         ] {
             if names.is_empty() || names.len() > NAMES_MAX || names.iter().any(String::is_empty) {
                 return Err(invalid(
-                    what,
+                    field,
                     format_args!("must contain 1 to {NAMES_MAX} non-empty names; use * to match any"),
                 ));
             }
@@ -181,11 +181,11 @@ impl Logins {
     /// Exchanges a service account token for a vault token, if the API server and the role accept it.
     pub async fn log_in_by_kubernetes(
         &self,
-        mounted: &Mounted,
+        mounted: &MountedAuthMethod,
         (role, jwt): (&str, &str),
         origin: Origin<'_>,
         audit: &mut AuditContext,
-    ) -> Result<MadeToken, LoginError> {
+    ) -> Result<IssuedServiceToken, LoginError> {
         let config: KubernetesConfig = self.config(mounted)?;
         let unknown = || LoginError::UnknownRole("invalid role name");
         let role_name = AuthName::parse(role).map_err(|_| unknown())?;
@@ -199,12 +199,12 @@ impl Logins {
 
     async fn issue_to_account(
         &self,
-        mounted: &Mounted,
+        mounted: &MountedAuthMethod,
         (role_name, role): (&AuthName, &KubernetesRole),
         user: &User,
         origin: Origin<'_>,
         audit: &mut AuditContext,
-    ) -> Result<MadeToken, LoginError> {
+    ) -> Result<IssuedServiceToken, LoginError> {
         let account = Account::parse(&user.username);
         let account = account
             .ok_or_else(|| refused("no service account", "the token does not belong to a service account"))?;
@@ -228,7 +228,7 @@ impl Logins {
     /// Verifies the token with the API server and returns its user.
     async fn review(
         &self,
-        mounted: &Mounted,
+        mounted: &MountedAuthMethod,
         config: &KubernetesConfig,
         role: &KubernetesRole,
         jwt: &str,

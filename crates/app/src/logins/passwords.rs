@@ -62,7 +62,7 @@ impl Passwords {
             let is_match = Argon2::default().verify_password(password.as_bytes(), &stored).is_ok();
             Ok::<_, &str>(is_match && hash.is_some())
         });
-        verified.await?.map_err(|what| AppError::internal(format!("a user's password hash is {what}")))
+        verified.await?.map_err(|reason| AppError::internal(format!("a user's password hash is {reason}")))
     }
 
     /// Runs `work` on a blocking thread once a slot is free. If the caller is cancelled, the work keeps its slot until

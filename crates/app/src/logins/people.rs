@@ -2,7 +2,7 @@
 
 use hyperion_vault_core::auth::{AuthMethod, AuthName, JwtConfig, JwtRole};
 
-use super::{Logins, Mounted};
+use super::{Logins, MountedAuthMethod};
 use crate::error::AppError;
 
 /// The preferred mount for password logins.
@@ -13,14 +13,14 @@ const SIGN_ON_MOUNT: &str = "oidc";
 /// An OIDC mount whose default role supports single sign-on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SingleSignOn {
-    pub mounted: Mounted,
+    pub mounted: MountedAuthMethod,
     /// The callback URI to send to the issuer.
     pub redirect_uri: String,
 }
 
 impl Logins {
     /// Returns the userpass mount named `userpass`, or else the first by name.
-    pub fn for_passwords(&self) -> Result<Option<Mounted>, AppError> {
+    pub fn for_passwords(&self) -> Result<Option<MountedAuthMethod>, AppError> {
         Ok(self.mounts_by_method(AuthMethod::UserPass, PASSWORDS_MOUNT)?.into_iter().next())
     }
 
@@ -42,7 +42,11 @@ impl Logins {
     }
 
     /// Returns a method's mounts sorted by name, with `preferred` first.
-    fn mounts_by_method(&self, method: AuthMethod, preferred: &str) -> Result<Vec<Mounted>, AppError> {
+    fn mounts_by_method(
+        &self,
+        method: AuthMethod,
+        preferred: &str,
+    ) -> Result<Vec<MountedAuthMethod>, AppError> {
         let mounts = self.settings.mounts()?;
         let found = mounts.iter().map(|found| self.mounted(found.mount.as_str()));
         let mut found: Vec<_> = found.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().collect();

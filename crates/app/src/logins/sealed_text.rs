@@ -17,7 +17,7 @@ fn key_context(mount: &AuthName) -> Vec<u8> {
 
 impl Logins {
     pub(super) fn seal_text(&self, mount: &AuthName, text: &str) -> Result<GuardedBytes, AppError> {
-        let code = self.grants.code_for(&key_context(mount))?;
+        let code = self.grants.derive_code(&key_context(mount))?;
         let sealed =
             code.seal(self.random(), &Plaintext::from(text.as_bytes())).map_err(AppError::internal)?;
         Ok(GuardedBytes::new(sealed))
@@ -28,7 +28,7 @@ impl Logins {
         mount: &AuthName,
         sealed: &GuardedBytes,
     ) -> Result<Zeroizing<String>, AppError> {
-        let opened = self.grants.code_for(&key_context(mount))?.open(sealed.as_bytes());
+        let opened = self.grants.derive_code(&key_context(mount))?.open(sealed.as_bytes());
         let opened = opened
             .map_err(|_| AppError::internal(format!("failed to decrypt the credentials of auth/{mount}")))?;
         Ok(Zeroizing::new(String::from_utf8_lossy(opened.expose()).into_owned()))
@@ -48,7 +48,7 @@ pub(crate) fn reencrypt_credentials(
         _ => return Ok(()),
     };
     if let Some(sealed) = sealed {
-        *sealed = reseal(sealed, &source_key.code_for(&key_context), &grants.code_for(&key_context)?)?;
+        *sealed = reseal(sealed, &source_key.derive_code(&key_context), &grants.derive_code(&key_context)?)?;
     }
     Ok(())
 }
@@ -69,7 +69,7 @@ mod tests {
 
     #[test]
     fn reencrypts_for_new_cluster() {
-        let [old, new] = [1, 2].map(|seed| OneTimeCode::filled_by(|bytes| bytes.fill(seed)));
+        let [old, new] = [1, 2].map(|seed| OneTimeCode::init_with(|bytes| bytes.fill(seed)));
         let sealed = old.seal([3; NONCE_BYTES], &Plaintext::from("eyJ".as_bytes())).unwrap();
         let adopted = reseal(&GuardedBytes::new(sealed), &old, &new).unwrap();
         assert_eq!(new.open(adopted.as_bytes()).unwrap().expose(), b"eyJ");

@@ -9,12 +9,12 @@ use crate::error::AppError;
 
 /// An enabled auth method, obtained from [`Logins::mounted`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Mounted {
+pub struct MountedAuthMethod {
     name: AuthName,
     mount: AuthMount,
 }
 
-impl Mounted {
+impl MountedAuthMethod {
     /// The mount name, such as `approle` or `gitlab`.
     #[must_use]
     pub fn name(&self) -> &AuthName {
@@ -41,9 +41,9 @@ pub trait SettingInput: Sync {
 
 impl Logins {
     /// Returns the auth method mounted at `auth/<name>`, if any.
-    pub fn mounted(&self, name: &str) -> Result<Option<Mounted>, AppError> {
+    pub fn mounted(&self, name: &str) -> Result<Option<MountedAuthMethod>, AppError> {
         let Ok(name) = AuthName::parse(name) else { return Ok(None) };
-        Ok(self.settings.mount(&name)?.map(|mount| Mounted { name, mount }))
+        Ok(self.settings.mount(&name)?.map(|mount| MountedAuthMethod { name, mount }))
     }
 
     /// Returns the names that match no native API role and therefore grant nothing yet.
@@ -62,28 +62,28 @@ impl Logins {
 
     pub(super) fn setting<S: MethodSetting>(
         &self,
-        mounted: &Mounted,
+        mounted: &MountedAuthMethod,
         name: &AuthName,
     ) -> Result<Option<S>, AppError> {
         self.settings.find(&mounted.name, name)
     }
 
     /// Returns the auth method's configuration.
-    pub(super) fn config<S: MethodSetting>(&self, mounted: &Mounted) -> Result<S, LoginError> {
+    pub(super) fn config<S: MethodSetting>(&self, mounted: &MountedAuthMethod) -> Result<S, LoginError> {
         let config = self.setting(mounted, &AuthName::default())?;
         config.ok_or(LoginError::UnknownRole("the auth method is not configured"))
     }
 }
 
 /// Builds a validation error from a field name and the rule it violates.
-pub(super) fn invalid(what: &str, rule: impl std::fmt::Display) -> AppError {
-    AppError::Invalid(format!("{what} {rule}"))
+pub(super) fn invalid(field: &str, rule: impl std::fmt::Display) -> AppError {
+    AppError::Invalid(format!("{field} {rule}"))
 }
 
 /// Parses a non-empty role or user name.
-pub(super) fn name(what: &str, text: &str) -> Result<AuthName, AppError> {
+pub(super) fn name(field: &str, text: &str) -> Result<AuthName, AppError> {
     if text.is_empty() {
-        return Err(invalid(what, "must not be empty"));
+        return Err(invalid(field, "must not be empty"));
     }
-    AuthName::parse(text).map_err(|error| invalid(what, error))
+    AuthName::parse(text).map_err(|error| invalid(field, error))
 }

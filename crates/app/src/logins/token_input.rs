@@ -73,7 +73,7 @@ pub(super) fn policies(names: &[String]) -> Result<PolicyNames, AppError> {
         .map(|name| PolicyName::parse(name.trim()).map_err(|error| invalid("policy name", error)));
     let names = PolicyNames::new(names.collect::<Result<Vec<_>, _>>()?);
     let names = names.map_err(|error| invalid("token_policies", error))?;
-    if names.are_root() {
+    if names.contains_root() {
         return Err(invalid(
             "token_policies",
             "must not include root: auth methods cannot issue root tokens",
@@ -95,33 +95,33 @@ pub(super) fn roles(names: &[String]) -> Result<Vec<RoleName>, AppError> {
 
 /// Updates an optional duration. Zero clears it.
 pub(super) fn lifetime(
-    what: &str,
+    field: &str,
     requested: Option<Seconds>,
     old: Option<Seconds>,
 ) -> Result<Option<Seconds>, AppError> {
     match requested {
         None => Ok(old),
         Some(requested) if requested > PERIOD_MAX => {
-            Err(invalid(what, format_args!("must be at most {} seconds", PERIOD_MAX.get())))
+            Err(invalid(field, format_args!("must be at most {} seconds", PERIOD_MAX.get())))
         }
         Some(requested) => Ok(Some(requested).filter(|requested| *requested > Seconds::ZERO)),
     }
 }
 
 /// Validates IP addresses and CIDR blocks. An empty list means no restriction.
-pub(super) fn addresses(what: &str, entries: &[String]) -> Result<Option<Vec<String>>, AppError> {
+pub(super) fn addresses(field: &str, entries: &[String]) -> Result<Option<Vec<String>>, AppError> {
     let is_valid =
         |entry: &String| !entry.contains(',') && Allowlist::parse(entry).is_ok_and(|list| !list.is_empty());
     if entries.len() > TOKEN_ALLOWED_IPS_MAX {
         let rule = format_args!("must contain at most {TOKEN_ALLOWED_IPS_MAX} addresses or CIDR blocks");
-        return Err(invalid(what, rule));
+        return Err(invalid(field, rule));
     }
     if let Some(at) = entries.iter().position(|entry| !is_valid(entry)) {
         let rule = format_args!(
             "must contain addresses or CIDR blocks such as 192.0.2.0/24; entry {} is invalid",
             at + 1
         );
-        return Err(invalid(what, rule));
+        return Err(invalid(field, rule));
     }
     Ok((!entries.is_empty()).then(|| entries.to_vec()))
 }

@@ -10,9 +10,9 @@ use super::issue::LoginIdentity;
 use super::passwords::PASSWORD_BYTES_MAX;
 use super::settings::invalid;
 use super::token_input::TokenSettingsInput;
-use super::{LoginError, Logins, Mounted, Origin};
+use super::{LoginError, Logins, MountedAuthMethod, Origin};
 use crate::error::AppError;
-use crate::service_tokens::MadeToken;
+use crate::service_tokens::IssuedServiceToken;
 
 /// The same error for an unknown user and a wrong password.
 const INVALID_CREDENTIALS: LoginError = LoginError::WrongCredentials("invalid username or password");
@@ -92,11 +92,11 @@ impl Logins {
     /// [`LoginError::WrongCredentials`], with the same message and timing for an unknown user and a wrong password.
     pub async fn log_in_by_password(
         &self,
-        mounted: &Mounted,
+        mounted: &MountedAuthMethod,
         (name, password): (&str, Zeroizing<String>),
         origin: Origin<'_>,
         audit: &mut AuditContext,
-    ) -> Result<MadeToken, LoginError> {
+    ) -> Result<IssuedServiceToken, LoginError> {
         let issued = match self.verify_user_password(mounted, name, password).await {
             Ok((name, user)) => {
                 let identity = LoginIdentity {
@@ -115,7 +115,7 @@ impl Logins {
 
     async fn verify_user_password(
         &self,
-        mounted: &Mounted,
+        mounted: &MountedAuthMethod,
         name: &str,
         password: Zeroizing<String>,
     ) -> Result<(AuthName, User), LoginError> {

@@ -235,7 +235,8 @@ impl Secrets {
     /// Soft-deletes one version.
     ///
     /// # Errors
-    /// [`AppError::NotFound`] if the version is no longer stored, or [`AppError::Conflict`] if a rotation target uses it.
+    /// [`AppError::NotFound`] if the version is no longer stored, or [`AppError::Conflict`] if a rotation target uses
+    /// it.
     pub async fn soft_delete_version(
         &self,
         permit: SecretPermit,
@@ -277,7 +278,7 @@ impl Secrets {
             Ok(_) | Err(ChangeError::Failed(AppError::NotFound(_))) => return Ok(()),
             Err(other) => return Err(other.into()),
         };
-        audit.about_versions(name, &numbers.iter().map(|number| number.get()).collect::<Vec<_>>());
+        audit.set_affected_versions(name, &numbers.iter().map(|number| number.get()).collect::<Vec<_>>());
         let secret = self.undelete_hidden(hidden.name, audit).await?;
         // Some versions may also have been deleted individually. The first command's audit record covers both.
         let command = self.undeletion(&secret, numbers.to_vec(), audit)?;
@@ -359,7 +360,7 @@ impl Secrets {
                     return Ok(page);
                 }
                 page.next_after = Some(DeletedCursor::of(&secret));
-                if principal.sees(&secret.name, &query.prefix) {
+                if principal.is_visible(&secret.name, &query.prefix) {
                     page.secrets.push(secret);
                 }
             }

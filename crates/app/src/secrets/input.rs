@@ -10,7 +10,7 @@ use hyperion_vault_core::state::Refusal;
 use hyperion_vault_core::state::command::Setting;
 use hyperion_vault_core::target::{DatabaseIdentifier, Target, TargetRoles};
 use hyperion_vault_core::time::Seconds;
-use hyperion_vault_crypto::{Material, Plaintext};
+use hyperion_vault_crypto::{Plaintext, SecretPayload};
 
 use super::map::SecretMap;
 use super::next_material::ValueSource;
@@ -18,20 +18,20 @@ use super::tag::ExpectedVersion;
 use crate::error::AppError;
 
 /// A secret value supplied by the caller. Omitted parts are generated or copied from the current version.
-pub enum NewMaterial {
+pub enum NewSecretValue {
     Opaque(Option<Plaintext>),
     UserPass { username: Option<Plaintext>, password: Option<Plaintext> },
     Map(SecretMap),
 }
 
-impl NewMaterial {
+impl NewSecretValue {
     /// # Errors
     /// [`AppError::Invalid`] if formats are mixed, a field is too long, or the username or password is empty.
     pub fn parse(
         value: Option<Plaintext>,
         username: Option<Plaintext>,
         password: Option<Plaintext>,
-    ) -> Result<Option<NewMaterial>, AppError> {
+    ) -> Result<Option<NewSecretValue>, AppError> {
         check_length("value", value.as_ref(), VALUE_BYTES_MAX)?;
         check_length("username", username.as_ref(), MATERIAL_BYTES_MAX)?;
         check_length("password", password.as_ref(), MATERIAL_BYTES_MAX)?;
@@ -44,17 +44,17 @@ impl NewMaterial {
             (Some(_), Some(_), _) | (Some(_), _, Some(_)) => {
                 Err(AppError::Invalid("specify either value, or username and password".to_owned()))
             }
-            (Some(value), None, None) => Ok(Some(NewMaterial::Opaque(Some(value)))),
+            (Some(value), None, None) => Ok(Some(NewSecretValue::Opaque(Some(value)))),
             (None, None, None) => Ok(None),
-            (None, username, password) => Ok(Some(NewMaterial::UserPass { username, password })),
+            (None, username, password) => Ok(Some(NewSecretValue::UserPass { username, password })),
         }
     }
 
     pub(super) fn format(&self) -> SecretFormat {
         match self {
-            NewMaterial::Opaque(_) => SecretFormat::Opaque,
-            NewMaterial::UserPass { .. } => SecretFormat::UserPass,
-            NewMaterial::Map(_) => SecretFormat::Map,
+            NewSecretValue::Opaque(_) => SecretFormat::Opaque,
+            NewSecretValue::UserPass { .. } => SecretFormat::UserPass,
+            NewSecretValue::Map(_) => SecretFormat::Map,
         }
     }
 
@@ -63,7 +63,7 @@ impl NewMaterial {
         self,
         kind: SecretKind,
         generate: impl Fn() -> Plaintext,
-    ) -> Result<Material, AppError> {
+    ) -> Result<SecretPayload, AppError> {
         let or_generated = |given: Option<Plaintext>, field: &str| match (given, kind) {
             (Some(given), _) => Ok(given),
             (None, SecretKind::Automatic) => Ok(generate()),
@@ -72,29 +72,29 @@ impl NewMaterial {
             }
         };
         match self {
-            NewMaterial::Opaque(value) => Ok(Material::Opaque(or_generated(value, "value")?)),
-            NewMaterial::UserPass { username, password } => {
+            NewSecretValue::Opaque(value) => Ok(SecretPayload::Opaque(or_generated(value, "value")?)),
+            NewSecretValue::UserPass { username, password } => {
                 let username = username
                     .ok_or_else(|| AppError::Invalid("username is required with a password".to_owned()))?;
-                Ok(Material::UserPass { username, password: or_generated(password, "password")? })
+                Ok(SecretPayload::UserPass { username, password: or_generated(password, "password")? })
             }
-            NewMaterial::Map(map) => Ok(Material::Map(copy(map.json()))),
+            NewSecretValue::Map(map) => Ok(SecretPayload::Map(copy(map.json()))),
         }
     }
 
     /// Builds the next version's value, copying omitted parts from `current`.
-    pub(super) fn carry_over(&self, current: Option<&Material>) -> Result<Material, AppError> {
+    pub(super) fn carry_over(&self, current: Option<&SecretPayload>) -> Result<SecretPayload, AppError> {
         let missing = || AppError::internal("the current version was not decrypted");
         match (self, current) {
-            (NewMaterial::Opaque(Some(value)), _) => Ok(Material::Opaque(copy(value))),
-            (NewMaterial::Map(map), _) => Ok(Material::Map(copy(map.json()))),
-            (NewMaterial::UserPass { username: Some(username), password: Some(password) }, _) => {
-                Ok(Material::UserPass { username: copy(username), password: copy(password) })
+            (NewSecretValue::Opaque(Some(value)), _) => Ok(SecretPayload::Opaque(copy(value))),
+            (NewSecretValue::Map(map), _) => Ok(SecretPayload::Map(copy(map.json()))),
+            (NewSecretValue::UserPass { username: Some(username), password: Some(password) }, _) => {
+                Ok(SecretPayload::UserPass { username: copy(username), password: copy(password) })
             }
             (
-                NewMaterial::UserPass { username, password },
-                Some(Material::UserPass { username: old_username, password: old_password }),
-            ) => Ok(Material::UserPass {
+                NewSecretValue::UserPass { username, password },
+                Some(SecretPayload::UserPass { username: old_username, password: old_password }),
+            ) => Ok(SecretPayload::UserPass {
                 username: copy(username.as_ref().unwrap_or(old_username)),
                 password: copy(password.as_ref().unwrap_or(old_password)),
             }),
@@ -105,7 +105,7 @@ impl NewMaterial {
     pub(super) fn needs_current(&self) -> bool {
         matches!(
             self,
-            NewMaterial::UserPass { username: None, .. } | NewMaterial::UserPass { password: None, .. }
+            NewSecretValue::UserPass { username: None, .. } | NewSecretValue::UserPass { password: None, .. }
         )
     }
 }
@@ -124,7 +124,7 @@ fn check_length(field: &str, text: Option<&Plaintext>, bytes_max: usize) -> Resu
 /// A secret to be created.
 pub struct NewSecret {
     pub(super) kind: SecretKind,
-    pub(super) material: NewMaterial,
+    pub(super) material: NewSecretValue,
     pub(super) description: Option<Description>,
     pub(super) rotation_interval: Option<Seconds>,
     pub(super) grace_period: Seconds,
@@ -182,7 +182,7 @@ impl NewSecret {
 
     pub fn parse(
         kind: SecretKind,
-        material: Option<NewMaterial>,
+        material: Option<NewSecretValue>,
         description: Option<&str>,
         rotation_interval: Option<Seconds>,
         grace_period: Option<Seconds>,
@@ -193,12 +193,12 @@ impl NewSecret {
             (SecretKind::Manual, Some(_)) => return Err(invalid(RotationError::IntervalOnManual)),
             (SecretKind::Manual, None) => None,
         };
-        if kind == SecretKind::Automatic && matches!(material, Some(NewMaterial::Map(_))) {
+        if kind == SecretKind::Automatic && matches!(material, Some(NewSecretValue::Map(_))) {
             return Err(invalid("data is for manual secrets only"));
         }
         Ok(NewSecret {
             kind,
-            material: material.unwrap_or(NewMaterial::Opaque(None)),
+            material: material.unwrap_or(NewSecretValue::Opaque(None)),
             description: description.map(Description::parse).transpose().map_err(invalid)?,
             rotation_interval,
             grace_period: check_grace(grace_period.unwrap_or(Seconds::ZERO)).map_err(invalid)?,
@@ -226,8 +226,8 @@ fn check_generated(kind: SecretKind) -> Result<(), AppError> {
 }
 
 /// Checks the initial credentials, which must be the ones that the database already has.
-fn check_login(target: &Target, material: &NewMaterial) -> Result<(), AppError> {
-    let NewMaterial::UserPass { username: Some(username), password: Some(_) } = material else {
+fn check_login(target: &Target, material: &NewSecretValue) -> Result<(), AppError> {
+    let NewSecretValue::UserPass { username: Some(username), password: Some(_) } = material else {
         let message = "a target requires the database's current username and password";
         return Err(AppError::Invalid(message.to_owned()));
     };
@@ -268,7 +268,7 @@ pub struct SecretChange {
 
 impl SecretChange {
     pub fn parse(
-        material: Option<NewMaterial>,
+        material: Option<NewSecretValue>,
         description: Option<&str>,
         rotation_interval: Option<Seconds>,
         grace_period: Option<Seconds>,
@@ -304,7 +304,7 @@ impl SecretChange {
 
     /// Updates a secret that is not a map, authorized as a patch.
     #[must_use]
-    pub fn partial(material: NewMaterial, expected_version: Option<ExpectedVersion>) -> SecretChange {
+    pub fn partial(material: NewSecretValue, expected_version: Option<ExpectedVersion>) -> SecretChange {
         let material = Some(ValueSource::Given(material));
         SecretChange { material, is_partial: true, expected_version, ..SecretChange::default() }
     }
@@ -386,7 +386,7 @@ impl SecretChange {
             || self.generator.is_some()
     }
 
-    fn given(&self) -> Option<&NewMaterial> {
+    fn given(&self) -> Option<&NewSecretValue> {
         match &self.material {
             Some(ValueSource::Given(material)) => Some(material),
             _ => None,
@@ -396,7 +396,7 @@ impl SecretChange {
     /// Returns whether a new username would point the target's `login_secret` at another role. The caller must then set
     /// the target again, which requires permission to read that secret.
     fn names_another_role(&self, secret: &Secret) -> bool {
-        let is_renamed = matches!(self.given(), Some(NewMaterial::UserPass { username: Some(_), .. }));
+        let is_renamed = matches!(self.given(), Some(NewSecretValue::UserPass { username: Some(_), .. }));
         let target = secret.target.as_ref().filter(|_| self.target.is_none());
         is_renamed
             && target
@@ -432,7 +432,7 @@ impl SecretChange {
             ));
         }
         // The target may already have the pending password, so the current one cannot be carried over.
-        let keeps_password = matches!(self.given(), Some(NewMaterial::UserPass { password: None, .. }));
+        let keeps_password = matches!(self.given(), Some(NewSecretValue::UserPass { password: None, .. }));
         if keeps_password && secret.pending().is_some() {
             return Err(Refusal::RotationPending.into());
         }

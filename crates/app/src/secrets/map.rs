@@ -67,7 +67,7 @@ impl SecretMap {
 }
 
 /// Returns the value of one key. Strings are unescaped; other values are returned as raw JSON.
-pub(super) fn member(map: &Plaintext, name: &str) -> Result<Option<Plaintext>, AppError> {
+pub(super) fn field(map: &Plaintext, name: &str) -> Result<Option<Plaintext>, AppError> {
     let entries: Entries<'_> = read(map)?;
     let Some((_, value)) = entries.iter().find(|(key, _)| *key == name) else { return Ok(None) };
     if !value.get().starts_with('"') {
@@ -292,8 +292,8 @@ mod tests {
     fn extracts_string_or_raw_json() {
         let map = SecretMap::parse(r#"{"s": "a\n\"b\"", "n": 1.50, "o": {"x": [1, 2]}, "": null}"#).unwrap();
         for (name, value) in [("s", "a\n\"b\""), ("n", "1.50"), ("o", r#"{"x": [1, 2]}"#), ("", "null")] {
-            assert_eq!(text(&member(map.json(), name).unwrap().unwrap()), value);
+            assert_eq!(text(&field(map.json(), name).unwrap().unwrap()), value);
         }
-        assert!(member(map.json(), "x").unwrap().is_none());
+        assert!(field(map.json(), "x").unwrap().is_none());
     }
 }

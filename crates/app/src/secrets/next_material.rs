@@ -4,15 +4,15 @@ use hyperion_vault_core::history::VersionState;
 use hyperion_vault_core::secret::{Secret, SecretFormat, VersionNumber};
 use hyperion_vault_core::state::table::versions;
 use hyperion_vault_core::time::Timestamp;
-use hyperion_vault_crypto::Material;
+use hyperion_vault_crypto::SecretPayload;
 
-use super::{NO_SUCH_VERSION, NewMaterial, SecretMap, Secrets};
+use super::{NO_SUCH_VERSION, NewSecretValue, SecretMap, Secrets};
 use crate::error::AppError;
 use crate::ports::View;
 
 /// The source of the next version's value.
 pub(super) enum ValueSource {
-    Given(NewMaterial),
+    Given(NewSecretValue),
     /// A merge patch for the current map.
     Patch(SecretMap),
     /// The value of an earlier version.
@@ -66,7 +66,7 @@ impl Secrets {
         view: &View,
         secret: &Secret,
         next: &ValueSource,
-    ) -> Result<Material, AppError> {
+    ) -> Result<SecretPayload, AppError> {
         match next {
             ValueSource::Given(material) if material.needs_current() => {
                 let current = self.open_current(view, secret.clone()).await?.material;
@@ -74,7 +74,7 @@ impl Secrets {
             }
             ValueSource::Given(material) => material.carry_over(None),
             ValueSource::Patch(patch) => match self.open_current(view, secret.clone()).await?.material {
-                Material::Map(map) => Ok(Material::Map(patch.merged_into(&map)?)),
+                SecretPayload::Map(map) => Ok(SecretPayload::Map(patch.merged_into(&map)?)),
                 _ => Err(AppError::internal("cannot patch a value that is not a map")),
             },
             ValueSource::Earlier(number) => {

@@ -2,13 +2,13 @@
 
 use futures::{StreamExt, TryStreamExt, stream};
 use hyperion_vault_core::history::{HistorySettings, VersionMetadata, VersionState};
-use hyperion_vault_core::limits::{BATCH_ANSWER_BYTES_MAX, PAGE_ITEMS_MAX};
+use hyperion_vault_core::limits::{BATCH_RESPONSE_BYTES_MAX, PAGE_ITEMS_MAX};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, Principal, SecretPermit};
 use hyperion_vault_core::secret::{Secret, Version, VersionNumber};
 use hyperion_vault_core::state::Refusal;
 use hyperion_vault_core::state::table::{histories, secrets, versions};
-use hyperion_vault_crypto::{Material, Plaintext};
+use hyperion_vault_crypto::{Plaintext, SecretPayload};
 use subtle::{Choice, ConstantTimeEq};
 
 use super::key_timeout::{CONCURRENT_UNWRAPS, KeyTimeout};
@@ -153,7 +153,7 @@ impl Secrets {
             .buffered(CONCURRENT_UNWRAPS)
             .try_fold((all, 0), async |(mut all, bytes), next| {
                 let bytes = bytes + next.as_ref().map_or(0, |opened| opened.material.bytes());
-                if bytes > BATCH_ANSWER_BYTES_MAX {
+                if bytes > BATCH_RESPONSE_BYTES_MAX {
                     return Err(batch_too_large());
                 }
                 all.push(next);
@@ -231,7 +231,7 @@ impl Secrets {
                     return Ok(page);
                 }
                 after = Some(secret.name.to_string());
-                if has_part(secret.name.as_str()) && principal.sees(&secret.name, &query.prefix) {
+                if has_part(secret.name.as_str()) && principal.is_visible(&secret.name, &query.prefix) {
                     page.secrets.push(self.described(&view, secret)?);
                 }
             }
@@ -319,12 +319,12 @@ fn current_version(view: &View, secret: &Secret) -> Result<Version, AppError> {
 /// The error for a batch response that exceeds the size limit.
 #[must_use]
 pub fn batch_too_large() -> AppError {
-    AppError::Invalid(format!("the response exceeds {BATCH_ANSWER_BYTES_MAX} bytes; request fewer names"))
+    AppError::Invalid(format!("the response exceeds {BATCH_RESPONSE_BYTES_MAX} bytes; request fewer names"))
 }
 
-fn matches(material: &Material, value: &Plaintext) -> Choice {
+fn matches(material: &SecretPayload, value: &Plaintext) -> Choice {
     match material {
-        Material::Opaque(own) | Material::Map(own) => own.ct_eq(value),
-        Material::UserPass { password, .. } => password.ct_eq(value),
+        SecretPayload::Opaque(own) | SecretPayload::Map(own) => own.ct_eq(value),
+        SecretPayload::UserPass { password, .. } => password.ct_eq(value),
     }
 }

@@ -11,7 +11,7 @@ use hyperion_vault_core::state::command::RotateSecret;
 use hyperion_vault_core::state::table::secrets;
 use hyperion_vault_core::state::{Command, Refusal};
 use hyperion_vault_core::time::Timestamp;
-use hyperion_vault_crypto::Material;
+use hyperion_vault_crypto::SecretPayload;
 use tokio::time::Instant;
 
 pub use attempt::{AttemptError, FailedAttempt, RotationDependencies};
@@ -100,7 +100,7 @@ impl Secrets {
     async fn commit_rotation(
         &self,
         secret: Secret,
-        (material, sealed): (Material, SealedVersion),
+        (material, sealed): (SecretPayload, SealedVersion),
         audit: &mut AuditContext,
     ) -> Result<Option<OpenedSecret>, AppError> {
         let command = Command::RotateSecret(RotateSecret {
@@ -129,21 +129,22 @@ impl Secrets {
         &self,
         view: &View,
         secret: &Secret,
-    ) -> Result<(Material, SealedVersion), AppError> {
+    ) -> Result<(SecretPayload, SealedVersion), AppError> {
         let material = self.rotated_value(view, secret).await?;
         let sealed = self.sealing.seal(view, &next_associated_data(secret), &material).await?;
         Ok((material, sealed))
     }
 
-    async fn rotated_value(&self, view: &View, secret: &Secret) -> Result<Material, AppError> {
+    async fn rotated_value(&self, view: &View, secret: &Secret) -> Result<SecretPayload, AppError> {
         let generated = self.sealing.generate_with(secret.generator.as_ref());
         match secret.format {
-            SecretFormat::Opaque => Ok(Material::Opaque(generated)),
+            SecretFormat::Opaque => Ok(SecretPayload::Opaque(generated)),
             SecretFormat::UserPass => match self.open_current(view, secret.clone()).await?.material {
-                Material::UserPass { username, .. } => {
-                    Ok(Material::UserPass { username: next_username(secret, username), password: generated })
-                }
-                Material::Opaque(_) | Material::Map(_) => {
+                SecretPayload::UserPass { username, .. } => Ok(SecretPayload::UserPass {
+                    username: next_username(secret, username),
+                    password: generated,
+                }),
+                SecretPayload::Opaque(_) | SecretPayload::Map(_) => {
                     Err(AppError::internal("userpass secret has no username"))
                 }
             },

@@ -12,7 +12,7 @@ use hyperion_vault_core::state::table::auth_settings::secrets_mount;
 use hyperion_vault_core::state::table::{secrets, versions};
 use hyperion_vault_core::state::{Command, Refusal};
 use hyperion_vault_core::time::{Seconds, Timestamp};
-use hyperion_vault_crypto::Material;
+use hyperion_vault_crypto::SecretPayload;
 
 use super::{OpenedSecret, Secrets};
 use crate::error::AppError;
@@ -41,7 +41,7 @@ pub struct FoundVersion {
     pub metadata: VersionMetadata,
     pub settings: HistorySettings,
     /// `None` if the version is deleted or destroyed, or only metadata was requested.
-    pub material: Option<Material>,
+    pub material: Option<SecretPayload>,
 }
 
 /// The properties of a secret that determine how it can be updated.
@@ -71,7 +71,7 @@ pub struct HistoryChange {
 
 impl Secrets {
     /// Looks up a secret's format and readability in the local state.
-    pub fn state_of(&self, name: &SecretName) -> Result<Option<SecretState>, AppError> {
+    pub fn state(&self, name: &SecretName) -> Result<Option<SecretState>, AppError> {
         let view = self.replica.view();
         let Some(secret) = secrets::get(&*view, name)? else { return Ok(None) };
         let is_readable = self.is_readable(&view, &secret)?;
@@ -183,7 +183,7 @@ impl Secrets {
         };
         let current = [secret.current];
         let numbers = named.unwrap_or(&current);
-        audit.about_versions(name, &numbers.iter().map(|number| number.get()).collect::<Vec<_>>());
+        audit.set_affected_versions(name, &numbers.iter().map(|number| number.get()).collect::<Vec<_>>());
         let (numbers, none) = (numbers.to_vec(), self.empty_version_change(&secret, audit)?);
         let command = match change {
             VersionsChange::Delete => ChangeVersions { delete: numbers, ..none },
@@ -240,7 +240,7 @@ impl Secrets {
     /// # Errors
     /// [`AppError::Denied`] without list permission, or [`AppError::Invalid`] if the folder has too many entries.
     pub fn list_folder(&self, principal: &Principal, folder: &str) -> Result<Vec<String>, AppError> {
-        if !principal.lists(folder) {
+        if !principal.can_list(folder) {
             return Err(hyperion_vault_core::policy::Denied.into());
         }
         let view = self.replica.view();

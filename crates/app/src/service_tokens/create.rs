@@ -15,7 +15,7 @@ use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_core::token_limits::{LimitSources, ParentLimits, RequestedLimits, SYSTEM_TTL_MAX};
 
 use super::rights::Rights;
-use super::{MadeToken, ServiceTokens, capped_warning};
+use super::{IssuedServiceToken, ServiceTokens, capped_warning};
 use crate::auth_settings::auth_name;
 use crate::error::AppError;
 use crate::grants::GrantVerifier;
@@ -40,7 +40,7 @@ pub struct TokenRequest {
     pub metadata: Vec<(String, String)>,
 }
 
-/// Who creates a token, and with what authority.
+/// The creator of a token and its privileges.
 struct Issuer<'a> {
     parent: &'a Bearer,
     kind: &'a TokenKind,
@@ -78,7 +78,7 @@ impl ServiceTokens {
         parent: &Bearer,
         request: &TokenRequest,
         audit: &mut AuditContext,
-    ) -> Result<MadeToken, AppError> {
+    ) -> Result<IssuedServiceToken, AppError> {
         let issuer =
             Issuer { parent, kind: permit.target(), path: &permit.path(), has_sudo: permit.has_sudo() };
         let needs_sudo = request.limits.period > Some(Seconds::ZERO)
@@ -100,7 +100,7 @@ impl ServiceTokens {
         display_name: String,
         ttl: Seconds,
         audit: &mut AuditContext,
-    ) -> Result<MadeToken, AppError> {
+    ) -> Result<IssuedServiceToken, AppError> {
         let limits = RequestedLimits { ttl: Some(ttl), ..RequestedLimits::default() };
         let request =
             TokenRequest { limits, display_name, is_renewable: Some(false), ..TokenRequest::default() };
@@ -113,7 +113,7 @@ impl ServiceTokens {
         issuer: &Issuer<'_>,
         request: &TokenRequest,
         audit: &mut AuditContext,
-    ) -> Result<MadeToken, AppError> {
+    ) -> Result<IssuedServiceToken, AppError> {
         let token = marked_token(&self.grants, &self.sealing.generate())?;
         let (grant, warning) = self.grant(issuer, request, TokenFingerprint::of(token.as_bytes()))?;
         let mut warnings = Vec::from_iter(warning);
@@ -124,7 +124,7 @@ impl ServiceTokens {
         }
         let command = Command::IssueServiceToken(signed_issue(&self.replica, &self.grants, grant)?);
         match self.replica.change(command, audit).await {
-            Ok(Effect::ServiceToken(row)) => Ok(MadeToken { token, row: *row, warnings }),
+            Ok(Effect::ServiceToken(row)) => Ok(IssuedServiceToken { token, row: *row, warnings }),
             Ok(_) => Err(AppError::internal("unexpected result from token command")),
             Err(ChangeError::Refused(refusal @ Refusal::TokenTooLarge)) => {
                 Err(AppError::Invalid(refusal.to_string()))
@@ -148,7 +148,7 @@ impl ServiceTokens {
             role: &role.token,
             parent: self.parent_limits(issuer.parent)?,
             request: request.limits,
-            fallback_ttl: (!policies.are_root()).then_some(SYSTEM_TTL_MAX),
+            fallback_ttl: (!policies.contains_root()).then_some(SYSTEM_TTL_MAX),
         };
         let limits = sources.resolve(now, now)?;
         let metadata = request.metadata.iter().map(|(key, value)| (key.as_str(), value.as_str()));
@@ -190,9 +190,9 @@ impl ServiceTokens {
 
     fn parent_limits(&self, parent: &Bearer) -> Result<ParentLimits, AppError> {
         // A token expires with its ancestors, even if it has no expiry of its own.
-        let line = ancestors(&*self.replica.view(), Some(as_parent(parent)))?;
+        let chain = ancestors(&*self.replica.view(), Some(as_parent(parent)))?;
         Ok(ParentLimits {
-            expires: line.is_none_or(|line| line.iter().any(|token| token.expires_at().is_some())),
+            expires: chain.is_none_or(|chain| chain.iter().any(|token| token.expires_at().is_some())),
             has_use_limit: matches!(parent, Bearer::Service(token) if token.grant.uses_max.is_some()),
         })
     }
@@ -213,7 +213,7 @@ pub(crate) fn signed_issue(
     if grant.unmapped_groups.is_some() && grant.is_too_large() {
         grant.unmapped_groups = None;
     }
-    Ok(IssueServiceToken { mac: grants.mac(&grant.granted()?)?, grant })
+    Ok(IssueServiceToken { mac: grants.mac(&grant.mac_input()?)?, grant })
 }
 
 fn as_parent(token: &Bearer) -> TokenParent {

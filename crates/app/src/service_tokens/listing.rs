@@ -7,7 +7,7 @@ use hyperion_vault_core::state::command::RevokeServiceToken;
 use hyperion_vault_core::state::table::{access_counts, service_tokens};
 use hyperion_vault_core::state::{Bearer, Command};
 
-use super::{ServiceTokens, Which};
+use super::{ServiceTokens, TokenRef};
 use crate::error::AppError;
 
 /// One page of valid tokens.
@@ -36,7 +36,7 @@ impl ServiceTokens {
         let after = page.last().filter(|_| page.len() == limit).map(|last| last.grant.accessor);
         let mut tokens = Vec::with_capacity(page.len());
         for token in page {
-            if let Some(Bearer::Service(token)) = self.find(&Which::Accessor(token.grant.accessor))? {
+            if let Some(Bearer::Service(token)) = self.find(&TokenRef::Accessor(token.grant.accessor))? {
                 tokens.push(*token);
             }
         }

@@ -12,7 +12,7 @@ use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token_limits::{LimitSources, ParentLimits, RequestedLimits, TokenLimits};
 
 use super::rights::check_role_allows;
-use super::{ServiceTokens, Which, capped_warning};
+use super::{ServiceTokens, TokenRef, capped_warning};
 use crate::auth_settings::auth_name;
 use crate::error::AppError;
 use crate::logins::{LOGIN_TTL_DEFAULT, PresentedCertificates, current_login_source};
@@ -32,7 +32,7 @@ impl ServiceTokens {
         certificates: &PresentedCertificates,
         audit: &mut AuditContext,
     ) -> Result<(ServiceToken, Option<String>), AppError> {
-        let bearer = self.find(&Which::selected(*permit.target(), permit.caller())?)?;
+        let bearer = self.find(&TokenRef::selected(*permit.target(), permit.caller())?)?;
         let bearer = bearer.ok_or_else(|| AppError::Invalid("token not found".to_owned()))?;
         let now = self.now()?;
         // The token that restored a backup without its auth method stays valid for a while, but can't be renewed.
@@ -43,7 +43,7 @@ impl ServiceTokens {
         };
         let limits = self.renewal_limits(&grant, increment, certificates, now)?;
         let expires_at = limits.expires_at.ok_or_else(not_renewable)?;
-        let mac = self.grants.mac(&grant.renewed(expires_at).granted()?)?;
+        let mac = self.grants.mac(&grant.renewed(expires_at).mac_input()?)?;
         let renewal = RenewServiceToken { accessor: grant.accessor, expires_at, mac };
         match self.replica.change(Command::RenewServiceToken(renewal), audit).await {
             Ok(Effect::ServiceToken(token)) => Ok((*token, capped_warning(&limits, now))),

@@ -62,7 +62,7 @@ impl Rights {
             names.push(default);
         }
         check_role_allows(role, &names)?;
-        Ok(Rights { policies: normalized(names, own.policies.are_root())?, roles })
+        Ok(Rights { policies: normalized(names, own.policies.contains_root())?, roles })
     }
 }
 

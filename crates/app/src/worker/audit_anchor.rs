@@ -104,10 +104,10 @@ impl AuditAnchor {
 
     async fn alarm(&self) -> Result<(), AppError> {
         tracing::error!("audit log: {BROKEN}; anchoring a new trail, which is visible on all nodes");
-        self.audit_log.note_break();
+        self.audit_log.record_anchor_mismatch();
         let audit_log = Arc::clone(&self.audit_log);
         let mut audit =
-            AuditContext::of_worker(audit_log, self.request_ids.next(), "audit", Action::AuditCheck);
+            AuditContext::for_worker(audit_log, self.request_ids.next(), "audit", Action::AuditCheck);
         audit.detail(BROKEN);
         Ok(audit.finish(Completion { status: None, outcome: Outcome::Error }).await?)
     }

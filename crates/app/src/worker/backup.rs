@@ -59,11 +59,11 @@ impl Job for ScheduledBackup {
             Ok(next) => timer.due_after(next),
             Err(error) if error.is_unavailability() => timer.due_after(NOT_READY_DELAY),
             Err(error) => {
-                self.metrics.backup_ended(false);
+                self.metrics.record_backup(false);
                 timer.failed();
                 tracing::error!(
                     detail = error.detail(),
-                    place = self.store.place(),
+                    place = self.store.location(),
                     "scheduled backup failed: {error}"
                 );
             }
@@ -82,23 +82,23 @@ impl ScheduledBackup {
         }
         let audit_log = Arc::clone(&self.audit_log);
         let mut audit =
-            AuditContext::of_worker(audit_log, self.request_ids.next(), "backup", Action::BackupTake);
+            AuditContext::for_worker(audit_log, self.request_ids.next(), "backup", Action::BackupTake);
         audit.record_before_change().await?;
         let taken = self.take().await;
         let outcome = if taken.is_ok() { Outcome::Ok } else { Outcome::Error };
         audit.finish(Completion { status: None, outcome }).await?;
         let name = taken?;
-        self.metrics.backup_ended(true);
-        tracing::info!(place = self.store.place(), %name, "scheduled backup completed");
+        self.metrics.record_backup(true);
+        tracing::info!(place = self.store.location(), %name, "scheduled backup completed");
         if let Err(error) = self.remove_surplus(&name).await {
-            tracing::warn!(place = self.store.place(), "failed to remove old backups: {error}");
+            tracing::warn!(place = self.store.location(), "failed to remove old backups: {error}");
         }
         Ok(Duration::from_secs(self.schedule.interval.get()))
     }
 
     async fn take(&self) -> Result<BackupName, AppError> {
         let (name, file) = self.backups.spool().await?;
-        self.store.keep(&name.to_string(), file).await.map_err(AppError::internal)?;
+        self.store.put(&name.to_string(), file).await.map_err(AppError::internal)?;
         Ok(name)
     }
 

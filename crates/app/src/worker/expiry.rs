@@ -93,8 +93,8 @@ impl Expiry {
     async fn record(&self, entry: &ExpiryDue) -> Result<AuditContext, AuditError> {
         let id = self.request_ids.next();
         let mut audit =
-            AuditContext::of_worker(Arc::clone(&self.audit_log), id, "expiry", Action::SecretExpire);
-        audit.about(entry.name.as_str());
+            AuditContext::for_worker(Arc::clone(&self.audit_log), id, "expiry", Action::SecretExpire);
+        audit.set_name(entry.name.as_str());
         audit.version(entry.version.get());
         audit.record_before_change().await?;
         Ok(audit)

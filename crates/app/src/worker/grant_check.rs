@@ -54,7 +54,7 @@ impl Job for GrantCheck {
     }
 
     async fn round(&self) -> Duration {
-        if !self.grants.are_in_force() {
+        if !self.grants.accepts_tokens() {
             return NOT_READY_INTERVAL;
         }
         if let Err(error) = self.check().await {
@@ -93,8 +93,8 @@ impl GrantCheck {
         tracing::error!(name = row.name(), "{}", row.detail());
         let audit_log = Arc::clone(&self.audit_log);
         let mut audit =
-            AuditContext::of_worker(audit_log, self.request_ids.next(), "grants", Action::GrantsCheck);
-        audit.about(row.name());
+            AuditContext::for_worker(audit_log, self.request_ids.next(), "grants", Action::GrantsCheck);
+        audit.set_name(row.name());
         audit.detail(row.detail());
         Ok(audit.finish(Completion { status: None, outcome: Outcome::Error }).await?)
     }

@@ -89,8 +89,8 @@ impl Purge {
     async fn record(&self, name: &SecretName) -> Result<AuditContext, AuditError> {
         let id = self.request_ids.next();
         let mut audit =
-            AuditContext::of_worker(Arc::clone(&self.audit_log), id, "purge", Action::SecretPurge);
-        audit.about(name.as_str());
+            AuditContext::for_worker(Arc::clone(&self.audit_log), id, "purge", Action::SecretPurge);
+        audit.set_name(name.as_str());
         audit.record_before_change().await?;
         Ok(audit)
     }

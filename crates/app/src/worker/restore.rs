@@ -18,12 +18,12 @@ const STALE_AFTER_MS: u64 = 120_000;
 const SWEEP_PAUSE: Duration = Duration::from_millis(20);
 const FAILURE_PAUSE: Duration = Duration::from_secs(5);
 
-pub struct RestoreCleaning {
+pub struct RestoreCleanup {
     pub replica: Arc<Replica>,
 }
 
 #[async_trait]
-impl Job for RestoreCleaning {
+impl Job for RestoreCleanup {
     fn name(&self) -> &'static str {
         "restore"
     }
@@ -40,7 +40,7 @@ impl Job for RestoreCleaning {
     }
 }
 
-impl RestoreCleaning {
+impl RestoreCleanup {
     async fn clean(&self) -> Result<Duration, AppError> {
         let view = self.replica.view();
         let (recorded_state, now) = (restore::get(&*view)?, self.replica.now(&view)?);

@@ -118,7 +118,7 @@ impl Rewrap {
         if self.timers.poll_timer.is_due() {
             self.check_for_rotation(recorded_state.as_ref()).await?;
         } else if let Some(recorded_state) = recorded_state.filter(|_| self.timers.passes.is_due())
-            && !rewrap::pending(&*self.replica.view())?.is_nothing()
+            && !rewrap::pending(&*self.replica.view())?.is_empty()
         {
             self.begin(recorded_state.target).await?;
         }
@@ -127,7 +127,7 @@ impl Rewrap {
 
     fn due_in(&self) -> Result<Duration, AppError> {
         let look = self.timers.poll_timer.due_in();
-        let nothing_left = rewrap::pending(&*self.replica.view())?.is_nothing();
+        let nothing_left = rewrap::pending(&*self.replica.view())?.is_empty();
         Ok(if nothing_left { look } else { look.min(self.timers.passes.due_in()) })
     }
 
@@ -168,7 +168,7 @@ impl Rewrap {
 
     fn uses_old_master_keys(&self, current: &WrapEpoch) -> Result<bool, AppError> {
         let pending = rewrap::pending_under(&*self.replica.view(), Some(&current.kms_key_id))?;
-        Ok(!pending.is_nothing())
+        Ok(!pending.is_empty())
     }
 
     async fn adopt(&self, current: WrapEpoch) -> Result<(), AppError> {
@@ -231,16 +231,16 @@ impl Rewrap {
     /// Returns `None` if the command is refused, which means another node got there first.
     async fn change(&self, command: Command, action: Action) -> Result<Option<Effect>, AppError> {
         let mut audit =
-            AuditContext::of_worker(Arc::clone(&self.audit_log), self.request_ids.next(), "rewrap", action);
+            AuditContext::for_worker(Arc::clone(&self.audit_log), self.request_ids.next(), "rewrap", action);
         match self.replica.change(command, &mut audit).await {
             Ok(effect) => Ok(Some(effect)),
             Err(ChangeError::Refused(refusal)) => {
                 tracing::debug!("rewrap command rejected: {refusal}");
-                audit.take_back(Outcome::Conflict).await?;
+                audit.retract(Outcome::Conflict).await?;
                 Ok(None)
             }
             Err(ChangeError::Failed(error)) => {
-                audit.take_back(Outcome::Unavailable).await?;
+                audit.retract(Outcome::Unavailable).await?;
                 Err(error)
             }
         }

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use futures::{StreamExt, stream};
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::policy::permit_scheduled_rotation;
-use hyperion_vault_core::rotation::spread_ms;
+use hyperion_vault_core::rotation::jitter_ms;
 use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::StateFault;
 use hyperion_vault_core::state::table::rotation_due::{self, RotationDue};
@@ -108,7 +108,7 @@ impl Rotation {
         let not_before = self.attempts.not_before(&due.name);
         // Retries already have jitter from their backoff.
         let spread = match (secret.next_rotation_at == Some(due.at), secret.rotation_interval) {
-            (true, Some(interval)) => spread_ms(&due.name, due.at, interval),
+            (true, Some(interval)) => jitter_ms(&due.name, due.at, interval),
             _ => 0,
         };
         Ok((Some(secret), due.at.plus_ms(spread).max(not_before)))

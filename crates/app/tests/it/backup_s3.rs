@@ -26,7 +26,7 @@ struct ChildOutput {
 }
 
 /// Uploads a backup of `bytes` bytes from a child process with the given environment.
-async fn keep(environment: &[(&str, &str)], bytes: usize) -> ChildOutput {
+async fn put(environment: &[(&str, &str)], bytes: usize) -> ChildOutput {
     let process = Command::new(std::env::current_exe().unwrap())
         .args(["--ignored", "--exact", "--nocapture", &format!("backup_s3::keeps_{bytes}_bytes")])
         .env_clear()
@@ -61,7 +61,7 @@ async fn upload_backup(bytes: usize) {
     let upload = stream::iter([Ok::<_, Infallible>(Bytes::from(content(bytes)))]);
     let file = SpooledBackup::receive(dir.path(), upload).await.unwrap();
     let backups = S3Backups::from_env(S3Location::parse("s3://bucket/vaults/prod").unwrap()).unwrap();
-    let result = backups.keep(NAME, file).await;
+    let result = backups.put(NAME, file).await;
     let error = result.err().map(|error| error.to_string().replace('\n', " ")).unwrap_or_default();
     let names = backups.names().await.unwrap().join(" ");
     let mut stdout = std::io::stdout();
@@ -89,13 +89,13 @@ async fn discards_unreadable_backup() {
     let store = S3Store::start(Faults { reads: true, ..Faults::default() }).await;
     for removals in [false, true] {
         store.faults(Faults { reads: true, removals, ..Faults::default() });
-        let output = keep(&environment(&store), SMALL).await;
+        let output = put(&environment(&store), SMALL).await;
         assert!(output.error.contains("failed to read back"), "{}", output.error);
         assert_eq!(output.names, [""; 0]);
         assert_eq!(store.content().objects.contains_key(KEY), removals);
     }
     store.faults(Faults::default());
-    let output = keep(&environment(&store), SMALL).await;
+    let output = put(&environment(&store), SMALL).await;
     assert_eq!(output, ChildOutput { error: String::new(), names: vec![NAME.to_owned()] });
     assert_eq!(store.content().objects[KEY], content(SMALL));
 }
@@ -106,7 +106,7 @@ async fn adapts_to_bucket_checksum_support() {
     for (no_checksum, checksum) in [(true, false), (false, true)] {
         let store = S3Store::start(Faults { no_checksum, checksum, ..Faults::default() }).await;
         for bytes in [SMALL, LARGE] {
-            assert_eq!(keep(&environment(&store), bytes).await.error, "");
+            assert_eq!(put(&environment(&store), bytes).await.error, "");
             assert!(store.content().objects[KEY] == content(bytes), "{bytes}");
         }
         assert!(store.content().open_uploads.is_empty());
@@ -118,7 +118,7 @@ async fn adapts_to_bucket_checksum_support() {
 async fn aborts_failed_multipart_upload() {
     for part in [1, 2] {
         let store = S3Store::start(Faults { part: Some(part), ..Faults::default() }).await;
-        assert_ne!(keep(&environment(&store), LARGE).await.error, "");
+        assert_ne!(put(&environment(&store), LARGE).await.error, "");
         let content = store.content();
         assert!(content.open_uploads.is_empty() && content.objects.is_empty());
     }
@@ -137,7 +137,7 @@ async fn reads_credentials_and_endpoint_from_profile() {
         ("AWS_CONFIG_FILE", config.to_str().unwrap()),
         ("AWS_SHARED_CREDENTIALS_FILE", credentials.to_str().unwrap()),
     ];
-    assert_eq!(keep(&environment, SMALL).await.error, "");
+    assert_eq!(put(&environment, SMALL).await.error, "");
     assert!(store.content().access_keys.iter().all(|key| key == "of-the-profile"));
     assert!(store.content().objects.contains_key(KEY));
 }

@@ -8,7 +8,7 @@ use hyperion_vault_app::replica::Replica;
 use hyperion_vault_app::worker::{BackupTimer, Job, ScheduledBackup};
 use hyperion_vault_audit::AuditConfig;
 use hyperion_vault_core::time::Seconds;
-use hyperion_vault_fixtures::clock::{START_MS, SetClock};
+use hyperion_vault_fixtures::clock::{MockClock, START_MS};
 use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_kms::KeyProvider;
 use hyperion_vault_telemetry::metrics::Metrics;
@@ -23,14 +23,14 @@ const DAY_MS: u64 = 86_400_000;
 
 /// An idle vault that backs itself up once a day.
 struct IdleVault {
-    clock: Arc<SetClock>,
+    clock: Arc<MockClock>,
     worker: ScheduledBackup,
     dir: TempDir,
 }
 
 impl IdleVault {
     async fn new(keep: u32) -> IdleVault {
-        let (env, clock, dir) = (TestEnv::new(), SetClock::new(), TempDir::new().unwrap());
+        let (env, clock, dir) = (TestEnv::new(), MockClock::new(), TempDir::new().unwrap());
         let grants = env.started().await.grants;
         let backups = Backups::new(BackupDependencies {
             replica: Arc::new(Replica::new(Arc::clone(&env.disk) as Arc<_>, Arc::clone(&clock) as Arc<_>)),

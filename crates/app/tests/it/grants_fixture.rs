@@ -22,7 +22,7 @@ use hyperion_vault_core::policy::{Action as Right, AdminPermit, PathPattern, Pri
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_crypto::{DataKey, EncryptionContext, MasterKey};
-use hyperion_vault_fixtures::clock::SetClock;
+use hyperion_vault_fixtures::clock::MockClock;
 use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_kms::{
     CurrentKey, GeneratedDataKey, KeyProvider, KmsError, LocalProvider, Outage, WrappedDataKey,
@@ -131,7 +131,7 @@ impl TestEnv {
     /// Simulates a process start, without bootstrapping.
     pub(crate) fn node(&self) -> Node {
         let (disk, keys) = (Arc::clone(&self.disk), Arc::clone(&self.kms) as Arc<dyn KeyProvider>);
-        let replica = Arc::new(Replica::new(disk, SetClock::new()));
+        let replica = Arc::new(Replica::new(disk, MockClock::new()));
         let (grants, request_ids) =
             (Arc::new(GrantVerifier::default()), RequestIds::new(Arc::new(TestEntropy)));
         let sealing = Arc::new(Sealing::new(Arc::clone(&keys), Arc::new(TestEntropy)));
@@ -158,7 +158,7 @@ impl TestEnv {
             audit: audit(),
             keys,
             request_ids,
-            admin_order: self.audit_path.with_extension("order"),
+            admin_recovery_file: self.audit_path.with_extension("order"),
             replica,
             grants,
         }
@@ -189,7 +189,7 @@ pub(crate) struct Node {
     audit: Arc<AuditLog>,
     keys: Arc<dyn KeyProvider>,
     request_ids: RequestIds,
-    admin_order: PathBuf,
+    admin_recovery_file: PathBuf,
 }
 
 impl Node {
@@ -202,13 +202,13 @@ impl Node {
             request_ids: self.request_ids.clone(),
             entropy: Arc::new(TestEntropy),
             bootstrap_token: Some(TokenFingerprint::of(ADMIN.as_bytes())),
-            admin_order: self.admin_order.clone(),
+            admin_recovery_file: self.admin_recovery_file.clone(),
             ephemeral_master_key: false,
         }
     }
 
     pub(crate) fn audit_context(&self) -> AuditContext {
-        AuditContext::of_request(Arc::clone(&self.audit), "request".to_owned(), CLIENT)
+        AuditContext::for_request(Arc::clone(&self.audit), "request".to_owned(), CLIENT)
     }
 
     pub(crate) fn authenticate(&self, token: &str) -> Result<Principal, AppError> {
@@ -236,7 +236,7 @@ impl Node {
 
 pub(crate) fn permit() -> AdminPermit {
     let role = Role::built_in(Timestamp::EPOCH).unwrap();
-    Principal::of_role(token("tester"), TokenFingerprint::of(b"tester"), &role).authorize_admin().unwrap()
+    Principal::from_role(token("tester"), TokenFingerprint::of(b"tester"), &role).authorize_admin().unwrap()
 }
 
 pub(crate) fn role(name: &str) -> RoleName {

@@ -149,7 +149,7 @@ async fn explains_restart_with_ephemeral_key() {
     let node = env.node();
     let mut bootstrap = node.bootstrap();
     bootstrap.ephemeral_master_key = true;
-    assert!(matches!(bootstrap.run().await, Err(BootstrapError::KeyOfEarlierRun)));
+    assert!(matches!(bootstrap.run().await, Err(BootstrapError::EphemeralMasterKey)));
     assert_closed(&node, "set VAULT_LOCAL_MASTER_KEY and start with an empty data directory").await;
 }
 
@@ -193,7 +193,7 @@ async fn rejects_foreign_or_corrupt_key() {
             edit(rows, INTEGRITY_KEY, |key: &mut WrappedIntegrityKey| change(key, &foreign));
         });
         let node = env.node();
-        assert!(matches!(node.bootstrap().run().await, Err(BootstrapError::KeyNotOpened(_))), "{case}");
+        assert!(matches!(node.bootstrap().run().await, Err(BootstrapError::KeyUnwrap(_))), "{case}");
         assert_closed(&node, "failed authentication").await;
         env.disk.overwrite(intact.clone());
         node.bootstrap().run().await.unwrap();
@@ -238,7 +238,7 @@ async fn rejects_forged_key_installation() {
     write(&env, |rows| drop(rows.remove(COUNTS)));
     assert!(matches!(env.disk.propose(install()).await, Ok(Outcome::Applied(_))));
     let node = env.node();
-    assert!(matches!(node.bootstrap().run().await, Err(BootstrapError::KeyNotOpened(_))));
+    assert!(matches!(node.bootstrap().run().await, Err(BootstrapError::KeyUnwrap(_))));
     assert_closed(&node, "failed authentication").await;
 }
 

@@ -8,7 +8,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::Consensus;
 use hyperion_vault_app::replica::Replica;
 use hyperion_vault_app::sealing::Sealing;
-use hyperion_vault_app::secrets::{MoveCopyPermits, NewMaterial, NewSecret, Secrets};
+use hyperion_vault_app::secrets::{MoveCopyPermits, NewSecret, NewSecretValue, Secrets};
 use hyperion_vault_app::worker::{Job, Purge};
 use hyperion_vault_audit::{Action as AuditAction, AuditConfig, AuditContext, AuditLog};
 use hyperion_vault_core::name::{SecretName, TokenName};
@@ -20,7 +20,7 @@ use hyperion_vault_core::state::{Command, Effect, FEATURE_LEVEL, HISTORY_SINCE, 
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_crypto::Plaintext;
-use hyperion_vault_fixtures::clock::SetClock;
+use hyperion_vault_fixtures::clock::MockClock;
 use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_kms::LocalProvider;
 use hyperion_vault_telemetry::request_id::RequestIds;
@@ -48,7 +48,7 @@ impl Node {
         member.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { level }));
         let audit_path = log_path(dir.path());
         let audit = Arc::new(open(&AuditConfig::at(&audit_path)));
-        let replica = Arc::new(Replica::new(member.clone(), SetClock::new()));
+        let replica = Arc::new(Replica::new(member.clone(), MockClock::new()));
         let entropy = Arc::new(TestEntropy);
         let sealing = Sealing::new(Arc::new(LocalProvider::ephemeral(entropy.clone())), entropy.clone());
         let purge = Purge {
@@ -56,9 +56,9 @@ impl Node {
             audit_log: Arc::clone(&audit),
             request_ids: RequestIds::new(entropy),
         };
-        let secrets = Secrets::new(replica, Arc::new(sealing), true).keeping_deleted_for(Seconds::ZERO);
+        let secrets = Secrets::new(replica, Arc::new(sealing), true).with_deleted_retention(Seconds::ZERO);
         let node = Node { member, secrets, purge, audit, audit_path, _dir: dir };
-        let material = NewMaterial::parse(Some(Plaintext::from(b"v".as_slice())), None, None).unwrap();
+        let material = NewSecretValue::parse(Some(Plaintext::from(b"v".as_slice())), None, None).unwrap();
         let new = NewSecret::parse(SecretKind::Manual, material, None, None, None).unwrap();
         let created = node.secrets.create(permit(Action::Create, NAME), new, &mut node.audit_context()).await;
         created.map(drop).unwrap();
@@ -66,7 +66,7 @@ impl Node {
     }
 
     fn audit_context(&self) -> AuditContext {
-        AuditContext::of_request(Arc::clone(&self.audit), "request".to_owned(), IpAddr::from([127, 0, 0, 1]))
+        AuditContext::for_request(Arc::clone(&self.audit), "request".to_owned(), IpAddr::from([127, 0, 0, 1]))
     }
 
     fn secret(&self) -> Option<Secret> {
@@ -92,7 +92,7 @@ fn name(text: &str) -> SecretName {
 fn permit(action: impl Into<Operation>, secret: &str) -> SecretPermit {
     let role = Role::built_in(Timestamp::EPOCH).unwrap();
     let token = TokenName::parse("tester").unwrap();
-    Principal::of_role(token, TokenFingerprint::of(b"tester"), &role)
+    Principal::from_role(token, TokenFingerprint::of(b"tester"), &role)
         .authorize(action, &name(secret))
         .unwrap()
 }

@@ -12,7 +12,7 @@ use hyperion_vault_app::replica::Replica;
 use hyperion_vault_app::roles::{NewRole, Roles};
 use hyperion_vault_app::sealing::Sealing;
 use hyperion_vault_app::secrets::{
-    ExpectedVersion, NewMaterial, NewSecret, OpenedSecret, SecretChange, Secrets,
+    ExpectedVersion, NewSecret, NewSecretValue, OpenedSecret, SecretChange, Secrets,
 };
 use hyperion_vault_app::tokens::{NewToken, Tokens};
 use hyperion_vault_audit::{
@@ -26,8 +26,8 @@ use hyperion_vault_core::state::command::{InitializeCluster, RaiseFeatureLevel};
 use hyperion_vault_core::state::{Command, FEATURE_LEVEL};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
-use hyperion_vault_crypto::{DataKey, IntegrityKey, MasterKey, Material, Plaintext};
-use hyperion_vault_fixtures::clock::SetClock;
+use hyperion_vault_crypto::{DataKey, IntegrityKey, MasterKey, Plaintext, SecretPayload};
+use hyperion_vault_fixtures::clock::MockClock;
 use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_kms::LocalProvider;
 use tempfile::TempDir;
@@ -55,9 +55,9 @@ impl Node {
         let entropy = Arc::new(TestEntropy);
         let keys = LocalProvider::new(MasterKey::from_bytes(&[3; 32]), Vec::new(), entropy.clone());
         let sealing = Arc::new(Sealing::new(Arc::new(keys), entropy));
-        let replica = Arc::new(Replica::new(member.clone(), SetClock::new()));
+        let replica = Arc::new(Replica::new(member.clone(), MockClock::new()));
         let grants = Arc::new(GrantVerifier::default());
-        grants.open(IntegrityKey::from_data_key(&DataKey::filled_by(|key| key.fill(5))));
+        grants.open(IntegrityKey::from_data_key(&DataKey::init_with(|key| key.fill(5))));
         Node {
             secrets: Secrets::new(Arc::clone(&replica), Arc::clone(&sealing), true),
             roles: Roles::new(Arc::clone(&replica), Arc::clone(&grants)),
@@ -74,7 +74,7 @@ impl Node {
     }
 
     fn audit_context(&self) -> AuditContext {
-        AuditContext::of_request(Arc::clone(&self.audit), "request".to_owned(), IpAddr::from([127, 0, 0, 1]))
+        AuditContext::for_request(Arc::clone(&self.audit), "request".to_owned(), IpAddr::from([127, 0, 0, 1]))
     }
 
     /// Completes the audit record, as the request pipeline does.
@@ -123,7 +123,7 @@ impl Node {
 
     async fn value(&self) -> String {
         let opened = self.secrets.read(permit(Action::Read), None).await.unwrap();
-        let Material::Opaque(value) = &opened.material else { panic!("expected an opaque secret") };
+        let SecretPayload::Opaque(value) = &opened.material else { panic!("expected an opaque secret") };
         String::from_utf8(value.expose().to_vec()).unwrap()
     }
 }
@@ -137,15 +137,15 @@ fn two_nodes() -> (Node, Node) {
 
 fn principal() -> Principal {
     let role = Role::built_in(Timestamp::EPOCH).unwrap();
-    Principal::of_role(TokenName::parse("tester").unwrap(), TokenFingerprint::of(b"tester"), &role)
+    Principal::from_role(TokenName::parse("tester").unwrap(), TokenFingerprint::of(b"tester"), &role)
 }
 
 fn permit(action: Action) -> SecretPermit {
     principal().authorize(action, &SecretName::parse(NAME).unwrap()).unwrap()
 }
 
-fn material(value: &str) -> NewMaterial {
-    NewMaterial::parse(Some(Plaintext::from(value.as_bytes())), None, None).unwrap().unwrap()
+fn material(value: &str) -> NewSecretValue {
+    NewSecretValue::parse(Some(Plaintext::from(value.as_bytes())), None, None).unwrap().unwrap()
 }
 
 #[tokio::test]
@@ -324,11 +324,11 @@ async fn unconfirmed_rejection_is_unavailable() {
 #[tokio::test]
 async fn retracts_only_recorded_change() {
     let (node, _) = two_nodes();
-    node.audit_context().take_back(AuditOutcome::Conflict).await.unwrap();
+    node.audit_context().retract(AuditOutcome::Conflict).await.unwrap();
     assert_eq!(records(&node.audit_path).len(), 0);
     let mut audit_context = node.audit_context();
     audit_context.record_before_change().await.unwrap();
-    audit_context.take_back(AuditOutcome::Conflict).await.unwrap();
+    audit_context.retract(AuditOutcome::Conflict).await.unwrap();
     let outcomes: Vec<_> = records(&node.audit_path).iter().map(|record| record.outcome).collect();
     assert_eq!(outcomes, [AuditOutcome::Ok, AuditOutcome::Conflict]);
 }

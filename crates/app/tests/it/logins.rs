@@ -8,14 +8,14 @@ use hyperion_vault_app::auth_settings::AuthSettings;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::logins::{
     AppRoleInput, IdentityProvider, KubernetesApi, KubernetesConfigInput, KubernetesRoleInput, LoginError,
-    Logins, Mounted, Origin, ProviderError, ProviderQuestion, SecretIdInput, SettingInput,
+    Logins, MountedAuthMethod, Origin, ProviderError, ProviderRequest, SecretIdInput, SettingInput,
     TokenSettingsInput, UserInput,
 };
 use hyperion_vault_app::mounts::Mounts;
 use hyperion_vault_app::policies::Policies;
 use hyperion_vault_app::ports::Consensus;
 use hyperion_vault_app::sealing::Sealing;
-use hyperion_vault_app::service_tokens::{ServiceTokens, Which};
+use hyperion_vault_app::service_tokens::{ServiceTokens, TokenRef};
 use hyperion_vault_app::worker::Job;
 use hyperion_vault_audit::Actor;
 use hyperion_vault_core::auth::{
@@ -51,7 +51,7 @@ impl IdentityProvider for FakeKubernetes {
         Err(ProviderError::Unavailable("no issuer".to_owned()))
     }
 
-    async fn ask(&self, _: ProviderQuestion<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError> {
+    async fn request(&self, _: ProviderRequest<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError> {
         Err(ProviderError::Refused)
     }
 
@@ -95,7 +95,7 @@ impl Fixture {
     }
 
     /// Mounts an auth method at `name`.
-    fn enable(&self, name: &str, method: AuthMethod) -> Mounted {
+    fn enable(&self, name: &str, method: AuthMethod) -> MountedAuthMethod {
         let accessor = Accessor::from_bytes([1; 16]);
         let mount = AuthMount {
             method,
@@ -108,7 +108,7 @@ impl Fixture {
         let (mount_name, setting) = (auth_name(name), AuthSetting::Mount(mount));
         let mut put =
             PutAuthSetting { mount: mount_name, name: AuthName::default(), setting, mac, replaces: None };
-        put.mac = self.node.grants.mac(&put.granted().unwrap()).unwrap();
+        put.mac = self.node.grants.mac(&put.mac_input().unwrap()).unwrap();
         assert!(matches!(self.env.disk.apply(Command::PutAuthSetting(put)), Outcome::Applied(_)));
         self.logins.mounted(name).unwrap().unwrap()
     }
@@ -118,17 +118,17 @@ impl Fixture {
     }
 }
 
-fn setting_name<S: MethodSetting>(mounted: &Mounted, name: &str) -> SettingName<S> {
+fn setting_name<S: MethodSetting>(mounted: &MountedAuthMethod, name: &str) -> SettingName<S> {
     SettingName::parse(mounted.name().clone(), name).unwrap()
 }
 
-fn write<S: MethodSetting>(mounted: &Mounted, name: &str) -> Permit<call::WriteSetting<S>> {
+fn write<S: MethodSetting>(mounted: &MountedAuthMethod, name: &str) -> Permit<call::WriteSetting<S>> {
     permit(call::WriteSetting(setting_name(mounted, name)))
 }
 
 fn permit<C: ApiCall>(call: C) -> Permit<C> {
     let role = Role::built_in(Timestamp::from_unix_ms(0)).unwrap();
-    let acl = Arc::new(Acl::of_role(&role));
+    let acl = Arc::new(Acl::from_role(&role));
     let fingerprint = TokenFingerprint::from_bytes([0; 32]);
     let admin = Principal { token: token("test"), fingerprint, role: Some(role.name), acl };
     admin.permit(call).unwrap()
@@ -166,7 +166,7 @@ async fn enforces_secret_id_use_limit() {
     let created = SecretIdInput { metadata, ..SecretIdInput::default() };
     let create =
         permit(call::CreateSecretId(NewSecretId { role: setting_name(&mounted, name), custom: None }));
-    let created = fixture.logins.make_secret_id(&create, created, &mut audit()).await;
+    let created = fixture.logins.issue_secret_id(&create, created, &mut audit()).await;
     let created = created.unwrap().unwrap();
     let origin = from("auth/approle/login", CLIENT);
     // A secret ID read from a file may end in a newline.
@@ -263,7 +263,7 @@ async fn revokes_tokens_with_user_or_auth_method() {
     mounts.disable(&permit(call::DisableAuthMethod(auth_name("people"))), &mut audit).await.unwrap();
     assert!(
         !fixture.is_admitted(&issued[0])
-            && tokens.find(&Which::Token(issued[0].as_bytes())).unwrap().is_none()
+            && tokens.find(&TokenRef::Token(issued[0].as_bytes())).unwrap().is_none()
     );
 }
 
@@ -285,7 +285,7 @@ async fn reviews_bound_accounts_with_reviewer_token() {
         reviewer_jwt: Some(secret("eyJ-of-the-reviewer")),
         ..KubernetesConfigInput::default()
     };
-    let configure = permit(call::WriteSetting(SettingName::of_mount(mounted.name().clone())));
+    let configure = permit(call::WriteSetting(SettingName::for_mount(mounted.name().clone())));
     fixture.logins.write_kubernetes_config(&configure, &config, &mut audit()).await.unwrap();
     let rows = fixture.env.disk.rows();
     let is_stored =
@@ -380,7 +380,7 @@ async fn the_mac_scan_finds_an_altered_secret_id() {
     let create =
         permit(call::CreateSecretId(NewSecretId { role: setting_name(&mounted, "shop"), custom: None }));
     let input = SecretIdInput { uses_max: Some(1), ..SecretIdInput::default() };
-    let created = fixture.logins.make_secret_id(&create, input, &mut audit).await.unwrap().unwrap();
+    let created = fixture.logins.issue_secret_id(&create, input, &mut audit).await.unwrap().unwrap();
     let mut rows = fixture.env.disk.rows();
     let key = rows.keys().find(|key| key.ends_with(created.grant.accessor.as_bytes())).unwrap().clone();
     edit(&mut rows, &key, |row: &mut AppRoleSecretId| row.grant.uses_max = None);

@@ -281,12 +281,12 @@ impl Cluster {
         meta::integrity_key(&*self.log.view()).unwrap().unwrap()
     }
 
-    pub(crate) fn agreed(&self) -> Option<RewrapState> {
+    pub(crate) fn rewrap_state(&self) -> Option<RewrapState> {
         rewrap::get(&*self.log.view()).unwrap()
     }
 
     pub(crate) fn last_pass(&self) -> EndedPass {
-        self.agreed().and_then(|agreed| agreed.last).expect("no pass has finished")
+        self.rewrap_state().and_then(|rewrap_state| rewrap_state.last).expect("no pass has finished")
     }
 
     pub(crate) fn pending(&self) -> Pending {
@@ -358,12 +358,12 @@ impl Node {
     }
 
     pub(crate) async fn force(&self) -> Result<EndedPass, AppError> {
-        let mut audit_context = AuditContext::of_request(
+        let mut audit_context = AuditContext::for_request(
             Arc::clone(&self.audit),
             "request".to_owned(),
             IpAddr::from([127, 0, 0, 1]),
         );
-        audit_context.asks(Action::KmsRewrap, 200);
+        audit_context.set_action(Action::KmsRewrap, 200);
         self.rewrap_passes.force(permit(), &mut audit_context).await
     }
 
@@ -383,7 +383,7 @@ impl Node {
 
 fn permit() -> AdminPermit {
     let role = Role::built_in(Timestamp::EPOCH).unwrap();
-    Principal::of_role(TokenName::parse("tester").unwrap(), TokenFingerprint::of(b"tester"), &role)
+    Principal::from_role(TokenName::parse("tester").unwrap(), TokenFingerprint::of(b"tester"), &role)
         .authorize_admin()
         .unwrap()
 }

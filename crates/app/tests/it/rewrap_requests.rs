@@ -46,7 +46,7 @@ async fn leader_runs_pass_requested_on_follower() {
     let summary = follower.force().await.unwrap();
     assert_eq!((summary.pass.scanned, summary.pass.rewrapped, summary.pass.failed), (5, 5, 0));
     assert_eq!(summary.target, cluster.current());
-    assert!(cluster.pending().is_nothing());
+    assert!(cluster.pending().is_empty());
     assert_eq!((follower.actions(), leader.actions()), (vec!["kms.rewrap"], vec!["kms.rewrap_end"]));
     let record = follower.records().remove(0);
     assert_eq!((record.pass.unwrap().number, record.outcome), (1, Outcome::Ok));
@@ -102,7 +102,7 @@ async fn does_not_start_during_kms_outage() {
     let (cluster, leader, _) = cluster();
     cluster.kms.set_script(|_, _| Some(unavailable()));
     assert!(matches!(leader.force().await, Err(AppError::Unavailable { .. })));
-    assert_eq!(cluster.agreed(), None);
+    assert_eq!(cluster.rewrap_state(), None);
 }
 
 #[tokio::test]
@@ -112,7 +112,7 @@ async fn rejects_stale_rotation() {
     follower.force().await.unwrap();
     cluster.kms.rotate_at(ROTATED_MS - 1);
     assert!(matches!(follower.force().await, Err(AppError::Unavailable { .. })));
-    assert_eq!(cluster.agreed().unwrap().target.rotation_at, rotated());
+    assert_eq!(cluster.rewrap_state().unwrap().target.rotation_at, rotated());
     leader.stop.cancel();
 }
 
@@ -126,7 +126,7 @@ async fn shutdown_reports_that_pass_continues() {
     });
     let failure = result.unwrap_err();
     assert!(failure.to_string().contains("pass is still running"), "{failure}");
-    assert!(cluster.agreed().unwrap().pass.is_some());
+    assert!(cluster.rewrap_state().unwrap().pass.is_some());
 }
 
 #[tokio::test(start_paused = true)]
@@ -141,20 +141,20 @@ async fn times_out_after_ten_minutes() {
 async fn reports_progress_at_each_stage() {
     let (cluster, leader, follower) = cluster();
     let before = follower.overview().await;
-    assert_eq!((before.enabled, before.agreed.clone()), (false, None));
+    assert_eq!((before.enabled, before.rewrap_state.clone()), (false, None));
     assert_eq!((before.pending.total_versions, before.pending.versions), (5, 0));
     assert_eq!(before.latest_rotation_at, rotated());
 
     let target = cluster.current();
     cluster.apply(Command::BeginRewrap(BeginRewrap { target }));
     let busy = follower.overview().await;
-    assert!(busy.agreed.as_ref().unwrap().pass.is_some());
+    assert!(busy.rewrap_state.as_ref().unwrap().pass.is_some());
     assert_eq!((busy.pending.total_versions, busy.pending.versions), (5, 5));
 
     leader.work().await;
     let after = follower.overview().await;
-    let agreed = after.agreed.unwrap();
-    assert_eq!((agreed.pass, agreed.completed_rotation_at), (None, rotated()));
+    let rewrap_state = after.rewrap_state.unwrap();
+    assert_eq!((rewrap_state.pass, rewrap_state.completed_rotation_at), (None, rotated()));
     assert_eq!((after.pending.total_versions, after.pending.versions), (5, 0));
     assert!(Node::of(&cluster, 2, enabled()).overview().await.enabled);
 }

@@ -36,10 +36,10 @@ async fn first_poll_adopts_baseline_without_rewrapping() {
     cluster.kms.rotate_at(ROTATED_MS);
     let node = Node::of(&cluster, 1, enabled());
     assert_eq!(node.work().await, POLL);
-    let agreed = cluster.agreed().unwrap();
-    assert_eq!((agreed.target, agreed.completed_rotation_at), (cluster.current(), rotated()));
-    assert_eq!((agreed.pass, agreed.last), (None, None));
-    assert!(cluster.pending().is_nothing());
+    let rewrap_state = cluster.rewrap_state().unwrap();
+    assert_eq!((rewrap_state.target, rewrap_state.completed_rotation_at), (cluster.current(), rotated()));
+    assert_eq!((rewrap_state.pass, rewrap_state.last), (None, None));
+    assert!(cluster.pending().is_empty());
     assert_eq!(cluster.kms.calls(), 0);
     assert_eq!(node.actions(), ["kms.adopt_rotation"]);
 }
@@ -70,7 +70,7 @@ async fn rewraps_restored_versions() {
     assert_eq!(cluster.pending().versions, 2);
     node.work().await;
     assert_eq!(cluster.sealed("old/001").kms_key_id, "key-1");
-    assert!(cluster.pending().is_nothing());
+    assert!(cluster.pending().is_empty());
 }
 
 #[tokio::test(start_paused = true)]
@@ -86,10 +86,10 @@ async fn rotation_rewraps_keys_without_changing_ciphertext() {
     assert_eq!((after.nonce, &after.ciphertext), (before.nonce, &before.ciphertext));
     assert_ne!(after.wrapped_data_key, before.wrapped_data_key);
     assert_eq!(cluster.integrity_key().epoch(), cluster.current());
-    let (summary, agreed) = (cluster.last_pass(), cluster.agreed().unwrap());
+    let (summary, rewrap_state) = (cluster.last_pass(), cluster.rewrap_state().unwrap());
     assert_eq!((summary.pass.scanned, summary.pass.rewrapped, summary.pass.failed), (600, 600, 0));
     assert!(summary.complete);
-    assert_eq!((agreed.pass, agreed.completed_rotation_at), (None, rotated()));
+    assert_eq!((rewrap_state.pass, rewrap_state.completed_rotation_at), (None, rotated()));
     assert_eq!(cluster.kms.calls(), 601);
 }
 
@@ -134,7 +134,7 @@ async fn ignores_stale_rotation() {
     cluster.kms.rotate_at(ROTATED_MS - 1);
     advance(POLL).await;
     node.work().await;
-    assert_eq!(cluster.agreed().unwrap().passes, 1);
+    assert_eq!(cluster.rewrap_state().unwrap().passes, 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -149,7 +149,7 @@ async fn retries_failed_poll_with_backoff() {
     }
     cluster.kms.set_script(|_, _| None);
     assert_eq!(node.work().await, POLL);
-    assert!(cluster.agreed().is_some());
+    assert!(cluster.rewrap_state().is_some());
 }
 
 #[tokio::test(start_paused = true)]
@@ -179,7 +179,8 @@ async fn new_leader_resumes_pass() {
         None
     });
     first.work().await;
-    let done_by_first = cluster.agreed().unwrap().pass.expect("the pass should still be active").rewrapped;
+    let done_by_first =
+        cluster.rewrap_state().unwrap().pass.expect("the pass should still be active").rewrapped;
     assert!((100..155).contains(&done_by_first), "{done_by_first}");
     let stopped_after = cluster.kms.calls();
     assert!(stopped_after <= 155 + 8, "calls continued after losing leadership: {stopped_after}");
@@ -208,7 +209,7 @@ async fn stops_promptly_and_resumes_after_restart() {
         hyperion_vault_app::worker::Job::round(&*worker).await;
     }
     assert!(start.elapsed() < Duration::from_millis(5_800), "{:?}", start.elapsed());
-    assert!(cluster.agreed().unwrap().pass.is_some());
+    assert!(cluster.rewrap_state().unwrap().pass.is_some());
 
     Node::of(&cluster, 1, enabled()).work().await;
     assert_eq!(cluster.last_pass().pass.rewrapped, 10);
@@ -221,21 +222,21 @@ async fn retries_failed_versions() {
     let (cluster, node) = rotated_cluster(20, enabled()).await;
     cluster.kms.set_script(|_, context| context.contains("app/007").then(tampered));
     assert_eq!(node.work().await, Duration::from_secs(60));
-    let (summary, agreed) = (cluster.last_pass(), cluster.agreed().unwrap());
+    let (summary, rewrap_state) = (cluster.last_pass(), cluster.rewrap_state().unwrap());
     assert_eq!((summary.pass.scanned, summary.pass.rewrapped, summary.pass.failed), (20, 19, 1));
-    assert_eq!((summary.complete, agreed.completed_rotation_at), (false, None));
+    assert_eq!((summary.complete, rewrap_state.completed_rotation_at), (false, None));
     assert_eq!(cluster.pending().versions, 1);
 
     advance(Duration::from_secs(59)).await;
     node.work().await;
-    assert_eq!(cluster.agreed().unwrap().passes, 1);
+    assert_eq!(cluster.rewrap_state().unwrap().passes, 1);
 
     cluster.kms.set_script(|_, _| None);
     advance(Duration::from_secs(1)).await;
     node.work().await;
     let summary = cluster.last_pass();
     assert_eq!((summary.pass.number, summary.pass.scanned, summary.pass.rewrapped), (2, 1, 1));
-    assert_eq!(cluster.agreed().unwrap().completed_rotation_at, rotated());
+    assert_eq!(cluster.rewrap_state().unwrap().completed_rotation_at, rotated());
     assert_eq!(cluster.times_rewrapped("app/006"), 1);
 }
 
@@ -308,14 +309,14 @@ async fn is_idle_below_feature_level() {
     cluster.seal("app/", 3);
     let node = Node::of(&cluster, 1, enabled());
     node.work().await;
-    assert_eq!((cluster.agreed(), cluster.kms.polls(), node.records().len()), (None, 0, 0));
+    assert_eq!((cluster.rewrap_state(), cluster.kms.polls(), node.records().len()), (None, 0, 0));
 }
 
 #[tokio::test(start_paused = true)]
 async fn disabled_worker_runs_only_requested_pass() {
     let (cluster, node) = rotated_cluster(3, disabled()).await;
     node.work().await;
-    assert_eq!((cluster.agreed(), cluster.kms.polls()), (None, 0));
+    assert_eq!((cluster.rewrap_state(), cluster.kms.polls()), (None, 0));
     let target = cluster.current();
     cluster.apply(Command::BeginRewrap(BeginRewrap { target }));
     node.work().await;
@@ -364,6 +365,6 @@ async fn abandons_pass_ended_by_other_node() {
     });
     node.work().await;
     assert!(cluster.kms.calls() < 10);
-    assert_eq!(cluster.agreed().unwrap().passes, 1);
+    assert_eq!(cluster.rewrap_state().unwrap().passes, 1);
     assert!(node.records().is_empty());
 }

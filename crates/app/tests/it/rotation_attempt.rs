@@ -16,7 +16,7 @@ use hyperion_vault_core::state::command::{InitializeCluster, RaiseFeatureLevel, 
 use hyperion_vault_core::state::table::secrets;
 use hyperion_vault_core::state::{Command, FEATURE_LEVEL};
 use hyperion_vault_core::target::{DatabaseIdentifier, Target, TargetText};
-use hyperion_vault_crypto::{Material, Plaintext};
+use hyperion_vault_crypto::{Plaintext, SecretPayload};
 use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_kms::KmsError;
 use hyperion_vault_target::{CredentialTarget, DatabaseError, Login, Proof};
@@ -89,7 +89,7 @@ impl CredentialTarget for Database {
         }
     }
 
-    async fn prove(
+    async fn verify_password(
         &self,
         _: &Target,
         role: &DatabaseIdentifier,
@@ -179,8 +179,8 @@ impl TestEnv {
     /// Reads the current username and password.
     async fn current(&self) -> (String, String) {
         match self.vault.read(NAME).await.material {
-            Material::UserPass { username, password } => (text(&username), text(&password)),
-            Material::Opaque(_) | Material::Map(_) => panic!("expected a userpass secret"),
+            SecretPayload::UserPass { username, password } => (text(&username), text(&password)),
+            SecretPayload::Opaque(_) | SecretPayload::Map(_) => panic!("expected a userpass secret"),
         }
     }
 

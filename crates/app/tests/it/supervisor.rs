@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use hyperion_vault_app::replica::Replica;
 use hyperion_vault_app::worker::{Job, RunsOn, Supervisor};
-use hyperion_vault_fixtures::clock::SetClock;
+use hyperion_vault_fixtures::clock::MockClock;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -49,7 +49,7 @@ impl TestEnv {
     fn with_job(runs_on: RunsOn) -> TestEnv {
         let (member, stop) = (Arc::new(Member::default()), CancellationToken::new());
         member.set_follower(true);
-        let replica = Arc::new(Replica::new(member.clone(), SetClock::new()));
+        let replica = Arc::new(Replica::new(member.clone(), MockClock::new()));
         let mut supervisor = Supervisor::new(replica, SLEEP_MAX, stop.clone());
         let rounds = Arc::new(AtomicU64::new(0));
         supervisor.run(CountingJob { runs_on, rounds: Arc::clone(&rounds) });

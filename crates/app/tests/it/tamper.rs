@@ -20,16 +20,16 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::replica::Replica;
 use hyperion_vault_app::sealing::Sealing;
 use hyperion_vault_app::secrets::{
-    NewMaterial, NewSecret, OpenedSecret, SecretChange, Secrets, VerifyOutcome,
+    NewSecret, NewSecretValue, OpenedSecret, SecretChange, Secrets, VerifyOutcome,
 };
 use hyperion_vault_audit::{AuditConfig, AuditContext, AuditLog};
 use hyperion_vault_core::name::{SecretName, TokenName};
-use hyperion_vault_core::policy::{Action, Principal, Role, SecretPermit, permit_read_by_address};
+use hyperion_vault_core::policy::{Action, Principal, Role, SecretPermit, permit_tokenless_read};
 use hyperion_vault_core::secret::{SealedVersion, Secret, SecretFormat, SecretKind, Version, VersionNumber};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
-use hyperion_vault_crypto::{Material, Plaintext};
-use hyperion_vault_fixtures::clock::SetClock;
+use hyperion_vault_crypto::{Plaintext, SecretPayload};
+use hyperion_vault_fixtures::clock::MockClock;
 use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_kms::{CacheConfig, CachingKeyProvider, LocalProvider};
 use tempfile::TempDir;
@@ -73,7 +73,7 @@ impl TestEnv {
         let ttl = Duration::from_secs(300);
         let cache = CacheConfig { ttl, outage_ttl: Duration::ZERO, entries_max: 1_000 };
         let keys = Arc::new(CachingKeyProvider::new(LocalProvider::ephemeral(entropy.clone()), cache));
-        let replica = Arc::new(Replica::new(disk.clone(), SetClock::new()));
+        let replica = Arc::new(Replica::new(disk.clone(), MockClock::new()));
         let secrets = Secrets::new(replica, Arc::new(Sealing::new(keys, entropy)), true);
         let mut env = TestEnv { disk, secrets, audit, expected: BTreeMap::new(), _dir: dir };
         env.create(OPAQUE, ["opaque 1", ""]).await;
@@ -93,7 +93,7 @@ impl TestEnv {
     }
 
     fn audit_context(&self) -> AuditContext {
-        AuditContext::of_request(Arc::clone(&self.audit), "request".to_owned(), IpAddr::from([127, 0, 0, 1]))
+        AuditContext::for_request(Arc::clone(&self.audit), "request".to_owned(), IpAddr::from([127, 0, 0, 1]))
     }
 
     async fn create(&mut self, name: &'static str, texts: [&str; 2]) {
@@ -189,22 +189,22 @@ fn check_error(case: &str, failure: AppError, tampering: &str) -> String {
 }
 
 fn permit(name: &str) -> SecretPermit {
-    permit_read_by_address(&SecretName::parse(name).unwrap())
+    permit_tokenless_read(&SecretName::parse(name).unwrap())
 }
 
 fn admin(action: Action, name: &str) -> SecretPermit {
     let role = Role::built_in(Timestamp::EPOCH).unwrap();
     let principal =
-        Principal::of_role(TokenName::parse("tester").unwrap(), TokenFingerprint::of(b"tester"), &role);
+        Principal::from_role(TokenName::parse("tester").unwrap(), TokenFingerprint::of(b"tester"), &role);
     principal.authorize(action, &SecretName::parse(name).unwrap()).unwrap()
 }
 
 /// Builds an opaque value if `second` is empty, otherwise a username and password.
-fn material([first, second]: [&str; 2]) -> NewMaterial {
+fn material([first, second]: [&str; 2]) -> NewSecretValue {
     let text = |text: &str| Some(Plaintext::from(text.as_bytes()));
     let parsed = match second {
-        "" => NewMaterial::parse(text(first), None, None),
-        password => NewMaterial::parse(None, text(first), text(password)),
+        "" => NewSecretValue::parse(text(first), None, None),
+        password => NewSecretValue::parse(None, text(first), text(password)),
     };
     parsed.unwrap().unwrap()
 }
@@ -213,8 +213,8 @@ fn material([first, second]: [&str; 2]) -> NewMaterial {
 fn describe(opened: &OpenedSecret) -> (u64, String) {
     let text = |plaintext: &Plaintext| String::from_utf8(plaintext.expose().to_vec()).unwrap();
     let describe = match &opened.material {
-        Material::Opaque(value) | Material::Map(value) => text(value),
-        Material::UserPass { username, password } => format!("{}:{}", text(username), text(password)),
+        SecretPayload::Opaque(value) | SecretPayload::Map(value) => text(value),
+        SecretPayload::UserPass { username, password } => format!("{}:{}", text(username), text(password)),
     };
     (opened.version.get(), describe)
 }

@@ -11,20 +11,20 @@ use hyperion_vault_app::ports::{Consensus, View};
 use hyperion_vault_app::replica::Replica;
 use hyperion_vault_app::sealing::Sealing;
 use hyperion_vault_app::secrets::{
-    NewMaterial, NewSecret, OpenedSecret, SecretChange, Secrets, VerifyOutcome,
+    NewSecret, NewSecretValue, OpenedSecret, SecretChange, Secrets, VerifyOutcome,
 };
 use hyperion_vault_audit::{AuditConfig, AuditContext, AuditLog};
 use hyperion_vault_core::name::{SecretName, TokenName};
 use hyperion_vault_core::policy::{
-    Action, Principal, Role, permit_read_by_address, permit_scheduled_rotation,
+    Action, Principal, Role, permit_scheduled_rotation, permit_tokenless_read,
 };
 use hyperion_vault_core::secret::{SealedVersion, SecretKind, VersionNumber};
 use hyperion_vault_core::state::table::{secrets, versions};
 use hyperion_vault_core::state::{Command, Outcome};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
-use hyperion_vault_crypto::{DataKey, EncryptionContext, Material, Plaintext};
-use hyperion_vault_fixtures::clock::SetClock;
+use hyperion_vault_crypto::{DataKey, EncryptionContext, Plaintext, SecretPayload};
+use hyperion_vault_fixtures::clock::MockClock;
 use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_kms::{
     CurrentKey, GeneratedDataKey, KeyProvider, KmsError, LocalProvider, WrappedDataKey,
@@ -154,7 +154,7 @@ impl Vault {
         let (cluster, until_proposed) = (Arc::new(Member::default()), Arc::<ClockHold>::default());
         let keys = Arc::new(MockKms::new(Arc::clone(&until_proposed)));
         cluster.before_change(move || until_proposed.release());
-        let replica = Arc::new(Replica::new(cluster.clone(), SetClock::new()));
+        let replica = Arc::new(Replica::new(cluster.clone(), MockClock::new()));
         let sealing = Arc::new(Sealing::new(Arc::clone(&keys) as Arc<_>, Arc::new(TestEntropy)));
         Vault {
             keys,
@@ -218,24 +218,28 @@ impl Vault {
     }
 
     fn audit_context(&self) -> AuditContext {
-        AuditContext::of_request(Arc::clone(&self.audit), "request".to_owned(), IpAddr::from([127, 0, 0, 1]))
+        AuditContext::for_request(Arc::clone(&self.audit), "request".to_owned(), IpAddr::from([127, 0, 0, 1]))
     }
 
-    pub(crate) async fn create(&self, secret: &str, material: NewMaterial) -> Result<OpenedSecret, AppError> {
+    pub(crate) async fn create(
+        &self,
+        secret: &str,
+        material: NewSecretValue,
+    ) -> Result<OpenedSecret, AppError> {
         let (minute, hour) = (Seconds::new(60), Seconds::new(3_600));
         let new = NewSecret::parse(SecretKind::Automatic, Some(material), None, Some(minute), Some(hour));
         let permit = admin().authorize(Action::Create, &name(secret)).unwrap();
         self.secrets.create(permit, new.unwrap(), &mut self.audit_context()).await
     }
 
-    pub(crate) async fn update(&self, secret: &str, material: NewMaterial) -> Result<(), AppError> {
+    pub(crate) async fn update(&self, secret: &str, material: NewSecretValue) -> Result<(), AppError> {
         let change = SecretChange::parse(Some(material), None, None, None, None).unwrap();
         let permit = admin().authorize(Action::Update, &name(secret)).unwrap();
         self.secrets.update(permit, change, &mut self.audit_context()).await.map(|_| ())
     }
 
     /// Stores a value that the caller claims is already set in the target.
-    pub(crate) async fn set_applied(&self, secret: &str, material: NewMaterial) -> Result<(), AppError> {
+    pub(crate) async fn set_applied(&self, secret: &str, material: NewSecretValue) -> Result<(), AppError> {
         let change = SecretChange::parse(Some(material), None, None, None, None).unwrap();
         let permit = admin().authorize(Action::Update, &name(secret)).unwrap();
         self.secrets
@@ -250,24 +254,24 @@ impl Vault {
     }
 
     pub(crate) async fn read(&self, secret: &str) -> OpenedSecret {
-        self.secrets.read(permit_read_by_address(&name(secret)), None).await.unwrap()
+        self.secrets.read(permit_tokenless_read(&name(secret)), None).await.unwrap()
     }
 
     pub(crate) async fn read_batch(&self, names: &[String]) -> Result<Vec<Option<String>>, AppError> {
-        let permits = names.iter().map(|secret| permit_read_by_address(&name(secret))).collect();
+        let permits = names.iter().map(|secret| permit_tokenless_read(&name(secret))).collect();
         let opened = self.secrets.read_batch(permits).await?;
         Ok(opened.into_iter().map(|opened| opened.map(value)).collect())
     }
 
     pub(crate) async fn verify(&self, secret: &str, value: &str) -> Result<VerifyOutcome, AppError> {
-        let permit = permit_read_by_address(&name(secret));
+        let permit = permit_tokenless_read(&name(secret));
         self.secrets.verify(permit, &Plaintext::from(value.as_bytes())).await
     }
 }
 
 fn admin() -> Principal {
     let role = Role::built_in(Timestamp::EPOCH).unwrap();
-    Principal::of_role(TokenName::parse("tester").unwrap(), TokenFingerprint::of(b"tester"), &role)
+    Principal::from_role(TokenName::parse("tester").unwrap(), TokenFingerprint::of(b"tester"), &role)
 }
 
 pub(crate) fn name(text: &str) -> SecretName {
@@ -278,16 +282,16 @@ pub(crate) fn names(count: usize) -> Vec<String> {
     (0..count).map(|number| format!("app/{number}")).collect()
 }
 
-pub(crate) fn opaque(value: &str) -> NewMaterial {
-    NewMaterial::parse(Some(Plaintext::from(value.as_bytes())), None, None).unwrap().unwrap()
+pub(crate) fn opaque(value: &str) -> NewSecretValue {
+    NewSecretValue::parse(Some(Plaintext::from(value.as_bytes())), None, None).unwrap().unwrap()
 }
 
-pub(crate) fn user_pass(username: Option<&str>, password: &str) -> NewMaterial {
+pub(crate) fn user_pass(username: Option<&str>, password: &str) -> NewSecretValue {
     let username = username.map(|text| Plaintext::from(text.as_bytes()));
-    NewMaterial::parse(None, username, Some(Plaintext::from(password.as_bytes()))).unwrap().unwrap()
+    NewSecretValue::parse(None, username, Some(Plaintext::from(password.as_bytes()))).unwrap().unwrap()
 }
 
 fn value(opened: OpenedSecret) -> String {
-    let Material::Opaque(value) = &opened.material else { panic!("expected an opaque secret") };
+    let SecretPayload::Opaque(value) = &opened.material else { panic!("expected an opaque secret") };
     String::from_utf8(value.expose().to_vec()).unwrap()
 }

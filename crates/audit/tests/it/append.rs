@@ -8,7 +8,7 @@ use std::time::Duration;
 use hyperion_vault_audit::{
     Action, AuditConfig, AuditError, AuditLog, AuditOpenError, Damage, LineError, Outcome, verify,
 };
-use hyperion_vault_fixtures::clock::SetClock;
+use hyperion_vault_fixtures::clock::MockClock;
 
 use crate::audit_fixture::{log_path, open, records};
 use crate::fixture::{files, lines, read_event, small_segments, with_sync_always, written_log};
@@ -186,7 +186,7 @@ async fn open_rejects_edited_last_record() {
     written_log(&config, 4).await;
     let edited = fs::read_to_string(&config.path).unwrap().replace("secret-4", "secret-5");
     fs::write(&config.path, edited).unwrap();
-    let error = AuditLog::open(config.clone(), SetClock::new(), 1).err().unwrap();
+    let error = AuditLog::open(config.clone(), MockClock::new(), 1).err().unwrap();
     let is_expected = matches!(
         &error,
         AuditOpenError::Damaged { path, line: 4, fault: LineError::WrongHash } if *path == config.path
@@ -198,7 +198,7 @@ async fn open_rejects_edited_last_record() {
 async fn open_rejects_invalid_path_or_content() {
     let directory = tempfile::tempdir().unwrap();
     let open_error = |path: &str| {
-        AuditLog::open(AuditConfig::at(directory.path().join(path)), SetClock::new(), 1).err().unwrap()
+        AuditLog::open(AuditConfig::at(directory.path().join(path)), MockClock::new(), 1).err().unwrap()
     };
     fs::create_dir(directory.path().join("folder")).unwrap();
     assert!(matches!(open_error("folder"), AuditOpenError::NotAFile { .. }));
@@ -215,7 +215,7 @@ async fn rejects_second_writer() {
     let directory = tempfile::tempdir().unwrap();
     let config = AuditConfig::at(log_path(directory.path()));
     let log = open(&config);
-    let error = AuditLog::open(config.clone(), SetClock::new(), 1).err().unwrap();
+    let error = AuditLog::open(config.clone(), MockClock::new(), 1).err().unwrap();
     assert!(matches!(error, AuditOpenError::Locked { .. }));
     log.close().await.unwrap();
     open(&config);
@@ -348,7 +348,7 @@ async fn continues_sequence_after_truncation_and_restart() {
         let reopened = open(&config);
         assert_eq!(reopened.head(), log.head());
         reopened.close().await.unwrap();
-        assert!(matches!(verify(&config.path, None).unwrap_err().what, Damage::Emptied));
+        assert!(matches!(verify(&config.path, None).unwrap_err().kind, Damage::Emptied));
     }
 }
 
@@ -369,5 +369,5 @@ async fn recovers_sequence_from_segment_names() {
     let log = open(&config);
     let seq = log.append(read_event("after")).await.unwrap().seq;
     assert!(seq > 2, "sequence number {seq} was reused");
-    assert!(matches!(verify(&config.path, None).unwrap_err().what, Damage::Emptied));
+    assert!(matches!(verify(&config.path, None).unwrap_err().kind, Damage::Emptied));
 }

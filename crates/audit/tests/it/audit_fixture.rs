@@ -5,14 +5,14 @@
 use std::path::{Path, PathBuf};
 
 use hyperion_vault_audit::{AuditConfig, AuditLog, Query, Record, query};
-use hyperion_vault_fixtures::clock::SetClock;
+use hyperion_vault_fixtures::clock::MockClock;
 
 pub(crate) fn log_path(directory: &Path) -> PathBuf {
     directory.join("audit/audit.jsonl")
 }
 
 pub(crate) fn open(config: &AuditConfig) -> AuditLog {
-    AuditLog::open(config.clone(), SetClock::new(), 1).unwrap()
+    AuditLog::open(config.clone(), MockClock::new(), 1).unwrap()
 }
 
 /// Returns all records, oldest first.

@@ -8,7 +8,7 @@ use hyperion_vault_audit::{
     Action, Actor, AuditConfig, AuditLog, Event, Outcome, Query, contains_head, query, verify,
 };
 use hyperion_vault_core::time::Timestamp;
-use hyperion_vault_fixtures::clock::{START_MS, SetClock};
+use hyperion_vault_fixtures::clock::{MockClock, START_MS};
 
 use crate::audit_fixture::{log_path, open, records};
 use crate::fixture::{batch_read_event, files, lines, read_event, small_segments, written_log};
@@ -56,7 +56,7 @@ async fn clamps_page_size() {
 #[tokio::test]
 async fn applies_filters_separately_and_combined() {
     let directory = tempfile::tempdir().unwrap();
-    let clock = SetClock::new();
+    let clock = MockClock::new();
     let log = AuditLog::open(small_segments(directory.path()), clock.clone(), 1).unwrap();
     let by = |token: &str| Actor::Token(token.to_owned());
     let denied = Event { outcome: Outcome::Denied, status: Some(403), ..read_event("b") };
@@ -117,7 +117,7 @@ async fn resumes_after_scan_limit() {
 #[tokio::test]
 async fn time_filter_skips_files_out_of_range() {
     let directory = tempfile::tempdir().unwrap();
-    let clock = SetClock::new();
+    let clock = MockClock::new();
     let log = AuditLog::open(small_segments(directory.path()), clock.clone(), 1).unwrap();
     for hour in 0..40 {
         clock.set(START_MS + hour * 3_600_000);

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use hyperion_vault_audit::{AuditLog, Damage, Head, LineError, VerifyError, check, contains_head, verify};
-use hyperion_vault_fixtures::clock::SetClock;
+use hyperion_vault_fixtures::clock::MockClock;
 use tempfile::TempDir;
 
 use crate::audit_fixture::log_path;
@@ -75,7 +75,7 @@ async fn locates_edited_line() {
     for (file, at, _) in fixture.each_line() {
         let error = fixture.error_after(&file, |lines| lines[at] = lines[at].replace("10.0.0.7", "10.0.0.8"));
         assert_location(&error, &file, at);
-        assert!(matches!(error.what, Damage::Line(LineError::WrongHash)), "{error}");
+        assert!(matches!(error.kind, Damage::Line(LineError::WrongHash)), "{error}");
     }
 }
 
@@ -87,15 +87,15 @@ async fn locates_deleted_line() {
         let error = fixture.error_after(&file, |lines| drop(lines.remove(at)));
         assert_eq!(error.seq, seq, "{error}");
         if at + 1 < count {
-            assert!(matches!(error.what, Damage::Removed { last } if last == seq), "{error}");
+            assert!(matches!(error.kind, Damage::Removed { last } if last == seq), "{error}");
             assert_location(&error, &file, at);
         } else if file == active {
-            assert!(matches!(error.what, Damage::CutTail { last: RECORDS }), "{error}");
+            assert!(matches!(error.kind, Damage::TruncatedTail { last: RECORDS }), "{error}");
             assert_location(&error, &file, at);
         } else {
             // A gap at a file boundary could belong to either file.
-            let gap = |what| matches!(what, Damage::MissingSegment { last } | Damage::Removed { last } if last == seq);
-            assert!(gap(error.what));
+            let gap = |kind| matches!(kind, Damage::MissingSegment { last } | Damage::Removed { last } if last == seq);
+            assert!(gap(error.kind));
         }
     }
 }
@@ -107,11 +107,11 @@ async fn locates_swapped_and_repeated_lines() {
         if at + 1 < count {
             let error = fixture.error_after(&file, |lines| lines.swap(at, at + 1));
             assert_location(&error, &file, at);
-            assert!(matches!(error.what, Damage::Reordered { .. }), "{error}");
+            assert!(matches!(error.kind, Damage::Reordered { .. }), "{error}");
         }
         let error = fixture.error_after(&file, |lines| lines.insert(at, lines[at].clone()));
         assert_location(&error, &file, at + 1);
-        assert!(matches!(error.what, Damage::Reordered { .. }), "{error}");
+        assert!(matches!(error.kind, Damage::Reordered { .. }), "{error}");
     }
 }
 
@@ -125,7 +125,7 @@ async fn locates_truncated_line() {
             fs::write(&file, &original[..original.len() - missing]).unwrap();
             let error = verify(&fixture.path(), None).unwrap_err();
             assert_location(&error, &file, last_line);
-            assert!(matches!(error.what, Damage::Cut), "{error}");
+            assert!(matches!(error.kind, Damage::Truncated), "{error}");
         }
         fs::write(&file, original).unwrap();
     }
@@ -139,11 +139,11 @@ async fn anchor_detects_truncated_tail() {
     for kept in 0..count {
         let error = fixture.error_after(&active, |lines| lines.truncate(kept));
         assert_location(&error, &active, kept);
-        assert!(matches!(error.what, Damage::CutTail { last: RECORDS }), "{error}");
+        assert!(matches!(error.kind, Damage::TruncatedTail { last: RECORDS }), "{error}");
     }
     fs::remove_file(&active).unwrap();
     let error = verify(&active, Some(fixture.head)).unwrap_err();
-    assert!(matches!(error.what, Damage::CutTail { .. }), "{error}");
+    assert!(matches!(error.kind, Damage::TruncatedTail { .. }), "{error}");
 }
 
 #[tokio::test]
@@ -156,14 +156,14 @@ async fn locates_missing_segment() {
         fs::rename(missing, &aside).unwrap();
         let error = verify(&fixture.path(), None).unwrap_err();
         assert_location(&error, missing, 0);
-        assert!(matches!(error.what, Damage::MissingSegment { last: gone } if gone == error.seq + last - 1));
+        assert!(matches!(error.kind, Damage::MissingSegment { last: gone } if gone == error.seq + last - 1));
         fs::rename(&aside, missing).unwrap();
     }
     // The active file's name has no sequence number, so its first record reveals the gap.
     fs::remove_file(&files[files.len() - 2]).unwrap();
     let error = verify(&fixture.path(), None).unwrap_err();
     assert_location(&error, &fixture.path(), 0);
-    assert!(matches!(error.what, Damage::Removed { .. }), "{error}");
+    assert!(matches!(error.kind, Damage::Removed { .. }), "{error}");
 }
 
 #[tokio::test]
@@ -175,13 +175,13 @@ async fn detects_removal_of_all_segments() {
     }
     let error = verify(&fixture.path(), Some(fixture.head)).unwrap_err();
     assert_eq!(error.seq, 1);
-    assert!(matches!(error.what, Damage::Removed { .. }), "{error}");
+    assert!(matches!(error.kind, Damage::Removed { .. }), "{error}");
 }
 
 /// Writes a log with the same layout but different content.
 async fn other_log() -> TempDir {
     let directory = tempfile::tempdir().unwrap();
-    let log = AuditLog::open(small_segments(directory.path()), SetClock::new(), 2).unwrap();
+    let log = AuditLog::open(small_segments(directory.path()), MockClock::new(), 2).unwrap();
     for number in 1..=RECORDS {
         log.append(read_event(&format!("secret-{number}"))).await.unwrap();
     }
@@ -200,7 +200,7 @@ async fn locates_replaced_segment() {
             fs::copy(replacement, &segments[at]).unwrap();
             let error = verify(&fixture.path(), None).unwrap_err();
             assert_location(&error, &segments[at], 0);
-            assert!(matches!(error.what, Damage::ReplacedSegment), "{error}");
+            assert!(matches!(error.kind, Damage::ReplacedSegment), "{error}");
         }
         fs::write(&segments[at], original).unwrap();
     }
@@ -213,7 +213,7 @@ async fn anchor_detects_rewritten_log() {
     verify(&path, None).unwrap();
     let error = verify(&path, Some(fixture.head)).unwrap_err();
     assert_eq!(error.seq, RECORDS);
-    assert!(matches!(error.what, Damage::Rewritten), "{error}");
+    assert!(matches!(error.kind, Damage::Rewritten), "{error}");
 }
 
 #[tokio::test]
@@ -231,16 +231,16 @@ async fn verifies_anchor_within_or_just_before_retained_range() {
         assert_eq!(summary.first_seq, first_of_second);
     }
     let error = verify(&fixture.path(), Some(oldest)).unwrap_err();
-    assert!(matches!(error.what, Damage::HeadNotKept), "{error}");
+    assert!(matches!(error.kind, Damage::HeadNotRetained), "{error}");
     let forged = Head { seq: before.seq, hash: fixture.head.hash };
-    assert!(matches!(verify(&fixture.path(), Some(forged)).unwrap_err().what, Damage::Rewritten));
+    assert!(matches!(verify(&fixture.path(), Some(forged)).unwrap_err().kind, Damage::Rewritten));
 }
 
 #[tokio::test]
 async fn rejects_missing_log() {
     let directory = tempfile::tempdir().unwrap();
     let error = verify(&directory.path().join("audit.jsonl"), None).unwrap_err();
-    assert!(matches!(error.what, Damage::NoLog), "{error}");
+    assert!(matches!(error.kind, Damage::NoLog), "{error}");
 }
 
 /// Regression: all records before the first file were assumed to be pruned. Deleting the oldest files, or replacing

@@ -52,7 +52,7 @@ impl Drop for TokenRenewer {
 async fn keep_alive(client: Client) {
     loop {
         match client.token_life().await {
-            Ok(life) if life.is_renewable => break,
+            Ok(lifetime) if lifetime.is_renewable => break,
             Ok(_) => return,
             Err(error) if is_refusal(&error) => return,
             Err(_) => sleep(RETRY_DELAY).await,

@@ -13,7 +13,7 @@ use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_formats::limits::FILE_BYTES_MAX;
 use hyperion_vault_formats::{
-    Entries, Entry, InputFormat, LeftOut, OutputFormat, Tool, import as read_export,
+    Entries, Entry, InputFormat, OutputFormat, SkippedItem, Tool, import as read_export,
 };
 use hyperion_vault_formats::{read, write};
 use zeroize::Zeroizing;
@@ -94,7 +94,7 @@ enum ToolArg {
 struct PlannedSecret {
     secret: SecretMaterial,
     /// Preview notes by field name.
-    remarks: Vec<(String, String)>,
+    warnings: Vec<(String, String)>,
 }
 
 /// A planned secret and how it differs from the stored one.
@@ -109,15 +109,15 @@ struct Step {
 pub(super) async fn import(client: &Client, args: &ImportArgs) -> anyhow::Result<()> {
     let file = || display_name(&args.file);
     let bytes = read_bytes(&args.file, FILE_BYTES_MAX as u64)?;
-    let (planned, left_out) = plan(args, &bytes).with_context(file)?;
+    let (planned, skipped) = plan(args, &bytes).with_context(file)?;
     if planned.is_empty() {
         bail!("no secrets found in {}", file());
     }
     let steps = compare_with_vault(client, args.into.as_deref().unwrap_or_default(), planned).await?;
     line(&preview(&steps))?;
-    for left in left_out {
-        let field = left.field.map(|field| format!("#{field}")).unwrap_or_default();
-        line(&format!("skipped: {}{field}: {}", left.path, left.reason.as_str()))?;
+    for item in skipped {
+        let field = item.field.map(|field| format!("#{field}")).unwrap_or_default();
+        line(&format!("skipped: {}{field}: {}", item.path, item.reason.as_str()))?;
     }
     let steps: Vec<_> = steps.into_iter().filter(Step::has_changes).collect();
     if steps.is_empty() {
@@ -139,15 +139,15 @@ pub(super) async fn import(client: &Client, args: &ImportArgs) -> anyhow::Result
 }
 
 /// Parses the input into secrets and skipped items.
-fn plan(args: &ImportArgs, bytes: &[u8]) -> anyhow::Result<(Vec<PlannedSecret>, Vec<LeftOut>)> {
+fn plan(args: &ImportArgs, bytes: &[u8]) -> anyhow::Result<(Vec<PlannedSecret>, Vec<SkippedItem>)> {
     let into = args.into.as_deref().unwrap_or_default().trim_end_matches('/');
-    let (found, left_out) = match args.from {
+    let (found, skipped) = match args.from {
         Some(tool) => {
             let export = read_export(tool.into(), bytes)?;
-            (export.secrets.into_iter().map(|secret| (secret.path, secret.fields)).collect(), export.left_out)
+            (export.secrets.into_iter().map(|secret| (secret.path, secret.fields)).collect(), export.skipped)
         }
         None => {
-            let from_name = InputFormat::of_file(&args.file.to_string_lossy());
+            let from_name = InputFormat::from_file_name(&args.file.to_string_lossy());
             let format = args.format.map(InputFormat::from).or(from_name);
             let entries = read(bytes, format)?;
             let detected =
@@ -177,7 +177,7 @@ fn plan(args: &ImportArgs, bytes: &[u8]) -> anyhow::Result<(Vec<PlannedSecret>, 
     if let Some(duplicate) = planned.iter().find(|planned| !names.insert(planned.secret.name.as_str())) {
         bail!("{} would be written twice", duplicate.secret.name);
     }
-    Ok((planned, left_out))
+    Ok((planned, skipped))
 }
 
 fn join_path(folder: &str, name: &str) -> String {
@@ -190,20 +190,20 @@ fn join_path(folder: &str, name: &str) -> String {
 
 fn plan_map(name: String, entries: &Entries) -> anyhow::Result<PlannedSecret> {
     let json = write(entries, OutputFormat::Json)?.text;
-    let remarks = entries.iter().map(|(key, entry)| (key.to_owned(), remarks(entry)));
-    PlannedSecret::new(name, Material::Map(SecretText::new(json)), remarks.collect())
+    let warnings = entries.iter().map(|(key, entry)| (key.to_owned(), warnings(entry)));
+    PlannedSecret::new(name, Material::Map(SecretText::new(json)), warnings.collect())
 }
 
 fn plan_value(name: String, entry: &Entry) -> anyhow::Result<PlannedSecret> {
     let text = SecretText::new(Zeroizing::new(entry.text().to_owned()));
-    PlannedSecret::new(name, Material::Text(text), vec![(VALUE.to_owned(), remarks(entry))])
+    PlannedSecret::new(name, Material::Text(text), vec![(VALUE.to_owned(), warnings(entry))])
 }
 
-fn remarks(entry: &Entry) -> String {
-    let remarks: Vec<_> = entry.remarks().iter().map(|remark| remark.as_str()).collect();
+fn warnings(entry: &Entry) -> String {
+    let warnings: Vec<_> = entry.warnings().iter().map(|warning| warning.as_str()).collect();
     match entry.line() {
-        Some(line) if !remarks.is_empty() => format!("line {line} {}", remarks.join(", ")),
-        _ => remarks.join(", "),
+        Some(line) if !warnings.is_empty() => format!("line {line} {}", warnings.join(", ")),
+        _ => warnings.join(", "),
     }
 }
 
@@ -211,11 +211,11 @@ impl PlannedSecret {
     fn new(
         name: String,
         material: Material,
-        remarks: Vec<(String, String)>,
+        warnings: Vec<(String, String)>,
     ) -> anyhow::Result<PlannedSecret> {
         SecretName::parse(&name).with_context(|| format!("invalid secret name {name:?}"))?;
         let secret = SecretMaterial::new(name, Kind::Manual, 0, material, Timestamp::from_unix_ms(0));
-        Ok(PlannedSecret { secret, remarks })
+        Ok(PlannedSecret { secret, warnings })
     }
 }
 
@@ -296,18 +296,18 @@ impl Step {
 
 fn preview(steps: &[Step]) -> String {
     let rows = steps.iter().flat_map(|step| {
-        let (name, remarks) = (&step.planned.secret.name, &step.planned.remarks);
-        let remark = move |part: &str| {
-            let remark = remarks.iter().find(|(stored, _)| stored == part).map(|(_, remark)| remark);
-            or_dash(remark.filter(|remark| !remark.is_empty()))
+        let (name, warnings) = (&step.planned.secret.name, &step.planned.warnings);
+        let warning = move |part: &str| {
+            let warning = warnings.iter().find(|(stored, _)| stored == part).map(|(_, warning)| warning);
+            or_dash(warning.filter(|warning| !warning.is_empty()))
         };
         let row =
-            move |part: &str, change: &str| [name.clone(), part.to_owned(), change.to_owned(), remark(part)];
+            move |part: &str, change: &str| [name.clone(), part.to_owned(), change.to_owned(), warning(part)];
         match &step.changes {
             Some(changes) => {
                 changes.iter().map(|(part, change)| row(part, change.as_str())).collect::<Vec<_>>()
             }
-            None => remarks.iter().map(|(part, _)| row(part, "replaced")).collect(),
+            None => warnings.iter().map(|(part, _)| row(part, "replaced")).collect(),
         }
     });
     table(["SECRET", "FIELD", "CHANGE", "NOTE"], rows)

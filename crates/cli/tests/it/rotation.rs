@@ -69,11 +69,11 @@ async fn accepts_target_immediately_after_startup() {
 async fn manual_rotation_returns_working_password() {
     let (server, vault) = (server(), Vault::start(&[]));
     vault.expect(Method::POST, "/v1/secrets", secret(&server, 86_400), 201).await;
-    assert!(server.lets_in("app", FIRST));
+    assert!(server.can_log_in("app", FIRST));
     let rotated = vault.expect(Method::POST, &format!("{SECRET}/rotate"), Value::Null, 200).await;
     let new = rotated["password"].as_str().unwrap();
     assert_eq!((&rotated["version"], &rotated["username"]), (&json!(2), &json!("app")));
-    assert!(server.lets_in("app", new) && !server.lets_in("app", FIRST));
+    assert!(server.can_log_in("app", new) && !server.can_log_in("app", FIRST));
     assert_eq!(password(&vault).await, new);
     for (value, version) in [(FIRST, 1), (new, 2)] {
         let verified =
@@ -94,7 +94,7 @@ async fn rotates_repeatedly_on_schedule() {
     assert_eq!(metadata["rotation"]["failures"], 0);
     vault.expect(Method::PUT, SECRET, json!({"rotation_interval_secs": 86_400}), 200).await;
     until(&vault, "idle", |secret| secret["rotation"]["state"] == "scheduled").await;
-    assert!(server.lets_in("app", &password(&vault).await));
+    assert!(server.can_log_in("app", &password(&vault).await));
 }
 
 /// A copy restored for a recovery drill must not rotate production database passwords.
@@ -105,7 +105,7 @@ async fn disabled_rotation_leaves_database_unchanged() {
     tokio::time::sleep(Duration::from_secs(3)).await;
     let listed = vault.expect(Method::GET, "/v1/secrets?prefix=db/app", Value::Null, 200).await;
     assert_eq!(listed[0]["version"], 1, "the overdue rotation must not run");
-    assert!(server.lets_in("app", FIRST));
+    assert!(server.can_log_in("app", FIRST));
     let refused = vault.expect(Method::POST, &format!("{SECRET}/rotate"), Value::Null, 409).await;
     assert!(refused["error"].as_str().unwrap().contains("VAULT_ROTATION_ENABLED"), "{refused}");
     assert_eq!(vault.terminate().code(), Some(0));
@@ -135,7 +135,7 @@ async fn reports_database_outage_and_recovers() {
         (&done["rotation"]["state"], &done["rotation"]["last_error"]),
         (&json!("scheduled"), &Value::Null)
     );
-    assert!(server.lets_in("app", &password(&vault).await));
+    assert!(server.can_log_in("app", &password(&vault).await));
 }
 
 #[tokio::test]
@@ -150,7 +150,7 @@ async fn recovers_from_external_password_change() {
     vault.expect(Method::PUT, &format!("{SECRET}?apply=maybe"), body.clone(), 400).await;
     vault.expect(Method::PUT, &format!("{SECRET}?apply=false"), body, 200).await;
     vault.expect(Method::POST, &format!("{SECRET}/rotate"), Value::Null, 200).await;
-    assert!(server.lets_in("app", &password(&vault).await));
+    assert!(server.can_log_in("app", &password(&vault).await));
 }
 
 #[tokio::test]
@@ -170,7 +170,7 @@ async fn alternating_roles_keep_previous_login_valid() {
         let rotated = vault.expect(Method::POST, &format!("{SECRET}/rotate"), Value::Null, 200).await;
         assert_eq!(rotated["username"], turn);
         let now = (turn.to_owned(), rotated["password"].as_str().unwrap().to_owned());
-        assert!(server.lets_in(&now.0, &now.1) && server.lets_in(&before.0, &before.1));
+        assert!(server.can_log_in(&now.0, &now.1) && server.can_log_in(&before.0, &before.1));
         before = now;
     }
 }
@@ -204,7 +204,7 @@ async fn password_survives_crash_at_any_step() {
             secret["version"] == version && secret["rotation"]["state"] == "scheduled"
         });
         done.await;
-        assert!(server.lets_in("app", &password(&vault).await), "{step}");
+        assert!(server.can_log_in("app", &password(&vault).await), "{step}");
     }
 }
 

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use hyperion_vault_api::time::rfc3339;
-use hyperion_vault_app::logins::{AppRoleInput, LoginError, MadeSecretId, Mounted, Origin, SecretIdInput};
-use hyperion_vault_app::service_tokens::MadeToken;
+use hyperion_vault_app::logins::{
+    AppRoleInput, IssuedSecretId, LoginError, MountedAuthMethod, Origin, SecretIdInput,
+};
+use hyperion_vault_app::service_tokens::IssuedServiceToken;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AppRole, AppRoleSecretId, SecretIdGrant};
 use hyperion_vault_core::policy::call::{
@@ -161,7 +163,7 @@ async fn create_secret_id(
 ) -> HandlerResult {
     let permit = request.caller.permit(CreateSecretId(NewSecretId { role: request.name(name)?, custom }))?;
     let (input, warnings) = (secret_id_input(request.fields)?, request.warnings(audit)?);
-    let issued = request.api.logins.make_secret_id(&permit, input, audit).await?;
+    let issued = request.api.logins.issue_secret_id(&permit, input, audit).await?;
     Ok(issued.map_or_else(Reply::not_found, |issued| secret_id_reply(&issued).with_warnings(warnings)))
 }
 
@@ -203,7 +205,7 @@ fn metadata(fields: &Fields<'_>) -> Result<Vec<(String, String)>, RequestError> 
     if is_text { Ok(parsed.into_iter().collect()) } else { Err(invalid_field()) }
 }
 
-fn secret_id_reply(issued: &MadeSecretId) -> Reply {
+fn secret_id_reply(issued: &IssuedSecretId) -> Reply {
     #[derive(Serialize)]
     struct SecretIdResponse<'a> {
         secret_id: &'a str,
@@ -252,10 +254,10 @@ impl LookupResponse<'_> {
 }
 
 pub(super) async fn log_in(
-    (api, mounted, body): (&VaultApi, &Mounted, &[u8]),
+    (api, mounted, body): (&VaultApi, &MountedAuthMethod, &[u8]),
     origin: Origin<'_>,
     audit: &mut AuditContext,
-) -> Result<Result<MadeToken, LoginError>, RequestError> {
+) -> Result<Result<IssuedServiceToken, LoginError>, RequestError> {
     let (role_id, secret_id) = {
         let fields = Fields::parse(body)?;
         let secret_id = Zeroizing::new(fields.text("secret_id")?.unwrap_or_default());

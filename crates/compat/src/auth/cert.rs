@@ -1,7 +1,9 @@
 //! Handlers for the TLS certificate auth method.
 
-use hyperion_vault_app::logins::{CertificateRoleInput, LoginError, Mounted, Origin, PresentedCertificates};
-use hyperion_vault_app::service_tokens::MadeToken;
+use hyperion_vault_app::logins::{
+    CertificateRoleInput, LoginError, MountedAuthMethod, Origin, PresentedCertificates,
+};
+use hyperion_vault_app::service_tokens::IssuedServiceToken;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::CertificateRole;
 use hyperion_vault_pipeline::RequestError;
@@ -66,11 +68,11 @@ fn input(fields: &Fields<'_>) -> Result<CertificateRoleInput, RequestError> {
 }
 
 pub(super) async fn log_in(
-    (api, mounted, body): (&VaultApi, &Mounted, &[u8]),
+    (api, mounted, body): (&VaultApi, &MountedAuthMethod, &[u8]),
     certificates: &PresentedCertificates,
     origin: Origin<'_>,
     audit: &mut AuditContext,
-) -> Result<Result<MadeToken, LoginError>, RequestError> {
+) -> Result<Result<IssuedServiceToken, LoginError>, RequestError> {
     let role = Fields::parse(body)?.text("name")?.unwrap_or_default();
     Ok(api.logins.log_in_by_certificate(mounted, (&role, certificates), origin, audit).await)
 }

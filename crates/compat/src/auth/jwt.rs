@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use hyperion_vault_app::logins::{
-    GroupInput, JwtConfigInput, JwtRoleInput, KeySource, LoginError, Mounted, Origin,
+    GroupInput, JwtConfigInput, JwtRoleInput, KeySource, LoginError, MountedAuthMethod, Origin,
 };
-use hyperion_vault_app::service_tokens::MadeToken;
+use hyperion_vault_app::service_tokens::IssuedServiceToken;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{Group, JwtConfig, JwtKeys, JwtRole};
 use hyperion_vault_pipeline::RequestError;
@@ -205,10 +205,10 @@ fn bound_claims(claims: &Fields<'_>) -> Result<BTreeMap<String, Vec<String>>, Re
 }
 
 pub(super) async fn log_in(
-    (api, mounted, body): (&VaultApi, &Mounted, &[u8]),
+    (api, mounted, body): (&VaultApi, &MountedAuthMethod, &[u8]),
     origin: Origin<'_>,
     audit: &mut AuditContext,
-) -> Result<Result<MadeToken, LoginError>, RequestError> {
+) -> Result<Result<IssuedServiceToken, LoginError>, RequestError> {
     let (role, jwt) = {
         let fields = Fields::parse(body)?;
         let jwt = Zeroizing::new(required(fields.text("jwt")?, "token")?);

@@ -1,7 +1,9 @@
 //! Handlers for the Kubernetes auth method.
 
-use hyperion_vault_app::logins::{KubernetesConfigInput, KubernetesRoleInput, LoginError, Mounted, Origin};
-use hyperion_vault_app::service_tokens::MadeToken;
+use hyperion_vault_app::logins::{
+    KubernetesConfigInput, KubernetesRoleInput, LoginError, MountedAuthMethod, Origin,
+};
+use hyperion_vault_app::service_tokens::IssuedServiceToken;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{KubernetesConfig, KubernetesRole};
 use hyperion_vault_pipeline::RequestError;
@@ -101,10 +103,10 @@ fn role_input(fields: &Fields<'_>) -> Result<KubernetesRoleInput, RequestError> 
 }
 
 pub(super) async fn log_in(
-    (api, mounted, body): (&VaultApi, &Mounted, &[u8]),
+    (api, mounted, body): (&VaultApi, &MountedAuthMethod, &[u8]),
     origin: Origin<'_>,
     audit: &mut AuditContext,
-) -> Result<Result<MadeToken, LoginError>, RequestError> {
+) -> Result<Result<IssuedServiceToken, LoginError>, RequestError> {
     let (role, jwt) = {
         let fields = Fields::parse(body)?;
         let jwt = Zeroizing::new(required(fields.text("jwt")?, "jwt")?);

@@ -45,7 +45,7 @@ impl ManagementRequest<'_> {
     }
 
     pub(super) fn mount_setting<S: MethodSetting>(&self) -> SettingName<S> {
-        SettingName::of_mount(self.target.mounted.name().clone())
+        SettingName::for_mount(self.target.mounted.name().clone())
     }
 
     pub(super) fn list<S: MethodSetting>(&self) -> HandlerResult {
@@ -99,7 +99,7 @@ impl ManagementRequest<'_> {
         let missing = self.api.logins.missing_roles(&roles)?;
         warnings.extend(missing.iter().map(|role| format!("Role {role:?} does not exist")));
         if !warnings.is_empty() {
-            audit.succeeds_with(200);
+            audit.set_success_status(200);
         }
         Ok(warnings)
     }
@@ -108,7 +108,7 @@ impl ManagementRequest<'_> {
     pub(super) fn ignored_fields(&self, audit: &mut AuditContext) -> Result<Vec<String>, RequestError> {
         let warnings = unknown_fields::check(self.fields, &USER_FIELDS)?;
         if !warnings.is_empty() {
-            audit.succeeds_with(200);
+            audit.set_success_status(200);
         }
         Ok(warnings)
     }

@@ -1,6 +1,6 @@
 //! `auth/MOUNT/oidc/…`: the two requests with which a CLI runs a browser login.
 
-use hyperion_vault_app::logins::{LoginError, Origin, SignOn, SignedOn};
+use hyperion_vault_app::logins::{LoginError, Origin, SignOn, SignOnCallback};
 use hyperion_vault_core::auth::AuthMethod;
 use hyperion_vault_pipeline::Call;
 use serde::Serialize;
@@ -54,7 +54,7 @@ pub(crate) async fn finish(api: &VaultApi, matched: &RouteMatch, call: &mut Call
     let text = |name| query::value(&parameters, name).unwrap_or_default();
     let (state, client_nonce) = (text("state"), text("client_nonce"));
     let code = Zeroizing::new(required(Some(text("code").into_owned()), "code")?);
-    let callback = SignedOn { state: &state, code, issuer: None, client_nonce: &client_nonce };
+    let callback = SignOnCallback { state: &state, code, issuer: None, client_nonce: &client_nonce };
     let origin = Origin { path: &matched.path, client: call.client, session_max: None };
     login_reply(api.logins.finish_sign_on(&target.mounted, callback, origin, &mut call.audit).await)
 }

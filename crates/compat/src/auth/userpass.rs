@@ -1,7 +1,7 @@
 //! Handlers for the username and password auth method.
 
-use hyperion_vault_app::logins::{LoginError, Mounted, Origin, UserInput};
-use hyperion_vault_app::service_tokens::MadeToken;
+use hyperion_vault_app::logins::{LoginError, MountedAuthMethod, Origin, UserInput};
+use hyperion_vault_app::service_tokens::IssuedServiceToken;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::User;
 use hyperion_vault_core::policy::call::{SetUserPassword, SetUserPolicies};
@@ -66,11 +66,11 @@ fn input(fields: &Fields<'_>) -> Result<UserInput, RequestError> {
 }
 
 pub(super) async fn log_in(
-    (api, mounted, body): (&VaultApi, &Mounted, &[u8]),
+    (api, mounted, body): (&VaultApi, &MountedAuthMethod, &[u8]),
     name: &str,
     origin: Origin<'_>,
     audit: &mut AuditContext,
-) -> Result<Result<MadeToken, LoginError>, RequestError> {
+) -> Result<Result<IssuedServiceToken, LoginError>, RequestError> {
     let password = Zeroizing::new(required(Fields::parse(body)?.text("password")?, "password")?);
     Ok(api.logins.log_in_by_password(mounted, (name, password), origin, audit).await)
 }

@@ -3,7 +3,7 @@
 use hyperion_vault_api::material::MERGE_PATCH_MEDIA_TYPE;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::{
-    ExpectedVersion, NewMaterial, NewSecret, SecretChange, SecretMap, SecretState, Secrets,
+    ExpectedVersion, NewSecret, NewSecretValue, SecretChange, SecretMap, SecretState, Secrets,
 };
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Operation, Principal, SecretPermit};
@@ -76,15 +76,15 @@ impl<'a> WriteRequest<'a> {
     }
 
     /// Converts the data to the format of the existing secret.
-    fn material(&self, format: SecretFormat) -> Result<NewMaterial, RequestError> {
+    fn material(&self, format: SecretFormat) -> Result<NewSecretValue, RequestError> {
         if format == SecretFormat::Map {
-            return Ok(NewMaterial::Map(self.map()?));
+            return Ok(NewSecretValue::Map(self.map()?));
         }
         let fields = Fields::parse(self.data.get().as_bytes())?;
         let text = |name| Ok::<_, RequestError>(fields.text(name)?.map(Plaintext::from));
         let material = match format {
-            SecretFormat::UserPass => NewMaterial::parse(None, text("username")?, text("password")?)?,
-            _ => NewMaterial::parse(text("value")?, None, None)?,
+            SecretFormat::UserPass => NewSecretValue::parse(None, text("username")?, text("password")?)?,
+            _ => NewSecretValue::parse(text("value")?, None, None)?,
         };
         let is_known = fields.unknown().is_empty();
         material.filter(|_| is_known).ok_or_else(|| {
@@ -116,7 +116,7 @@ pub(crate) async fn write(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Ha
         match result {
             // Retry if the secret was created or deleted concurrently.
             Err(RequestError::App(AppError::NotFound(_) | AppError::Conflict(_)))
-                if api.secrets.state_of(&name)?.is_some() != state.is_some() => {}
+                if api.secrets.state(&name)?.is_some() != state.is_some() => {}
             result => return Ok(write_reply(&api.secrets, &result?, call)?.warn_ignored(&fields.unknown())),
         }
     }
@@ -130,7 +130,7 @@ fn permit_write(
     principal: &Principal,
     name: &SecretName,
 ) -> Result<(SecretPermit, Option<SecretState>), RequestError> {
-    let state = secrets.state_of(name)?;
+    let state = secrets.state(name)?;
     let operation = if state.is_some() { Operation::Update } else { Operation::Create };
     Ok((principal.authorize(operation, name)?, state))
 }
@@ -156,7 +156,7 @@ async fn create(
     if new.cas.is_some_and(|number| number != 0) {
         return Err(invalid(CAS_MISMATCH));
     }
-    let material = NewMaterial::Map(new.map()?);
+    let material = NewSecretValue::Map(new.map()?);
     let secret = NewSecret::parse(SecretKind::Manual, Some(material), None, None, None)?;
     Ok(secrets.create(permit, secret, &mut call.audit).await?.secret)
 }
@@ -180,7 +180,7 @@ pub(crate) async fn patch(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Ha
     let permit = call.principal()?.authorize(Operation::Patch, &name)?;
     let fields = Fields::parse(body.as_bytes())?;
     let new = WriteRequest::parse(&fields)?;
-    let Some(state) = api.secrets.state_of(&name)?.filter(|state| state.is_readable) else {
+    let Some(state) = api.secrets.state(&name)?.filter(|state| state.is_readable) else {
         return Ok(Reply::not_found());
     };
     check_cas_required(&api.secrets, Some(&name), &new)?;

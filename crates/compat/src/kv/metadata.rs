@@ -7,7 +7,7 @@ use hyperion_vault_api::material::MERGE_PATCH_MEDIA_TYPE;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::{HistoryChange, VersionedSecret};
-use hyperion_vault_core::history::{CustomMetadata, VersionsMax, check_life};
+use hyperion_vault_core::history::{CustomMetadata, VersionsMax, check_lifetime};
 use hyperion_vault_core::policy::{Action, Operation};
 use hyperion_vault_core::state::command::{MetadataChange, Setting};
 use hyperion_vault_core::time::Seconds;
@@ -96,7 +96,7 @@ pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Han
 
 pub(crate) async fn write(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let operation = |name| {
-        let exists = api.secrets.state_of(name)?.is_some();
+        let exists = api.secrets.state(name)?.is_some();
         Ok::<_, AppError>(if exists { Operation::UpdateMetadata } else { Operation::CreateMetadata })
     };
     let principal = call.principal()?;
@@ -177,7 +177,7 @@ pub(super) fn delete_after(fields: &Fields<'_>) -> Result<Option<Setting<Seconds
         None => None,
         Some(Seconds::ZERO) => Some(Setting::Clear),
         Some(delete_after) => Some(Setting::Set(
-            check_life(delete_after)
+            check_lifetime(delete_after)
                 .map_err(|_| invalid("delete_version_after must be at most ten years"))?,
         )),
     })

@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::secrets::FoundVersion;
 use hyperion_vault_core::history::{CustomMetadata, VersionMetadata};
-use hyperion_vault_crypto::{Material, Plaintext};
+use hyperion_vault_crypto::{Plaintext, SecretPayload};
 use serde::Serialize;
 use zeroize::Zeroizing;
 
@@ -80,17 +80,17 @@ pub(super) fn version_with_data(found: &FoundVersion) -> Json {
 }
 
 /// Serializes a value of any format as a JSON object.
-fn data(material: &Material) -> Json {
+fn data(material: &SecretPayload) -> Json {
     match material {
-        Material::Map(map) => Zeroizing::new(map.expose().to_vec()),
-        Material::Opaque(value) => match std::str::from_utf8(value.expose()) {
+        SecretPayload::Map(map) => Zeroizing::new(map.expose().to_vec()),
+        SecretPayload::Opaque(value) => match std::str::from_utf8(value.expose()) {
             Ok(text) => object(&[("value", text)]),
             Err(_) => {
                 let encoded = Zeroizing::new(STANDARD.encode(value.expose()));
                 object(&[("encoding", "base64"), ("value", &encoded)])
             }
         },
-        Material::UserPass { username, password } => {
+        SecretPayload::UserPass { username, password } => {
             object(&[("password", as_utf8(password)), ("username", as_utf8(username))])
         }
     }
@@ -123,20 +123,23 @@ fn object(pairs: &[(&str, &str)]) -> Json {
 mod tests {
     use super::*;
 
-    fn serialize(material: &Material) -> String {
+    fn serialize(material: &SecretPayload) -> String {
         String::from_utf8(data(material).to_vec()).unwrap()
     }
 
     #[test]
     fn serializes_every_format_as_object() {
         let map = r#"{ "n": 1.10 }"#;
-        assert_eq!(serialize(&Material::Map(Plaintext::from(map.as_bytes()))), map);
-        assert_eq!(serialize(&Material::Opaque(Plaintext::from("a\"\n".as_bytes()))), r#"{"value":"a\"\n"}"#);
-        let binary = Material::Opaque(Plaintext::from([0xff, 0].as_slice()));
+        assert_eq!(serialize(&SecretPayload::Map(Plaintext::from(map.as_bytes()))), map);
+        assert_eq!(
+            serialize(&SecretPayload::Opaque(Plaintext::from("a\"\n".as_bytes()))),
+            r#"{"value":"a\"\n"}"#
+        );
+        let binary = SecretPayload::Opaque(Plaintext::from([0xff, 0].as_slice()));
         assert_eq!(serialize(&binary), r#"{"encoding":"base64","value":"/wA="}"#);
         let (username, password) = (Plaintext::from("u".as_bytes()), Plaintext::from("p".as_bytes()));
         assert_eq!(
-            serialize(&Material::UserPass { username, password }),
+            serialize(&SecretPayload::UserPass { username, password }),
             r#"{"password":"p","username":"u"}"#
         );
     }

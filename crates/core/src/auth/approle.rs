@@ -77,7 +77,7 @@ pub struct SecretIdGrant {
 
 impl SecretIdGrant {
     /// Returns the MAC input for the secret ID.
-    pub fn granted(&self) -> Result<Vec<u8>, EncodeError> {
+    pub fn mac_input(&self) -> Result<Vec<u8>, EncodeError> {
         encode_after(grant::SECRET_ID_LABEL, self)
     }
 }
@@ -87,7 +87,7 @@ impl SecretIdGrant {
 pub struct AppRoleSecretId {
     #[n(0)]
     pub grant: SecretIdGrant,
-    /// MAC over [`SecretIdGrant::granted`].
+    /// MAC over [`SecretIdGrant::mac_input`].
     #[n(1)]
     pub mac: GrantMac,
     #[n(2)]
@@ -108,7 +108,7 @@ impl AppRoleSecretId {
 
     /// Whether the secret ID is unexpired and has uses left.
     #[must_use]
-    pub fn live(&self, now: Timestamp) -> bool {
+    pub fn is_live(&self, now: Timestamp) -> bool {
         !expired(self.grant.expires_at, now) && self.uses_left() != Some(0)
     }
 }

@@ -79,7 +79,7 @@ pub struct JwtRole {
 impl JwtRole {
     /// Whether the role binds a subject, audience or claim. An unbound role would accept any JWT from the issuer.
     #[must_use]
-    pub fn binds_something(&self) -> bool {
+    pub fn has_bindings(&self) -> bool {
         self.bound_subject.is_some() || !self.bound_audiences.is_empty() || !self.bound_claims.is_empty()
     }
 }

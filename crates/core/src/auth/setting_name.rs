@@ -13,7 +13,7 @@ pub trait MethodSetting: Sized + Send + Sync {
     const KIND: AuthKind;
     /// The path segment after the mount.
     const SEGMENT: &str;
-    fn of(setting: AuthSetting) -> Option<Self>;
+    fn from_setting(setting: AuthSetting) -> Option<Self>;
     fn into_setting(self) -> AuthSetting;
 }
 
@@ -23,7 +23,7 @@ macro_rules! method_settings {
             const KIND: AuthKind = AuthKind::$name;
             const SEGMENT: &str = $segment;
 
-            fn of(setting: AuthSetting) -> Option<$name> {
+            fn from_setting(setting: AuthSetting) -> Option<$name> {
                 match setting {
                     AuthSetting::$name(setting) => Some(setting),
                     _ => None,
@@ -73,7 +73,7 @@ impl<S: MethodSetting> SettingName<S> {
 
     /// Names a mount's configuration, or the collection of its roles, users or groups.
     #[must_use]
-    pub fn of_mount(mount: AuthName) -> SettingName<S> {
+    pub fn for_mount(mount: AuthName) -> SettingName<S> {
         SettingName { mount, name: AuthName::default(), kind: PhantomData }
     }
 

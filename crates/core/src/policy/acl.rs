@@ -40,7 +40,7 @@ impl Acl {
 
     /// Compiles a role together with the built-in `default` policy.
     #[must_use]
-    pub fn of_role(role: &Role) -> Acl {
+    pub fn from_role(role: &Role) -> Acl {
         Acl::compile(&[role], &[&Policy::built_in_default()])
     }
 
@@ -72,7 +72,7 @@ impl Acl {
         self.best_match(path, None)
     }
 
-    /// Whether all `needed` capabilities are granted on `path`. Use [`Acl::lists`] for list requests.
+    /// Whether all `needed` capabilities are granted on `path`. Use [`Acl::can_list`] for list requests.
     #[must_use]
     pub fn permits(&self, path: &str, needed: impl Into<CapabilitySet>) -> bool {
         self.is_root || self.rule(&canonical(path)).unwrap_or_default().allows(needed.into())
@@ -80,7 +80,7 @@ impl Acl {
 
     /// Whether the folder at `path` may be listed. The trailing slash is optional.
     #[must_use]
-    pub fn lists(&self, path: &str) -> bool {
+    pub fn can_list(&self, path: &str) -> bool {
         self.permits_folder(path, Capability::List.into())
     }
 
@@ -102,13 +102,13 @@ impl Acl {
 
     /// Whether any rule grants access under a mount such as `secret/`, even if more specific rules shadow it.
     #[must_use]
-    pub fn reaches_below(&self, mount: &str) -> bool {
+    pub fn has_access_under(&self, mount: &str) -> bool {
         self.any_below(mount, CapabilitySet::allows_any)
     }
 
     /// Whether any rule grants `needed` under a folder such as `secret/data/`, even if more specific rules shadow it.
     #[must_use]
-    pub fn grants_below(&self, folder: &str, needed: Capability) -> bool {
+    pub fn grants_under(&self, folder: &str, needed: Capability) -> bool {
         self.any_below(folder, |granted| granted.allows(needed.into()))
     }
 
@@ -116,7 +116,7 @@ impl Acl {
         let enclosing = self.prefixes.longest(mount).map(|(_, capabilities)| capabilities);
         let exact = self.exact.iter().filter(|(path, _)| path.starts_with(mount));
         let prefixes = self.prefixes.iter().filter(|(prefix, _)| prefix.starts_with(mount));
-        let wildcards = self.wildcards.iter().filter(|(path, _)| path.reaches_below(mount));
+        let wildcards = self.wildcards.iter().filter(|(path, _)| path.has_access_under(mount));
         let mut granted = enclosing
             .into_iter()
             .chain(exact.map(|(_, capabilities)| capabilities))

@@ -116,18 +116,18 @@ fn policies_apply_to_native_api() {
     assert!(!may(Action::Read, "app/root"));
     assert!(!may(Action::Delete, "app/db"), "`delete` on the data path allows only soft deletion");
     assert!(may(Action::Rotate, "app/db") && !may(Action::Rotate, "app/web"));
-    let sees = |name: &str| principal.sees(&SecretName::parse(name).unwrap(), "");
+    let sees = |name: &str| principal.is_visible(&SecretName::parse(name).unwrap(), "");
     assert!(!sees("shared/tls"), "its folder can't be listed");
-    assert!(principal.sees(&SecretName::parse("shared/tls").unwrap(), "shared/tls"));
+    assert!(principal.is_visible(&SecretName::parse("shared/tls").unwrap(), "shared/tls"));
     assert!(sees("app/db") && !sees("app/root"), "a listing includes only readable secrets");
-    assert!(principal.lists("app") && !principal.lists("shared"));
+    assert!(principal.can_list("app") && !principal.can_list("shared"));
     assert!(principal.authorize_admin().is_err());
 }
 
 #[test]
 fn permit_covers_only_its_operation() {
     let role = Role::built_in(Timestamp::EPOCH).unwrap();
-    let principal = Principal::of_role(TokenName::parse("t").unwrap(), TokenFingerprint::of(b"t"), &role);
+    let principal = Principal::from_role(TokenName::parse("t").unwrap(), TokenFingerprint::of(b"t"), &role);
     let permit = principal.authorize(Operation::DeleteCurrent, &SecretName::parse("n").unwrap()).unwrap();
     assert!(permit.name_for(Operation::DeleteCurrent).is_ok());
     assert!(
@@ -156,7 +156,7 @@ fn denied_mount_is_hidden() {
         r#"path "secret/*" { capabilities = ["deny"] } path "*" { capabilities = ["read"] }"#,
         r#"path "*" { capabilities = ["deny"] }"#,
     ] {
-        assert!(!acl(&[denied]).reaches_below(SECRETS_MOUNT), "{denied}");
+        assert!(!acl(&[denied]).has_access_under(SECRETS_MOUNT), "{denied}");
     }
 }
 
@@ -189,7 +189,7 @@ fn data_deny_blocks_native_only_operations() {
 #[test]
 fn permit_tracks_operations_and_role_grants() {
     let (role, name) = (Role::built_in(Timestamp::EPOCH).unwrap(), SecretName::parse("db").unwrap());
-    let admin = Principal::of_role(TokenName::parse("t").unwrap(), TokenFingerprint::of(b"t"), &role);
+    let admin = Principal::from_role(TokenName::parse("t").unwrap(), TokenFingerprint::of(b"t"), &role);
     let both = [Operation::Update, Operation::UpdateMetadata];
     let permit = admin.authorize_all(&both, &name).unwrap();
     assert!(permit.name_for_all(&both).is_ok() && permit.is_update_by_role());

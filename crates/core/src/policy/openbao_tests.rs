@@ -47,12 +47,12 @@ fn decide(principal: &Principal, query: &[&str]) -> String {
         ["secret", what, name] => {
             yes_or_no(principal.authorize(operation(what), &SecretName::parse(name).unwrap()).is_ok())
         }
-        ["list", path] => yes_or_no(principal.acl.lists(path)),
+        ["list", path] => yes_or_no(principal.acl.can_list(path)),
         ["call", needed, path] => {
             let needed: Vec<_> = needed.split(',').map(|name| Capability::parse(name).unwrap()).collect();
             yes_or_no(principal.acl.permits(path, CapabilitySet::of(&needed)))
         }
-        ["below", mount] => yes_or_no(principal.acl.reaches_below(mount)),
+        ["below", mount] => yes_or_no(principal.acl.has_access_under(mount)),
         _ => panic!("{query:?}"),
     }
 }

@@ -170,7 +170,7 @@ impl Acl {
     fn can_list_name(&self, name: &SecretName) -> bool {
         let folder = name.as_str().trim_end_matches(|character| character != '/');
         with_joined(Folder::Metadata.path(), folder, |path| {
-            self.lists(path)
+            self.can_list(path)
                 || (self.role_allows(Operation::ReadMetadata, name)
                     && !self.folder_capabilities(path).denies())
         })

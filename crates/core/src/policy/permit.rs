@@ -17,7 +17,7 @@ impl Requirement {
     pub fn check(self, acl: &Acl, path: &str) -> Result<(), Denied> {
         use Capability::{Create, List, Sudo, Update};
         let is_met = match self {
-            Requirement::Only(List) => acl.lists(path),
+            Requirement::Only(List) => acl.can_list(path),
             Requirement::Only(needed) => acl.permits(path, needed),
             Requirement::WithSudo(List) => acl.permits_folder(path, CapabilitySet::of(&[List, Sudo])),
             Requirement::WithSudo(needed) => acl.permits(path, CapabilitySet::of(&[needed, Sudo])),

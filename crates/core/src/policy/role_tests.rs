@@ -18,7 +18,7 @@ impl ReferenceModel<'_> {
             || self.0.rules.iter().any(|rule| covers(rule.action) && pattern_matches(&rule.path, name))
     }
 
-    fn sees(&self, name: &SecretName) -> bool {
+    fn is_visible(&self, name: &SecretName) -> bool {
         self.0.is_admin || self.0.rules.iter().any(|rule| pattern_matches(&rule.path, name))
     }
 }
@@ -42,7 +42,7 @@ fn rules(rules: &[(Action, &str)]) -> Vec<Rule> {
 }
 
 fn principal(role: &Role) -> Principal {
-    Principal::of_role(TokenName::parse("t").unwrap(), TokenFingerprint::of(b"t"), role)
+    Principal::from_role(TokenName::parse("t").unwrap(), TokenFingerprint::of(b"t"), role)
 }
 
 fn name(text: &str) -> SecretName {
@@ -80,7 +80,7 @@ proptest! {
                 let is_granted = principal.authorize(action, name).is_ok();
                 prop_assert_eq!(is_granted, model.authorizes(action, name), "{} {}", text, name);
             }
-            prop_assert_eq!(principal.sees(name, ""), model.sees(name), "sees {}", name);
+            prop_assert_eq!(principal.is_visible(name, ""), model.is_visible(name), "sees {}", name);
         }
         prop_assert_eq!(principal.authorize_admin().is_ok(), is_admin);
     }
@@ -126,7 +126,10 @@ fn actions_map_to_kv_operations() {
             assert_eq!(is_granted, operations.contains(&operation), "{action:?} {operation:?}");
             assert!(principal.authorize(operation, &name("web/a")).is_err(), "{action:?} {operation:?}");
         }
-        assert!(principal.lists("db/") && principal.lists("db/x") && !principal.lists(""), "{action:?}");
+        assert!(
+            principal.can_list("db/") && principal.can_list("db/x") && !principal.can_list(""),
+            "{action:?}"
+        );
     }
 }
 
@@ -135,11 +138,11 @@ fn role_lists_only_fully_covered_folders() {
     let reads = |paths: &[&str]| {
         principal(&role(false, paths.iter().flat_map(|path| rules(&[(Action::Read, path)])).collect()))
     };
-    assert!(!reads(&["db"]).lists("db"), "a rule for a secret does not cover the folder of the same name");
-    assert!(reads(&["db", "db/*"]).lists("db"));
-    assert!(reads(&["db", "d*"]).lists("db"));
-    assert!(!reads(&["db/a*"]).lists("db"));
-    assert!(reads(&["*"]).lists(""));
+    assert!(!reads(&["db"]).can_list("db"), "a rule for a secret does not cover the folder of the same name");
+    assert!(reads(&["db", "db/*"]).can_list("db"));
+    assert!(reads(&["db", "d*"]).can_list("db"));
+    assert!(!reads(&["db/a*"]).can_list("db"));
+    assert!(reads(&["*"]).can_list(""));
 }
 
 #[test]
@@ -154,10 +157,10 @@ fn multiple_roles_are_additive() {
 
 #[test]
 fn role_token_has_default_policy_without_admin_access() {
-    let acl = Acl::of_role(&role(false, rules(&[(Action::Any, "*")])));
+    let acl = Acl::from_role(&role(false, rules(&[(Action::Any, "*")])));
     assert_eq!(acl.capabilities("auth/token/lookup-self"), ["read"]);
     assert_eq!(acl.capabilities(ADMIN_PATH), ["deny"]);
     assert_eq!(acl.capabilities("secret/config"), ["deny"]);
-    assert!(acl.reaches_below(SECRETS_MOUNT));
-    assert!(!Acl::of_role(&role(false, vec![])).reaches_below(SECRETS_MOUNT));
+    assert!(acl.has_access_under(SECRETS_MOUNT));
+    assert!(!Acl::from_role(&role(false, vec![])).has_access_under(SECRETS_MOUNT));
 }

@@ -149,7 +149,7 @@ impl Wildcard {
     }
 
     /// Whether the pattern can match a path under `mount`, which must end with a slash.
-    pub(super) fn reaches_below(&self, mount: &str) -> bool {
+    pub(super) fn has_access_under(&self, mount: &str) -> bool {
         let mut rest = mount;
         for folder in &self.folders {
             let Some((segment, remainder)) = rest.split_once('/') else { return true };

@@ -53,26 +53,26 @@ impl AccessRecord {
 
     /// Returns the record's unique sort key.
     #[must_use]
-    pub fn place(&self) -> (u8, Vec<u8>) {
+    pub fn sort_key(&self) -> (u8, Vec<u8>) {
         match self {
             AccessRecord::Policy(policy) => (0, policy.name.as_str().into()),
-            AccessRecord::AuthSetting(setting) => (1, setting.place()),
+            AccessRecord::AuthSetting(setting) => (1, setting.sort_key()),
             AccessRecord::SecretId(secret_id) => (2, secret_id.key()),
             AccessRecord::ServiceToken(token) => (3, token.grant.accessor.as_bytes().into()),
         }
     }
 
     /// Returns the record's MAC input.
-    pub fn granted(&self) -> Result<Vec<u8>, EncodeError> {
+    pub fn mac_input(&self) -> Result<Vec<u8>, EncodeError> {
         match self {
-            AccessRecord::Policy(policy) => Ok(policy.granted()),
-            AccessRecord::AuthSetting(setting) => setting.granted(),
-            AccessRecord::SecretId(secret_id) => secret_id.grant.granted(),
-            AccessRecord::ServiceToken(token) => token.grant.granted(),
+            AccessRecord::Policy(policy) => Ok(policy.mac_input()),
+            AccessRecord::AuthSetting(setting) => setting.mac_input(),
+            AccessRecord::SecretId(secret_id) => secret_id.grant.mac_input(),
+            AccessRecord::ServiceToken(token) => token.grant.mac_input(),
         }
     }
 
-    /// Returns the MAC over [`AccessRecord::granted`].
+    /// Returns the MAC over [`AccessRecord::mac_input`].
     #[must_use]
     pub fn mac(&self) -> &GrantMac {
         match self {

@@ -118,7 +118,8 @@ fn level_raise_is_idempotent() {
 
 /// Generates a shuffled log in which each command appears one to three times.
 fn any_log() -> impl Strategy<Value = Vec<(u64, Command)>> {
-    let command = (0..4_u8, any::<bool>()).prop_map(|(n, made)| if made { create(n) } else { delete(n) });
+    let command =
+        (0..4_u8, any::<bool>()).prop_map(|(n, is_create)| if is_create { create(n) } else { delete(n) });
     let commands = prop::collection::vec((command, 0..3_usize), 1..40);
     commands.prop_flat_map(|commands| {
         let entries = (1_u64..).zip(commands);

@@ -42,10 +42,10 @@ pub enum BearerRefusal {
 
 impl Bearer {
     /// Returns the token's MAC input.
-    pub fn granted(&self) -> Result<Vec<u8>, EncodeError> {
+    pub fn mac_input(&self) -> Result<Vec<u8>, EncodeError> {
         match self {
-            Bearer::Named(token) => Ok(token.granted()),
-            Bearer::Service(token) => token.grant.granted(),
+            Bearer::Named(token) => Ok(token.mac_input()),
+            Bearer::Service(token) => token.grant.mac_input(),
         }
     }
 
@@ -68,10 +68,10 @@ impl Bearer {
 
     /// Returns whether the token is neither revoked nor expired, ignoring its ancestors.
     #[must_use]
-    pub fn live(&self, now: Timestamp) -> bool {
+    pub fn is_live(&self, now: Timestamp) -> bool {
         match self {
-            Bearer::Named(token) => token.live(now),
-            Bearer::Service(token) => token.live(now),
+            Bearer::Named(token) => token.is_live(now),
+            Bearer::Service(token) => token.is_live(now),
         }
     }
 
@@ -92,17 +92,17 @@ impl Bearer {
     }
 
     /// Returns whether the token is eligible for backups, ignoring its ancestors.
-    fn is_lasting(&self) -> bool {
+    fn is_backup_eligible(&self) -> bool {
         match self {
             Bearer::Named(token) => token.revoked_at.is_none(),
-            Bearer::Service(token) => token.grant.is_lasting(),
+            Bearer::Service(token) => token.grant.is_backup_eligible(),
         }
     }
 }
 
 impl Authenticated {
     /// Iterates over the token and its ancestors.
-    pub fn line(&self) -> impl Iterator<Item = &Bearer> + Clone {
+    pub fn chain(&self) -> impl Iterator<Item = &Bearer> + Clone {
         [&self.bearer].into_iter().chain(&self.ancestors)
     }
 }
@@ -137,7 +137,7 @@ pub fn find_live(
     fingerprint: &TokenFingerprint,
     now: Timestamp,
 ) -> Result<Option<Bearer>, StateFault> {
-    let Some(bearer) = find(rows, fingerprint)?.filter(|bearer| bearer.live(now)) else { return Ok(None) };
+    let Some(bearer) = find(rows, fingerprint)?.filter(|bearer| bearer.is_live(now)) else { return Ok(None) };
     Ok(is_live(rows, bearer.parent(), now)?.then_some(bearer))
 }
 
@@ -147,7 +147,7 @@ pub fn service_token_live(
     accessor: &Accessor,
     now: Timestamp,
 ) -> Result<Option<ServiceToken>, StateFault> {
-    let found = service_tokens::get(rows, accessor)?.filter(|token| token.live(now));
+    let found = service_tokens::get(rows, accessor)?.filter(|token| token.is_live(now));
     let Some(token) = found else { return Ok(None) };
     Ok(is_live(rows, token.grant.parent, now)?.then_some(token))
 }
@@ -186,14 +186,14 @@ pub(super) fn is_live(
     now: Timestamp,
 ) -> Result<bool, StateFault> {
     let ancestors = ancestors(rows, parent)?;
-    Ok(ancestors.is_some_and(|ancestors| ancestors.iter().all(|ancestor| ancestor.live(now))))
+    Ok(ancestors.is_some_and(|ancestors| ancestors.iter().all(|ancestor| ancestor.is_live(now))))
 }
 
 /// Returns whether the token and all its ancestors are eligible for backups.
 pub(super) fn is_in_backups(rows: &dyn Rows, token: &ServiceToken) -> Result<bool, StateFault> {
-    if !token.grant.is_lasting() {
+    if !token.grant.is_backup_eligible() {
         return Ok(false);
     }
     let ancestors = ancestors(rows, token.grant.parent)?;
-    Ok(ancestors.is_some_and(|ancestors| ancestors.iter().all(Bearer::is_lasting)))
+    Ok(ancestors.is_some_and(|ancestors| ancestors.iter().all(Bearer::is_backup_eligible)))
 }

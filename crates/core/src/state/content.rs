@@ -33,7 +33,7 @@ pub enum ContentRecord {
     Token(#[n(0)] Token),
     /// A used bootstrap token.
     #[n(2)]
-    Bootstrap(#[n(0)] TakenBootstrap),
+    Bootstrap(#[n(0)] UsedBootstrapToken),
     #[n(3)]
     Secret(#[n(0)] Box<Secret>),
     #[n(4)]
@@ -64,18 +64,18 @@ impl ContentRecord {
     }
 
     /// Whether builds below level [`HISTORY_SINCE`](super::HISTORY_SINCE) can read all of it.
-    pub(super) fn is_of_first_kind(&self) -> bool {
+    pub(super) fn is_legacy_compatible(&self) -> bool {
         match self {
-            ContentRecord::Role(role) => role.rules.iter().all(|rule| rule.path.is_of_first_kind()),
+            ContentRecord::Role(role) => role.rules.iter().all(|rule| rule.path.is_legacy_compatible()),
             ContentRecord::Token(_) | ContentRecord::Bootstrap(_) => true,
             ContentRecord::Secret(secret) => {
-                secret.name.is_of_first_kind()
+                secret.name.is_legacy_compatible()
                     && secret.format != SecretFormat::Map
                     && secret.unreadable_from.is_none()
-                    && secret.target.as_ref().is_none_or(Target::is_of_first_kind)
+                    && secret.target.as_ref().is_none_or(Target::is_legacy_compatible)
             }
             ContentRecord::Version(stored) => {
-                stored.name.is_of_first_kind() && stored.version.sealed.is_of_first_kind()
+                stored.name.is_legacy_compatible() && stored.version.sealed.is_legacy_compatible()
             }
             ContentRecord::History(_) | ContentRecord::Access(_) => false,
         }
@@ -84,7 +84,7 @@ impl ContentRecord {
 
 /// Records the use of a bootstrap token, so that it cannot be registered again.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct TakenBootstrap {
+pub struct UsedBootstrapToken {
     #[n(0)]
     pub fingerprint: TokenFingerprint,
     #[n(1)]
@@ -126,7 +126,7 @@ fn walk_grants<E: From<StateFault>>(
         |token| visit(ContentRecord::Token(token)),
     )?;
     pages(
-        |last: Option<&TakenBootstrap>| {
+        |last: Option<&UsedBootstrapToken>| {
             bootstraps::page(rows, last.map(|taken| &taken.fingerprint), PAGE_ROWS)
         },
         |taken| visit(ContentRecord::Bootstrap(taken)),

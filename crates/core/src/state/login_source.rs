@@ -26,12 +26,12 @@ pub fn has_valid_login_chain(rows: &dyn Rows, bearer: &Bearer, now: Timestamp) -
 /// Returns whether the login sources of a token and its ancestors are valid.
 pub fn login_sources_valid<'b>(
     rows: &dyn Rows,
-    line: impl Iterator<Item = &'b Bearer> + Clone,
+    chain: impl Iterator<Item = &'b Bearer> + Clone,
     now: Timestamp,
 ) -> Result<bool, StateFault> {
-    for bearer in line.clone() {
+    for bearer in chain.clone() {
         if !login_source_exists(rows, bearer, now)? {
-            return restored(rows, line, now);
+            return restored(rows, chain, now);
         }
     }
     Ok(true)
@@ -40,7 +40,7 @@ pub fn login_sources_valid<'b>(
 /// Returns whether one of the tokens recently requested a restore. The backup may lack its auth method.
 fn restored<'b>(
     rows: &dyn Rows,
-    mut line: impl Iterator<Item = &'b Bearer>,
+    mut chain: impl Iterator<Item = &'b Bearer>,
     now: Timestamp,
 ) -> Result<bool, StateFault> {
     let last = restore::get(rows)?.last.filter(|last| now < last.at.plus(RESTORE_GRACE_PERIOD));
@@ -49,7 +49,7 @@ fn restored<'b>(
         Bearer::Named(_) => false,
         Bearer::Service(token) => token.grant.accessor.to_string() == last.by.as_str(),
     };
-    Ok(line.any(is_caller))
+    Ok(chain.any(is_caller))
 }
 
 /// Returns whether this token's auth method and role or user still exist. Always true for non-login tokens.

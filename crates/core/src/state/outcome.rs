@@ -89,7 +89,7 @@ pub enum Refusal {
     #[error("the target database may be using this version; rotate the secret, or delete the entire secret")]
     VersionInUse,
     #[error("delete_after_secs is for manual secrets only")]
-    LifeOnAutomatic,
+    LifetimeOnAutomatic,
     #[error("custom_metadata would have too many keys")]
     TooMuchMetadata,
     #[error(
@@ -157,7 +157,7 @@ pub enum Refusal {
     )]
     RestorePrefixTooLarge,
     #[error("this bootstrap token has already been used")]
-    BootstrapTaken,
+    BootstrapTokenUsed,
     #[error("this token has already been used in this vault; generate a new random token")]
     TokenKnown,
     #[error("a valid admin token exists, so a new bootstrap token is not accepted")]

@@ -142,9 +142,9 @@ mod tests {
         for key in ["a", "b", "c", "d"] {
             base.put(key.as_bytes(), b"old").unwrap();
         }
-        let mut made = base.clone();
+        let mut expected_rows = base.clone();
         let mut overlay = Overlay::over(&base);
-        for rows in [&mut made as &mut dyn RowsMut, &mut overlay] {
+        for rows in [&mut expected_rows as &mut dyn RowsMut, &mut overlay] {
             rows.remove(b"b").unwrap();
             rows.put(b"c", b"new").unwrap();
             rows.put(b"bb", b"new").unwrap();
@@ -154,7 +154,7 @@ mod tests {
                 let to = to.map(str::as_bytes);
                 assert_eq!(
                     overlay.scan(from.as_bytes(), to, limit),
-                    made.scan(from.as_bytes(), to, limit),
+                    expected_rows.scan(from.as_bytes(), to, limit),
                     "{from} {to:?} {limit}"
                 );
             }

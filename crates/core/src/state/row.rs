@@ -14,11 +14,11 @@ const CHECKSUM_BYTES: usize = 8;
 
 /// A row failed validation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("damaged row in table {table:#04x}: {what}")]
+#[error("damaged row in table {table:#04x}: {reason}")]
 pub struct CorruptRow {
     /// The tag that the row's key begins with.
     pub table: u8,
-    pub what: &'static str,
+    pub reason: &'static str,
 }
 
 impl CorruptRow {
@@ -41,8 +41,8 @@ impl CorruptRow {
     }
 }
 
-pub(super) fn corrupt(key: &[u8], what: &'static str) -> CorruptRow {
-    CorruptRow { table: key.first().copied().unwrap_or(0), what }
+pub(super) fn corrupt(key: &[u8], reason: &'static str) -> CorruptRow {
+    CorruptRow { table: key.first().copied().unwrap_or(0), reason }
 }
 
 fn checksum(key: &[u8], body: &[u8]) -> [u8; CHECKSUM_BYTES] {

@@ -62,7 +62,7 @@ impl Slot {
 
     /// Converts physical keys to logical keys while this slot is active.
     #[must_use]
-    pub fn seen(self, mut rows: Vec<RawRow>) -> Vec<RawRow> {
+    pub fn visible_rows(self, mut rows: Vec<RawRow>) -> Vec<RawRow> {
         if self == Slot::Second {
             for (key, _) in &mut rows {
                 *key = self.stored_key(key).into_owned();
@@ -106,7 +106,7 @@ impl Rows for InSlot<'_> {
 
     fn scan(&self, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<RawRow>, StorageFault> {
         let end = to.map(|to| self.active_slot.stored_end(from, to));
-        Ok(self.active_slot.seen(self.rows.scan(
+        Ok(self.active_slot.visible_rows(self.rows.scan(
             &self.active_slot.stored_key(from),
             end.as_deref(),
             limit,
@@ -134,7 +134,7 @@ impl Rows for OtherSlot<'_> {
 
     fn scan(&self, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<RawRow>, StorageFault> {
         let end = to.map(|to| Slot::Second.stored_end(from, to));
-        Ok(Slot::Second.seen(self.0.scan(&Slot::Second.stored_key(from), end.as_deref(), limit)?))
+        Ok(Slot::Second.visible_rows(self.0.scan(&Slot::Second.stored_key(from), end.as_deref(), limit)?))
     }
 }
 

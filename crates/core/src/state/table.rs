@@ -116,7 +116,7 @@ pub(super) fn is_slotted(key: &[u8]) -> bool {
 
 /// Returns whether the key is in a frequently read table: cluster metadata or access control.
 #[must_use]
-pub fn is_read_often(key: &[u8]) -> bool {
+pub fn is_frequently_read(key: &[u8]) -> bool {
     const TAGS: [Tag; 11] = [
         Tag::Meta,
         Tag::AccessCounts,

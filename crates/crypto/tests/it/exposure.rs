@@ -9,7 +9,7 @@ use chacha20::{R20, hchacha};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::secret::{SecretId, VersionNumber};
 use hyperion_vault_crypto::{
-    AssociatedData, DataKey, IntegrityKey, MasterKey, Material, OneTimeCode, Plaintext, seal,
+    AssociatedData, DataKey, IntegrityKey, MasterKey, OneTimeCode, Plaintext, SecretPayload, seal,
 };
 use subtle::ConstantTimeEq;
 use zeroize::ZeroizeOnDrop;
@@ -36,7 +36,7 @@ assert_lacks!(MasterKey: Debug, Display, Clone);
 assert_lacks!(IntegrityKey: Debug, Display, Clone);
 assert_lacks!(OneTimeCode: Debug, Display, Clone);
 assert_lacks!(Plaintext: Debug, Display, Clone, AsRef<[u8]>, PartialEq);
-assert_lacks!(Material: Debug, Display, Clone);
+assert_lacks!(SecretPayload: Debug, Display, Clone);
 
 const _: fn() = || {
     fn wiped_on_drop<T: ZeroizeOnDrop>() {}
@@ -101,6 +101,6 @@ fn plaintexts_compare_by_content() {
 
 #[test]
 fn data_key_is_initialized_in_place() {
-    let key = DataKey::filled_by(|bytes| bytes.fill(5));
+    let key = DataKey::init_with(|bytes| bytes.fill(5));
     assert_eq!(key.expose(), &[5; 32]);
 }

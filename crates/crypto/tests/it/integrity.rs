@@ -4,7 +4,7 @@ use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_crypto::{DataKey, EncryptionContext, IntegrityKey};
 
 fn key(first: u8) -> IntegrityKey {
-    IntegrityKey::from_data_key(&DataKey::filled_by(|bytes| {
+    IntegrityKey::from_data_key(&DataKey::init_with(|bytes| {
         for (byte, number) in bytes.iter_mut().zip(first..) {
             *byte = number;
         }

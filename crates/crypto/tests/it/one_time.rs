@@ -7,7 +7,7 @@ use crate::vectors::Vectors;
 const NONCE: [u8; 24] = [9; 24];
 
 fn code(byte: u8) -> OneTimeCode {
-    OneTimeCode::filled_by(|code| code.fill(byte))
+    OneTimeCode::init_with(|code| code.fill(byte))
 }
 
 fn decrypt(code: &OneTimeCode, sealed: &[u8]) -> Result<Vec<u8>, OpenError> {
@@ -17,7 +17,7 @@ fn decrypt(code: &OneTimeCode, sealed: &[u8]) -> Result<Vec<u8>, OpenError> {
 #[test]
 fn format_1_matches_test_vector() {
     let vectors = Vectors::new(include_str!("../vectors/one_time_answer_v1.txt"));
-    let code = OneTimeCode::filled_by(|code| *code = vectors.array("code"));
+    let code = OneTimeCode::init_with(|code| *code = vectors.array("code"));
     let plaintext = Plaintext::from(vectors.bytes("plaintext"));
     let sealed = code.seal(vectors.array("nonce"), &plaintext).unwrap();
     assert_eq!(hex::encode(&sealed), vectors.text("sealed"));

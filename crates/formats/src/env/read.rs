@@ -1,6 +1,6 @@
 //! The `.env` parser.
 
-use crate::entries::{Entries, Entry, Remark};
+use crate::entries::{Entries, Entry, Warning};
 use crate::read_error::{ReadError, ReadErrorCause};
 use crate::text::SecretBuffer;
 
@@ -12,8 +12,8 @@ pub(crate) fn read(text: &str) -> Result<Entries, ReadError> {
     while reader.find_assignment() {
         let line = reader.line;
         let key = reader.take_key().map_err(|cause| ReadError::at(line, cause))?;
-        let (text, remarks) = reader.take_value().map_err(|cause| ReadError::of(key, line, cause))?;
-        let entry = Entry::new(text.finish()).on_line(line).with_remarks(remarks);
+        let (text, warnings) = reader.take_value().map_err(|cause| ReadError::of(key, line, cause))?;
+        let entry = Entry::new(text.finish()).on_line(line).with_remarks(warnings);
         let inserted = entries.insert_entry(key.to_owned(), entry);
         inserted.map_err(|error| ReadError::of(key, line, error))?;
     }
@@ -26,7 +26,7 @@ struct Reader<'a> {
     line: usize,
 }
 
-type Value = (SecretBuffer, Vec<Remark>);
+type Value = (SecretBuffer, Vec<Warning>);
 
 impl<'a> Reader<'a> {
     /// Skips blank lines and comments. Returns `false` at the end of the input.
@@ -90,16 +90,16 @@ impl<'a> Reader<'a> {
         let is_comment = |at: &usize| line.get(..*at).is_some_and(|before| before.ends_with(WHITESPACE));
         let comment = line.match_indices('#').map(|(at, _)| at).find(is_comment);
         let value = line.get(..comment.unwrap_or(line.len())).unwrap_or_default().trim();
-        let mut remarks = Vec::new();
+        let mut warnings = Vec::new();
         if has_variable(value) {
-            remarks.push(Remark::Variable);
+            warnings.push(Warning::Variable);
         }
         if comment.is_some() {
-            remarks.push(Remark::Comment);
+            warnings.push(Warning::Comment);
         }
         let mut text = SecretBuffer::default();
         text.push_str(value);
-        (text, remarks)
+        (text, warnings)
     }
 
     /// Returns `None` if the closing quote is missing.
@@ -121,17 +121,17 @@ impl<'a> Reader<'a> {
 
     /// Returns `None` if the closing quote is missing.
     fn take_double_quoted(&mut self) -> Option<Value> {
-        let (mut text, mut remarks) = (SecretBuffer::default(), Vec::new());
+        let (mut text, mut warnings) = (SecretBuffer::default(), Vec::new());
         loop {
             let (part, rest) = self.rest.split_at(self.rest.find(['"', '\\'])?);
             text.push_str(part);
-            if has_variable(part) && !remarks.contains(&Remark::Variable) {
-                remarks.push(Remark::Variable);
+            if has_variable(part) && !warnings.contains(&Warning::Variable) {
+                warnings.push(Warning::Variable);
             }
             let mut rest = rest.chars();
             if rest.next() == Some('"') {
                 self.rest = rest.as_str();
-                return Some((text, remarks));
+                return Some((text, warnings));
             }
             match rest.next()? {
                 'n' => text.push('\n'),
@@ -141,8 +141,8 @@ impl<'a> Reader<'a> {
                 other => {
                     text.push('\\');
                     text.push(other);
-                    if "abfv0".contains(other) && !remarks.contains(&Remark::Escape) {
-                        remarks.push(Remark::Escape);
+                    if "abfv0".contains(other) && !warnings.contains(&Warning::Escape) {
+                        warnings.push(Warning::Escape);
                     }
                 }
             }

@@ -2,7 +2,7 @@
 
 use crate::entries::Entries;
 use crate::text::SecretBuffer;
-use crate::write::{Misread, Program, WriteError, Written, check_variable};
+use crate::write::{Misread, Output, Program, WriteError, check_variable};
 
 /// The quoting style for a value.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -14,7 +14,7 @@ enum Quoting {
     Double,
 }
 
-pub(crate) fn write(entries: &Entries) -> Result<Written, WriteError> {
+pub(crate) fn write(entries: &Entries) -> Result<Output, WriteError> {
     let mut out = SecretBuffer::default();
     let mut misread = Vec::new();
     for (key, entry) in entries.iter() {
@@ -27,7 +27,7 @@ pub(crate) fn write(entries: &Entries) -> Result<Written, WriteError> {
         out.push('\n');
         misread.extend(quoting.misread_by(text).map(|by| Misread { key: key.to_owned(), by }));
     }
-    Ok(Written { text: out.finish(), misread })
+    Ok(Output { text: out.finish(), misread })
 }
 
 impl Quoting {

@@ -1,7 +1,7 @@
 //! Accumulates imported secrets and skipped items.
 
 use super::unique::UniqueNames;
-use super::{Import, ImportedSecret, LeftOut, Reason};
+use super::{Import, ImportedSecret, Reason, SkippedItem};
 use crate::entries::Entries;
 
 #[derive(Default)]
@@ -28,7 +28,7 @@ impl Collector {
     /// Records a skipped field, or a skipped item if `field` is `None`.
     pub(super) fn skip(&mut self, path: &str, field: Option<&str>, reason: Reason) {
         let field = field.map(str::to_owned);
-        self.import.left_out.push(LeftOut { path: path.to_owned(), field, reason });
+        self.import.skipped.push(SkippedItem { path: path.to_owned(), field, reason });
     }
 
     pub(super) fn finish(self) -> Import {

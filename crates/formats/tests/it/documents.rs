@@ -1,6 +1,6 @@
 //! Tests for JSON, YAML, Java properties and Kubernetes manifests.
 
-use hyperion_vault_formats::{Entries, InputFormat, OutputFormat, Remark, read, write};
+use hyperion_vault_formats::{Entries, InputFormat, OutputFormat, Warning, read, write};
 
 use crate::{entries, parse_error, texts, written};
 
@@ -121,7 +121,7 @@ fn parses_java_properties_syntax() {
         [("a", "1"), ("b", "2"), ("c", "3"), ("d e=", "=4é😀"), ("f", "x y\\"), ("g", ""), ("h", "end ")];
     assert_eq!(texts(&read), expected);
     assert_eq!(read.get("g").unwrap().line(), Some(9));
-    assert_eq!(read.get("h").unwrap().remarks(), [Remark::TrailingWhitespace]);
+    assert_eq!(read.get("h").unwrap().warnings(), [Warning::TrailingWhitespace]);
     for (text, error) in [
         ("a=1\nb=hunter2\\u00g1", "line 2: b: invalid Unicode escape sequence"),
         ("a=\\ud83dhunter2", "line 1: a: invalid Unicode escape sequence"),

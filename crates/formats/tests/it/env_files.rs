@@ -1,6 +1,6 @@
 //! Tests for reading and writing `.env` files.
 
-use hyperion_vault_formats::{Entries, InputFormat, Misread, OutputFormat, Program, Remark, read, write};
+use hyperion_vault_formats::{Entries, InputFormat, Misread, OutputFormat, Program, Warning, read, write};
 
 use crate::{entries, parse_error, texts, written};
 
@@ -60,7 +60,7 @@ fn warns_about_variables_without_expanding_them() {
         texts(&read),
         [("A", "pa$word"), ("B", "${X}"), ("C", "$X"), ("D", "$X"), ("E", "5$"), ("F", "$(id)")]
     );
-    let remarked: Vec<_> = read.iter().filter(|(_, entry)| entry.remarks() == [Remark::Variable]).collect();
+    let remarked: Vec<_> = read.iter().filter(|(_, entry)| entry.warnings() == [Warning::Variable]).collect();
     assert_eq!(remarked.iter().map(|(key, _)| *key).collect::<Vec<_>>(), ["A", "B", "F"]);
 }
 
@@ -68,8 +68,8 @@ fn warns_about_variables_without_expanding_them() {
 fn warns_about_non_portable_syntax() {
     let read = env("A=pass #word\nB=\"C:\\backup\"\nC= # to be filled in\n");
     assert_eq!(texts(&read), [("A", "pass"), ("B", r"C:\backup"), ("C", "")]);
-    let remarks: Vec<_> = read.iter().flat_map(|(_, entry)| entry.remarks()).collect();
-    assert_eq!(remarks, [&Remark::Comment, &Remark::Escape, &Remark::Comment]);
+    let warnings: Vec<_> = read.iter().flat_map(|(_, entry)| entry.warnings()).collect();
+    assert_eq!(warnings, [&Warning::Comment, &Warning::Escape, &Warning::Comment]);
 }
 
 #[test]

@@ -20,21 +20,21 @@ fn secrets(import: &Import) -> Vec<(&str, Fields<'_>)> {
     import.secrets.iter().map(|secret| (secret.path.as_str(), texts(&secret.fields))).collect()
 }
 
-fn left_out(import: &Import) -> Vec<(&str, Option<&str>, Reason)> {
-    import.left_out.iter().map(|left| (left.path.as_str(), left.field.as_deref(), left.reason)).collect()
+fn skipped(import: &Import) -> Vec<(&str, Option<&str>, Reason)> {
+    import.skipped.iter().map(|left| (left.path.as_str(), left.field.as_deref(), left.reason)).collect()
 }
 
 #[test]
 fn imports_vault_secret_or_tree() {
     let one = sample(Tool::Vault, "vault/kv_get.json");
     assert_eq!(secrets(&one), [("", vec![("password", "hunter2"), ("port", "5432")])]);
-    assert_eq!(left_out(&one), [("", Some("custom_metadata"), Reason::Description)]);
+    assert_eq!(skipped(&one), [("", Some("custom_metadata"), Reason::Description)]);
     let old = sample(Tool::Vault, "vault/kv_get_version_1.json");
     assert_eq!(secrets(&old), [("", vec![("password", "hunter2")])]);
 
     let tree = sample(Tool::Vault, "vault/tree.json");
     assert_eq!(secrets(&tree), [("app/db", vec![("username", "shop"), ("password", "hunter2")])]);
-    assert_eq!(left_out(&tree), [("app/gone", None, Reason::Deleted)]);
+    assert_eq!(skipped(&tree), [("app/gone", None, Reason::Deleted)]);
     let folders = sample(Tool::Vault, "vault/folders.yaml");
     assert_eq!(
         secrets(&folders),
@@ -52,7 +52,7 @@ fn imports_all_infisical_formats() {
         secrets(&json),
         [("", vec![("DB_PASSWORD", "it's hunter2")]), ("payments/card", vec![("API_KEY", "abc\ndef")])]
     );
-    assert_eq!(left_out(&json), [("", Some("comment of DB_PASSWORD"), Reason::Description)]);
+    assert_eq!(skipped(&json), [("", Some("comment of DB_PASSWORD"), Reason::Description)]);
     let both = vec![("API_KEY", "abc\ndef"), ("DB_PASSWORD", "it's hunter2")];
     assert_eq!(secrets(&sample(Tool::Infisical, "infisical/export.csv")), [("", both.clone())]);
     assert_eq!(secrets(&sample(Tool::Infisical, "infisical/export.yaml")), [("", both.clone())]);
@@ -66,8 +66,8 @@ fn imports_doppler_config() {
     for name in ["doppler/doppler.json", "doppler/doppler.env"] {
         let import = sample(Tool::Doppler, name);
         assert_eq!(secrets(&import), [("shop/prd", vec![("API_KEY", "a\"b\\c\nd")])]);
-        assert!(import.left_out.iter().all(|left| left.reason == Reason::ToolMetadata));
-        assert_eq!(import.left_out.len(), 3);
+        assert!(import.skipped.iter().all(|left| left.reason == Reason::ToolMetadata));
+        assert_eq!(import.skipped.len(), 3);
     }
 }
 
@@ -99,7 +99,7 @@ fn imports_bitwarden_json() {
     );
     let provider = "Work/Mail/Provider - main";
     assert_eq!(
-        left_out(&json),
+        skipped(&json),
         [
             (provider, Some("again"), Reason::Reference),
             (provider, Some("passwordHistory"), Reason::History),
@@ -159,7 +159,7 @@ fn imports_one_password_items() {
     ];
     assert_eq!(secrets(&data), [("Servers/web-1", login), ("Servers/PIN", vec![("password", "only")])]);
     assert_eq!(
-        left_out(&data),
+        skipped(&data),
         [
             ("Servers/web-1", Some("plan"), Reason::File),
             ("Servers/web-1", Some("passwordHistory"), Reason::History),

@@ -57,7 +57,7 @@ fn detects_format_from_file_name() {
         ("notes.txt", None),
         ("-", None),
     ] {
-        assert_eq!(InputFormat::of_file(name), format, "{name}");
+        assert_eq!(InputFormat::from_file_name(name), format, "{name}");
     }
 }
 

@@ -10,7 +10,7 @@ fn derives_variable_from_last_path_segment() {
         ("http_proxy", "HTTP_PROXY"),
         ("x/API key (old)", "API_KEY__OLD_"),
     ] {
-        assert_eq!(variables.of_secret(name).unwrap(), variable);
+        assert_eq!(variables.for_secret(name).unwrap(), variable);
     }
 }
 
@@ -20,7 +20,7 @@ fn keeps_valid_keys_unchanged() {
     for (key, variable) in
         [("http_proxy", "http_proxy"), ("HTTP_PROXY", "HTTP_PROXY"), ("spring.url", "SPRING_URL")]
     {
-        assert_eq!(variables.of_key(key).unwrap(), variable);
+        assert_eq!(variables.for_key(key).unwrap(), variable);
     }
 }
 
@@ -28,9 +28,9 @@ fn keeps_valid_keys_unchanged() {
 fn reports_collisions_and_invalid_names() {
     let mut variables = Variables::default();
     for name in ["2fa", "a/größe", "a/--", "a/"] {
-        assert_eq!(variables.of_secret(name), Err(VariableError::Impossible { name: name.to_owned() }));
+        assert_eq!(variables.for_secret(name), Err(VariableError::InvalidName { name: name.to_owned() }));
     }
-    variables.of_secret("a/db-password").unwrap();
-    let clash = variables.of_secret("b/db.password").unwrap_err();
+    variables.for_secret("a/db-password").unwrap();
+    let clash = variables.for_secret("b/db.password").unwrap_err();
     assert_eq!(clash.to_string(), "b/db.password and a/db-password both map to the variable DB_PASSWORD");
 }

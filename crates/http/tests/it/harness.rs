@@ -72,7 +72,7 @@ impl TestServer {
 struct Routes(Router);
 
 impl Handler for Routes {
-    async fn answer(self, request: Request<Body>) -> Response {
+    async fn handle(self, request: Request<Body>) -> Response {
         let Ok(response) = self.0.oneshot(request).await;
         response
     }

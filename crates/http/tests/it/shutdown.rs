@@ -82,7 +82,7 @@ async fn aborts_requests_after_drain_timeout() {
     let mut endless = hold(&server).await;
     server.stop.cancel();
     assert_eq!(read_to_close(&mut endless).await, "");
-    assert_eq!(server.join().await, Drained::Cut { requests: 1 });
+    assert_eq!(server.join().await, Drained::TimedOut { requests: 1 });
 }
 
 #[tokio::test]

@@ -283,7 +283,7 @@ async fn reloads_certificate_without_closing_connections() {
     assert_eq!(presented(&server, &ca).await, before, "a mismatched pair was loaded");
 
     write(dir.path(), "server.key", &key.serialize_pem());
-    assert_eq!(tls.reload_if_changed().unwrap(), Reload::Taken);
+    assert_eq!(tls.reload_if_changed().unwrap(), Reload::Reloaded);
     assert_eq!(presented(&server, &ca).await, *certificate.der());
     open.write_all(get_request("/peer").as_bytes()).await.unwrap();
     read_until(&mut open, "127.0.0.1").await;

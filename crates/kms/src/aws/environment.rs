@@ -35,7 +35,7 @@ impl AwsEnvironment {
 
     /// Returns the endpoint override from `AWS_ENDPOINT_URL_<SERVICE>`, `AWS_ENDPOINT_URL` or the profile, if any.
     #[must_use]
-    pub fn endpoint_of(&self, service: &str) -> Option<String> {
+    pub fn endpoint_for(&self, service: &str) -> Option<String> {
         let key =
             ServiceConfigKey::builder().service_id(service).env("AWS_ENDPOINT_URL").profile("endpoint_url");
         let service_endpoint =

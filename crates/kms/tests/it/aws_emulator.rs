@@ -12,7 +12,7 @@ use aws_sdk_kms::primitives::Blob;
 use aws_sdk_kms::types::DataKeySpec;
 use futures::future::join_all;
 
-use crate::emulator::{ACCESS_KEY_ID, EVERY_OPERATION, Emulator, REGION, SECRET_ACCESS_KEY};
+use crate::emulator::{ACCESS_KEY_ID, ALL_OPERATIONS, Emulator, REGION, SECRET_ACCESS_KEY};
 
 fn client(emulator: &Emulator) -> Client {
     let credentials = Credentials::new(ACCESS_KEY_ID, SECRET_ACCESS_KEY, None, None, "test");
@@ -90,7 +90,7 @@ async fn rotation_retains_old_key_material() {
     assert_eq!(emulator.rotations(&key), rotated_at);
     let after = generate(&client, &key).await.unwrap().ciphertext_blob.unwrap().into_inner();
     decrypt(&client, &before, context("a", "bc")).await.unwrap();
-    emulator.forget_old_material(&key);
+    emulator.discard_old_key_material(&key);
     let forgotten = decrypt(&client, &before, context("a", "bc")).await;
     assert_eq!(forgotten.unwrap_err(), "InvalidCiphertextException");
     decrypt(&client, &after, context("a", "bc")).await.unwrap();
@@ -164,12 +164,12 @@ async fn rejects_unknown_access_key() {
 async fn serves_concurrent_calls() {
     let emulator = Emulator::start();
     let (client, key) = (client(&emulator), emulator.create_key());
-    emulator.stall(EVERY_OPERATION, Duration::from_secs(3));
+    emulator.stall(ALL_OPERATIONS, Duration::from_secs(3));
     for generated in join_all((0..64).map(|_| generate(&client, &key))).await {
         generated.unwrap();
     }
-    let seen = emulator.seen();
-    assert_eq!((seen.of("GenerateDataKey"), seen.in_flight_max), (64, 64));
+    let stats = emulator.stats();
+    assert_eq!((stats.of("GenerateDataKey"), stats.in_flight_max), (64, 64));
 }
 
 #[tokio::test]
@@ -181,5 +181,5 @@ async fn keys_survive_reopening_port() {
     assert_eq!(generate(&client, &key).await.unwrap_err(), "no code");
     emulator.open_port();
     generate(&client, &key).await.unwrap();
-    assert_eq!(emulator.seen().total(), 2);
+    assert_eq!(emulator.stats().total(), 2);
 }

@@ -13,7 +13,7 @@ use hyperion_vault_kms::{
 };
 use tokio::time::Instant;
 
-use crate::emulator::{ACCESS_KEY_ID, EVERY_OPERATION, Emulator, Failure, REGION, SECRET_ACCESS_KEY};
+use crate::emulator::{ACCESS_KEY_ID, ALL_OPERATIONS, Emulator, Failure, REGION, SECRET_ACCESS_KEY};
 use crate::fixture::context;
 
 const ALIAS: &str = "alias/vault";
@@ -143,7 +143,7 @@ async fn classifies_transient_failures() {
         (Failure::Status(503), Outage::Faulty),
         (Failure::Hangup, Outage::Unreachable),
     ] {
-        emulator.fail(EVERY_OPERATION, failure);
+        emulator.fail(ALL_OPERATIONS, failure);
         assert_eq!(outage(unwrap_key(&provider, &generated.wrapped).await), expected);
         assert_eq!(outage(provider.health().await), expected);
         assert_eq!(outage(provider.rewrap_data_key(&generated.wrapped, &test_context()).await), expected);
@@ -188,7 +188,7 @@ async fn rewrapped_key_does_not_need_old_key_material() {
     let rewrapped = provider.rewrap_data_key(&generated.wrapped, &test_context()).await.unwrap();
     assert_eq!(rewrapped.key_id, key);
     assert_ne!(rewrapped.bytes, generated.wrapped.bytes);
-    emulator.forget_old_material(&key);
+    emulator.discard_old_key_material(&key);
     assert_eq!(unwrap_key(&provider, &rewrapped).await.unwrap(), *generated.plaintext.expose());
     assert!(unwrap_key(&provider, &generated.wrapped).await.is_err());
 }

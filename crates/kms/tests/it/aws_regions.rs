@@ -83,9 +83,9 @@ async fn falls_back_to_arn_region_without_local_replica() {
     let key = create_multi_region_key(&emulator);
     let vault = provider(&emulator, OTHER_REGION, &key);
     vault.health().await.unwrap();
-    let before = emulator.seen().total();
+    let before = emulator.stats().total();
     vault.health().await.unwrap();
-    assert_eq!(emulator.seen().total() - before, 1, "the key's region should be cached");
+    assert_eq!(emulator.stats().total() - before, 1, "the key's region should be cached");
 
     emulator.disable(&key);
     let error = vault.health().await.unwrap_err().to_string();

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use hyperion_vault_kms::{
-    CacheConfig, CachingKeyProvider, KeyProvider, KmsError, Outage, ResilientConfig, RetryingKeyProvider,
+    CacheConfig, CachingKeyProvider, KeyProvider, KmsError, KmsRetryConfig, Outage, RetryingKeyProvider,
     WrappedDataKey,
 };
 
@@ -31,7 +31,7 @@ impl Fixture {
         let provider = Arc::new(MockProvider::new([], Behavior::Succeed));
         let resilient = RetryingKeyProvider::new(
             Arc::clone(&provider),
-            ResilientConfig { retries_max: 0 },
+            KmsRetryConfig { retries_max: 0 },
             entropy(),
             Arc::new(RecordingObserver::default()),
         );

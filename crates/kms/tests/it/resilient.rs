@@ -8,7 +8,7 @@ use futures::future::join_all;
 use hyperion_vault_crypto::DataKey;
 use hyperion_vault_kms::{
     ATTEMPT_MAX, CALL_MAX, CallResult, CurrentKey, EncryptionContext, GeneratedDataKey, KeyProvider,
-    KmsError, LocalProvider, Operation, Outage, ResilientConfig, RetryingKeyProvider, WrappedDataKey,
+    KmsError, KmsRetryConfig, LocalProvider, Operation, Outage, RetryingKeyProvider, WrappedDataKey,
 };
 use tokio::time::Instant;
 
@@ -18,7 +18,7 @@ use crate::scripted::{Behavior, MockProvider, RecordingObserver, outage};
 type Keys = RetryingKeyProvider<Arc<MockProvider>>;
 
 fn with_retries(provider: &Arc<MockProvider>, retries_max: u32) -> Keys {
-    let config = ResilientConfig { retries_max };
+    let config = KmsRetryConfig { retries_max };
     RetryingKeyProvider::new(Arc::clone(provider), config, entropy(), Arc::new(RecordingObserver::default()))
 }
 
@@ -190,7 +190,7 @@ async fn observer_sees_every_attempt() {
     let observer = Arc::new(RecordingObserver::default());
     let keys = RetryingKeyProvider::new(
         Arc::clone(&provider),
-        ResilientConfig { retries_max: 5 },
+        KmsRetryConfig { retries_max: 5 },
         entropy(),
         Arc::clone(&observer) as Arc<_>,
     );
@@ -274,7 +274,7 @@ async fn services_have_independent_circuits() {
     let provider = TwoServices { local, remote };
     let keys = RetryingKeyProvider::new(
         provider,
-        ResilientConfig { retries_max: 5 },
+        KmsRetryConfig { retries_max: 5 },
         entropy(),
         Arc::new(RecordingObserver::default()),
     );

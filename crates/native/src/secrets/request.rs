@@ -9,7 +9,7 @@ use hyperion_vault_api::rotation::{GeneratorInfo, TargetInfo};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::{
-    ExpectedVersion, ListQuery, NewMaterial, NewSecret, SecretChange, SecretMap,
+    ExpectedVersion, ListQuery, NewSecret, NewSecretValue, SecretChange, SecretMap,
 };
 use hyperion_vault_core::generator::Generator;
 use hyperion_vault_core::history::{CustomMetadata, HistoryError, VersionsMax};
@@ -118,7 +118,7 @@ struct ValueFields {
 }
 
 impl ValueFields {
-    fn parse(self) -> Result<Option<NewMaterial>, AppError> {
+    fn parse(self) -> Result<Option<NewSecretValue>, AppError> {
         let present = [
             self.value.is_some(),
             self.value_base64.is_some(),
@@ -130,10 +130,10 @@ impl ValueFields {
             return Err(AppError::Invalid(message.to_owned()));
         }
         if let Some(data) = self.data {
-            return parse_map("data", data.expose()).map(|map| Some(NewMaterial::Map(map)));
+            return parse_map("data", data.expose()).map(|map| Some(NewSecretValue::Map(map)));
         }
         let bytes = self.value_base64.as_ref().map(decode).transpose()?;
-        NewMaterial::parse(
+        NewSecretValue::parse(
             to_plaintext(self.value).or(bytes),
             to_plaintext(self.username),
             to_plaintext(self.password),
@@ -211,7 +211,7 @@ pub(crate) fn parse_parameter(call: &mut Call) -> Result<SecretName, AppError> {
 }
 
 pub(crate) fn parse_name(name: &str, call: &mut Call) -> Result<SecretName, AppError> {
-    call.audit.about(name);
+    call.audit.set_name(name);
     SecretName::parse(name).map_err(|error| AppError::Invalid(format!("name {error}")))
 }
 

@@ -15,9 +15,9 @@ use hyperion_vault_app::secrets::{
     DescribedSecret, ListedVersion, OpenedSecret, Page, VersionTag, batch_too_large,
 };
 use hyperion_vault_core::history::VersionState;
-use hyperion_vault_core::limits::BATCH_ANSWER_BYTES_MAX;
-use hyperion_vault_crypto::{Material, Plaintext};
-use hyperion_vault_pipeline::answer;
+use hyperion_vault_core::limits::BATCH_RESPONSE_BYTES_MAX;
+use hyperion_vault_crypto::{Plaintext, SecretPayload};
+use hyperion_vault_pipeline::respond;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use zeroize::Zeroizing;
 
@@ -31,7 +31,7 @@ const CURSOR_ESCAPES: AsciiSet =
 
 pub(super) fn page(page: &Page) -> HandlerResult {
     let items: Vec<_> = page.secrets.iter().map(metadata_body).collect();
-    let mut response = answer::json(StatusCode::OK, &items);
+    let mut response = respond::json(StatusCode::OK, &items);
     if let Some(next) = &page.next_after {
         let next = utf8_percent_encode(next, &CURSOR_ESCAPES).to_string();
         let value = HeaderValue::from_str(&next).map_err(AppError::internal)?;
@@ -41,7 +41,7 @@ pub(super) fn page(page: &Page) -> HandlerResult {
 }
 
 pub(crate) fn metadata(secret: &DescribedSecret) -> Response {
-    let response = answer::json(StatusCode::OK, &metadata_body(secret));
+    let response = respond::json(StatusCode::OK, &metadata_body(secret));
     with_etag(response, VersionTag::of(&secret.secret.id, secret.secret.current))
 }
 
@@ -49,11 +49,11 @@ fn metadata_body(
     DescribedSecret { secret, settings, is_readable }: &DescribedSecret,
 ) -> history::DescribedSecret {
     let entries = settings.custom_metadata.iter().map(|(key, text)| (key.to_owned(), text.to_owned()));
-    let mut answer = history::DescribedSecret::new(SecretMetadata::from(secret));
-    answer.versions_max = settings.versions_max.map(|number| number.get().into());
-    answer.custom_metadata = entries.collect();
-    answer.readable = (!is_readable).then_some(false);
-    answer
+    let mut response = history::DescribedSecret::new(SecretMetadata::from(secret));
+    response.versions_max = settings.versions_max.map(|number| number.get().into());
+    response.custom_metadata = entries.collect();
+    response.readable = (!is_readable).then_some(false);
+    response
 }
 
 /// Lists the current version and those in their grace period, in the format that older clients expect.
@@ -64,11 +64,11 @@ pub(super) fn live_versions(versions: &[ListedVersion]) -> Response {
         expires_at: version.metadata.expires_at.map(rfc3339),
         current: version.state == VersionState::Current,
     });
-    answer::json(StatusCode::OK, &live.collect::<Vec<_>>())
+    respond::json(StatusCode::OK, &live.collect::<Vec<_>>())
 }
 
 pub(super) fn all_versions(versions: &[ListedVersion]) -> Response {
-    answer::json(StatusCode::OK, &versions.iter().filter_map(version).collect::<Vec<_>>())
+    respond::json(StatusCode::OK, &versions.iter().filter_map(version).collect::<Vec<_>>())
 }
 
 fn version(ListedVersion { metadata, state }: &ListedVersion) -> Option<VersionAnswer> {
@@ -90,16 +90,16 @@ fn version(ListedVersion { metadata, state }: &ListedVersion) -> Option<VersionA
 pub(crate) fn value(status: StatusCode, opened: OpenedSecret) -> HandlerResult {
     let version = VersionTag::of(&opened.secret.id, opened.version);
     let bytes = value_body(opened)?.to_json().map_err(AppError::internal)?;
-    Ok(with_etag(answer::secret_json(status, bytes), version))
+    Ok(with_etag(respond::secret_json(status, bytes), version))
 }
 
 pub(super) fn values(opened: Vec<Option<OpenedSecret>>) -> HandlerResult {
     let values = opened.into_iter().flatten().map(value_body).collect::<Result<Vec<_>, _>>()?;
-    if values.iter().map(SecretAnswer::json_bytes_max).sum::<usize>() > BATCH_ANSWER_BYTES_MAX {
+    if values.iter().map(SecretAnswer::json_bytes_max).sum::<usize>() > BATCH_RESPONSE_BYTES_MAX {
         return Err(batch_too_large().into());
     }
     let bytes = SecretAnswer::list_to_json(&values).map_err(AppError::internal)?;
-    Ok(answer::secret_json(StatusCode::OK, bytes))
+    Ok(respond::secret_json(StatusCode::OK, bytes))
 }
 
 fn with_etag(mut response: Response, version: VersionTag) -> Response {
@@ -111,12 +111,12 @@ fn with_etag(mut response: Response, version: VersionTag) -> Response {
 
 fn value_body(opened: OpenedSecret) -> Result<SecretAnswer, AppError> {
     let (material, form) = match opened.material {
-        Material::Opaque(value) => match std::str::from_utf8(value.expose()) {
+        SecretPayload::Opaque(value) => match std::str::from_utf8(value.expose()) {
             Ok(_) => (MaterialText::Opaque { value: text(&value)? }, ValueForm::Text),
             Err(_) => (MaterialText::Opaque { value: base64(&value) }, ValueForm::Base64),
         },
-        Material::Map(json) => (MaterialText::Opaque { value: text(&json)? }, ValueForm::Map),
-        Material::UserPass { username, password } => {
+        SecretPayload::Map(json) => (MaterialText::Opaque { value: text(&json)? }, ValueForm::Map),
+        SecretPayload::UserPass { username, password } => {
             let material = MaterialText::UserPass { username: text(&username)?, password: text(&password)? };
             (material, ValueForm::Text)
         }

@@ -53,9 +53,9 @@ impl DataDir {
     /// Opens `directory` with the default file names.
     ///
     /// # Errors
-    /// See [`DataDir::beside`].
+    /// See [`DataDir::for_state_file`].
     pub fn open(directory: &Path) -> Result<DataDir, DataDirError> {
-        DataDir::beside(&directory.join(STATE_FILE))
+        DataDir::for_state_file(&directory.join(STATE_FILE))
     }
 
     /// Locks the data files that belong to `state_file`, creating the directory if needed.
@@ -63,7 +63,7 @@ impl DataDir {
     /// # Errors
     /// [`DataDirError::InUse`] if another process holds the lock, or [`DataDirError::Io`] if the directory is
     /// inaccessible.
-    pub fn beside(state_file: &Path) -> Result<DataDir, DataDirError> {
+    pub fn for_state_file(state_file: &Path) -> Result<DataDir, DataDirError> {
         let directory = parent(state_file);
         let failed = |source| DataDirError::Io { path: directory.to_owned(), source };
         create_directory(directory).map_err(failed)?;
@@ -84,7 +84,7 @@ impl DataDir {
     ///
     /// # Errors
     /// [`DataDirError::Io`] if the directory is inaccessible.
-    pub fn exists_beside(state_file: &Path) -> Result<bool, DataDirError> {
+    pub fn exists_for_state_file(state_file: &Path) -> Result<bool, DataDirError> {
         let exists = |path: &Path| {
             path.try_exists().map_err(|source| DataDirError::Io { path: path.to_owned(), source })
         };
@@ -129,12 +129,12 @@ impl Disk for DataDir {
         open_backend(&path)
     }
 
-    fn open_log_1(&self) -> io::Result<Option<Box<dyn StorageBackend>>> {
+    fn open_legacy_log(&self) -> io::Result<Option<Box<dyn StorageBackend>>> {
         let path = self.state_file.with_extension(LOG_1_EXTENSION);
         if path.try_exists()? { open_backend(&path).map(Some) } else { Ok(None) }
     }
 
-    fn remove_log_1(&self) -> io::Result<()> {
+    fn remove_legacy_log(&self) -> io::Result<()> {
         match fs::remove_file(self.state_file.with_extension(LOG_1_EXTENSION)) {
             Ok(()) => sync_directory(self.directory()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -216,7 +216,7 @@ impl Disk for ReadOnlyDir<'_> {
         Ok(open_read_only(&self.0.file(file))?.unwrap_or_else(|| Box::new(InMemoryBackend::new())))
     }
 
-    fn open_log_1(&self) -> io::Result<Option<Box<dyn StorageBackend>>> {
+    fn open_legacy_log(&self) -> io::Result<Option<Box<dyn StorageBackend>>> {
         open_read_only(&self.0.state_file.with_extension(LOG_1_EXTENSION))
     }
 

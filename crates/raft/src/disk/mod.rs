@@ -69,7 +69,7 @@ pub trait Disk: Send + Sync {
     ///
     /// # Errors
     /// The underlying I/O error.
-    fn open_log_1(&self) -> io::Result<Option<Box<dyn StorageBackend>>> {
+    fn open_legacy_log(&self) -> io::Result<Option<Box<dyn StorageBackend>>> {
         Ok(None)
     }
 
@@ -77,7 +77,7 @@ pub trait Disk: Send + Sync {
     ///
     /// # Errors
     /// The underlying I/O error.
-    fn remove_log_1(&self) -> io::Result<()> {
+    fn remove_legacy_log(&self) -> io::Result<()> {
         Ok(())
     }
 

@@ -134,7 +134,7 @@ impl Disk for CrashingDisk {
         Ok(Box::new(self.clone()))
     }
 
-    fn open_log_1(&self) -> io::Result<Option<Box<dyn StorageBackend>>> {
+    fn open_legacy_log(&self) -> io::Result<Option<Box<dyn StorageBackend>>> {
         let Some(bytes) = self.0.lock().unwrap().log_1.clone() else { return Ok(None) };
         let storage = redb::backends::InMemoryBackend::new();
         storage.set_len(bytes.len() as u64)?;
@@ -146,7 +146,7 @@ impl Disk for CrashingDisk {
         Ok(self.mark().map(|mark| Box::new(mark) as _))
     }
 
-    fn remove_log_1(&self) -> io::Result<()> {
+    fn remove_legacy_log(&self) -> io::Result<()> {
         let mut files = self.0.lock().unwrap();
         files.change()?;
         files.log_1 = None;

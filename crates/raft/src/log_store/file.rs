@@ -103,7 +103,7 @@ impl LogFile {
             None => migration::migrate(disk, &mut log)?,
         };
         // The legacy log can be removed only after its migration is durable.
-        disk.remove_log_1().map_err(failed)?;
+        disk.remove_legacy_log().map_err(failed)?;
         Ok((log, identity))
     }
 

@@ -30,7 +30,7 @@ const GROUP_BYTES: usize = 4 * 1024 * 1024;
 /// Copies the legacy log into `log`. Does nothing if the legacy log is missing or empty.
 pub(super) fn migrate(disk: &dyn Disk, log: &mut LogFile) -> Result<Option<DiskIdentity>, DataDirError> {
     let failed = |source| DataDirError::Io { path: disk.directory().to_owned(), source };
-    let Some(storage) = disk.open_log_1().map_err(failed)? else { return Ok(None) };
+    let Some(storage) = disk.open_legacy_log().map_err(failed)? else { return Ok(None) };
     let storage = CountedBackend::new(storage, DatabaseFile::Log, Arc::default()).map_err(failed)?;
     let old = open_database(disk, DatabaseFile::Log, storage, CACHE_BYTES)?;
     let identity = header::read(&old, DatabaseFile::Log)?;

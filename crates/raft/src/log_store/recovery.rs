@@ -1,4 +1,4 @@
-//! Reads the log at startup and tells a torn write from damage. Writes nothing.
+//! Reads the log at startup and distinguishes a torn write from damage. Writes nothing.
 //!
 //! Groups are written and synced one at a time, so a crash can tear only the last. A broken group was synced, and
 //! therefore damaged later, if an intact group follows it or if it lies before the [`SyncMark`].

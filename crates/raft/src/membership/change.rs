@@ -74,7 +74,7 @@ impl MembershipChanger {
                 return Err(MembershipError::NoLeader);
             };
             let response = match now.leader {
-                Some(leader) if !now.is_here() => self.forward(leader, change.clone()).await,
+                Some(leader) if !now.is_local() => self.forward(leader, change.clone()).await,
                 _ => self.change_as_leader(change.clone()).await,
             };
             match response {
@@ -98,8 +98,8 @@ impl MembershipChanger {
         response.unwrap_or_else(|error| MemberChangeResponse::Unavailable(error.to_string()))
     }
 
-    /// See [`Node::hand_over`](crate::Node::hand_over).
-    pub(crate) async fn hand_over(&self, within: Duration) {
+    /// See [`Node::transfer_leadership`](crate::Node::transfer_leadership).
+    pub(crate) async fn transfer_leadership(&self, within: Duration) {
         if !self.consensus.is_leader() {
             return;
         }
@@ -226,7 +226,7 @@ impl MembershipChanger {
         let new_leader = leadership.wait_for(|now| now.leader.is_some_and(|leader| leader != own_id));
         match timeout(TRANSFER_TIMEOUT, new_leader).await {
             Ok(_) => Ok(()),
-            Err(_) => Err(MembershipError::NotTakenOver(successor).into()),
+            Err(_) => Err(MembershipError::TransferTimedOut(successor).into()),
         }
     }
 
@@ -258,7 +258,7 @@ impl MembershipChanger {
     }
 
     async fn lock(&self) -> Result<MutexGuard<'_, ()>, MembershipError> {
-        timeout(LOCK_TIMEOUT, self.lock.lock()).await.map_err(|_| MembershipError::AnotherChange)
+        timeout(LOCK_TIMEOUT, self.lock.lock()).await.map_err(|_| MembershipError::ChangeInProgress)
     }
 
     /// Waits for a heartbeat response from the node.
@@ -285,7 +285,7 @@ impl MembershipChanger {
             RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => ChangeError::NotLeader,
             RaftError::APIError(ClientWriteError::ChangeMembershipError(
                 ChangeMembershipError::InProgress(_),
-            )) => MembershipError::AnotherChange.into(),
+            )) => MembershipError::ChangeInProgress.into(),
             RaftError::APIError(_) | RaftError::Fatal(_) => MembershipError::Unconfirmed.into(),
         })
     }

@@ -98,7 +98,7 @@ pub enum MembershipError {
     /// Only one change can run at a time.
     #[n(8)]
     #[error("another membership change is in progress")]
-    AnotherChange,
+    ChangeInProgress,
     /// The reachable voters would not form a quorum.
     #[n(9)]
     #[error("the cluster would lose its quorum: {}", missing_voters(.unreachable))]
@@ -118,7 +118,7 @@ pub enum MembershipError {
     /// The successor wasn't elected in time.
     #[n(12)]
     #[error("leadership transfer to node {0} timed out")]
-    NotTakenOver(#[n(0)] u64),
+    TransferTimedOut(#[n(0)] u64),
 }
 
 fn missing_voters(unreachable: &[u64]) -> String {

@@ -64,7 +64,7 @@ impl CatchUp {
         let Some(leader) = leadership.leader else {
             return CatchUpStatus::Waiting(self.wait_reason.borrow().clone());
         };
-        if leadership.is_here() {
+        if leadership.is_local() {
             return if recovered { CatchUpStatus::Ready } else { behind("replaying the log") };
         }
         *goal = goal.or_else(|| self.peers.applied_index(leader));

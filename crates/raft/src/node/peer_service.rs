@@ -38,14 +38,14 @@ pub(super) struct LocalPeerService {
     pub(super) proposer: Arc<Proposer>,
     pub(super) read_index: ReadIndex,
     pub(super) changer: Arc<MembershipChanger>,
-    pub(super) app_handler: OnceLock<Arc<dyn AnswerPeers>>,
+    pub(super) app_handler: OnceLock<Arc<dyn PeerRequestHandler>>,
 }
 
 /// Handles application requests from other nodes.
 #[async_trait]
-pub trait AnswerPeers: Send + Sync + 'static {
+pub trait PeerRequestHandler: Send + Sync + 'static {
     /// Returns `None` if the request is unsupported or can't be served now.
-    async fn answer(&self, request: Vec<u8>) -> Option<Vec<u8>>;
+    async fn handle(&self, request: Vec<u8>) -> Option<Vec<u8>>;
 }
 
 impl LocalPeerService {
@@ -216,7 +216,7 @@ impl PeerService for LocalPeerService {
     async fn app_request(&self, caller: Caller, request: AppRequest) -> Result<AppResponse, Rejection> {
         self.admit(&caller, Call::App).await?;
         let bytes = match self.app_handler.get() {
-            Some(app_handler) => app_handler.answer(request.bytes).await,
+            Some(app_handler) => app_handler.handle(request.bytes).await,
             None => None,
         };
         Ok(AppResponse { bytes })

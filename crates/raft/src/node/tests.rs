@@ -1,6 +1,6 @@
 //! Tests for halting and restarting a node.
 
-use hyperion_vault_fixtures::clock::SetClock;
+use hyperion_vault_fixtures::clock::MockClock;
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 
@@ -17,7 +17,7 @@ async fn start(directory: &TempDir) -> (Node, mpsc::UnboundedReceiver<String>) {
     let (report, faults) = mpsc::unbounded_channel();
     let on_fault: OnFault = Arc::new(move |fault| report.send(fault.to_string()).unwrap());
     let config = NodeConfig::new(1, [7; 40]);
-    let node = Node::start(config, disk, SetClock::at(1), on_fault).await.unwrap();
+    let node = Node::start(config, disk, MockClock::at(1), on_fault).await.unwrap();
     node.wait_ready(Duration::from_secs(5)).await.unwrap();
     (node, faults)
 }
@@ -66,7 +66,7 @@ async fn vote_alone_creates_no_lineage_on_restart() {
         let mut config = NodeConfig::new(2, [draw; 40]);
         config.peers = [1, 2, 3].map(|id| (id, format!("127.0.0.1:{}", 40_000 + id))).into();
         let disk = Arc::new(DataDir::open(directory.path()).unwrap());
-        Node::start(config, disk, SetClock::at(1), Arc::new(|_| {})).await.unwrap()
+        Node::start(config, disk, MockClock::at(1), Arc::new(|_| {})).await.unwrap()
     };
     let node = start(7).await;
     let caller = Caller {

@@ -1,7 +1,7 @@
 //! Tests for the cluster clock.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
-use hyperion_vault_fixtures::clock::SetClock;
+use hyperion_vault_fixtures::clock::MockClock;
 use proptest::prelude::*;
 use tokio::time::{advance, timeout};
 
@@ -12,8 +12,8 @@ const NOON_MS: u64 = 1_800_000_000_000;
 const HOUR_MS: u64 = 3_600_000;
 
 /// The clock of node 1, whose own wall clock shows `own_ms`.
-fn clock(own_ms: u64, voters: &[u64]) -> (ClusterClock, Arc<SetClock>) {
-    let wall = SetClock::at(own_ms);
+fn clock(own_ms: u64, voters: &[u64]) -> (ClusterClock, Arc<MockClock>) {
+    let wall = MockClock::at(own_ms);
     let clock = ClusterClock::new(1, Arc::clone(&wall) as Arc<dyn Clock>);
     clock.set_membership(&members(voters, &[]));
     (clock, wall)

@@ -1,7 +1,7 @@
 //! Tests for peer routing.
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
-use hyperion_vault_fixtures::clock::SetClock;
+use hyperion_vault_fixtures::clock::MockClock;
 use tokio::time::advance;
 
 use super::*;
@@ -16,7 +16,7 @@ use crate::tls::TransportSecurity;
 fn table() -> Arc<PeerTable> {
     let mut config = NodeConfig::new(1, [7; 40]);
     config.peers = (1..=3).map(|id| (id, node_address(id))).collect();
-    let clock = Arc::new(ClusterClock::new(1, SetClock::at(1)));
+    let clock = Arc::new(ClusterClock::new(1, MockClock::at(1)));
     PeerTable::new(
         LocalNode::new(&config, node_boot(1)),
         Connector::Grpc(TransportSecurity::Plain),

@@ -147,7 +147,7 @@ impl Proposer {
         origin: Origin,
     ) -> WriteResult {
         match now.leader {
-            Some(_) if now.is_here() => self.write(command.clone(), origin).await,
+            Some(_) if now.is_local() => self.write(command.clone(), origin).await,
             Some(leader) => self.forward(leader, ForwardedCommand { command: encoded.clone(), origin }).await,
             None => WriteResult::NotLeader,
         }

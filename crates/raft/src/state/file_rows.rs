@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
 
-use hyperion_vault_core::state::table::is_read_often;
+use hyperion_vault_core::state::table::is_frequently_read;
 use hyperion_vault_core::state::{RawRow, StorageFault};
 use redb::{ReadOnlyTable, ReadableTableMetadata};
 
@@ -40,7 +40,7 @@ impl FileRows {
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFault> {
-        if !is_read_often(key) {
+        if !is_frequently_read(key) {
             return self.read(key);
         }
         let cache = self.cache.read().unwrap_or_else(PoisonError::into_inner).rows.get(key).cloned();

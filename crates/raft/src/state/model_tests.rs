@@ -10,7 +10,7 @@ use hyperion_vault_core::state::command::{
     BeginRestore, Bootstrap, CreateSecret, DeleteSecret, InitializeCluster, StageRecords, SweepRestore,
     SwitchRestore, UpdateSecret,
 };
-use hyperion_vault_core::state::content::{ContentRecord, TakenBootstrap};
+use hyperion_vault_core::state::content::{ContentRecord, UsedBootstrapToken};
 use hyperion_vault_core::state::{self, Command, Outcome, Proposal, Rows, Slot};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
@@ -143,7 +143,7 @@ fn any_restore_command() -> impl Strategy<Value = Command> {
     prop_oneof![
         2 => (0..2_u8).prop_map(move |id| Command::BeginRestore(BeginRestore { id: [id; 16], ..begin.clone() })),
         1 => (0..2_u8, any::<u8>()).prop_map(|(id, byte)| {
-            let taken = TakenBootstrap { fingerprint: TokenFingerprint::of(&[byte]), at: Timestamp::EPOCH };
+            let taken = UsedBootstrapToken { fingerprint: TokenFingerprint::of(&[byte]), at: Timestamp::EPOCH };
             let records = vec![ContentRecord::Bootstrap(taken)];
             Command::StageRecords(StageRecords { id: [id; 16], chunk: 0, records })
         }),
@@ -228,7 +228,7 @@ impl Run {
             Step::Move => self.store = transfer_snapshot(self.store).await,
         }
         let slot = Slot::in_use(&self.model).unwrap();
-        let model: Model = slot.seen(self.model.clone().into_iter().collect()).into_iter().collect();
+        let model: Model = slot.visible_rows(self.model.clone().into_iter().collect()).into_iter().collect();
         assert_eq!(self.store.rows(), model);
         self
     }

@@ -73,7 +73,7 @@ impl Rows for StateView {
     fn scan(&self, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<RawRow>, StorageFault> {
         let end = to.map(|to| self.slot.stored_end(from, to));
         let found = self.stored().scan(&self.slot.stored_key(from), end.as_deref(), limit)?;
-        Ok(self.slot.seen(found))
+        Ok(self.slot.visible_rows(found))
     }
 }
 

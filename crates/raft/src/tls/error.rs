@@ -43,19 +43,19 @@ pub enum TlsError {
     #[error(
         "the certificate in {} failed verification against {}: {source}",
         certificate.display(),
-        authority.display()
+        ca.display()
     )]
     Untrusted {
         /// Path of the certificate file.
         certificate: PathBuf,
         /// Path of the CA file.
-        authority: PathBuf,
+        ca: PathBuf,
         /// The error from rustls.
         source: rustls::Error,
     },
     /// The CA file contains an invalid certificate.
     #[error("{} contains an invalid CA certificate: {source}", path.display())]
-    BadAuthority {
+    InvalidCa {
         /// Path of the CA file.
         path: PathBuf,
         /// The error from rustls.

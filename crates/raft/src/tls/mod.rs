@@ -181,7 +181,7 @@ impl fmt::Debug for NodeTls {
 impl Source {
     fn credentials(&self, node_id: u64, clock: &dyn Clock) -> Result<credentials::Credentials, TlsError> {
         match self {
-            Source::Derived(authority) => authority.issue(node_id, clock.now()),
+            Source::Derived(ca) => ca.issue(node_id, clock.now()),
             Source::Files(files) => files.read(node_id, clock.now()),
         }
     }

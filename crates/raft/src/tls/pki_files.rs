@@ -23,7 +23,7 @@ pub struct PkiFiles {
     /// Its private key: PKCS#8, PKCS#1 or SEC1, not encrypted.
     pub key: PathBuf,
     /// The CA certificates used to verify members. List several during a CA rotation.
-    pub authority: PathBuf,
+    pub ca: PathBuf,
 }
 
 impl PkiFiles {
@@ -39,7 +39,7 @@ impl PkiFiles {
             Ok(()) => Ok(credentials),
             Err(source) => Err(TlsError::Untrusted {
                 certificate: self.certificate.clone(),
-                authority: self.authority.clone(),
+                ca: self.ca.clone(),
                 source,
             }),
         }
@@ -47,9 +47,9 @@ impl PkiFiles {
 
     pub(super) fn read_roots(&self) -> Result<RootCertStore, TlsError> {
         let mut roots = RootCertStore::empty();
-        for certificate in read_certificates(&self.authority)? {
+        for certificate in read_certificates(&self.ca)? {
             let added = roots.add(certificate);
-            added.map_err(|source| TlsError::BadAuthority { path: self.authority.clone(), source })?;
+            added.map_err(|source| TlsError::InvalidCa { path: self.ca.clone(), source })?;
         }
         Ok(roots)
     }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_core::time::Timestamp;
-use hyperion_vault_fixtures::clock::SetClock;
+use hyperion_vault_fixtures::clock::MockClock;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, date_time_ymd};
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -36,8 +36,8 @@ fn other_secret() -> ClusterSecret {
     ClusterSecret::from_text(b"incorrect horse battery staple").unwrap()
 }
 
-fn node(node_id: u64, clock: &Arc<SetClock>) -> NodeTls {
-    NodeTls::derived(&secret(), node_id, Arc::<SetClock>::clone(clock)).unwrap()
+fn node(node_id: u64, clock: &Arc<MockClock>) -> NodeTls {
+    NodeTls::derived(&secret(), node_id, Arc::<MockClock>::clone(clock)).unwrap()
 }
 
 /// Both ends of a working connection.
@@ -144,7 +144,7 @@ mod derived {
 
     #[tokio::test]
     async fn handshake_identifies_both_nodes() {
-        let clock = SetClock::at(NOON);
+        let clock = MockClock::at(NOON);
         let pair = connect(&node(2, &clock), &node(3, &clock), 3).await.unwrap();
         assert_eq!((pair.caller_id(), pair.callee_id()), (Some(2), Some(3)));
         assert_eq!(pair.caller.get_ref().1.alpn_protocol(), Some(b"h2".as_slice()));
@@ -155,10 +155,10 @@ mod derived {
     /// Regression: a BOM or trailing newline in one node's secret prevented cluster formation.
     #[tokio::test]
     async fn tolerates_bom_and_trailing_newline() {
-        let clock = SetClock::at(NOON);
+        let clock = MockClock::at(NOON);
         let node = |node_id, text: &str| {
             let secret = ClusterSecret::from_text(text.as_bytes()).unwrap();
-            NodeTls::derived(&secret, node_id, Arc::<SetClock>::clone(&clock)).unwrap()
+            NodeTls::derived(&secret, node_id, Arc::<MockClock>::clone(&clock)).unwrap()
         };
         let text = "correct horse battery staple";
         let forms =
@@ -175,9 +175,9 @@ mod derived {
 
     #[tokio::test]
     async fn rejects_other_cluster_in_both_directions() {
-        let clock = SetClock::at(NOON);
+        let clock = MockClock::at(NOON);
         let member = node(2, &clock);
-        let untrusted = NodeTls::derived(&other_secret(), 3, Arc::<SetClock>::clone(&clock)).unwrap();
+        let untrusted = NodeTls::derived(&other_secret(), 3, Arc::<MockClock>::clone(&clock)).unwrap();
         // These fail at the client. The permissive client below exercises the server's verifier.
         assert!(refusal(&member, &untrusted, 3).await.contains("invalid peer certificate"));
         assert!(refusal(&untrusted, &member, 2).await.contains("invalid peer certificate"));
@@ -189,7 +189,7 @@ mod derived {
 
     #[tokio::test]
     async fn rejects_client_without_certificate() {
-        let member = node(2, &SetClock::at(NOON));
+        let member = node(2, &MockClock::at(NOON));
         let refused =
             connect_as(client_that_trusts_any_server(None), member.server_config(), NodeTls::server_name(2))
                 .await;
@@ -199,14 +199,14 @@ mod derived {
 
     #[tokio::test]
     async fn rejects_wrong_server_node() {
-        let clock = SetClock::at(NOON);
+        let clock = MockClock::at(NOON);
         let refused = refusal(&node(1, &clock), &node(3, &clock), 2).await;
         assert!(refused.contains("node-2.hyperion-vault.internal"), "{refused}");
     }
 
     #[tokio::test]
     async fn tls_1_2_is_refused() {
-        let member = node(2, &SetClock::at(NOON));
+        let member = node(2, &MockClock::at(NOON));
         let provider = Arc::new(aws_lc_rs::default_provider());
         let old = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&TLS12])
@@ -220,7 +220,7 @@ mod derived {
 
     #[tokio::test]
     async fn tolerates_hours_of_clock_skew() {
-        let (slow, fast) = (node(1, &SetClock::at(NOON)), node(2, &SetClock::at(NOON + 11 * HOUR_MS)));
+        let (slow, fast) = (node(1, &MockClock::at(NOON)), node(2, &MockClock::at(NOON + 11 * HOUR_MS)));
         connect(&slow, &fast, 2).await.unwrap();
         connect(&fast, &slow, 1).await.unwrap();
     }
@@ -228,9 +228,9 @@ mod derived {
     #[test]
     fn rejects_out_of_range_time() {
         for unix_ms in [0, 1] {
-            node(1, &SetClock::at(unix_ms));
+            node(1, &MockClock::at(unix_ms));
         }
-        let clock = SetClock::at(u64::MAX);
+        let clock = MockClock::at(u64::MAX);
         let refused = NodeTls::derived(&secret(), 1, clock);
         assert!(matches!(refused, Err(TlsError::Clock)));
     }
@@ -241,7 +241,7 @@ mod renewal {
 
     #[tokio::test]
     async fn rejects_expired_certificate_until_renewed() {
-        let clock = SetClock::at(NOON);
+        let clock = MockClock::at(NOON);
         let late = node(1, &clock);
         clock.advance(25 * HOUR_MS);
         let member = node(2, &clock);
@@ -254,7 +254,7 @@ mod renewal {
 
     #[tokio::test]
     async fn renewal_affects_only_new_handshakes() {
-        let clock = SetClock::at(NOON);
+        let clock = MockClock::at(NOON);
         let (caller, callee) = (node(1, &clock), node(2, &clock));
         let (caller_config, callee_config) = (caller.client_config(), callee.server_config());
         let mut open = connect(&caller, &callee, 2).await.unwrap();
@@ -273,7 +273,7 @@ mod renewal {
 
     #[test]
     fn renews_after_eight_hours_or_clock_rollback() {
-        let clock = SetClock::at(NOON);
+        let clock = MockClock::at(NOON);
         let tls = node(1, &clock);
         clock.advance(8 * HOUR_MS - 1);
         assert_eq!(tls.renew().unwrap(), Renewal::NotDue);
@@ -286,7 +286,7 @@ mod renewal {
 
     #[tokio::test(start_paused = true)]
     async fn renewal_loop_uses_wall_clock() {
-        let clock = SetClock::at(NOON);
+        let clock = MockClock::at(NOON);
         let tls = Arc::new(node(1, &clock));
         let before = current_certificate(&tls);
         let renewing = tokio::spawn(Arc::clone(&tls).renew_when_due());
@@ -303,20 +303,20 @@ mod operator_pki {
     use super::*;
 
     /// Creates a self-signed CA.
-    fn authority() -> CertifiedIssuer<'static, KeyPair> {
+    fn ca() -> CertifiedIssuer<'static, KeyPair> {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
     }
 
     /// Issues a certificate for `names` and writes the PEM files to `folder`.
-    fn issue(folder: &Path, authority: &CertifiedIssuer<'static, KeyPair>, names: &[&str]) -> PkiFiles {
-        issue_until(folder, authority, names, 2100)
+    fn issue(folder: &Path, ca: &CertifiedIssuer<'static, KeyPair>, names: &[&str]) -> PkiFiles {
+        issue_until(folder, ca, names, 2100)
     }
 
     fn issue_until(
         folder: &Path,
-        authority: &CertifiedIssuer<'static, KeyPair>,
+        ca: &CertifiedIssuer<'static, KeyPair>,
         names: &[&str],
         year: i32,
     ) -> PkiFiles {
@@ -325,10 +325,10 @@ mod operator_pki {
         params.not_after = date_time_ymd(year, 1, 1);
         let key = KeyPair::generate().unwrap();
         let files = files(folder);
-        let certificate = params.signed_by(&key, authority).unwrap();
+        let certificate = params.signed_by(&key, ca).unwrap();
         fs::write(&files.certificate, certificate.pem()).unwrap();
         fs::write(&files.key, key.serialize_pem()).unwrap();
-        fs::write(&files.authority, authority.pem()).unwrap();
+        fs::write(&files.ca, ca.pem()).unwrap();
         files
     }
 
@@ -336,12 +336,12 @@ mod operator_pki {
         PkiFiles {
             certificate: folder.join("node.crt"),
             key: folder.join("node.key"),
-            authority: folder.join("authority.crt"),
+            ca: folder.join("authority.crt"),
         }
     }
 
     fn from(files: PkiFiles, node_id: u64) -> Result<NodeTls, TlsError> {
-        NodeTls::from_files(files, node_id, SetClock::at(NOON))
+        NodeTls::from_files(files, node_id, MockClock::at(NOON))
     }
 
     fn load_error(files: PkiFiles) -> String {
@@ -350,23 +350,23 @@ mod operator_pki {
 
     #[tokio::test]
     async fn connects_with_operator_ca() {
-        let (folder, authority) = (TempDir::new().unwrap(), authority());
-        let one = from(issue(folder.path(), &authority, &[&node_name(1)]), 1).unwrap();
+        let (folder, ca) = (TempDir::new().unwrap(), ca());
+        let one = from(issue(folder.path(), &ca, &[&node_name(1)]), 1).unwrap();
         // Additional host names are allowed.
         let names = ["vault-2.example.com", &node_name(2)];
-        let two = from(issue(folder.path(), &authority, &names), 2).unwrap();
+        let two = from(issue(folder.path(), &ca, &names), 2).unwrap();
         let pair = connect(&one, &two, 2).await.unwrap();
         assert_eq!((pair.caller_id(), pair.callee_id()), (Some(1), Some(2)));
     }
 
     #[test]
     fn wrong_name_error_shows_required_name() {
-        let (folder, authority) = (TempDir::new().unwrap(), authority());
+        let (folder, ca) = (TempDir::new().unwrap(), ca());
         let (one, two) = (node_name(1), node_name(2));
         let all: [&[&str]; 4] =
             [&["vault-1.example.com"], &[&two], &[&one, &two], &["*.hyperion-vault.internal"]];
         for names in all {
-            let error = load_error(issue(folder.path(), &authority, names));
+            let error = load_error(issue(folder.path(), &ca, names));
             assert!(error.contains("must carry the DNS name node-1.hyperion-vault.internal"), "{error}");
             assert!(error.contains("node.crt"), "{error}");
         }
@@ -374,22 +374,22 @@ mod operator_pki {
 
     #[test]
     fn rejects_untrusted_certificate_on_load() {
-        let (folder, own) = (TempDir::new().unwrap(), authority());
+        let (folder, own) = (TempDir::new().unwrap(), ca());
         let expired = issue_until(folder.path(), &own, &[&node_name(1)], 2026);
         assert!(load_error(expired).contains("expired"));
         let files = issue(folder.path(), &own, &[&node_name(1)]);
-        fs::write(&files.authority, authority().pem()).unwrap();
+        fs::write(&files.ca, ca().pem()).unwrap();
         assert!(load_error(files).contains("failed verification against"));
     }
 
     #[test]
     fn reports_missing_invalid_and_mismatched_files() {
-        let (folder, authority) = (TempDir::new().unwrap(), authority());
-        let issued = || issue(folder.path(), &authority, &[&node_name(1)]);
+        let (folder, ca) = (TempDir::new().unwrap(), ca());
+        let issued = || issue(folder.path(), &ca, &[&node_name(1)]);
         assert!(load_error(PkiFiles { key: folder.path().join("absent"), ..issued() }).contains("absent"));
         let swapped = PkiFiles { key: files(folder.path()).certificate, ..issued() };
         assert!(load_error(swapped).contains("node.crt holds no private key"));
-        let swapped = PkiFiles { authority: files(folder.path()).key, ..issued() };
+        let swapped = PkiFiles { ca: files(folder.path()).key, ..issued() };
         assert!(load_error(swapped).contains("node.key holds no certificate"));
         let files = issued();
         fs::write(&files.key, KeyPair::generate().unwrap().serialize_pem()).unwrap();
@@ -399,13 +399,13 @@ mod operator_pki {
     /// Members reject these certificates even if the CA signed them.
     #[tokio::test]
     async fn peers_reject_wildcard_and_multi_node_certificates() {
-        let (folder, authority) = (TempDir::new().unwrap(), authority());
+        let (folder, ca) = (TempDir::new().unwrap(), ca());
         let (one, two, three) = (node_name(1), node_name(2), node_name(3));
-        let member = from(issue(folder.path(), &authority, &[&one]), 1).unwrap();
+        let member = from(issue(folder.path(), &ca, &[&one]), 1).unwrap();
         let all: [&[&str]; 2] = [&["*.hyperion-vault.internal"], &[&two, &three]];
         for names in all {
-            let impostor = from(issue(folder.path(), &authority, &[&two]), 2).unwrap();
-            install_unchecked(&impostor, &issue(folder.path(), &authority, names));
+            let impostor = from(issue(folder.path(), &ca, &[&two]), 2).unwrap();
+            install_unchecked(&impostor, &issue(folder.path(), &ca, names));
             assert!(refusal(&member, &impostor, 2).await.contains("ApplicationVerificationFailure"));
             assert!(refusal(&impostor, &member, 1).await.contains("ApplicationVerificationFailure"));
         }
@@ -423,12 +423,12 @@ mod operator_pki {
 
     #[tokio::test]
     async fn reloads_files_once_consistent() {
-        let (folder, old) = (TempDir::new().unwrap(), authority());
+        let (folder, old) = (TempDir::new().unwrap(), ca());
         let files = issue(folder.path(), &old, &[&node_name(1)]);
         let tls = from(files.clone(), 1).unwrap();
         assert_eq!(tls.renew().unwrap(), Renewal::NotDue);
 
-        let new = authority();
+        let new = ca();
         let renewed_elsewhere = TempDir::new().unwrap();
         let next = issue(renewed_elsewhere.path(), &new, &[&node_name(1)]);
         let peer_folder = TempDir::new().unwrap();
@@ -441,7 +441,7 @@ mod operator_pki {
         assert_eq!(current_certificate(&tls), before);
         refusal(&peer, &tls, 1).await;
 
-        fs::copy(&next.authority, &files.authority).unwrap();
+        fs::copy(&next.ca, &files.ca).unwrap();
         assert_eq!(tls.renew().unwrap(), Renewal::Renewed);
         connect(&peer, &tls, 1).await.unwrap();
         connect(&tls, &peer, 2).await.unwrap();

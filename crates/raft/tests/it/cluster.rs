@@ -15,7 +15,7 @@ use std::time::Duration;
 use hyperion_vault_core::state::command::InitializeCluster;
 use hyperion_vault_core::state::table::{meta, secrets};
 use hyperion_vault_core::state::{Command, FEATURE_LEVEL, Outcome};
-use hyperion_vault_fixtures::port::drawn_socket;
+use hyperion_vault_fixtures::port::bind_free_port;
 use hyperion_vault_fixtures::wait::until;
 use hyperion_vault_raft::{
     Applied, DataDir, DatabaseFile, Disk, Node, NodeConfig, ProposeError, Quarantine, StartError,
@@ -68,7 +68,7 @@ struct TestCluster {
 impl TestCluster {
     fn new() -> TestCluster {
         // Keep all sockets bound until every port is allocated, so that the ports are distinct.
-        let sockets = [1, 2, 3].map(|id| (id, drawn_socket()));
+        let sockets = [1, 2, 3].map(|id| (id, bind_free_port()));
         let peers = sockets.iter().map(|(id, socket)| (*id, socket.local_addr().unwrap().to_string()));
         TestCluster {
             peers: peers.collect(),
@@ -277,13 +277,13 @@ async fn leader_with_full_disk_transfers_leadership() {
         put(cluster.node(full), number).await.unwrap();
     }
     assert_ne!(cluster.leader().await, full);
-    assert!(cluster.node(full).is_fuller_than_others());
+    assert!(cluster.node(full).is_full_while_peer_has_space());
 
     // If all disks are full, writes are refused.
     for free in cluster.free_bytes.values() {
         free.store(1_024, Ordering::Relaxed);
     }
-    while cluster.node(full).is_fuller_than_others() {
+    while cluster.node(full).is_full_while_peer_has_space() {
         assert!(Instant::now() < deadline);
         sleep(Duration::from_millis(20)).await;
     }

@@ -130,7 +130,7 @@ async fn rebuilds_missing_state_from_log() {
 #[tokio::test]
 async fn two_nodes_can_share_directory() {
     let directory = tempfile::tempdir().unwrap();
-    let open = |name: &str| DataDir::beside(&directory.path().join(name));
+    let open = |name: &str| DataDir::for_state_file(&directory.path().join(name));
     let (one, two) = (open("one.redb").unwrap(), open("two.redb").unwrap());
     assert!(open("one.redb").unwrap_err().to_string().contains("in use by another process"));
     assert_ne!(one.snapshots(), two.snapshots());

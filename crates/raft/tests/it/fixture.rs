@@ -12,7 +12,7 @@ use hyperion_vault_core::secret::{SealedVersion, SecretFormat, SecretId, SecretK
 use hyperion_vault_core::state::command::{CreateSecret, DeleteSecret};
 use hyperion_vault_core::state::{self, Command, Proposal, Rows};
 use hyperion_vault_core::time::{Seconds, Timestamp};
-use hyperion_vault_fixtures::clock::SetClock;
+use hyperion_vault_fixtures::clock::MockClock;
 use hyperion_vault_raft::{DataDir, Disk, Node, NodeConfig, StartError, StateView};
 
 pub(crate) const NOW: Timestamp = Timestamp::from_unix_ms(1_700_000_000_000);
@@ -20,7 +20,7 @@ pub(crate) const NOW: Timestamp = Timestamp::from_unix_ms(1_700_000_000_000);
 pub(crate) type Rowset = BTreeMap<Vec<u8>, Vec<u8>>;
 
 pub(crate) fn clock() -> Arc<dyn Clock> {
-    SetClock::at(NOW.as_unix_ms())
+    MockClock::at(NOW.as_unix_ms())
 }
 
 pub(crate) fn config() -> NodeConfig {

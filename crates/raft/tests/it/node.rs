@@ -7,7 +7,7 @@ use std::time::Duration;
 use hyperion_vault_core::state::command::InitializeCluster;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::state::{Command, Effect, FEATURE_LEVEL, Outcome, Refusal, Rows};
-use hyperion_vault_fixtures::clock::SetClock;
+use hyperion_vault_fixtures::clock::MockClock;
 use hyperion_vault_fixtures::wait::until;
 use hyperion_vault_raft::{DataDir, Node, ProposeError, Role};
 
@@ -181,10 +181,10 @@ async fn leadership_can_be_watched() {
     let directory = tempfile::tempdir().unwrap();
     let node = start(config(), directory.path()).await;
     let mut leadership = node.leadership();
-    assert!(leadership.borrow_and_update().is_here());
+    assert!(leadership.borrow_and_update().is_local());
     node.shutdown().await.unwrap();
     assert!(
-        leadership.wait_for(|leadership| !leadership.is_here()).await.is_err(),
+        leadership.wait_for(|leadership| !leadership.is_local()).await.is_err(),
         "the watch outlives the node"
     );
 }
@@ -194,7 +194,7 @@ async fn leadership_can_be_watched() {
 async fn reports_stalled_cluster_time() {
     let directory = tempfile::tempdir().unwrap();
     let disk = Arc::new(DataDir::open(directory.path()).unwrap());
-    let clock = SetClock::at(NOW.as_unix_ms() + 3_600_000);
+    let clock = MockClock::at(NOW.as_unix_ms() + 3_600_000);
     let node = Node::start(config(), disk, Arc::clone(&clock) as Arc<_>, Arc::new(|_| {})).await.unwrap();
     node.wait_ready(Duration::from_secs(5)).await.unwrap();
     node.propose(create(1, 100)).await.unwrap();

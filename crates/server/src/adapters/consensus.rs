@@ -45,8 +45,8 @@ impl Consensus for RaftConsensus {
         self.0.is_known_behind()
     }
 
-    fn is_alone(&self) -> bool {
-        self.0.is_alone()
+    fn is_single_node(&self) -> bool {
+        self.0.is_single_node()
     }
 
     fn staleness(&self) -> Duration {
@@ -87,8 +87,8 @@ impl Consensus for RaftConsensus {
         Ok(self.0.check_progress()?)
     }
 
-    fn check_disk_room(&self) -> Result<(), String> {
-        if self.0.is_fuller_than_others() {
+    fn check_disk_space(&self) -> Result<(), String> {
+        if self.0.is_full_while_peer_has_space() {
             return Err("this node's disk is nearly full, and other nodes have free space".to_owned());
         }
         Ok(())

@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use hyperion_vault_app::logins::{IdentityProvider, KubernetesApi, ProviderError, ProviderQuestion};
+use hyperion_vault_app::logins::{IdentityProvider, KubernetesApi, ProviderError, ProviderRequest};
 use hyperion_vault_telemetry::root_cause::root_cause;
 use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use reqwest::{Certificate, Client, RequestBuilder, Response};
@@ -78,7 +78,7 @@ impl IdentityProvider for HttpsIdentityProvider {
         fetch(self.client(ca_pem)?.get(url).header(ACCEPT, "application/json")).await
     }
 
-    async fn ask(&self, params: ProviderQuestion<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError> {
+    async fn request(&self, params: ProviderRequest<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError> {
         let client = self.client(params.ca_pem)?;
         let request = match &params.form {
             None => client.get(params.url),

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use hyperion_vault_app::audit_trails::OwnTrail;
+use hyperion_vault_app::audit_trails::LocalAuditTrail;
 use hyperion_vault_app::ports::Peers;
-use hyperion_vault_raft::{AnswerPeers, Node};
+use hyperion_vault_raft::{Node, PeerRequestHandler};
 
 /// Sends requests to other members.
 pub struct RaftPeers(pub Arc<Node>);
@@ -19,17 +19,17 @@ impl Peers for RaftPeers {
         others.filter(|node_id| *node_id != self.0.node_id()).collect()
     }
 
-    async fn ask(&self, node: u64, request: Vec<u8>, limit: Duration) -> Result<Vec<u8>, String> {
-        self.0.ask_peer(node, request, limit).await
+    async fn request(&self, node: u64, request: Vec<u8>, limit: Duration) -> Result<Vec<u8>, String> {
+        self.0.call_peer(node, request, limit).await
     }
 }
 
 /// Serves peers' queries from the local audit log.
-pub struct AuditPeerHandler(pub OwnTrail);
+pub struct AuditPeerHandler(pub LocalAuditTrail);
 
 #[async_trait]
-impl AnswerPeers for AuditPeerHandler {
-    async fn answer(&self, request: Vec<u8>) -> Option<Vec<u8>> {
-        self.0.answer(&request).await
+impl PeerRequestHandler for AuditPeerHandler {
+    async fn handle(&self, request: Vec<u8>) -> Option<Vec<u8>> {
+        self.0.handle(&request).await
     }
 }

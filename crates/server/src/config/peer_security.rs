@@ -103,7 +103,7 @@ fn read_secret(env: &mut Environment) -> Option<SecretText> {
 
 /// An incomplete set of files is an error and never falls back to derived certificates.
 fn read_files(env: &mut Environment) -> Option<PkiFiles> {
-    let [certificate, key, authority] = FILES.map(|file| env.path(file));
+    let [certificate, key, ca] = FILES.map(|file| env.path(file));
     if let Some(configured) = FILES.iter().find(|file| env.is_set(file)) {
         for missing in FILES {
             if !env.is_set(missing) {
@@ -111,7 +111,7 @@ fn read_files(env: &mut Environment) -> Option<PkiFiles> {
             }
         }
     }
-    Some(PkiFiles { certificate: certificate?, key: key?, authority: authority? })
+    Some(PkiFiles { certificate: certificate?, key: key?, ca: ca? })
 }
 
 fn missing_credentials_message(local: bool) -> String {

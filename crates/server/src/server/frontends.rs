@@ -23,7 +23,7 @@ use hyperion_vault_http::serve::Handler;
 use hyperion_vault_http::tls::ReloadableTls;
 use hyperion_vault_native::NativeApi;
 use hyperion_vault_pipeline::{Frontend, Guard, HostNames, Pipeline, RequestError};
-use hyperion_vault_web::{Failures, Page};
+use hyperion_vault_web::{FailureCount, WebUi};
 use tokio_util::sync::CancellationToken;
 
 use super::Components;
@@ -38,7 +38,7 @@ use crate::config::Settings;
 pub(super) struct Frontends {
     pipeline: Arc<Pipeline>,
     native: Arc<NativeApi>,
-    web_ui: Arc<Page>,
+    web_ui: Arc<WebUi>,
     /// `None` if the Vault-compatible API is disabled.
     vault: Option<Arc<VaultApi>>,
 }
@@ -56,18 +56,18 @@ impl Frontends {
             let route = self.native.route(request.method().as_str(), target);
             matches!(route, Err(RequestError::NoSuchPath))
         };
-        (VaultApi::is_meant_by(target, request.headers()) && is_unknown()).then_some(vault)
+        (VaultApi::handles_request(target, request.headers()) && is_unknown()).then_some(vault)
     }
 }
 
 impl Handler for Frontends {
-    async fn answer(self, request: http::Request<Body>) -> http::Response<Body> {
-        if Page::answers(request.uri().path()) {
-            return self.pipeline.answer(&*self.web_ui, request).await;
+    async fn handle(self, request: http::Request<Body>) -> http::Response<Body> {
+        if WebUi::handles(request.uri().path()) {
+            return self.pipeline.handle(&*self.web_ui, request).await;
         }
         match self.vault_for(&request) {
-            Some(vault) => self.pipeline.answer(vault, request).await,
-            None => self.pipeline.answer(&*self.native, request).await,
+            Some(vault) => self.pipeline.handle(vault, request).await,
+            None => self.pipeline.handle(&*self.native, request).await,
         }
     }
 
@@ -212,7 +212,7 @@ impl Components {
         logins: Arc<Logins>,
         has_tls: bool,
         stop: &CancellationToken,
-    ) -> Page {
+    ) -> WebUi {
         let (replica, grants) = (&self.replica, &self.grants);
         let NativeApi {
             secrets,
@@ -230,7 +230,7 @@ impl Components {
             metrics: _,
         } = self.native_api(lockouts, settings.workers.rewrap.enabled, stop);
         let peers = Arc::new(RaftPeers(Arc::clone(&self.node)));
-        Page {
+        WebUi {
             audit_trails: AuditTrails::new(Arc::clone(&audit_log), peers, settings.node.id),
             secrets,
             shares,
@@ -249,7 +249,7 @@ impl Components {
             entropy: Arc::clone(&self.entropy),
             node_id: settings.node.id,
             has_tls,
-            failures: Failures::default(),
+            failures: FailureCount::default(),
         }
     }
 }

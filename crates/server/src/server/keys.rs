@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_app::logging_keys::LoggingKeyProvider;
-use hyperion_vault_app::recovery::{RecoveryError, order_admin};
+use hyperion_vault_app::recovery::{RecoveryError, request_admin_recovery};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_kms::{
     AwsConfig, AwsProvider, CacheConfig, CachingKeyProvider, CheckStep, EncryptionContext, KeyProvider,
-    KmsObserver, LocalProvider, ResilientConfig, RetryingKeyProvider, check,
+    KmsObserver, KmsRetryConfig, LocalProvider, RetryingKeyProvider, check,
 };
 use zeroize::Zeroizing;
 
@@ -33,7 +33,7 @@ pub(super) fn provider_chain(
     observer: Arc<dyn KmsObserver>,
 ) -> Keys {
     let provider = provider(&mut settings.mode, Arc::clone(entropy));
-    let retry_config = ResilientConfig { retries_max: settings.retries_max };
+    let retry_config = KmsRetryConfig { retries_max: settings.retries_max };
     let retrying = RetryingKeyProvider::new(provider, retry_config, Arc::clone(entropy), observer);
     let cache_config = CacheConfig {
         ttl: Duration::from_secs(settings.data_key_cache_ttl.get()),
@@ -58,14 +58,14 @@ pub async fn check_keys(mut keys: config::Keys) -> Vec<CheckStep> {
     check(&*provider(&mut keys.mode, Arc::new(OsEntropy))).await
 }
 
-/// Creates a new admin token for a stopped node. See [`order_admin`].
+/// Creates a new admin token for a stopped node. See [`request_admin_recovery`].
 ///
 /// # Errors
 /// Fails if the state or integrity key cannot be opened, or the recovery file cannot be written.
 pub async fn recover_admin(mut settings: Settings) -> Result<Zeroizing<String>, RecoveryError> {
     let entropy: Arc<dyn Entropy> = Arc::new(OsEntropy);
     let keys = provider(&mut settings.keys.mode, Arc::clone(&entropy));
-    order_admin(&settings.storage.state_file, &*keys, &*entropy).await
+    request_admin_recovery(&settings.storage.state_file, &*keys, &*entropy).await
 }
 
 /// Periodically evicts expired data keys. Never returns.

@@ -75,7 +75,7 @@ fn transport_security(
 mod tests {
     use std::ffi::OsString;
 
-    use hyperion_vault_fixtures::clock::SetClock;
+    use hyperion_vault_fixtures::clock::MockClock;
 
     use super::*;
     use crate::adapters::entropy::OsEntropy;
@@ -90,7 +90,7 @@ mod tests {
             basic.iter().chain(vars).map(|(name, value)| (OsString::from(name), OsString::from(value)));
         let no_files = |_: &std::path::Path| Err(std::io::ErrorKind::NotFound.into());
         let settings = Settings::from_env(vars, no_files).unwrap_or_else(|errors| panic!("{errors:?}")).0;
-        node_config(&settings, SetClock::new(), &OsEntropy).unwrap()
+        node_config(&settings, MockClock::new(), &OsEntropy).unwrap()
     }
 
     #[test]

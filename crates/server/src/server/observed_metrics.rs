@@ -65,7 +65,7 @@ fn audit_metrics(audit_log: &Arc<AuditLog>) -> [ObservedMetric; 8] {
             "audit_unprinted_records",
             "Audit records that could not be written to standard output",
             audit_log,
-            |audit_log| audit_log.stats().unprinted,
+            |audit_log| audit_log.stats().stdout_dropped,
         ),
     ]
 }
@@ -196,7 +196,7 @@ fn overdue_ms(node: &Node) -> Option<Vec<u64>> {
 fn grant_metrics(grants: &Arc<GrantVerifier>) -> [ObservedMetric; 2] {
     [
         gauge("grants_in_force", "1 while tokens can be checked on this node, else 0", grants, |grants| {
-            Some(i64::from(grants.are_in_force()))
+            Some(i64::from(grants.accepts_tokens()))
         }),
         gauge(
             "altered_grants",

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use hyperion_vault_app::secrets::RotationDependencies;
 use hyperion_vault_app::worker::{
-    AccessSweep, AuditAnchor, BackupTimer, Expiry, GrantCheck, Purge, RestoreCleaning, Rewrap, RewrapTimers,
+    AccessSweep, AuditAnchor, BackupTimer, Expiry, GrantCheck, Purge, RestoreCleanup, Rewrap, RewrapTimers,
     Rotation, RotationAttempts, ScheduledBackup, StaleTokens, Supervisor, TokenUsage,
 };
 use tokio::sync::RwLock;
@@ -86,7 +86,7 @@ impl Components {
         });
         workers.run(AccessSweep { replica: Arc::clone(&self.replica) });
         workers.run(StaleTokens::new(Arc::clone(&self.replica)));
-        workers.run(RestoreCleaning { replica: Arc::clone(&self.replica) });
+        workers.run(RestoreCleanup { replica: Arc::clone(&self.replica) });
         workers.run(TokenUsage { replica: Arc::clone(&self.replica), uses: Arc::clone(&self.uses) });
         workers
     }

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 struct BodyReader(BodyLimits);
 
 impl Handler for BodyReader {
-    async fn answer(self, request: Request<Body>) -> Response {
+    async fn handle(self, request: Request<Body>) -> Response {
         let status = match read_body(request.into_body(), self.0).await {
             Ok(_) => StatusCode::OK,
             Err(BodyError::TooLarge { .. }) => StatusCode::PAYLOAD_TOO_LARGE,

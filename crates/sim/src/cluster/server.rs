@@ -15,7 +15,7 @@ use hyperion_vault_app::backup::{BackupDependencies, Backups};
 use hyperion_vault_app::bootstrap::ClusterBootstrap;
 use hyperion_vault_app::cluster::Cluster;
 use hyperion_vault_app::grants::GrantVerifier;
-use hyperion_vault_app::logins::{IdentityProvider, KubernetesApi, Logins, ProviderError, ProviderQuestion};
+use hyperion_vault_app::logins::{IdentityProvider, KubernetesApi, Logins, ProviderError, ProviderRequest};
 use hyperion_vault_app::mounts::Mounts;
 use hyperion_vault_app::policies::Policies;
 use hyperion_vault_app::readiness::Readiness;
@@ -27,7 +27,7 @@ use hyperion_vault_app::secrets::Secrets;
 use hyperion_vault_app::service_tokens::ServiceTokens;
 use hyperion_vault_app::shares::Shares;
 use hyperion_vault_app::tokens::Tokens;
-use hyperion_vault_app::worker::{AccessSweep, Job, RestoreCleaning};
+use hyperion_vault_app::worker::{AccessSweep, Job, RestoreCleanup};
 use hyperion_vault_app::wrapping::Wrapping;
 use hyperion_vault_audit::AuditLog;
 use hyperion_vault_compat::VaultApi;
@@ -76,9 +76,9 @@ impl Server {
     pub(crate) async fn handle(&self, mut request: Request) -> Response {
         request.extensions_mut().insert(Peer(SocketAddr::from(([127, 0, 0, 1], 1))));
         if VaultApi::owns(request.uri()) {
-            self.pipeline.answer(&self.vault, request).await
+            self.pipeline.handle(&self.vault, request).await
         } else {
-            self.pipeline.answer(&self.native, request).await
+            self.pipeline.handle(&self.native, request).await
         }
     }
 }
@@ -116,7 +116,7 @@ impl Parts {
             replica: replica.clone(),
             request_ids: RequestIds::new(entropy.clone()),
             bootstrap_token: Some(TokenFingerprint::of(ADMIN_TOKEN.as_bytes())),
-            admin_order: PathBuf::new(),
+            admin_recovery_file: PathBuf::new(),
             ephemeral_master_key: false,
             grants,
             keys,
@@ -127,7 +127,7 @@ impl Parts {
         loop {
             sleep(Duration::from_millis(500)).await;
             if replica.is_leader() {
-                RestoreCleaning { replica: replica.clone() }.round().await;
+                RestoreCleanup { replica: replica.clone() }.round().await;
                 AccessSweep { replica: replica.clone() }.round().await;
             }
         }
@@ -237,7 +237,7 @@ impl IdentityProvider for NoIdentityProvider {
         Err(ProviderError::Refused)
     }
 
-    async fn ask(&self, _: ProviderQuestion<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError> {
+    async fn request(&self, _: ProviderRequest<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError> {
         Err(ProviderError::Refused)
     }
 

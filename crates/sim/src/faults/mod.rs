@@ -161,7 +161,7 @@ impl Fault {
 async fn restart(machine: &Machine) {
     let (Some(server), process) = (machine.stop_listening(), machine.process()) else { return };
     let stop = async move {
-        server.node.hand_over(Duration::from_secs(1)).await;
+        server.node.transfer_leadership(Duration::from_secs(1)).await;
         server.node.shutdown().await
     };
     if let Some(Err(fault)) = process.run(stop).await

@@ -19,7 +19,7 @@ use super::fault::PostgresError;
 
 /// An error loading the CA file. Includes the path but never the file's contents.
 #[derive(Debug, thiserror::Error)]
-pub enum AuthoritiesError {
+pub enum CaFileError {
     #[error("can't read {}: {source}", path.display())]
     Unreadable { path: PathBuf, source: io::Error },
     #[error("{} {source}", path.display())]
@@ -29,7 +29,7 @@ pub enum AuthoritiesError {
     #[error("{} contains no certificate", path.display())]
     NoCertificate { path: PathBuf },
     #[error("{} contains an invalid CA certificate: {source}", path.display())]
-    BadAuthority { path: PathBuf, source: Error },
+    InvalidCa { path: PathBuf, source: Error },
     #[error("unsupported TLS configuration: {0}")]
     Library(#[source] Error),
 }
@@ -49,7 +49,7 @@ struct VerifyingConfigs {
 
 impl TlsModes {
     /// Builds the configurations, reading the CA file if one is given.
-    pub(super) fn new(ca_certs: Option<&Path>) -> Result<TlsModes, AuthoritiesError> {
+    pub(super) fn new(ca_certs: Option<&Path>) -> Result<TlsModes, CaFileError> {
         let provider = Arc::new(aws_lc_rs::default_provider());
         let any = config(&provider, CertificateCheck::Nothing)?;
         let verified = ca_certs.map(|path| VerifyingConfigs::new(path, &provider)).transpose()?;
@@ -69,7 +69,7 @@ impl TlsModes {
 }
 
 impl VerifyingConfigs {
-    fn new(path: &Path, provider: &Arc<CryptoProvider>) -> Result<VerifyingConfigs, AuthoritiesError> {
+    fn new(path: &Path, provider: &Arc<CryptoProvider>) -> Result<VerifyingConfigs, CaFileError> {
         let ca_certs = Arc::new(CaBundle::read(path, provider)?);
         Ok(VerifyingConfigs {
             verify_ca: config(provider, CertificateCheck::Ca(Arc::clone(&ca_certs)))?,
@@ -90,34 +90,29 @@ struct CaBundle {
 }
 
 impl CaBundle {
-    fn read(path: &Path, provider: &Arc<CryptoProvider>) -> Result<CaBundle, AuthoritiesError> {
+    fn read(path: &Path, provider: &Arc<CryptoProvider>) -> Result<CaBundle, CaFileError> {
         let owned_path = || path.to_owned();
-        let pem =
-            fs::read(path).map_err(|source| AuthoritiesError::Unreadable { path: owned_path(), source })?;
-        let pem =
-            decode_pem(&pem).map_err(|source| AuthoritiesError::NotText { path: owned_path(), source })?;
+        let pem = fs::read(path).map_err(|source| CaFileError::Unreadable { path: owned_path(), source })?;
+        let pem = decode_pem(&pem).map_err(|source| CaFileError::NotText { path: owned_path(), source })?;
         let (mut roots, mut certificates) = (RootCertStore::empty(), Vec::new());
         for certificate in CertificateDer::pem_slice_iter(&pem) {
             let certificate =
-                certificate.map_err(|source| AuthoritiesError::NotPem { path: owned_path(), source })?;
+                certificate.map_err(|source| CaFileError::NotPem { path: owned_path(), source })?;
             let added = roots.add(certificate.clone());
-            added.map_err(|source| AuthoritiesError::BadAuthority { path: owned_path(), source })?;
+            added.map_err(|source| CaFileError::InvalidCa { path: owned_path(), source })?;
             certificates.push(certificate);
         }
         let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(provider));
-        let webpki = webpki.build().map_err(|_| AuthoritiesError::NoCertificate { path: owned_path() })?;
+        let webpki = webpki.build().map_err(|_| CaFileError::NoCertificate { path: owned_path() })?;
         Ok(CaBundle { webpki, certificates })
     }
 }
 
-fn config(
-    provider: &Arc<CryptoProvider>,
-    check: CertificateCheck,
-) -> Result<Arc<ClientConfig>, AuthoritiesError> {
+fn config(provider: &Arc<CryptoProvider>, check: CertificateCheck) -> Result<Arc<ClientConfig>, CaFileError> {
     let verifier = Verifier { provider: Arc::clone(provider), check };
     let config = ClientConfig::builder_with_provider(Arc::clone(provider))
         .with_protocol_versions(&[&TLS13, &TLS12])
-        .map_err(AuthoritiesError::Library)?
+        .map_err(CaFileError::Library)?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
         .with_no_client_auth();

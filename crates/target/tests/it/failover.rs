@@ -13,21 +13,21 @@ async fn finds_primary_after_failover() {
     primary.wait_for(&standby);
     let database = TestTarget::of(&[&standby, &primary]);
     database.apply(APP, "second").await.unwrap();
-    assert_eq!(database.prove(APP, "second").await, Ok(Proof::Accepted));
+    assert_eq!(database.verify_password(APP, "second").await, Ok(Proof::Accepted));
     primary.wait_for(&standby);
 
     primary.kill();
     let fault = database.apply(APP, "third").await.unwrap_err();
     assert_eq!(fault.fault, RotationFault::NoPrimary);
-    let unknown = database.prove(APP, "second").await.unwrap_err();
+    let unknown = database.verify_password(APP, "second").await.unwrap_err();
     assert_eq!(unknown.fault, RotationFault::NoPrimary, "a standby is not authoritative");
 
     standby.promote();
-    assert_eq!(database.prove(APP, "second").await, Ok(Proof::Accepted));
+    assert_eq!(database.verify_password(APP, "second").await, Ok(Proof::Accepted));
     database.apply(APP, "third").await.unwrap();
-    assert_eq!(database.prove(APP, "third").await, Ok(Proof::Accepted));
-    assert!(standby.lets_in(APP, "third"));
-    assert!(!standby.lets_in(APP, "second"));
+    assert_eq!(database.verify_password(APP, "third").await, Ok(Proof::Accepted));
+    assert!(standby.can_log_in(APP, "third"));
+    assert!(!standby.can_log_in(APP, "second"));
 }
 
 #[tokio::test]
@@ -38,11 +38,11 @@ async fn ignores_lagging_standby() {
     standby.sql("SELECT pg_wal_replay_pause()");
     let database = TestTarget::of(&[&standby, &primary]);
     database.apply(APP, "second").await.unwrap();
-    assert!(standby.lets_in(APP, FIRST_PASSWORD), "the standby should still have the old password");
-    assert_eq!(database.prove(APP, "second").await, Ok(Proof::Accepted));
-    let stale = database.prove(APP, FIRST_PASSWORD).await.unwrap_err();
+    assert!(standby.can_log_in(APP, FIRST_PASSWORD), "the standby should still have the old password");
+    assert_eq!(database.verify_password(APP, "second").await, Ok(Proof::Accepted));
+    let stale = database.verify_password(APP, FIRST_PASSWORD).await.unwrap_err();
     assert_eq!(stale.fault, RotationFault::NoPrimary);
-    assert_eq!(database.prove(APP, "never").await, Ok(Proof::Refused), "all hosts reject it");
+    assert_eq!(database.verify_password(APP, "never").await, Ok(Proof::Refused), "all hosts reject it");
 }
 
 #[tokio::test]
@@ -52,7 +52,7 @@ async fn rejection_without_primary_is_inconclusive() {
     primary.wait_for(&standby);
     primary.kill();
     let database = TestTarget::of(&[&standby, &primary]);
-    assert!(database.prove(APP, "never").await.is_err());
+    assert!(database.verify_password(APP, "never").await.is_err());
 }
 
 #[tokio::test]
@@ -66,8 +66,11 @@ async fn rejects_multiple_primaries() {
     assert_eq!(fault.fault, RotationFault::SeveralPrimaries);
     let expected = format!("{} and {} both claim to be the primary", primary.host(), standby.host());
     assert_eq!(fault.detail, expected);
-    assert_eq!(database.prove(APP, FIRST_PASSWORD).await.unwrap_err().fault, RotationFault::SeveralPrimaries);
-    assert!(primary.lets_in(APP, FIRST_PASSWORD) && standby.lets_in(APP, FIRST_PASSWORD));
+    assert_eq!(
+        database.verify_password(APP, FIRST_PASSWORD).await.unwrap_err().fault,
+        RotationFault::SeveralPrimaries
+    );
+    assert!(primary.can_log_in(APP, FIRST_PASSWORD) && standby.can_log_in(APP, FIRST_PASSWORD));
 }
 
 #[tokio::test]
@@ -76,5 +79,5 @@ async fn treats_host_aliases_as_one_primary() {
     create_roles(&server);
     let database = TestTarget::at(vec![format!("localhost:{}", server.port()), server.host()]);
     database.apply(APP, "second").await.unwrap();
-    assert_eq!(database.prove(APP, "second").await, Ok(Proof::Accepted));
+    assert_eq!(database.verify_password(APP, "second").await, Ok(Proof::Accepted));
 }

@@ -76,8 +76,8 @@ impl TestTarget {
         self.client.apply(&self.target(), &login, &identifier(role), &plaintext(password)).await
     }
 
-    pub(crate) async fn prove(&self, role: &str, password: &str) -> Result<Proof, DatabaseError> {
-        self.client.prove(&self.target(), &identifier(role), &plaintext(password)).await
+    pub(crate) async fn verify_password(&self, role: &str, password: &str) -> Result<Proof, DatabaseError> {
+        self.client.verify_password(&self.target(), &identifier(role), &plaintext(password)).await
     }
 }
 

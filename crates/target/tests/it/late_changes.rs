@@ -21,7 +21,7 @@ async fn password_change_survives_database_crash() {
     TestTarget::of(&[&server]).apply(APP, "new").await.unwrap();
     server.kill();
     server.restart();
-    assert!(server.lets_in(APP, "new"));
+    assert!(server.can_log_in(APP, "new"));
 }
 
 /// Regression: a delayed statement from a closed connection overwrote a newer password.
@@ -38,7 +38,7 @@ async fn delayed_statement_has_no_effect() {
     while !server.log().contains("division by zero") {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    assert!(server.lets_in(APP, "later") && !server.lets_in(APP, "late"));
+    assert!(server.can_log_in(APP, "later") && !server.can_log_in(APP, "late"));
 }
 
 /// Starts a proxy that delays `ALTER ROLE` until `held` becomes true. Returns its port.

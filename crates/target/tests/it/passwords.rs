@@ -19,14 +19,14 @@ use crate::fixture::{
 async fn new_password_replaces_old() {
     let server = server();
     let database = TestTarget::of(&[&server]);
-    assert_eq!(database.prove(APP, FIRST_PASSWORD).await, Ok(Proof::Accepted));
-    assert_eq!(database.prove(APP, "the second password").await, Ok(Proof::Refused));
+    assert_eq!(database.verify_password(APP, FIRST_PASSWORD).await, Ok(Proof::Accepted));
+    assert_eq!(database.verify_password(APP, "the second password").await, Ok(Proof::Refused));
 
     database.apply(APP, "the second password").await.unwrap();
-    assert_eq!(database.prove(APP, "the second password").await, Ok(Proof::Accepted));
-    assert_eq!(database.prove(APP, FIRST_PASSWORD).await, Ok(Proof::Refused));
-    assert!(server.lets_in(APP, "the second password"));
-    assert!(!server.lets_in(APP, FIRST_PASSWORD));
+    assert_eq!(database.verify_password(APP, "the second password").await, Ok(Proof::Accepted));
+    assert_eq!(database.verify_password(APP, FIRST_PASSWORD).await, Ok(Proof::Refused));
+    assert!(server.can_log_in(APP, "the second password"));
+    assert!(!server.can_log_in(APP, FIRST_PASSWORD));
 }
 
 #[tokio::test]
@@ -39,7 +39,7 @@ async fn reapplying_password_changes_only_salt() {
     assert!(first.starts_with("SCRAM-SHA-256$4096:"), "{first}");
     database.apply(APP, "new").await.unwrap();
     assert_ne!(verifier(), first);
-    assert_eq!(database.prove(APP, "new").await, Ok(Proof::Accepted));
+    assert_eq!(database.verify_password(APP, "new").await, Ok(Proof::Accepted));
 }
 
 #[tokio::test]
@@ -48,7 +48,7 @@ async fn role_changes_own_password() {
     let database = TestTarget::of(&[&server]);
     database.apply_as((APP, FIRST_PASSWORD), APP, "second").await.unwrap();
     database.apply_as((APP, "second"), APP, "third").await.unwrap();
-    assert_eq!(database.prove(APP, "third").await, Ok(Proof::Accepted));
+    assert_eq!(database.verify_password(APP, "third").await, Ok(Proof::Accepted));
 }
 
 #[tokio::test]
@@ -69,10 +69,10 @@ async fn quotes_role_names() {
     ] {
         create_role(&server, role);
         database.apply(role, "new").await.unwrap();
-        assert_eq!(database.prove(role, "new").await, Ok(Proof::Accepted), "{role}");
-        assert!(server.lets_in(role, "new"), "{role}");
+        assert_eq!(database.verify_password(role, "new").await, Ok(Proof::Accepted), "{role}");
+        assert!(server.can_log_in(role, "new"), "{role}");
     }
-    assert_eq!(database.prove(APP, FIRST_PASSWORD).await, Ok(Proof::Accepted));
+    assert_eq!(database.verify_password(APP, FIRST_PASSWORD).await, Ok(Proof::Accepted));
 }
 
 #[tokio::test]
@@ -95,8 +95,8 @@ async fn special_character_passwords_work_with_other_clients() {
         "long ".repeat(2_000).as_str(),
     ] {
         database.apply(APP, password).await.unwrap();
-        assert!(server.lets_in(APP, password), "{password:?}");
-        assert_eq!(database.prove(APP, password).await, Ok(Proof::Accepted), "{password:?}");
+        assert!(server.can_log_in(APP, password), "{password:?}");
+        assert_eq!(database.verify_password(APP, password).await, Ok(Proof::Accepted), "{password:?}");
     }
 }
 
@@ -129,8 +129,12 @@ async fn distinguishes_login_and_permission_errors() {
 
     let missing = database.apply("missing", "new").await;
     assert_eq!(class(fault(missing)), RotationFault::NoSuchRole);
-    assert_eq!(database.prove(APP, FIRST_PASSWORD).await, Ok(Proof::Accepted), "nothing was changed");
-    assert!(server.lets_in(SUPERUSER, SUPERUSER_PASSWORD));
+    assert_eq!(
+        database.verify_password(APP, FIRST_PASSWORD).await,
+        Ok(Proof::Accepted),
+        "nothing was changed"
+    );
+    assert!(server.can_log_in(SUPERUSER, SUPERUSER_PASSWORD));
 }
 
 #[tokio::test]
@@ -148,7 +152,7 @@ async fn does_not_rotate_role_that_cannot_log_in() {
         );
         server.sql(&format!("ALTER ROLE {APP} {revert}"));
     }
-    assert!(server.lets_in(APP, FIRST_PASSWORD));
+    assert!(server.can_log_in(APP, FIRST_PASSWORD));
 }
 
 #[tokio::test]
@@ -166,8 +170,8 @@ async fn verifies_password_despite_connection_restrictions() {
         ("CONNECTION LIMIT -1", &missing),
     ] {
         server.sql(&format!("ALTER ROLE {APP} {change}"));
-        assert_eq!(database.prove(APP, FIRST_PASSWORD).await, Ok(Proof::Accepted), "{change}");
-        assert_eq!(database.prove(APP, "wrong").await, Ok(Proof::Refused), "{change}");
+        assert_eq!(database.verify_password(APP, FIRST_PASSWORD).await, Ok(Proof::Accepted), "{change}");
+        assert_eq!(database.verify_password(APP, "wrong").await, Ok(Proof::Refused), "{change}");
     }
     let fault = missing.apply(APP, "new").await.unwrap_err();
     assert!(fault.detail.starts_with("the database does not exist at "), "{}", fault.detail);
@@ -185,9 +189,9 @@ async fn verifies_password_despite_connection_restrictions() {
 async fn rejects_missing_or_expired_role() {
     let server = server();
     let database = TestTarget::of(&[&server]);
-    assert_eq!(database.prove("missing", "any").await, Ok(Proof::Refused));
+    assert_eq!(database.verify_password("missing", "any").await, Ok(Proof::Refused));
     server.sql(&format!("ALTER ROLE {APP} VALID UNTIL '2001-01-01'"));
-    assert_eq!(database.prove(APP, FIRST_PASSWORD).await, Ok(Proof::Refused));
+    assert_eq!(database.verify_password(APP, FIRST_PASSWORD).await, Ok(Proof::Refused));
 }
 
 #[tokio::test]
@@ -195,7 +199,7 @@ async fn hba_rejection_is_inconclusive() {
     let server = Server::with_hba("host all app 127.0.0.1/32 reject");
     create_roles(&server);
     let database = TestTarget::of(&[&server]);
-    let fault = database.prove(APP, FIRST_PASSWORD).await.unwrap_err();
+    let fault = database.verify_password(APP, FIRST_PASSWORD).await.unwrap_err();
     assert_eq!(fault.fault, RotationFault::LoginRefused);
     assert!(fault.detail.starts_with("pg_hba.conf at "), "{}", fault.detail);
 }
@@ -210,7 +214,7 @@ async fn rejects_trust_and_cleartext_authentication() {
         create_roles(&server);
         let database = TestTarget::of(&[&server]);
         let expected = format!("{}{expected}", server.host());
-        assert_eq!(database.prove(APP, "any").await.unwrap_err().detail, expected);
+        assert_eq!(database.verify_password(APP, "any").await.unwrap_err().detail, expected);
         assert_eq!(database.apply(APP, "new").await.unwrap_err().detail, expected);
     }
 }
@@ -232,7 +236,7 @@ async fn recovers_from_connection_limit_and_timeout() {
     assert_eq!(fault.fault, RotationFault::TimedOut);
     drop(held);
     database.apply(APP, "new").await.unwrap();
-    assert!(server.lets_in(APP, "new"));
+    assert!(server.can_log_in(APP, "new"));
 }
 
 #[tokio::test]
@@ -242,7 +246,7 @@ async fn reports_unreachable_database_within_timeout() {
     server.kill();
     let start = Instant::now();
     assert_eq!(database.apply(APP, "new").await.unwrap_err().fault, RotationFault::Unreachable);
-    assert_eq!(database.prove(APP, "new").await.unwrap_err().fault, RotationFault::Unreachable);
+    assert_eq!(database.verify_password(APP, "new").await.unwrap_err().fault, RotationFault::Unreachable);
     assert!(start.elapsed() < Duration::from_secs(3), "a refused connection should fail immediately");
 
     // This listener queues connections but never responds.
@@ -258,7 +262,7 @@ async fn reports_unreachable_database_within_timeout() {
     server.restart();
     let database = TestTarget::of(&[&server]);
     database.apply(APP, "new").await.unwrap();
-    assert!(server.lets_in(APP, "new"));
+    assert!(server.can_log_in(APP, "new"));
 }
 
 #[tokio::test]
@@ -268,7 +272,7 @@ async fn rotates_superuser_password() {
     let database = TestTarget::of(&[&server]);
     database.apply_as(("Über \"root\"", "x"), "Über \"root\"", "y").await.unwrap();
     database.apply_as(("Über \"root\"", "y"), SUPERUSER, ROTATOR_PASSWORD).await.unwrap();
-    assert!(server.lets_in(SUPERUSER, ROTATOR_PASSWORD));
+    assert!(server.can_log_in(SUPERUSER, ROTATOR_PASSWORD));
 }
 
 /// Regression: the database owner could shadow a built-in operator through `search_path` and run code as the rotating
@@ -288,7 +292,7 @@ async fn ignores_database_search_path() {
     server.sql("ALTER DATABASE postgres SET search_path = owned, pg_catalog");
     TestTarget::of(&[&server]).apply(APP, "new").await.unwrap();
     assert_eq!(server.sql("SELECT count(*) FROM owned.ran"), "0");
-    assert!(server.lets_in(APP, "new"));
+    assert!(server.can_log_in(APP, "new"));
 }
 
 /// Regression: unlike libpq, the vault refused MD5 authentication, so such roles could not be rotated.
@@ -298,15 +302,19 @@ async fn upgrades_md5_password_to_scram() {
     create_roles(&server);
     server.sql(&format!("SET password_encryption = md5; ALTER ROLE {APP} PASSWORD '{FIRST_PASSWORD}'"));
     let database = TestTarget::of(&[&server]);
-    assert_eq!(database.prove(APP, FIRST_PASSWORD).await, Ok(Proof::Refused), "the vault didn't set it");
+    assert_eq!(
+        database.verify_password(APP, FIRST_PASSWORD).await,
+        Ok(Proof::Refused),
+        "the vault didn't set it"
+    );
     database.apply_as((APP, FIRST_PASSWORD), APP, "second").await.unwrap();
-    assert_eq!(database.prove(APP, "second").await, Ok(Proof::Accepted));
+    assert_eq!(database.verify_password(APP, "second").await, Ok(Proof::Accepted));
 
     // The rotation function may store the password in any format.
     server.sql(&format!("SET password_encryption = md5; ALTER ROLE {APP} PASSWORD 'third'"));
     let replica = TestTarget { kind: "pg_replica", ..database };
-    assert_eq!(replica.prove(APP, "third").await, Ok(Proof::Accepted));
-    assert_eq!(replica.prove(APP, "second").await, Ok(Proof::Refused));
+    assert_eq!(replica.verify_password(APP, "third").await, Ok(Proof::Accepted));
+    assert_eq!(replica.verify_password(APP, "second").await, Ok(Proof::Refused));
 }
 
 /// Regression: a forged `AuthenticationOk` message counted as verification, so the vault promoted a password that the
@@ -339,7 +347,7 @@ async fn rejects_forged_authentication_success() {
             // Keep the connection open until the client closes it.
             let _ = tokio::io::copy(&mut stream, &mut tokio::io::sink()).await;
         });
-        let result = database.prove(APP, "never applied").await;
+        let result = database.verify_password(APP, "never applied").await;
         assert_ne!(result, Ok(Proof::Accepted));
         task.abort();
     }

@@ -45,8 +45,8 @@ async fn leaves_pooled_session_unchanged() {
     for (kind, next) in [("postgres", "second"), ("pg_replica", "third")] {
         let database = TestTarget { kind, ..TestTarget::at(vec![pool.host()]) };
         database.apply_as((APP, password), APP, next).await.unwrap();
-        assert_eq!(database.prove(APP, next).await, Ok(Proof::Accepted), "{kind}");
-        assert!(server.lets_in(APP, next), "{kind}");
+        assert_eq!(database.verify_password(APP, next).await, Ok(Proof::Accepted), "{kind}");
+        assert!(server.can_log_in(APP, next), "{kind}");
         assert_eq!(session_settings(&pool, next).await, before, "{kind}");
         password = next;
     }
@@ -63,8 +63,8 @@ async fn rotates_through_pool_with_tls() {
     let pool = Pool::start(&server, Some(identity));
     let database = TestTarget { sslmode: "require", ..TestTarget::at(vec![pool.host()]) };
     database.apply_as((APP, FIRST_PASSWORD), APP, "second").await.unwrap();
-    assert_eq!(database.prove(APP, "second").await, Ok(Proof::Accepted));
-    assert_eq!(database.prove(APP, FIRST_PASSWORD).await, Ok(Proof::Refused));
+    assert_eq!(database.verify_password(APP, "second").await, Ok(Proof::Accepted));
+    assert_eq!(database.verify_password(APP, FIRST_PASSWORD).await, Ok(Proof::Refused));
     let error = database.apply_as((APP, FIRST_PASSWORD), APP, "third").await.unwrap_err();
     assert_eq!(error.fault, RotationFault::LoginRefused);
 }

@@ -36,7 +36,7 @@ async fn alter_role_is_logged_with_a_verifier() {
     let server = server();
     let database = TestTarget::of(&[&server]);
     database.apply(APP, NEW).await.unwrap();
-    database.prove(APP, NEW).await.unwrap();
+    database.verify_password(APP, NEW).await.unwrap();
     assert!(server.log().contains("ALTER ROLE \"app\" PASSWORD 'SCRAM-SHA-256$4096:"));
     server.sql(&format!("ALTER ROLE {ROTATOR} NOCREATEROLE"));
     database.apply(APP, NEW).await.unwrap_err();
@@ -56,8 +56,8 @@ async fn calls_function_when_parameters_are_not_logged() {
         server.sql(setting);
         let database = replica(&server);
         database.apply(APP, NEW).await.unwrap();
-        assert_eq!(database.prove(APP, NEW).await, Ok(Proof::Accepted), "{setting}");
-        assert!(server.lets_in(APP, NEW), "{setting}");
+        assert_eq!(database.verify_password(APP, NEW).await, Ok(Proof::Accepted), "{setting}");
+        assert!(server.can_log_in(APP, NEW), "{setting}");
         assert_is_not_logged(&server, NEW);
     }
 }
@@ -76,7 +76,7 @@ async fn refuses_function_when_parameters_are_logged() {
         assert_eq!(fault.fault, RotationFault::Refused);
         let expected = "logs statement parameters, which would expose the password";
         assert_eq!(fault.detail, format!("{} {expected}", server.host()));
-        assert!(server.lets_in(APP, FIRST_PASSWORD));
+        assert!(server.can_log_in(APP, FIRST_PASSWORD));
         assert_is_not_logged(&server, NEW);
     }
 }
@@ -101,7 +101,7 @@ async fn reports_function_errors_without_logging_password() {
     let fault = database.apply(APP, NEW).await.unwrap_err();
     assert_eq!(fault.fault, RotationFault::Refused);
     assert_eq!(fault.detail, format!("{} returned SQLSTATE XX123", server.host()));
-    assert!(server.lets_in(APP, FIRST_PASSWORD));
+    assert!(server.can_log_in(APP, FIRST_PASSWORD));
     assert_is_not_logged(&server, NEW);
 }
 

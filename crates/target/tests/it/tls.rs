@@ -7,7 +7,7 @@ use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_fixtures::postgres_server::{Identity, Server};
 use hyperion_vault_target::Proof;
-use hyperion_vault_target::postgres::{AuthoritiesError, PostgresTarget};
+use hyperion_vault_target::postgres::{CaFileError, PostgresTarget};
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, PKCS_ECDSA_P256_SHA256,
     PKCS_ED25519, SignatureAlgorithm,
@@ -94,7 +94,7 @@ async fn verifies_issuer_and_name_per_sslmode() {
         let Some(reason) = refused else {
             result.unwrap_or_else(|fault| panic!("{sslmode} {host}: {fault}"));
             assert!(was_over_tls(&server));
-            assert_eq!(database.prove(APP, "second").await, Ok(Proof::Accepted));
+            assert_eq!(database.verify_password(APP, "second").await, Ok(Proof::Accepted));
             continue;
         };
         let fault = result.unwrap_err();
@@ -151,7 +151,7 @@ async fn plaintext_server_requires_prefer_or_disable() {
     for (sslmode, succeeds) in [("disable", true), ("prefer", true), ("require", false)] {
         let database = target(&server, NAME, sslmode, None);
         assert_eq!(database.apply(APP, FIRST_PASSWORD).await.is_ok(), succeeds, "{sslmode}");
-        assert_eq!(database.prove(APP, FIRST_PASSWORD).await.is_ok(), succeeds, "{sslmode}");
+        assert_eq!(database.verify_password(APP, FIRST_PASSWORD).await.is_ok(), succeeds, "{sslmode}");
     }
 }
 
@@ -175,11 +175,11 @@ async fn channel_binding_detects_interception() {
     let fault = database.apply(APP, "second").await.unwrap_err();
     assert_eq!(fault.fault, RotationFault::Tls, "{fault}");
     assert!(fault.detail.starts_with("SCRAM channel binding with "), "{fault}");
-    assert!(database.prove(APP, FIRST_PASSWORD).await.is_err());
-    assert!(server.lets_in(APP, FIRST_PASSWORD));
+    assert!(database.verify_password(APP, FIRST_PASSWORD).await.is_err());
+    assert!(server.can_log_in(APP, FIRST_PASSWORD));
 
     let prefer = TestTarget { sslmode: "prefer", ..database };
-    assert!(prefer.prove(APP, FIRST_PASSWORD).await.is_err(), "channel binding should be used");
+    assert!(prefer.verify_password(APP, FIRST_PASSWORD).await.is_err(), "channel binding should be used");
 }
 
 /// Ed25519 signatures have no separate hash algorithm, which channel binding requires.
@@ -188,7 +188,7 @@ async fn connects_without_channel_binding_for_ed25519() {
     let ca = TestCa::with(&PKCS_ED25519);
     let server = ca.server();
     target(&server, NAME, "require", None).apply(APP, "second").await.unwrap();
-    assert!(server.lets_in(APP, "second"));
+    assert!(server.can_log_in(APP, "second"));
 }
 
 #[tokio::test]
@@ -209,7 +209,7 @@ fn reports_invalid_ca_file() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("authorities.pem");
     let refused = || PostgresTarget::new(Arc::new(TestEntropy), Some(&path));
-    assert!(matches!(refused(), Err(AuthoritiesError::Unreadable { .. })));
+    assert!(matches!(refused(), Err(CaFileError::Unreadable { .. })));
     for (text, expected) in
         [("", "contains no certificate"), ("-----BEGIN CERTIFICATE-----\nAAAA\n", "is not PEM")]
     {

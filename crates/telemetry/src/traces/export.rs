@@ -104,7 +104,7 @@ fn resource() -> Resource {
 }
 
 /// Sets the span's parent from the request's `traceparent` header, if present.
-pub fn join_caller(span: &Span, headers: &HeaderMap) {
+pub fn set_parent_from_headers(span: &Span, headers: &HeaderMap) {
     if !span.is_disabled() && headers.contains_key(TRACEPARENT) {
         // Fails harmlessly if the OpenTelemetry layer is not installed.
         let _ = span.set_parent(TraceContextPropagator::new().extract(&HeaderExtractor(headers)));

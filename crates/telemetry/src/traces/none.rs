@@ -26,4 +26,4 @@ impl Traces {
     }
 }
 
-pub fn join_caller(_span: &Span, _headers: &HeaderMap) {}
+pub fn set_parent_from_headers(_span: &Span, _headers: &HeaderMap) {}

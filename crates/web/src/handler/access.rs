@@ -10,7 +10,7 @@ use hyperion_vault_pipeline::Call;
 
 use super::secret::covers;
 use crate::failure::{HandlerError, HandlerResult};
-use crate::frontend::Page;
+use crate::frontend::WebUi;
 use crate::notice::{Notice, NoticeKind};
 use crate::response::{render_mode, render_view};
 use crate::session::{self, User};
@@ -28,11 +28,11 @@ struct Subjects {
     policies: Vec<String>,
 }
 
-impl Page {
+impl WebUi {
     fn load_subjects(&self, user: &User) -> Result<Subjects, AppError> {
         let roles = self.roles.list(user.admin()?)?;
         let mut tokens = self.tokens.list(user.admin()?)?;
-        tokens.retain(|token| token.live(user.now));
+        tokens.retain(|token| token.is_live(user.now));
         let policies = self.policy_names(user)?;
         Ok(Subjects { roles, tokens, policies })
     }
@@ -50,9 +50,9 @@ impl Page {
     }
 }
 
-pub(crate) async fn show(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
-    let subjects = page.load_subjects(&user)?;
+pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
+    let subjects = ui.load_subjects(&user)?;
     let [show, subject, action, path, after] = call.query(["show", "who", "action", "path", "after"])?;
     let check = AccessCheck {
         subject: subject.unwrap_or_default(),
@@ -64,7 +64,7 @@ pub(crate) async fn show(page: &Page, call: &mut Call) -> HandlerResult {
         roles: subjects.roles.len() as u64,
         policies: subjects.policies.len() as u64,
         tokens: subjects.tokens.len() as u64,
-        logins: page.service_tokens.count(user.admin()?)?,
+        logins: ui.service_tokens.count(user.admin()?)?,
         ..ListingCounts::default()
     };
     let (listing, after) = match show.as_deref() {
@@ -72,13 +72,13 @@ pub(crate) async fn show(page: &Page, call: &mut Call) -> HandlerResult {
         Some("machines") => (Listing::Machines(Vec::new()), None),
         Some("roles") => (Listing::Roles(roles(&subjects)), None),
         Some("policies") => (Listing::Policies(subjects.policies.clone()), None),
-        Some("logins") => page.logins_after(&user, after.as_deref())?,
+        Some("logins") => ui.logins_after(&user, after.as_deref())?,
         _ => tokens(&subjects, after.as_deref()),
     };
     let result = match (check.subject.as_str(), check.path.as_str()) {
         ("", _) | (_, "") => None,
         (subject, _) if subjects.policies.iter().any(|name| name == subject) => {
-            Some(check_policy(page, &user, &check)?)
+            Some(check_policy(ui, &user, &check)?)
         }
         _ => Some(check_role(&subjects, &check)),
     };
@@ -92,24 +92,24 @@ pub(crate) async fn show(page: &Page, call: &mut Call) -> HandlerResult {
     )
 }
 
-pub(crate) async fn revoke(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn revoke(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let form = user.form(call).await?;
     if let Some(text) = form.button("revoke_login") {
-        call.audit.about(text);
+        call.audit.set_name(text);
         let accessor = Accessor::parse(text).ok_or(AppError::NotFound("no such token"))?;
-        page.service_tokens.revoke_listed(user.admin()?, accessor, &mut call.audit).await?;
-        return page.redirect_with_notice(
+        ui.service_tokens.revoke_listed(user.admin()?, accessor, &mut call.audit).await?;
+        return ui.redirect_with_notice(
             call,
             &Notice::new(NoticeKind::Revoked, "the token"),
             "/ui/access?show=logins",
         );
     }
     let name = form.text("revoke");
-    call.audit.about(name);
+    call.audit.set_name(name);
     let token = TokenName::parse(name).map_err(|_| AppError::NotFound("no such token"))?;
-    page.tokens.revoke(user.admin()?, token, &mut call.audit).await?;
-    page.redirect_with_notice(call, &Notice::new(NoticeKind::Revoked, name), "/ui/access?show=tokens")
+    ui.tokens.revoke(user.admin()?, token, &mut call.audit).await?;
+    ui.redirect_with_notice(call, &Notice::new(NoticeKind::Revoked, name), "/ui/access?show=tokens")
 }
 
 fn names(subjects: &Subjects) -> Vec<String> {
@@ -183,10 +183,10 @@ fn login(token: ServiceToken) -> LoginRow {
 }
 
 /// Evaluates the access check against a single policy.
-fn check_policy(page: &Page, user: &User, check: &AccessCheck) -> Result<AccessResult, HandlerError> {
+fn check_policy(ui: &WebUi, user: &User, check: &AccessCheck) -> Result<AccessResult, HandlerError> {
     let operation = check.operation();
     let grants = match SecretName::parse(&check.path) {
-        Ok(name) => page.policy_grants(user, &check.subject, operation, &name)?,
+        Ok(name) => ui.policy_grants(user, &check.subject, operation, &name)?,
         Err(_) => false,
     };
     let decision = if grants { Decision::Granted } else { Decision::NotGranted };

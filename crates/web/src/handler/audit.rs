@@ -10,7 +10,7 @@ use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_pipeline::Call;
 
 use crate::failure::{HandlerError, HandlerResult};
-use crate::frontend::Page;
+use crate::frontend::WebUi;
 use crate::response::{self, render_mode, render_view};
 use crate::session::User;
 use crate::view::{Audit, AuditFilter, AuditOutcome, AuditRecord, AuditResource, Integrity, Trail};
@@ -22,25 +22,25 @@ const DAY: u64 = 24 * HOUR;
 /// Number of hex digits in an abbreviated hash.
 const HASH_DIGITS: usize = 12;
 
-pub(crate) async fn show(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let (filter, cursor) = parse_query(&user, call)?;
     let query = query(&filter, user.now, SHOWN_RECORDS_MAX);
-    let FoundRecords { records, next, silent } =
-        page.audit_trails.search(user.admin()?, &query, &cursor).await?;
-    let heads = page.audit_heads.all(user.admin()?)?;
-    let trails: Vec<Trail> = heads.iter().filter_map(|heads| trail(heads, page.node_id)).collect();
+    let FoundRecords { records, next, unreachable } =
+        ui.audit_trails.search(user.admin()?, &query, &cursor).await?;
+    let heads = ui.audit_heads.all(user.admin()?)?;
+    let trails: Vec<Trail> = heads.iter().filter_map(|heads| trail(heads, ui.node_id)).collect();
     let local = trails.iter().find(|trail| trail.is_this_node);
     let anchored =
         local.and_then(|local| Some(Integrity::Anchored { up_to: local.last, at: local.confirmed_at? }));
-    let is_broken = page.audit_log.stats().breaks > 0;
-    let integrity = if is_broken { Some(Integrity::Broken { node: page.node_id }) } else { anchored };
+    let is_broken = ui.audit_log.stats().breaks > 0;
+    let integrity = if is_broken { Some(Integrity::Broken { node: ui.node_id }) } else { anchored };
     let audit = Audit {
         frame: user.frame(call),
         integrity: integrity.unwrap_or(Integrity::Unconfirmed),
         records: records.iter().map(record).collect(),
         trails,
-        silent,
+        unreachable,
         filter,
         before: next.map(|next| next.to_string()),
     };
@@ -48,17 +48,17 @@ pub(crate) async fn show(page: &Page, call: &mut Call) -> HandlerResult {
 }
 
 /// Exports the matching records as JSON Lines.
-pub(crate) async fn download(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn download(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let (filter, mut cursor) = parse_query(&user, call)?;
     let query = query(&filter, user.now, PAGE_RECORDS_MAX);
     let (mut lines, mut count) = (Vec::new(), 0);
     while count < DOWNLOADED_RECORDS_MAX {
-        let found = page.audit_trails.search(user.admin()?, &query, &cursor).await?;
-        if let Some(silent) = found.silent.first() {
+        let found = ui.audit_trails.search(user.admin()?, &query, &cursor).await?;
+        if let Some(unreachable) = found.unreachable.first() {
             return Err(AppError::unavailable(
                 "cannot export audit records while a node is unreachable",
-                format!("node {silent} is unreachable"),
+                format!("node {unreachable} is unreachable"),
             )
             .into());
         }

@@ -8,14 +8,14 @@ use hyperion_vault_core::limits::BATCH_NAMES_MAX;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, Operation};
 use hyperion_vault_core::secret::Secret;
-use hyperion_vault_crypto::Material;
+use hyperion_vault_crypto::SecretPayload;
 use hyperion_vault_pipeline::Call;
 use hyperion_vault_pipeline::query::parse_number;
 use zeroize::Zeroizing;
 
 use super::relocate::SUGGESTED_FOLDERS_MAX;
 use crate::failure::{HandlerError, HandlerResult};
-use crate::frontend::Page;
+use crate::frontend::WebUi;
 use crate::listing::{LIST_SECRETS_MAX, all_folders, relative_name};
 use crate::material::values;
 use crate::notice::{Notice, NoticeKind};
@@ -30,15 +30,15 @@ const NAMES_PER_BATCH: usize = BATCH_NAMES_MAX / 2;
 /// A relative name present on both sides, with the full left and right names.
 type CommonName<'a> = (String, &'a SecretName, &'a SecretName);
 
-pub(crate) async fn show(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let [left, right, show, after] = call.query(["left", "right", "show", "after"])?;
     let folder = |text: Option<String>| text.unwrap_or_default().trim().trim_matches('/').to_owned();
     let (left, right) = (folder(left), folder(right));
-    let mut secrets = page.list_visible(&user, "").await?;
+    let mut secrets = ui.list_visible(&user, "").await?;
     // A secret that is given by name needs no `list`.
     for name in [&left, &right].into_iter().filter_map(|name| SecretName::parse(name).ok()) {
-        match page.secrets.find(&user.principal, Operation::Describe, &name) {
+        match ui.secrets.find(&user.principal, Operation::Describe, &name) {
             Ok(found) if !user.may(Operation::List, &name) => secrets.push(found.secret),
             Ok(_) | Err(AppError::NotFound(_)) => {}
             Err(error) => return Err(error.into()),
@@ -53,7 +53,7 @@ pub(crate) async fn show(page: &Page, call: &mut Call) -> HandlerResult {
     };
     let has_both_paths = !left.is_empty() && !right.is_empty();
     if has_both_paths && compare.left.error.is_none() && compare.right.error.is_none() {
-        let compared = page.compare_paths(&user, &secrets, (&left, &right), call).await;
+        let compared = ui.compare_paths(&user, &secrets, (&left, &right), call).await;
         match compared {
             Ok(rows) => {
                 let shown =
@@ -68,8 +68,8 @@ pub(crate) async fn show(page: &Page, call: &mut Call) -> HandlerResult {
     render_view(StatusCode::OK, &compare, render_mode(&call.headers))
 }
 
-pub(crate) async fn copy_over(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn copy_over(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let form = user.form(call).await?;
     let [left, right, _, _] = call.query(["left", "right", "show", "after"])?;
     let parse = |folder: &Option<String>| {
@@ -78,9 +78,9 @@ pub(crate) async fn copy_over(page: &Page, call: &mut Call) -> HandlerResult {
         SecretName::parse(&name).map_err(|_| AppError::NotFound("no such secret"))
     };
     let (from, to) = (parse(&left)?, parse(&right)?);
-    page.relocate(&user, (&from, &to), Relocation::Copy, call).await?;
+    ui.relocate(&user, (&from, &to), Relocation::Copy, call).await?;
     let address = call.target().to_owned();
-    page.redirect_with_notice(call, &Notice::new(NoticeKind::Copied, to.as_str()), &address)
+    ui.redirect_with_notice(call, &Notice::new(NoticeKind::Copied, to.as_str()), &address)
 }
 
 /// If a folder and a secret have the same name, the folder takes precedence.
@@ -103,7 +103,7 @@ fn may_copy(user: &User, rows: &[ComparisonRow], right: &str) -> bool {
     target.is_some_and(|target| user.may(Action::Create, &target))
 }
 
-impl Page {
+impl WebUi {
     /// Compares both sides. A name present in both is omitted unless the user can read both secrets.
     async fn compare_paths(
         &self,
@@ -156,7 +156,7 @@ impl Page {
             );
             return Err(AppError::Invalid(reason).into());
         }
-        user.reads_from_here(call)?;
+        user.is_read_address_allowed(call)?;
         let mut rows = Vec::with_capacity(common.len());
         for batch in common.chunks(NAMES_PER_BATCH) {
             self.open_and_compare(user, batch, &mut rows, call).await?;
@@ -177,7 +177,7 @@ impl Page {
     ) -> Result<(), HandlerError> {
         let names: Vec<SecretName> =
             common.iter().flat_map(|(_, left, right)| [(*left).clone(), (*right).clone()]).collect();
-        call.audit.about_all(&names);
+        call.audit.set_secrets(&names);
         call.audit.detail("compared inside the vault: no value was shown");
         let permits = names.iter().map(|name| user.principal.authorize(Action::Read, name));
         let opened = self.secrets.read_batch(permits.collect::<Result<_, _>>()?).await?;
@@ -225,7 +225,7 @@ fn row(name: &str, key: &str, compared: DiffStatus) -> ComparisonRow {
 
 /// Compares two secrets key by key, ignoring key order. Returns a single row if they have no keys, or if they are equal
 /// in a folder comparison.
-fn compare_values(name: &str, left: &Material, right: &Material) -> Vec<ComparisonRow> {
+fn compare_values(name: &str, left: &SecretPayload, right: &SecretPayload) -> Vec<ComparisonRow> {
     if left.format() != right.format() {
         return vec![row(name, "", DiffStatus::Different)];
     }
@@ -233,8 +233,8 @@ fn compare_values(name: &str, left: &Material, right: &Material) -> Vec<Comparis
         (Ok(left), Ok(right)) => (left, right),
         // Compare the raw JSON if a map cannot be split into keys, instead of failing the whole folder.
         _ => {
-            let json = |material: &Material| match material {
-                Material::Map(json) => Some(Zeroizing::new(json.expose().to_vec())),
+            let json = |material: &SecretPayload| match material {
+                SecretPayload::Map(json) => Some(Zeroizing::new(json.expose().to_vec())),
                 _ => None,
             };
             let is_same = json(left) == json(right);
@@ -280,13 +280,13 @@ fn comparison(rows: Vec<ComparisonRow>, shown: ComparisonFilter, after: u64, may
 mod tests {
     use super::*;
 
-    fn rows(name: &str, left: &Material, right: &Material) -> Vec<(String, DiffStatus)> {
+    fn rows(name: &str, left: &SecretPayload, right: &SecretPayload) -> Vec<(String, DiffStatus)> {
         compare_values(name, left, right).into_iter().map(|row| (row.key, row.compared)).collect()
     }
 
     #[test]
     fn compares_secrets_by_key() {
-        let map = |json: &str| Material::Map(json.as_bytes().into());
+        let map = |json: &str| SecretPayload::Map(json.as_bytes().into());
         let (left, right) = (map(r#"{"A":"1","B":"2","C":"3"}"#), map(r#"{"D":"4","B":"2","A":"x"}"#));
         let all = [
             ("A", DiffStatus::Different),
@@ -295,14 +295,14 @@ mod tests {
             ("D", DiffStatus::OnlyRight),
         ];
         assert_eq!(rows("env", &left, &right), all.map(|(key, compared)| (key.to_owned(), compared)));
-        let value = Material::Opaque(b"1"[..].into());
+        let value = SecretPayload::Opaque(b"1"[..].into());
         assert_eq!(rows("env", &left, &value), [(String::new(), DiffStatus::Different)]);
         assert_eq!(rows("", &value, &value), [(String::new(), DiffStatus::Same)]);
     }
 
     #[test]
     fn ignores_key_order() {
-        let map = |json: &str| Material::Map(json.as_bytes().into());
+        let map = |json: &str| SecretPayload::Map(json.as_bytes().into());
         let (left, right) = (map(r#"{"A":"1","B":"2"}"#), map(r#"{"B":"2","A":"1"}"#));
         assert_eq!(rows("env", &left, &right), [(String::new(), DiffStatus::Same)]);
         assert_eq!(rows("", &left, &right).len(), 2);

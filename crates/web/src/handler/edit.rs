@@ -18,53 +18,53 @@ use save::SaveError;
 use super::secret::read_secret;
 use super::secret_name;
 use crate::failure::{HandlerError, HandlerResult};
-use crate::frontend::Page;
+use crate::frontend::WebUi;
 use crate::material::values;
 use crate::notice::NoticeKind;
 use crate::response::{self, render_mode, render_view};
 use crate::session::User;
 use crate::view::{Edit, ExistingSecret, Format};
 
-pub(crate) async fn new(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn new(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let [folder, format] = call.query(["in", "as"])?;
     let folder = folder.filter(|folder| !folder.is_empty()).map(|folder| format!("{folder}/"));
     let format = draft::parse_format(format.as_deref().unwrap_or_default());
     show(&draft::blank(user.frame(call), &folder.unwrap_or_default(), format), call)
 }
 
-pub(crate) async fn create(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn create(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let form = user.form(call).await?;
     let mut edit = draft::from_form(user.frame(call), &form, None);
-    if buttons::handle_button(&mut edit, &form, &*page.entropy) {
-        call.audit.asks(AuditAction::SecretList, 200);
+    if buttons::handle_button(&mut edit, &form, &*ui.entropy) {
+        call.audit.set_action(AuditAction::SecretList, 200);
         return show(&edit, call);
     }
     let created = match buttons::prepare_save(&mut edit) {
-        Ok(()) => save::create(page, &user, &mut edit, call).await,
+        Ok(()) => save::create(ui, &user, &mut edit, call).await,
         Err(problem) => Err(SaveError::Rejected(problem)),
     };
     match created {
-        Ok(name) => page.redirect_to_secret(&user, NoticeKind::Created, &name, call),
+        Ok(name) => ui.redirect_to_secret(&user, NoticeKind::Created, &name, call),
         Err(error) => render_errors(edit, error, call),
     }
 }
 
-pub(crate) async fn edit(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn edit(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let name = secret_name(call)?;
-    let described = editable(page, &user, &name)?;
-    let keys = keys(page, &user, &described, call).await?;
+    let described = editable(ui, &user, &name)?;
+    let keys = keys(ui, &user, &described, call).await?;
     let may_open = may_open(&user, &name, call);
     show(&draft::from_secret(user.frame(call), &described, keys, may_open), call)
 }
 
-pub(crate) async fn update(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn update(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let name = secret_name(call)?;
     let form = user.form(call).await?;
-    let described = editable(page, &user, &name)?;
+    let described = editable(ui, &user, &name)?;
     let edited = ExistingSecret {
         name: name.to_string(),
         version: form.text("seen").parse().unwrap_or(0),
@@ -75,24 +75,24 @@ pub(crate) async fn update(page: &Page, call: &mut Call) -> HandlerResult {
     };
     let mut edit = draft::from_form(user.frame(call), &form, Some(edited));
     edit.format = editor_format(described.secret.format);
-    if buttons::handle_button(&mut edit, &form, &*page.entropy) {
-        call.audit.asks(AuditAction::SecretVersions, 200);
+    if buttons::handle_button(&mut edit, &form, &*ui.entropy) {
+        call.audit.set_action(AuditAction::SecretVersions, 200);
         return show(&edit, call);
     }
     if let Some(label) = form.button("open") {
-        call.audit.asks(AuditAction::SecretRead, 200);
-        let opened = read_secret(page, &user, &name, None, call).await?;
+        call.audit.set_action(AuditAction::SecretRead, 200);
+        let opened = read_secret(ui, &user, &name, None, call).await?;
         edit.problem = buttons::open(&mut edit, label, &opened).err();
         return show(&edit, call);
     }
     let updated = match buttons::prepare_save(&mut edit) {
-        Ok(()) => save::update(page, &user, &described, &mut edit, call).await,
+        Ok(()) => save::update(ui, &user, &described, &mut edit, call).await,
         Err(problem) => Err(SaveError::Rejected(problem)),
     };
     match updated {
-        Ok(true) => page.redirect_to_secret(&user, NoticeKind::Saved, &name, call),
+        Ok(true) => ui.redirect_to_secret(&user, NoticeKind::Saved, &name, call),
         Ok(false) => {
-            call.audit.asks(AuditAction::SecretVersions, 303);
+            call.audit.set_action(AuditAction::SecretVersions, 303);
             response::redirect(&response::resource_url("/ui/secrets/", name.as_str()))
         }
         Err(error) => render_errors(edit, error, call),
@@ -114,9 +114,9 @@ fn render_errors(mut edit: Edit, error: SaveError, call: &Call) -> HandlerResult
     }
 }
 
-fn editable(page: &Page, user: &User, name: &SecretName) -> Result<DescribedSecret, HandlerError> {
+fn editable(ui: &WebUi, user: &User, name: &SecretName) -> Result<DescribedSecret, HandlerError> {
     let operation = granted_operation(user, name).ok_or(Denied)?;
-    Ok(page.secrets.find(&user.principal, operation, name)?)
+    Ok(ui.secrets.find(&user.principal, operation, name)?)
 }
 
 /// An operation that lets the visitor open the editor. Saving authorizes the fields that changed.
@@ -126,7 +126,7 @@ pub(super) fn granted_operation(user: &User, name: &SecretName) -> Option<Operat
 
 /// Whether the user may read the secret from their current IP address.
 fn may_open(user: &User, name: &SecretName, call: &Call) -> bool {
-    call.reads_from_here() && user.may(Action::Read, name)
+    call.is_read_address_allowed() && user.may(Action::Read, name)
 }
 
 fn editor_format(format: SecretFormat) -> Format {
@@ -139,7 +139,7 @@ fn editor_format(format: SecretFormat) -> Format {
 
 /// Returns the keys of a map secret. Write-only users get an empty list, but can still add keys.
 async fn keys(
-    page: &Page,
+    ui: &WebUi,
     user: &User,
     described: &DescribedSecret,
     call: &mut Call,
@@ -149,7 +149,7 @@ async fn keys(
         return Ok(Vec::new());
     }
     call.audit.detail("listed inside the vault: no value was shown");
-    let opened = read_secret(page, user, &secret.name, None, call).await?;
+    let opened = read_secret(ui, user, &secret.name, None, call).await?;
     let values = values(&opened.material).map_err(|error| match error {
         AppError::Invalid(reason) => AppError::Conflict(reason),
         other => other,

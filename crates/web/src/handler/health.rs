@@ -19,7 +19,7 @@ use hyperion_vault_pipeline::query::parse_number;
 
 use crate::failure::{HandlerError, HandlerResult, sentence};
 use crate::form::Form;
-use crate::frontend::Page;
+use crate::frontend::WebUi;
 use crate::html::RenderMode;
 use crate::listing::rotation_status;
 use crate::notice::{Notice, NoticeKind};
@@ -39,107 +39,107 @@ const EXPIRY_WARNING_PERIOD: Seconds = Seconds::new(7 * 86_400);
 /// An older backup raises an alert. This applies to clusters too, because deletions replicate to every node.
 const BACKUP_AGE_MAX: Seconds = Seconds::new(7 * 86_400);
 
-pub(crate) async fn show(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
-    let health = page.health(&user, call).await?;
+pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
+    let health = ui.health(&user, call).await?;
     render_view(StatusCode::OK, &health, render_mode(&call.headers))
 }
 
-pub(crate) async fn attention(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
-    let Health { frame, alerts, may_back_up, .. } = page.health(&user, call).await?;
+pub(crate) async fn attention(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
+    let Health { frame, alerts, may_back_up, .. } = ui.health(&user, call).await?;
     render_view(StatusCode::OK, &Attention { frame, alerts, may_back_up }, RenderMode::Fragment)
 }
 
-pub(crate) async fn back_up(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn back_up(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     user.form(call).await?;
-    let backup = page.backups.stream(user.admin()?)?;
+    let backup = ui.backups.stream(user.admin()?)?;
     let name = backup.file_name;
     let chunks =
         stream::unfold(backup.chunks, |mut chunks| async move { Some((chunks.recv().await?, chunks)) });
     Ok(response::file(&name, "application/octet-stream", Body::from_stream(chunks)))
 }
 
-pub(crate) async fn submit(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let form = user.form(call).await?;
     user.admin()?;
     if form.button("add_node").is_some() {
-        return add_node(page, &user, &form, call).await;
+        return add_node(ui, &user, &form, call).await;
     }
     let notice = if let Some(name) = form.button("retry") {
-        rotate(page, &user, name, call).await?
+        rotate(ui, &user, name, call).await?
     } else if let Some(address) = form.button("lift") {
-        lift(page, &user, address, call).await?
+        lift(ui, &user, address, call).await?
     } else if let Some(node) = form.button("promote") {
-        call.audit.asks(AuditAction::ClusterPromoteNode, SEE_OTHER);
-        page.cluster.promote(user.admin()?, parse_node(node, call)?, &mut call.audit).await?;
+        call.audit.set_action(AuditAction::ClusterPromoteNode, SEE_OTHER);
+        ui.cluster.promote(user.admin()?, parse_node(node, call)?, &mut call.audit).await?;
         Notice::new(NoticeKind::Saved, &format!("node {node}"))
     } else if let Some(node) = form.button("remove") {
-        call.audit.asks(AuditAction::ClusterRemoveNode, SEE_OTHER);
-        page.cluster.remove(user.admin()?, parse_node(node, call)?, false, &mut call.audit).await?;
+        call.audit.set_action(AuditAction::ClusterRemoveNode, SEE_OTHER);
+        ui.cluster.remove(user.admin()?, parse_node(node, call)?, false, &mut call.audit).await?;
         Notice::new(NoticeKind::Removed, &format!("node {node}"))
     } else if let Some(node) = form.button("step_down") {
-        call.audit.asks(AuditAction::ClusterStepDown, SEE_OTHER);
-        page.cluster.step_down(user.admin()?, &mut call.audit).await?;
+        call.audit.set_action(AuditAction::ClusterStepDown, SEE_OTHER);
+        ui.cluster.step_down(user.admin()?, &mut call.audit).await?;
         Notice::new(NoticeKind::SteppedDown, &format!("node {node}"))
     } else if form.button("rewrap").is_some() {
-        call.audit.asks(AuditAction::KmsRewrap, SEE_OTHER);
-        page.rewrap_passes.force(user.admin()?, &mut call.audit).await?;
+        call.audit.set_action(AuditAction::KmsRewrap, SEE_OTHER);
+        ui.rewrap_passes.force(user.admin()?, &mut call.audit).await?;
         Notice::new(NoticeKind::Rewrapped, "the data keys")
     } else {
         return Err(AppError::Invalid("the form does not specify an action".to_owned()).into());
     };
-    page.redirect_with_notice(call, &notice, HEALTH_PATH)
+    ui.redirect_with_notice(call, &notice, HEALTH_PATH)
 }
 
-async fn rotate(page: &Page, user: &User, name: &str, call: &mut Call) -> Result<Notice, HandlerError> {
-    call.audit.asks(AuditAction::SecretRotate, SEE_OTHER);
-    call.audit.about(name);
+async fn rotate(ui: &WebUi, user: &User, name: &str, call: &mut Call) -> Result<Notice, HandlerError> {
+    call.audit.set_action(AuditAction::SecretRotate, SEE_OTHER);
+    call.audit.set_name(name);
     let name = SecretName::parse(name).map_err(|_| AppError::NotFound("no such secret"))?;
     let permit = user.principal.authorize(Action::Rotate, &name)?;
-    page.secrets.rotate(permit, None, &mut call.audit).await?;
+    ui.secrets.rotate(permit, None, &mut call.audit).await?;
     Ok(Notice::new(NoticeKind::Rotated, name.as_str()))
 }
 
 /// Lifts a lockout. `address` is an IP address or an IPv6 network in CIDR notation.
-async fn lift(page: &Page, user: &User, address: &str, call: &mut Call) -> Result<Notice, HandlerError> {
-    call.audit.asks(AuditAction::LockoutLift, SEE_OTHER);
-    call.audit.about(address);
+async fn lift(ui: &WebUi, user: &User, address: &str, call: &mut Call) -> Result<Notice, HandlerError> {
+    call.audit.set_action(AuditAction::LockoutLift, SEE_OTHER);
+    call.audit.set_name(address);
     let client: Option<IpAddr> = address.split('/').next().and_then(|address| address.parse().ok());
     let client = client.ok_or(AppError::NotFound("this address is not locked out"))?;
-    page.lockouts.lift(user.admin()?, client, &mut call.audit).await.map_err(AppError::from)?;
+    ui.lockouts.lift(user.admin()?, client, &mut call.audit).await.map_err(AppError::from)?;
     Ok(Notice::new(NoticeKind::Unlocked, address.split('/').next().unwrap_or_default()))
 }
 
-async fn add_node(page: &Page, user: &User, form: &Form, call: &mut Call) -> HandlerResult {
-    call.audit.asks(AuditAction::ClusterAddNode, SEE_OTHER);
+async fn add_node(ui: &WebUi, user: &User, form: &Form, call: &mut Call) -> HandlerResult {
+    call.audit.set_action(AuditAction::ClusterAddNode, SEE_OTHER);
     let (id, address) = (form.text("id").trim(), form.text("address").trim());
-    call.audit.about(id);
+    call.audit.set_name(id);
     let added = match NewNode::parse(parse_number(id).unwrap_or(0), address) {
-        Ok(new) => page.cluster.add(user.admin()?, new, &mut call.audit).await,
+        Ok(new) => ui.cluster.add(user.admin()?, new, &mut call.audit).await,
         Err(error) => Err(error),
     };
     let Err(error) = added else {
-        return page.redirect_with_notice(
+        return ui.redirect_with_notice(
             call,
             &Notice::new(NoticeKind::Added, &format!("node {id}")),
             HEALTH_PATH,
         );
     };
-    let mut health = page.health(user, call).await?;
+    let mut health = ui.health(user, call).await?;
     health.new_node_id = Field::new(id);
     health.new_node_address = Field::with_error(address, HandlerError::from(error).into_form_message()?);
     render_view(StatusCode::BAD_REQUEST, &health, render_mode(&call.headers))
 }
 
 fn parse_node(text: &str, call: &mut Call) -> Result<NodeId, AppError> {
-    call.audit.about(text);
+    call.audit.set_name(text);
     NodeId::new(parse_number(text).unwrap_or(0))
 }
 
-impl Page {
+impl WebUi {
     async fn health(&self, user: &User, call: &mut Call) -> Result<Health, HandlerError> {
         let ClusterOverview { status, has_policies, .. } = self.cluster.overview(user.admin()?)?;
         let mut rotating = self.list_visible(user, "").await?;
@@ -190,15 +190,15 @@ impl Page {
             limit: 1,
             ..Query::default()
         };
-        let found = self.audit_trails.found_lately(user.admin()?, &backup).await?;
-        let is_whole_trail = found.next.is_none() && found.silent.is_empty();
+        let found = self.audit_trails.search_recent(user.admin()?, &backup).await?;
+        let is_whole_trail = found.next.is_none() && found.unreachable.is_empty();
         let last = found.records.into_iter().next();
         let last = last.map(|record| (record.time, crate::display::actor(&record.actor).to_owned()));
         Ok(Backups { last, is_whole_trail })
     }
 
     fn expiring_tokens(&self, user: &User) -> Result<Vec<Alert>, HandlerError> {
-        let tokens = self.tokens.list(user.admin()?)?.into_iter().filter(|token| token.live(user.now));
+        let tokens = self.tokens.list(user.admin()?)?.into_iter().filter(|token| token.is_live(user.now));
         let expiring = tokens.filter_map(|token| {
             let at = token.expires_at.filter(|at| *at < user.now.plus(EXPIRY_WARNING_PERIOD))?;
             Some(Alert::TokenExpiring { token: token.name.to_string(), at, used_at: token.last_used_at })
@@ -267,19 +267,24 @@ fn rotations(rotating: &[Secret]) -> Rotations {
 }
 
 fn keys(progress: RewrapProgress) -> KmsStatus {
-    let RewrapProgress { enabled, agreed, pending, .. } = progress;
+    let RewrapProgress { enabled, rewrap_state, pending, .. } = progress;
     let rewrapping = if pending.count() > 0 {
         Rewrapping::Pending {
             done: pending.total_versions.saturating_sub(pending.versions),
             versions: pending.total_versions,
-            is_running: agreed.as_ref().is_some_and(|agreed| agreed.pass.is_some()),
+            is_running: rewrap_state.as_ref().is_some_and(|rewrap_state| rewrap_state.pass.is_some()),
         }
     } else if enabled {
-        Rewrapping::Done { at: agreed.as_ref().and_then(|agreed| agreed.completed_rotation_at) }
+        Rewrapping::Done {
+            at: rewrap_state.as_ref().and_then(|rewrap_state| rewrap_state.completed_rotation_at),
+        }
     } else {
         Rewrapping::Off
     };
-    KmsStatus { master_key: agreed.map(|agreed| agreed.target.kms_key_id).unwrap_or_default(), rewrapping }
+    KmsStatus {
+        master_key: rewrap_state.map(|rewrap_state| rewrap_state.target.kms_key_id).unwrap_or_default(),
+        rewrapping,
+    }
 }
 
 #[cfg(test)]

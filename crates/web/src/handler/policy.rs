@@ -14,7 +14,7 @@ use hyperion_vault_pipeline::Call;
 
 use crate::failure::{HandlerError, HandlerResult};
 use crate::form::Form;
-use crate::frontend::Page;
+use crate::frontend::WebUi;
 use crate::notice::{Notice, NoticeKind};
 use crate::response::{render_mode, render_view, resource_url};
 use crate::session::User;
@@ -25,7 +25,7 @@ const EVERYTHING: &str = "# This policy grants full access.\n";
 /// Initial text of a new policy.
 const EXAMPLE: &str = "path \"secret/data/team/*\" {\n  capabilities = [\"read\"]\n}\n";
 
-impl Page {
+impl WebUi {
     /// Returns all policy names, or an empty list if the user may not list policies.
     pub(super) fn policy_names(&self, user: &User) -> Result<Vec<String>, AppError> {
         let permit = user.principal.permit(ListPolicies(PolicyListRoute::List(PolicyApi::Current)));
@@ -80,23 +80,23 @@ fn parse_name(name: &str) -> Result<PolicyName, AppError> {
     PolicyName::parse(name).map_err(|_| AppError::NotFound("no such policy"))
 }
 
-pub(crate) async fn new(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn new(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     user.admin()?;
     render_view(StatusCode::OK, &policy(&user, None, Field::new(EXAMPLE), call), render_mode(&call.headers))
 }
 
-pub(crate) async fn create(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn create(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let form = user.form(call).await?;
-    save(page, &user, None, &form, call).await
+    save(ui, &user, None, &form, call).await
 }
 
-pub(crate) async fn show(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let name = call.parameter.clone();
-    call.audit.about(&name);
-    let mut text = page.policy_text(&user, &name)?;
+    call.audit.set_name(&name);
+    let mut text = ui.policy_text(&user, &name)?;
     if text.is_empty() {
         // The `root` policy has no text.
         EVERYTHING.clone_into(&mut text);
@@ -108,22 +108,22 @@ pub(crate) async fn show(page: &Page, call: &mut Call) -> HandlerResult {
     )
 }
 
-pub(crate) async fn submit(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let name = call.parameter.clone();
     let form = user.form(call).await?;
     if form.button("delete").is_none() {
-        return save(page, &user, Some(name), &form, call).await;
+        return save(ui, &user, Some(name), &form, call).await;
     }
-    call.audit.asks(AuditAction::PolicyDelete, 303);
-    call.audit.about(&name);
+    call.audit.set_action(AuditAction::PolicyDelete, 303);
+    call.audit.set_name(&name);
     let permit = user.principal.permit(DeletePolicy(parse_name(&name)?.into()))?;
-    page.policies.delete(&permit, &mut call.audit).await?;
-    page.redirect_with_notice(call, &Notice::new(NoticeKind::Deleted, &name), LIST)
+    ui.policies.delete(&permit, &mut call.audit).await?;
+    ui.redirect_with_notice(call, &Notice::new(NoticeKind::Deleted, &name), LIST)
 }
 
 async fn save(
-    page: &Page,
+    ui: &WebUi,
     user: &User,
     existing: Option<String>,
     form: &Form,
@@ -131,9 +131,9 @@ async fn save(
 ) -> HandlerResult {
     let name = existing.clone().unwrap_or_else(|| form.text("name").trim().to_owned());
     let text = form.text("policy");
-    call.audit.about(&name);
-    match page.write_policy(user, &name, text, call).await {
-        Ok(()) => page.redirect_with_notice(
+    call.audit.set_name(&name);
+    match ui.write_policy(user, &name, text, call).await {
+        Ok(()) => ui.redirect_with_notice(
             call,
             &Notice::new(NoticeKind::Saved, &name),
             &resource_url("/ui/policies/", &name),

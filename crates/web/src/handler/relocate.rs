@@ -8,7 +8,7 @@ use hyperion_vault_pipeline::Call;
 
 use super::secret_name;
 use crate::failure::{HandlerError, HandlerResult, sentence};
-use crate::frontend::Page;
+use crate::frontend::WebUi;
 use crate::listing::all_folders;
 use crate::notice::NoticeKind;
 use crate::response::{render_mode, render_view};
@@ -18,56 +18,56 @@ use crate::view::{Field, Relocate, Relocation};
 /// Maximum number of folders suggested for autocompletion.
 pub(super) const SUGGESTED_FOLDERS_MAX: usize = 500;
 
-pub(crate) async fn move_form(page: &Page, call: &mut Call) -> HandlerResult {
-    show_form(page, Relocation::Move, call).await
+pub(crate) async fn move_form(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    show_form(ui, Relocation::Move, call).await
 }
 
-pub(crate) async fn copy_form(page: &Page, call: &mut Call) -> HandlerResult {
-    show_form(page, Relocation::Copy, call).await
+pub(crate) async fn copy_form(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    show_form(ui, Relocation::Copy, call).await
 }
 
-pub(crate) async fn relocate(page: &Page, call: &mut Call) -> HandlerResult {
-    submit(page, Relocation::Move, call).await
+pub(crate) async fn relocate(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    submit(ui, Relocation::Move, call).await
 }
 
-pub(crate) async fn copy(page: &Page, call: &mut Call) -> HandlerResult {
-    submit(page, Relocation::Copy, call).await
+pub(crate) async fn copy(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    submit(ui, Relocation::Copy, call).await
 }
 
-async fn show_form(page: &Page, relocation: Relocation, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+async fn show_form(ui: &WebUi, relocation: Relocation, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let name = secret_name(call)?;
     user.may_read(&name, call)?;
-    page.secrets.find(&user.principal, Operation::Read, &name)?;
-    show(page, &user, &name, relocation, Field::new(name.as_str()), call).await
+    ui.secrets.find(&user.principal, Operation::Read, &name)?;
+    show(ui, &user, &name, relocation, Field::new(name.as_str()), call).await
 }
 
-async fn submit(page: &Page, relocation: Relocation, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+async fn submit(ui: &WebUi, relocation: Relocation, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let from = secret_name(call)?;
     let form = user.form(call).await?;
     let input = form.text("to").trim();
     let done = match SecretName::parse(input) {
-        Ok(to) => page.relocate(&user, (&from, &to), relocation, call).await.map(|()| to),
+        Ok(to) => ui.relocate(&user, (&from, &to), relocation, call).await.map(|()| to),
         Err(error) => {
             let invalid = Field::with_error(input, sentence(&format!("name {error}")));
-            return show(page, &user, &from, relocation, invalid, call).await;
+            return show(ui, &user, &from, relocation, invalid, call).await;
         }
     };
     match done {
         Ok(to) => {
             let done = if relocation == Relocation::Move { NoticeKind::Moved } else { NoticeKind::Copied };
-            page.redirect_to_secret(&user, done, &to, call)
+            ui.redirect_to_secret(&user, done, &to, call)
         }
         Err(failure) => {
             let invalid = Field::with_error(input, failure.into_form_message()?);
-            show(page, &user, &from, relocation, invalid, call).await
+            show(ui, &user, &from, relocation, invalid, call).await
         }
     }
 }
 
 async fn show(
-    page: &Page,
+    ui: &WebUi,
     user: &User,
     name: &SecretName,
     relocation: Relocation,
@@ -80,12 +80,12 @@ async fn show(
         name: name.to_string(),
         relocation,
         to,
-        folders: all_folders(&page.list_visible(user, "").await?, SUGGESTED_FOLDERS_MAX),
+        folders: all_folders(&ui.list_visible(user, "").await?, SUGGESTED_FOLDERS_MAX),
     };
     render_view(status, &relocate, render_mode(&call.headers))
 }
 
-impl Page {
+impl WebUi {
     /// Moves or copies a secret. Requires read access to the source, since the user may be able to read the
     /// destination.
     pub(super) async fn relocate(
@@ -95,8 +95,8 @@ impl Page {
         relocation: Relocation,
         call: &mut Call,
     ) -> Result<(), HandlerError> {
-        user.reads_from_here(call)?;
-        call.audit.about_all(&[from.clone(), to.clone()]);
+        user.is_read_address_allowed(call)?;
+        call.audit.set_secrets(&[from.clone(), to.clone()]);
         let permits = MoveCopyPermits::authorize(&user.principal, from, to, relocation == Relocation::Move)?;
         self.secrets.relocate(&permits, None, &mut call.audit).await?;
         Ok(())

@@ -11,7 +11,7 @@ use hyperion_vault_pipeline::Call;
 
 use crate::failure::{HandlerError, HandlerResult, sentence};
 use crate::form::Form;
-use crate::frontend::Page;
+use crate::frontend::WebUi;
 use crate::notice::{Notice, NoticeKind};
 use crate::response::{render_mode, render_view, resource_url};
 use crate::session::User;
@@ -19,60 +19,60 @@ use crate::view::{Field, Grants, Role, Rule};
 
 const ROLES: &str = "/ui/access?show=roles";
 
-pub(crate) async fn new(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn new(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     user.admin()?;
     render_view(StatusCode::OK, &blank(&user, vec![blank_rule()], call), render_mode(&call.headers))
 }
 
-pub(crate) async fn create(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn create(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let form = user.form(call).await?;
     user.admin()?;
     let mut role = from_form(&user, &form, call);
     if handle_button(&mut role, &form) {
-        call.audit.asks(AuditAction::RoleList, 200);
+        call.audit.set_action(AuditAction::RoleList, 200);
         return render_view(StatusCode::OK, &role, render_mode(&call.headers));
     }
-    call.audit.about(form.text("name"));
+    call.audit.set_name(form.text("name"));
     let created = match (new_role(&mut role), user.admin()) {
-        (Some(new), Ok(permit)) => page.roles.create(permit, new, &mut call.audit).await,
+        (Some(new), Ok(permit)) => ui.roles.create(permit, new, &mut call.audit).await,
         _ => return render_view(StatusCode::BAD_REQUEST, &role, render_mode(&call.headers)),
     };
     match created {
         Ok(created) => {
-            page.redirect_with_notice(call, &Notice::new(NoticeKind::Created, created.name.as_str()), ROLES)
+            ui.redirect_with_notice(call, &Notice::new(NoticeKind::Created, created.name.as_str()), ROLES)
         }
         Err(error) => render_errors(role, error, call),
     }
 }
 
-pub(crate) async fn show(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
-    let role = existing(page, &user, call)?;
+pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
+    let role = existing(ui, &user, call)?;
     render_view(StatusCode::OK, &role, render_mode(&call.headers))
 }
 
-pub(crate) async fn submit(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let form = user.form(call).await?;
-    let existing = existing(page, &user, call)?;
+    let existing = existing(ui, &user, call)?;
     let name = parse_name(call)?;
     if form.button("delete").is_some() {
-        call.audit.asks(AuditAction::RoleDelete, 303);
-        page.roles.delete(user.admin()?, name.clone(), &mut call.audit).await?;
-        return page.redirect_with_notice(call, &Notice::new(NoticeKind::Deleted, name.as_str()), ROLES);
+        call.audit.set_action(AuditAction::RoleDelete, 303);
+        ui.roles.delete(user.admin()?, name.clone(), &mut call.audit).await?;
+        return ui.redirect_with_notice(call, &Notice::new(NoticeKind::Deleted, name.as_str()), ROLES);
     }
     let mut role = Role { grants: from_form(&user, &form, call).grants, ..existing };
     if handle_button(&mut role, &form) {
-        call.audit.asks(AuditAction::RoleRead, 200);
+        call.audit.set_action(AuditAction::RoleRead, 200);
         return render_view(StatusCode::OK, &role, render_mode(&call.headers));
     }
     let Some(rules) = rules(&mut role.grants) else {
         return render_view(StatusCode::BAD_REQUEST, &role, render_mode(&call.headers));
     };
-    match page.roles.set_rules(user.admin()?, name.clone(), rules, &mut call.audit).await {
-        Ok(_) => page.redirect_with_notice(
+    match ui.roles.set_rules(user.admin()?, name.clone(), rules, &mut call.audit).await {
+        Ok(_) => ui.redirect_with_notice(
             call,
             &Notice::new(NoticeKind::Saved, name.as_str()),
             &resource_url("/ui/roles/", name.as_str()),
@@ -89,14 +89,14 @@ fn render_errors(role: Role, error: AppError, call: &Call) -> HandlerResult {
 
 fn parse_name(call: &mut Call) -> Result<RoleName, AppError> {
     let name = call.parameter.clone();
-    call.audit.about(&name);
+    call.audit.set_name(&name);
     RoleName::parse(&name).map_err(|_| AppError::NotFound("no such role"))
 }
 
-fn existing(page: &Page, user: &User, call: &mut Call) -> Result<Role, HandlerError> {
+fn existing(ui: &WebUi, user: &User, call: &mut Call) -> Result<Role, HandlerError> {
     let name = parse_name(call)?;
-    let role = page.roles.read(user.admin()?, &name, &mut call.audit)?;
-    let mut tokens = page.tokens.list(user.admin()?)?;
+    let role = ui.roles.read(user.admin()?, &name, &mut call.audit)?;
+    let mut tokens = ui.tokens.list(user.admin()?)?;
     tokens.retain(|token| token.role == name && token.revoked_at.is_none());
     let rule = |rule: &policy::Rule| Rule {
         action: rule.action.as_str().to_owned(),

@@ -17,7 +17,7 @@ use super::secret_name;
 use crate::display;
 use crate::failure::{HandlerError, HandlerResult};
 use crate::form::Form;
-use crate::frontend::Page;
+use crate::frontend::WebUi;
 use crate::html::RenderMode;
 use crate::listing::rotation_status;
 use crate::material::{self, Open, content, masked, value_format};
@@ -44,45 +44,45 @@ struct DisplayedValues {
     difference: Option<Difference>,
 }
 
-pub(crate) async fn show(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let name = secret_name(call)?;
     let [compare] = call.query(["compare"])?;
     let compare = compare.as_deref().and_then(parse_number).map(VersionNumber::new);
-    let (secret, is_readable) = match page.secrets.find(&user.principal, Operation::Describe, &name) {
+    let (secret, is_readable) = match ui.secrets.find(&user.principal, Operation::Describe, &name) {
         Ok(found) => (found.secret, found.is_readable),
-        Err(missing) => return show_deleted(page, &user, &name, missing, call).await,
+        Err(missing) => return show_deleted(ui, &user, &name, missing, call).await,
     };
-    let may_read = call.reads_from_here() && user.may(Action::Read, &name);
+    let may_read = call.is_read_address_allowed() && user.may(Action::Read, &name);
     let mut seen = DisplayedValues { content: masked(secret.format), difference: None };
     // Listing keys or comparing versions requires decryption, although no value is displayed.
     if may_read && is_readable && (secret.format == SecretFormat::Map || compare.is_some()) {
         call.audit.detail("compared or listed inside the vault: no value was shown");
-        match read_secret(page, &user, &name, None, call).await {
+        match read_secret(ui, &user, &name, None, call).await {
             Ok(current) => {
                 seen.content = content(&current.material, Open::None)?;
-                seen.difference = difference(page, &user, &current, compare, false, call).await?;
+                seen.difference = difference(ui, &user, &current, compare, false, call).await?;
             }
             // Still display the metadata if the KMS is unavailable.
             Err(HandlerError::Request(error)) if error.status().is_server_error() => {}
             Err(other) => return Err(other),
         }
     }
-    let secret = page.secret_view(&user, &secret, seen, call)?;
+    let secret = ui.secret_view(&user, &secret, seen, call)?;
     render_view(StatusCode::OK, &secret, render_mode(&call.headers))
 }
 
 async fn show_deleted(
-    page: &Page,
+    ui: &WebUi,
     user: &User,
     name: &SecretName,
     missing: AppError,
     call: &mut Call,
 ) -> HandlerResult {
-    let deleted = page.list_deleted(user, name.as_str()).await?;
+    let deleted = ui.list_deleted(user, name.as_str()).await?;
     let secret = deleted.into_iter().find(|secret| secret.name.visible() == *name).ok_or(missing)?;
     let seen = DisplayedValues { content: masked(secret.format), difference: None };
-    let mut shown = page.secret_view(user, &secret, seen, call)?;
+    let mut shown = ui.secret_view(user, &secret, seen, call)?;
     shown.deletion = secret.hidden.as_ref().map(|hidden| Deletion {
         id: hex::encode(secret.id.as_bytes()),
         at: hidden.since,
@@ -92,88 +92,88 @@ async fn show_deleted(
     render_view(StatusCode::OK, &shown, render_mode(&call.headers))
 }
 
-pub(crate) async fn submit(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let name = secret_name(call)?;
     let form = user.form(call).await?;
     if let Some(key) = form.button("copy") {
-        return copy(page, &user, &name, key, call).await;
+        return copy(ui, &user, &name, key, call).await;
     }
     if let Some(key) = form.button("reveal") {
-        return reveal(page, &user, &name, Open::Key(key), call).await;
+        return reveal(ui, &user, &name, Open::Key(key), call).await;
     }
     if let Some(key) = form.button("hide") {
-        return hide(page, &user, &name, key, call).await;
+        return hide(ui, &user, &name, key, call).await;
     }
     if let Some(version) = form.button("reveal_both") {
-        return reveal_both(page, &user, &name, parse_version(version)?, call).await;
+        return reveal_both(ui, &user, &name, parse_version(version)?, call).await;
     }
     match form.text("do") {
-        "download" => return download(page, &user, &name, call).await,
-        "delete" => return delete(page, &user, &name, &form, call).await,
+        "download" => return download(ui, &user, &name, call).await,
+        "delete" => return delete(ui, &user, &name, &form, call).await,
         _ => {}
     }
     if let Some(version) = form.button("rollback") {
-        return roll_back(page, &user, &name, parse_version(version)?, &form, call).await;
+        return roll_back(ui, &user, &name, parse_version(version)?, &form, call).await;
     }
     if let Some(version) = form.button("rotate") {
-        return rotate(page, &user, &name, parse_version(version)?, call).await;
+        return rotate(ui, &user, &name, parse_version(version)?, call).await;
     }
     if let Some(id) = form.button("undelete") {
-        call.audit.asks(AuditAction::SecretUndelete, SEE_OTHER);
+        call.audit.set_action(AuditAction::SecretUndelete, SEE_OTHER);
         let permit = user.principal.authorize(Operation::Restore, &name)?;
-        page.secrets.undelete(permit, Some(parse_id(id)?), &mut call.audit).await?;
-        return page.redirect_to_secret(&user, NoticeKind::Undeleted, &name, call);
+        ui.secrets.undelete(permit, Some(parse_id(id)?), &mut call.audit).await?;
+        return ui.redirect_to_secret(&user, NoticeKind::Undeleted, &name, call);
     }
     Err(AppError::Invalid("the form does not specify an action".to_owned()).into())
 }
 
 /// Authorizes the read, decrypts `version` (the current one if `None`) and adds its number to the audit record.
 pub(super) async fn read_secret(
-    page: &Page,
+    ui: &WebUi,
     user: &User,
     name: &SecretName,
     version: Option<VersionNumber>,
     call: &mut Call,
 ) -> Result<OpenedSecret, HandlerError> {
-    user.reads_from_here(call)?;
+    user.is_read_address_allowed(call)?;
     let permit = user.principal.authorize(Action::Read, name)?;
     let opened = match version {
-        Some(number) if page.secrets.is_past(name, number)? => {
-            page.secrets.read_past(Some(&user.principal), name, number).await?
+        Some(number) if ui.secrets.is_past(name, number)? => {
+            ui.secrets.read_past(Some(&user.principal), name, number).await?
         }
-        version => page.secrets.read(permit, version).await?,
+        version => ui.secrets.read(permit, version).await?,
     };
     call.audit.version(opened.version.get());
     Ok(opened)
 }
 
-async fn copy(page: &Page, user: &User, name: &SecretName, key: &str, call: &mut Call) -> HandlerResult {
+async fn copy(ui: &WebUi, user: &User, name: &SecretName, key: &str, call: &mut Call) -> HandlerResult {
     if call.headers.get(ACCEPT).is_none_or(|accept| accept != "text/plain") {
         // Without JavaScript, reveal the value so that it can be copied manually.
         let open = if key.is_empty() { Open::All } else { Open::Key(key) };
-        return reveal(page, user, name, open, call).await;
+        return reveal(ui, user, name, open, call).await;
     }
-    call.audit.asks(AuditAction::SecretRead, 200);
-    let opened = read_secret(page, user, name, None, call).await?;
+    call.audit.set_action(AuditAction::SecretRead, 200);
+    let opened = read_secret(ui, user, name, None, call).await?;
     Ok(response::value(material::select_value(&opened.material, key)?))
 }
 
 async fn reveal(
-    page: &Page,
+    ui: &WebUi,
     user: &User,
     name: &SecretName,
     open: Open<'_>,
     call: &mut Call,
 ) -> HandlerResult {
-    call.audit.asks(AuditAction::SecretRead, 200);
-    let opened = read_secret(page, user, name, None, call).await?;
-    show_values(page, user, &opened, open, call)
+    call.audit.set_action(AuditAction::SecretRead, 200);
+    let opened = read_secret(ui, user, name, None, call).await?;
+    show_values(ui, user, &opened, open, call)
 }
 
-async fn hide(page: &Page, user: &User, name: &SecretName, key: &str, call: &mut Call) -> HandlerResult {
-    call.audit.asks(AuditAction::SecretVersions, 200);
-    let secret = page.secrets.find(&user.principal, Operation::Describe, name)?.secret;
+async fn hide(ui: &WebUi, user: &User, name: &SecretName, key: &str, call: &mut Call) -> HandlerResult {
+    call.audit.set_action(AuditAction::SecretVersions, 200);
+    let secret = ui.secrets.find(&user.principal, Operation::Describe, name)?.secret;
     if render_mode(&call.headers) == RenderMode::Page {
         return response::redirect(&resource_url("/ui/secrets/", name.as_str()));
     }
@@ -186,7 +186,7 @@ async fn hide(page: &Page, user: &User, name: &SecretName, key: &str, call: &mut
 
 /// Renders the page with the selected values revealed, or only those values for an htmx request.
 fn show_values(
-    page: &Page,
+    ui: &WebUi,
     user: &User,
     opened: &OpenedSecret,
     open: Open<'_>,
@@ -204,27 +204,27 @@ fn show_values(
         );
     }
     let seen = DisplayedValues { content, difference: None };
-    let secret = page.secret_view(user, &opened.secret, seen, call)?;
+    let secret = ui.secret_view(user, &opened.secret, seen, call)?;
     render_view(StatusCode::OK, &secret, RenderMode::Page)
 }
 
 async fn reveal_both(
-    page: &Page,
+    ui: &WebUi,
     user: &User,
     name: &SecretName,
     version: VersionNumber,
     call: &mut Call,
 ) -> HandlerResult {
-    call.audit.asks(AuditAction::SecretRead, 200);
-    let current = read_secret(page, user, name, None, call).await?;
-    let difference = difference(page, user, &current, Some(version), true, call).await?;
+    call.audit.set_action(AuditAction::SecretRead, 200);
+    let current = read_secret(ui, user, name, None, call).await?;
+    let difference = difference(ui, user, &current, Some(version), true, call).await?;
     let seen = DisplayedValues { content: content(&current.material, Open::None)?, difference };
-    let secret = page.secret_view(user, &current.secret, seen, call)?;
+    let secret = ui.secret_view(user, &current.secret, seen, call)?;
     render_view(StatusCode::OK, &secret, render_mode(&call.headers))
 }
 
 async fn difference(
-    page: &Page,
+    ui: &WebUi,
     user: &User,
     current: &OpenedSecret,
     from: Option<VersionNumber>,
@@ -232,31 +232,31 @@ async fn difference(
     call: &mut Call,
 ) -> Result<Option<Difference>, HandlerError> {
     let Some(from) = from.filter(|from| *from != current.version) else { return Ok(None) };
-    let before = read_secret(page, user, &current.secret.name, Some(from), call).await?;
+    let before = read_secret(ui, user, &current.secret.name, Some(from), call).await?;
     let (was, is) = ((from.get(), &before.material), (current.version.get(), &current.material));
     Ok(Some(material::difference(was, is, is_open)?))
 }
 
-async fn download(page: &Page, user: &User, name: &SecretName, call: &mut Call) -> HandlerResult {
-    call.audit.asks(AuditAction::SecretRead, 200);
-    let opened = read_secret(page, user, name, None, call).await?;
+async fn download(ui: &WebUi, user: &User, name: &SecretName, call: &mut Call) -> HandlerResult {
+    call.audit.set_action(AuditAction::SecretRead, 200);
+    let opened = read_secret(ui, user, name, None, call).await?;
     let (extension, bytes) = material::export_file(&opened.material)?;
     Ok(response::secret_file(&format!("{}{extension}", display::folder_and_name(name.as_str()).1), bytes))
 }
 
-async fn delete(page: &Page, user: &User, name: &SecretName, form: &Form, call: &mut Call) -> HandlerResult {
-    call.audit.asks(AuditAction::SecretDelete, SEE_OTHER);
+async fn delete(ui: &WebUi, user: &User, name: &SecretName, form: &Form, call: &mut Call) -> HandlerResult {
+    call.audit.set_action(AuditAction::SecretDelete, SEE_OTHER);
     call.audit.detail("recoverable");
     let permit = user.principal.authorize_recoverable_delete(name)?;
-    let id = page.secrets.find(&user.principal, Operation::DeleteRecoverably, name)?.secret.id;
+    let id = ui.secrets.find(&user.principal, Operation::DeleteRecoverably, name)?.secret.id;
     let author = Author::parse(user.name()).ok();
     let expected = expected_version(form);
-    page.secrets.delete_recoverably(permit, expected.as_ref(), author, &mut call.audit).await?;
+    ui.secrets.delete_recoverably(permit, expected.as_ref(), author, &mut call.audit).await?;
     let mut notice = Notice::new(NoticeKind::Deleted, name.as_str());
     if user.may(Operation::Restore, name) {
         notice = notice.with_undo(&hex::encode(id.as_bytes()));
     }
-    page.redirect_with_notice(
+    ui.redirect_with_notice(
         call,
         &notice,
         &resource_url("/ui/secrets/", display::folder_and_name(name.as_str()).0),
@@ -264,39 +264,39 @@ async fn delete(page: &Page, user: &User, name: &SecretName, form: &Form, call: 
 }
 
 async fn roll_back(
-    page: &Page,
+    ui: &WebUi,
     user: &User,
     name: &SecretName,
     to: VersionNumber,
     form: &Form,
     call: &mut Call,
 ) -> HandlerResult {
-    call.audit.asks(AuditAction::SecretRollBack, SEE_OTHER);
+    call.audit.set_action(AuditAction::SecretRollBack, SEE_OTHER);
     let permit = user.principal.authorize(Action::Update, name)?;
-    let before = page.secrets.find(&user.principal, Operation::Update, name)?.secret.current;
+    let before = ui.secrets.find(&user.principal, Operation::Update, name)?.secret.current;
     let change = SecretChange::roll_back(to, expected_version(form));
-    page.secrets.update(permit, change, &mut call.audit).await?;
+    ui.secrets.update(permit, change, &mut call.audit).await?;
     let notice = Notice::new(NoticeKind::RolledBack, name.as_str()).with_undo(&before.get());
-    page.redirect_with_notice(call, &notice, &resource_url("/ui/secrets/", name.as_str()))
+    ui.redirect_with_notice(call, &notice, &resource_url("/ui/secrets/", name.as_str()))
 }
 
 async fn rotate(
-    page: &Page,
+    ui: &WebUi,
     user: &User,
     name: &SecretName,
     seen: VersionNumber,
     call: &mut Call,
 ) -> HandlerResult {
-    call.audit.asks(AuditAction::SecretRotate, SEE_OTHER);
+    call.audit.set_action(AuditAction::SecretRotate, SEE_OTHER);
     let permit = user.principal.authorize(Action::Rotate, name)?;
     let expected = ExpectedVersion::OneOf(vec![seen.into()]);
-    page.secrets.rotate(permit, Some(&expected), &mut call.audit).await?;
-    page.redirect_to_secret(user, NoticeKind::Rotated, name, call)
+    ui.secrets.rotate(permit, Some(&expected), &mut call.audit).await?;
+    ui.redirect_to_secret(user, NoticeKind::Rotated, name, call)
 }
 
 /// Lists the secret's recent readers from the audit trail. Requires an admin.
-pub(crate) async fn reads(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn reads(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let permit = user.admin()?;
     let name = secret_name(call)?;
     let (mut last, mut own_records, mut until): (Vec<SecretRead>, _, _) = (Vec::new(), None, None);
@@ -304,7 +304,7 @@ pub(crate) async fn reads(page: &Page, call: &mut Call) -> HandlerResult {
     for _ in 0..NAMES_MAX {
         let query =
             Query { name: Some(lookup_name.clone()), to: until, limit: READ_RECORDS_MAX, ..Query::default() };
-        let records = page.audit_trails.lately(permit.clone(), &query).await?;
+        let records = ui.audit_trails.recent(permit.clone(), &query).await?;
         own_records.get_or_insert(records.len() as u64);
         let rename = find_rename(&lookup_name, &records);
         // Records under this name from before the rename belong to a different secret.
@@ -356,7 +356,7 @@ fn add_readers<'a>(
     }
 }
 
-impl Page {
+impl WebUi {
     /// Redirects to the secret's page, or to the list if the visitor may not open it.
     pub(super) fn redirect_to_secret(
         &self,
@@ -382,7 +382,7 @@ impl Page {
     ) -> Result<view::Secret, HandlerError> {
         let name = secret.name.visible();
         let described = self.secrets.describe(secret.clone())?;
-        let versions_max = described.settings.versions_max.unwrap_or(VersionsMax::default_of(secret.kind));
+        let versions_max = described.settings.versions_max.unwrap_or(VersionsMax::default_for(secret.kind));
         let mut versions = self.secrets.versions(&secret.name)?;
         let may = permissions(user, &name, call);
         if !may.history {
@@ -448,7 +448,7 @@ pub(super) fn covers(path: &str, name: &str) -> bool {
 fn permissions(user: &User, name: &SecretName, call: &Call) -> SecretPermissions {
     let may_read = user.may(Action::Read, name);
     SecretPermissions {
-        reveal: match (may_read, call.reads_from_here()) {
+        reveal: match (may_read, call.is_read_address_allowed()) {
             (false, _) => Reveal::NotGranted,
             (true, false) => Reveal::AddressNotAllowed,
             (true, true) => Reveal::Allowed,
@@ -459,7 +459,7 @@ fn permissions(user: &User, name: &SecretName, call: &Call) -> SecretPermissions
         history: user.may(Operation::ReadMetadata, name),
         delete: user.may(Operation::DeleteRecoverably, name),
         restore: user.may(Operation::Restore, name),
-        relocate: may_read && call.reads_from_here() && user.principal.creates_somewhere(),
+        relocate: may_read && call.is_read_address_allowed() && user.principal.can_create_any(),
     }
 }
 

@@ -18,7 +18,7 @@ use hyperion_vault_pipeline::query::parse_number;
 use super::secret::{parse_id, read_secret};
 use crate::display;
 use crate::failure::{HandlerError, HandlerResult};
-use crate::frontend::Page;
+use crate::frontend::WebUi;
 use crate::listing::{
     LIST_SECRETS_MAX, folders, is_direct_child, is_failing, matches_filter, rotation_status, tree,
 };
@@ -36,7 +36,7 @@ const USED_SECRETS_MAX: usize = 5;
 
 /// Listing parameters parsed from the URL.
 struct ListQuery {
-    place: ListScope,
+    scope: ListScope,
     filter: SecretFilter,
     /// Number of rows to skip.
     after: usize,
@@ -45,17 +45,17 @@ struct ListQuery {
 impl ListQuery {
     /// The current folder, or an empty string for the root.
     fn folder(&self) -> &str {
-        if let ListScope::Folder(folder) = &self.place { folder } else { "" }
+        if let ListScope::Folder(folder) = &self.scope { folder } else { "" }
     }
 
     /// Whether there are few enough secrets to list them without folders.
     fn is_flat(&self, all: &[Secret]) -> bool {
-        all.len() <= LIST_SECRETS_MAX && self.place == ListScope::Everything
+        all.len() <= LIST_SECRETS_MAX && self.scope == ListScope::Everything
     }
 
     fn select<'a>(&self, all: &'a [Secret]) -> Vec<&'a Secret> {
         let is_flat = self.is_flat(all);
-        let is_in_scope = |secret: &&Secret| match &self.place {
+        let is_in_scope = |secret: &&Secret| match &self.scope {
             ListScope::Search(query) => display::split_at_match(secret.name.as_str(), query).is_some(),
             _ => is_flat || is_direct_child(secret.name.as_str(), self.folder()),
         };
@@ -68,7 +68,7 @@ impl ListQuery {
             |filter| in_scope.iter().filter(|secret| matches_filter(secret, filter, now)).count() as u64;
         // A folder that contains only subfolders needs no tabs.
         let has_any = !in_scope.is_empty() || deleted > 0 || self.filter != SecretFilter::All;
-        (has_any && !matches!(self.place, ListScope::Search(_))).then(|| SecretsCounts {
+        (has_any && !matches!(self.scope, ListScope::Search(_))).then(|| SecretsCounts {
             shown: self.filter,
             all: count(SecretFilter::All),
             failing: count(SecretFilter::Failing),
@@ -79,44 +79,44 @@ impl ListQuery {
     }
 }
 
-pub(crate) async fn show(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let params = parse_query(call)?;
-    let secrets = page.build_listing(&user, params, None, call).await?;
+    let secrets = ui.build_listing(&user, params, None, call).await?;
     render_view(StatusCode::OK, &secrets, render_mode(&call.headers))
 }
 
 /// Copies a value, downloads the folder or undeletes a secret.
-pub(crate) async fn submit(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let form = user.form(call).await?;
     if let Some(id) = form.button("undelete") {
-        return undelete(page, &user, id, call).await;
+        return undelete(ui, &user, id, call).await;
     }
     if form.text("do") == "download" {
-        return download(page, &user, call).await;
+        return download(ui, &user, call).await;
     }
     let Some(name) = form.button("copy") else {
         return Err(AppError::Invalid("the form does not specify an action".to_owned()).into());
     };
-    call.audit.about(name);
+    call.audit.set_name(name);
     let name = SecretName::parse(name).map_err(|_| AppError::NotFound("no such secret"))?;
-    let opened = read_secret(page, &user, &name, None, call).await?;
+    let opened = read_secret(ui, &user, &name, None, call).await?;
     if call.headers.get(ACCEPT).is_some_and(|accept| accept == "text/plain") {
         return Ok(response::value(material::select_value(&opened.material, "")?));
     }
     let content = material::content(&opened.material, Open::All)?;
     let copied = Copied { name: name.to_string(), content };
     let params = parse_query(call)?;
-    let secrets = page.build_listing(&user, params, Some(copied), call).await?;
+    let secrets = ui.build_listing(&user, params, Some(copied), call).await?;
     render_view(StatusCode::OK, &secrets, render_mode(&call.headers))
 }
 
 /// Exports the secrets directly in a folder as a `.env` file.
-async fn download(page: &Page, user: &User, call: &mut Call) -> HandlerResult {
-    call.audit.asks(AuditAction::SecretBatchRead, 200);
+async fn download(ui: &WebUi, user: &User, call: &mut Call) -> HandlerResult {
+    call.audit.set_action(AuditAction::SecretBatchRead, 200);
     let folder = call.parameter.clone();
-    let secrets = page.list_visible(user, &format!("{folder}/")).await?;
+    let secrets = ui.list_visible(user, &format!("{folder}/")).await?;
     let in_scope = secrets.into_iter().map(|secret| secret.name);
     let names: Vec<SecretName> = in_scope
         .filter(|name| is_direct_child(name.as_str(), &folder) && user.may(Action::Read, name))
@@ -127,25 +127,25 @@ async fn download(page: &Page, user: &User, call: &mut Call) -> HandlerResult {
         ))
         .into());
     }
-    user.reads_from_here(call)?;
-    call.audit.about_all(&names);
+    user.is_read_address_allowed(call)?;
+    call.audit.set_secrets(&names);
     let permits = names.iter().map(|name| user.principal.authorize(Action::Read, name));
-    let opened = page.secrets.read_batch(permits.collect::<Result<_, _>>()?).await?;
+    let opened = ui.secrets.read_batch(permits.collect::<Result<_, _>>()?).await?;
     call.audit.versions(opened.iter().map(|opened| Some(opened.as_ref()?.version.get())));
     let file = material::folder_as_env(opened.iter().flatten())?;
     Ok(response::secret_file(&format!("{}.env", display::folder_and_name(&folder).1), file))
 }
 
-async fn undelete(page: &Page, user: &User, id: &str, call: &mut Call) -> HandlerResult {
-    call.audit.asks(AuditAction::SecretUndelete, 303);
+async fn undelete(ui: &WebUi, user: &User, id: &str, call: &mut Call) -> HandlerResult {
+    call.audit.set_action(AuditAction::SecretUndelete, 303);
     let id = parse_id(id)?;
-    let deleted = page.list_deleted(user, "").await?;
+    let deleted = ui.list_deleted(user, "").await?;
     let secret = deleted.into_iter().find(|secret| secret.id == id);
     let name = secret.ok_or(AppError::NotFound("no such deleted secret"))?.name.visible();
-    call.audit.about(name.as_str());
+    call.audit.set_name(name.as_str());
     let permit = user.principal.authorize(Operation::Restore, &name)?;
-    page.secrets.undelete(permit, Some(id), &mut call.audit).await?;
-    page.redirect_with_notice(
+    ui.secrets.undelete(permit, Some(id), &mut call.audit).await?;
+    ui.redirect_with_notice(
         call,
         &Notice::new(NoticeKind::Undeleted, name.as_str()),
         &response::resource_url("/ui/secrets/", name.as_str()),
@@ -157,7 +157,7 @@ fn parse_query(call: &mut Call) -> Result<ListQuery, HandlerError> {
     let folder = std::mem::take(&mut call.parameter);
     let query = query.unwrap_or_default();
     Ok(ListQuery {
-        place: match (query.trim(), folder) {
+        scope: match (query.trim(), folder) {
             ("", folder) if folder.is_empty() => ListScope::Everything,
             ("", folder) => ListScope::Folder(folder),
             (query, _) => ListScope::Search(query.to_owned()),
@@ -168,9 +168,9 @@ fn parse_query(call: &mut Call) -> Result<ListQuery, HandlerError> {
 }
 
 /// Lists the secrets that the user read most recently, according to the audit trail.
-pub(crate) async fn recently_used(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
-    let records = page.audit_trails.read_by(user.name(), USED_RECORDS_MAX).await?;
+pub(crate) async fn recently_used(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
+    let records = ui.audit_trails.read_by(user.name(), USED_RECORDS_MAX).await?;
     let mut recently_used: Vec<SecretRow> = Vec::new();
     for name in records.iter().filter_map(|record| record.name.as_deref()) {
         if recently_used.len() == USED_SECRETS_MAX {
@@ -181,9 +181,9 @@ pub(crate) async fn recently_used(page: &Page, call: &mut Call) -> HandlerResult
         }
         let found = SecretName::parse(name)
             .ok()
-            .and_then(|name| page.secrets.find(&user.principal, Operation::Describe, &name).ok());
+            .and_then(|name| ui.secrets.find(&user.principal, Operation::Describe, &name).ok());
         if let Some(found) = found {
-            recently_used.push(page.row(&user, &found.secret, call));
+            recently_used.push(ui.row(&user, &found.secret, call));
         }
     }
     render_view(
@@ -193,7 +193,7 @@ pub(crate) async fn recently_used(page: &Page, call: &mut Call) -> HandlerResult
     )
 }
 
-impl Page {
+impl WebUi {
     /// Returns the secrets under `prefix` that the user may list. A full listing by an admin also refreshes the cached
     /// failure count.
     pub(crate) async fn list_visible(&self, user: &User, prefix: &str) -> Result<Vec<Secret>, AppError> {
@@ -206,10 +206,12 @@ impl Page {
             && is_all
         {
             let members = self.cluster.overview(permit)?.status.members;
-            let silent = members.iter().filter(|member| !member.reachable).count();
+            let unreachable = members.iter().filter(|member| !member.reachable).count();
             let is_broken = self.audit_log.stats().breaks > 0;
             self.failures.set(
-                visible.iter().filter(|secret| is_failing(secret)).count() + silent + usize::from(is_broken),
+                visible.iter().filter(|secret| is_failing(secret)).count()
+                    + unreachable
+                    + usize::from(is_broken),
             );
         }
         Ok(visible)
@@ -234,7 +236,7 @@ impl Page {
     ) -> Result<Secrets, HandlerError> {
         let all = self.list_visible(user, "").await?;
         let in_scope = params.select(&all);
-        let deleted = match &params.place {
+        let deleted = match &params.scope {
             ListScope::Search(_) => Vec::new(),
             _ => self.list_deleted(user, params.folder()).await?,
         };
@@ -250,12 +252,12 @@ impl Page {
         let end = params.after.saturating_add(LIST_SECRETS_MAX);
         let may_read = in_scope.iter().any(|secret| user.may(Action::Read, &secret.name));
         let is_short = all.len() <= LIST_SECRETS_MAX;
-        let has_folders = !is_flat && !matches!(params.place, ListScope::Search(_));
+        let has_folders = !is_flat && !matches!(params.scope, ListScope::Search(_));
         Ok(Secrets {
             frame: user.frame(call),
             tree: if is_short { Vec::new() } else { tree(&all, params.folder()) },
             visible_count: all.len() as u64,
-            recently_used: if params.place == ListScope::Everything && !is_short {
+            recently_used: if params.scope == ListScope::Everything && !is_short {
                 Lazy::Pending
             } else {
                 Lazy::Hidden
@@ -271,8 +273,8 @@ impl Page {
             total: total as u64,
             after: (total > end).then(|| end.to_string()),
             copied,
-            may_download: may_read && call.reads_from_here(),
-            place: params.place,
+            may_download: may_read && call.is_read_address_allowed(),
+            scope: params.scope,
         })
     }
 
@@ -286,7 +288,7 @@ impl Page {
             changed_at: secret.updated_at,
             changed_by: author.map(ToString::to_string).unwrap_or_default(),
             rotation: rotation_status(secret),
-            may_copy: call.reads_from_here() && user.may(Action::Read, &secret.name),
+            may_copy: call.is_read_address_allowed() && user.may(Action::Read, &secret.name),
         }
     }
 }

@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 use super::secret::read_secret;
 use crate::failure::{HandlerError, HandlerResult, sentence};
 use crate::form::Form;
-use crate::frontend::Page;
+use crate::frontend::WebUi;
 use crate::html::RenderMode;
 use crate::material::share_payload;
 use crate::origin;
@@ -23,17 +23,17 @@ use crate::view::{Content, DisplayValue, Field, Plaintext, Receive, Received, Sh
 
 const DEFAULT_LIFETIME: Seconds = Seconds::new(86_400);
 
-pub(crate) async fn show_form(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn show_form(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let [secret] = call.query(["secret"])?;
     show(&user, Field::new(secret.unwrap_or_default()), None, DEFAULT_LIFETIME, None, call)
 }
 
-pub(crate) async fn create(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn create(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let form = user.form(call).await?;
     let (secret, lifetime) = (form.text("secret").trim(), form.seconds("life"));
-    match share(page, &user, &form, call).await {
+    match share(ui, &user, &form, call).await {
         Ok(link) => show(&user, Field::new(secret), None, lifetime, Some(link), call),
         Err(failure) => {
             let reason = match failure {
@@ -48,16 +48,16 @@ pub(crate) async fn create(page: &Page, call: &mut Call) -> HandlerResult {
     }
 }
 
-async fn share(page: &Page, user: &User, form: &Form, call: &mut Call) -> Result<ShareLink, HandlerError> {
+async fn share(ui: &WebUi, user: &User, form: &Form, call: &mut Call) -> Result<ShareLink, HandlerError> {
     let value = match form.text("secret").trim() {
         "" => Bytes::from(form.text("text").as_bytes()),
         name => {
             // Audit the read separately from the creation of the share.
             let name = SecretName::parse(name)
                 .map_err(|error| AppError::Invalid(sentence(&format!("name {error}"))))?;
-            call.audit.about(name.as_str());
-            call.audit.asks(AuditAction::SecretRead, 200);
-            let opened = read_secret(page, user, &name, None, call).await?;
+            call.audit.set_name(name.as_str());
+            call.audit.set_action(AuditAction::SecretRead, 200);
+            let opened = read_secret(ui, user, &name, None, call).await?;
             call.audit.record_before_change().await.map_err(AppError::from)?;
             Bytes::from(share_payload(&opened.material)?.as_slice())
         }
@@ -68,10 +68,10 @@ async fn share(page: &Page, user: &User, form: &Form, call: &mut Call) -> Result
         )
         .into());
     }
-    call.audit.asks(AuditAction::ShareCreate, 200);
+    call.audit.set_action(AuditAction::ShareCreate, 200);
     let new = NewShare::parse(value, Some(form.seconds("life")))?;
-    let share = page.shares.create(&user.principal, new, &mut call.audit).await?;
-    let scheme = if page.is_secure(&call.headers) { "https" } else { "http" };
+    let share = ui.shares.create(&user.principal, new, &mut call.audit).await?;
+    let scheme = if ui.is_secure(&call.headers) { "https" } else { "http" };
     let address = Zeroizing::new(format!("{scheme}://{}/ui/once#{}", call.host(), share.code.as_str()));
     let address = Plaintext::new(Zeroizing::new(address.as_bytes().to_vec()));
     Ok(ShareLink { address, expires_at: share.expires_at })
@@ -91,13 +91,13 @@ fn show(
     render_view(status, &share, render_mode(&call.headers))
 }
 
-pub(crate) async fn receive(_: &Page, call: &mut Call) -> HandlerResult {
+pub(crate) async fn receive(_: &WebUi, call: &mut Call) -> HandlerResult {
     render_view(StatusCode::OK, &Receive { vault: call.host().to_owned(), error: None }, RenderMode::Page)
 }
 
 /// Redeems a share code. No session is required.
-pub(crate) async fn open(page: &Page, call: &mut Call) -> HandlerResult {
-    if !origin::is_same_origin(&call.headers, call.host()) || !call.names_own_host() {
+pub(crate) async fn open(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    if !origin::is_same_origin(&call.headers, call.host()) || !call.has_allowed_host() {
         call.audit.detail("a form from another origin");
         return Err(HandlerError::Csrf);
     }
@@ -110,10 +110,10 @@ pub(crate) async fn open(page: &Page, call: &mut Call) -> HandlerResult {
         let reason = "Invalid code. Copy the part of the link after the #.";
         return retry_page(StatusCode::BAD_REQUEST, reason, call);
     };
-    let found = page.shares.find(&code).await?;
-    call.judge_guess(found.is_some())?;
+    let found = ui.shares.find(&code).await?;
+    call.record_guess(found.is_some())?;
     let opened = match found {
-        Some(found) => page.shares.open(found, &mut call.audit).await,
+        Some(found) => ui.shares.open(found, &mut call.audit).await,
         None => Err(AppError::NotFound("")),
     };
     match opened {

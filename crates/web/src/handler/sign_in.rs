@@ -4,16 +4,16 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::logins::{LoginError, Origin};
-use hyperion_vault_app::service_tokens::MadeToken;
+use hyperion_vault_app::service_tokens::IssuedServiceToken;
 use hyperion_vault_app::shares::parse_code;
 use hyperion_vault_core::time::{Seconds, Timestamp};
-use hyperion_vault_pipeline::{Call, RequestError, ShownToken};
+use hyperion_vault_pipeline::{Call, PresentedToken, RequestError};
 use zeroize::Zeroizing;
 
 use super::single_sign_on::CALLBACK;
 use crate::failure::{HandlerError, HandlerResult, sentence};
 use crate::form::Form;
-use crate::frontend::Page;
+use crate::frontend::WebUi;
 use crate::html::RenderMode;
 use crate::origin;
 use crate::response::{self, render_view};
@@ -23,14 +23,14 @@ use crate::view::{ClientRedirect, SignIn, SignInProblem, SignInWith, StandaloneE
 const DEFAULT_PAGE: &str = "/ui/secrets/";
 const WITH_PASSWORD: &str = "password";
 
-pub(crate) async fn show_form(page: &Page, call: &mut Call) -> HandlerResult {
+pub(crate) async fn show_form(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let next = call.query(["next"]).map(|[next]| next.unwrap_or_default()).unwrap_or_default();
-    render_view(StatusCode::OK, &page.sign_in(call.host(), safe_redirect_path(&next), None), RenderMode::Page)
+    render_view(StatusCode::OK, &ui.sign_in(call.host(), safe_redirect_path(&next), None), RenderMode::Page)
 }
 
-pub(crate) async fn submit(page: &Page, call: &mut Call) -> HandlerResult {
+pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     // There is no CSRF token before sign-in, so rely on the origin check.
-    if !origin::is_same_origin(&call.headers, call.host()) || !call.names_own_host() {
+    if !origin::is_same_origin(&call.headers, call.host()) || !call.has_allowed_host() {
         call.audit.detail("a form from another origin");
         return Err(HandlerError::Csrf);
     }
@@ -38,34 +38,34 @@ pub(crate) async fn submit(page: &Page, call: &mut Call) -> HandlerResult {
     let next = safe_redirect_path(form.text("next")).to_owned();
     // A one-time sign-in link fills the token field, which takes precedence over the selected method.
     if form.text("with") == WITH_PASSWORD && form.text("token").is_empty() {
-        return page.sign_in_with_password(&form, &next, call).await;
+        return ui.sign_in_with_password(&form, &next, call).await;
     }
-    let token = page.resolve_token(form.text("token").trim(), call).await?;
-    call.shows(ShownToken::new(&token));
-    match page.begin_session(&token, call).await {
+    let token = ui.resolve_token(form.text("token").trim(), call).await?;
+    call.set_token(PresentedToken::new(&token));
+    match ui.begin_session(&token, call).await {
         Ok(session) => {
-            call.judge_guess(true)?;
+            call.record_guess(true)?;
             let mut response = response::redirect(landing_page(&next))?;
-            response::set_cookie(&mut response, &session_cookie(&session, page.is_secure(&call.headers)))?;
+            response::set_cookie(&mut response, &session_cookie(&session, ui.is_secure(&call.headers)))?;
             Ok(response)
         }
         Err(HandlerError::Request(RequestError::App(error @ AppError::Unauthenticated { .. }))) => {
             if error.may_be_guess() {
-                call.judge_guess(false)?;
+                call.record_guess(false)?;
             }
-            let retry_page = page.sign_in(call.host(), &next, Some(SignInProblem::Token));
+            let retry_page = ui.sign_in(call.host(), &next, Some(SignInProblem::Token));
             render_view(StatusCode::UNAUTHORIZED, &retry_page, RenderMode::Page)
         }
         Err(other) => Err(other),
     }
 }
 
-pub(crate) async fn sign_out(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn sign_out(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     user.form(call).await?;
-    page.end_session(&user, call).await?;
+    ui.end_session(&user, call).await?;
     let mut response = response::redirect("/ui/sign-in")?;
-    response::set_cookie(&mut response, &removal_cookie(page.is_secure(&call.headers)))?;
+    response::set_cookie(&mut response, &removal_cookie(ui.is_secure(&call.headers)))?;
     Ok(response)
 }
 
@@ -74,8 +74,8 @@ pub(crate) async fn sign_out(page: &Page, call: &mut Call) -> HandlerResult {
 ///
 /// The request is audited as a token lookup. Only probe routes skip auditing, and they also bypass lockouts, which
 /// would allow unlimited guessing of session tokens.
-pub(crate) async fn form_token(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn form_token(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     if let Err(refused) = check_origin(call) {
         // Use the standalone error page because the signed-in layout contains the CSRF token.
         let error_page =
@@ -85,7 +85,7 @@ pub(crate) async fn form_token(page: &Page, call: &mut Call) -> HandlerResult {
     Ok(response::value(Zeroizing::new(user.form_token().into_bytes())))
 }
 
-impl Page {
+impl WebUi {
     /// Signs in with a password. The login token is unique and expires, so it serves directly as the session token.
     async fn sign_in_with_password(&self, form: &Form, next: &str, call: &mut Call) -> HandlerResult {
         let username = form.text("username").trim();
@@ -100,14 +100,14 @@ impl Page {
         };
         let problem = match issued {
             Ok(issued) => {
-                call.judge_guess(true)?;
+                call.record_guess(true)?;
                 let mut response = response::redirect(landing_page(next))?;
                 self.set_session_cookie(&mut response, &issued, call)?;
                 return Ok(response);
             }
             Err(LoginError::App(error)) => return Err(error.into()),
             Err(LoginError::WrongCredentials(_)) => {
-                call.judge_guess(false)?;
+                call.record_guess(false)?;
                 SignInProblem::Password
             }
             Err(other) => SignInProblem::SingleSignOn { reason: sentence(&other.to_string()) },
@@ -124,7 +124,7 @@ impl Page {
     pub(crate) fn set_session_cookie(
         &self,
         response: &mut Response,
-        issued: &MadeToken,
+        issued: &IssuedServiceToken,
         call: &Call,
     ) -> Result<(), HandlerError> {
         response::set_cookie(response, &session_cookie(&issued.token, self.is_secure(&call.headers)))
@@ -160,11 +160,11 @@ impl Page {
 }
 
 /// Responds to an unauthenticated request for a page that requires a session.
-pub(crate) fn require_sign_in(page: &Page, call: &Call) -> HandlerResult {
+pub(crate) fn require_sign_in(ui: &WebUi, call: &Call) -> HandlerResult {
     let status = StatusCode::UNAUTHORIZED;
     if call.headers.contains_key("hx-request") {
         // Make htmx reload the full page, which is then handled below.
-        let mut response = render_view(status, &page.sign_in(call.host(), "", None), RenderMode::Page)?;
+        let mut response = render_view(status, &ui.sign_in(call.host(), "", None), RenderMode::Page)?;
         response.headers_mut().insert("hx-refresh", HeaderValue::from_static("true"));
         return Ok(response);
     }
@@ -174,7 +174,7 @@ pub(crate) fn require_sign_in(page: &Page, call: &Call) -> HandlerResult {
         return render_view(status, &ClientRedirect { address: target.to_owned() }, RenderMode::Page);
     }
     let problem = call.has_token().then_some(SignInProblem::Ended);
-    render_view(status, &page.sign_in(call.host(), target, problem), RenderMode::Page)
+    render_view(status, &ui.sign_in(call.host(), target, problem), RenderMode::Page)
 }
 
 /// Returns the redirect target after sign-in.
@@ -189,7 +189,7 @@ pub(crate) fn safe_redirect_path(address: &str) -> &str {
 }
 
 /// Renders the sign-in page for a locked-out client.
-pub(crate) fn locked_out(page: &Page, retry_after: Seconds) -> HandlerResult {
+pub(crate) fn locked_out(ui: &WebUi, retry_after: Seconds) -> HandlerResult {
     let problem = SignInProblem::LockedOut { until: Timestamp::EPOCH.plus(retry_after) };
-    render_view(StatusCode::TOO_MANY_REQUESTS, &page.sign_in("", "", Some(problem)), RenderMode::Page)
+    render_view(StatusCode::TOO_MANY_REQUESTS, &ui.sign_in("", "", Some(problem)), RenderMode::Page)
 }

@@ -4,8 +4,8 @@ use axum::http::StatusCode;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::logins::{LoginError, Origin, SignOn, SignedOn};
-use hyperion_vault_app::service_tokens::MadeToken;
+use hyperion_vault_app::logins::{LoginError, Origin, SignOn, SignOnCallback};
+use hyperion_vault_app::service_tokens::IssuedServiceToken;
 use hyperion_vault_pipeline::{Call, RequestError};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use zeroize::Zeroizing;
@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 use super::sign_in::{landing_page, safe_redirect_path};
 use crate::failure::{HandlerResult, sentence};
 use crate::form::Form;
-use crate::frontend::Page;
+use crate::frontend::WebUi;
 use crate::html::RenderMode;
 use crate::response::{self, render_view};
 use crate::session::{SESSION_MAX, cookie};
@@ -54,60 +54,60 @@ impl SignOnCookie {
     }
 }
 
-pub(crate) async fn start(page: &Page, call: &mut Call) -> HandlerResult {
-    if !call.names_own_host() {
+pub(crate) async fn start(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    if !call.has_allowed_host() {
         let message = "host name is not allowed: add it to VAULT_ALLOWED_HOSTS";
         return Err(AppError::Denied { message }.into());
     }
     let next = call.query(["next"]).map(|[next]| next.unwrap_or_default()).unwrap_or_default();
     let next = safe_redirect_path(&next).to_owned();
-    let method = page.logins.for_single_sign_on(call.host(), CALLBACK)?.ok_or(RequestError::NoSuchPath)?;
+    let method = ui.logins.for_single_sign_on(call.host(), CALLBACK)?.ok_or(RequestError::NoSuchPath)?;
     let mut nonce = [0; CLIENT_NONCE_BYTES];
-    page.entropy.fill(&mut nonce);
+    ui.entropy.fill(&mut nonce);
     let state = SignOnCookie { client_nonce: URL_SAFE_NO_PAD.encode(nonce), next };
     let request = SignOn { role: "", redirect_uri: &method.redirect_uri, client_nonce: &state.client_nonce };
-    match page.logins.begin_sign_on(&method.mounted, request).await {
+    match ui.logins.begin_sign_on(&method.mounted, request).await {
         Ok(address) => {
             let mut response = response::redirect(&address)?;
-            let cookie = state.cookie(COOKIE_MAX_AGE_SECONDS, page.is_secure(&call.headers));
+            let cookie = state.cookie(COOKIE_MAX_AGE_SECONDS, ui.is_secure(&call.headers));
             response::set_cookie(&mut response, &cookie)?;
             Ok(response)
         }
-        Err(error) => render_login_error(page, error, &state.next, call),
+        Err(error) => render_login_error(ui, error, &state.next, call),
     }
 }
 
-pub(crate) async fn callback(page: &Page, call: &mut Call) -> HandlerResult {
+pub(crate) async fn callback(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let state = cookie(&call.headers, COOKIE).and_then(SignOnCookie::parse).unwrap_or_default();
-    let mut response = match page.finish(&state, call).await {
+    let mut response = match ui.finish(&state, call).await {
         Ok(issued) => {
             // An HTTP redirect would still count as cross-site and omit the session cookie, so redirect from a page.
             let redirect = ClientRedirect { address: landing_page(&state.next).to_owned() };
             let mut response = render_view(StatusCode::OK, &redirect, RenderMode::Page)?;
-            page.set_session_cookie(&mut response, &issued, call)?;
+            ui.set_session_cookie(&mut response, &issued, call)?;
             response
         }
-        Err(error) => render_login_error(page, error, &state.next, call)?,
+        Err(error) => render_login_error(ui, error, &state.next, call)?,
     };
-    response::set_cookie(&mut response, &SignOnCookie::default().cookie(0, page.is_secure(&call.headers)))?;
+    response::set_cookie(&mut response, &SignOnCookie::default().cookie(0, ui.is_secure(&call.headers)))?;
     Ok(response)
 }
 
-impl Page {
-    async fn finish(&self, state: &SignOnCookie, call: &mut Call) -> Result<MadeToken, LoginError> {
+impl WebUi {
+    async fn finish(&self, state: &SignOnCookie, call: &mut Call) -> Result<IssuedServiceToken, LoginError> {
         let params = Form::parse(call.raw_query())?;
         if let Some(error) = params.button("error") {
             return Err(LoginError::UnknownRole(provider_error_message(error)));
         }
         // Require the nonce cookie to prevent login CSRF.
         let method = self.logins.for_single_sign_on(call.host(), CALLBACK)?;
-        let method = method.filter(|_| !state.client_nonce.is_empty() && call.names_own_host());
+        let method = method.filter(|_| !state.client_nonce.is_empty() && call.has_allowed_host());
         let method = method.ok_or(LoginError::UnknownRole(
             "no sign-in is in progress for this browser and host: start again",
         ))?;
         let path = format!("auth/{}/oidc/callback", method.mounted.name());
         let origin = Origin { path: &path, client: call.client, session_max: Some(SESSION_MAX) };
-        let signed_on = SignedOn {
+        let signed_on = SignOnCallback {
             state: params.text("state"),
             code: Zeroizing::new(params.text("code").to_owned()),
             issuer: params.button("iss"),
@@ -128,12 +128,12 @@ fn provider_error_message(error: &str) -> &'static str {
     }
 }
 
-fn render_login_error(page: &Page, error: LoginError, next: &str, call: &Call) -> HandlerResult {
+fn render_login_error(ui: &WebUi, error: LoginError, next: &str, call: &Call) -> HandlerResult {
     if let LoginError::App(error) = error {
         return Err(error.into());
     }
     let problem = SignInProblem::SingleSignOn { reason: sentence(&error.to_string()) };
-    render_view(StatusCode::UNAUTHORIZED, &page.sign_in(call.host(), next, Some(problem)), RenderMode::Page)
+    render_view(StatusCode::UNAUTHORIZED, &ui.sign_in(call.host(), next, Some(problem)), RenderMode::Page)
 }
 
 #[cfg(test)]

@@ -4,15 +4,15 @@ use hyperion_vault_pipeline::{Call, RequestError};
 
 use crate::asset;
 use crate::failure::HandlerResult;
-use crate::frontend::Page;
+use crate::frontend::WebUi;
 use crate::response;
 
 /// Redirects to the secret list if a session cookie is present, or to sign-in. The target validates the session.
-pub(crate) async fn redirect_home(_: &Page, call: &mut Call) -> HandlerResult {
+pub(crate) async fn redirect_home(_: &WebUi, call: &mut Call) -> HandlerResult {
     response::redirect(if call.has_token() { "/ui/secrets/" } else { "/ui/sign-in" })
 }
 
-pub(crate) async fn asset(_: &Page, call: &mut Call) -> HandlerResult {
+pub(crate) async fn asset(_: &WebUi, call: &mut Call) -> HandlerResult {
     let found = asset::find(&format!("/ui/assets/{}", call.parameter)).ok_or(RequestError::NoSuchPath)?;
     Ok(response::asset(found))
 }

@@ -12,7 +12,7 @@ use zeroize::Zeroizing;
 
 use crate::failure::{HandlerError, HandlerResult, sentence};
 use crate::form::Form;
-use crate::frontend::Page;
+use crate::frontend::WebUi;
 use crate::response::{render_mode, render_view};
 use crate::session::User;
 use crate::view::{Field, IssueToken, IssuedToken, Plaintext};
@@ -20,20 +20,20 @@ use crate::view::{Field, IssueToken, IssuedToken, Plaintext};
 /// Default lifetime, so that a non-expiring token requires an explicit choice.
 const DEFAULT_LIFETIME: Seconds = Seconds::new(90 * 86_400);
 
-pub(crate) async fn show_form(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
-    render_view(StatusCode::OK, &blank(page, &user, call)?, render_mode(&call.headers))
+pub(crate) async fn show_form(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
+    render_view(StatusCode::OK, &blank(ui, &user, call)?, render_mode(&call.headers))
 }
 
-pub(crate) async fn issue(page: &Page, call: &mut Call) -> HandlerResult {
-    let user = page.authenticate(call)?;
+pub(crate) async fn issue(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
     let form = user.form(call).await?;
     let mut issue = IssueToken {
         name: Field::new(form.text("name").trim()),
         role: Field::new(form.text("role")),
         lifetime: form.seconds("life"),
         from: Field::new(form.text("from").trim()),
-        ..blank(page, &user, call)?
+        ..blank(ui, &user, call)?
     };
     let name = match TokenName::parse(&issue.name.value) {
         Ok(name) => name,
@@ -42,12 +42,12 @@ pub(crate) async fn issue(page: &Page, call: &mut Call) -> HandlerResult {
             return render_view(StatusCode::BAD_REQUEST, &issue, render_mode(&call.headers));
         }
     };
-    call.audit.about(name.as_str());
+    call.audit.set_name(name.as_str());
     if let Some(reason) = address_error(&issue.from.value) {
         issue.from.error = Some(reason);
         return render_view(StatusCode::BAD_REQUEST, &issue, render_mode(&call.headers));
     }
-    match issue_token(page, &user, name, &form, call).await {
+    match issue_token(ui, &user, name, &form, call).await {
         Ok(issued) => {
             issue.issued = Some(issued);
             render_view(StatusCode::OK, &issue, render_mode(&call.headers))
@@ -74,7 +74,7 @@ fn address_error(input: &str) -> Option<String> {
 }
 
 async fn issue_token(
-    page: &Page,
+    ui: &WebUi,
     user: &User,
     name: TokenName,
     form: &Form,
@@ -86,13 +86,13 @@ async fn issue_token(
     let from: Vec<String> = addresses(form.text("from")).map(str::to_owned).collect();
     let lifetime = Some(form.seconds("life")).filter(|lifetime| *lifetime > Seconds::ZERO);
     let new = NewToken::parse(name.clone(), role, lifetime, Some(from).filter(|from| !from.is_empty()))?;
-    let token = page.tokens.issue(permit, new, &mut call.audit).await?;
+    let token = ui.tokens.issue(permit, new, &mut call.audit).await?;
     let token = Plaintext::new(Zeroizing::new(token.as_bytes().to_vec()));
     Ok(IssuedToken { name: name.to_string(), token })
 }
 
-fn blank(page: &Page, user: &User, call: &Call) -> Result<IssueToken, HandlerError> {
-    let roles = page.roles.list(user.admin()?)?;
+fn blank(ui: &WebUi, user: &User, call: &Call) -> Result<IssueToken, HandlerError> {
+    let roles = ui.roles.list(user.admin()?)?;
     let roles: Vec<String> = roles.iter().map(|role| role.name.to_string()).collect();
     // Never preselect the `admin` role.
     let first = roles.iter().find(|name| *name != "admin").cloned().unwrap_or_default();

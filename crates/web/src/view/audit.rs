@@ -23,7 +23,7 @@ pub struct Audit {
     /// Sorted newest first.
     pub records: Vec<AuditRecord>,
     /// Unreachable nodes, whose records are missing from the result.
-    pub silent: Vec<u64>,
+    pub unreachable: Vec<u64>,
     /// Cursor for the next page of older records.
     pub before: Option<String>,
 }

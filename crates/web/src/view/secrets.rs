@@ -20,7 +20,7 @@ use crate::{display, filters};
 #[template(path = "secrets.html", blocks = ["part"])]
 pub struct Secrets {
     pub frame: Frame,
-    pub place: ListScope,
+    pub scope: ListScope,
     /// The folder tree. Empty if there are at most 50 secrets.
     pub tree: Vec<Branch>,
     /// Total number of secrets visible to the user.
@@ -241,7 +241,7 @@ impl Secrets {
     }
 
     fn is_everything(&self) -> bool {
-        self.place == ListScope::Everything
+        self.scope == ListScope::Everything
     }
 
     fn count_label(&self) -> String {
@@ -278,7 +278,7 @@ impl Framed for Secrets {
     const FOLLOWS_SEARCH: bool = true;
 
     fn title(&self) -> Cow<'_, str> {
-        match &self.place {
+        match &self.scope {
             ListScope::Everything => "Secrets".into(),
             ListScope::Folder(path) => path.into(),
             ListScope::Search(query) => format!("“{query}”").into(),
@@ -286,11 +286,11 @@ impl Framed for Secrets {
     }
 
     fn query(&self) -> &str {
-        if let ListScope::Search(query) = &self.place { query } else { "" }
+        if let ListScope::Search(query) = &self.scope { query } else { "" }
     }
 
     fn folder(&self) -> &str {
-        if let ListScope::Folder(path) = &self.place { path } else { "" }
+        if let ListScope::Folder(path) = &self.scope { path } else { "" }
     }
 }
 

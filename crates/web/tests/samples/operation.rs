@@ -41,7 +41,7 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
             },
         ),
         sample("07-audit-broken", Audit { integrity: Integrity::Broken { node: 3 }, ..audit(text, 6) }),
-        sample("07-audit-silent", Audit { silent: vec![2, 3], ..audit(text, 6) }),
+        sample("07-audit-silent", Audit { unreachable: vec![2, 3], ..audit(text, 6) }),
         sample("08-health", health(text)),
         sample("08-health-well", healthy),
         sample("08-health-bad", Health { alerts: alerts(text), ..health(text) }),
@@ -72,7 +72,7 @@ fn audit(text: Text, count: usize) -> Audit {
         ],
         filter: AuditFilter::default(),
         records: (0..count as u64).map(|number| record(text, number)).collect(),
-        silent: Vec::new(),
+        unreachable: Vec::new(),
         before: Some(text("1.412853-2.398100")),
     }
 }

@@ -23,7 +23,7 @@ const AUTHORS: [&str; 4] = ["ci/deploy", "platform-oncall", "orders-release", "p
 pub(super) fn samples(text: Text) -> Vec<Sample> {
     let prod = || text("orders-api/prod");
     let search = |query: &str, secrets: Vec<SecretRow>| Secrets {
-        place: ListScope::Search(text(query)),
+        scope: ListScope::Search(text(query)),
         total: secrets.len() as u64,
         secrets,
         ..empty_list(text)
@@ -56,7 +56,7 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
 fn empty_list(text: Text) -> Secrets {
     Secrets {
         frame: frame(text),
-        place: ListScope::Everything,
+        scope: ListScope::Everything,
         tree: Vec::new(),
         visible_count: 0,
         recently_used: Lazy::Hidden,
@@ -87,7 +87,7 @@ fn folder(text: Text, path: String, secrets: Vec<SecretRow>) -> Secrets {
     let counts =
         SecretsCounts { shown: SecretFilter::All, all: 54, failing: 1, soon: 4, today: 3, deleted: 2 };
     Secrets {
-        place: ListScope::Folder(path),
+        scope: ListScope::Folder(path),
         tree: tree(text),
         visible_count: 5_012,
         counts: Some(counts),

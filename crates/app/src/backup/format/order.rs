@@ -110,7 +110,7 @@ fn position(record: &ContentRecord) -> Position {
         ContentRecord::Role(role) => Position::Role(role.name.to_string()),
         ContentRecord::Token(token) => Position::Token(token.name.to_string()),
         ContentRecord::Bootstrap(taken) => Position::Bootstrap(*taken.fingerprint.as_bytes()),
-        ContentRecord::Access(record) => Position::Access(record.place()),
+        ContentRecord::Access(record) => Position::Access(record.sort_key()),
         ContentRecord::Secret(secret) => Position::Secret(secret.name.clone(), 0),
         ContentRecord::History(history) => Position::Secret(history.name.clone(), 1),
         ContentRecord::Version(stored) => {

@@ -66,7 +66,7 @@ impl<R: BufRead> BackupReader<R> {
             found => return Err(FormatError::Newer { found }),
         }
         let header = serde_json::from_slice::<HeaderLine>(&line).ok().and_then(HeaderLine::header);
-        let header = header.ok_or(FormatError::Damaged { line: 1, what: "unreadable header" })?;
+        let header = header.ok_or(FormatError::Damaged { line: 1, reason: "unreadable header" })?;
         if header.feature_level > FEATURE_LEVEL {
             return Err(FormatError::NewerLevel { found: header.feature_level, known: FEATURE_LEVEL });
         }
@@ -94,7 +94,7 @@ impl<R: BufRead> BackupReader<R> {
         let record: Option<RecordLine<'_>> = serde_json::from_slice(&line).ok();
         let record =
             record.and_then(|line| line.record()).ok_or_else(|| self.damaged("unreadable record"))?;
-        self.seen.add(&record).map_err(|what| self.damaged(what))?;
+        self.seen.add(&record).map_err(|reason| self.damaged(reason))?;
         Ok(Some(record))
     }
 
@@ -122,7 +122,7 @@ impl<R: BufRead> BackupReader<R> {
 
     /// Checks that the counts match the records read and that no data follows the trailer.
     fn check_end(&mut self, fields: &TrailerLine) -> Result<(), FormatError> {
-        self.seen.finish().map_err(|what| self.damaged(what))?;
+        self.seen.finish().map_err(|reason| self.damaged(reason))?;
         let counts_match = fields.kind == END
             && fields.records == self.seen.records
             && fields.kms_keys == self.seen.kms_keys()
@@ -136,8 +136,8 @@ impl<R: BufRead> BackupReader<R> {
         }
     }
 
-    fn damaged(&self, what: &'static str) -> FormatError {
-        FormatError::Damaged { line: self.line, what }
+    fn damaged(&self, reason: &'static str) -> FormatError {
+        FormatError::Damaged { line: self.line, reason }
     }
 }
 
@@ -177,7 +177,7 @@ fn read_line(input: &mut impl BufRead, number: u64) -> Result<Option<Vec<u8>>, F
     match input.take(LINE_BYTES_MAX as u64 + 1).read_until(b'\n', &mut line)? {
         0 => Ok(None),
         _ if line.len() > LINE_BYTES_MAX => {
-            Err(FormatError::Damaged { line: number, what: "line is too long" })
+            Err(FormatError::Damaged { line: number, reason: "line is too long" })
         }
         _ => {
             if line.ends_with(b"\r\n") {

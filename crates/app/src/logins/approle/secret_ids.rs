@@ -37,19 +37,19 @@ pub struct SecretIdInput {
 }
 
 /// A newly issued secret ID. Its value cannot be retrieved again.
-pub struct MadeSecretId {
+pub struct IssuedSecretId {
     pub secret_id: Zeroizing<String>,
     pub grant: SecretIdGrant,
 }
 
 impl Logins {
     /// Issues a secret ID. Returns `None` if the role does not exist.
-    pub async fn make_secret_id(
+    pub async fn issue_secret_id(
         &self,
         permit: &Permit<call::CreateSecretId<'_>>,
         input: SecretIdInput,
         audit: &mut AuditContext,
-    ) -> Result<Option<MadeSecretId>, AppError> {
+    ) -> Result<Option<IssuedSecretId>, AppError> {
         let NewSecretId { role: name, custom } = permit.target();
         let Some(role) = self.settings.named(name)? else { return Ok(None) };
         self.settings.check_manageable(name, permit.caller())?;
@@ -65,11 +65,11 @@ impl Logins {
         let limits = self.settings.mount(name.mount())?.as_ref().map(MountLimits::from).unwrap_or_default();
         let latest = grant.created_at.plus(limits.effective_max_ttl());
         grant.expires_at = grant.expires_at.map(|end| end.min(latest));
-        let mac = self.grants.mac(&grant.granted()?)?;
+        let mac = self.grants.mac(&grant.mac_input()?)?;
         let (mount, role) = (name.mount().clone(), name.name().clone());
         let add = AddSecretId { mount, role, grant: grant.clone(), mac };
         match self.replica.change(Command::AddSecretId(add), audit).await {
-            Ok(_) => Ok(Some(MadeSecretId { secret_id, grant })),
+            Ok(_) => Ok(Some(IssuedSecretId { secret_id, grant })),
             Err(ChangeError::Refused(Refusal::AuthSettingNotFound)) => Ok(None),
             Err(ChangeError::Refused(refusal @ (Refusal::SecretIdExists | Refusal::TooManySecretIds))) => {
                 Err(AppError::Invalid(refusal.to_string()))
@@ -96,9 +96,9 @@ impl Logins {
             return Err(invalid("num_uses", "must not be more than the role's secret_id_num_uses"));
         }
         let metadata = input.metadata.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-        let own = |field, entries: &Option<Vec<String>>, of_role: &Option<Vec<String>>| {
+        let own = |field, entries: &Option<Vec<String>>, from_role: &Option<Vec<String>>| {
             let entries = addresses(field, entries.as_deref().unwrap_or_default())?;
-            if !is_within(entries.as_deref(), of_role.as_deref()) {
+            if !is_within(entries.as_deref(), from_role.as_deref()) {
                 return Err(invalid(field, "must be a subset of the role's CIDR blocks"));
             }
             Ok(entries)
@@ -129,7 +129,8 @@ impl Logins {
             let page = table::page(&*view, role.id, last.as_ref(), PAGE_SECRET_IDS)?;
             let Some(end) = page.last() else { return Ok(Some(accessors)) };
             last = Some(end.grant.accessor);
-            accessors.extend(page.iter().filter(|found| found.live(now)).map(|found| found.grant.accessor));
+            accessors
+                .extend(page.iter().filter(|found| found.is_live(now)).map(|found| found.grant.accessor));
         }
     }
 
@@ -150,7 +151,7 @@ impl Logins {
         };
         let Some(accessor) = accessor else { return Ok(None) };
         let now = self.replica.now(&view)?;
-        let found = table::get(&*view, role.id, &accessor)?.filter(|found| found.live(now));
+        let found = table::get(&*view, role.id, &accessor)?.filter(|found| found.is_live(now));
         found.map(|found| self.grants.authentic(found)).transpose().map(Option::flatten)
     }
 

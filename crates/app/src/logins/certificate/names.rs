@@ -69,7 +69,7 @@ impl CertificateNames {
         };
         let missing =
             kinds.into_iter().find(|(_, patterns, own)| !patterns.is_empty() && !is_allowed(patterns, own));
-        missing.map(|(what, ..)| what)
+        missing.map(|(field, ..)| field)
     }
 
     pub(super) fn metadata(&self) -> Metadata {

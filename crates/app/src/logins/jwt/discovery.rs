@@ -40,9 +40,9 @@ impl ProviderMetadata {
     }
 }
 
-fn endpoint<'a>(what: &str, url: Option<&'a str>) -> Result<&'a str, ProviderError> {
+fn endpoint<'a>(field: &str, url: Option<&'a str>) -> Result<&'a str, ProviderError> {
     let url =
-        url.ok_or_else(|| ProviderError::Unavailable(format!("the discovery document has no {what}")))?;
-    checked_url(what, url).map_err(|error| ProviderError::Unavailable(error.to_string()))?;
+        url.ok_or_else(|| ProviderError::Unavailable(format!("the discovery document has no {field}")))?;
+    checked_url(field, url).map_err(|error| ProviderError::Unavailable(error.to_string()))?;
     Ok(url)
 }

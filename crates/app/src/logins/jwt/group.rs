@@ -10,7 +10,7 @@ use crate::error::AppError;
 use crate::logins::issue::Memberships;
 use crate::logins::settings::SettingInput;
 use crate::logins::token_input::{policies, roles};
-use crate::logins::{Logins, Mounted};
+use crate::logins::{Logins, MountedAuthMethod};
 
 /// Maximum total length of the unmapped group names in a token, whose row is verified on every request.
 const UNMAPPED_NAMES_BYTES_MAX: usize = 2_048;
@@ -40,7 +40,7 @@ impl Logins {
     /// `deny` rule. The size limits of the JWT and the userinfo response bound their number.
     pub(super) fn with_groups(
         &self,
-        mounted: &Mounted,
+        mounted: &MountedAuthMethod,
         settings: TokenSettings,
         groups: &[String],
     ) -> Result<(TokenSettings, Memberships), AppError> {

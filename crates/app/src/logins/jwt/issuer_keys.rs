@@ -120,12 +120,12 @@ impl IssuerKeys {
     }
 
     /// Fetches the keys, bypassing the rate limit. Only for authorized configuration changes.
-    pub(super) async fn ask(&self, source: &Source) -> Result<(), ProviderError> {
+    pub(super) async fn force_refresh(&self, source: &Source) -> Result<(), ProviderError> {
         let issuer = self.issuer(source);
         let mut fetches = issuer.fetches.lock().await;
         let published = self.published(source).await;
         *fetches = Some((Instant::now(), published.as_ref().err().cloned()));
-        issuer.keep(Arc::new(published?));
+        issuer.store(Arc::new(published?));
         Ok(())
     }
 
@@ -144,12 +144,12 @@ impl IssuerKeys {
             tracing::warn!(issuer = source.url, %error, "failed to refresh the issuer's keys; any cached keys remain in use");
         }
         let published = Arc::new(published?);
-        issuer.keep(Arc::clone(&published));
+        issuer.store(Arc::clone(&published));
         Ok(published)
     }
 
     async fn published(&self, source: &Source) -> Result<CachedKeys, ProviderError> {
-        let unusable = |what: &str| ProviderError::Unavailable(what.to_owned());
+        let unusable = |reason: &str| ProviderError::Unavailable(reason.to_owned());
         let ca_pem = source.ca_pem.as_deref();
         let (url, issuer) = if source.is_issuer {
             let own = source.url.strip_suffix('/').unwrap_or(&source.url);
@@ -190,7 +190,7 @@ impl Issuer {
         self.published.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn keep(&self, published: Arc<CachedKeys>) {
+    fn store(&self, published: Arc<CachedKeys>) {
         *self.published.lock().unwrap_or_else(PoisonError::into_inner) = Some(published);
     }
 }
@@ -207,7 +207,7 @@ mod tests {
     use super::super::ALGORITHMS;
     use super::super::keys::tests::{other_published, published, signed};
     use super::*;
-    use crate::logins::{KubernetesApi, ProviderQuestion};
+    use crate::logins::{KubernetesApi, ProviderRequest};
 
     /// A mock issuer with a changeable key ID. `other 1` publishes a different key under the ID `1`.
     #[derive(Default)]
@@ -229,7 +229,7 @@ mod tests {
             Ok(key_id.strip_prefix("other ").map_or_else(|| published(&key_id), other_published))
         }
 
-        async fn ask(&self, _: ProviderQuestion<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError> {
+        async fn request(&self, _: ProviderRequest<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError> {
             Err(ProviderError::Refused)
         }
 
@@ -316,7 +316,7 @@ mod tests {
         let publisher = Arc::new(MockIssuer::default());
         publisher.publish(Some("1"));
         let keys = IssuerKeys::new(Arc::clone(&publisher) as Arc<_>);
-        assert!(keys.ask(&source("https://a.example/", true)).await.is_ok());
-        assert!(keys.ask(&source("https://b.example", true)).await.is_err());
+        assert!(keys.force_refresh(&source("https://a.example/", true)).await.is_ok());
+        assert!(keys.force_refresh(&source("https://b.example", true)).await.is_err());
     }
 }

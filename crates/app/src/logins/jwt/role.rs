@@ -83,7 +83,7 @@ fn check(role: &JwtRole) -> Result<(), AppError> {
         ));
     }
     check_redirects(role)?;
-    if !role.binds_something() && !grants_only_via_groups(role) {
+    if !role.has_bindings() && !grants_only_via_groups(role) {
         let message = "a role must have bound_audiences, bound_subject or bound_claims to restrict which tokens it accepts";
         return Err(AppError::Invalid(message.to_owned()));
     }
@@ -189,13 +189,16 @@ mod tests {
         let role = people().apply(None).unwrap();
         assert!(role.is_interactive);
         assert_eq!(JwtRoleInput::default().apply(Some(role.clone())).unwrap(), role);
-        let gives = TokenSettingsInput { policies: Some(vec!["shop".to_owned()]), ..Default::default() };
+        let token_settings =
+            TokenSettingsInput { policies: Some(vec!["shop".to_owned()]), ..Default::default() };
         let bound = Some(vec!["vault".to_owned()]);
         assert!(
-            JwtRoleInput { token: gives.clone(), bound_audiences: bound, ..people() }.apply(None).is_ok()
+            JwtRoleInput { token: token_settings.clone(), bound_audiences: bound, ..people() }
+                .apply(None)
+                .is_ok()
         );
         for bad in [
-            JwtRoleInput { token: gives, ..people() },
+            JwtRoleInput { token: token_settings, ..people() },
             JwtRoleInput { groups_claim: None, ..people() },
             JwtRoleInput { allowed_redirect_uris: uris("http://vault.example/ui/signed-in"), ..people() },
             JwtRoleInput { role_type: Some("oidc".to_owned()), allowed_redirect_uris: None, ..people() },

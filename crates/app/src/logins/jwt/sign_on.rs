@@ -18,8 +18,8 @@ use super::issuer_keys::Source;
 use super::parameters::encoded;
 use super::{id_token, redirect};
 use crate::error::AppError;
-use crate::logins::{LoginError, Logins, Mounted, Origin, ProviderError, ProviderQuestion};
-use crate::service_tokens::MadeToken;
+use crate::logins::{LoginError, Logins, MountedAuthMethod, Origin, ProviderError, ProviderRequest};
+use crate::service_tokens::IssuedServiceToken;
 use state::{PendingSignOn, Secrets};
 
 /// Time limit for a sign-in, long enough to complete multi-factor authentication.
@@ -38,7 +38,7 @@ pub struct SignOn<'a> {
 }
 
 /// The parameters of the issuer's callback.
-pub struct SignedOn<'a> {
+pub struct SignOnCallback<'a> {
     pub state: &'a str,
     pub code: Zeroizing<String>,
     /// The `iss` parameter, if present (RFC 9207).
@@ -63,7 +63,11 @@ struct Client {
 
 impl Logins {
     /// Returns the authorization URL to open in the browser. Fails if the role does not allow the redirect URI.
-    pub async fn begin_sign_on(&self, mounted: &Mounted, params: SignOn<'_>) -> Result<String, LoginError> {
+    pub async fn begin_sign_on(
+        &self,
+        mounted: &MountedAuthMethod,
+        params: SignOn<'_>,
+    ) -> Result<String, LoginError> {
         let config: JwtConfig = self.config(mounted)?;
         let (name, role) = self.jwt_role(mounted, &config, params.role, true)?;
         check_redirect(&role, params.redirect_uri)?;
@@ -93,11 +97,11 @@ impl Logins {
     /// Handles the issuer's callback and issues a token.
     pub async fn finish_sign_on(
         &self,
-        mounted: &Mounted,
-        callback: SignedOn<'_>,
+        mounted: &MountedAuthMethod,
+        callback: SignOnCallback<'_>,
         origin: Origin<'_>,
         audit: &mut AuditContext,
-    ) -> Result<MadeToken, LoginError> {
+    ) -> Result<IssuedServiceToken, LoginError> {
         let config: JwtConfig = self.config(mounted)?;
         let pending = self
             .pending(mounted, &callback)
@@ -110,7 +114,11 @@ impl Logins {
         issued.inspect_err(|error| self.refused(mounted, Some(&name), error, audit))
     }
 
-    fn pending(&self, mounted: &Mounted, callback: &SignedOn<'_>) -> Result<PendingSignOn, LoginError> {
+    fn pending(
+        &self,
+        mounted: &MountedAuthMethod,
+        callback: &SignOnCallback<'_>,
+    ) -> Result<PendingSignOn, LoginError> {
         let pending = self.open_state(mounted.name(), callback.client_nonce, callback.state)?;
         let now = self.replica.now(&self.replica.view())?;
         pending.filter(|pending| !pending.is_expired(now)).ok_or_else(|| {
@@ -121,10 +129,10 @@ impl Logins {
 
     async fn verify_auth_code(
         &self,
-        (mounted, config): (&Mounted, JwtConfig),
+        (mounted, config): (&MountedAuthMethod, JwtConfig),
         role: &JwtRole,
         pending: &PendingSignOn,
-        callback: SignedOn<'_>,
+        callback: SignOnCallback<'_>,
     ) -> Result<Subject, LoginError> {
         // The role may have changed since the sign-in started.
         check_redirect(role, &pending.redirect_uri)?;
@@ -150,7 +158,7 @@ impl Logins {
         self.validate_claims(&client.config, &role, issuer.as_deref(), &claims)
     }
 
-    async fn client(&self, mounted: &Mounted, config: JwtConfig) -> Result<Client, LoginError> {
+    async fn client(&self, mounted: &MountedAuthMethod, config: JwtConfig) -> Result<Client, LoginError> {
         let none =
             || LoginError::UnknownRole("this auth method is not configured for OpenID Connect sign-in");
         let (id, source) = config.client_id.clone().zip(Source::of(&config)).ok_or_else(none)?;
@@ -180,13 +188,13 @@ impl Logins {
             form.push(("client_id", &client.id));
             form.extend(secret.map(|secret| ("client_secret", secret.as_str())));
         }
-        let request = ProviderQuestion {
+        let request = ProviderRequest {
             url: client.issuer.token_endpoint().map_err(issuer_unavailable)?,
             ca_pem: client.config.ca_pem.as_deref(),
             authorization: secret.filter(|_| is_in_header).map(|secret| basic(&client.id, secret)),
             form: Some(encoded(&form)),
         };
-        let response = self.provider.ask(request).await.map_err(|error| match error {
+        let response = self.provider.request(request).await.map_err(|error| match error {
             ProviderError::Refused => LoginError::not_admitted(
                 "code of a sign-in",
                 "the issuer rejected the authorization code: it may be expired or already used, or the client ID or secret \
@@ -211,8 +219,8 @@ impl Logins {
         };
         let authorization = Some(Zeroizing::new(format!("Bearer {}", access_token.expose())));
         let request =
-            ProviderQuestion { url, ca_pem: client.config.ca_pem.as_deref(), authorization, form: None };
-        let userinfo = self.provider.ask(request).await.map_err(issuer_unavailable)?;
+            ProviderRequest { url, ca_pem: client.config.ca_pem.as_deref(), authorization, form: None };
+        let userinfo = self.provider.request(request).await.map_err(issuer_unavailable)?;
         let unreadable =
             || ProviderError::Unavailable("the userinfo response is not a JSON object".to_owned());
         serde_json::from_slice(&userinfo).map(Some).map_err(|_| issuer_unavailable(unreadable()))

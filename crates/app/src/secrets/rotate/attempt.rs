@@ -13,7 +13,7 @@ use hyperion_vault_core::state::command::{BeginAttempt, PromoteVersion};
 use hyperion_vault_core::state::table::{secrets, versions};
 use hyperion_vault_core::state::{Command, Refusal};
 use hyperion_vault_core::target::{DatabaseIdentifier, Target, TargetRoles};
-use hyperion_vault_crypto::{Material, Plaintext};
+use hyperion_vault_crypto::{Plaintext, SecretPayload};
 use hyperion_vault_target::{CredentialTarget, DatabaseError, Login, Proof};
 use hyperion_vault_telemetry::request_id::RequestIds;
 use tokio::sync::RwLock;
@@ -118,9 +118,13 @@ impl RotationDependencies {
     /// Creates the audit context for one change by the rotation worker.
     #[must_use]
     pub fn audit(&self, action: Action, name: &SecretName) -> AuditContext {
-        let mut audit =
-            AuditContext::of_worker(Arc::clone(&self.audit_log), self.request_ids.next(), "rotation", action);
-        audit.about(name.as_str());
+        let mut audit = AuditContext::for_worker(
+            Arc::clone(&self.audit_log),
+            self.request_ids.next(),
+            "rotation",
+            action,
+        );
+        audit.set_name(name.as_str());
         audit
     }
 
@@ -190,13 +194,13 @@ impl Secrets {
         // An earlier attempt may already have changed the password in the database.
         let before = match attempt {
             ..=1 => Ok(Proof::Refused),
-            _ => dependencies.target.prove(target, &role, &password).await,
+            _ => dependencies.target.verify_password(target, &role, &password).await,
         };
         if before != Ok(Proof::Accepted) {
             let applied = self.apply_as(started, target, dependencies, (&login, &role, &password)).await;
             applied.map_err(|fault| most_specific_error(fault, before.err()))?;
             reached("rotation", "applied").await;
-            if dependencies.target.prove(target, &role, &password).await? == Proof::Refused {
+            if dependencies.target.verify_password(target, &role, &password).await? == Proof::Refused {
                 return Err(AttemptError::of(
                     RotationFault::NotProven,
                     "login failed immediately after the password change",
@@ -250,10 +254,10 @@ impl Secrets {
         let invalid = || AttemptError::of(RotationFault::LoginSecret, name);
         let secret = secrets::get(&**view, name).map_err(AppError::from)?.ok_or_else(invalid)?;
         match kms_timeout.of(self.open_current(view, secret)).await?.material {
-            Material::UserPass { username, password } => {
+            SecretPayload::UserPass { username, password } => {
                 Ok(Login { username: identifier(&username)?, password })
             }
-            Material::Opaque(_) | Material::Map(_) => Err(invalid()),
+            SecretPayload::Opaque(_) | SecretPayload::Map(_) => Err(invalid()),
         }
     }
 
@@ -266,8 +270,8 @@ impl Secrets {
         let version = versions::get(&**view, &secret.name, number)?
             .ok_or_else(|| AppError::internal(format!("secret {} is missing a version", secret.name)))?;
         match self.sealing.open(secret, number, &version.sealed).await? {
-            Material::UserPass { username, password } => Ok((username, password)),
-            Material::Opaque(_) | Material::Map(_) => {
+            SecretPayload::UserPass { username, password } => Ok((username, password)),
+            SecretPayload::Opaque(_) | SecretPayload::Map(_) => {
                 Err(AppError::internal("secret has a target but is not in userpass format"))
             }
         }
@@ -280,7 +284,7 @@ pub(super) async fn retract_on_error<T>(
     audit: &mut AuditContext,
 ) -> Result<T, AttemptError> {
     if let Err(error) = &result
-        && let Err(error) = audit.take_back(error.outcome()).await
+        && let Err(error) = audit.retract(error.outcome()).await
     {
         tracing::error!("rotation: {error}");
     }
@@ -318,7 +322,7 @@ pub(super) fn database_role(
 }
 
 fn identifier(username: &Plaintext) -> Result<DatabaseIdentifier, AttemptError> {
-    let invalid = |what: &str| AttemptError::of(RotationFault::Username, what);
+    let invalid = |reason: &str| AttemptError::of(RotationFault::Username, reason);
     let text = std::str::from_utf8(username.expose()).map_err(|_| invalid("not UTF-8"))?;
     DatabaseIdentifier::parse(text).map_err(|error| invalid(&error.to_string()))
 }

@@ -59,7 +59,7 @@ impl Secrets {
         let opened = self.open_login(&view, secret, secret.current);
         let (username, password) = KeyTimeout::begin().of(opened).await?;
         drop(view);
-        Ok(dependencies.target.prove(target, &database_role(target, &username)?, &password).await?)
+        Ok(dependencies.target.verify_password(target, &database_role(target, &username)?, &password).await?)
     }
 
     /// Sets the role's new password. If the secret's own login is refused, tries its fallback versions, newest first.

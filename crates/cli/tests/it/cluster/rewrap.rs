@@ -63,7 +63,7 @@ async fn new_leader_resumes_rewrap() {
     assert_eq!((last["complete"].as_bool(), last["failed"].as_u64()), (Some(true), Some(0)));
     assert_eq!(last["rewrapped"].as_u64(), Some(SECRETS as u64), "each once: {status}");
 
-    emulator.forget_old_material(&key);
+    emulator.discard_old_key_material(&key);
     for id in cluster.running() {
         // Restart to clear the data key cache.
         assert_eq!(cluster.terminate(id).await.code(), Some(0));

@@ -51,8 +51,8 @@ impl RotationFixture {
         expect(read, 200).await["password"].as_str().unwrap().to_owned()
     }
 
-    fn lets_in(&self, password: &str) -> bool {
-        self.server.lets_in("app", password)
+    fn can_log_in(&self, password: &str) -> bool {
+        self.server.can_log_in("app", password)
     }
 
     /// Waits until every running node has finished rotating to `version`. Asserts that no version is missing and that
@@ -71,7 +71,7 @@ impl RotationFixture {
                 versions.as_array().unwrap().iter().map(|of| of["version"].as_u64().unwrap()).collect();
             numbers.sort_unstable();
             assert_eq!(numbers, (1..=version).collect::<Vec<_>>(), "node {id}");
-            assert!(self.lets_in(&self.password(id).await), "node {id}, version {version}");
+            assert!(self.can_log_in(&self.password(id).await), "node {id}, version {version}");
         }
     }
 }
@@ -87,7 +87,7 @@ async fn rotation_at_follower_returns_working_password() {
         let rotated = expect(request, 200).await;
         let new = rotated["password"].as_str().unwrap();
         assert_eq!((&rotated["username"], &rotated["version"]), (&json!("app"), &json!(version)));
-        assert!(fixture.lets_in(new) && !fixture.lets_in(&old));
+        assert!(fixture.can_log_in(new) && !fixture.can_log_in(&old));
         let read = expect(cluster.request(follower, Method::GET, SECRET), 200).await;
         assert_eq!(read["password"], new, "the follower must return the rotated password");
         fixture.expect_done(version).await;

@@ -20,7 +20,7 @@ use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::CreateRole;
 use hyperion_vault_crypto::MasterKey;
-use hyperion_vault_fixtures::clock::SetClock;
+use hyperion_vault_fixtures::clock::MockClock;
 use hyperion_vault_raft::Boot;
 use hyperion_vault_raft::tls::ClusterSecret;
 use hyperion_vault_server::adapters::clock::SystemClock;
@@ -61,9 +61,9 @@ fn dialler_for(id: u64) -> Dialler {
     Dialler::with_certificate(&secret(), id, Arc::new(SystemClock))
 }
 
-fn last_week() -> Arc<SetClock> {
+fn last_week() -> Arc<MockClock> {
     const WEEK_MS: u64 = 7 * 24 * 3_600 * 1_000;
-    SetClock::at(SystemClock.now().as_unix_ms() - WEEK_MS)
+    MockClock::at(SystemClock.now().as_unix_ms() - WEEK_MS)
 }
 
 /// Returns a caller that has not joined a cluster.

@@ -17,7 +17,7 @@ async fn secret_lifecycle_with_aws_kms() {
     let second = aws.vault.expect(Method::POST, "/v1/secrets/b/rotate", Value::Null, 200).await;
     assert_ne!(first["value"], second["value"]);
     // One data key per version, one for the cluster and one for the health probe.
-    let seen = aws.emulator.seen();
+    let seen = aws.emulator.stats();
     assert!((5..=6).contains(&seen.of("GenerateDataKey")), "{:?}", seen.calls);
 }
 

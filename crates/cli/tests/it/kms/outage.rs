@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{AwsVault, expect_unavailable, metric, until};
-use crate::emulator::EVERY_OPERATION;
+use crate::emulator::ALL_OPERATIONS;
 use crate::vault::{ADMIN, expect};
 
 /// Maximum latency of a 503 while KMS is known to be unavailable.
@@ -46,12 +46,12 @@ async fn outage_serves_cached_reads_and_fails_fast() {
     aws.vault.expect(Method::POST, "/v1/tokens", token, 201).await;
     aws.vault.expect(Method::DELETE, "/v1/secrets/read/lately", Value::Null, 204).await;
 
-    let refused = aws.emulator.seen().total();
+    let refused = aws.emulator.stats().total();
     aws.emulator.open_port();
     let back = Instant::now();
     until("reads recover", async || (aws.read("not/read").await.status() == 200).then_some(())).await;
     assert!(back.elapsed() < Duration::from_secs(8), "{:?}", back.elapsed());
-    assert!(aws.emulator.seen().total() > refused);
+    assert!(aws.emulator.stats().total() > refused);
     aws.wait_ready().await;
     aws.create("new", "v").await;
 }
@@ -62,7 +62,7 @@ async fn unresponsive_kms_times_out() {
     for number in 0..4 {
         aws.create(&format!("s{number}"), "v").await;
     }
-    aws.emulator.stall(EVERY_OPERATION, Duration::from_secs(60));
+    aws.emulator.stall(ALL_OPERATIONS, Duration::from_secs(60));
     let started = Instant::now();
     let names: Vec<_> = (0..4).map(|number| format!("s{number}")).collect();
     let batch = aws.vault.request(Method::POST, "/v1/batch/secrets").json(&json!({ "names": names }));
@@ -99,7 +99,7 @@ async fn throttled_requests_are_retryable() {
         }
     }
     assert!(served >= 20, "{served}");
-    assert!(aws.emulator.seen().throttled > 0);
+    assert!(aws.emulator.stats().throttled > 0);
     assert_eq!(
         metric(&aws.vault, "hyperion_vault_kms_circuit_open").await,
         0.0,

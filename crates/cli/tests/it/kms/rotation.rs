@@ -25,7 +25,7 @@ async fn fill(aws: &AwsVault) {
 
 /// Asserts that all versions are readable with only the newest key material.
 async fn expect_readable(aws: &mut AwsVault, key: &str) {
-    aws.emulator.forget_old_material(key);
+    aws.emulator.discard_old_key_material(key);
     // Restart to clear the data key cache.
     assert_eq!(aws.vault.terminate().code(), Some(0));
     aws.vault.resume();
@@ -43,7 +43,7 @@ async fn stored(vault: &mut Vault) -> BTreeMap<(String, u64), Version> {
     let view = node.view();
     let mut stored = BTreeMap::new();
     for name in NAMES {
-        for (number, version) in versions::of_secret(&*view, &SecretName::parse(name).unwrap()).unwrap() {
+        for (number, version) in versions::for_secret(&*view, &SecretName::parse(name).unwrap()).unwrap() {
             stored.insert((name.to_owned(), number.get()), version);
         }
     }
@@ -115,7 +115,7 @@ async fn worker_rewraps_after_next_key_rotation() {
     .await;
     assert_eq!(ms(&status["last_completed_rotation_at"]), baseline);
     assert_eq!((&status["pending_versions"], &status["last_pass"]), (&json!(0), &Value::Null));
-    assert_eq!(aws.emulator.seen().of("ReEncrypt"), 0, "the baseline must not trigger a rewrap");
+    assert_eq!(aws.emulator.stats().of("ReEncrypt"), 0, "the baseline must not trigger a rewrap");
 
     let rotated_at = aws.emulator.rotate(&aws.key);
     let status = until("the rewrap completes", async || {

@@ -41,7 +41,7 @@ async fn reports_wrong_login_secret_until_fixed() {
     let failing = until(&vault, "failing", |secret| secret["rotation"]["state"] == "failing").await;
     assert_eq!(failing["rotation"]["last_error"], reason);
     assert_eq!(password(&vault).await, FIRST);
-    assert!(server.lets_in("app", FIRST));
+    assert!(server.can_log_in("app", FIRST));
 
     let right = json!({"password": "of the rotator"});
     vault.expect(Method::PUT, "/v1/secrets/db/rotator", right, 200).await;
@@ -50,7 +50,7 @@ async fn reports_wrong_login_secret_until_fixed() {
         (&done["rotation"]["state"], &done["rotation"]["last_error"]),
         (&json!("scheduled"), &Value::Null)
     );
-    assert!(server.lets_in("app", &password(&vault).await));
+    assert!(server.can_log_in("app", &password(&vault).await));
 }
 
 #[tokio::test]
@@ -69,7 +69,7 @@ async fn rotates_through_database_function() {
     create_function(&server);
     vault.expect(Method::POST, &format!("{SECRET}/rotate"), Value::Null, 200).await;
     let new = password(&vault).await;
-    assert!(server.lets_in("app", &new) && !server.lets_in("app", FIRST));
+    assert!(server.can_log_in("app", &new) && !server.can_log_in("app", FIRST));
     assert!(server.log().contains("SELECT replica.rotate_credential($1, $2)"));
 }
 
@@ -92,11 +92,11 @@ async fn cli_sets_target_and_current_password() {
     run("secret, rotate, db/app");
     let new = password(&vault).await;
     assert!(
-        new.len() == 24 && new.bytes().all(|byte| byte.is_ascii_hexdigit()) && server.lets_in("app", &new)
+        new.len() == 24 && new.bytes().all(|byte| byte.is_ascii_hexdigit()) && server.can_log_in("app", &new)
     );
     server.sql("ALTER ROLE app PASSWORD 'by hand'");
     run("secret, put, db/app, --username, app, --value-file, by hand, --applied");
     run("secret, rotate, db/app");
-    assert!(server.lets_in("app", &password(&vault).await));
+    assert!(server.can_log_in("app", &password(&vault).await));
     assert!(run("secret, list").contains("scheduled"));
 }

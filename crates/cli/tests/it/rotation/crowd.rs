@@ -56,7 +56,7 @@ async fn limits_connections_per_host() {
     vault.resume();
     for number in (0..secrets).step_by(secrets / 6) {
         let role = format!("r{number}");
-        assert!(server.lets_in(&role, &settled_password(&vault, &format!("db/{role}")).await), "{role}");
+        assert!(server.can_log_in(&role, &settled_password(&vault, &format!("db/{role}")).await), "{role}");
     }
 }
 

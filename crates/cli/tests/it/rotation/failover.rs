@@ -16,16 +16,16 @@ async fn follows_primary_across_failover() {
     vault.expect(Method::POST, "/v1/secrets", body, 201).await;
     vault.expect(Method::POST, &format!("{SECRET}/rotate"), Value::Null, 200).await;
     let second = password(&vault).await;
-    assert!(primary.lets_in("app", &second));
+    assert!(primary.can_log_in("app", &second));
     primary.wait_for(&standby);
 
     primary.kill();
     let refused = vault.expect(Method::POST, &format!("{SECRET}/rotate"), Value::Null, 503).await;
     assert!(refused["error"].as_str().unwrap().contains("in recovery"), "{refused}");
     assert_eq!(password(&vault).await, second);
-    assert!(standby.lets_in("app", &second));
+    assert!(standby.can_log_in("app", &second));
 
     standby.promote();
     until(&vault, "rotated at the new primary", |secret| secret["version"] == 3).await;
-    assert!(standby.lets_in("app", &password(&vault).await) && !standby.lets_in("app", &second));
+    assert!(standby.can_log_in("app", &password(&vault).await) && !standby.can_log_in("app", &second));
 }

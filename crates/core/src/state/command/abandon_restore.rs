@@ -13,13 +13,13 @@ pub struct AbandonRestore {
 
 impl AbandonRestore {
     pub(in crate::state) fn apply(&self, rows: &mut dyn RowsMut) -> Result<Outcome, StateFault> {
-        let mut agreed = restore::get(rows)?;
-        if agreed.staging.as_ref().is_none_or(|staging| staging.id != self.id) {
+        let mut state = restore::get(rows)?;
+        if state.staging.as_ref().is_none_or(|staging| staging.id != self.id) {
             return Ok(Refusal::RestoreGone.outcome());
         }
-        agreed.staging = None;
-        agreed.sweeping = true;
-        restore::put(rows, &agreed)?;
+        state.staging = None;
+        state.sweeping = true;
+        restore::put(rows, &state)?;
         Ok(Effect::Done.outcome())
     }
 }

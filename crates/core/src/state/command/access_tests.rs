@@ -86,7 +86,7 @@ impl Vault {
 
     fn backup(&self) -> Vec<ContentRecord> {
         let mut records = Vec::new();
-        content::walk(&self.seen(), &mut |record| {
+        content::walk(&self.visible_rows(), &mut |record| {
             records.push(record);
             Ok::<(), StateFault>(())
         })
@@ -141,7 +141,7 @@ impl Vault {
     }
 
     fn authenticate(&self, fingerprint: TokenFingerprint) -> Result<Authenticated, BearerRefusal> {
-        authenticate(&self.seen(), &fingerprint, CLIENT, self.now()).unwrap()
+        authenticate(&self.visible_rows(), &fingerprint, CLIENT, self.now()).unwrap()
     }
 
     fn counts(&self, token: Accessor) -> bool {
@@ -150,7 +150,7 @@ impl Vault {
 
     /// The rows of policies, logins and their tokens.
     fn access_rows(&self) -> Table {
-        let mut rows = self.seen();
+        let mut rows = self.visible_rows();
         rows.retain(|key, _| (Tag::AccessCounts as u8..OTHER_SLOT).contains(&key[0]));
         rows
     }
@@ -160,9 +160,9 @@ impl Vault {
     }
 
     /// Returns the logical rows.
-    fn seen(&self) -> Table {
+    fn visible_rows(&self) -> Table {
         let active_slot = Slot::in_use(&self.rows).unwrap();
-        active_slot.seen(self.rows.clone().into_iter().collect()).into_iter().collect()
+        active_slot.visible_rows(self.rows.clone().into_iter().collect()).into_iter().collect()
     }
 }
 

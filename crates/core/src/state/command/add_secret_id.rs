@@ -17,7 +17,7 @@ pub struct AddSecretId {
     pub role: AuthName,
     #[n(2)]
     pub grant: SecretIdGrant,
-    /// MAC over [`SecretIdGrant::granted`].
+    /// MAC over [`SecretIdGrant::mac_input`].
     #[n(3)]
     pub mac: GrantMac,
 }
@@ -33,7 +33,7 @@ impl AddSecretId {
         {
             return Ok(Refusal::SecretIdExists.outcome());
         }
-        let is_too_large = self.grant.granted()?.len() > SERVICE_TOKEN_BYTES_MAX;
+        let is_too_large = self.grant.mac_input()?.len() > SERVICE_TOKEN_BYTES_MAX;
         if is_too_large || access_counts::get(rows)?.secret_ids >= SECRET_IDS_MAX {
             return Ok(Refusal::TooManySecretIds.outcome());
         }

@@ -71,7 +71,7 @@ mod tests {
 
         /// Returns the trail, sequence number and first hash byte of each retained head.
         fn kept(&self, node_id: u64) -> Vec<(u64, u64, u8)> {
-            let kept = audit_heads::of_node(&self.0, node_id).unwrap();
+            let kept = audit_heads::for_node(&self.0, node_id).unwrap();
             kept.iter().map(|head| (head.trail, head.seq, head.hash[0])).collect()
         }
     }

@@ -26,19 +26,19 @@ impl BeginRestore {
         now: Timestamp,
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
-        let mut agreed = restore::get(rows)?;
-        match &agreed.staging {
+        let mut state = restore::get(rows)?;
+        match &state.staging {
             Some(staging) if staging.id == self.id => return Ok(Effect::Done.outcome()),
             Some(_) => return Ok(Refusal::RestoreRunning.outcome()),
-            None if agreed.sweeping => return Ok(Refusal::RestoreSweeping.outcome()),
+            None if state.sweeping => return Ok(Refusal::RestoreSweeping.outcome()),
             None => {}
         }
         // The built-in role is defined in code and is never taken from a backup.
         if let Some(admin) = Role::built_in(now).filter(|_| self.prefix.is_none()) {
             content::put_role(&mut InSlot::other(rows), &admin)?;
         }
-        agreed.staging = Some(self.staging(now));
-        restore::put(rows, &agreed)?;
+        state.staging = Some(self.staging(now));
+        restore::put(rows, &state)?;
         Ok(Effect::Done.outcome())
     }
 

@@ -25,7 +25,7 @@ pub const BOOTSTRAP_TOKEN_NAME: &str = "bootstrap-admin";
 pub struct Bootstrap {
     #[n(0)]
     pub fingerprint: TokenFingerprint,
-    /// MAC over [`Bootstrap::granted`].
+    /// MAC over [`Bootstrap::mac_input`].
     #[n(1)]
     pub mac: Option<GrantMac>,
 }
@@ -33,8 +33,8 @@ pub struct Bootstrap {
 impl Bootstrap {
     /// Returns the MAC input for the token. `None` only if the built-in names fail to parse, which would be a bug.
     #[must_use]
-    pub fn granted(&self) -> Option<Vec<u8>> {
-        self.token().map(|token| token.granted())
+    pub fn mac_input(&self) -> Option<Vec<u8>> {
+        self.token().map(|token| token.mac_input())
     }
 
     fn token(&self) -> Option<IssueToken> {
@@ -47,7 +47,7 @@ impl Bootstrap {
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
         if bootstraps::taken_at(rows, &self.fingerprint)?.is_some() {
-            return Ok(Refusal::BootstrapTaken.outcome());
+            return Ok(Refusal::BootstrapTokenUsed.outcome());
         }
         if live_admin_exists(rows, now)? {
             return Ok(Refusal::LiveAdminExists.outcome());
@@ -82,7 +82,7 @@ pub(super) fn is_known(rows: &dyn Rows, fingerprint: &TokenFingerprint) -> Resul
 /// Whether any unexpired, unrevoked named token has an admin role.
 pub fn live_admin_exists(rows: &dyn Rows, now: Timestamp) -> Result<bool, StateFault> {
     for token in tokens::all(rows)? {
-        if token.live(now) && roles::get(rows, &token.role)?.is_some_and(|role| role.is_admin) {
+        if token.is_live(now) && roles::get(rows, &token.role)?.is_some_and(|role| role.is_admin) {
             return Ok(true);
         }
     }

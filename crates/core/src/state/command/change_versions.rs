@@ -47,7 +47,7 @@ impl ChangeVersions {
         self.destroy.iter().try_for_each(|number| chain.destroy(*number, author))?;
         if !was_readable && !self.undelete.is_empty() {
             // Otherwise an overdue rotation would immediately replace the undeleted value.
-            chain.secret = chain.secret.scheduled_anew(now);
+            chain.secret = chain.secret.rescheduled(now);
         }
         chain.secret.updated_at = now;
         Ok(Effect::Versions(Box::new(chain.save()?)).outcome())

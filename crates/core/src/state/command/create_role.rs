@@ -22,7 +22,7 @@ pub struct CreateRole {
     /// At most `ROLE_RULES_MAX`.
     #[n(3)]
     pub rules: Vec<Rule>,
-    /// MAC over [`CreateRole::granted`].
+    /// MAC over [`CreateRole::mac_input`].
     #[n(4)]
     pub mac: Option<GrantMac>,
 }
@@ -30,7 +30,7 @@ pub struct CreateRole {
 impl CreateRole {
     /// Returns the MAC input for the new role.
     #[must_use]
-    pub fn granted(&self) -> Vec<u8> {
+    pub fn mac_input(&self) -> Vec<u8> {
         grant::role_mac_input(&self.name, self.description.as_ref(), self.is_admin, &self.rules)
     }
 

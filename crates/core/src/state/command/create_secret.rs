@@ -67,9 +67,9 @@ impl CreateSecret {
         self.author.is_some()
             || self.history.is_some()
             || self.format == SecretFormat::Map
-            || !self.name.is_of_first_kind()
-            || !self.sealed.is_of_first_kind()
-            || !self.target.as_ref().is_none_or(Target::is_of_first_kind)
+            || !self.name.is_legacy_compatible()
+            || !self.sealed.is_legacy_compatible()
+            || !self.target.as_ref().is_none_or(Target::is_legacy_compatible)
     }
 
     pub(in crate::state) fn apply(
@@ -82,7 +82,7 @@ impl CreateSecret {
         }
         let has_life = self.history.as_ref().is_some_and(|settings| settings.delete_after.is_some());
         if self.kind == SecretKind::Automatic && has_life {
-            return Ok(Refusal::LifeOnAutomatic.outcome());
+            return Ok(Refusal::LifetimeOnAutomatic.outcome());
         }
         let mut secret = self.secret(now);
         let mount = auth_settings::secrets_mount(rows)?;
@@ -103,12 +103,12 @@ impl CreateSecret {
     /// Builds the initial history, or returns `None` if it would add nothing to the secret and version rows.
     fn history(&self, mount: &SecretsMount, now: Timestamp) -> Option<History> {
         let settings = self.history.clone().unwrap_or_default();
-        let life = settings.life(self.kind, mount);
-        if self.history.is_none() && self.author.is_none() && life.is_none() {
+        let lifetime = settings.lifetime(self.kind, mount);
+        if self.history.is_none() && self.author.is_none() && lifetime.is_none() {
             return None;
         }
         let first =
-            VersionMetadata::made(VersionNumber::FIRST, &self.sealed, self.author.as_ref(), life, now);
+            VersionMetadata::new(VersionNumber::FIRST, &self.sealed, self.author.as_ref(), lifetime, now);
         Some(History { name: self.name.clone(), settings, versions: vec![first] })
     }
 

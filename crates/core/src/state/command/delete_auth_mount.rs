@@ -23,7 +23,7 @@ impl DeleteAuthMount {
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
         // The mount's own row sorts first, so it is in the first batch.
-        let found = auth_settings::of_mount(rows, &self.mount, SWEPT_ACCESS_MAX)?;
+        let found = auth_settings::for_mount(rows, &self.mount, SWEPT_ACCESS_MAX)?;
         found.iter().try_for_each(|setting| delete(setting, now, rows))?;
         Ok(Effect::Swept(found.len() as u64).outcome())
     }

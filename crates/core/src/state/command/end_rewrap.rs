@@ -23,7 +23,7 @@ impl EndRewrap {
         let Some(pass) = rewrap.pass.take().filter(|pass| pass.number == self.pass) else {
             return Ok(Refusal::RewrapEnded.outcome());
         };
-        let complete = rewrap::pending(rows)?.is_nothing();
+        let complete = rewrap::pending(rows)?.is_empty();
         if complete {
             rewrap.completed_rotation_at = rewrap.target.rotation_at;
         }

@@ -130,7 +130,7 @@ impl FinishCopy {
         match (self.moves, &source.hidden) {
             (true, None) => moved,
             (true, Some(_)) => resume_schedule(moved, now),
-            (false, _) => Secret { created_at: now, rotation: None, ..moved }.scheduled_anew(now),
+            (false, _) => Secret { created_at: now, rotation: None, ..moved }.rescheduled(now),
         }
     }
 }

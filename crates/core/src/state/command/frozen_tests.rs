@@ -98,9 +98,9 @@ impl Cluster {
 
     /// Checks that reads agree with the version rows.
     fn check_reads(&self) {
-        let (rows, now) = (self.seen(), Timestamp::from_unix_ms(self.now_ms));
+        let (rows, now) = (self.visible_rows(), Timestamp::from_unix_ms(self.now_ms));
         for secret in secrets::page(&rows, "", None, 100).unwrap() {
-            let mut accepted = versions::of_secret(&rows, &secret.name).unwrap();
+            let mut accepted = versions::for_secret(&rows, &secret.name).unwrap();
             accepted.retain(|(number, row)| *number <= secret.current && !expired(row.expires_at, now));
             let current = versions::current(&rows, &secret).unwrap();
             assert_eq!(current.as_ref(), accepted.last().map(|(_, row)| row));
@@ -109,21 +109,21 @@ impl Cluster {
     }
 
     /// Returns the logical rows.
-    fn seen(&self) -> Table {
+    fn visible_rows(&self) -> Table {
         let active_slot = Slot::in_use(&self.rows).unwrap();
-        active_slot.seen(self.rows.clone().into_iter().collect()).into_iter().collect()
+        active_slot.visible_rows(self.rows.clone().into_iter().collect()).into_iter().collect()
     }
 
     fn step(&mut self) {
         let name = secret_name(["a", "a/b", "a-b", "c"][usize::try_from(self.numbers.below(4)).unwrap()]);
         let (choice, mark) = (self.numbers.below(24), self.numbers.byte());
         self.now_ms += self.numbers.below(9_000);
-        let found = secrets::get(&self.seen(), &name).unwrap();
+        let found = secrets::get(&self.visible_rows(), &name).unwrap();
         match (choice, found) {
             (0, _) => self.backup = self.back_up(),
             (1, _) => self.restore(mark),
             (2 | 3, _) => {
-                let due = expiry_due::first(&self.seen(), 10).unwrap();
+                let due = expiry_due::first(&self.visible_rows(), 10).unwrap();
                 self.run(Command::RemoveExpired(RemoveExpired { due }));
             }
             (_, None) => self.run(create(name, mark, self.level)),
@@ -135,7 +135,7 @@ impl Cluster {
 
     fn back_up(&self) -> Vec<ContentRecord> {
         let mut records = Vec::new();
-        content::walk(&self.seen(), &mut |record| {
+        content::walk(&self.visible_rows(), &mut |record| {
             records.push(record);
             Ok::<(), StateFault>(())
         })
@@ -167,7 +167,7 @@ impl Cluster {
         self.run(Command::BeginRewrap(BeginRewrap { target: target.clone() }));
         let pass =
             rewrap::get(&self.rows).unwrap().and_then(|rewrap| rewrap.pass).map_or(0, |pass| pass.number);
-        let stored = versions::get(&self.seen(), &secret.name, secret.current).unwrap().unwrap();
+        let stored = versions::get(&self.visible_rows(), &secret.name, secret.current).unwrap().unwrap();
         let replaces = wrapped_fingerprint(&stored.sealed.wrapped_data_key);
         let key = RewrappedKey { replaces, kms_key_id: target.kms_key_id, wrapped: vec![mark; 9] };
         let versions = vec![RewrappedVersion { name: secret.name.clone(), version: secret.current, key }];

@@ -12,7 +12,7 @@ use crate::rotation::RotationFault;
 use crate::secret::{
     Description, SealedVersion, Secret, SecretFormat, SecretId, SecretKind, Version, VersionNumber,
 };
-use crate::state::content::{ContentRecord, StoredVersion, TakenBootstrap};
+use crate::state::content::{ContentRecord, StoredVersion, UsedBootstrapToken};
 use crate::state::table::expiry_due;
 use crate::state::table::meta::WrappedIntegrityKey;
 use crate::target::{Target, TargetText};
@@ -130,7 +130,7 @@ fn golden_proposals_round_trip() {
     assert_eq!(read, written);
 }
 
-/// Until the cluster's level is raised, members of level 1 apply what newer ones propose.
+/// Until the cluster's level is raised, level 1 members must apply proposals from newer members.
 #[test]
 fn level_1_decoder_skips_origin() {
     #[derive(Debug, PartialEq, Decode)]
@@ -250,7 +250,7 @@ fn one_record_of_each_kind() -> Vec<ContentRecord> {
     vec![
         ContentRecord::Role(role),
         ContentRecord::Token(token),
-        ContentRecord::Bootstrap(TakenBootstrap { fingerprint: fingerprint(2), at }),
+        ContentRecord::Bootstrap(UsedBootstrapToken { fingerprint: fingerprint(2), at }),
         ContentRecord::Secret(Box::new(secret)),
         ContentRecord::Version(Box::new(stored)),
     ]
@@ -339,7 +339,7 @@ fn level_8_additions() -> Vec<Proposal> {
         expires_at: None,
         mac: MAC,
     };
-    let generator = Generator::new(20, "abcdefghijklmnop012").unwrap().requiring(["012"]).unwrap();
+    let generator = Generator::new(20, "abcdefghijklmnop012").unwrap().with_required_sets(["012"]).unwrap();
     let create = CreateSecret {
         name: name.clone(),
         id,

@@ -113,15 +113,15 @@ fn rejects_integrity_key_over_existing_data() {
 fn row_and_command_share_mac_input() {
     let mut rows = initialized();
     run(&mut rows, Command::CreateRole(create_role())).unwrap();
-    assert_eq!((role(&rows).granted(), role(&rows).mac), (create_role().granted(), Some(MAC)));
+    assert_eq!((role(&rows).mac_input(), role(&rows).mac), (create_role().mac_input(), Some(MAC)));
 
     let Ok(Effect::Token(token)) = run(&mut rows, Command::IssueToken(issue_token())) else { panic!() };
-    assert_eq!((token.granted(), token.mac), (issue_token().granted(), Some(MAC)));
+    assert_eq!((token.mac_input(), token.mac), (issue_token().mac_input(), Some(MAC)));
 
     let bootstrap = Bootstrap { fingerprint: fingerprint(3), mac: Some(MAC) };
     run(&mut rows, Command::RevokeToken(RevokeToken { name: issue_token().name })).unwrap();
     let Ok(Effect::Token(admin)) = run(&mut rows, Command::Bootstrap(bootstrap.clone())) else { panic!() };
-    assert_eq!((Some(admin.granted()), admin.mac), (bootstrap.granted(), Some(MAC)));
+    assert_eq!((Some(admin.mac_input()), admin.mac), (bootstrap.mac_input(), Some(MAC)));
 }
 
 #[test]
@@ -135,9 +135,9 @@ fn set_rules_replaces_mac() {
         mac: Some(OTHER_MAC),
         created_at: Some(Timestamp::from_unix_ms(1_000)),
     };
-    let expected = set.granted(&role(&rows));
+    let expected = set.mac_input(&role(&rows));
     run(&mut rows, Command::SetRules(set.clone())).unwrap();
-    assert_eq!((role(&rows).granted(), role(&rows).mac), (expected, Some(OTHER_MAC)));
+    assert_eq!((role(&rows).mac_input(), role(&rows).mac), (expected, Some(OTHER_MAC)));
 
     // Simulate another node recreating the role concurrently.
     run(&mut rows, Command::DeleteRole(DeleteRole { name: ops() })).unwrap();
@@ -156,7 +156,7 @@ fn only_revocation_clears_mac() {
     let uses = vec![TokenUse { name: name.clone(), fingerprint, at: Timestamp::from_unix_ms(1) }];
     run(&mut rows, Command::TouchTokens(TouchTokens { uses })).unwrap();
     let used = tokens::get(&rows, &name).unwrap().unwrap();
-    assert_eq!((used.mac, used.granted()), (Some(MAC), issue_token().granted()));
+    assert_eq!((used.mac, used.mac_input()), (Some(MAC), issue_token().mac_input()));
     run(&mut rows, Command::RevokeToken(RevokeToken { name: name.clone() })).unwrap();
     assert_eq!(tokens::get(&rows, &name).unwrap().unwrap().mac, None);
 }
@@ -187,9 +187,9 @@ fn mac_inputs_are_distinct() {
         IssueToken { name: TokenName::parse("bo").unwrap(), ..token },
     ];
     let mut all: Vec<_> =
-        roles.iter().map(CreateRole::granted).chain(tokens.iter().map(IssueToken::granted)).collect();
-    let made = all.len();
+        roles.iter().map(CreateRole::mac_input).chain(tokens.iter().map(IssueToken::mac_input)).collect();
+    let total = all.len();
     all.sort();
     all.dedup();
-    assert_eq!(all.len(), made);
+    assert_eq!(all.len(), total);
 }

@@ -78,7 +78,7 @@ impl Vault {
     /// Stages every version and finishes the copy, as the application does.
     pub(super) fn copy(&mut self, from: &str, to: &str, moves: bool) -> Result<Secret, Refusal> {
         let (source, id) = (self.found(from), self.new_id());
-        let stored = versions::of_secret(&self.rows, &source.name).unwrap();
+        let stored = versions::for_secret(&self.rows, &source.name).unwrap();
         let numbers: Vec<_> = stored.iter().map(|(number, _)| number.get()).collect();
         for number in numbers {
             self.stage(&source, to, id, [number])?;

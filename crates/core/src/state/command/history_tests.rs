@@ -221,7 +221,7 @@ impl Vault {
 
     /// Checks the secret's versions and returns its expected expiry index entries.
     fn check_versions(&self, secret: &Secret) -> Vec<(SecretName, VersionNumber, Timestamp)> {
-        let rows = versions::of_secret(&self.rows, &secret.name).unwrap();
+        let rows = versions::for_secret(&self.rows, &secret.name).unwrap();
         assert_eq!(secret.stored_versions, rows.len() as u64);
         let Some(history) = histories::get(&self.rows, &secret.name).unwrap() else {
             assert_eq!(secret.unreadable_from, None);
@@ -419,14 +419,14 @@ fn lower_limit_applies_on_next_write() {
 fn writes_to_metadata_only_secret() {
     let mut vault = Vault::new();
     let metadata = CustomMetadata::parse([("owner", "shop")]).unwrap();
-    let made = vault
+    let added = vault
         .set("a", |set| {
             set.custom_metadata = Some(MetadataChange::Replace(metadata.clone()));
             set.requires_check_and_set = Some(true);
         })
         .unwrap();
     assert_eq!(
-        (made.format, made.current, made.is_readable(vault.now())),
+        (added.format, added.current, added.is_readable(vault.now())),
         (SecretFormat::Map, VersionNumber::NONE, false)
     );
     assert_eq!((vault.states("a"), vault.accepted("a"), vault.read("a", 0)), (vec![], vec![], None));
@@ -487,8 +487,8 @@ fn deletion_suspends_rotation() {
     let back = vault.change("a", [&[], &[1], &[]]).unwrap();
     assert_eq!(back.due_at(), Some(vault.now().plus(Seconds::new(60))));
     vault.check();
-    let life = |set: &mut SetHistory| set.delete_after = Some(Setting::Set(Seconds::new(1)));
-    assert_eq!(vault.set("a", life), Err(Refusal::LifeOnAutomatic));
+    let lifetime = |set: &mut SetHistory| set.delete_after = Some(Setting::Set(Seconds::new(1)));
+    assert_eq!(vault.set("a", lifetime), Err(Refusal::LifetimeOnAutomatic));
 }
 
 #[test]

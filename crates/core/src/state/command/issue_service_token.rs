@@ -13,7 +13,7 @@ use crate::time::Timestamp;
 pub struct IssueServiceToken {
     #[n(0)]
     pub grant: TokenGrant,
-    /// MAC over [`TokenGrant::granted`].
+    /// MAC over [`TokenGrant::mac_input`].
     #[n(1)]
     pub mac: GrantMac,
 }
@@ -32,7 +32,7 @@ impl IssueServiceToken {
             mac: self.mac,
             uses: 0,
             renewed_at: None,
-            expired_latest_at: None,
+            latest_previous_expiry: None,
         };
         service_tokens::put(rows, &token)?;
         Ok(Effect::ServiceToken(Box::new(token)).outcome())

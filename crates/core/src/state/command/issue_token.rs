@@ -25,7 +25,7 @@ pub struct IssueToken {
     /// `None` never expires. Set by the proposer because the MAC covers it. CBOR index 3 previously held a lifetime.
     #[n(5)]
     pub expires_at: Option<Timestamp>,
-    /// MAC over [`IssueToken::granted`].
+    /// MAC over [`IssueToken::mac_input`].
     #[n(6)]
     pub mac: Option<GrantMac>,
 }
@@ -33,7 +33,7 @@ pub struct IssueToken {
 impl IssueToken {
     /// Returns the MAC input for the new token.
     #[must_use]
-    pub fn granted(&self) -> Vec<u8> {
+    pub fn mac_input(&self) -> Vec<u8> {
         let allowed_ips = self.allowed_ips.as_deref();
         grant::token_mac_input(&self.name, &self.fingerprint, &self.role, self.expires_at, allowed_ips)
     }

@@ -39,14 +39,18 @@ impl Command {
             | Command::PromoteVersion(PromoteVersion { name, .. })
             | Command::FailRotation(FailRotation { name, .. })
             | Command::HastenRotation(HastenRotation { name, .. })
-            | Command::ConfirmVersion(ConfirmVersion { name, .. }) => !name.is_of_first_kind(),
-            Command::RemoveExpired(command) => command.due.iter().any(|due| !due.name.is_of_first_kind()),
+            | Command::ConfirmVersion(ConfirmVersion { name, .. }) => !name.is_legacy_compatible(),
+            Command::RemoveExpired(command) => command.due.iter().any(|due| !due.name.is_legacy_compatible()),
             Command::RewrapKeys(command) => {
-                command.versions.iter().any(|version| !version.name.is_of_first_kind())
+                command.versions.iter().any(|version| !version.name.is_legacy_compatible())
             }
-            Command::CreateRole(command) => command.rules.iter().any(|rule| !rule.path.is_of_first_kind()),
-            Command::SetRules(command) => command.rules.iter().any(|rule| !rule.path.is_of_first_kind()),
-            Command::StageRecords(command) => !command.records.iter().all(ContentRecord::is_of_first_kind),
+            Command::CreateRole(command) => {
+                command.rules.iter().any(|rule| !rule.path.is_legacy_compatible())
+            }
+            Command::SetRules(command) => command.rules.iter().any(|rule| !rule.path.is_legacy_compatible()),
+            Command::StageRecords(command) => {
+                !command.records.iter().all(ContentRecord::is_legacy_compatible)
+            }
             _ => false,
         }
     }
@@ -122,5 +126,5 @@ impl Command {
 }
 
 fn brings_new(name: &SecretName, sealed: &SealedVersion, author: Option<&Author>) -> bool {
-    author.is_some() || !name.is_of_first_kind() || !sealed.is_of_first_kind()
+    author.is_some() || !name.is_legacy_compatible() || !sealed.is_legacy_compatible()
 }

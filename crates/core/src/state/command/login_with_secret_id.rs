@@ -33,7 +33,7 @@ impl LoginWithSecretId {
         now: Timestamp,
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
-        let found = secret_ids::get(rows, self.role_id, &self.accessor)?.filter(|found| found.live(now));
+        let found = secret_ids::get(rows, self.role_id, &self.accessor)?.filter(|found| found.is_live(now));
         let Some(mut secret_id) = found else { return Ok(Refusal::SecretIdGone.outcome()) };
         if !is_role(rows, &self.mount, &self.role, self.role_id)? {
             return Ok(Refusal::SecretIdGone.outcome());

@@ -43,9 +43,9 @@ impl Versions {
             version.superseded_at = Some((now, has_histories));
         }
         self.current += 1;
-        let deleted_at = self.life_ms.map(|life| now + life);
-        let made = Expected { mark, superseded_at: None, deleted_at, is_destroyed: false };
-        self.known.insert(self.current, made);
+        let deleted_at = self.life_ms.map(|lifetime| now + lifetime);
+        let added = Expected { mark, superseded_at: None, deleted_at, is_destroyed: false };
+        self.known.insert(self.current, added);
     }
 
     fn is_past(&self, version: &Expected, now: u64) -> bool {
@@ -84,7 +84,7 @@ enum Step {
     Destroy(usize, u64),
     Remove(usize),
     Hide(usize),
-    BringBack(usize),
+    UndeleteSecret(usize),
     Copy { from: usize, to: usize, moves: bool },
     Expire,
     Wait(u64),
@@ -96,8 +96,8 @@ enum Step {
 fn step() -> impl Strategy<Value = Step> {
     let name = 0..NAMES.len();
     prop_oneof![
-        3 => (name.clone(), 0..3_u64, 0..3_u64, any::<bool>()).prop_map(|(name, grace, life, is_automatic)| {
-            Step::Create { name, grace_secs: grace * 20, life_secs: life * 50, is_automatic }
+        3 => (name.clone(), 0..3_u64, 0..3_u64, any::<bool>()).prop_map(|(name, grace, lifetime, is_automatic)| {
+            Step::Create { name, grace_secs: grace * 20, life_secs: lifetime * 50, is_automatic }
         }),
         8 => name.clone().prop_map(Step::Write),
         3 => name.clone().prop_map(Step::Rotate),
@@ -106,7 +106,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => (name.clone(), 0..6_u64).prop_map(|(name, back)| Step::Destroy(name, back)),
         1 => name.clone().prop_map(Step::Remove),
         2 => name.clone().prop_map(Step::Hide),
-        2 => name.clone().prop_map(Step::BringBack),
+        2 => name.clone().prop_map(Step::UndeleteSecret),
         2 => (name.clone(), name, any::<bool>()).prop_map(|(from, to, moves)| Step::Copy { from, to, moves }),
         2 => Just(Step::Expire),
         4 => (1..30_000_u64).prop_map(Step::Wait),
@@ -119,7 +119,7 @@ fn step() -> impl Strategy<Value = Step> {
 impl Vault {
     pub(super) fn back_up(&self) -> Vec<ContentRecord> {
         let mut records = Vec::new();
-        content::walk(&seen(&self.rows), &mut |record| {
+        content::walk(&visible_rows(&self.rows), &mut |record| {
             records.push(record);
             Ok::<(), StateFault>(())
         })
@@ -228,7 +228,7 @@ impl Run {
                 let versions = run.model.secrets.remove(&secret_name(name)).unwrap();
                 run.model.secrets.insert(hidden, versions);
             }),
-            Step::BringBack(name) => {
+            Step::UndeleteSecret(name) => {
                 let deleted =
                     secrets::deleted_by_name(&self.vault.rows, &secret_name(NAMES[name]), None, 1).unwrap();
                 if let Some(Secret { name, .. }) = deleted.first()
@@ -263,21 +263,21 @@ impl Run {
 
     fn create(&mut self, name: &'static str, grace_secs: u64, life_secs: u64, is_automatic: bool) {
         let (mark, now, has_histories) = (self.mark, self.vault.now_ms, self.has_histories());
-        let life = (life_secs > 0 && !is_automatic && has_histories).then_some(life_secs);
+        let lifetime = (life_secs > 0 && !is_automatic && has_histories).then_some(life_secs);
         let create = |create: &mut CreateSecret| {
             create.grace_period = Seconds::new(grace_secs);
             if is_automatic {
                 automatic(create);
             }
             if has_histories {
-                let delete_after = life.map(Seconds::new);
+                let delete_after = lifetime.map(Seconds::new);
                 create.history = settings(MAX).map(|settings| HistorySettings { delete_after, ..settings });
             }
         };
         if self.vault.create_as(name, mark, create).is_ok() {
             let kept = if is_automatic { 0 } else { usize::from(PAST_VERSIONS_DEFAULT) };
             let max = if has_histories { usize::try_from(MAX).unwrap() } else { kept };
-            let life_ms = life.map(|secs| secs * 1_000);
+            let life_ms = lifetime.map(|secs| secs * 1_000);
             let mut versions = Versions { grace_ms: grace_secs * 1_000, life_ms, max, ..Versions::default() };
             versions.write(mark, now, has_histories);
             self.model.secrets.insert(secret_name(name), versions);
@@ -286,9 +286,9 @@ impl Run {
 
     /// Backs up and restores the current state, asserting that data and indexes are unchanged.
     fn restore(&mut self) {
-        let (before, records) = (seen(&self.vault.rows), self.vault.back_up());
+        let (before, records) = (visible_rows(&self.vault.rows), self.vault.back_up());
         self.vault.restore([self.mark; 16], None, records);
-        let after = seen(&self.vault.rows);
+        let after = visible_rows(&self.vault.rows);
         let is_content = |(key, _): &(&Vec<u8>, &Vec<u8>)| key[0] != 1;
         assert!(before.iter().filter(is_content).eq(after.iter().filter(is_content)));
         // Undo the slot switch, because the test helpers read the first slot directly.
@@ -347,8 +347,8 @@ pub(super) fn caller() -> TokenFingerprint {
     TokenFingerprint::of(b"caller")
 }
 
-fn seen(rows: &Table) -> Table {
-    Slot::in_use(rows).unwrap().seen(rows.clone().into_iter().collect()).into_iter().collect()
+fn visible_rows(rows: &Table) -> Table {
+    Slot::in_use(rows).unwrap().visible_rows(rows.clone().into_iter().collect()).into_iter().collect()
 }
 
 proptest! {

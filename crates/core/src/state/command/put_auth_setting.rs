@@ -19,7 +19,7 @@ pub struct PutAuthSetting {
     pub name: AuthName,
     #[n(2)]
     pub setting: AuthSetting,
-    /// MAC over [`PutAuthSetting::granted`].
+    /// MAC over [`PutAuthSetting::mac_input`].
     #[n(3)]
     pub mac: GrantMac,
     /// The MAC of the setting being replaced, or `None` for a new one. Prevents lost updates.
@@ -29,8 +29,8 @@ pub struct PutAuthSetting {
 
 impl PutAuthSetting {
     /// Returns the MAC input for the setting.
-    pub fn granted(&self) -> Result<Vec<u8>, EncodeError> {
-        auth_settings::granted(&self.mount, &self.name, &self.setting)
+    pub fn mac_input(&self) -> Result<Vec<u8>, EncodeError> {
+        auth_settings::mac_input(&self.mount, &self.name, &self.setting)
     }
 
     pub(in crate::state) fn apply(
@@ -65,7 +65,7 @@ impl PutAuthSetting {
             return Ok(Some(Refusal::AuthSettingChanged));
         }
         let is_full = access_counts::get(rows)?.auth_settings >= AUTH_SETTINGS_MAX;
-        if (old.is_none() && is_full) || self.granted()?.len() > AUTH_SETTING_BYTES_MAX {
+        if (old.is_none() && is_full) || self.mac_input()?.len() > AUTH_SETTING_BYTES_MAX {
             return Ok(Some(Refusal::TooManyAuthSettings));
         }
         let AuthSetting::AppRole(role) = &self.setting else { return Ok(None) };

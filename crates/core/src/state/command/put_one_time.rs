@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::limits::{ONE_TIME_ANSWERS_BYTES_MAX, ONE_TIME_ANSWERS_MAX, ONE_TIME_BYTES_MAX};
+use crate::limits::{ONE_TIME_BYTES_MAX, ONE_TIME_RESPONSES_BYTES_MAX, ONE_TIME_RESPONSES_MAX};
 use crate::state::table::one_time::{self, OneTimeResponse};
 use crate::state::{Effect, Outcome, Refusal, Rows, RowsMut, StateFault};
 use crate::time::Timestamp;
@@ -11,7 +11,7 @@ use crate::token::TokenFingerprint;
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PutOneTime {
     #[n(0)]
-    pub answer: OneTimeResponse,
+    pub response: OneTimeResponse,
     /// When rewrapping, the fingerprint of the previous code. The replacement is atomic.
     #[n(1)]
     pub replaces: Option<TokenFingerprint>,
@@ -23,26 +23,26 @@ impl PutOneTime {
         now: Timestamp,
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
-        if self.answer.sealed.len() > ONE_TIME_BYTES_MAX {
+        if self.response.sealed.len() > ONE_TIME_BYTES_MAX {
             return Ok(Refusal::TooManyOneTime.outcome());
         }
-        if one_time::get(rows, &self.answer.fingerprint)?.is_some() {
+        if one_time::get(rows, &self.response.fingerprint)?.is_some() {
             return Ok(Refusal::OneTimeExists.outcome());
         }
         if let Some(replaced) = &self.replaces {
-            let found = one_time::get(rows, replaced)?.filter(|answer| answer.expires_at > now);
+            let found = one_time::get(rows, replaced)?.filter(|response| response.expires_at > now);
             let Some(replaced) = found else { return Ok(Refusal::OneTimeGone.outcome()) };
             one_time::remove(rows, &replaced)?;
         } else if !self.fits(rows)? {
             return Ok(Refusal::TooManyOneTime.outcome());
         }
-        one_time::add(rows, &self.answer)?;
+        one_time::add(rows, &self.response)?;
         Ok(Effect::Done.outcome())
     }
 
     fn fits(&self, rows: &dyn Rows) -> Result<bool, StateFault> {
         let totals = one_time::totals(rows)?;
-        let bytes = totals.bytes.saturating_add(self.answer.sealed.len() as u64);
-        Ok(bytes <= ONE_TIME_ANSWERS_BYTES_MAX && totals.answers < ONE_TIME_ANSWERS_MAX)
+        let bytes = totals.bytes.saturating_add(self.response.sealed.len() as u64);
+        Ok(bytes <= ONE_TIME_RESPONSES_BYTES_MAX && totals.answers < ONE_TIME_RESPONSES_MAX)
     }
 }

@@ -18,7 +18,7 @@ pub struct PutPolicy {
     /// unenforceable policies are never stored.
     #[n(1)]
     pub text: String,
-    /// MAC over [`PutPolicy::granted`].
+    /// MAC over [`PutPolicy::mac_input`].
     #[n(2)]
     pub mac: GrantMac,
 }
@@ -26,7 +26,7 @@ pub struct PutPolicy {
 impl PutPolicy {
     /// Returns the MAC input for the policy.
     #[must_use]
-    pub fn granted(&self) -> Vec<u8> {
+    pub fn mac_input(&self) -> Vec<u8> {
         grant::policy_mac_input(&self.name, &self.text)
     }
 

@@ -18,7 +18,7 @@ pub const RECOVERED_TOKEN_NAME: &str = "recovered-admin";
 pub struct RecoverAdmin {
     #[n(0)]
     pub fingerprint: TokenFingerprint,
-    /// MAC over [`RecoverAdmin::granted`].
+    /// MAC over [`RecoverAdmin::mac_input`].
     #[n(1)]
     pub mac: Option<GrantMac>,
 }
@@ -26,8 +26,8 @@ pub struct RecoverAdmin {
 impl RecoverAdmin {
     /// Returns the MAC input for the token. `None` only if the built-in names fail to parse, which would be a bug.
     #[must_use]
-    pub fn granted(&self) -> Option<Vec<u8>> {
-        self.token().map(|token| token.granted())
+    pub fn mac_input(&self) -> Option<Vec<u8>> {
+        self.token().map(|token| token.mac_input())
     }
 
     fn token(&self) -> Option<IssueToken> {
@@ -41,7 +41,7 @@ impl RecoverAdmin {
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
         if bootstraps::taken_at(rows, &self.fingerprint)?.is_some() {
-            return Ok(Refusal::BootstrapTaken.outcome());
+            return Ok(Refusal::BootstrapTokenUsed.outcome());
         }
         if is_known(rows, &self.fingerprint)? {
             return Ok(Refusal::TokenKnown.outcome());

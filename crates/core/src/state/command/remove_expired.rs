@@ -31,14 +31,14 @@ impl RemoveExpired {
             of_secrets.entry(&due.name).or_default().push(due);
         }
         let (mut ended, mut removed) = (Vec::new(), 0);
-        for (name, of_secret) in of_secrets {
+        for (name, for_secret) in of_secrets {
             let has_history = histories::get(rows, name)?.is_some();
-            let of_secret = match has_history {
-                true => expire(name, of_secret, now, rows)?,
-                false => remove_all(of_secret, now, rows)?,
+            let for_secret = match has_history {
+                true => expire(name, for_secret, now, rows)?,
+                false => remove_all(for_secret, now, rows)?,
             };
-            removed += if has_history { 0 } else { of_secret.len() as u64 };
-            ended.extend(of_secret.into_iter().map(|due| (due.name.clone(), due.version)));
+            removed += if has_history { 0 } else { for_secret.len() as u64 };
+            ended.extend(for_secret.into_iter().map(|due| (due.name.clone(), due.version)));
         }
         meta::count(rows, |counts| counts.versions = counts.versions.saturating_sub(removed))?;
         Ok(Effect::Removed(ended).outcome())

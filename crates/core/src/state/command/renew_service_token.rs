@@ -26,12 +26,12 @@ impl RenewServiceToken {
         now: Timestamp,
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
-        let found = service_tokens::get(rows, &self.accessor)?.filter(|token| token.live(now));
+        let found = service_tokens::get(rows, &self.accessor)?.filter(|token| token.is_live(now));
         let Some(token) = found else { return Ok(Refusal::TokenNotFound.outcome()) };
         if !bearer::is_live(rows, token.grant.parent, now)? {
             return Ok(Refusal::TokenNotFound.outcome());
         }
-        let Some(expired_before_at) = token.is_past_at().filter(|_| token.grant.is_renewable) else {
+        let Some(expired_before_at) = token.latest_expiry().filter(|_| token.grant.is_renewable) else {
             return Ok(Refusal::TokenNotRenewable.outcome());
         };
         if token.grant.expires_at_max().is_some_and(|max| self.expires_at > max) {
@@ -41,7 +41,7 @@ impl RenewServiceToken {
             grant: token.grant.renewed(self.expires_at),
             mac: self.mac,
             renewed_at: Some(now),
-            expired_latest_at: Some(expired_before_at).filter(|before| *before > self.expires_at),
+            latest_previous_expiry: Some(expired_before_at).filter(|before| *before > self.expires_at),
             ..token
         };
         service_tokens::put(rows, &renewed)?;

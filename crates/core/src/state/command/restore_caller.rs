@@ -11,7 +11,7 @@ use crate::token::{Token, TokenFingerprint};
 /// The admin who requested a restore.
 pub(super) struct RestoreCaller {
     /// The caller's token followed by its ancestors.
-    line: Vec<Bearer>,
+    chain: Vec<Bearer>,
     /// The roles of all of them.
     roles: Vec<Role>,
     /// The token's name, or the accessor of a service token.
@@ -28,17 +28,17 @@ impl RestoreCaller {
         let Some(token) = bearer::find(rows, fingerprint)? else { return Ok(None) };
         let Some(ancestors) = bearer::ancestors(rows, token.parent())? else { return Ok(None) };
         let (Some(name), own_roles) = (name_of(&token), token_roles(&token, rows)?) else { return Ok(None) };
-        let is_root = matches!(&token, Bearer::Service(token) if token.grant.policies.are_root());
+        let is_root = matches!(&token, Bearer::Service(token) if token.grant.policies.contains_root());
         let is_admin = is_root || own_roles.iter().any(|role| role.is_admin);
-        let line: Vec<_> = [token].into_iter().chain(ancestors).collect();
-        if !is_admin || !line.iter().all(|bearer| bearer.live(now)) {
+        let chain: Vec<_> = [token].into_iter().chain(ancestors).collect();
+        if !is_admin || !chain.iter().all(|bearer| bearer.is_live(now)) {
             return Ok(None);
         }
         let mut roles = Vec::new();
-        for bearer in &line {
+        for bearer in &chain {
             roles.extend(token_roles(bearer, rows)?);
         }
-        Ok(Some(RestoreCaller { line, roles, name }))
+        Ok(Some(RestoreCaller { chain, roles, name }))
     }
 
     /// Whether the backup defines one of the caller's roles differently. Preserving that role would change the
@@ -57,7 +57,7 @@ impl RestoreCaller {
     pub(super) fn keep(&self, rows: &mut dyn RowsMut) -> Result<(), StateFault> {
         let staged = &mut InSlot::other(rows);
         self.roles.iter().try_for_each(|role| content::put_role(staged, role))?;
-        self.line.iter().try_for_each(|bearer| match bearer {
+        self.chain.iter().try_for_each(|bearer| match bearer {
             Bearer::Named(token) => keep_named(token, staged),
             Bearer::Service(token) => service_tokens::put(staged, token),
         })

@@ -71,7 +71,8 @@ impl Vault {
     }
 
     fn rotate(&mut self, name: &str, byte: u8) -> Result<Effect, Refusal> {
-        let found = secrets::get(&self.seen(), &secret_name(name)).unwrap().ok_or(Refusal::SecretNotFound)?;
+        let found =
+            secrets::get(&self.visible_rows(), &secret_name(name)).unwrap().ok_or(Refusal::SecretNotFound)?;
         self.run(Command::RotateSecret(RotateSecret {
             name: found.name,
             id: found.id,
@@ -108,26 +109,27 @@ impl Vault {
     }
 
     /// Returns the logical rows.
-    fn seen(&self) -> Stored {
+    fn visible_rows(&self) -> Stored {
         let active_slot = Slot::in_use(&self.rows).unwrap();
-        active_slot.seen(self.rows.clone().into_iter().collect()).into_iter().collect()
+        active_slot.visible_rows(self.rows.clone().into_iter().collect()).into_iter().collect()
     }
 
     /// Returns the rows that a restore replaces, including indexes and counts.
     fn content(&self) -> Stored {
         let mut content = Stored::new();
-        content
-            .extend(self.seen().into_iter().filter(|(key, _)| table::is_slotted(key) && key[0] < OTHER_SLOT));
+        content.extend(
+            self.visible_rows().into_iter().filter(|(key, _)| table::is_slotted(key) && key[0] < OTHER_SLOT),
+        );
         content
     }
 
     fn left_over(&self) -> usize {
-        self.seen().keys().filter(|key| key[0] >= OTHER_SLOT).count()
+        self.visible_rows().keys().filter(|key| key[0] >= OTHER_SLOT).count()
     }
 
     fn backup(&self) -> Vec<ContentRecord> {
         let mut records = Vec::new();
-        content::walk(&self.seen(), &mut |record| {
+        content::walk(&self.visible_rows(), &mut |record| {
             records.push(record);
             Ok::<(), StateFault>(())
         })
@@ -151,7 +153,7 @@ impl Vault {
     }
 
     fn switch(&mut self, chunks: u64) -> Result<Effect, Refusal> {
-        let caller = tokens::get(&self.seen(), &token_name("me")).unwrap().unwrap().fingerprint;
+        let caller = tokens::get(&self.visible_rows(), &token_name("me")).unwrap().unwrap().fingerprint;
         self.run(Command::SwitchRestore(SwitchRestore { id: ID, chunks, caller }))
     }
 
@@ -168,8 +170,8 @@ impl Vault {
     }
 
     fn is_live(&self, token: &str) -> bool {
-        let found = tokens::get(&self.seen(), &token_name(token)).unwrap();
-        found.is_some_and(|token| token.live(Timestamp::from_unix_ms(self.now_ms)))
+        let found = tokens::get(&self.visible_rows(), &token_name(token)).unwrap();
+        found.is_some_and(|token| token.is_live(Timestamp::from_unix_ms(self.now_ms)))
     }
 }
 
@@ -196,7 +198,7 @@ fn change(vault: &mut Vault, step: u8) {
         _ => vault.token(&name.replace('/', "."), "admin", step),
     };
     vault.now_ms += u64::from(step) * 500;
-    let due = expiry_due::first(&vault.seen(), 1).unwrap();
+    let due = expiry_due::first(&vault.visible_rows(), 1).unwrap();
     vault.run(Command::RemoveExpired(RemoveExpired { due })).unwrap();
 }
 
@@ -312,7 +314,7 @@ fn preserves_revocations_unless_revived() {
         vault.restore(BeginRestore { revive_tokens, ..whole() }, &backup).unwrap();
         assert_eq!(vault.is_live("old"), live, "revived: {revive_tokens}");
         assert_eq!(vault.is_live("replaced"), live, "revived: {revive_tokens}");
-        let replaced = tokens::get(&vault.seen(), &token_name("replaced")).unwrap().unwrap();
+        let replaced = tokens::get(&vault.visible_rows(), &token_name("replaced")).unwrap().unwrap();
         assert_eq!(replaced.fingerprint, fingerprint(9), "tokens issued after the backup are removed");
     }
 }
@@ -344,12 +346,12 @@ fn preserves_caller_token_and_role() {
     vault.revoke("me").unwrap();
     vault.token("me", "ops", 5).unwrap();
     vault.restore(whole(), &before.backup()).unwrap();
-    let me = tokens::get(&vault.seen(), &token_name("me")).unwrap().unwrap();
+    let me = tokens::get(&vault.visible_rows(), &token_name("me")).unwrap().unwrap();
     assert_eq!((me.fingerprint, me.role.as_str(), me.revoked_at), (fingerprint(5), "ops", None));
     assert!(!vault.is_live("twin"));
-    let named = table::token_fingerprints::get(&vault.seen(), &fingerprint(5)).unwrap();
+    let named = table::token_fingerprints::get(&vault.visible_rows(), &fingerprint(5)).unwrap();
     assert_eq!(named, Some(token_name("me")));
-    assert_eq!(meta::counts(&vault.seen()).unwrap().roles, 2);
+    assert_eq!(meta::counts(&vault.visible_rows()).unwrap().roles, 2);
 }
 
 /// Otherwise restored tokens could gain admin rights through the caller's role.
@@ -444,7 +446,7 @@ fn bootstrap_token_stays_used() {
     let mut vault = Vault::new();
     vault.restore(whole(), &empty).unwrap();
     let again = Command::Bootstrap(Bootstrap { fingerprint: fingerprint(0), mac: None });
-    assert_eq!(vault.run(again), Err(Refusal::BootstrapTaken));
+    assert_eq!(vault.run(again), Err(Refusal::BootstrapTokenUsed));
 }
 
 /// Otherwise a backup could redefine the built-in role.
@@ -484,7 +486,7 @@ fn replaces_only_secrets_under_prefix() {
     vault.sweep();
     assert_eq!(vault.left_over(), 0);
     let current = |name: &str| {
-        secrets::get(&vault.seen(), &secret_name(name)).unwrap().map(|found| found.current.get())
+        secrets::get(&vault.visible_rows(), &secret_name(name)).unwrap().map(|found| found.current.get())
     };
     assert_eq!([current("app/kept"), current("app/changed"), current("app/new")], [Some(1), Some(1), None]);
     assert_eq!(current("other"), Some(2));
@@ -515,7 +517,7 @@ fn preview_cost_is_bounded() {
     for number in 0..PREFIX_RESTORE_SECRETS_MAX {
         vault.create(&format!("app/{number}")).unwrap();
     }
-    let seen = vault.seen();
+    let seen = vault.visible_rows();
     let reads = CountedRows { rows: &seen, read: Cell::new(0) };
     let mut overlay = Overlay::over(&reads);
     for number in 0..PREFIX_RESTORE_SECRETS_MAX {

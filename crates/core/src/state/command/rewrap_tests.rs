@@ -157,7 +157,7 @@ impl Vault {
 
     /// Lists all stored versions by scanning their rows, bypassing the index.
     fn scanned(&self, names: &[SecretName]) -> Vec<(WrapEpoch, SecretName, VersionNumber)> {
-        let of = |name: &SecretName| versions::of_secret(&self.rows, name).unwrap();
+        let of = |name: &SecretName| versions::for_secret(&self.rows, name).unwrap();
         let all = names.iter().flat_map(|name| {
             of(name).into_iter().map(|(number, version)| (version.sealed.epoch(), name.clone(), number))
         });
@@ -215,7 +215,7 @@ fn completes_when_all_keys_are_rewrapped() {
     let b = vault.rewrapped(&name("b"), VersionNumber::FIRST, "k1");
     vault.rewrap(vec![b]).unwrap();
     vault.rewrap_integrity_key("k1");
-    assert!(vault.pending().is_nothing());
+    assert!(vault.pending().is_empty());
     let Ok(Effect::RewrapEnded(ended)) = vault.end() else { panic!("not ended") };
     assert!(ended.complete);
     assert_eq!(rewrap::get(&vault.rows).unwrap().unwrap().completed_rotation_at, target.rotation_at);

@@ -223,7 +223,7 @@ impl Vault {
     }
 
     fn stored(&self) -> Vec<(VersionNumber, Version)> {
-        versions::of_secret(&self.rows, &name()).unwrap()
+        versions::for_secret(&self.rows, &name()).unwrap()
     }
 
     /// Returns the marker bytes of the currently accepted versions.

@@ -8,9 +8,9 @@ use crate::time::Timestamp;
 
 /// Removes an existing token, whether or not it has expired.
 pub(super) fn end(token: &ServiceToken, now: Timestamp, rows: &mut dyn RowsMut) -> Result<(), StateFault> {
-    let is_past_at = token.is_past_at();
-    if !expired(is_past_at, now) && bearer::is_in_backups(rows, token)? {
-        revocation_list::add(rows, token.grant.fingerprint, is_past_at)?;
+    let latest_expiry = token.latest_expiry();
+    if !expired(latest_expiry, now) && bearer::is_in_backups(rows, token)? {
+        revocation_list::add(rows, token.grant.fingerprint, latest_expiry)?;
     }
     service_tokens::remove(rows, token, now)
 }

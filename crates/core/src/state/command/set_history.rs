@@ -92,7 +92,7 @@ impl SetHistory {
 
     fn apply_to(&self, settings: &mut HistorySettings, kind: SecretKind) -> Result<(), Refusal> {
         if kind == SecretKind::Automatic && matches!(self.delete_after, Some(Setting::Set(_))) {
-            return Err(Refusal::LifeOnAutomatic);
+            return Err(Refusal::LifetimeOnAutomatic);
         }
         if let Some(versions_max) = &self.versions_max {
             versions_max.apply_to(&mut settings.versions_max);
@@ -100,8 +100,8 @@ impl SetHistory {
         if let Some(requires) = self.requires_check_and_set {
             settings.requires_check_and_set = requires;
         }
-        if let Some(life) = &self.delete_after {
-            life.apply_to(&mut settings.delete_after);
+        if let Some(lifetime) = &self.delete_after {
+            lifetime.apply_to(&mut settings.delete_after);
         }
         if let Some(change) = &self.custom_metadata {
             settings.custom_metadata = change.made_to(&settings.custom_metadata)?;

@@ -16,7 +16,7 @@ pub struct SetRules {
     /// At most `ROLE_RULES_MAX`.
     #[n(1)]
     pub rules: Vec<Rule>,
-    /// MAC over [`SetRules::granted`].
+    /// MAC over [`SetRules::mac_input`].
     #[n(2)]
     pub mac: Option<GrantMac>,
     /// Creation time of the role that the MAC was computed for. Guards against the role being recreated.
@@ -27,7 +27,7 @@ pub struct SetRules {
 impl SetRules {
     /// Returns the MAC input for `role` with the new rules.
     #[must_use]
-    pub fn granted(&self, role: &Role) -> Vec<u8> {
+    pub fn mac_input(&self, role: &Role) -> Vec<u8> {
         grant::role_mac_input(&role.name, role.description.as_ref(), role.is_admin, &self.rules)
     }
 

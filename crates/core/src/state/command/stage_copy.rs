@@ -96,7 +96,7 @@ impl StageCopy {
                 staged.version(*number).is_some() || new.iter().any(|(version, _)| version.number == *number);
             let copied = known.version(*number).filter(|version| is_copied(version, source));
             if let Some(version) = copied.filter(|_| !is_staged) {
-                new.push((VersionMetadata::made(*number, sealed, None, None, version.created_at), sealed));
+                new.push((VersionMetadata::new(*number, sealed, None, None, version.created_at), sealed));
             }
         }
         new

@@ -26,8 +26,8 @@ impl StageRecords {
         now: Timestamp,
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
-        let mut agreed = restore::get(rows)?;
-        let Some(staging) = agreed.staging.as_mut().filter(|staging| staging.id == self.id) else {
+        let mut state = restore::get(rows)?;
+        let Some(staging) = state.staging.as_mut().filter(|staging| staging.id == self.id) else {
             return Ok(Refusal::RestoreGone.outcome());
         };
         if self.chunk != staging.chunks {
@@ -41,7 +41,7 @@ impl StageRecords {
         for record in self.records.iter().filter(|record| is_staged(record)) {
             content::put(&mut staged, record.clone())?;
         }
-        restore::put(rows, &agreed)?;
+        restore::put(rows, &state)?;
         Ok(Effect::Done.outcome())
     }
 }

@@ -66,8 +66,8 @@ fn sweep(due: &Deadline, limit: usize, now: Timestamp, rows: &mut dyn RowsMut) -
             left.len()
         }
         Ending::OneTimeResponse(fingerprint) => {
-            if let Some(answer) = one_time::get(rows, fingerprint)? {
-                one_time::remove(rows, &answer)?;
+            if let Some(response) = one_time::get(rows, fingerprint)? {
+                one_time::remove(rows, &response)?;
             }
             0
         }

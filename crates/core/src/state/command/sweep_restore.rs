@@ -11,13 +11,13 @@ pub struct SweepRestore {}
 
 impl SweepRestore {
     pub(in crate::state) fn apply(&self, rows: &mut dyn RowsMut) -> Result<Outcome, StateFault> {
-        let mut agreed = restore::get(rows)?;
-        if !agreed.sweeping {
+        let mut state = restore::get(rows)?;
+        if !state.sweeping {
             return Ok(Effect::Done.outcome());
         }
         if sweep(rows)? < SWEPT_ROWS_MAX {
-            agreed.sweeping = false;
-            restore::put(rows, &agreed)?;
+            state.sweeping = false;
+            restore::put(rows, &state)?;
         }
         Ok(Effect::Done.outcome())
     }

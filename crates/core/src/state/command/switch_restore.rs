@@ -38,12 +38,12 @@ impl SwitchRestore {
         now: Timestamp,
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
-        let agreed = restore::get(rows)?;
-        if agreed.last.as_ref().is_some_and(|last| last.id == self.id) {
+        let state = restore::get(rows)?;
+        if state.last.as_ref().is_some_and(|last| last.id == self.id) {
             // The command may be retried after a lost response.
             return Ok(Effect::Done.outcome());
         }
-        let Some(staging) = agreed.staging.filter(|staging| staging.id == self.id) else {
+        let Some(staging) = state.staging.filter(|staging| staging.id == self.id) else {
             return Ok(Refusal::RestoreGone.outcome());
         };
         if staging.chunks != self.chunks {
@@ -119,9 +119,9 @@ fn settle_revocations(revive: bool, rows: &mut dyn RowsMut) -> Result<(), StateF
 /// Marks rewrapping as incomplete, because restored data keys may predate the latest master key rotation.
 fn mark_rewrap_incomplete(rows: &mut dyn RowsMut) -> Result<(), StateFault> {
     match rewrap::get(rows)? {
-        Some(mut agreed) if agreed.sweeps => {
-            agreed.completed_rotation_at = None;
-            rewrap::put(rows, &agreed)
+        Some(mut state) if state.sweeps => {
+            state.completed_rotation_at = None;
+            rewrap::put(rows, &state)
         }
         _ => Ok(()),
     }

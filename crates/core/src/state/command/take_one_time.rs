@@ -19,13 +19,13 @@ impl TakeOneTime {
         now: Timestamp,
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
-        let Some(answer) = one_time::get(rows, &self.fingerprint)? else {
+        let Some(response) = one_time::get(rows, &self.fingerprint)? else {
             return Ok(Refusal::OneTimeGone.outcome());
         };
-        one_time::remove(rows, &answer)?;
-        if answer.expires_at <= now {
+        one_time::remove(rows, &response)?;
+        if response.expires_at <= now {
             return Ok(Refusal::OneTimeGone.outcome());
         }
-        Ok(Effect::OneTime(Box::new(answer)).outcome())
+        Ok(Effect::OneTime(Box::new(response)).outcome())
     }
 }

@@ -133,7 +133,7 @@ impl Vault {
     }
 
     fn live_versions(&self, name: &str) -> Vec<u64> {
-        let stored = versions::of_secret(&self.rows, &secret_name(name)).unwrap();
+        let stored = versions::for_secret(&self.rows, &secret_name(name)).unwrap();
         stored.iter().map(|(number, _)| number.get()).collect()
     }
 
@@ -358,18 +358,18 @@ fn last_use_is_monotonic_per_token() {
 fn bootstrap_requires_new_token_and_no_admin() {
     let mut vault = Vault::new();
     vault.bootstrap(1).unwrap();
-    assert_eq!(vault.bootstrap(1), Err(Refusal::BootstrapTaken));
+    assert_eq!(vault.bootstrap(1), Err(Refusal::BootstrapTokenUsed));
     assert_eq!(vault.bootstrap(2), Err(Refusal::LiveAdminExists));
     vault.token("second", "admin", 3).unwrap();
     vault.revoke("bootstrap-admin").unwrap();
-    assert_eq!(vault.bootstrap(1), Err(Refusal::BootstrapTaken));
+    assert_eq!(vault.bootstrap(1), Err(Refusal::BootstrapTokenUsed));
     assert_eq!(vault.bootstrap(2), Err(Refusal::LiveAdminExists));
     vault.revoke("second").unwrap();
-    assert_eq!(vault.bootstrap(1), Err(Refusal::BootstrapTaken));
+    assert_eq!(vault.bootstrap(1), Err(Refusal::BootstrapTokenUsed));
     vault.bootstrap(2).unwrap();
     vault.revoke("bootstrap-admin").unwrap();
     for byte in [1, 2] {
-        assert_eq!(vault.bootstrap(byte), Err(Refusal::BootstrapTaken));
+        assert_eq!(vault.bootstrap(byte), Err(Refusal::BootstrapTokenUsed));
     }
 }
 
@@ -412,7 +412,7 @@ fn admin_recovery_is_single_use() {
         assert!(vault.recover_admin(known).is_err(), "{known}");
     }
     vault.revoke("recovered-admin").unwrap();
-    assert_eq!(vault.recover_admin(3), Err(Refusal::BootstrapTaken));
+    assert_eq!(vault.recover_admin(3), Err(Refusal::BootstrapTokenUsed));
     assert!(
         revocations::get(&vault.rows, &fingerprint(2)).unwrap().is_some(),
         "a restore must not revive it"

@@ -82,9 +82,9 @@ impl UpdateSecret {
     pub(super) fn needs_history(&self) -> bool {
         self.author.is_some()
             || self.versions_max.is_some()
-            || !self.name.is_of_first_kind()
-            || !self.sealed.as_ref().is_none_or(SealedVersion::is_of_first_kind)
-            || matches!(&self.target, Some(Setting::Set(target)) if !target.is_of_first_kind())
+            || !self.name.is_legacy_compatible()
+            || !self.sealed.as_ref().is_none_or(SealedVersion::is_legacy_compatible)
+            || matches!(&self.target, Some(Setting::Set(target)) if !target.is_legacy_compatible())
     }
 
     pub(in crate::state) fn apply(
@@ -176,7 +176,7 @@ impl UpdateSecret {
 /// Clears failures that a new value or interval has made obsolete. A pending rotation is left to continue.
 fn clear_failures(secret: &mut Secret, now: Timestamp) {
     if let Some(rotation) = secret.rotation.as_mut().filter(|rotation| rotation.pending.is_none()) {
-        *rotation = rotation.begun_anew(now);
+        *rotation = rotation.restarted(now);
     }
 }
 

@@ -20,7 +20,7 @@ impl UseServiceToken {
         now: Timestamp,
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
-        let found = service_tokens::get(rows, &self.accessor)?.filter(|token| token.live(now));
+        let found = service_tokens::get(rows, &self.accessor)?.filter(|token| token.is_live(now));
         let Some(mut token) = found else { return Ok(Refusal::TokenNotFound.outcome()) };
         if token.grant.uses_max.is_some() {
             token.uses += 1;

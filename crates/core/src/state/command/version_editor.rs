@@ -159,7 +159,7 @@ impl<'a> VersionEditor<'a> {
         }
         let rotation = self.secret.rotation.get_or_insert_default();
         rotation.fallbacks = Some(kept);
-        *rotation = rotation.begun_anew(self.now);
+        *rotation = rotation.restarted(self.now);
         Ok(Ok(()))
     }
 
@@ -174,9 +174,9 @@ impl<'a> VersionEditor<'a> {
         versions::add(self.rows, &self.secret.name, number, &version)?;
         self.secret.stored_versions += 1;
         if let Some(HistoryEdit { history, mount, .. }) = &mut self.edit {
-            let life = history.settings.life(self.secret.kind, mount);
-            let made = VersionMetadata::made(number, sealed, author, life, self.now);
-            history.versions.push(made);
+            let lifetime = history.settings.lifetime(self.secret.kind, mount);
+            let metadata = VersionMetadata::new(number, sealed, author, lifetime, self.now);
+            history.versions.push(metadata);
         }
         meta::count(self.rows, |counts| counts.versions += 1)
     }
@@ -240,7 +240,7 @@ impl<'a> VersionEditor<'a> {
         else {
             return Ok(());
         };
-        *rotation = rotation.begun_anew(self.now);
+        *rotation = rotation.restarted(self.now);
         self.forget(self.secret.current.next())
     }
 
@@ -287,7 +287,7 @@ impl<'a> VersionEditor<'a> {
     pub(super) fn undelete(&mut self, number: VersionNumber) -> Result<(), StateFault> {
         let (now, restarts) = (self.now, self.has_reached(UNDELETE_RESTARTS_SINCE)?);
         let edit = self.edit.as_ref().filter(|_| restarts);
-        let lifetime = edit.and_then(|edit| edit.history.settings.life(self.secret.kind, &edit.mount));
+        let lifetime = edit.and_then(|edit| edit.history.settings.lifetime(self.secret.kind, &edit.mount));
         let version = self.settled_version(number);
         if let Some(version) = version.filter(|version| restarts || expired(version.deleted_at, now)) {
             version.deleted_at = lifetime.map(|lifetime| now.plus(lifetime));

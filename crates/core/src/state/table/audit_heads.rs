@@ -55,12 +55,12 @@ fn node_key(node_id: u64) -> Vec<u8> {
 }
 
 /// Returns a node's retained heads, oldest first.
-pub fn of_node(rows: &dyn Rows, node_id: u64) -> Result<Vec<AnchoredHead>, StateFault> {
+pub fn for_node(rows: &dyn Rows, node_id: u64) -> Result<Vec<AnchoredHead>, StateFault> {
     records(rows, &node_key(node_id), &[], AUDIT_HEADS_PER_NODE_MAX.saturating_add(1))
 }
 
 pub fn newest(rows: &dyn Rows, node_id: u64) -> Result<Option<AnchoredHead>, StateFault> {
-    Ok(of_node(rows, node_id)?.pop())
+    Ok(for_node(rows, node_id)?.pop())
 }
 
 /// Returns the IDs of all nodes with anchored heads, in ascending order.
@@ -79,7 +79,7 @@ pub fn nodes(rows: &dyn Rows) -> Result<Vec<u64>, StateFault> {
 /// Stores a head and prunes heads that exceed the limits.
 pub(crate) fn put(rows: &mut dyn RowsMut, head: &AnchoredHead) -> Result<(), StateFault> {
     row::put(rows, &head.key(), head)?;
-    let kept = of_node(rows, head.node_id)?;
+    let kept = for_node(rows, head.node_id)?;
     surplus(&kept).iter().try_for_each(|gone| Ok(rows.remove(&gone.key())?))
 }
 
@@ -123,7 +123,7 @@ mod tests {
         for seq in others + 1..others + 6 {
             put(&mut rows, &head(2, seq)).unwrap();
         }
-        let kept = of_node(&rows, 1).unwrap();
+        let kept = for_node(&rows, 1).unwrap();
         assert_eq!((kept.len(), &kept[..2]), (AUDIT_HEADS_PER_NODE_MAX, &[head(1, 30), head(2, 4)][..]));
     }
 }

@@ -22,20 +22,20 @@ pub struct StoredSetting {
     pub created_at: Timestamp,
     #[n(4)]
     pub updated_at: Timestamp,
-    /// MAC over [`StoredSetting::granted`].
+    /// MAC over [`StoredSetting::mac_input`].
     #[n(5)]
     pub mac: GrantMac,
 }
 
 impl StoredSetting {
     /// Returns the row's MAC input.
-    pub fn granted(&self) -> Result<Vec<u8>, EncodeError> {
-        granted(&self.mount, &self.name, &self.setting)
+    pub fn mac_input(&self) -> Result<Vec<u8>, EncodeError> {
+        mac_input(&self.mount, &self.name, &self.setting)
     }
 
     /// Returns the setting's sort key.
     #[must_use]
-    pub fn place(&self) -> Vec<u8> {
+    pub fn sort_key(&self) -> Vec<u8> {
         self.key()
     }
 
@@ -48,7 +48,7 @@ impl StoredSetting {
 }
 
 /// Returns the MAC input for a setting.
-pub fn granted(mount: &AuthName, name: &AuthName, setting: &AuthSetting) -> Result<Vec<u8>, EncodeError> {
+pub fn mac_input(mount: &AuthName, name: &AuthName, setting: &AuthSetting) -> Result<Vec<u8>, EncodeError> {
     encode_after(grant::AUTH_SETTING_LABEL, &(mount, name, setting))
 }
 
@@ -114,7 +114,7 @@ pub fn page(
 }
 
 /// Returns up to `limit` settings of a mount, starting with the mount's own row.
-pub(crate) fn of_mount(
+pub(crate) fn for_mount(
     rows: &dyn Rows,
     mount: &AuthName,
     limit: usize,

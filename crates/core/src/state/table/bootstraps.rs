@@ -1,7 +1,7 @@
 //! Fingerprints of all used bootstrap tokens, which prevent a revoked one from being registered again.
 
 use super::{Tag, after, end_of_prefix, key};
-use crate::state::content::TakenBootstrap;
+use crate::state::content::UsedBootstrapToken;
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
 use crate::token::TokenFingerprint;
@@ -20,17 +20,17 @@ pub fn page(
     rows: &dyn Rows,
     last: Option<&TokenFingerprint>,
     limit: usize,
-) -> Result<Vec<TakenBootstrap>, StateFault> {
+) -> Result<Vec<UsedBootstrapToken>, StateFault> {
     let prefix = key(Tag::Bootstraps, &[]);
     let from = last.map_or(prefix.clone(), |last| after(key_of(last)));
     let found = rows.scan(&from, end_of_prefix(&prefix).as_deref(), limit)?;
     found.iter().map(|(key, value)| taken(key, value)).collect()
 }
 
-fn taken(key: &[u8], value: &[u8]) -> Result<TakenBootstrap, StateFault> {
+fn taken(key: &[u8], value: &[u8]) -> Result<UsedBootstrapToken, StateFault> {
     let bytes = key.last_chunk::<32>().filter(|_| key.len() == 33);
     let bytes = bytes.ok_or(row::corrupt(key, "key without a fingerprint"))?;
-    Ok(TakenBootstrap { fingerprint: TokenFingerprint::from_bytes(*bytes), at: row::decode(key, value)? })
+    Ok(UsedBootstrapToken { fingerprint: TokenFingerprint::from_bytes(*bytes), at: row::decode(key, value)? })
 }
 
 pub(crate) fn put(

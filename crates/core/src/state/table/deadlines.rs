@@ -40,7 +40,7 @@ pub struct Deadline {
 
 impl Ending {
     /// Returns the table tag, plus the kind and ID that order entries with the same deadline.
-    fn place(&self) -> (Tag, u8, Vec<u8>) {
+    fn sort_key(&self) -> (Tag, u8, Vec<u8>) {
         match self {
             Ending::ServiceToken(accessor) => (Tag::Deadlines, 0, accessor.as_bytes().to_vec()),
             Ending::ChildrenOf(parent) => (Tag::Deadlines, 1, parent.to_key()),
@@ -58,7 +58,7 @@ impl Ending {
 
 impl Keyed for Deadline {
     fn key(&self) -> Vec<u8> {
-        let (tag, kind, id) = self.ending.place();
+        let (tag, kind, id) = self.ending.sort_key();
         key(tag, &[&self.at.as_unix_ms().to_be_bytes(), &[kind], &id])
     }
 }

@@ -34,7 +34,7 @@ pub struct OneTimeResponse {
     pub path: TokenText,
     /// The creator, for the audit log.
     #[n(6)]
-    pub made_by: TokenText,
+    pub created_by: TokenText,
     /// The accessor of the wrapped token or secret ID, if any.
     #[n(7)]
     pub wrapped_accessor: Option<Accessor>,
@@ -117,20 +117,20 @@ fn scan<T>(
 }
 
 /// Inserts a response. Its fingerprint must be unused.
-pub(crate) fn add(rows: &mut dyn RowsMut, answer: &OneTimeResponse) -> Result<(), StateFault> {
-    row::put(rows, &answer.key(), answer)?;
-    deadlines::put(rows, &answer.deadline())?;
+pub(crate) fn add(rows: &mut dyn RowsMut, response: &OneTimeResponse) -> Result<(), StateFault> {
+    row::put(rows, &response.key(), response)?;
+    deadlines::put(rows, &response.deadline())?;
     let OneTimeTotals { answers, bytes } = totals(rows)?;
-    let bytes = bytes.saturating_add(answer.sealed.len() as u64);
+    let bytes = bytes.saturating_add(response.sealed.len() as u64);
     put_totals(rows, OneTimeTotals { answers: answers.saturating_add(1), bytes })
 }
 
 /// Removes an existing response.
-pub(crate) fn remove(rows: &mut dyn RowsMut, answer: &OneTimeResponse) -> Result<(), StateFault> {
-    rows.remove(&answer.key())?;
-    deadlines::remove(rows, &answer.deadline())?;
+pub(crate) fn remove(rows: &mut dyn RowsMut, response: &OneTimeResponse) -> Result<(), StateFault> {
+    rows.remove(&response.key())?;
+    deadlines::remove(rows, &response.deadline())?;
     let OneTimeTotals { answers, bytes } = totals(rows)?;
-    let bytes = bytes.saturating_sub(answer.sealed.len() as u64);
+    let bytes = bytes.saturating_sub(response.sealed.len() as u64);
     put_totals(rows, OneTimeTotals { answers: answers.saturating_sub(1), bytes })
 }
 

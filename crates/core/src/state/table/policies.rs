@@ -20,7 +20,7 @@ pub struct StoredPolicy {
     pub created_at: Timestamp,
     #[n(3)]
     pub updated_at: Timestamp,
-    /// MAC over [`StoredPolicy::granted`].
+    /// MAC over [`StoredPolicy::mac_input`].
     #[n(4)]
     pub mac: GrantMac,
 }
@@ -28,7 +28,7 @@ pub struct StoredPolicy {
 impl StoredPolicy {
     /// Returns the MAC input for the policy.
     #[must_use]
-    pub fn granted(&self) -> Vec<u8> {
+    pub fn mac_input(&self) -> Vec<u8> {
         grant::policy_mac_input(&self.name, &self.text)
     }
 }

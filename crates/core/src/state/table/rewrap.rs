@@ -73,7 +73,7 @@ pub struct Pending {
 
 impl Pending {
     #[must_use]
-    pub fn is_nothing(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.versions == 0 && !self.integrity_key
     }
 

@@ -53,7 +53,7 @@ fn key_of(node_id: u64) -> Vec<u8> {
 
 /// Records a command as applied. Returns false without writing if it is a duplicate or older than the window.
 pub(in crate::state) fn note(rows: &mut dyn RowsMut, origin: Origin) -> Result<bool, StateFault> {
-    let mut node = of_node(rows, origin.node_id)?;
+    let mut node = for_node(rows, origin.node_id)?;
     let is_new = node.note(origin.session, origin.sequence);
     if is_new {
         row::put(rows, &node.key(), &node)?;
@@ -61,7 +61,7 @@ pub(in crate::state) fn note(rows: &mut dyn RowsMut, origin: Origin) -> Result<b
     Ok(is_new)
 }
 
-fn of_node(rows: &dyn Rows, node_id: u64) -> Result<NodeSessions, StateFault> {
+fn for_node(rows: &dyn Rows, node_id: u64) -> Result<NodeSessions, StateFault> {
     let known = record(rows, &key_of(node_id))?;
     Ok(known.unwrap_or(NodeSessions { node_id, sessions: Vec::new() }))
 }

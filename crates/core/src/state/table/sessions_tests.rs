@@ -77,7 +77,7 @@ proptest! {
         for (sequence, is_new) in sequences.iter().zip(note_all(&mut rows, sequences.iter().copied())) {
             prop_assert_eq!(is_new, left.remove(sequence), "{}", sequence);
         }
-        let [session] = &of_node(&rows, 1).unwrap().sessions[..] else { return Err(TestCaseError::fail("one")) };
+        let [session] = &for_node(&rows, 1).unwrap().sessions[..] else { return Err(TestCaseError::fail("one")) };
         prop_assert_eq!(session.floor, *sequences.iter().max().unwrap());
         prop_assert!(session.above.is_empty(), "without gaps, only the floor is stored");
     }
@@ -152,7 +152,7 @@ fn evicts_least_recent_session() {
     }
     assert_eq!(note(&mut rows, origin(1, 2)), Ok(true));
     assert_eq!(note(&mut rows, origin(5, 1)), Ok(true));
-    let kept: Vec<u64> = of_node(&rows, 1).unwrap().sessions.iter().map(|session| session.id).collect();
+    let kept: Vec<u64> = for_node(&rows, 1).unwrap().sessions.iter().map(|session| session.id).collect();
     assert_eq!(kept, [3, 4, 1, 5]);
     for session in kept {
         assert_eq!(note(&mut rows, origin(session, 1)), Ok(false), "{session} is remembered");

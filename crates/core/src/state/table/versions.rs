@@ -63,7 +63,7 @@ pub fn find(
     let metadata = match histories::get(rows, &secret.name)? {
         Some(history) => history.version(number).cloned(),
         None => get(rows, &secret.name, number)?
-            .map(|version| VersionMetadata::told_by(number, &version))
+            .map(|version| VersionMetadata::from_version(number, &version))
             .filter(|version| !expired(version.expires_at, now)),
     };
     let Some(metadata) = metadata else { return Ok(None) };
@@ -93,8 +93,8 @@ pub fn live(
     }
     let is_accepted = |version: &VersionMetadata| version.state(secret, now).is_accepted();
     let Some(history) = histories::get(rows, &secret.name)? else {
-        let mut live = of_secret(rows, &secret.name)?;
-        live.retain(|(number, version)| is_accepted(&VersionMetadata::told_by(*number, version)));
+        let mut live = for_secret(rows, &secret.name)?;
+        live.retain(|(number, version)| is_accepted(&VersionMetadata::from_version(*number, version)));
         return Ok(live);
     };
     let accepted = history.versions.iter().filter(|version| is_accepted(version));
@@ -121,7 +121,8 @@ pub(in crate::state) fn derive_history(rows: &dyn Rows, name: &SecretName) -> Re
     let mut versions: Vec<VersionMetadata> = Vec::new();
     loop {
         let page = page(rows, name, versions.last().map(|last| last.number), PAGE_VERSIONS)?;
-        versions.extend(page.iter().map(|stored| VersionMetadata::told_by(stored.number, &stored.version)));
+        versions
+            .extend(page.iter().map(|stored| VersionMetadata::from_version(stored.number, &stored.version)));
         if page.len() < PAGE_VERSIONS {
             return Ok(History { name: name.clone(), settings: HistorySettings::default(), versions });
         }
@@ -129,7 +130,7 @@ pub(in crate::state) fn derive_history(rows: &dyn Rows, name: &SecretName) -> Re
 }
 
 /// Returns all stored versions in any state, oldest first. The result can be large; use [`page`] to bound memory use.
-pub fn of_secret(rows: &dyn Rows, name: &SecretName) -> Result<Vec<(VersionNumber, Version)>, StateFault> {
+pub fn for_secret(rows: &dyn Rows, name: &SecretName) -> Result<Vec<(VersionNumber, Version)>, StateFault> {
     let limit = STORED_VERSIONS_MAX.saturating_add(u64::from(PAST_VERSIONS_MAX));
     let found = page(rows, name, None, usize::try_from(limit).unwrap_or(usize::MAX))?;
     Ok(found.into_iter().map(|stored| (stored.number, stored.version)).collect())
@@ -154,7 +155,7 @@ pub fn page(
 fn number_of(key: &[u8]) -> Result<VersionNumber, CorruptRow> {
     match key.last_chunk::<8>() {
         Some(number) => Ok(VersionNumber::new(u64::from_be_bytes(*number))),
-        None => Err(CorruptRow { table: Tag::Versions as u8, what: "key without a version number" }),
+        None => Err(CorruptRow { table: Tag::Versions as u8, reason: "key without a version number" }),
     }
 }
 

@@ -58,8 +58,8 @@ pub fn count(rows: &dyn Rows, epoch: &WrapEpoch) -> Result<u64, StateFault> {
 
 /// Returns the number of stored versions across all epochs of a master key.
 pub fn count_for_key(rows: &dyn Rows, kms_key_id: &str) -> Result<u64, StateFault> {
-    let of_key = epochs(rows)?.into_iter().filter(|counted| counted.epoch.kms_key_id == kms_key_id);
-    Ok(of_key.map(|counted| counted.versions).sum())
+    let for_key = epochs(rows)?.into_iter().filter(|counted| counted.epoch.kms_key_id == kms_key_id);
+    Ok(for_key.map(|counted| counted.versions).sum())
 }
 
 /// Returns all epochs that contain at least one version.

@@ -81,7 +81,7 @@ impl Reconciler {
         // Replication uses outbound connections, so followers that can't forward requests would never call an election.
         if Instant::now() >= self.next_transfer && self.peers.is_unreachable_by_quorum() {
             tracing::warn!("followers can't connect to this node's Raft port; transferring leadership");
-            self.changer.hand_over(COMMIT_TIMEOUT).await;
+            self.changer.transfer_leadership(COMMIT_TIMEOUT).await;
             self.next_transfer = Instant::now() + TRANSFER_INTERVAL;
             return;
         }

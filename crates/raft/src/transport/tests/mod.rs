@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use hyperion_vault_core::time::Timestamp;
-use hyperion_vault_fixtures::clock::SetClock;
+use hyperion_vault_fixtures::clock::MockClock;
 use openraft::network::{RPCOption, RaftNetworkFactory};
 use openraft::raft::{
     AppendEntriesRequest, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
@@ -47,7 +47,7 @@ const NOON_MS: u64 = 1_793_534_400_000;
 
 fn tls(node_id: u64) -> TransportSecurity {
     let secret = ClusterSecret::from_text(b"correct horse battery staple").unwrap();
-    TransportSecurity::Tls(Arc::new(NodeTls::derived(&secret, node_id, SetClock::at(NOON_MS)).unwrap()))
+    TransportSecurity::Tls(Arc::new(NodeTls::derived(&secret, node_id, MockClock::at(NOON_MS)).unwrap()))
 }
 
 fn boot(node_id: u64) -> Boot {

@@ -110,7 +110,7 @@ async fn rejects_malformed_frame() {
 async fn rejects_peer_without_cluster_certificate() {
     let callee = Callee::start(tls(CALLEE_ID)).await;
     let secret = ClusterSecret::from_text(b"incorrect horse battery staple").unwrap();
-    let other = NodeTls::derived(&secret, CALLER_ID, SetClock::at(NOON_MS)).unwrap();
+    let other = NodeTls::derived(&secret, CALLER_ID, MockClock::at(NOON_MS)).unwrap();
     for untrusted in [TransportSecurity::Plain, TransportSecurity::Tls(Arc::new(other))] {
         let refused = callee.connection(untrusted).heartbeat(caller(), CALL_TIMEOUT).await;
         assert!(matches!(refused, Err(CallError::Unreachable(_))), "{refused:?}");

@@ -7,7 +7,7 @@ use super::*;
 impl TestCluster {
     /// Starts a node that the running members don't know, and returns its address.
     async fn start_non_member(&mut self, id: u64) -> String {
-        let socket = drawn_socket();
+        let socket = bind_free_port();
         let address = socket.local_addr().unwrap().to_string();
         drop(socket);
         self.peers.insert(id, address.clone());
@@ -121,7 +121,7 @@ async fn rejects_removal_that_loses_quorum() {
 #[tokio::test(flavor = "multi_thread")]
 async fn rejects_unreachable_or_foreign_node() {
     let mut cluster = TestCluster::formed().await;
-    let unknown = drawn_socket().local_addr().unwrap().to_string();
+    let unknown = bind_free_port().local_addr().unwrap().to_string();
     let unreachable = MembershipError::Unreachable { node_id: 7, address: unknown.clone() };
     assert_eq!(cluster.change(1, add(7, &unknown)).await, Err(unreachable));
     // The address belongs to a node with a different ID.

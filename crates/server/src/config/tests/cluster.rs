@@ -99,15 +99,12 @@ fn prefers_explicit_peer_credentials() {
         panic!("expected a cluster secret")
     };
     assert_eq!(secret.expose(), SECRET.1);
-    let [certificate, key, authority] = FILES;
-    let PeerSecurity::Files(files) = security(&[THREE_PEERS, KEY, certificate, key, authority]) else {
+    let [certificate, key, ca] = FILES;
+    let PeerSecurity::Files(files) = security(&[THREE_PEERS, KEY, certificate, key, ca]) else {
         panic!("expected certificate files")
     };
     assert_eq!(files.certificate, Path::new("node.pem"));
-    assert_eq!(
-        (files.key.as_path(), files.authority.as_path()),
-        (Path::new("node.key"), Path::new("ca.pem"))
-    );
+    assert_eq!((files.key.as_path(), files.ca.as_path()), (Path::new("node.key"), Path::new("ca.pem")));
     assert!(matches!(security(&[THREE_PEERS, KEY, SECRET, ("VAULT_RAFT_TLS", "off")]), PeerSecurity::Plain));
 }
 

@@ -3,7 +3,7 @@
 use hyperion_vault_app::secrets::OpenedSecret;
 use hyperion_vault_core::generator::Generator as Rule;
 use hyperion_vault_core::ports::Entropy;
-use hyperion_vault_crypto::generated_from;
+use hyperion_vault_crypto::generate_from_alphabet;
 use hyperion_vault_formats::{Entries, InputFormat, read};
 use hyperion_vault_pipeline::query::parse_number;
 
@@ -231,7 +231,7 @@ fn generate(edit: &mut Edit, entropy: &dyn Entropy) {
     match Rule::new(length.unwrap_or(0), &charset) {
         Ok(rule) => {
             let length = usize::try_from(rule.length()).unwrap_or(0);
-            let value = generated_from(charset.as_bytes(), length, |bytes| entropy.fill(bytes));
+            let value = generate_from_alphabet(charset.as_bytes(), length, |bytes| entropy.fill(bytes));
             let value = Plaintext::new(zeroize::Zeroizing::new(value.expose().to_vec()));
             edit.generator.generated = Some(Generated { value, entropy_bits: 0 });
         }

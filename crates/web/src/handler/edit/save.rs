@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::{
-    DescribedSecret, ExpectedVersion, NewMaterial, NewSecret, SecretChange, SecretMap,
+    DescribedSecret, ExpectedVersion, NewSecret, NewSecretValue, SecretChange, SecretMap,
 };
 use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::history::VersionsMax;
@@ -20,7 +20,7 @@ use zeroize::Zeroizing;
 
 use super::super::secret::read_secret;
 use crate::failure::{HandlerError, sentence};
-use crate::frontend::Page;
+use crate::frontend::WebUi;
 use crate::material::select_value;
 use crate::session::User;
 use crate::view::{Edit, Entry, Field, Format};
@@ -54,14 +54,14 @@ pub(super) fn conflict_message(current: impl std::fmt::Display) -> String {
 
 /// Creates the secret and returns its name.
 pub(super) async fn create(
-    page: &Page,
+    ui: &WebUi,
     user: &User,
     edit: &mut Edit,
     call: &mut Call,
 ) -> Result<SecretName, SaveError> {
     let parsed = SecretName::parse(edit.name.value.trim());
     let name = parsed.map_err(|error| field_error(&mut edit.name, sentence(&format!("name {error}"))))?;
-    call.audit.about(name.as_str());
+    call.audit.set_name(name.as_str());
     let permit = user.principal.authorize(Action::Create, &name);
     permit.map_err(|_| {
         field_error(
@@ -71,7 +71,7 @@ pub(super) async fn create(
     })?;
     let new = new_secret(edit)?;
     let permit = user.principal.authorize_all(new.operations(), &name)?;
-    page.secrets.create(permit, new, &mut call.audit).await?;
+    ui.secrets.create(permit, new, &mut call.audit).await?;
     Ok(name)
 }
 
@@ -89,7 +89,7 @@ fn new_secret(edit: &mut Edit) -> Result<NewSecret, SaveError> {
             if value.is_none() && !is_automatic {
                 return Err(entry_error(&mut edit.value, "Enter or generate a value."));
             }
-            NewMaterial::parse(value, None, None)?
+            NewSecretValue::parse(value, None, None)?
         }
         Format::Login => {
             let (username, password) = (input_bytes(&edit.username), input_bytes(&edit.password));
@@ -99,7 +99,7 @@ fn new_secret(edit: &mut Edit) -> Result<NewSecret, SaveError> {
             if password.is_none() && !is_automatic {
                 return Err(entry_error(&mut edit.password, "Enter or generate a password."));
             }
-            NewMaterial::parse(None, username, password)?
+            NewSecretValue::parse(None, username, password)?
         }
         Format::Pairs => {
             check_keys(edit)?;
@@ -111,7 +111,7 @@ fn new_secret(edit: &mut Edit) -> Result<NewSecret, SaveError> {
                     "Add a key-value pair or import a .env file.".to_owned(),
                 )));
             }
-            Some(NewMaterial::Map(parse_map(&pairs)?))
+            Some(NewSecretValue::Map(parse_map(&pairs)?))
         }
     };
     let interval = is_automatic.then_some(edit.interval);
@@ -122,7 +122,7 @@ fn new_secret(edit: &mut Edit) -> Result<NewSecret, SaveError> {
 
 /// Saves all changes of the form in one command. Returns whether there were any.
 pub(super) async fn update(
-    page: &Page,
+    ui: &WebUi,
     user: &User,
     described: &DescribedSecret,
     edit: &mut Edit,
@@ -132,26 +132,26 @@ pub(super) async fn update(
     let seen = VersionNumber::new(edit.edited.as_ref().map_or(0, |edited| edited.version));
     let expected = ExpectedVersion::OneOf(vec![seen.into()]);
     let patch = match edit.format {
-        Format::Pairs => patch(page, user, name, edit, call).await?,
+        Format::Pairs => patch(ui, user, name, edit, call).await?,
         _ => None,
     };
     let (material, patch) = match edit.format {
-        Format::One => (NewMaterial::parse(input_bytes(&edit.value), None, None)?, None),
+        Format::One => (NewSecretValue::parse(input_bytes(&edit.value), None, None)?, None),
         Format::Login => {
-            (NewMaterial::parse(None, input_bytes(&edit.username), input_bytes(&edit.password))?, None)
+            (NewSecretValue::parse(None, input_bytes(&edit.username), input_bytes(&edit.password))?, None)
         }
         // The editor was opened on a deleted version, so there are no keys to keep.
         Format::Pairs
             if !described.is_readable
                 && edit.edited.as_ref().is_some_and(|edited| edited.keys.is_empty()) =>
         {
-            (patch.map(NewMaterial::Map), None)
+            (patch.map(NewSecretValue::Map), None)
         }
         Format::Pairs => (None, patch),
     };
     let mut change = change(described, material, edit, expected)?;
     if let Some(patch) = patch {
-        call.audit.asks(AuditAction::SecretPatch, 303);
+        call.audit.set_action(AuditAction::SecretPatch, 303);
         change = change.with_keys(patch);
     }
     if described.is_readable && !user.may(Operation::Update, name) {
@@ -162,14 +162,14 @@ pub(super) async fn update(
         return Ok(false);
     }
     let permit = user.principal.authorize_all(&operations, name)?;
-    page.secrets.update(permit, change, &mut call.audit).await?;
+    ui.secrets.update(permit, change, &mut call.audit).await?;
     Ok(true)
 }
 
 /// Combines `material` with the settings that differ from the stored ones.
 fn change(
     described: &DescribedSecret,
-    material: Option<NewMaterial>,
+    material: Option<NewSecretValue>,
     edit: &mut Edit,
     expected: ExpectedVersion,
 ) -> Result<SecretChange, SaveError> {
@@ -192,7 +192,7 @@ fn change(
 
 /// Builds a merge patch from the form's key-value pairs. Returns `None` if nothing changed.
 async fn patch(
-    page: &Page,
+    ui: &WebUi,
     user: &User,
     name: &SecretName,
     edit: &mut Edit,
@@ -209,7 +209,7 @@ async fn patch(
             Entry::Unchanged { reference } if reference == key => {}
             // The key was renamed without a new value, so read the stored one.
             Entry::Unchanged { reference } => {
-                let current = read_secret(page, user, name, None, call).await?;
+                let current = read_secret(ui, user, name, None, call).await?;
                 let text = String::from_utf8_lossy(&select_value(&current.material, reference)?).into_owned();
                 changes.push((key, Some(Zeroizing::new(text))));
             }

@@ -44,11 +44,11 @@ pub(super) struct Secrets {
 
 impl Secrets {
     pub(super) fn of(grants: &GrantVerifier, state: &str) -> Result<Secrets, AppError> {
-        let made = |label: &[u8]| {
-            let code = grants.code_for(&[label, state.as_bytes()].concat())?;
+        let derive = |label: &[u8]| {
+            let code = grants.derive_code(&[label, state.as_bytes()].concat())?;
             Ok::<_, AppError>(Zeroizing::new(URL_SAFE_NO_PAD.encode(code.expose())))
         };
-        Ok(Secrets { verifier: made(VERIFIER)?, nonce: made(NONCE)? })
+        Ok(Secrets { verifier: derive(VERIFIER)?, nonce: derive(NONCE)? })
     }
 }
 
@@ -78,7 +78,7 @@ impl Logins {
 
     fn state_code(&self, mount: &AuthName, client_nonce: &str) -> Result<OneTimeCode, AppError> {
         let client = TokenFingerprint::of(client_nonce.as_bytes());
-        self.grants.code_for(&[STATE, mount.as_str().as_bytes(), b"\0", client.as_bytes()].concat())
+        self.grants.derive_code(&[STATE, mount.as_str().as_bytes(), b"\0", client.as_bytes()].concat())
     }
 }
 

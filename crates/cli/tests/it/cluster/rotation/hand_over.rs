@@ -10,7 +10,7 @@ use super::RotationFixture;
 use crate::audit_log::records_at;
 use crate::cluster::until;
 use crate::cluster::writers::WriteResults;
-use crate::postgres_server::Held;
+use crate::postgres_server::OpenSession;
 use crate::rotation::SECRET;
 use crate::vault::expect;
 
@@ -62,7 +62,7 @@ async fn rotation_survives_leader_pause() {
 
 impl RotationFixture {
     /// Requests a rotation at a follower, and blocks its SQL statement with an open transaction.
-    async fn start_blocked_rotation(&self, leader: u64) -> (Held, JoinHandle<(u16, Value)>) {
+    async fn start_blocked_rotation(&self, leader: u64) -> (OpenSession, JoinHandle<(u16, Value)>) {
         let held = self.server.hold("BEGIN; ALTER ROLE app CONNECTION LIMIT 5");
         let follower = self.cluster.others(&[leader])[0];
         let request = self.cluster.admin(follower, Method::POST, &format!("{SECRET}/rotate"));
@@ -106,7 +106,7 @@ impl RotationFixture {
     /// Asserts that the client received a working password or a 503.
     async fn expect_valid_response(&self, pending: JoinHandle<(u16, Value)>) {
         match pending.await.unwrap() {
-            (200, rotated) => assert!(self.lets_in(rotated["password"].as_str().unwrap())),
+            (200, rotated) => assert!(self.can_log_in(rotated["password"].as_str().unwrap())),
             (status, body) => assert_eq!(status, 503, "{body}"),
         }
     }

@@ -67,6 +67,6 @@ impl RotationFixture {
         until(&stopped, async || self.cluster.nodes[&KILLED].log().contains(&stopped).then_some(())).await;
         self.change(KILLED, json!({"rotation_interval_secs": NEVER_DUE_SECS})).await;
         let is_applied_alone = matches!(step, "applied" | "proved");
-        assert_eq!(self.lets_in(&self.password(KILLED).await), !is_applied_alone, "at {step}");
+        assert_eq!(self.can_log_in(&self.password(KILLED).await), !is_applied_alone, "at {step}");
     }
 }

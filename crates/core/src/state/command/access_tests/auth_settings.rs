@@ -43,8 +43,8 @@ pub(super) fn secret_id(byte: u8) -> SecretIdGrant {
 
 /// Returns a fake MAC that, like a real one, differs between settings.
 fn mac_for(mount: &str, called: &str, setting: &AuthSetting) -> GrantMac {
-    let granted = auth_settings::granted(&name(mount), &name(called), setting);
-    GrantMac::from_bytes(*TokenFingerprint::of(&granted.unwrap()).as_bytes())
+    let mac_input = auth_settings::mac_input(&name(mount), &name(called), setting);
+    GrantMac::from_bytes(*TokenFingerprint::of(&mac_input.unwrap()).as_bytes())
 }
 
 impl Vault {
@@ -62,7 +62,7 @@ impl Vault {
     }
 
     fn setting(&self, mount: &str, kind: AuthKind, called: &str) -> Option<StoredSetting> {
-        auth_settings::get(&self.seen(), &name(mount), kind, &name(called)).unwrap()
+        auth_settings::get(&self.visible_rows(), &name(mount), kind, &name(called)).unwrap()
     }
 
     fn add_secret_id(&mut self, grant: SecretIdGrant) -> Result<Effect, Refusal> {
@@ -99,7 +99,7 @@ fn prevents_lost_updates() {
     assert_eq!(vault.set("token", "ci", other.clone(), Some(&one)), Err(Refusal::AuthSettingChanged));
     let found = vault.setting("token", AuthKind::TokenRole, "ci").unwrap();
     assert_eq!((&found.setting, found.mac), (&other, mac_for("token", "ci", &other)));
-    assert_eq!(found.granted(), auth_settings::granted(&name("token"), &name("ci"), &other));
+    assert_eq!(found.mac_input(), auth_settings::mac_input(&name("token"), &name("ci"), &other));
     let delete = DeleteAuthSetting { mount: name("token"), kind: AuthKind::TokenRole, name: name("ci") };
     vault.run(Command::DeleteAuthSetting(delete.clone())).unwrap();
     assert_eq!(vault.run(Command::DeleteAuthSetting(delete)), Err(Refusal::AuthSettingNotFound));
@@ -111,7 +111,7 @@ fn scopes_names_by_mount_and_kind() {
     let mut vault = Vault::with_app_role();
     vault.set("approle", "app", AuthSetting::Group(Group::default()), None).unwrap();
     vault.set("approle/x", "app", app_role(2, "id"), None).unwrap();
-    let seen = vault.seen();
+    let seen = vault.visible_rows();
     let page = auth_settings::page(&seen, &name("approle"), AuthKind::AppRole, None, 9).unwrap();
     assert_eq!(page.len(), 1);
     assert_eq!(page, [vault.setting("approle", AuthKind::AppRole, "app").unwrap()]);
@@ -125,7 +125,8 @@ fn role_ids_are_unique() {
     assert_eq!(vault.set("approle", "other", app_role(2, "id"), None), Err(Refusal::RoleIdTaken));
     vault.set("approle", "app", app_role(1, "new"), Some(&app_role(1, "id"))).unwrap();
     vault.set("approle", "other", app_role(2, "id"), None).unwrap();
-    let found = |role_id| auth_settings::by_role_id(&vault.seen(), &name("approle"), &name(role_id)).unwrap();
+    let found =
+        |role_id| auth_settings::by_role_id(&vault.visible_rows(), &name("approle"), &name(role_id)).unwrap();
     assert_eq!(found("new").unwrap().name, name("app"));
     assert_eq!(found("id").unwrap().name, name("other"));
     assert_eq!(found("none"), None);
@@ -141,7 +142,7 @@ fn login_consumes_secret_id_atomically() {
     vault.log_in(1, 2).unwrap();
     assert_eq!(vault.log_in(1, 3), Err(Refusal::SecretIdGone));
     assert_eq!([1, 2, 3].map(|byte| vault.counts(accessor(byte))), [true, true, false]);
-    assert_eq!(access_counts::get(&vault.seen()).unwrap().secret_ids, 0);
+    assert_eq!(access_counts::get(&vault.visible_rows()).unwrap().secret_ids, 0);
 
     let expires_at = Some(vault.now().plus(Seconds::new(5)));
     vault.add_secret_id(SecretIdGrant { expires_at, ..secret_id(2) }).unwrap();
@@ -149,7 +150,7 @@ fn login_consumes_secret_id_atomically() {
     vault.now_ms += 5_000;
     assert_eq!(vault.log_in(2, 5), Err(Refusal::SecretIdGone));
     vault.sweep();
-    assert_eq!(access_counts::get(&vault.seen()).unwrap().secret_ids, 0);
+    assert_eq!(access_counts::get(&vault.visible_rows()).unwrap().secret_ids, 0);
 }
 
 /// If accepted as a token, a secret ID would grant every operation that needs no policy.
@@ -172,7 +173,7 @@ fn recreated_role_rejects_old_secret_ids() {
     assert_eq!(vault.log_in(1, 1), Err(Refusal::SecretIdGone));
     assert_eq!(vault.add_secret_id(secret_id(2)), Err(Refusal::AuthSettingNotFound));
     vault.sweep();
-    assert_eq!(access_counts::get(&vault.seen()).unwrap().secret_ids, 0);
+    assert_eq!(access_counts::get(&vault.visible_rows()).unwrap().secret_ids, 0);
 }
 
 #[test]
@@ -226,10 +227,14 @@ fn restore_keeps_secret_ids_revoked() {
         vault.run(Command::RemoveSecretId(RemoveSecretId { role, accessor: accessor(1) })).unwrap();
         vault.set("approle", "app", app_role(1, "new"), Some(&app_role(1, "id"))).unwrap();
         vault.restore(backup, revive, fingerprint(0)).unwrap();
-        let existing =
-            [1, 2, 3].map(|byte| secret_ids::get(&vault.seen(), role, &accessor(byte)).unwrap().is_some());
+        let existing = [1, 2, 3]
+            .map(|byte| secret_ids::get(&vault.visible_rows(), role, &accessor(byte)).unwrap().is_some());
         assert_eq!(existing, [revive, true, false]);
         assert_eq!(vault.access_rows() == rows, revive);
-        assert!(auth_settings::by_role_id(&vault.seen(), &name("approle"), &name("id")).unwrap().is_some());
+        assert!(
+            auth_settings::by_role_id(&vault.visible_rows(), &name("approle"), &name("id"))
+                .unwrap()
+                .is_some()
+        );
     }
 }

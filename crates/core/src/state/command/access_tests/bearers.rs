@@ -19,9 +19,9 @@ fn finds_tokens_with_ancestors() {
     let found = vault.authenticate(child.grant.fingerprint).unwrap();
     assert_eq!(found.bearer, Bearer::Service(Box::new(child.clone())));
     assert_eq!(found.ancestors[0], Bearer::Service(Box::new(parent.clone())));
-    let vouched: Vec<_> = found.line().map(|bearer| (bearer.granted(), bearer.mac())).collect();
-    assert_eq!(vouched.len(), 3);
-    assert_eq!(vouched[..2], [child, parent].map(|token| (token.grant.granted(), Some(MAC))));
+    let mac_inputs: Vec<_> = found.chain().map(|bearer| (bearer.mac_input(), bearer.mac())).collect();
+    assert_eq!(mac_inputs.len(), 3);
+    assert_eq!(mac_inputs[..2], [child, parent].map(|token| (token.grant.mac_input(), Some(MAC))));
 
     assert_eq!(vault.authenticate(fingerprint(9)), Err(BearerRefusal::Unknown));
 }
@@ -38,7 +38,8 @@ fn enforces_ancestor_cidrs() {
     assert_eq!(vault.authenticate(fingerprint_for(accessor(1))), Err(address));
     assert_eq!(vault.authenticate(fingerprint_for(accessor(2))), Err(BearerRefusal::Ancestor));
     let client = "192.0.2.1".parse().unwrap();
-    let found = authenticate(&vault.seen(), &fingerprint_for(accessor(2)), client, vault.now()).unwrap();
+    let found =
+        authenticate(&vault.visible_rows(), &fingerprint_for(accessor(2)), client, vault.now()).unwrap();
     assert!(found.is_ok());
 }
 

@@ -65,20 +65,20 @@ fn service_tokens() -> Vec<Command> {
 }
 
 fn one_time_answers() -> Vec<Command> {
-    let answer = |code| OneTimeResponse {
+    let response = |code| OneTimeResponse {
         fingerprint: fingerprint(code),
         accessor: accessor(code),
         sealed: vec![code; 8],
         created_at: Timestamp::from_unix_ms(1_000_000),
         expires_at: Timestamp::from_unix_ms(9_000_000),
         path: text("auth/token/create"),
-        made_by: text("ops"),
+        created_by: text("ops"),
         wrapped_accessor: Some(accessor(1)),
     };
     vec![
-        Command::PutOneTime(PutOneTime { answer: answer(1), replaces: None }),
-        Command::PutOneTime(PutOneTime { answer: answer(2), replaces: Some(fingerprint(1)) }),
-        Command::PutOneTime(PutOneTime { answer: answer(3), replaces: None }),
+        Command::PutOneTime(PutOneTime { response: response(1), replaces: None }),
+        Command::PutOneTime(PutOneTime { response: response(2), replaces: Some(fingerprint(1)) }),
+        Command::PutOneTime(PutOneTime { response: response(3), replaces: None }),
         Command::TakeOneTime(TakeOneTime { fingerprint: fingerprint(3) }),
     ]
 }
@@ -319,13 +319,13 @@ fn access_row_encoding_is_stable() {
 /// Changing the MAC input would invalidate stored rows.
 #[test]
 fn mac_input_is_stable() {
-    let granted = grant(accessor(1)).granted().unwrap();
-    assert!(granted.starts_with(b"hyperion-vault service token\0"));
-    let (_, record) = granted.split_at(b"hyperion-vault service token\0".len());
+    let mac_input = grant(accessor(1)).mac_input().unwrap();
+    assert!(mac_input.starts_with(b"hyperion-vault service token\0"));
+    let (_, record) = mac_input.split_at(b"hyperion-vault service token\0".len());
     assert_eq!(minicbor::decode::<TokenGrant>(record).unwrap(), grant(accessor(1)));
-    assert!(secret_id(1).granted().unwrap().starts_with(b"hyperion-vault secret id\0"));
-    let setting = table::auth_settings::granted(&name("a"), &name("b"), &app_role(1, "c"));
+    assert!(secret_id(1).mac_input().unwrap().starts_with(b"hyperion-vault secret id\0"));
+    let setting = table::auth_settings::mac_input(&name("a"), &name("b"), &app_role(1, "c"));
     assert!(setting.unwrap().starts_with(b"hyperion-vault auth setting\0"));
     let put = PutPolicy { name: policy_name("a"), text: String::new(), mac: MAC };
-    assert!(put.granted().starts_with(b"hyperion-vault policy\0"));
+    assert!(put.mac_input().starts_with(b"hyperion-vault policy\0"));
 }

@@ -43,7 +43,7 @@ impl Vault {
 
     /// Returns the tokens whose login source is still valid.
     fn standing(&self, bytes: impl IntoIterator<Item = u8>) -> Vec<u8> {
-        let rows = self.seen();
+        let rows = self.visible_rows();
         let stands = |byte: &u8| {
             let bearer = find_bearer(&rows, &fingerprint_for(accessor(*byte))).unwrap().unwrap();
             has_valid_login_chain(&rows, &bearer, self.now()).unwrap()
@@ -119,7 +119,7 @@ fn tolerates_future_creation_time() {
     vault.enable("people", AuthMethod::UserPass);
     vault.put_setting("people", "ada", user());
     vault.issue_to(1, "auth/people/login/ada", ("username", "ada"));
-    let mut rows = vault.seen();
+    let mut rows = vault.visible_rows();
     let found = table::auth_settings::get(&rows, &name("people"), AuthKind::User, &name("ada"));
     let mut ahead = found.unwrap().unwrap();
     ahead.created_at = vault.now().plus(crate::time::Seconds::new(3_600));
@@ -143,7 +143,7 @@ fn restore_does_not_lock_out_caller() {
     assert_eq!(vault.standing([2]), [2]);
     vault.now_ms += 3_600_000;
     assert!(vault.standing([2]).is_empty(), "the exemption expires after an hour");
-    let rows = vault.seen();
+    let rows = vault.visible_rows();
     let login = find_bearer(&rows, &fingerprint_for(accessor(1))).unwrap().unwrap();
     assert!(!login_source_exists(&rows, &login, vault.now()).unwrap(), "the token must not be renewable");
 }

@@ -1,24 +1,24 @@
 //! Tests for one-time responses.
 
 use super::*;
-use crate::limits::{ONE_TIME_ANSWERS_BYTES_MAX, ONE_TIME_ANSWERS_MAX, ONE_TIME_BYTES_MAX};
+use crate::limits::{ONE_TIME_BYTES_MAX, ONE_TIME_RESPONSES_BYTES_MAX, ONE_TIME_RESPONSES_MAX};
 use crate::state::table::one_time::{self, OneTimeResponse};
 use crate::time::Seconds;
 
 impl Vault {
-    fn wrap(&mut self, answer: OneTimeResponse) -> Result<Effect, Refusal> {
-        self.run(Command::PutOneTime(PutOneTime { answer, replaces: None }))
+    fn wrap(&mut self, response: OneTimeResponse) -> Result<Effect, Refusal> {
+        self.run(Command::PutOneTime(PutOneTime { response, replaces: None }))
     }
 
     fn take(&mut self, code: u8) -> Result<OneTimeResponse, Refusal> {
         match self.run(Command::TakeOneTime(TakeOneTime { fingerprint: fingerprint(code) }))? {
-            Effect::OneTime(answer) => Ok(*answer),
+            Effect::OneTime(response) => Ok(*response),
             other => panic!("{other:?}"),
         }
     }
 }
 
-fn answer(code: u8) -> OneTimeResponse {
+fn response(code: u8) -> OneTimeResponse {
     let created_at = Timestamp::from_unix_ms(1_000_000);
     OneTimeResponse {
         fingerprint: fingerprint(code),
@@ -27,7 +27,7 @@ fn answer(code: u8) -> OneTimeResponse {
         created_at,
         expires_at: created_at.plus(Seconds::new(60)),
         path: text("secret/data/db"),
-        made_by: text("ops"),
+        created_by: text("ops"),
         wrapped_accessor: None,
     }
 }
@@ -36,14 +36,14 @@ fn answer(code: u8) -> OneTimeResponse {
 fn response_is_single_use() {
     let mut vault = Vault::new();
     let before = vault.rows.clone();
-    vault.wrap(answer(1)).unwrap();
-    assert_eq!(vault.wrap(answer(1)), Err(Refusal::OneTimeExists));
+    vault.wrap(response(1)).unwrap();
+    assert_eq!(vault.wrap(response(1)), Err(Refusal::OneTimeExists));
     assert_eq!(
         one_time::get(&vault.rows, &fingerprint(1)),
-        Ok(Some(answer(1))),
+        Ok(Some(response(1))),
         "a lookup must not consume the response"
     );
-    assert_eq!(vault.take(1), Ok(answer(1)));
+    assert_eq!(vault.take(1), Ok(response(1)));
     assert_eq!(vault.take(1), Err(Refusal::OneTimeGone));
     assert_eq!(vault.rows, before);
 }
@@ -51,11 +51,11 @@ fn response_is_single_use() {
 #[test]
 fn rejects_expired_response() {
     let mut vault = Vault::new();
-    vault.wrap(answer(1)).unwrap();
-    vault.wrap(answer(2)).unwrap();
+    vault.wrap(response(1)).unwrap();
+    vault.wrap(response(2)).unwrap();
     vault.now_ms += 60_000;
     assert_eq!(vault.take(1), Err(Refusal::OneTimeGone));
-    let again = PutOneTime { answer: answer(3), replaces: Some(fingerprint(2)) };
+    let again = PutOneTime { response: response(3), replaces: Some(fingerprint(2)) };
     assert_eq!(vault.run(Command::PutOneTime(again)), Err(Refusal::OneTimeGone));
     vault.sweep();
     assert_eq!(one_time::totals(&vault.rows), Ok(one_time::OneTimeTotals::default()));
@@ -66,22 +66,22 @@ fn rejects_expired_response() {
 #[test]
 fn rewraps_response_atomically() {
     let mut vault = Vault::new();
-    vault.wrap(answer(1)).unwrap();
-    let again = PutOneTime { answer: answer(2), replaces: Some(fingerprint(1)) };
+    vault.wrap(response(1)).unwrap();
+    let again = PutOneTime { response: response(2), replaces: Some(fingerprint(1)) };
     vault.run(Command::PutOneTime(again.clone())).unwrap();
     assert_eq!(vault.take(1), Err(Refusal::OneTimeGone));
-    assert_eq!(vault.take(2), Ok(answer(2)));
+    assert_eq!(vault.take(2), Ok(response(2)));
     assert_eq!(vault.run(Command::PutOneTime(again)), Err(Refusal::OneTimeGone));
 }
 
 #[test]
 fn enforces_count_and_size_limits() {
     let mut vault = Vault::new();
-    let large = OneTimeResponse { sealed: vec![0; ONE_TIME_BYTES_MAX + 1], ..answer(1) };
+    let large = OneTimeResponse { sealed: vec![0; ONE_TIME_BYTES_MAX + 1], ..response(1) };
     assert_eq!(vault.wrap(large), Err(Refusal::TooManyOneTime));
-    let full = [(ONE_TIME_ANSWERS_MAX, 0), (1, ONE_TIME_ANSWERS_BYTES_MAX - 39)];
+    let full = [(ONE_TIME_RESPONSES_MAX, 0), (1, ONE_TIME_RESPONSES_BYTES_MAX - 39)];
     for (answers, bytes) in full {
         one_time::put_totals(&mut vault.rows, one_time::OneTimeTotals { answers, bytes }).unwrap();
-        assert_eq!(vault.wrap(answer(1)), Err(Refusal::TooManyOneTime));
+        assert_eq!(vault.wrap(response(1)), Err(Refusal::TooManyOneTime));
     }
 }

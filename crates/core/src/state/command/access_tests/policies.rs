@@ -8,10 +8,10 @@ use crate::state::table::policies::{self, StoredPolicy};
 impl Vault {
     fn put_policy(&mut self, name: &str, text: &str) -> Result<StoredPolicy, Refusal> {
         let put = PutPolicy { name: policy_name(name), text: text.to_owned(), mac: MAC };
-        let granted = put.granted();
+        let mac_input = put.mac_input();
         match self.run(Command::PutPolicy(put))? {
             Effect::Policy(policy) => {
-                assert_eq!(policy.granted(), granted);
+                assert_eq!(policy.mac_input(), mac_input);
                 Ok(*policy)
             }
             other => panic!("{other:?}"),
@@ -31,8 +31,8 @@ fn writes_and_deletes_policy() {
     vault.now_ms += 5;
     let second = vault.put_policy("app", "longer").unwrap();
     assert_eq!((second.created_at, second.updated_at), (first.created_at, vault.now()));
-    assert_eq!(policies::get(&vault.seen(), &policy_name("app")), Ok(Some(second.clone())));
-    assert_eq!(policies::page(&vault.seen(), None, 9), Ok(vec![second]));
+    assert_eq!(policies::get(&vault.visible_rows(), &policy_name("app")), Ok(Some(second.clone())));
+    assert_eq!(policies::page(&vault.visible_rows(), None, 9), Ok(vec![second]));
     let counts = access_counts::get(&vault.rows).unwrap();
     assert_eq!((counts.policies, counts.policy_bytes), (1, 6));
     vault.delete_policy("app").unwrap();
@@ -66,8 +66,8 @@ fn enforces_policy_limits() {
 #[test]
 fn mac_covers_name_and_text() {
     let put = |name, text: &str| PutPolicy { name: policy_name(name), text: text.to_owned(), mac: MAC };
-    assert_ne!(put("a", "b").granted(), put("ab", "").granted());
-    assert_ne!(put("a", "b").granted(), put("a", "c").granted());
+    assert_ne!(put("a", "b").mac_input(), put("ab", "").mac_input());
+    assert_ne!(put("a", "b").mac_input(), put("a", "c").mac_input());
 }
 
 #[test]

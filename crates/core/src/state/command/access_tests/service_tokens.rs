@@ -15,7 +15,7 @@ impl Vault {
 
     /// Asserts that the indexes and counts match the stored tokens.
     fn check(&self) {
-        let (seen, mut anew) = (self.seen(), Table::new());
+        let (seen, mut anew) = (self.visible_rows(), Table::new());
         let tokens = service_tokens::page(&seen, None, usize::MAX).unwrap();
         tokens.iter().for_each(|token| service_tokens::put(&mut anew, token).unwrap());
         let mut rows = self.access_rows();
@@ -50,7 +50,7 @@ fn revocation_cascades_to_descendants() {
     vault.revoke_named("ops");
     assert_eq!([1, 4].map(|byte| vault.counts(accessor(byte))), [false, true]);
     vault.sweep();
-    assert_eq!(service_tokens::page(&vault.seen(), None, 9).unwrap().len(), 1);
+    assert_eq!(service_tokens::page(&vault.visible_rows(), None, 9).unwrap().len(), 1);
     vault.check();
 }
 
@@ -152,9 +152,9 @@ fn sweeps_in_batches() {
     vault.revoke(accessor(1)).unwrap();
     let Ok(Effect::Swept(first)) = vault.run(Command::SweepAccess(SweepAccess {})) else { panic!() };
     assert_eq!(first, SWEPT_ACCESS_MAX as u64 + 1, "child tokens and their index entries");
-    assert!(access_counts::get(&vault.seen()).unwrap().service_tokens > 0);
+    assert!(access_counts::get(&vault.visible_rows()).unwrap().service_tokens > 0);
     vault.sweep();
-    assert_eq!(access_counts::get(&vault.seen()).unwrap().service_tokens, 0);
+    assert_eq!(access_counts::get(&vault.visible_rows()).unwrap().service_tokens, 0);
 }
 
 #[test]
@@ -171,7 +171,7 @@ fn backups_exclude_login_tokens() {
         .backup()
         .into_iter()
         .filter_map(|record| match record {
-            ContentRecord::Access(record) => Some(record.place()),
+            ContentRecord::Access(record) => Some(record.sort_key()),
             _ => None,
         })
         .collect();
@@ -211,7 +211,7 @@ fn access_record_can_be_signed_again() {
     let token = vault.issue(grant(accessor(1))).unwrap();
     let mut record = AccessRecord::ServiceToken(token.clone());
     assert_eq!((record.kind(), record.name()), ("service token", None));
-    assert_eq!(record.granted(), token.grant.granted());
+    assert_eq!(record.mac_input(), token.grant.mac_input());
     assert_eq!(*record.mac(), MAC);
     let other = GrantMac::from_bytes([1; 32]);
     record.set_mac(other);
@@ -325,6 +325,6 @@ fn restore_keeps_callers_login_token() {
     vault.restore(backup, false, fingerprint_for(accessor(2))).unwrap();
     assert!(vault.counts(accessor(2)) && vault.counts(accessor(1)));
     vault.check();
-    let last = table::restore::get(&vault.seen()).unwrap().last.unwrap();
+    let last = table::restore::get(&vault.visible_rows()).unwrap().last.unwrap();
     assert_eq!(last.by.as_str(), accessor(2).to_string());
 }
