@@ -3,7 +3,7 @@
 //! ```text
 //! read(b"DB_PASSWORD='pa$$'", None)                 one entry, DB_PASSWORD, with its line
 //! write(&entries, OutputFormat::Yaml)               DB_PASSWORD: "pa$$"
-//! Variables::default().of_secret("app/db-password") DB_PASSWORD
+//! Variables::default().for_secret("app/db-password") DB_PASSWORD
 //! import(Tool::Bitwarden, &bytes)                   secrets with their paths, and skipped items
 //! ```
 //!
