@@ -120,6 +120,7 @@ mod tests {
             assert!(!permits(list, "127.0.0.1"), "{list:?}");
             assert!(!permits(list, "::1"), "{list:?}");
         }
+        assert!(!Allowlist::parse("::1").unwrap().is_empty());
         assert!(!Allowlist::default().permits(Ipv4Addr::LOCALHOST.into()));
     }
 

@@ -375,6 +375,51 @@ mod tests {
     }
 
     #[test]
+    fn action_names_round_trip() {
+        for text in ["create", "update", "delete", "rotate", "read", "*"] {
+            assert_eq!(Action::parse(text).unwrap().as_str(), text);
+        }
+        assert_eq!(Action::parse("list"), None);
+    }
+
+    #[test]
+    fn limits_prefix_length() {
+        let prefix = |length| PathPattern::parse(&("x".repeat(length) + "*"));
+        assert!(prefix(512).is_ok());
+        assert_eq!(prefix(513), Err(NameError::TooManyBytes { max: 513 }));
+    }
+
+    #[test]
+    fn detects_legacy_compatible_patterns() {
+        for (prefix, expected) in [("x".repeat(255), true), ("x".repeat(256), false), ("ä".to_owned(), false)]
+        {
+            assert_eq!(PathPattern::parse(&(prefix + "*")).unwrap().is_legacy_compatible(), expected);
+        }
+    }
+
+    #[test]
+    fn only_admin_role_is_built_in() {
+        let admin = Role::built_in(Timestamp::EPOCH).unwrap();
+        assert!(admin.is_built_in());
+        assert!(!Role { name: RoleName::parse("other").unwrap(), ..admin }.is_built_in());
+    }
+
+    #[test]
+    fn role_mac_covers_permissions() {
+        let role = Role::built_in(Timestamp::EPOCH).unwrap();
+        let rules = vec![Rule { action: Action::Read, path: PathPattern::parse("*").unwrap() }];
+        assert_ne!(Role { rules, ..role.clone() }.mac_input(), role.mac_input());
+        assert_ne!(Role { is_admin: false, ..role.clone() }.mac_input(), role.mac_input());
+    }
+
+    /// An update of both the value and the description lists the operation twice.
+    #[test]
+    fn permit_covers_repeated_operation() {
+        let permit = principal(true, &[]).authorize_all(&[Operation::Update; 2], &name("n")).unwrap();
+        assert!(permit.name_for(Operation::Update).is_ok());
+    }
+
+    #[test]
     fn rules_never_grant_admin_access() {
         assert!(principal(false, &[(Action::Any, "*")]).authorize_admin().is_err());
         assert!(principal(true, &[]).authorize_admin().is_ok());

@@ -299,11 +299,91 @@ impl ServiceToken {
 mod tests {
     use super::*;
 
+    fn at(seconds: u64) -> Timestamp {
+        Timestamp::EPOCH.plus(Seconds::new(seconds))
+    }
+
+    /// Returns a token that is valid from second 10 until second 70.
+    fn token() -> ServiceToken {
+        let limits = TokenLimits {
+            expires_at: Some(at(70)),
+            capped_from: None,
+            max_ttl: None,
+            explicit_max_ttl: None,
+            period: None,
+            uses_max: None,
+        };
+        let grant =
+            TokenGrant::new(Accessor::from_bytes([7; 16]), TokenFingerprint::of(b"t"), at(10), &limits);
+        ServiceToken {
+            grant,
+            mac: GrantMac::from_bytes([0; 32]),
+            uses: 0,
+            renewed_at: None,
+            latest_previous_expiry: None,
+        }
+    }
+
+    #[test]
+    fn enforces_expiry_address_and_use_limit() {
+        let mut token = token();
+        token.grant.allowed_ips = Some(vec!["10.0.0.0/8".to_owned()]);
+        token.grant.uses_max = Some(2);
+        let (inside, outside) = (IpAddr::from([10, 0, 0, 1]), IpAddr::from([192, 0, 2, 1]));
+        assert_eq!(token.admits(inside, at(69)), Ok(()));
+        assert_eq!(token.admits(inside, at(70)), Err(TokenRefusal::Expired));
+        assert_eq!(token.admits(outside, at(69)), Err(TokenRefusal::Address));
+        token.uses = 2;
+        assert_eq!(token.admits(inside, at(69)), Err(TokenRefusal::Expired));
+    }
+
+    #[test]
+    fn renewal_changes_expiry_and_mac_input() {
+        let grant = token().grant;
+        let renewed = grant.renewed(at(90));
+        assert_eq!(renewed.expires_at, Some(at(90)));
+        assert_ne!(renewed.mac_input().unwrap(), grant.mac_input().unwrap());
+    }
+
+    #[test]
+    fn shortest_maximum_limits_renewal() {
+        let mut grant = token().grant;
+        assert_eq!(grant.expires_at_max(), None);
+        grant.max_ttl = Some(Seconds::new(200));
+        assert_eq!(grant.expires_at_max(), Some(at(210)));
+        grant.explicit_max_ttl = Some(Seconds::new(100));
+        assert_eq!(grant.expires_at_max(), Some(at(110)));
+    }
+
+    #[test]
+    fn backups_omit_login_and_use_limited_tokens() {
+        assert!(token().grant.is_backup_eligible());
+        assert!(!TokenGrant { is_login: true, ..token().grant }.is_backup_eligible());
+        assert!(!TokenGrant { uses_max: Some(1), ..token().grant }.is_backup_eligible());
+    }
+
+    #[test]
+    fn latest_expiry_includes_earlier_renewals() {
+        assert_eq!(token().latest_expiry(), Some(at(70)));
+        assert_eq!(
+            ServiceToken { latest_previous_expiry: Some(at(90)), ..token() }.latest_expiry(),
+            Some(at(90))
+        );
+    }
+
+    #[test]
+    fn limits_grant_size() {
+        assert!(!token().grant.is_too_large());
+        let allowed_ips = Some(vec!["x".repeat(SERVICE_TOKEN_BYTES_MAX)]);
+        assert!(TokenGrant { allowed_ips, ..token().grant }.is_too_large());
+    }
+
     #[test]
     fn accessor_round_trips() {
         let accessor = Accessor::from_bytes([0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 255]);
         assert_eq!(accessor.to_string(), "000102030405060708090a0b0c0d0eff");
         assert_eq!(Accessor::parse(&accessor.to_string()), Some(accessor));
+        assert_eq!(Accessor::from_bytes(*accessor.as_bytes()), accessor);
         for bad in ["", "00", "+00102030405060708090a0b0c0d0eff", "0g0102030405060708090a0b0c0d0eff"] {
             assert_eq!(Accessor::parse(bad), None, "{bad}");
         }
@@ -313,11 +393,13 @@ mod tests {
     fn validates_metadata_limits() {
         let metadata = TokenMetadata::parse([("b", "1"), ("a", "2"), ("b", "3")]).unwrap();
         assert_eq!(metadata.iter().collect::<Vec<_>>(), [("a", "2"), ("b", "3")]);
+        assert_eq!((metadata.get("b"), metadata.get("c")), (Some("3"), None));
         let long = "x".repeat(TOKEN_METADATA_VALUE_BYTES_MAX + 1);
         assert!(matches!(TokenMetadata::parse([("a", long.as_str())]), Err(TokenMetadataError::Value(_))));
         assert!(matches!(TokenMetadata::parse([(long.as_str(), "")]), Err(TokenMetadataError::Key(_))));
         let many: Vec<_> = (0..=TOKEN_METADATA_KEYS_MAX).map(|number| number.to_string()).collect();
         let many = many.iter().map(|key| (key.as_str(), ""));
+        assert!(TokenMetadata::parse(many.clone().skip(1)).is_ok());
         assert_eq!(TokenMetadata::parse(many), Err(TokenMetadataError::TooManyKeys));
     }
 }

@@ -124,6 +124,8 @@ fn tightest<T: Ord + Default, const N: usize>(limits: [Option<T>; N]) -> Option<
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
+    use crate::auth::AuthMethod;
+    use crate::service_token::{Accessor, TokenText};
 
     const CREATED: Timestamp = Timestamp::from_unix_ms(1_000_000);
     const DAY: u64 = 86_400;
@@ -177,6 +179,18 @@ mod tests {
         assert_eq!(ttl_at(100, sources), Ok(secs(60)));
         sources.request.explicit_max_ttl = secs(110);
         assert_eq!(ttl_at(100, sources), Ok(secs(10)));
+    }
+
+    #[test]
+    fn mount_limits_come_from_tuning() {
+        let limits = MountLimits::from(&AuthMount {
+            method: AuthMethod::Token,
+            accessor: Accessor::from_bytes([0; 16]),
+            description: TokenText::default(),
+            default_ttl: secs(5),
+            max_ttl: secs(10),
+        });
+        assert_eq!((limits.default_ttl, limits.max_ttl), (secs(5), secs(10)));
     }
 
     #[test]

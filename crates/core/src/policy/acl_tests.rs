@@ -278,3 +278,40 @@ fn prefix_deny_covers_both_forms_of_sigma() {
         }
     }
 }
+
+#[test]
+fn combined_operations_accept_either_capability() {
+    for (operation, alternatives) in [
+        (Operation::DeleteRecoverably, [("secret/data/*", "delete"), ("secret/metadata/*", "delete")]),
+        (Operation::Edit, [("secret/data/*", "update"), ("secret/data/*", "patch")]),
+        (Operation::Describe, [("secret/data/*", "read"), ("secret/metadata/*", "read")]),
+    ] {
+        for rule in alternatives {
+            assert!(allows(&policy_acl(&[rule]), operation), "{operation:?} {rule:?}");
+        }
+        assert!(!allows(&policy_acl(&[("secret/*", "create list")]), operation), "{operation:?}");
+    }
+}
+
+#[test]
+fn root_lists_every_folder() {
+    assert!(Acl::root().can_list("secret/metadata/app"));
+}
+
+#[test]
+fn listing_a_secret_needs_list_and_read_without_metadata_deny() {
+    let (list, read) = (("secret/metadata/app/", "list"), ("secret/data/*", "read"));
+    assert!(allows(&policy_acl(&[list, read]), Operation::List));
+    for rules in [&[list][..], &[read], &[list, read, ("secret/metadata/app/db", "deny")]] {
+        assert!(!allows(&policy_acl(rules), Operation::List), "{rules:?}");
+    }
+}
+
+#[test]
+fn wildcard_rule_reveals_only_matching_mounts() {
+    for (path, expected) in
+        [("secret/+", true), ("+/config", true), ("+/data/*", true), ("other/+", false), ("+", false)]
+    {
+        assert_eq!(policy_acl(&[(path, "read")]).has_access_under(SECRETS_MOUNT), expected, "{path}");
+    }
+}

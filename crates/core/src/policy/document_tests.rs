@@ -89,6 +89,11 @@ fn accepts_openbao_syntax() {
 }
 
 #[test]
+fn prefix_may_end_in_dot() {
+    assert!(Policy::parse(r#"path "a/.*" { }"#).is_ok());
+}
+
+#[test]
 fn decodes_base64_policies() {
     let encoded = STANDARD.encode(PLAIN);
     let (first, second) = encoded.split_at(20);
@@ -121,6 +126,7 @@ fn reports_unsupported_features_with_line() {
         ("path \"a/+*\" { }".to_owned(), "line 1: `+*` is ambiguous"),
         ("path \"\" { }".to_owned(), "line 1: a path must not be empty"),
         ("path \"/\" { }".to_owned(), "line 1: a path must not be empty"),
+        ("path \"a/..\" { }".to_owned(), "line 1: a path with an empty segment"),
         ("path \"a//b\" { }".to_owned(), "line 1: a path with an empty segment"),
         ("path \"a/../b\" { }".to_owned(), "line 1: a path with an empty segment"),
         ("path \"a\\nb\" { }".to_owned(), "line 1: a path must not contain control characters"),
