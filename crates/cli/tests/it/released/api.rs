@@ -339,7 +339,10 @@ fn detects_breaking_changes_and_allows_additions() {
             broken_by("/paths/~1v1~1secrets/get/parameters", |all| all.as_array_mut().unwrap().clear()),
             "?prefix was removed",
         ),
-        (broken_by("/paths/~1healthz/get", |get| get["security"] = json!([{"bearer": []}])), "needs a token"),
+        (
+            broken_by("/paths/~1healthz/get", |get| get["security"] = json!([{"bearer": []}])),
+            "now requires a token",
+        ),
     ] {
         assert!(broken.iter().any(|broken| broken.contains(expected)), "{expected}: {broken:#?}");
     }

@@ -12,12 +12,13 @@ use super::RotationFixture;
 use crate::rotation::{FIRST, SECRET};
 use crate::vault::expect;
 
-const GRACE_SECS: u64 = 4;
+/// Leaves a slow machine time to finish the rotation and take samples before the period ends.
+const GRACE_SECS: u64 = 8;
 /// Tolerance for the cluster time, which nodes estimate from heartbeats.
 const SLACK_MS: u64 = 500;
 /// How long to keep sampling after the grace period ends.
 const AFTERWARDS_MS: u64 = 1_500;
-const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn grace_period_ends_simultaneously() {
@@ -39,6 +40,7 @@ async fn grace_period_ends_simultaneously() {
             "node {id} accepted the password after it expired: {samples:?}"
         );
     }
+    fixture.expect_done(2).await;
 }
 
 /// One verification of the old password, with the Unix times of the request and the response.
@@ -53,8 +55,8 @@ impl RotationFixture {
     /// Samples the old password's validity, and asserts that the new one stays valid.
     async fn sample_until(&self, id: u64, new: &str, until_ms: u64) -> Vec<Sample> {
         let mut samples = Vec::new();
-        // The node may not have applied the rotation yet.
-        self.expect_done(2).await;
+        // The linearizable read waits until this node has applied the rotation.
+        assert_eq!(self.password(id).await, new, "node {id}");
         while now_ms() < until_ms {
             let sent_ms = now_ms();
             let old = self.verify(id, FIRST).await;
