@@ -1,5 +1,4 @@
-//! What the documents say, done: the commands of the README and of the pages, run as they stand there against vaults that
-//! were started as they say; and lists in the documents, held against the product.
+//! Runs the examples in the documentation, and checks that its reference lists are complete.
 
 mod backup;
 mod dev_vault;
@@ -23,27 +22,27 @@ use tokio::time::Instant;
 
 const README_TOUR: (&str, &str) = ("README.md", "## Five commands");
 
-/// A document of the project, by its path from the root.
+/// Reads a file, given its path from the repository root.
 fn document(path: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path);
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// What a command line prints, pasted into a shell.
-fn paste(line: &str) -> String {
+/// Runs a shell command and returns its standard output.
+fn shell(line: &str) -> String {
     let output = Command::new("sh").args(["-c", line]).output().unwrap();
     assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Where the commands of the documents find the vault and the system's programs.
+/// Returns a `PATH` with the tested binary and the system directories.
 fn path() -> String {
     let binaries = Path::new(env!("CARGO_BIN_EXE_hyperion-vault")).parent().unwrap();
     format!("{}:/usr/local/bin:/usr/bin:/bin", binaries.display())
 }
 
-/// Runs tours, each a page and a section of it, one after the other against the same development vault.
-fn run_against_a_dev_vault(tours: &[(&str, &str)]) {
+/// Runs each `(page, section)` in order against one development server.
+fn run_on_dev_server(tours: &[(&str, &str)]) {
     if !has("curl") {
         return;
     }
@@ -60,43 +59,43 @@ fn run_against_a_dev_vault(tours: &[(&str, &str)]) {
         std::fs::create_dir_all(&demo).unwrap();
         run(&examples_with_setup(&document(page), section), home.path(), &variables);
     }
-    // The output of the vault is the tests' own, and so is the folder where a tour doesn't ask for one.
-    assert_git_passes_over(home.path(), &["stdout", "stderr", "demo"]);
+    // The test itself created these entries.
+    assert_git_ignores(home.path(), &["stdout", "stderr", "demo"]);
 }
 
-/// Runs the examples of a page that works in a folder of its own, and sees that its last commands remove it.
-fn run_in_a_demo_folder(document: &str, section: &str, variables: &[(&str, &str)]) {
+/// Runs a page's examples in `$DEMO`, and asserts that they remove that directory.
+fn run_in_demo_directory(document: &str, section: &str, variables: &[(&str, &str)]) {
     let home = TempDir::new().unwrap();
     let (path, demo) = (path(), home.path().join("demo"));
     std::fs::create_dir(&demo).unwrap();
     let mut variables = variables.to_vec();
     variables.extend([("PATH", path.as_str()), ("DEMO", demo.to_str().unwrap())]);
     run(&examples_with_setup(document, section), home.path(), &variables);
-    assert_eq!(std::fs::read_dir(home.path()).unwrap().count(), 0, "the last commands clean up");
+    assert_eq!(std::fs::read_dir(home.path()).unwrap().count(), 0, "the examples must clean up");
 }
 
-/// What is left in `folder`, but for some names, git would not take into a clone: these are tokens, keys and data.
-fn assert_git_passes_over(folder: &Path, but_for: &[&str]) {
+/// Asserts that Git ignores the entries of `folder`, which may hold tokens, keys and data.
+fn assert_git_ignores(folder: &Path, except: &[&str]) {
     let left =
         std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
-    let mut left: Vec<_> = left.filter(|name| !but_for.contains(&name.as_str())).collect();
+    let mut left: Vec<_> = left.filter(|name| !except.contains(&name.as_str())).collect();
     left.sort();
-    let mut ask = Command::new("git");
-    ask.args(["check-ignore", "--no-index", "--"]).args(&left);
+    let mut git = Command::new("git");
+    git.args(["check-ignore", "--no-index", "--"]).args(&left);
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let ignored = String::from_utf8(ask.current_dir(root).output().unwrap().stdout).unwrap();
+    let ignored = String::from_utf8(git.current_dir(root).output().unwrap().stdout).unwrap();
     assert_eq!(ignored.lines().collect::<Vec<_>>(), left);
 }
 
 #[test]
-fn the_tour_of_the_readme_runs_as_it_is_written() {
-    run_against_a_dev_vault(&[README_TOUR]);
+fn readme_tour_works() {
+    run_on_dev_server(&[README_TOUR]);
 }
 
-/// Each uses names of its own, so that a reader can go from one to the next.
+/// The tours use distinct names, so a reader can follow all of them on one server.
 #[test]
-fn the_tours_of_the_pages_run_after_that_of_the_readme_on_the_same_vault() {
-    run_against_a_dev_vault(&[
+fn all_tours_work_on_one_server() {
+    run_on_dev_server(&[
         README_TOUR,
         ("docs/cli.md", "## A tour"),
         ("docs/import.md", "## Try it"),
@@ -105,17 +104,17 @@ fn the_tours_of_the_pages_run_after_that_of_the_readme_on_the_same_vault() {
 }
 
 #[test]
-fn what_a_development_vault_prints_works_when_pasted_and_is_all_it_prints() {
+fn dev_server_prints_only_working_commands() {
     if !has("curl") {
         return;
     }
     let home = TempDir::new().unwrap();
     let mut vault = DevVault::start(home.path());
-    let created = paste(vault.printed("create"));
+    let created = shell(vault.printed("create"));
     assert!(created.contains(r#""value":"world""#), "{created}");
-    assert_eq!(paste(vault.printed("read")), created);
+    assert_eq!(shell(vault.printed("read")), created);
     assert!(vault.printed("token").starts_with("hvt_"));
-    let page = paste(&format!("curl -sS -L {}", vault.printed("page")));
+    let page = shell(&format!("curl -sS -L {}", vault.printed("page")));
     assert!(page.contains("/ui/sign-in"), "{page}");
     assert!(vault.printed("sign in").contains("/ui/sign-in#"));
 
@@ -125,26 +124,26 @@ fn what_a_development_vault_prints_works_when_pasted_and_is_all_it_prints() {
 }
 
 #[test]
-fn a_second_start_on_the_same_directory_has_the_same_token_and_the_same_secrets() {
+fn dev_server_keeps_token_and_secrets_across_restarts() {
     if !has("curl") {
         return;
     }
     let home = TempDir::new().unwrap();
     let mut first = DevVault::start(home.path());
-    let created = paste(first.printed("create"));
+    let created = shell(first.printed("create"));
     let path = first.printed("read").split_once("/v1/").unwrap().1.to_owned();
     assert_eq!(first.interrupt().code(), Some(0));
 
     let mut second = DevVault::start(home.path());
     assert_eq!(second.printed("token"), first.printed("token"));
-    assert_eq!(paste(&format!("curl -sS {}/v1/{path}", second.printed("address"))), created);
-    assert_ne!(second.printed("read"), first.printed("read"), "the next create line would be a conflict");
-    paste(second.printed("create"));
+    assert_eq!(shell(&format!("curl -sS {}/v1/{path}", second.printed("address"))), created);
+    assert_ne!(second.printed("read"), first.printed("read"), "reusing the name would cause a conflict");
+    shell(second.printed("create"));
     assert_eq!(second.interrupt().code(), Some(0));
 }
 
 #[test]
-fn only_its_owner_can_read_what_a_development_vault_writes() {
+fn dev_server_files_are_private() {
     let home = TempDir::new().unwrap();
     let _vault = DevVault::start(home.path());
     let found = modes(&home.path().join("vault-dev"));
@@ -154,7 +153,7 @@ fn only_its_owner_can_read_what_a_development_vault_writes() {
     }
 }
 
-/// The directory and all below it, with their permissions.
+/// Returns the permissions of `path` and its descendants.
 fn modes(path: &Path) -> Vec<(PathBuf, u32)> {
     let metadata = std::fs::metadata(path).unwrap();
     let mut found = vec![(path.to_owned(), metadata.permissions().mode() & 0o777)];
@@ -167,18 +166,20 @@ fn modes(path: &Path) -> Vec<(PathBuf, u32)> {
 }
 
 #[test]
-fn the_production_start_runs_as_it_is_written() {
+fn production_example_works() {
     if !(has("curl") && has("openssl")) {
         return;
     }
     let home = TempDir::new().unwrap();
     let all = examples(&document("docs/production.md"), "## Start a node");
-    let [prepare, start, ask] = all.as_slice() else { panic!("three blocks: prepare, start, ask") };
+    let [prepare, start, query] = all.as_slice() else {
+        panic!("expected three blocks: prepare, start, query")
+    };
     run(std::slice::from_ref(prepare), home.path(), &[]);
 
     let port = free_port().to_string();
     let commands = start.commands_with(&[("VAULT_API_PORT", &port)]);
-    // `exec`, so that what is killed in the end is the vault and not the shell before it.
+    // With `exec`, killing the child kills the server instead of its shell.
     let commands =
         commands.replace("\nhyperion-vault ", concat!("\nexec ", env!("CARGO_BIN_EXE_hyperion-vault"), " "));
     let mut server = Server(
@@ -190,14 +191,14 @@ fn the_production_start_runs_as_it_is_written() {
             .spawn()
             .unwrap(),
     );
-    server.wait_until_it_listens(&port);
+    server.wait_for_listener(&port);
     let address = format!("https://localhost:{port}");
-    run(std::slice::from_ref(ask), home.path(), &[("VAULT_ADDR", &address)]);
-    assert_git_passes_over(home.path(), &[]);
+    run(std::slice::from_ref(query), home.path(), &[("VAULT_ADDR", &address)]);
+    assert_git_ignores(home.path(), &[]);
 }
 
 #[test]
-fn three_nodes_come_from_pasting_requests() {
+fn three_node_curl_example_works() {
     if !has("curl") {
         return;
     }
@@ -206,15 +207,15 @@ fn three_nodes_come_from_pasting_requests() {
 
 /// Runs the examples of a page that starts three nodes on this machine.
 fn on_three_nodes(page: &str, section: &str) {
-    let [api, raft] = free_decades();
+    let [api, raft] = free_port_prefixes();
     let document = document(page)
         .replace("127.0.0.1:820", &format!("127.0.0.1:{api}"))
         .replace("127.0.0.1:830", &format!("127.0.0.1:{raft}"));
-    run_in_a_demo_folder(&document, section, &[]);
+    run_in_demo_directory(&document, section, &[]);
 }
 
 #[test]
-fn three_nodes_come_from_pasting_commands() {
+fn three_node_cli_example_works() {
     if !has("curl") {
         return;
     }
@@ -222,7 +223,7 @@ fn three_nodes_come_from_pasting_commands() {
 }
 
 #[test]
-fn secrets_and_roles_are_copied_as_the_document_says() {
+fn migration_example_copies_secrets_and_roles() {
     if !has("curl") || !has("jq") {
         return;
     }
@@ -231,7 +232,7 @@ fn secrets_and_roles_are_copied_as_the_document_says() {
     let url = |vault: &DevVault| vault.printed("address").to_owned();
     let post = |path: &str, body: &str| {
         let token = old.printed("token");
-        paste(&format!(
+        shell(&format!(
             "curl -sS -f {}{path} -H 'Authorization: Bearer {token}' -H 'Content-Type: application/json' -d '{body}'",
             url(&old)
         ))
@@ -251,12 +252,12 @@ fn secrets_and_roles_are_copied_as_the_document_says() {
     let variables = variables.each_ref().map(|(name, value)| (*name, value.as_str()));
     run(&examples(&document("docs/migration.md"), "## Copying"), new_home.path(), &variables);
     for path in ["/v1/secrets/a/text", "/v1/secrets/a/login"] {
-        let material = |vault: &DevVault| {
-            paste(&format!("curl -sS -f {}{path} | jq -c '[.value, .username, .password]'", url(vault)))
+        let value = |vault: &DevVault| {
+            shell(&format!("curl -sS -f {}{path} | jq -c '[.value, .username, .password]'", url(vault)))
         };
-        assert_eq!(material(&old), material(&new));
+        assert_eq!(value(&old), value(&new));
     }
-    let roles = paste(&format!(
+    let roles = shell(&format!(
         "curl -sS -f {}/v1/roles/reader -H 'Authorization: Bearer {}' | jq -c .permissions",
         url(&new),
         new.printed("token")
@@ -265,7 +266,7 @@ fn secrets_and_roles_are_copied_as_the_document_says() {
 }
 
 #[test]
-fn a_node_takes_the_certificate_that_the_clustering_document_makes() {
+fn node_accepts_documented_certificate() {
     if !has("openssl") {
         return;
     }
@@ -291,27 +292,26 @@ fn a_node_takes_the_certificate_that_the_clustering_document_makes() {
     let refusal = String::from_utf8(other.stderr).unwrap();
     assert!(refusal.contains("must carry the DNS name node-1.hyperion-vault.internal"), "{refusal}");
     let mut node = Server(start("2").stderr(Stdio::null()).spawn().unwrap());
-    node.wait_until_it_listens(&port);
+    node.wait_for_listener(&port);
 }
 
-/// All but the last digit of two times three ports, which end in 1, 2 and 3 and were free a moment ago. Below those
-/// that the system gives to whoever asks for any.
-fn free_decades() -> [u16; 2] {
+/// Returns two numbers `N` for which ports `N1`, `N2` and `N3` are free and below the ephemeral range.
+fn free_port_prefixes() -> [u16; 2] {
     let free = |port: u16| std::net::TcpListener::bind(("127.0.0.1", port)).is_ok();
     let first = 1_100 + u16::try_from(std::process::id() % 1_000).unwrap();
-    let mut decades = (first..first + 1_000).filter(|decade| (1..=3).all(|node| free(decade * 10 + node)));
-    [decades.next().unwrap(), decades.next().unwrap()]
+    let mut prefixes = (first..first + 1_000).filter(|prefix| (1..=3).all(|node| free(prefix * 10 + node)));
+    [prefixes.next().unwrap(), prefixes.next().unwrap()]
 }
 
 struct Server(Child);
 
 impl Server {
-    fn wait_until_it_listens(&mut self, port: &str) {
-        let begun = Instant::now();
+    fn wait_for_listener(&mut self, port: &str) {
+        let started = Instant::now();
         while std::net::TcpStream::connect(format!("127.0.0.1:{port}")).is_err() {
-            assert!(self.0.try_wait().unwrap().is_none(), "the vault ended");
-            assert!(begun.elapsed() < Duration::from_secs(30), "the vault doesn't start");
-            #[expect(clippy::disallowed_methods, reason = "a test that waits for a process")]
+            assert!(self.0.try_wait().unwrap().is_none(), "the server exited");
+            assert!(started.elapsed() < Duration::from_secs(30), "the server did not start in time");
+            #[expect(clippy::disallowed_methods, reason = "polls a child process")]
             std::thread::sleep(Duration::from_millis(20));
         }
     }
@@ -325,16 +325,16 @@ impl Drop for Server {
 }
 
 #[test]
-fn every_metric_stands_in_its_document() {
+fn all_metrics_are_documented() {
     if !has("curl") {
         return;
     }
     let home = TempDir::new().unwrap();
     let vault = DevVault::start(home.path());
-    let ask = format!("curl -sS {}/metrics", vault.printed("address"));
-    // A family shows once it has been counted in: the second answer counts the first request.
-    paste(&ask);
-    let metrics = paste(&ask);
+    let scrape = format!("curl -sS {}/metrics", vault.printed("address"));
+    // A metric family appears after its first sample, which the first scrape provides.
+    shell(&scrape);
+    let metrics = shell(&scrape);
     let names: Vec<&str> = metrics.lines().filter_map(|line| line.strip_prefix("# HELP ")).collect();
     assert!(names.len() > 10, "{metrics}");
     let text = document("docs/monitoring.md");
@@ -344,7 +344,7 @@ fn every_metric_stands_in_its_document() {
 }
 
 #[test]
-fn every_word_of_the_audit_log_stands_in_its_document() {
+fn all_audit_actions_and_outcomes_are_documented() {
     let text = document("docs/audit.md");
     let actions = Action::ALL.iter().map(|action| action.as_str());
     for word in actions.chain(Outcome::ALL.iter().map(|outcome| outcome.as_str())) {
@@ -353,8 +353,8 @@ fn every_word_of_the_audit_log_stands_in_its_document() {
 }
 
 #[test]
-fn every_endpoint_stands_in_the_api_document() {
-    // The routes call every parameter `name`.
+fn all_endpoints_are_documented() {
+    // The route table names every parameter `name`.
     let text = document("docs/api.md").replace("{address}", "{name}").replace("{id}", "{name}");
     for route in &ROUTES {
         let row = format!("\n| `{} {}` |", route.method, route.path);
@@ -362,7 +362,7 @@ fn every_endpoint_stands_in_the_api_document() {
     }
 }
 
-/// The first block of `language`.
+/// Returns the first code block in `language`.
 fn block(document: &str, language: &str) -> String {
     let (_, after) = document.split_once(&format!("```{language}\n")).unwrap();
     after.split_once("```").unwrap().0.to_owned()

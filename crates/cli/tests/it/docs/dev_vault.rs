@@ -1,4 +1,4 @@
-//! `hyperion-vault server --dev` as somebody at a terminal has it: what it prints, and its files.
+//! Runs `hyperion-vault server --dev` and captures its output.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -8,9 +8,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// How long a start may take on a busy machine.
-const START_WITHIN: Duration = Duration::from_secs(30);
-/// What it prints, in this order, and what stands before it; a whole line of the others can be pasted.
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+/// The key and label of each output line, in order. Lines without a label are shell commands.
 const PRINTED: [(&str, &str); 6] = [
     ("address", "address  "),
     ("token", "token    "),
@@ -28,7 +27,7 @@ pub(crate) struct DevVault {
 }
 
 impl DevVault {
-    /// Starts one on `<home>/vault-dev` and a free port, and waits until it has printed what there is to paste.
+    /// Starts a server in `<home>/vault-dev` on a free port, and waits for its startup output.
     pub(crate) fn start(home: &Path) -> DevVault {
         let (out, err) = (home.join("stdout"), home.join("stderr"));
         let child = Command::new(env!("CARGO_BIN_EXE_hyperion-vault"))
@@ -46,14 +45,14 @@ impl DevVault {
     }
 
     fn wait_for_lines(&mut self) {
-        let begun = Instant::now();
+        let started = Instant::now();
         let mut lines = Vec::new();
         while lines.len() < PRINTED.len() {
             if let Some(status) = self.child.try_wait().unwrap() {
-                panic!("the vault ended with {status}: {}", self.errors());
+                panic!("the server exited with {status}: {}", self.errors());
             }
-            assert!(begun.elapsed() < START_WITHIN, "the vault doesn't start: {}", self.errors());
-            #[expect(clippy::disallowed_methods, reason = "a test that waits for a process")]
+            assert!(started.elapsed() < START_TIMEOUT, "the server did not start in time: {}", self.errors());
+            #[expect(clippy::disallowed_methods, reason = "polls a child process")]
             std::thread::sleep(Duration::from_millis(20));
             let printed = std::fs::read_to_string(&self.out).unwrap();
             lines = printed
@@ -62,28 +61,26 @@ impl DevVault {
                 .map(str::to_owned)
                 .collect();
         }
-        for ((what, label), line) in PRINTED.into_iter().zip(&lines) {
-            let rest = line.strip_prefix(label).unwrap_or_else(|| panic!("{what}: {line}"));
-            self.printed.insert(what, rest.trim().to_owned());
+        for ((key, label), line) in PRINTED.into_iter().zip(&lines) {
+            let rest = line.strip_prefix(label).unwrap_or_else(|| panic!("{key}: {line}"));
+            self.printed.insert(key, rest.trim().to_owned());
         }
     }
 
-    /// What it printed: `address`, `token`, or the line to `create` or to `read`.
-    pub(crate) fn printed(&self, what: &str) -> &str {
-        &self.printed[what]
+    /// Returns the output line for a key of [`PRINTED`], without its label.
+    pub(crate) fn printed(&self, key: &str) -> &str {
+        &self.printed[key]
     }
 
-    /// All of standard output so far.
     pub(crate) fn output(&self) -> String {
         std::fs::read_to_string(&self.out).unwrap()
     }
 
-    /// All of standard error so far.
     pub(crate) fn errors(&self) -> String {
         std::fs::read_to_string(&self.err).unwrap()
     }
 
-    /// Ctrl-C.
+    /// Sends SIGINT and waits for the process to exit.
     pub(crate) fn interrupt(&mut self) -> ExitStatus {
         let pid = self.child.id().to_string();
         assert!(Command::new("kill").args(["-INT", &pid]).status().unwrap().success());

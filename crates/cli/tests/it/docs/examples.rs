@@ -1,9 +1,7 @@
-//! The examples of a document: its `sh` blocks, each with the block of expected output that follows it, run in
-//! order by one shell.
+//! Runs a document's `sh` blocks in one shell, and compares the output of each with the block that follows it.
 //!
-//! Expected output is compared as JSON in a `json` block and line by line in a `text` block. `…` stands for
-//! anything, a time for any time, and what differs from run to run for any of its kind. An `sh` block without such
-//! a block after it has to succeed, whatever it prints.
+//! Expected output is compared as JSON in a `json` block and line by line in a `text` block. `…` matches any
+//! text, and a timestamp matches any timestamp. An `sh` block without expected output only has to succeed.
 
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -11,11 +9,10 @@ use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
 
-/// Stands between the outputs of two blocks.
+/// Separates the outputs of consecutive blocks.
 const SEPARATOR: &str = "=== the next example ===";
 
-/// In the place of `curl`: where a document has it try again each second, which is the least that it can be told, this
-/// tries again at once, for as long.
+/// Wraps `curl --retry` to retry every 50 ms. curl's own minimum delay is one second.
 const CURL: &str = r#"curl() {
   case "$*" in *--retry*) ;; *) command curl "$@"; return ;; esac
   curl_tries=0
@@ -27,9 +24,8 @@ const CURL: &str = r#"curl() {
 }
 "#;
 
-/// Members whose numbers differ from run to run: where a record stands, and where a node does. The feature level differs
-/// from build to build.
-const VARYING: [&str; 10] = [
+/// Numeric fields that differ between runs or builds. Any number matches.
+const VARYING_NUMBERS: [&str; 10] = [
     "seq",
     "next_before",
     "leader",
@@ -41,11 +37,11 @@ const VARYING: [&str; 10] = [
     "clock_skew_ms",
     "feature_level",
 ];
-/// Members whose words do: which of the nodes leads.
-const VARYING_WORDS: [&str; 1] = ["role"];
+/// String fields that depend on the election result. Any string matches.
+const VARYING_STRINGS: [&str; 1] = ["role"];
 
 pub(crate) struct Example {
-    /// Line of the document that the commands begin at, from 1.
+    /// One-based line number of the first command.
     line: usize,
     commands: String,
     expected: Expected,
@@ -63,8 +59,7 @@ struct Block {
     text: String,
 }
 
-/// The examples of `document` below the heading `section`, up to the next heading of its rank; all when it is
-/// empty.
+/// Returns the examples under the second-level heading `section`, or all examples if `section` is empty.
 pub(crate) fn examples(document: &str, section: &str) -> Vec<Example> {
     let mut found: Vec<Example> = Vec::new();
     let mut follows = false;
@@ -117,9 +112,8 @@ fn blocks(document: &str, section: &str) -> Vec<Block> {
     found
 }
 
-/// Runs the commands in `dir`, in one shell and in order, with `variables` set in the place of what the document
-/// sets them to; every one has to succeed and to print what the document shows. What they leave running ends with
-/// them.
+/// Runs the examples in `dir` and asserts that each succeeds with the expected output. `variables` override the
+/// document's exports.
 pub(crate) fn run(examples: &[Example], dir: &Path, variables: &[(&str, &str)]) {
     let mut script = format!("set -eu\n{CURL}");
     for example in examples {
@@ -136,7 +130,7 @@ pub(crate) fn run(examples: &[Example], dir: &Path, variables: &[(&str, &str)]) 
     }
 }
 
-/// The processes of the script are a group of their own, by which those that outlive it are found.
+/// Runs the script in its own process group, then kills any remaining members of the group.
 fn output_of(script: &str, dir: &Path) -> Output {
     let child = Command::new("sh")
         .args(["-c", script])
@@ -146,7 +140,7 @@ fn output_of(script: &str, dir: &Path) -> Output {
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .expect("sh can be started");
+        .expect("failed to start sh");
     let group = format!("-{}", child.id());
     let output = child.wait_with_output().unwrap();
     let _ = Command::new("kill").args(["-KILL", "--", &group]).stderr(Stdio::null()).status();
@@ -154,7 +148,7 @@ fn output_of(script: &str, dir: &Path) -> Output {
 }
 
 impl Example {
-    /// The commands, with `variables` set in the place of what the document sets them to.
+    /// Returns the commands, with `variables` overriding the exported values.
     pub(crate) fn commands_with(&self, variables: &[(&str, &str)]) -> String {
         let lines = self.commands.lines().map(|line| {
             let set = variables.iter().find(|(name, _)| line.starts_with(&format!("export {name}=")));
@@ -172,46 +166,49 @@ impl Example {
                     .unwrap_or_else(|error| panic!("line {line}: the document's JSON: {error}"));
                 let actual: Value = serde_json::from_str(output)
                     .unwrap_or_else(|error| panic!("line {line}: {error}: {output}"));
-                assert!(alike(&expected, &actual), "line {line}: expected {expected}\nbut got {actual}");
+                assert!(
+                    json_matches(&expected, &actual),
+                    "line {line}: expected {expected}\nbut got {actual}"
+                );
             }
             Expected::Text(expected) => {
                 let (expected, actual): (Vec<_>, Vec<_>) =
                     (expected.lines().collect(), output.lines().collect());
                 let same = expected.len() == actual.len()
-                    && expected.iter().zip(&actual).all(|(expected, actual)| text_alike(expected, actual));
+                    && expected.iter().zip(&actual).all(|(expected, actual)| text_matches(expected, actual));
                 assert!(same, "line {line}: expected {expected:#?}\nbut got {actual:#?}");
             }
         }
     }
 }
 
-fn alike(expected: &Value, actual: &Value) -> bool {
+fn json_matches(expected: &Value, actual: &Value) -> bool {
     match (expected, actual) {
-        (Value::String(expected), Value::String(actual)) => text_alike(expected, actual),
+        (Value::String(expected), Value::String(actual)) => text_matches(expected, actual),
         (Value::Array(expected), Value::Array(actual)) => {
-            expected.len() == actual.len() && expected.iter().zip(actual).all(|(e, a)| alike(e, a))
+            expected.len() == actual.len() && expected.iter().zip(actual).all(|(e, a)| json_matches(e, a))
         }
         (Value::Object(expected), Value::Object(actual)) => {
             expected.len() == actual.len()
                 && expected
                     .iter()
-                    .all(|(key, value)| actual.get(key).is_some_and(|other| alike_at(key, value, other)))
+                    .all(|(key, value)| actual.get(key).is_some_and(|other| field_matches(key, value, other)))
         }
         _ => expected == actual,
     }
 }
 
-fn alike_at(key: &str, expected: &Value, actual: &Value) -> bool {
-    let numbers = VARYING.contains(&key) && expected.is_i64() && actual.is_i64();
-    let words = VARYING_WORDS.contains(&key) && expected.is_string() && actual.is_string();
-    alike(expected, actual) || numbers || words
+fn field_matches(key: &str, expected: &Value, actual: &Value) -> bool {
+    let numbers = VARYING_NUMBERS.contains(&key) && expected.is_i64() && actual.is_i64();
+    let words = VARYING_STRINGS.contains(&key) && expected.is_string() && actual.is_string();
+    json_matches(expected, actual) || numbers || words
 }
 
-fn text_alike(expected: &str, actual: &str) -> bool {
+fn text_matches(expected: &str, actual: &str) -> bool {
     expected == actual || (is_time(expected) && is_time(actual)) || matches(expected, actual)
 }
 
-/// Whether `actual` is `pattern` with something in the place of each `…`.
+/// Matches `actual` against a pattern in which `…` is a wildcard.
 fn matches(pattern: &str, actual: &str) -> bool {
     let (Some((first, pattern)), Some((_, last))) = (pattern.split_once('…'), pattern.rsplit_once('…'))
     else {
@@ -235,7 +232,7 @@ fn is_time(text: &str) -> bool {
 }
 
 #[test]
-fn an_example_that_prints_something_else_fails() {
+fn unexpected_output_fails() {
     let document = "## A\n```sh\necho '{\"a\":1}'\n```\n```json\n{\"a\":2}\n```\n## B\n```sh\nfalse\n```\n";
     let fails = |section: &str| {
         let examples = examples(document, section);

@@ -1,9 +1,9 @@
-//! The page on key management: its commands, run in order against an emulator of AWS KMS, and its policy.
+//! Runs the key management examples and IAM policy against an AWS KMS emulator.
 
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{block, document, free_port, has, path, run_in_a_demo_folder};
+use super::{block, document, free_port, has, path, run_in_demo_directory};
 use crate::emulator::{Emulator, REGION};
 use crate::kms::kms_settings;
 use crate::vault::Vault;
@@ -11,7 +11,7 @@ use crate::vault::Vault;
 const PAGE: &str = "docs/key-management.md";
 
 #[test]
-fn the_commands_of_the_page_run_as_they_are_written() {
+fn examples_work() {
     if !has("curl") {
         return;
     }
@@ -21,24 +21,24 @@ fn the_commands_of_the_page_run_as_they_are_written() {
     for (name, value) in emulator.env() {
         setting.push_str(&format!("export {name}='{value}'\n"));
     }
-    // The `aws` of version 1, which can be had as a Python package, knows its region by another name.
+    // AWS CLI version 1, from PyPI, ignores `AWS_REGION`.
     setting.push_str(&format!("export AWS_DEFAULT_REGION={REGION}\n"));
     let page = format!("```sh\n{setting}```\n{}", document(PAGE));
     let address = format!("127.0.0.1:{}", free_port());
-    run_in_a_demo_folder(&page, "", &[("PATH", &path), ("VAULT_API_LISTEN", &address)]);
+    run_in_demo_directory(&page, "", &[("PATH", &path), ("VAULT_API_LISTEN", &address)]);
 }
 
 fn policy() -> Value {
     let mut policy: Value = serde_json::from_str(&block(&document(PAGE), "json policy")).unwrap();
     for statement in policy["Statement"].as_array_mut().unwrap() {
-        // The page names a key of its own.
+        // The documented policy names an example key.
         statement["Resource"] = json!("*");
     }
     policy
 }
 
 #[tokio::test]
-async fn the_policy_of_the_page_is_enough_and_its_second_statement_is_for_re_wrapping_alone() {
+async fn documented_policy_suffices_and_only_rewrap_needs_second_statement() {
     for rewraps in [true, false] {
         let emulator = Emulator::start();
         let key = emulator.create_key();

@@ -1,10 +1,10 @@
-//! The page on rotation: its example, run against a real PostgreSQL.
+//! Runs the rotation example against PostgreSQL.
 
-use super::{document, free_port, has, run_in_a_demo_folder};
+use super::{document, free_port, has, run_in_demo_directory};
 use crate::postgres_server::{SUPERUSER, SUPERUSER_PASSWORD, Server};
 
 #[test]
-fn the_example_of_the_page_runs_as_it_is_written() {
+fn example_works() {
     if !has("curl") {
         return;
     }
@@ -16,5 +16,5 @@ fn the_example_of_the_page_runs_as_it_is_written() {
     let heading = "### An example\n";
     let page = document("docs/rotation.md").replacen(heading, &format!("{heading}```sh\n{setting}```\n"), 1);
     let address = format!("127.0.0.1:{}", free_port());
-    run_in_a_demo_folder(&page, "", &[("VAULT_API_LISTEN", &address)]);
+    run_in_demo_directory(&page, "", &[("VAULT_API_LISTEN", &address)]);
 }
