@@ -197,9 +197,9 @@ impl GrantVerifier {
 
     /// Logs an altered row. Throttled per row, because every request may hit it.
     fn alarm(&self, row: &AlteredRow) {
-        let (name, what) = (row.name(), row.detail());
-        if self.throttle.allows(&format!("{what} {name}")) {
-            tracing::error!(name, "{what}: integrity check failed, so the row grants no access");
+        let (name, detail) = (row.name(), row.detail());
+        if self.throttle.allows(&format!("{detail} {name}")) {
+            tracing::error!(name, "{detail}: integrity check failed, so the row grants no access");
         }
     }
 }

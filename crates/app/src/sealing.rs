@@ -67,11 +67,11 @@ impl Sealing {
         &self,
         view: &View,
         aad: &AssociatedData<'_>,
-        material: &SecretPayload,
+        payload: &SecretPayload,
     ) -> Result<SealedVersion, AppError> {
         // Read the epoch before generating the key, because a later epoch could be newer than the wrapping.
         let known = rewrap::get(&**view)?.map(|rewrap| rewrap.target);
-        let plaintext = material.encode().map_err(AppError::internal)?;
+        let plaintext = payload.encode().map_err(AppError::internal)?;
         let context = EncryptionContext::for_version(aad.name, aad.version);
         let data_key = self.keys.generate_data_key(&context).await?;
         let mut nonce = [0; NONCE_BYTES];
@@ -98,11 +98,11 @@ impl Sealing {
         let data_key = self.keys.unwrap_data_key(&wrapped, &context).await?;
         let aad = AssociatedData { secret_id: &secret.id, name: &secret.name, version };
         let plaintext = open(&data_key, sealed, &aad).map_err(|error| altered(secret, version, error))?;
-        let material = SecretPayload::decode(&plaintext).map_err(|error| altered(secret, version, error))?;
-        if material.format() != secret.format {
+        let payload = SecretPayload::decode(&plaintext).map_err(|error| altered(secret, version, error))?;
+        if payload.format() != secret.format {
             return Err(altered(secret, version, "the decrypted value does not match the secret's format"));
         }
-        Ok(material)
+        Ok(payload)
     }
 
     /// Checks that the KMS is usable.

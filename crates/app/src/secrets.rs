@@ -6,7 +6,7 @@ mod input;
 mod key_timeout;
 mod map;
 mod move_copy;
-mod next_material;
+mod next_payload;
 mod read;
 mod replay;
 mod rotate;
@@ -51,7 +51,7 @@ pub struct OpenedSecret {
     pub secret: Secret,
     pub version: VersionNumber,
     pub created_at: Timestamp,
-    pub material: SecretPayload,
+    pub payload: SecretPayload,
 }
 
 /// Reads, writes, rotates and deletes secrets.
@@ -70,11 +70,11 @@ impl OpenedSecret {
     /// # Errors
     /// [`AppError::NotFound`] if the key is missing, or [`AppError::Invalid`] if the secret is not a map.
     pub fn field(self, name: &str) -> Result<OpenedSecret, AppError> {
-        let SecretPayload::Map(map) = &self.material else {
+        let SecretPayload::Map(map) = &self.payload else {
             return Err(AppError::Invalid("field is only supported for map secrets".to_owned()));
         };
         let value = map::field(map, name)?.ok_or(AppError::NotFound("the map has no such key"))?;
-        Ok(OpenedSecret { material: SecretPayload::Opaque(value), ..self })
+        Ok(OpenedSecret { payload: SecretPayload::Opaque(value), ..self })
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::limits::MATERIAL_BYTES_MAX;
+use hyperion_vault_core::limits::CREDENTIAL_BYTES_MAX;
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::time::{Seconds, Timestamp};
@@ -27,8 +27,8 @@ pub struct NewShare {
 
 impl NewShare {
     pub fn parse(value: Plaintext, lifetime: Option<Seconds>) -> Result<NewShare, AppError> {
-        if value.is_empty() || value.len() > MATERIAL_BYTES_MAX {
-            return Err(AppError::Invalid(format!("value must have from 1 to {MATERIAL_BYTES_MAX} bytes")));
+        if value.is_empty() || value.len() > CREDENTIAL_BYTES_MAX {
+            return Err(AppError::Invalid(format!("value must have from 1 to {CREDENTIAL_BYTES_MAX} bytes")));
         }
         let lifetime = lifetime.unwrap_or(LIFETIME_DEFAULT);
         if lifetime == Seconds::ZERO || lifetime > LIFETIME_MAX {

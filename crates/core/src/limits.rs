@@ -13,7 +13,7 @@ pub const GRANT_NAME_BYTES_MAX: usize = 128;
 pub const DESCRIPTION_CHARS_MAX: usize = 1_024;
 /// Maximum length of a username or password. Below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE), this
 /// also limits opaque values.
-pub const MATERIAL_BYTES_MAX: usize = 65_536;
+pub const CREDENTIAL_BYTES_MAX: usize = 65_536;
 /// Maximum size of an opaque value or a JSON-encoded map.
 pub const VALUE_BYTES_MAX: usize = 1024 * 1024;
 /// Maximum size of an encoded command: the largest value or backup record, plus overhead. Any transport for commands

@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use crate::generator::Generator;
-use crate::limits::{DESCRIPTION_CHARS_MAX, MATERIAL_BYTES_MAX};
+use crate::limits::{CREDENTIAL_BYTES_MAX, DESCRIPTION_CHARS_MAX};
 use crate::name::{Author, SecretName};
 use crate::rotation::{PendingVersion, RotationProgress, expired, next_rotation};
 use crate::target::Target;
@@ -30,7 +30,7 @@ impl SecretId {
 
 /// Maximum ciphertext size below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE): a maximum-length
 /// username and password, their framing and the authentication tag.
-const LEGACY_CIPHERTEXT_BYTES_MAX: usize = 2 * MATERIAL_BYTES_MAX + 6 + 16;
+const LEGACY_CIPHERTEXT_BYTES_MAX: usize = 2 * CREDENTIAL_BYTES_MAX + 6 + 16;
 
 /// A version number. Starts at 1 and increases each time the value changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]

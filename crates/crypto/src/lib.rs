@@ -1,7 +1,7 @@
 //! Envelope encryption of secret values. The crate contains only cryptographic code, to keep it easy to audit.
 //!
 //! ```text
-//! Material --payload--> Plaintext --envelope, under a DataKey used once--> SealedVersion
+//! SecretPayload --encode--> Plaintext --envelope, under a DataKey used once--> SealedVersion
 //!                                     DataKey --wrap, under the MasterKey--> wrapped data key
 //! ```
 //!

@@ -150,8 +150,8 @@ mod tests {
     proptest! {
         #[test]
         fn opaque_value_round_trips(value in proptest::collection::vec(any::<u8>(), 0..200)) {
-            let material = SecretPayload::Opaque(value.as_slice().into());
-            let decoded = SecretPayload::decode(&material.encode().unwrap()).unwrap();
+            let payload = SecretPayload::Opaque(value.as_slice().into());
+            let decoded = SecretPayload::decode(&payload.encode().unwrap()).unwrap();
             let SecretPayload::Opaque(decoded) = decoded else { panic!("not opaque") };
             prop_assert_eq!(decoded.expose(), value);
         }

@@ -13,7 +13,7 @@ use hyperion_vault_crypto::AssociatedData;
 use tokio::time::Instant;
 
 use super::key_timeout::KeyTimeout;
-use super::next_material::{ValueSource, check_earlier};
+use super::next_payload::{ValueSource, check_earlier};
 use super::{CONFLICT_RETRY_TIMEOUT, ExpectedVersion, NewSecret, OpenedSecret, SecretChange, Secrets};
 use crate::error::AppError;
 use crate::ports::{ProposeError, View};
@@ -34,16 +34,16 @@ impl Secrets {
         let kms_timeout = KeyTimeout::begin();
         let _lock = kms_timeout.lock(&self.replica, name).await?;
         self.replica.check_state(|view| check_name_available(view, name)).await?;
-        let material =
-            new.material.complete(new.kind, || self.sealing.generate_with(new.generator.as_ref()))?;
+        let payload =
+            new.payload.complete(new.kind, || self.sealing.generate_with(new.generator.as_ref()))?;
         let id = self.sealing.new_id();
         let aad = AssociatedData { secret_id: &id, name, version: VersionNumber::FIRST };
-        let sealed = kms_timeout.of(self.sealing.seal(&self.replica.view(), &aad, &material)).await?;
+        let sealed = kms_timeout.of(self.sealing.seal(&self.replica.view(), &aad, &payload)).await?;
         let command = Command::CreateSecret(CreateSecret {
             name: name.clone(),
             id,
             kind: new.kind,
-            format: material.format(),
+            format: payload.format(),
             description: new.description,
             rotation_interval: new.rotation_interval,
             grace_period: new.grace_period,
@@ -54,7 +54,7 @@ impl Secrets {
             history: new.history,
         });
         let secret = changed_secret(self.replica.change(command, audit).await?)?;
-        Ok(OpenedSecret { version: secret.current, created_at: secret.updated_at, secret, material })
+        Ok(OpenedSecret { version: secret.current, created_at: secret.updated_at, secret, payload })
     }
 
     /// Updates the metadata, the value or both, and returns the updated secret.
@@ -147,8 +147,8 @@ impl Secrets {
             // Older members cannot track the fallback passwords that the target may still have.
             let adopts = change.adopts_for(&secret) && meta::feature_level(&*view)? >= PROOFS_SINCE;
             let number = if adopts { secret.adopted_number() } else { secret.current.next() };
-            let sealed = match &change.material {
-                Some(material) => Some(kms_timeout.of(self.seal_as(number, &view, &secret, material)).await?),
+            let sealed = match &change.payload {
+                Some(payload) => Some(kms_timeout.of(self.seal_as(number, &view, &secret, payload)).await?),
                 None => None,
             };
             let update =
@@ -191,11 +191,11 @@ impl Secrets {
         number: VersionNumber,
         view: &View,
         secret: &Secret,
-        material: &ValueSource,
+        payload: &ValueSource,
     ) -> Result<SealedVersion, AppError> {
-        let material = self.next_material(view, secret, material).await?;
+        let payload = self.next_payload(view, secret, payload).await?;
         self.sealing
-            .seal(view, &AssociatedData { version: number, ..next_associated_data(secret) }, &material)
+            .seal(view, &AssociatedData { version: number, ..next_associated_data(secret) }, &payload)
             .await
     }
 
@@ -208,7 +208,7 @@ impl Secrets {
     ) -> Result<(View, Secret), ChangeError> {
         let secret = secrets::get(&**view, name)?.ok_or(Refusal::SecretNotFound)?;
         change.check_against(&secret)?;
-        if let Some(ValueSource::Earlier(number)) = &change.material {
+        if let Some(ValueSource::Earlier(number)) = &change.payload {
             check_earlier(view, &secret, *number, self.replica.now(view)?)?;
         }
         Ok((View::clone(view), secret))
@@ -236,7 +236,7 @@ fn update_command(secret: &Secret, change: &SecretChange, sealed: Option<SealedV
         target: change.target.clone(),
         generator: change.generator.clone(),
         // Set only when needed, because older members do not support this field.
-        is_applied: (change.material.is_some() && secret.target.is_some()).then_some(change.is_applied),
+        is_applied: (change.payload.is_some() && secret.target.is_some()).then_some(change.is_applied),
         author: None,
         versions_max: change.versions_max.clone(),
     }

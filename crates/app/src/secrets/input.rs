@@ -2,7 +2,7 @@
 
 use hyperion_vault_core::generator::Generator;
 use hyperion_vault_core::history::{CustomMetadata, HistorySettings, VersionsMax};
-use hyperion_vault_core::limits::{MATERIAL_BYTES_MAX, VALUE_BYTES_MAX};
+use hyperion_vault_core::limits::{CREDENTIAL_BYTES_MAX, VALUE_BYTES_MAX};
 use hyperion_vault_core::policy::Operation;
 use hyperion_vault_core::rotation::{RotationError, check_grace, check_interval};
 use hyperion_vault_core::secret::{Description, Secret, SecretFormat, SecretKind, VersionNumber};
@@ -13,7 +13,7 @@ use hyperion_vault_core::time::Seconds;
 use hyperion_vault_crypto::{Plaintext, SecretPayload};
 
 use super::map::SecretMap;
-use super::next_material::ValueSource;
+use super::next_payload::ValueSource;
 use super::tag::ExpectedVersion;
 use crate::error::AppError;
 
@@ -33,8 +33,8 @@ impl NewSecretValue {
         password: Option<Plaintext>,
     ) -> Result<Option<NewSecretValue>, AppError> {
         check_length("value", value.as_ref(), VALUE_BYTES_MAX)?;
-        check_length("username", username.as_ref(), MATERIAL_BYTES_MAX)?;
-        check_length("password", password.as_ref(), MATERIAL_BYTES_MAX)?;
+        check_length("username", username.as_ref(), CREDENTIAL_BYTES_MAX)?;
+        check_length("password", password.as_ref(), CREDENTIAL_BYTES_MAX)?;
         for (field, text) in [("username", &username), ("password", &password)] {
             if text.as_ref().is_some_and(Plaintext::is_empty) {
                 return Err(AppError::Invalid(format!("{field} must not be empty")));
@@ -124,7 +124,7 @@ fn check_length(field: &str, text: Option<&Plaintext>, bytes_max: usize) -> Resu
 /// A secret to be created.
 pub struct NewSecret {
     pub(super) kind: SecretKind,
-    pub(super) material: NewSecretValue,
+    pub(super) payload: NewSecretValue,
     pub(super) description: Option<Description>,
     pub(super) rotation_interval: Option<Seconds>,
     pub(super) grace_period: Seconds,
@@ -170,8 +170,8 @@ impl NewSecret {
         generator: Option<Generator>,
     ) -> Result<NewSecret, AppError> {
         if let Some(target) = &target {
-            check_targeted(self.kind, self.material.format())?;
-            check_login(target, &self.material)?;
+            check_targeted(self.kind, self.payload.format())?;
+            check_login(target, &self.payload)?;
         }
         if generator.is_some() {
             check_generated(self.kind)?;
@@ -182,7 +182,7 @@ impl NewSecret {
 
     pub fn parse(
         kind: SecretKind,
-        material: Option<NewSecretValue>,
+        payload: Option<NewSecretValue>,
         description: Option<&str>,
         rotation_interval: Option<Seconds>,
         grace_period: Option<Seconds>,
@@ -193,12 +193,12 @@ impl NewSecret {
             (SecretKind::Manual, Some(_)) => return Err(invalid(RotationError::IntervalOnManual)),
             (SecretKind::Manual, None) => None,
         };
-        if kind == SecretKind::Automatic && matches!(material, Some(NewSecretValue::Map(_))) {
+        if kind == SecretKind::Automatic && matches!(payload, Some(NewSecretValue::Map(_))) {
             return Err(invalid("data is for manual secrets only"));
         }
         Ok(NewSecret {
             kind,
-            material: material.unwrap_or(NewSecretValue::Opaque(None)),
+            payload: payload.unwrap_or(NewSecretValue::Opaque(None)),
             description: description.map(Description::parse).transpose().map_err(invalid)?,
             rotation_interval,
             grace_period: check_grace(grace_period.unwrap_or(Seconds::ZERO)).map_err(invalid)?,
@@ -226,8 +226,8 @@ fn check_generated(kind: SecretKind) -> Result<(), AppError> {
 }
 
 /// Checks the initial credentials, which must be the ones that the database already has.
-fn check_login(target: &Target, material: &NewSecretValue) -> Result<(), AppError> {
-    let NewSecretValue::UserPass { username: Some(username), password: Some(_) } = material else {
+fn check_login(target: &Target, payload: &NewSecretValue) -> Result<(), AppError> {
+    let NewSecretValue::UserPass { username: Some(username), password: Some(_) } = payload else {
         let message = "a target requires the database's current username and password";
         return Err(AppError::Invalid(message.to_owned()));
     };
@@ -249,7 +249,7 @@ fn check_login(target: &Target, material: &NewSecretValue) -> Result<(), AppErro
 /// An update to a secret. `None` leaves a field unchanged.
 #[derive(Default)]
 pub struct SecretChange {
-    pub(super) material: Option<ValueSource>,
+    pub(super) payload: Option<ValueSource>,
     pub(super) description: Option<Description>,
     pub(super) rotation_interval: Option<Seconds>,
     pub(super) grace_period: Option<Seconds>,
@@ -268,14 +268,14 @@ pub struct SecretChange {
 
 impl SecretChange {
     pub fn parse(
-        material: Option<NewSecretValue>,
+        payload: Option<NewSecretValue>,
         description: Option<&str>,
         rotation_interval: Option<Seconds>,
         grace_period: Option<Seconds>,
         expected_version: Option<ExpectedVersion>,
     ) -> Result<SecretChange, AppError> {
         Ok(SecretChange {
-            material: material.map(ValueSource::Given),
+            payload: payload.map(ValueSource::Given),
             description: description.map(Description::parse).transpose().map_err(invalid)?,
             rotation_interval: rotation_interval.map(check_interval).transpose().map_err(invalid)?,
             grace_period: grace_period.map(check_grace).transpose().map_err(invalid)?,
@@ -298,22 +298,22 @@ impl SecretChange {
     /// Like [`SecretChange::patch`], but an empty patch creates a new version with the same value.
     #[must_use]
     pub fn merge(patch: SecretMap, expected_version: Option<ExpectedVersion>) -> SecretChange {
-        let material = Some(ValueSource::Patch(patch));
-        SecretChange { material, is_partial: true, expected_version, ..SecretChange::default() }
+        let payload = Some(ValueSource::Patch(patch));
+        SecretChange { payload, is_partial: true, expected_version, ..SecretChange::default() }
     }
 
     /// Updates a secret that is not a map, authorized as a patch.
     #[must_use]
-    pub fn partial(material: NewSecretValue, expected_version: Option<ExpectedVersion>) -> SecretChange {
-        let material = Some(ValueSource::Given(material));
-        SecretChange { material, is_partial: true, expected_version, ..SecretChange::default() }
+    pub fn partial(payload: NewSecretValue, expected_version: Option<ExpectedVersion>) -> SecretChange {
+        let payload = Some(ValueSource::Given(payload));
+        SecretChange { payload, is_partial: true, expected_version, ..SecretChange::default() }
     }
 
     /// Creates a new version with the value of an earlier one.
     #[must_use]
     pub fn roll_back(to: VersionNumber, expected_version: Option<ExpectedVersion>) -> SecretChange {
-        let material = Some(ValueSource::Earlier(to));
-        SecretChange { material, expected_version, ..SecretChange::default() }
+        let payload = Some(ValueSource::Earlier(to));
+        SecretChange { payload, expected_version, ..SecretChange::default() }
     }
 
     /// Also updates the version limit and custom metadata.
@@ -329,7 +329,7 @@ impl SecretChange {
     /// Also changes these keys of a map, in the same command as the settings.
     #[must_use]
     pub fn with_keys(self, patch: SecretMap) -> SecretChange {
-        SecretChange { material: Some(ValueSource::Patch(patch)), ..self }
+        SecretChange { payload: Some(ValueSource::Patch(patch)), ..self }
     }
 
     /// Authorizes the new value as a patch instead of an update.
@@ -344,7 +344,7 @@ impl SecretChange {
     pub fn operations(&self) -> Vec<Operation> {
         let write = if self.is_partial { Operation::Patch } else { Operation::Update };
         let parts = [
-            (self.material.is_some(), write),
+            (self.payload.is_some(), write),
             (self.has_native_settings(), Operation::Update),
             (self.versions_max.is_some() || self.custom_metadata.is_some(), Operation::UpdateMetadata),
         ];
@@ -353,7 +353,7 @@ impl SecretChange {
 
     /// Whether it writes a value without naming the version that it replaces.
     pub(super) fn is_unconditional_write(&self) -> bool {
-        self.material.is_some() && matches!(self.expected_version, None | Some(ExpectedVersion::Any))
+        self.payload.is_some() && matches!(self.expected_version, None | Some(ExpectedVersion::Any))
     }
 
     /// Also updates the rotation target and value generator.
@@ -375,7 +375,7 @@ impl SecretChange {
 
     /// Returns whether anything changes besides custom metadata, which uses a separate command.
     pub(super) fn changes_secret_row(&self) -> bool {
-        self.material.is_some() || self.versions_max.is_some() || self.has_native_settings()
+        self.payload.is_some() || self.versions_max.is_some() || self.has_native_settings()
     }
 
     fn has_native_settings(&self) -> bool {
@@ -387,8 +387,8 @@ impl SecretChange {
     }
 
     fn given(&self) -> Option<&NewSecretValue> {
-        match &self.material {
-            Some(ValueSource::Given(material)) => Some(material),
+        match &self.payload {
+            Some(ValueSource::Given(payload)) => Some(payload),
             _ => None,
         }
     }
@@ -405,7 +405,7 @@ impl SecretChange {
 
     /// Returns whether the change supplies a value that the caller claims the target already has.
     pub(super) fn adopts_for(&self, secret: &Secret) -> bool {
-        self.material.is_some() && secret.target.is_some() && self.target != Some(Setting::Clear)
+        self.payload.is_some() && secret.target.is_some() && self.target != Some(Setting::Clear)
     }
 
     /// Validates the change against the current secret.
@@ -422,7 +422,7 @@ impl SecretChange {
         if matches!(self.generator, Some(Setting::Set(_))) {
             check_generated(secret.kind)?;
         }
-        if self.material.is_some() && secret.target.is_some() && !self.is_applied {
+        if self.payload.is_some() && secret.target.is_some() && !self.is_applied {
             return Err(Refusal::HasTarget.into());
         }
         if self.names_another_role(secret) {
@@ -436,7 +436,7 @@ impl SecretChange {
         if keeps_password && secret.pending().is_some() {
             return Err(Refusal::RotationPending.into());
         }
-        self.material.as_ref().map_or(Ok(()), |material| material.check_format(secret.format))
+        self.payload.as_ref().map_or(Ok(()), |payload| payload.check_format(secret.format))
     }
 }
 

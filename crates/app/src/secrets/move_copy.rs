@@ -185,9 +185,9 @@ impl Secrets {
         let version = versions::get(&**view, job.from, number)?.ok_or_else(|| {
             AppError::internal(format!("secret {} is missing version {}", job.from, number.get()))
         })?;
-        let material = self.sealing.open(source, number, &version.sealed).await?;
+        let payload = self.sealing.open(source, number, &version.sealed).await?;
         let aad = AssociatedData { secret_id: &job.id, name: job.to, version: number };
-        Ok(CopiedVersion { number, sealed: self.sealing.seal(view, &aad, &material).await? })
+        Ok(CopiedVersion { number, sealed: self.sealing.seal(view, &aad, &payload).await? })
     }
 }
 

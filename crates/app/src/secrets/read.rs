@@ -152,7 +152,7 @@ impl Secrets {
             })
             .buffered(CONCURRENT_UNWRAPS)
             .try_fold((all, 0), async |(mut all, bytes), next| {
-                let bytes = bytes + next.as_ref().map_or(0, |opened| opened.material.bytes());
+                let bytes = bytes + next.as_ref().map_or(0, |opened| opened.payload.bytes());
                 if bytes > BATCH_RESPONSE_BYTES_MAX {
                     return Err(batch_too_large());
                 }
@@ -275,9 +275,9 @@ impl Secrets {
 
     async fn open_boxed(&self, stored: Box<(Secret, Version)>) -> Result<OpenedSecret, AppError> {
         let (secret, version) = &*stored;
-        let material = self.sealing.open(secret, secret.current, &version.sealed).await?;
+        let payload = self.sealing.open(secret, secret.current, &version.sealed).await?;
         let (secret, version) = *stored;
-        Ok(OpenedSecret { version: secret.current, created_at: version.created_at, secret, material })
+        Ok(OpenedSecret { version: secret.current, created_at: version.created_at, secret, payload })
     }
 
     /// Returns `None` if the value does not match this version.
@@ -289,8 +289,8 @@ impl Secrets {
         value: &Plaintext,
     ) -> Result<Option<VerifyOutcome>, AppError> {
         let Some(version) = versions::get(&**view, &secret.name, number)? else { return Ok(None) };
-        let material = self.sealing.open(secret, number, &version.sealed).await?;
-        Ok(bool::from(matches(&material, value)).then_some(VerifyOutcome::Valid(number)))
+        let payload = self.sealing.open(secret, number, &version.sealed).await?;
+        Ok(bool::from(matches(&payload, value)).then_some(VerifyOutcome::Valid(number)))
     }
 
     pub(super) async fn open_version(
@@ -299,8 +299,8 @@ impl Secrets {
         number: VersionNumber,
         version: &Version,
     ) -> Result<OpenedSecret, AppError> {
-        let material = self.sealing.open(&secret, number, &version.sealed).await?;
-        Ok(OpenedSecret { secret, version: number, created_at: version.created_at, material })
+        let payload = self.sealing.open(&secret, number, &version.sealed).await?;
+        Ok(OpenedSecret { secret, version: number, created_at: version.created_at, payload })
     }
 }
 
@@ -322,8 +322,8 @@ pub fn batch_too_large() -> AppError {
     AppError::Invalid(format!("the response exceeds {BATCH_RESPONSE_BYTES_MAX} bytes; request fewer names"))
 }
 
-fn matches(material: &SecretPayload, value: &Plaintext) -> Choice {
-    match material {
+fn matches(payload: &SecretPayload, value: &Plaintext) -> Choice {
+    match payload {
         SecretPayload::Opaque(own) | SecretPayload::Map(own) => own.ct_eq(value),
         SecretPayload::UserPass { password, .. } => password.ct_eq(value),
     }

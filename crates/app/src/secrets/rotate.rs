@@ -100,7 +100,7 @@ impl Secrets {
     async fn commit_rotation(
         &self,
         secret: Secret,
-        (material, sealed): (SecretPayload, SealedVersion),
+        (payload, sealed): (SecretPayload, SealedVersion),
         audit: &mut AuditContext,
     ) -> Result<Option<OpenedSecret>, AppError> {
         let command = Command::RotateSecret(RotateSecret {
@@ -117,7 +117,7 @@ impl Secrets {
                     version: secret.current,
                     created_at: secret.updated_at,
                     secret,
-                    material,
+                    payload,
                 }))
             }
             Err(error) if error.is_race() => Ok(None),
@@ -130,16 +130,16 @@ impl Secrets {
         view: &View,
         secret: &Secret,
     ) -> Result<(SecretPayload, SealedVersion), AppError> {
-        let material = self.rotated_value(view, secret).await?;
-        let sealed = self.sealing.seal(view, &next_associated_data(secret), &material).await?;
-        Ok((material, sealed))
+        let payload = self.rotated_value(view, secret).await?;
+        let sealed = self.sealing.seal(view, &next_associated_data(secret), &payload).await?;
+        Ok((payload, sealed))
     }
 
     async fn rotated_value(&self, view: &View, secret: &Secret) -> Result<SecretPayload, AppError> {
         let generated = self.sealing.generate_with(secret.generator.as_ref());
         match secret.format {
             SecretFormat::Opaque => Ok(SecretPayload::Opaque(generated)),
-            SecretFormat::UserPass => match self.open_current(view, secret.clone()).await?.material {
+            SecretFormat::UserPass => match self.open_current(view, secret.clone()).await?.payload {
                 SecretPayload::UserPass { username, .. } => Ok(SecretPayload::UserPass {
                     username: next_username(secret, username),
                     password: generated,

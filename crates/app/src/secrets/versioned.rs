@@ -41,7 +41,7 @@ pub struct FoundVersion {
     pub metadata: VersionMetadata,
     pub settings: HistorySettings,
     /// `None` if the version is deleted or destroyed, or only metadata was requested.
-    pub material: Option<SecretPayload>,
+    pub payload: Option<SecretPayload>,
 }
 
 /// The properties of a secret that determine how it can be updated.
@@ -105,12 +105,12 @@ impl Secrets {
             || is_shown(number, &secret, shown_versions(&settings, &secrets_mount(&*view)?));
         let found = versions.into_iter().find(|version| is_shown && version.number == number);
         let Some(metadata) = found else { return Ok(None) };
-        let material = match metadata.state(&secret, now) {
-            VersionState::Current => Some(self.open_current(&view, secret).await?.material),
-            state if state.is_readable() => Some(self.open_stored(&view, secret, number).await?.material),
+        let payload = match metadata.state(&secret, now) {
+            VersionState::Current => Some(self.open_current(&view, secret).await?.payload),
+            state if state.is_readable() => Some(self.open_stored(&view, secret, number).await?.payload),
             _ => None,
         };
-        Ok(Some(FoundVersion { metadata, settings, material }))
+        Ok(Some(FoundVersion { metadata, settings, payload }))
     }
 
     /// Returns a secret's metadata and version history.
@@ -123,7 +123,7 @@ impl Secrets {
         let view = self.replica.view();
         let History { settings, versions, .. } = versions::history(&*view, secret, self.replica.now(&view)?)?;
         let metadata = versions.into_iter().find(|version| version.number == secret.current);
-        Ok(metadata.map(|metadata| FoundVersion { metadata, settings, material: None }))
+        Ok(metadata.map(|metadata| FoundVersion { metadata, settings, payload: None }))
     }
 
     /// Soft-deletes the current version, if there is one.

@@ -58,8 +58,8 @@ impl Node {
         };
         let secrets = Secrets::new(replica, Arc::new(sealing), true).with_deleted_retention(Seconds::ZERO);
         let node = Node { member, secrets, purge, audit, audit_path, _dir: dir };
-        let material = NewSecretValue::parse(Some(Plaintext::from(b"v".as_slice())), None, None).unwrap();
-        let new = NewSecret::parse(SecretKind::Manual, material, None, None, None).unwrap();
+        let payload = NewSecretValue::parse(Some(Plaintext::from(b"v".as_slice())), None, None).unwrap();
+        let new = NewSecret::parse(SecretKind::Manual, payload, None, None, None).unwrap();
         let created = node.secrets.create(permit(Action::Create, NAME), new, &mut node.audit_context()).await;
         created.map(drop).unwrap();
         node

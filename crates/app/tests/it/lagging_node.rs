@@ -94,7 +94,7 @@ impl Node {
 
     async fn create(&self, kind: SecretKind, value: &str) -> Result<OpenedSecret, AppError> {
         let interval = (kind == SecretKind::Automatic).then_some(Seconds::new(60));
-        let new = NewSecret::parse(kind, Some(material(value)), None, interval, None).unwrap();
+        let new = NewSecret::parse(kind, Some(payload(value)), None, interval, None).unwrap();
         let mut audit_context = self.audit_context();
         let created = self.secrets.create(permit(Action::Create), new, &mut audit_context).await;
         self.finish(audit_context, created).await
@@ -103,7 +103,7 @@ impl Node {
     async fn update(&self, value: &str, if_match: Option<u64>) -> Result<u64, AppError> {
         let if_match =
             if_match.map(|version| ExpectedVersion::OneOf(vec![VersionNumber::new(version).into()]));
-        let change = SecretChange::parse(Some(material(value)), None, None, None, if_match).unwrap();
+        let change = SecretChange::parse(Some(payload(value)), None, None, None, if_match).unwrap();
         let mut audit_context = self.audit_context();
         let updated = self.secrets.update(permit(Action::Update), change, &mut audit_context).await;
         self.finish(audit_context, updated.map(|secret| secret.current.get())).await
@@ -123,7 +123,7 @@ impl Node {
 
     async fn value(&self) -> String {
         let opened = self.secrets.read(permit(Action::Read), None).await.unwrap();
-        let SecretPayload::Opaque(value) = &opened.material else { panic!("expected an opaque secret") };
+        let SecretPayload::Opaque(value) = &opened.payload else { panic!("expected an opaque secret") };
         String::from_utf8(value.expose().to_vec()).unwrap()
     }
 }
@@ -144,7 +144,7 @@ fn permit(action: Action) -> SecretPermit {
     principal().authorize(action, &SecretName::parse(NAME).unwrap()).unwrap()
 }
 
-fn material(value: &str) -> NewSecretValue {
+fn payload(value: &str) -> NewSecretValue {
     NewSecretValue::parse(Some(Plaintext::from(value.as_bytes())), None, None).unwrap().unwrap()
 }
 

@@ -178,7 +178,7 @@ impl TestEnv {
 
     /// Reads the current username and password.
     async fn current(&self) -> (String, String) {
-        match self.vault.read(NAME).await.material {
+        match self.vault.read(NAME).await.payload {
             SecretPayload::UserPass { username, password } => (text(&username), text(&password)),
             SecretPayload::Opaque(_) | SecretPayload::Map(_) => panic!("expected a userpass secret"),
         }

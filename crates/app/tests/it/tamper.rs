@@ -98,7 +98,7 @@ impl TestEnv {
 
     async fn create(&mut self, name: &'static str, texts: [&str; 2]) {
         let grace = Some(Seconds::new(3_600));
-        let new = NewSecret::parse(SecretKind::Manual, Some(material(texts)), None, None, grace).unwrap();
+        let new = NewSecret::parse(SecretKind::Manual, Some(payload(texts)), None, None, grace).unwrap();
         let opened =
             self.secrets.create(admin(Action::Create, name), new, &mut self.audit_context()).await.unwrap();
         let versions = BTreeMap::from([(1, describe(&opened).1)]);
@@ -106,7 +106,7 @@ impl TestEnv {
     }
 
     async fn update(&mut self, name: &'static str, texts: [&str; 2]) {
-        let change = SecretChange::parse(Some(material(texts)), None, None, None, None).unwrap();
+        let change = SecretChange::parse(Some(payload(texts)), None, None, None, None).unwrap();
         self.secrets.update(admin(Action::Update, name), change, &mut self.audit_context()).await.unwrap();
         let (version, text) = describe(&self.read(name, None).await.unwrap());
         let expected = self.expected.get_mut(name).unwrap();
@@ -200,7 +200,7 @@ fn admin(action: Action, name: &str) -> SecretPermit {
 }
 
 /// Builds an opaque value if `second` is empty, otherwise a username and password.
-fn material([first, second]: [&str; 2]) -> NewSecretValue {
+fn payload([first, second]: [&str; 2]) -> NewSecretValue {
     let text = |text: &str| Some(Plaintext::from(text.as_bytes()));
     let parsed = match second {
         "" => NewSecretValue::parse(text(first), None, None),
@@ -212,7 +212,7 @@ fn material([first, second]: [&str; 2]) -> NewSecretValue {
 /// Returns the version number and its value or `username:password`.
 fn describe(opened: &OpenedSecret) -> (u64, String) {
     let text = |plaintext: &Plaintext| String::from_utf8(plaintext.expose().to_vec()).unwrap();
-    let describe = match &opened.material {
+    let describe = match &opened.payload {
         SecretPayload::Opaque(value) | SecretPayload::Map(value) => text(value),
         SecretPayload::UserPass { username, password } => format!("{}:{}", text(username), text(password)),
     };

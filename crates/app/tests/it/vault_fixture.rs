@@ -224,23 +224,23 @@ impl Vault {
     pub(crate) async fn create(
         &self,
         secret: &str,
-        material: NewSecretValue,
+        payload: NewSecretValue,
     ) -> Result<OpenedSecret, AppError> {
         let (minute, hour) = (Seconds::new(60), Seconds::new(3_600));
-        let new = NewSecret::parse(SecretKind::Automatic, Some(material), None, Some(minute), Some(hour));
+        let new = NewSecret::parse(SecretKind::Automatic, Some(payload), None, Some(minute), Some(hour));
         let permit = admin().authorize(Action::Create, &name(secret)).unwrap();
         self.secrets.create(permit, new.unwrap(), &mut self.audit_context()).await
     }
 
-    pub(crate) async fn update(&self, secret: &str, material: NewSecretValue) -> Result<(), AppError> {
-        let change = SecretChange::parse(Some(material), None, None, None, None).unwrap();
+    pub(crate) async fn update(&self, secret: &str, payload: NewSecretValue) -> Result<(), AppError> {
+        let change = SecretChange::parse(Some(payload), None, None, None, None).unwrap();
         let permit = admin().authorize(Action::Update, &name(secret)).unwrap();
         self.secrets.update(permit, change, &mut self.audit_context()).await.map(|_| ())
     }
 
     /// Stores a value that the caller claims is already set in the target.
-    pub(crate) async fn set_applied(&self, secret: &str, material: NewSecretValue) -> Result<(), AppError> {
-        let change = SecretChange::parse(Some(material), None, None, None, None).unwrap();
+    pub(crate) async fn set_applied(&self, secret: &str, payload: NewSecretValue) -> Result<(), AppError> {
+        let change = SecretChange::parse(Some(payload), None, None, None, None).unwrap();
         let permit = admin().authorize(Action::Update, &name(secret)).unwrap();
         self.secrets
             .update(permit, change.rotated_by(None, None, true), &mut self.audit_context())
@@ -292,6 +292,6 @@ pub(crate) fn user_pass(username: Option<&str>, password: &str) -> NewSecretValu
 }
 
 fn value(opened: OpenedSecret) -> String {
-    let SecretPayload::Opaque(value) = &opened.material else { panic!("expected an opaque secret") };
+    let SecretPayload::Opaque(value) = &opened.payload else { panic!("expected an opaque secret") };
     String::from_utf8(value.expose().to_vec()).unwrap()
 }

@@ -35,7 +35,7 @@ pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Han
     let unknown = query::unknown(call.raw_query(), &["version"]);
     let unknown: Vec<&str> = unknown.iter().map(|name| &**name).collect();
     // A deleted version is a 404 with metadata, which lets clients distinguish it from a missing one.
-    let status = if found.material.is_some() { 200 } else { 404 };
+    let status = if found.payload.is_some() { 200 } else { 404 };
     Ok(Reply::data(version_with_data(&found)).with_status(status).warn_ignored(&unknown))
 }
 
@@ -76,18 +76,18 @@ impl<'a> WriteRequest<'a> {
     }
 
     /// Converts the data to the format of the existing secret.
-    fn material(&self, format: SecretFormat) -> Result<NewSecretValue, RequestError> {
+    fn payload(&self, format: SecretFormat) -> Result<NewSecretValue, RequestError> {
         if format == SecretFormat::Map {
             return Ok(NewSecretValue::Map(self.map()?));
         }
         let fields = Fields::parse(self.data.get().as_bytes())?;
         let text = |name| Ok::<_, RequestError>(fields.text(name)?.map(Plaintext::from));
-        let material = match format {
+        let payload = match format {
             SecretFormat::UserPass => NewSecretValue::parse(None, text("username")?, text("password")?)?,
             _ => NewSecretValue::parse(text("value")?, None, None)?,
         };
         let is_known = fields.unknown().is_empty();
-        material.filter(|_| is_known).ok_or_else(|| {
+        payload.filter(|_| is_known).ok_or_else(|| {
             invalid(match format {
                 SecretFormat::UserPass => {
                     "this secret stores a username and a password, so data must contain only those keys"
@@ -156,8 +156,8 @@ async fn create(
     if new.cas.is_some_and(|number| number != 0) {
         return Err(invalid(CAS_MISMATCH));
     }
-    let material = NewSecretValue::Map(new.map()?);
-    let secret = NewSecret::parse(SecretKind::Manual, Some(material), None, None, None)?;
+    let payload = NewSecretValue::Map(new.map()?);
+    let secret = NewSecret::parse(SecretKind::Manual, Some(payload), None, None, None)?;
     Ok(secrets.create(permit, secret, &mut call.audit).await?.secret)
 }
 
@@ -168,8 +168,8 @@ async fn update(
     new: &WriteRequest<'_>,
     call: &mut Call,
 ) -> Result<Secret, RequestError> {
-    let material = new.material(state.format)?;
-    let change = SecretChange::parse(Some(material), None, None, None, new.expected())?;
+    let payload = new.payload(state.format)?;
+    let change = SecretChange::parse(Some(payload), None, None, None, new.expected())?;
     Ok(secrets.update(permit, change, &mut call.audit).await?)
 }
 
@@ -186,7 +186,7 @@ pub(crate) async fn patch(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Ha
     check_cas_required(&api.secrets, Some(&name), &new)?;
     let change = match state.format {
         SecretFormat::Map => SecretChange::merge(new.map()?, new.expected()),
-        format => SecretChange::partial(new.material(format)?, new.expected()),
+        format => SecretChange::partial(new.payload(format)?, new.expected()),
     };
     let secret = api.secrets.update(permit, change, &mut call.audit).await?;
     Ok(write_reply(&api.secrets, &secret, call)?.warn_ignored(&fields.unknown()))

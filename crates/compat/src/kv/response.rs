@@ -68,7 +68,7 @@ pub(super) fn metadata_map(metadata: &CustomMetadata) -> Option<BTreeMap<&str, &
 /// Serializes a version and its value. The value is `null` if the version is deleted or destroyed.
 pub(super) fn version_with_data(found: &FoundVersion) -> Json {
     let metadata = to_json(&Version::new(found));
-    let data = found.material.as_ref().map(data);
+    let data = found.payload.as_ref().map(data);
     let data: &[u8] = data.as_ref().map_or(b"null", |data| data.as_slice());
     let mut json = Zeroizing::new(Vec::with_capacity(OVERHEAD_BYTES + data.len() + metadata.len()));
     json.extend_from_slice(b"{\"data\":");
@@ -80,8 +80,8 @@ pub(super) fn version_with_data(found: &FoundVersion) -> Json {
 }
 
 /// Serializes a value of any format as a JSON object.
-fn data(material: &SecretPayload) -> Json {
-    match material {
+fn data(payload: &SecretPayload) -> Json {
+    match payload {
         SecretPayload::Map(map) => Zeroizing::new(map.expose().to_vec()),
         SecretPayload::Opaque(value) => match std::str::from_utf8(value.expose()) {
             Ok(text) => object(&[("value", text)]),
@@ -123,8 +123,8 @@ fn object(pairs: &[(&str, &str)]) -> Json {
 mod tests {
     use super::*;
 
-    fn serialize(material: &SecretPayload) -> String {
-        String::from_utf8(data(material).to_vec()).unwrap()
+    fn serialize(payload: &SecretPayload) -> String {
+        String::from_utf8(data(payload).to_vec()).unwrap()
     }
 
     #[test]

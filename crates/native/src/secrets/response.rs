@@ -110,7 +110,7 @@ fn with_etag(mut response: Response, version: VersionTag) -> Response {
 }
 
 fn value_body(opened: OpenedSecret) -> Result<SecretAnswer, AppError> {
-    let (material, form) = match opened.material {
+    let (material, form) = match opened.payload {
         SecretPayload::Opaque(value) => match std::str::from_utf8(value.expose()) {
             Ok(_) => (MaterialText::Opaque { value: text(&value)? }, ValueForm::Text),
             Err(_) => (MaterialText::Opaque { value: base64(&value) }, ValueForm::Base64),

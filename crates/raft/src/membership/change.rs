@@ -105,7 +105,7 @@ impl MembershipChanger {
         }
         match timeout(within, self.change_as_leader(MemberChange::StepDown { to: None })).await {
             Ok(MemberChangeResponse::Done) => tracing::info!("transferred leadership"),
-            Ok(answer) => tracing::warn!(?answer, "failed to transfer leadership"),
+            Ok(response) => tracing::warn!(?response, "failed to transfer leadership"),
             Err(_) => tracing::warn!("leadership transfer timed out"),
         }
     }

@@ -17,8 +17,8 @@ use super::relocate::SUGGESTED_FOLDERS_MAX;
 use crate::failure::{HandlerError, HandlerResult};
 use crate::frontend::WebUi;
 use crate::listing::{LIST_SECRETS_MAX, all_folders, relative_name};
-use crate::material::values;
 use crate::notice::{Notice, NoticeKind};
+use crate::payload::values;
 use crate::response::{render_mode, render_view};
 use crate::session::User;
 use crate::view::{Compare, Comparison, ComparisonFilter, ComparisonRow, DiffStatus, Field, Relocation};
@@ -181,7 +181,7 @@ impl WebUi {
         call.audit.detail("compared inside the vault: no value was shown");
         let permits = names.iter().map(|name| user.principal.authorize(Action::Read, name));
         let opened = self.secrets.read_batch(permits.collect::<Result<_, _>>()?).await?;
-        let mut opened = opened.into_iter().map(|opened| opened.map(|opened| opened.material));
+        let mut opened = opened.into_iter().map(|opened| opened.map(|opened| opened.payload));
         for (name, ..) in common {
             match (opened.next().flatten(), opened.next().flatten()) {
                 (Some(left), Some(right)) => rows.extend(compare_values(name, &left, &right)),
@@ -233,7 +233,7 @@ fn compare_values(name: &str, left: &SecretPayload, right: &SecretPayload) -> Ve
         (Ok(left), Ok(right)) => (left, right),
         // Compare the raw JSON if a map cannot be split into keys, instead of failing the whole folder.
         _ => {
-            let json = |material: &SecretPayload| match material {
+            let json = |payload: &SecretPayload| match payload {
                 SecretPayload::Map(json) => Some(Zeroizing::new(json.expose().to_vec())),
                 _ => None,
             };

@@ -19,8 +19,8 @@ use super::secret::read_secret;
 use super::secret_name;
 use crate::failure::{HandlerError, HandlerResult};
 use crate::frontend::WebUi;
-use crate::material::values;
 use crate::notice::NoticeKind;
+use crate::payload::values;
 use crate::response::{self, render_mode, render_view};
 use crate::session::User;
 use crate::view::{Edit, ExistingSecret, Format};
@@ -150,7 +150,7 @@ async fn keys(
     }
     call.audit.detail("listed inside the vault: no value was shown");
     let opened = read_secret(ui, user, &secret.name, None, call).await?;
-    let values = values(&opened.material).map_err(|error| match error {
+    let values = values(&opened.payload).map_err(|error| match error {
         AppError::Invalid(reason) => AppError::Conflict(reason),
         other => other,
     })?;

@@ -20,8 +20,8 @@ use crate::form::Form;
 use crate::frontend::WebUi;
 use crate::html::RenderMode;
 use crate::listing::rotation_status;
-use crate::material::{self, Open, content, masked, value_format};
 use crate::notice::{Notice, NoticeKind};
+use crate::payload::{self, Open, content, masked, value_format};
 use crate::response::{self, render_mode, render_view, resource_url};
 use crate::session::User;
 use crate::view::{
@@ -60,7 +60,7 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
         call.audit.detail("compared or listed inside the vault: no value was shown");
         match read_secret(ui, &user, &name, None, call).await {
             Ok(current) => {
-                seen.content = content(&current.material, Open::None)?;
+                seen.content = content(&current.payload, Open::None)?;
                 seen.difference = difference(ui, &user, &current, compare, false, call).await?;
             }
             // Still display the metadata if the KMS is unavailable.
@@ -156,7 +156,7 @@ async fn copy(ui: &WebUi, user: &User, name: &SecretName, key: &str, call: &mut 
     }
     call.audit.set_action(AuditAction::SecretRead, 200);
     let opened = read_secret(ui, user, name, None, call).await?;
-    Ok(response::value(material::select_value(&opened.material, key)?))
+    Ok(response::value(payload::select_value(&opened.payload, key)?))
 }
 
 async fn reveal(
@@ -192,7 +192,7 @@ fn show_values(
     open: Open<'_>,
     call: &mut Call,
 ) -> HandlerResult {
-    let mut content = content(&opened.material, open)?;
+    let mut content = content(&opened.payload, open)?;
     if render_mode(&call.headers) == RenderMode::Fragment {
         if let (Content::Multiple(values), Open::Key(key)) = (&mut content, open) {
             values.retain(|value| value.key == key);
@@ -218,7 +218,7 @@ async fn reveal_both(
     call.audit.set_action(AuditAction::SecretRead, 200);
     let current = read_secret(ui, user, name, None, call).await?;
     let difference = difference(ui, user, &current, Some(version), true, call).await?;
-    let seen = DisplayedValues { content: content(&current.material, Open::None)?, difference };
+    let seen = DisplayedValues { content: content(&current.payload, Open::None)?, difference };
     let secret = ui.secret_view(user, &current.secret, seen, call)?;
     render_view(StatusCode::OK, &secret, render_mode(&call.headers))
 }
@@ -233,14 +233,14 @@ async fn difference(
 ) -> Result<Option<Difference>, HandlerError> {
     let Some(from) = from.filter(|from| *from != current.version) else { return Ok(None) };
     let before = read_secret(ui, user, &current.secret.name, Some(from), call).await?;
-    let (was, is) = ((from.get(), &before.material), (current.version.get(), &current.material));
-    Ok(Some(material::difference(was, is, is_open)?))
+    let (was, is) = ((from.get(), &before.payload), (current.version.get(), &current.payload));
+    Ok(Some(payload::difference(was, is, is_open)?))
 }
 
 async fn download(ui: &WebUi, user: &User, name: &SecretName, call: &mut Call) -> HandlerResult {
     call.audit.set_action(AuditAction::SecretRead, 200);
     let opened = read_secret(ui, user, name, None, call).await?;
-    let (extension, bytes) = material::export_file(&opened.material)?;
+    let (extension, bytes) = payload::export_file(&opened.payload)?;
     Ok(response::secret_file(&format!("{}{extension}", display::folder_and_name(name.as_str()).1), bytes))
 }
 

@@ -22,8 +22,8 @@ use crate::frontend::WebUi;
 use crate::listing::{
     LIST_SECRETS_MAX, folders, is_direct_child, is_failing, matches_filter, rotation_status, tree,
 };
-use crate::material::{self, Open};
 use crate::notice::{Notice, NoticeKind};
+use crate::payload::{self, Open};
 use crate::response::{self, render_mode, render_view};
 use crate::session::User;
 use crate::view::{
@@ -103,9 +103,9 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let name = SecretName::parse(name).map_err(|_| AppError::NotFound("no such secret"))?;
     let opened = read_secret(ui, &user, &name, None, call).await?;
     if call.headers.get(ACCEPT).is_some_and(|accept| accept == "text/plain") {
-        return Ok(response::value(material::select_value(&opened.material, "")?));
+        return Ok(response::value(payload::select_value(&opened.payload, "")?));
     }
-    let content = material::content(&opened.material, Open::All)?;
+    let content = payload::content(&opened.payload, Open::All)?;
     let copied = Copied { name: name.to_string(), content };
     let params = parse_query(call)?;
     let secrets = ui.build_listing(&user, params, Some(copied), call).await?;
@@ -132,7 +132,7 @@ async fn download(ui: &WebUi, user: &User, call: &mut Call) -> HandlerResult {
     let permits = names.iter().map(|name| user.principal.authorize(Action::Read, name));
     let opened = ui.secrets.read_batch(permits.collect::<Result<_, _>>()?).await?;
     call.audit.versions(opened.iter().map(|opened| Some(opened.as_ref()?.version.get())));
-    let file = material::folder_as_env(opened.iter().flatten())?;
+    let file = payload::folder_as_env(opened.iter().flatten())?;
     Ok(response::secret_file(&format!("{}.env", display::folder_and_name(&folder).1), file))
 }
 
@@ -284,7 +284,7 @@ impl WebUi {
         let author = author.filter(|_| user.may(Operation::ReadMetadata, &secret.name));
         SecretRow {
             name: secret.name.to_string(),
-            value_format: material::value_format(secret.format),
+            value_format: payload::value_format(secret.format),
             changed_at: secret.updated_at,
             changed_by: author.map(ToString::to_string).unwrap_or_default(),
             rotation: rotation_status(secret),

@@ -15,8 +15,8 @@ use crate::failure::{HandlerError, HandlerResult, sentence};
 use crate::form::Form;
 use crate::frontend::WebUi;
 use crate::html::RenderMode;
-use crate::material::share_payload;
 use crate::origin;
+use crate::payload::share_payload;
 use crate::response::{render_mode, render_view};
 use crate::session::User;
 use crate::view::{Content, DisplayValue, Field, Plaintext, Receive, Received, Share, ShareLink};
@@ -59,7 +59,7 @@ async fn share(ui: &WebUi, user: &User, form: &Form, call: &mut Call) -> Result<
             call.audit.set_action(AuditAction::SecretRead, 200);
             let opened = read_secret(ui, user, &name, None, call).await?;
             call.audit.record_before_change().await.map_err(AppError::from)?;
-            Bytes::from(share_payload(&opened.material)?.as_slice())
+            Bytes::from(share_payload(&opened.payload)?.as_slice())
         }
     };
     if value.is_empty() {

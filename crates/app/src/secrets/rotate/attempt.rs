@@ -253,7 +253,7 @@ impl Secrets {
         };
         let invalid = || AttemptError::of(RotationFault::LoginSecret, name);
         let secret = secrets::get(&**view, name).map_err(AppError::from)?.ok_or_else(invalid)?;
-        match kms_timeout.of(self.open_current(view, secret)).await?.material {
+        match kms_timeout.of(self.open_current(view, secret)).await?.payload {
             SecretPayload::UserPass { username, password } => {
                 Ok(Login { username: identifier(&username)?, password })
             }

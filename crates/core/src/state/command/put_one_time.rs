@@ -43,6 +43,6 @@ impl PutOneTime {
     fn fits(&self, rows: &dyn Rows) -> Result<bool, StateFault> {
         let totals = one_time::totals(rows)?;
         let bytes = totals.bytes.saturating_add(self.response.sealed.len() as u64);
-        Ok(bytes <= ONE_TIME_RESPONSES_BYTES_MAX && totals.answers < ONE_TIME_RESPONSES_MAX)
+        Ok(bytes <= ONE_TIME_RESPONSES_BYTES_MAX && totals.responses < ONE_TIME_RESPONSES_MAX)
     }
 }

@@ -61,7 +61,7 @@ impl Vault {
         }))
     }
 
-    fn update(&mut self, secret: &Secret, material: bool) -> Result<Secret, Refusal> {
+    fn update(&mut self, secret: &Secret, has_value: bool) -> Result<Secret, Refusal> {
         self.secret(Command::UpdateSecret(UpdateSecret {
             name: secret.name.clone(),
             id: secret.id,
@@ -69,7 +69,7 @@ impl Vault {
             description: None,
             rotation_interval: None,
             grace_period: None,
-            sealed: material.then(|| sealed(9)),
+            sealed: has_value.then(|| sealed(9)),
             target: None,
             generator: None,
             is_applied: None,

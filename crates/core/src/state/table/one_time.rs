@@ -60,7 +60,7 @@ fn key_of(fingerprint: &TokenFingerprint) -> Vec<u8> {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct OneTimeTotals {
     #[n(0)]
-    pub answers: u64,
+    pub responses: u64,
     /// Total encrypted size.
     #[n(1)]
     pub bytes: u64,
@@ -120,18 +120,18 @@ fn scan<T>(
 pub(crate) fn add(rows: &mut dyn RowsMut, response: &OneTimeResponse) -> Result<(), StateFault> {
     row::put(rows, &response.key(), response)?;
     deadlines::put(rows, &response.deadline())?;
-    let OneTimeTotals { answers, bytes } = totals(rows)?;
+    let OneTimeTotals { responses, bytes } = totals(rows)?;
     let bytes = bytes.saturating_add(response.sealed.len() as u64);
-    put_totals(rows, OneTimeTotals { answers: answers.saturating_add(1), bytes })
+    put_totals(rows, OneTimeTotals { responses: responses.saturating_add(1), bytes })
 }
 
 /// Removes an existing response.
 pub(crate) fn remove(rows: &mut dyn RowsMut, response: &OneTimeResponse) -> Result<(), StateFault> {
     rows.remove(&response.key())?;
     deadlines::remove(rows, &response.deadline())?;
-    let OneTimeTotals { answers, bytes } = totals(rows)?;
+    let OneTimeTotals { responses, bytes } = totals(rows)?;
     let bytes = bytes.saturating_sub(response.sealed.len() as u64);
-    put_totals(rows, OneTimeTotals { answers: answers.saturating_sub(1), bytes })
+    put_totals(rows, OneTimeTotals { responses: responses.saturating_sub(1), bytes })
 }
 
 pub(crate) fn put_totals(rows: &mut dyn RowsMut, totals: OneTimeTotals) -> Result<(), StateFault> {

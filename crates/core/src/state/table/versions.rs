@@ -68,12 +68,12 @@ pub fn find(
     };
     let Some(metadata) = metadata else { return Ok(None) };
     let state = metadata.state(secret, now);
-    let version = if state.is_readable() { material(rows, secret, &metadata)? } else { None };
+    let version = if state.is_readable() { load_version(rows, secret, &metadata)? } else { None };
     Ok(Some(FoundVersion { metadata, state, version }))
 }
 
 /// Loads a version row, taking `expires_at` from `metadata`.
-fn material(
+fn load_version(
     rows: &dyn Rows,
     secret: &Secret,
     metadata: &VersionMetadata,
@@ -100,7 +100,7 @@ pub fn live(
     let accepted = history.versions.iter().filter(|version| is_accepted(version));
     let mut live = Vec::new();
     for metadata in accepted {
-        live.extend(material(rows, secret, metadata)?.map(|version| (metadata.number, version)));
+        live.extend(load_version(rows, secret, metadata)?.map(|version| (metadata.number, version)));
     }
     Ok(live)
 }

@@ -11,7 +11,7 @@ use super::draft::{blank_pair, to_plaintext};
 use super::save::conflict_message;
 use crate::failure::sentence;
 use crate::form::Form;
-use crate::material::select_value;
+use crate::payload::select_value;
 use crate::view::{Alphabet, Edit, Entry, EnvLine, Field, Format, Generated, ImportEffect, Pair, Plaintext};
 
 /// Applies the submitted button's action. Returns `false` if the caller must handle the button.
@@ -51,7 +51,7 @@ pub(super) fn open(edit: &mut Edit, label: &str, opened: &OpenedSecret) -> Resul
     if opened.version.get() != seen {
         return Err(conflict_message(opened.version.get()));
     }
-    let value = select_value(&opened.material, reference).map_err(|error| sentence(&error.to_string()))?;
+    let value = select_value(&opened.payload, reference).map_err(|error| sentence(&error.to_string()))?;
     // A textarea cannot preserve CR or NUL.
     let text = std::str::from_utf8(&value).ok().filter(|text| !text.contains(['\r', '\0'])).ok_or(
         "This value cannot be edited in the browser because it contains binary data or carriage returns. Download it \

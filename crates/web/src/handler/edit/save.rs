@@ -21,7 +21,7 @@ use zeroize::Zeroizing;
 use super::super::secret::read_secret;
 use crate::failure::{HandlerError, sentence};
 use crate::frontend::WebUi;
-use crate::material::select_value;
+use crate::payload::select_value;
 use crate::session::User;
 use crate::view::{Edit, Entry, Field, Format};
 
@@ -83,7 +83,7 @@ fn field_error(field: &mut Field, reason: String) -> SaveError {
 fn new_secret(edit: &mut Edit) -> Result<NewSecret, SaveError> {
     let is_automatic = edit.interval > Seconds::ZERO && edit.format != Format::Pairs;
     let kind = if is_automatic { SecretKind::Automatic } else { SecretKind::Manual };
-    let material = match edit.format {
+    let payload = match edit.format {
         Format::One => {
             let value = input_bytes(&edit.value);
             if value.is_none() && !is_automatic {
@@ -116,7 +116,7 @@ fn new_secret(edit: &mut Edit) -> Result<NewSecret, SaveError> {
     };
     let interval = is_automatic.then_some(edit.interval);
     let description = Some(edit.description.value.as_str()).filter(|text| !text.is_empty());
-    let new = NewSecret::parse(kind, material, description, interval, Some(edit.grace))?;
+    let new = NewSecret::parse(kind, payload, description, interval, Some(edit.grace))?;
     Ok(new.keeping(versions_max(&mut edit.versions_max)?, None))
 }
 
@@ -135,7 +135,7 @@ pub(super) async fn update(
         Format::Pairs => patch(ui, user, name, edit, call).await?,
         _ => None,
     };
-    let (material, patch) = match edit.format {
+    let (payload, patch) = match edit.format {
         Format::One => (NewSecretValue::parse(input_bytes(&edit.value), None, None)?, None),
         Format::Login => {
             (NewSecretValue::parse(None, input_bytes(&edit.username), input_bytes(&edit.password))?, None)
@@ -149,7 +149,7 @@ pub(super) async fn update(
         }
         Format::Pairs => (None, patch),
     };
-    let mut change = change(described, material, edit, expected)?;
+    let mut change = change(described, payload, edit, expected)?;
     if let Some(patch) = patch {
         call.audit.set_action(AuditAction::SecretPatch, 303);
         change = change.with_keys(patch);
@@ -166,10 +166,10 @@ pub(super) async fn update(
     Ok(true)
 }
 
-/// Combines `material` with the settings that differ from the stored ones.
+/// Combines `payload` with the settings that differ from the stored ones.
 fn change(
     described: &DescribedSecret,
-    material: Option<NewSecretValue>,
+    payload: Option<NewSecretValue>,
     edit: &mut Edit,
     expected: ExpectedVersion,
 ) -> Result<SecretChange, SaveError> {
@@ -186,7 +186,7 @@ fn change(
     let grace = Some(edit.grace).filter(|grace| *grace != secret.grace_period);
     let versions_max = versions_max(&mut edit.versions_max)?;
     let keeping = (versions_max != keeps).then(|| versions_max.map_or(Setting::Clear, Setting::Set));
-    let change = SecretChange::parse(material, description, interval, grace, Some(expected))?;
+    let change = SecretChange::parse(payload, description, interval, grace, Some(expected))?;
     Ok(change.keeping(keeping, None))
 }
 
@@ -210,7 +210,7 @@ async fn patch(
             // The key was renamed without a new value, so read the stored one.
             Entry::Unchanged { reference } => {
                 let current = read_secret(ui, user, name, None, call).await?;
-                let text = String::from_utf8_lossy(&select_value(&current.material, reference)?).into_owned();
+                let text = String::from_utf8_lossy(&select_value(&current.payload, reference)?).into_owned();
                 changes.push((key, Some(Zeroizing::new(text))));
             }
             Entry::Input { text, .. } => {

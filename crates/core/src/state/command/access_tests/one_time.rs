@@ -80,8 +80,8 @@ fn enforces_count_and_size_limits() {
     let large = OneTimeResponse { sealed: vec![0; ONE_TIME_BYTES_MAX + 1], ..response(1) };
     assert_eq!(vault.wrap(large), Err(Refusal::TooManyOneTime));
     let full = [(ONE_TIME_RESPONSES_MAX, 0), (1, ONE_TIME_RESPONSES_BYTES_MAX - 39)];
-    for (answers, bytes) in full {
-        one_time::put_totals(&mut vault.rows, one_time::OneTimeTotals { answers, bytes }).unwrap();
+    for (responses, bytes) in full {
+        one_time::put_totals(&mut vault.rows, one_time::OneTimeTotals { responses, bytes }).unwrap();
         assert_eq!(vault.wrap(response(1)), Err(Refusal::TooManyOneTime));
     }
 }

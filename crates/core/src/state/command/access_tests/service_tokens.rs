@@ -15,13 +15,13 @@ impl Vault {
 
     /// Asserts that the indexes and counts match the stored tokens.
     fn check(&self) {
-        let (seen, mut anew) = (self.visible_rows(), Table::new());
+        let (seen, mut rebuilt) = (self.visible_rows(), Table::new());
         let tokens = service_tokens::page(&seen, None, usize::MAX).unwrap();
-        tokens.iter().for_each(|token| service_tokens::put(&mut anew, token).unwrap());
+        tokens.iter().for_each(|token| service_tokens::put(&mut rebuilt, token).unwrap());
         let mut rows = self.access_rows();
         // Cleanup rows refer to removed tokens, so they can't be rebuilt from the remaining ones.
         rows.retain(|key, _| !is_cleanup_row(key));
-        assert_eq!(rows, anew);
+        assert_eq!(rows, rebuilt);
     }
 }
 

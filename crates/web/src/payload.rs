@@ -44,8 +44,8 @@ impl Open<'_> {
 /// A secret's values by key. An opaque secret has one entry with an empty key.
 type Values = Vec<(String, Zeroizing<Vec<u8>>)>;
 
-pub(crate) fn values(material: &SecretPayload) -> Result<Values, AppError> {
-    Ok(match material {
+pub(crate) fn values(payload: &SecretPayload) -> Result<Values, AppError> {
+    Ok(match payload {
         SecretPayload::Opaque(value) => vec![(String::new(), copy(value))],
         SecretPayload::UserPass { username, password } => {
             vec![(USERNAME.to_owned(), copy(username)), (PASSWORD.to_owned(), copy(password))]
@@ -60,13 +60,13 @@ pub(crate) fn values(material: &SecretPayload) -> Result<Values, AppError> {
     })
 }
 
-pub(crate) fn content(material: &SecretPayload, open: Open<'_>) -> Result<Content, AppError> {
-    let mut values = values(material)?.into_iter().map(|(key, value)| {
+pub(crate) fn content(payload: &SecretPayload, open: Open<'_>) -> Result<Content, AppError> {
+    let mut values = values(payload)?.into_iter().map(|(key, value)| {
         let shown =
             if open.covers(&key) { DisplayValue::Open(Plaintext::new(value)) } else { DisplayValue::Masked };
         Value { key, shown }
     });
-    Ok(match material {
+    Ok(match payload {
         SecretPayload::Opaque(_) => {
             Content::One(values.next().map_or(DisplayValue::Masked, |value| value.shown))
         }
@@ -85,21 +85,21 @@ pub(crate) fn masked(format: SecretFormat) -> Content {
 }
 
 /// Returns the value of `key`. An empty key selects the opaque value, the password, or the whole map as `.env` text.
-pub(crate) fn select_value(material: &SecretPayload, key: &str) -> Result<Zeroizing<Vec<u8>>, AppError> {
-    match material {
+pub(crate) fn select_value(payload: &SecretPayload, key: &str) -> Result<Zeroizing<Vec<u8>>, AppError> {
+    match payload {
         SecretPayload::Opaque(value) => Ok(copy(value)),
         SecretPayload::UserPass { password, .. } if key.is_empty() => Ok(copy(password)),
         SecretPayload::Map(json) if key.is_empty() => as_env(json),
         _ => {
-            let found = values(material)?.into_iter().find(|(known, _)| known == key);
+            let found = values(payload)?.into_iter().find(|(known, _)| known == key);
             found.map(|(_, value)| value).ok_or(AppError::NotFound("the secret has no such key"))
         }
     }
 }
 
 /// Returns the file extension and content for a download. Maps that cannot be written as `.env` fall back to JSON.
-pub(crate) fn export_file(material: &SecretPayload) -> Result<(&'static str, Zeroizing<Vec<u8>>), AppError> {
-    match material {
+pub(crate) fn export_file(payload: &SecretPayload) -> Result<(&'static str, Zeroizing<Vec<u8>>), AppError> {
+    match payload {
         SecretPayload::Opaque(value) => Ok(("", copy(value))),
         SecretPayload::Map(json) => match as_env(json) {
             Err(AppError::Invalid(_)) => Ok((".json", copy(json))),
@@ -116,10 +116,10 @@ pub(crate) fn export_file(material: &SecretPayload) -> Result<(&'static str, Zer
 }
 
 /// Returns the content of a share link: the opaque value, the password, or the map as `.env` or JSON.
-pub(crate) fn share_payload(material: &SecretPayload) -> Result<Zeroizing<Vec<u8>>, AppError> {
-    match material {
-        SecretPayload::Map(_) => Ok(export_file(material)?.1),
-        _ => select_value(material, ""),
+pub(crate) fn share_payload(payload: &SecretPayload) -> Result<Zeroizing<Vec<u8>>, AppError> {
+    match payload {
+        SecretPayload::Map(_) => Ok(export_file(payload)?.1),
+        _ => select_value(payload, ""),
     }
 }
 
@@ -130,8 +130,8 @@ pub(crate) fn folder_as_env<'a>(
     let mut environment = Environment::default();
     for secret in secrets {
         let name = secret.secret.name.as_str();
-        for (key, value) in values(&secret.material)? {
-            match secret.material {
+        for (key, value) in values(&secret.payload)? {
+            match secret.payload {
                 SecretPayload::Opaque(_) => environment.add(name, Naming::Secret(name), &value)?,
                 SecretPayload::UserPass { .. } => {
                     environment.add(name, Naming::Secret(&format!("{name}_{key}")), &value)?;

@@ -23,7 +23,7 @@ impl ValueSource {
     /// Checks that the new value matches the secret's format.
     pub(super) fn check_format(&self, format: SecretFormat) -> Result<(), AppError> {
         let own = match self {
-            ValueSource::Given(material) => material.format(),
+            ValueSource::Given(payload) => payload.format(),
             ValueSource::Patch(_) => SecretFormat::Map,
             ValueSource::Earlier(_) => return Ok(()),
         };
@@ -61,19 +61,19 @@ pub(super) fn check_earlier(
 }
 
 impl Secrets {
-    pub(super) async fn next_material(
+    pub(super) async fn next_payload(
         &self,
         view: &View,
         secret: &Secret,
         next: &ValueSource,
     ) -> Result<SecretPayload, AppError> {
         match next {
-            ValueSource::Given(material) if material.needs_current() => {
-                let current = self.open_current(view, secret.clone()).await?.material;
-                material.carry_over(Some(&current))
+            ValueSource::Given(payload) if payload.needs_current() => {
+                let current = self.open_current(view, secret.clone()).await?.payload;
+                payload.carry_over(Some(&current))
             }
-            ValueSource::Given(material) => material.carry_over(None),
-            ValueSource::Patch(patch) => match self.open_current(view, secret.clone()).await?.material {
+            ValueSource::Given(payload) => payload.carry_over(None),
+            ValueSource::Patch(patch) => match self.open_current(view, secret.clone()).await?.payload {
                 SecretPayload::Map(map) => Ok(SecretPayload::Map(patch.merged_into(&map)?)),
                 _ => Err(AppError::internal("cannot patch a value that is not a map")),
             },
