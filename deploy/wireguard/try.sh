@@ -74,8 +74,8 @@ inside 2 curl -sS -f "http://10.77.0.3:8200/v1/secrets/over/wireguard?consistenc
 # Only WireGuard may listen on the untrusted network.
 for port in 8200 8300; do
     if inside 2 curl -sS -m 2 "http://192.0.2.1:$port/" > "$home/open.log" 2>&1; then
-        echo "port $port is open past the overlay" >&2
+        echo "port $port is reachable outside the overlay" >&2
         exit 1
     fi
 done
-echo "nothing is open past the overlay"
+echo "no ports are reachable outside the overlay"

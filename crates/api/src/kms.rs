@@ -27,9 +27,9 @@ pub struct RewrapStatus {
     /// The latest rotation reported by the KMS, or the last known one if the KMS is unavailable.
     pub latest_rotation_at: Option<String>,
     pub total_versions: u64,
-    /// Versions that a pass would re-wrap.
+    /// Versions that a pass would rewrap.
     pub pending_versions: u64,
-    /// The master key that passes rewrap to. `null` until a pass is needed.
+    /// The target master key for rewrapping. `null` until a pass is needed.
     pub target_key_id: Option<String>,
     /// The running pass.
     pub pass: Option<RewrapPass>,
@@ -57,6 +57,6 @@ pub struct EndedRewrapPass {
     pub failed: u64,
     pub target_rotation_at: Option<String>,
     pub ended_at: String,
-    /// Whether nothing was left to re-wrap.
+    /// Whether nothing was left to rewrap.
     pub complete: bool,
 }

@@ -181,7 +181,7 @@ impl From<&domain::Generator> for GeneratorInfo {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RotationInfo {
-    /// `scheduled`; `pending`: a new password is being applied; `failing`: the last attempt failed.
+    /// One of `scheduled`, `pending` (a new password is being applied) or `failing` (the last attempt failed).
     pub state: String,
     pub last_attempt_at: Option<String>,
     pub last_error: Option<String>,

@@ -138,7 +138,7 @@ impl AuthSettings {
         }
         Err(AppError::unavailable(
             "too many concurrent changes to this setting; try again",
-            "settings conflict",
+            "repeated write conflicts",
         ))
     }
 

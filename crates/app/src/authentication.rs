@@ -146,7 +146,7 @@ impl Authenticator {
         let token = self.grants.authentic(token)?.ok_or(refused("altered token row"))?;
         let now = self.replica.now(&view)?;
         token.admits(client, now).map_err(|refusal| refused(refusal_detail(refusal)))?;
-        let role = roles::get(&*view, &token.role)?.ok_or(refused("the token's role is gone"))?;
+        let role = roles::get(&*view, &token.role)?.ok_or(refused("token role no longer exists"))?;
         let role = self.grants.authentic(role)?.ok_or(refused("altered role row"))?;
         self.uses.note(&token, now);
         let acl = self.role_acls.of(&role);
@@ -166,7 +166,7 @@ impl Authenticator {
             Err(BearerRefusal::Unknown) => return Ok(None),
             Err(BearerRefusal::Refused(refusal)) => return Err(TokenError::Refused(refusal_detail(refusal))),
             Err(BearerRefusal::Ancestor) => {
-                return Err(TokenError::Refused("its parent token doesn't count"));
+                return Err(TokenError::Refused("parent token is invalid"));
             }
         };
         for bearer in found.chain() {
@@ -175,7 +175,7 @@ impl Authenticator {
             }
         }
         if !login_sources_valid(&**view, found.chain(), now)? {
-            return Err(TokenError::Refused("its login method, role or user is gone"));
+            return Err(TokenError::Refused("auth method, role or user no longer exists"));
         }
         let Bearer::Service(token) = found.bearer else { return Ok(None) };
         let acl = self.service_acls.of(&token.grant, view, &self.grants)?;
@@ -190,7 +190,7 @@ impl Authenticator {
     /// [`AppError::Internal`] when the row of a role or policy was altered.
     pub fn acl_for(&self, bearer: &Bearer) -> Result<Arc<Acl>, AppError> {
         let view = self.replica.view();
-        let altered = || AppError::internal("the row of a role or policy was altered");
+        let altered = || AppError::internal("a role or policy row was altered");
         match bearer {
             Bearer::Named(token) => {
                 let role = roles::get(&*view, &token.role)?.ok_or_else(altered)?;

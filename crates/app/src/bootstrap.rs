@@ -250,9 +250,11 @@ impl ClusterBootstrap {
         bootstrap.mac = Some(self.grants.mac(&mac_input)?);
         let command = Command::Bootstrap(bootstrap);
         match self.ensure(command, Action::TokenBootstrap, &Refusal::BootstrapTokenUsed).await? {
-            Ensured::Changed => tracing::info!("the bootstrap token is now the admin token bootstrap-admin"),
+            Ensured::Changed => {
+                tracing::info!("installed the bootstrap token as the admin token bootstrap-admin")
+            }
             Ensured::AlreadyDone if self.is_without_admin(&fingerprint)? => tracing::warn!(
-                "VAULT_BOOTSTRAP_TOKEN was revoked, and no admin token is left: start with a new one"
+                "VAULT_BOOTSTRAP_TOKEN was revoked, and no admin token remains; restart with a new one"
             ),
             Ensured::AlreadyDone => {}
             Ensured::Refused(refusal) => tracing::warn!("VAULT_BOOTSTRAP_TOKEN was ignored: {refusal}"),

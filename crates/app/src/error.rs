@@ -125,7 +125,9 @@ impl From<Refusal> for AppError {
 
 impl From<Denied> for AppError {
     fn from(_: Denied) -> AppError {
-        AppError::Denied { message: "permission denied: the token's role or policies don't grant this" }
+        AppError::Denied {
+            message: "permission denied: the token's role or policies do not allow this operation",
+        }
     }
 }
 

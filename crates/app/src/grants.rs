@@ -72,7 +72,7 @@ impl AlteredRow {
             AlteredRow::Token(_) => "altered token row",
             AlteredRow::Policy(_) => "altered policy row",
             AlteredRow::ServiceToken(_) => "altered service token row",
-            AlteredRow::AuthSetting(_) => "altered login setting row",
+            AlteredRow::AuthSetting(_) => "altered auth setting row",
         }
     }
 }

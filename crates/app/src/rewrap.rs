@@ -105,7 +105,7 @@ impl RewrapPasses {
                     ));
                 }
                 _ if self.stop.is_cancelled() || Instant::now() >= until => {
-                    audit.detail("the pass goes on");
+                    audit.detail("rewrap pass still running");
                     return Err(AppError::unavailable(STILL_RUNNING, "stopped waiting for the rewrap pass"));
                 }
                 _ => sleep(POLL_INTERVAL).await,

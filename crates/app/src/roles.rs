@@ -94,7 +94,10 @@ impl Roles {
                 other => return changed_role(other?),
             }
         }
-        Err(AppError::unavailable("too many concurrent changes to this role; try again", "role conflicts"))
+        Err(AppError::unavailable(
+            "too many concurrent changes to this role; try again",
+            "repeated write conflicts",
+        ))
     }
 
     /// # Errors

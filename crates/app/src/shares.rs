@@ -91,7 +91,7 @@ impl Shares {
 /// The error for an unknown, expired or used code. It does not reveal which.
 #[must_use]
 pub fn invalid_error() -> AppError {
-    AppError::NotFound("the code is not valid or was used already")
+    AppError::NotFound("the code is invalid or has already been used")
 }
 
 #[cfg(test)]

@@ -117,8 +117,9 @@ impl AuditLog {
             clock: Arc::clone(&clock),
             node,
             shared: Arc::clone(&shared),
-            note: (recovered.truncated_bytes > 0)
-                .then(|| Cow::Owned(format!("cut {} bytes of a torn line", recovered.truncated_bytes))),
+            note: (recovered.truncated_bytes > 0).then(|| {
+                Cow::Owned(format!("truncated a partial line of {} bytes", recovered.truncated_bytes))
+            }),
             lock: recovered.lock,
         };
         writer.maintain();

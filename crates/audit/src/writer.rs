@@ -20,9 +20,10 @@ use super::shared::Shared;
 /// How often an idle writer retries after a failure and checks for external modification.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 /// Detail of the recovery record written after a write failure.
-const WRITABLE_AGAIN: &str = "writing had failed; requests were refused until now";
+const WRITABLE_AGAIN: &str = "recovered from a write failure; requests were rejected in the meantime";
 /// Detail of the recovery record written after an external modification.
-const MODIFIED_EXTERNALLY: &str = "the file was moved or cut by somebody else; records may be missing";
+const MODIFIED_EXTERNALLY: &str =
+    "the file was moved or truncated by another process; records may be missing";
 
 pub(super) struct Writer {
     pub(super) journal: Journal,

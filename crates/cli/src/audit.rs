@@ -138,17 +138,11 @@ fn verify_trail(args: VerifyArgs, out: &mut Vec<u8>) -> anyhow::Result<ExitCode>
                 let (path, last) = (path.display(), verified.first_seq - 1);
                 writeln!(
                     out,
-                    "NOT WHOLE: {path}: records {lost} to {last} are missing and were not removed by retention"
+                    "FAILED: {path}: records {lost} to {last} are missing and were not removed by retention"
                 )?;
                 return Ok(ExitCode::from(EXIT_DAMAGED));
             }
-            writeln!(
-                out,
-                "{}: whole, records {} to {}",
-                path.display(),
-                verified.first_seq,
-                verified.last_seq
-            )?;
+            writeln!(out, "{}: OK, records {} to {}", path.display(), verified.first_seq, verified.last_seq)?;
             print_anchored(out, &heads, verified.first_seq, args.against.is_some())?;
             let broken = !args.accept_new_trail && print_earlier(out, &trails)?;
             Ok(if broken { ExitCode::from(EXIT_DAMAGED) } else { ExitCode::SUCCESS })
@@ -157,7 +151,7 @@ fn verify_trail(args: VerifyArgs, out: &mut Vec<u8>) -> anyhow::Result<ExitCode>
             Err(anyhow::Error::new(error).context(file.display().to_string()))
         }
         Err(finding) => {
-            writeln!(out, "NOT WHOLE: {finding}")?;
+            writeln!(out, "FAILED: {finding}")?;
             Ok(ExitCode::from(EXIT_DAMAGED))
         }
     }
@@ -211,14 +205,14 @@ fn print_earlier(out: &mut impl Write, trails: &[AuditTrailHeads]) -> io::Result
         let Some(AuditHead { seq, anchored_at, .. }) = trail.heads.first() else { continue };
         writeln!(
             out,
-            "NOT WHOLE: an earlier audit log of this node, which reached record {seq} ({anchored_at}), was replaced"
+            "FAILED: an earlier audit log of this node, which reached record {seq} ({anchored_at}), was replaced"
         )?;
     }
     // Logs are numbered from 1, and the cluster does not retain heads for all of them.
     let count = trails.first().map_or(0, |newest| newest.trail.saturating_sub(1));
     let unlisted = count.saturating_sub(earlier.len() as u64);
     if unlisted > 0 {
-        writeln!(out, "NOT WHOLE: {unlisted} more earlier audit logs of this node were replaced")?;
+        writeln!(out, "FAILED: {unlisted} more earlier audit logs of this node were replaced")?;
     }
     Ok(count > 0)
 }

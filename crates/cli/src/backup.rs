@@ -138,16 +138,16 @@ fn verify(file: &Path) -> anyhow::Result<Verified> {
 fn print_verified(file: &Path, verified: &Verified) -> io::Result<()> {
     let (header, mut out) = (&verified.header, io::stdout().lock());
     let counts = header.counts;
-    writeln!(out, "{}: whole", file.display())?;
+    writeln!(out, "{}: OK", file.display())?;
     writeln!(out, "cluster   {}", hex::encode(header.cluster_id))?;
-    writeln!(out, "moment    {}, log index {}", rfc3339(header.time), header.log_index)?;
+    writeln!(out, "created   {}, log index {}", rfc3339(header.time), header.log_index)?;
     writeln!(
         out,
-        "holds     {} secrets, {} versions, {} roles, {} tokens",
+        "contents  {} secrets, {} versions, {} roles, {} tokens",
         counts.secrets, counts.versions, counts.roles, counts.tokens
     )?;
     for key in &verified.trailer.kms_keys {
-        writeln!(out, "needs     {} ({} versions)", key.key_id, key.versions)?;
+        writeln!(out, "KMS key   {} ({} versions)", key.key_id, key.versions)?;
     }
     Ok(())
 }

@@ -129,7 +129,7 @@ pub(crate) fn run_role(args: &RoleArgs) -> anyhow::Result<()> {
             RoleCommand::Create(CreateRole { name, allow, admin, description, format }) => {
                 let created = client.create_role(name, description.as_deref(), *admin, allow).await;
                 output::print(format, &created.map_err(with_hint)?, |role| {
-                    format!("role {} is created", role.name)
+                    format!("created role {}", role.name)
                 })
             }
             RoleCommand::List(ListRoles { format }) => {
@@ -142,12 +142,12 @@ pub(crate) fn run_role(args: &RoleArgs) -> anyhow::Result<()> {
             }
             RoleCommand::Set(SetRole { name, allow, nothing: _, format }) => {
                 let changed = client.set_permissions(name, allow).await.map_err(with_hint)?;
-                output::print(format, &changed, |role| format!("role {} is changed", role.name))
+                output::print(format, &changed, |role| format!("updated role {}", role.name))
             }
             RoleCommand::Delete(DeleteRole { name, yes }) => {
                 confirm(*yes, &format!("Role {name} will be deleted."), name)?;
                 client.delete_role(name).await.map_err(with_hint)?;
-                line(&format!("role {name} is deleted"))
+                line(&format!("deleted role {name}"))
             }
         }
     })
@@ -248,7 +248,7 @@ pub(crate) fn run_token(args: &TokenArgs) -> anyhow::Result<()> {
                 }
                 confirm(*yes, &format!("Token {name} will be revoked."), name)?;
                 client.revoke_token(name).await.map_err(with_hint)?;
-                line(&format!("token {name} is revoked"))
+                line(&format!("revoked token {name}"))
             }
         }
     })
@@ -302,7 +302,7 @@ fn service_tokens_table(tokens: &[GivenTokenInfo]) -> String {
             or_dash(token.expires_at.as_deref().map(whole_secs)),
         ]
     });
-    table(["ACCESSOR", "WHO", "POLICIES", "BY", "UNTIL"], rows)
+    table(["ACCESSOR", "IDENTITY", "POLICIES", "PATH", "EXPIRES"], rows)
 }
 
 async fn issue(client: &Client, args: &CreateToken) -> anyhow::Result<()> {
@@ -331,10 +331,10 @@ fn output_token(issued: &IssuedToken, file: Option<File>, format: &Format) -> an
     if let Some(mut file) = file {
         let written = file.write_all(text).and_then(|()| file.write_all(b"\n"));
         written.and_then(|()| file.sync_all()).context("failed to write the token file")?;
-        return line(&format!("token {} is issued", issued.name));
+        return line(&format!("issued token {}", issued.name));
     }
     if io::stdout().is_terminal() && !format.json {
-        line(&format!("token {} is issued; it will not be shown again:", issued.name))?;
+        line(&format!("issued token {}; it will not be shown again:", issued.name))?;
     }
     secret_line(text)
 }
@@ -344,8 +344,8 @@ fn tokens_table(tokens: &[TokenInfo], now: Timestamp) -> String {
         let state = match (&token.revoked_at, &token.expires_at) {
             (Some(at), _) => format!("revoked {}", whole_secs(at)),
             (None, Some(at)) if has_expired(token, now) => format!("expired {}", whole_secs(at)),
-            (None, Some(at)) => format!("until {}", whole_secs(at)),
-            (None, None) => "live".to_owned(),
+            (None, Some(at)) => format!("expires {}", whole_secs(at)),
+            (None, None) => "active".to_owned(),
         };
         [
             token.name.clone(),
@@ -355,7 +355,7 @@ fn tokens_table(tokens: &[TokenInfo], now: Timestamp) -> String {
             or_dash(token.allowed_ips.as_ref().map(|ips| ips.join(" "))),
         ]
     });
-    table(["NAME", "ROLE", "STATE", "LAST USED", "FROM"], rows)
+    table(["NAME", "ROLE", "STATE", "LAST USED", "ALLOWED IPS"], rows)
 }
 
 #[cfg(test)]
@@ -381,7 +381,7 @@ mod tests {
     fn shows_expired_tokens() {
         let token = TokenInfo { expires_at: Some(AT.to_owned()), ..token("shop-1", "shop") };
         let render = |ms| tokens_table(std::slice::from_ref(&token), Timestamp::from_unix_ms(ms));
-        assert!(render(AT_MS - 1).contains("until 2026-01-02T03:04:05Z"));
+        assert!(render(AT_MS - 1).contains("expires 2026-01-02T03:04:05Z"));
         assert!(render(AT_MS).contains("expired 2026-01-02T03:04:05Z"));
     }
 

@@ -51,7 +51,7 @@ pub(crate) fn run(args: &LockoutArgs) -> anyhow::Result<()> {
                 let lockouts = client.list_lockouts().await.map_err(with_hint)?;
                 output::print(format, &lockouts, |lockouts| {
                     let rows = lockouts.iter().map(|one| [one.address.clone(), one.locked_until.clone()]);
-                    table(["ADDRESS", "UNTIL"], rows)
+                    table(["ADDRESS", "LOCKED UNTIL"], rows)
                 })
             }
             LockoutCommand::Lift(LiftArgs { locked_out }) => {

@@ -86,7 +86,7 @@ fn token(args: &LoginArgs, remote: &Remote) -> anyhow::Result<SecretText> {
             })?
         };
         line(&format!(
-            "logged in for {}, with {}",
+            "logged in; token TTL: {}, policies: {}",
             format_secs(issued.ttl_secs),
             issued.policies.join(", ")
         ))?;

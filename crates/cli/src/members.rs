@@ -100,7 +100,7 @@ fn members_table(cluster: &ClusterInfo) -> String {
         ]
     });
     let members = table(["ID", "ADDRESS", "ROLE", "VOTES", "LAG", "HEARD", "VERSION"], rows);
-    let quorum = if cluster.quorum { "quorum available" } else { "NO MAJORITY" };
+    let quorum = if cluster.quorum { "quorum available" } else { "NO QUORUM" };
     format!("{members}\ncluster {}, term {}, {quorum}", or_dash(cluster.cluster_id.as_ref()), cluster.term)
 }
 
@@ -108,21 +108,21 @@ pub(crate) fn add(args: &AddArgs) -> anyhow::Result<()> {
     let client = args.remote.client()?;
     let added = block_on(async { client.add_node(args.id, &args.node).await.map_err(with_hint) })?;
     output::print(&args.format, &added, |added| {
-        format!("node {} is added as a learner; use `cluster promote` to make it a voter", added.id)
+        format!("added node {} as a learner; use `cluster promote` to make it a voter", added.id)
     })
 }
 
 pub(crate) fn promote(args: &PromoteArgs) -> anyhow::Result<()> {
     let client = args.remote.client()?;
     let promoted = block_on(async { client.promote_node(args.id).await.map_err(with_hint) })?;
-    output::print(&args.format, &promoted, |promoted| format!("node {} is now a voter", promoted.id))
+    output::print(&args.format, &promoted, |promoted| format!("promoted node {} to voter", promoted.id))
 }
 
 pub(crate) fn remove(args: &RemoveArgs) -> anyhow::Result<()> {
     let client = args.remote.client()?;
     confirm(args.yes, &format!("Node {} will be removed from the cluster.", args.id), "remove")?;
     block_on(async { client.remove_node(args.id, args.force).await.map_err(with_hint) })?;
-    line(&format!("node {} is removed", args.id))
+    line(&format!("removed node {}", args.id))
 }
 
 pub(crate) fn step_down(args: &StepDownArgs) -> anyhow::Result<()> {

@@ -86,7 +86,7 @@ async fn restore(client: &Client, options: &RestoreOptions, file: &UploadedFile)
 fn print_restored(path: &Path, key_ids: &[String]) -> io::Result<()> {
     let mut out = io::stdout().lock();
     writeln!(out, "restored {}", path.display())?;
-    key_ids.iter().try_for_each(|key_id| writeln!(out, "its values need the master key {key_id}"))
+    key_ids.iter().try_for_each(|key_id| writeln!(out, "the restored values require master key {key_id}"))
 }
 
 fn print_effects(effects: &RestoreEffects) -> io::Result<()> {
@@ -103,9 +103,9 @@ fn print_plan(out: &mut impl Write, plan: &RestorePlan) -> io::Result<()> {
     writeln!(out, "backup of cluster {}, {}", backup.cluster_id, backup.time)?;
     for key in &plan.kms_keys {
         let usable = match key.usable {
-            Some(true) => "can be used",
-            Some(false) => "CAN'T BE USED from this cluster",
-            None => "was not tried",
+            Some(true) => "available",
+            Some(false) => "UNAVAILABLE to this cluster",
+            None => "not checked",
         };
         writeln!(out, "master key {}, {} versions: {usable}", key.key_id, key.versions)?;
     }
@@ -120,7 +120,7 @@ fn print_rotations(out: &mut impl Write, rotations: &RestoredRotations) -> io::R
     if let Some(first_at) = &rotations.first_at {
         writeln!(
             out,
-            "rotations: {secrets} schedules restart, {overdue} of them overdue; the first is at {first_at}"
+            "rotations: {secrets} rescheduled ({overdue} overdue); the first is due at {first_at}"
         )?;
     }
     let use_flags = |warning: &String| warning.replace("?apply=false", "`secret put --applied`");

@@ -190,7 +190,8 @@ pub(crate) fn run(args: &SecretArgs) -> anyhow::Result<ExitCode> {
             SecretCommand::List(args) => list(&client, args).await?,
             SecretCommand::Rotate(RotateArgs { name, format, precondition }) => {
                 let rotated = precondition.apply(&client).rotate_secret(name).await.map_err(with_hint)?;
-                print_change(&client, name, format, &format!("is at version {}", rotated.version)).await?;
+                print_change(&client, name, format, &format!("rotated {name} (version {})", rotated.version))
+                    .await?;
             }
             SecretCommand::Verify(args) => return verify(&client, args).await,
             SecretCommand::Versions(VersionsArgs { name, format }) => {
@@ -246,7 +247,7 @@ async fn print_changed(
 /// value.
 async fn print_change(client: &Client, name: &str, format: &Format, message: &str) -> anyhow::Result<()> {
     if !format.json {
-        return line(&format!("{name} {message}"));
+        return line(message);
     }
     output::print(format, &find_secret(client, name).await?, |_| String::new())
 }
@@ -262,7 +263,7 @@ async fn delete(client: &Client, args: &DeleteArgs) -> anyhow::Result<()> {
         let message = format!("version {version} of {name}");
         confirm(*yes, &format!("The value of {message} will be permanently destroyed."), name)?;
         client.delete_version(name, *version).await.map_err(with_hint)?;
-        return line(&format!("{message} is deleted"));
+        return line(&format!("destroyed {message}"));
     }
     let is_folder = name.ends_with('/');
     let names = match is_folder {
@@ -295,7 +296,7 @@ async fn delete(client: &Client, args: &DeleteArgs) -> anyhow::Result<()> {
         deleted.map_err(
             |error| if is_folder { with_hint(error).context(name.clone()) } else { with_hint(error) },
         )?;
-        line(&format!("{name} is deleted"))?;
+        line(&format!("deleted {name}"))?;
     }
     Ok(())
 }
@@ -392,7 +393,7 @@ async fn verify(client: &Client, args: &VerifyArgs) -> anyhow::Result<ExitCode> 
     )?;
     let verdict = client.verify_secret(&args.name, &VerifyRequest { value }).await.map_err(with_hint)?;
     output::print(&args.format, &verdict, |verdict| match verdict.version {
-        Some(version) => format!("valid, as version {version}"),
+        Some(version) => format!("valid: matches version {version}"),
         None => "not valid".to_owned(),
     })?;
     Ok(if verdict.valid { ExitCode::SUCCESS } else { ExitCode::from(NOT_VALID) })

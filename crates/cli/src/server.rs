@@ -207,8 +207,8 @@ fn print_dev(url: &str, token: &SecretText, link: &str) -> std::io::Result<()> {
         "curl -sS {url}/v1/secrets -H 'Authorization: Bearer {token}' -H 'Content-Type: application/json' -d '{body}'"
     )?;
     writeln!(out, "curl -sS {url}/v1/secrets/{name}")?;
-    writeln!(out, "page     {url}/ui/")?;
-    writeln!(out, "sign in  {link}  (once)")?;
+    writeln!(out, "web UI   {url}/ui/")?;
+    writeln!(out, "sign in  {link}  (single use)")?;
     out.flush()
 }
 

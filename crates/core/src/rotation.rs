@@ -135,7 +135,7 @@ impl RotationFault {
     /// Every fault with its metric label and user-facing message.
     pub const ALL: [(RotationFault, &'static str, &'static str); 18] = [
         (RotationFault::Internal, "internal", "internal error; see the leader's log"),
-        (RotationFault::KeyManagement, "key_management", "key management is unavailable"),
+        (RotationFault::KeyManagement, "key_management", "the KMS is unavailable"),
         (
             RotationFault::LoginSecret,
             "login_secret",

@@ -196,8 +196,8 @@ impl KeyProvider for AwsProvider {
 fn cross_region_error(from: &str, to: &str, home: &str) -> KmsError {
     let (from_region, to_region) = (arn_region(from).unwrap_or(home), arn_region(to).unwrap_or(home));
     let detail = format!(
-        "AWS KMS cannot re-wrap across regions: {from} is in {from_region}, but {to} is in {to_region}; \
-         re-wrap to a multi-Region key in {from_region} first, then configure its replica in {to_region}"
+        "AWS KMS cannot rewrap across regions: {from} is in {from_region}, but {to} is in {to_region}; \
+         rewrap to a multi-Region key in {from_region} first, then configure its replica in {to_region}"
     );
     KmsError::Misconfigured { detail }
 }

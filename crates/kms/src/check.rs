@@ -54,7 +54,7 @@ async fn check_unwrap(
             Err(KmsError::Tampered { detail: "the unwrapped key differs from the generated key".to_owned() })
         }
     });
-    required("unwrap it", "kms:Decrypt", summary, took)
+    required("unwrap the data key", "kms:Decrypt", summary, took)
 }
 
 /// A provider that ignores the encryption context would allow wrapped keys to be moved between secrets.
@@ -84,7 +84,7 @@ async fn check_rewrap(
     let rotations = optional("list the key's rotations", "kms:ListKeyRotations", summary, took);
     let (rewrapped, took) = step(|| provider.rewrap_data_key(&generated.wrapped, context)).await;
     let summary = rewrapped.map(|rewrapped| rewrapped.key_id);
-    [rotations, optional("re-wrap it", "kms:ReEncryptFrom, kms:ReEncryptTo", summary, took)]
+    [rotations, optional("rewrap the data key", "kms:ReEncryptFrom, kms:ReEncryptTo", summary, took)]
 }
 
 async fn step<T, Fut>(call: impl Fn() -> Fut) -> (Result<T, KmsError>, Duration)

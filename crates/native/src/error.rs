@@ -22,7 +22,7 @@ fn message(error: &RequestError) -> String {
             "authentication required: send a valid token as `Authorization: Bearer <token>`".to_owned()
         }
         AppError::OtherVersion { current } => {
-            format!("the secret is at version {current}, not at the one in If-Match")
+            format!("If-Match does not match the current version ({current})")
         }
         AppError::Replaced => {
             "the secret in If-Match was deleted, and a new secret now has its name".to_owned()
@@ -44,12 +44,12 @@ mod tests {
     async fn formats_errors_as_json() {
         for (error, status, message) in [
             (RequestError::NoSuchPath, 404, "no such path"),
-            (RequestError::MediaType { expected: "text/x" }, 415, "send the body as content-type text/x"),
+            (RequestError::MediaType { expected: "text/x" }, 415, "Content-Type must be text/x"),
             (AppError::internal("a secret's name").into(), 500, "internal error"),
             (
                 AppError::OtherVersion { current: 7 }.into(),
                 412,
-                "the secret is at version 7, not at the one in If-Match",
+                "If-Match does not match the current version (7)",
             ),
         ] {
             let (head, body) = response(&error).into_parts();

@@ -30,7 +30,7 @@ async fn move_or_copy(source: Source, secrets: &Secrets, call: &mut Call) -> Han
     call.reader()?;
     let from = request::parse_parameter(call)?;
     let expected = if_match::parse(&call.headers)?;
-    let to = SecretName::parse(&body.to).map_err(|error| AppError::Invalid(format!("to {error}")))?;
+    let to = SecretName::parse(&body.to).map_err(|error| AppError::Invalid(format!("`to` {error}")))?;
     call.audit.set_secrets(&[from.clone(), to.clone()]);
     let permits = MoveCopyPermits::authorize(&principal, &from, &to, source == Source::Remove)?;
     let secret = secrets.relocate(&permits, expected.as_ref(), &mut call.audit).await?;

@@ -135,7 +135,7 @@ impl Call {
         if self.has_token() {
             return self.principal().map(drop);
         }
-        self.audit.detail("foreign host name");
+        self.audit.detail("host name not allowed");
         let message = "this host name is not allowed without a token; add it to VAULT_ALLOWED_HOSTS";
         Err(AppError::Denied { message }.into())
     }

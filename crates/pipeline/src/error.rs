@@ -24,7 +24,7 @@ pub enum RequestError {
     Body(#[from] BodyError),
     #[error(transparent)]
     InvalidBody(#[from] InvalidBody),
-    #[error("send the body as content-type {expected}")]
+    #[error("Content-Type must be {expected}")]
     MediaType { expected: &'static str },
     #[error("no such path")]
     NoSuchPath,

@@ -126,11 +126,7 @@ impl Metrics {
             "Versions removed after their grace period",
             metrics.expired.clone(),
         );
-        registry.register(
-            "rewrap_passes",
-            "Finished re-wrap passes by result",
-            metrics.rewrap_passes.clone(),
-        );
+        registry.register("rewrap_passes", "Finished rewrap passes by result", metrics.rewrap_passes.clone());
         registry.register("scheduled_backups", "Scheduled backups by result", metrics.backups.clone());
         registry.register("lockouts", "Clients locked out after too many failures", metrics.lockouts.clone());
         registry.register_collector(Box::new(ObservedMetrics(readings)));

@@ -51,7 +51,7 @@ notice_kinds! {
     Added "added" "added",
     Removed "removed" "removed",
     SteppedDown "handed-over" "is transferring leadership",
-    Rewrapped "rewrapped" "re-wrapped",
+    Rewrapped "rewrapped" "rewrapped",
 }
 
 impl Notice {

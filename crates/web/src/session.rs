@@ -74,7 +74,7 @@ impl WebUi {
     /// Authenticates the request from its session cookie.
     pub(crate) fn authenticate(&self, call: &mut Call) -> Result<User, HandlerError> {
         if !call.has_allowed_host() {
-            call.audit.detail("foreign host name");
+            call.audit.detail("host name not allowed");
             let message = "host name is not allowed: add it to VAULT_ALLOWED_HOSTS";
             return Err(AppError::Denied { message }.into());
         }
@@ -133,7 +133,7 @@ impl User {
         check_origin(call)?;
         let form = Form::read(call).await?;
         if !self.is_valid_form_token(form.text("form_token")) {
-            call.audit.detail("a form of another session");
+            call.audit.detail("CSRF token mismatch");
             return Err(HandlerError::Csrf);
         }
         // Authenticate again: the session may have expired or been revoked while the body was being read.
@@ -212,7 +212,7 @@ pub(crate) fn check_origin(call: &mut Call) -> Result<(), HandlerError> {
     if origin::is_same_origin(&call.headers, call.host()) {
         return Ok(());
     }
-    call.audit.detail("a form from another origin");
+    call.audit.detail("cross-origin form submission");
     Err(HandlerError::Csrf)
 }
 

@@ -60,7 +60,7 @@ impl AuthSettings {
         for role in &reachable {
             if self.is_admin_role(role)? == Some(true) {
                 return Err(AppError::Denied {
-                    message: "permission denied: only an admin can manage a login that can grant an admin role",
+                    message: "permission denied: only an admin can manage an auth method that can grant an admin role",
                 });
             }
         }

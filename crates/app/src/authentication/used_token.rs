@@ -39,7 +39,7 @@ impl Authenticator {
         let command = Command::UseServiceToken(UseServiceToken { accessor: limited.grant.accessor });
         match self.replica.propose_recorded(command).await? {
             Outcome::Applied(Effect::ServiceToken(row)) => Ok(Some(UsedToken { principal, row: *row })),
-            _ => Err(AppError::Unauthenticated { detail: "token used up", may_be_guess: false }),
+            _ => Err(AppError::Unauthenticated { detail: "token use limit reached", may_be_guess: false }),
         }
     }
 }

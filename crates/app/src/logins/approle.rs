@@ -62,8 +62,8 @@ impl AppRoleInput {
         let has_address = role.secret_id_allowed_ips.is_some() || role.token.allowed_ips.is_some();
         if !role.needs_secret_id && !has_address {
             return Err(invalid(
-                "a role without secret ids",
-                "needs secret_id_bound_cidrs or token_bound_cidrs",
+                "a role without secret IDs",
+                "requires secret_id_bound_cidrs or token_bound_cidrs",
             ));
         }
         Ok(role)

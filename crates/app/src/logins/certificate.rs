@@ -118,13 +118,13 @@ fn validate(
     }
     if !trusted.contains(leaf) && !is_issued_by(&trusted, leaf, intermediates, now) {
         let reason = "the certificate is not a valid client certificate from a CA that the role trusts";
-        return Err(refused("client certificate of another authority", reason));
+        return Err(refused("client certificate from an untrusted CA", reason));
     }
     match names.unmet_constraint(role) {
         None => Ok(names),
         Some(field) => {
             let reason = format!("the certificate has no {field} that the role allows");
-            Err(refused("name in the client certificate", &reason))
+            Err(refused("client certificate name not allowed", &reason))
         }
     }
 }

@@ -94,7 +94,7 @@ impl Logins {
     ) {
         let (detail, reason) = match error {
             LoginError::NotAdmitted { detail, reason } => (*detail, reason.as_str()),
-            LoginError::WrongCredentials(text) => ("wrong credentials", *text),
+            LoginError::WrongCredentials(text) => ("invalid credentials", *text),
             LoginError::UnknownRole(_) | LoginError::App(_) => return,
         };
         audit.detail(detail);

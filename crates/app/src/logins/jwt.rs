@@ -277,7 +277,7 @@ fn public_keys(config: &JwtConfig) -> Result<KeySet, AppError> {
 }
 
 fn invalid_token(error: KeyError) -> LoginError {
-    LoginError::not_admitted("no token of the issuer", error.to_string())
+    LoginError::not_admitted("JWT verification failed", error.to_string())
 }
 
 fn keys_unavailable(error: ProviderError) -> LoginError {

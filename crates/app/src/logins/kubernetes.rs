@@ -95,10 +95,10 @@ impl Account<'_> {
     fn check(&self, role: &KubernetesRole) -> Result<(), LoginError> {
         let matches_any = |names: &[String], own: &str| names.iter().any(|name| glob::matches(name, own));
         if !matches_any(&role.namespaces, self.namespace) {
-            return Err(refused("service account namespace", "namespace not authorized"));
+            return Err(refused("service account namespace not allowed", "namespace not authorized"));
         }
         if !matches_any(&role.service_accounts, self.name) {
-            return Err(refused("service account name", "service account name not authorized"));
+            return Err(refused("service account name not allowed", "service account name not authorized"));
         }
         Ok(())
     }
@@ -206,8 +206,9 @@ impl Logins {
         audit: &mut AuditContext,
     ) -> Result<IssuedServiceToken, LoginError> {
         let account = Account::parse(&user.username);
-        let account = account
-            .ok_or_else(|| refused("no service account", "the token does not belong to a service account"))?;
+        let account = account.ok_or_else(|| {
+            refused("not a service account token", "the token does not belong to a service account")
+        })?;
         account.check(role)?;
         let metadata = [
             ("role", role_name.as_str()),
@@ -234,11 +235,11 @@ impl Logins {
         jwt: &str,
     ) -> Result<User, LoginError> {
         let wrong =
-            || refused("no token of a service account", "the token is invalid or has the wrong audience");
+            || refused("invalid service account token", "the token is invalid or has the wrong audience");
         // Input from a file or pipe often ends in a newline.
         let jwt = jwt.trim_ascii();
         if jwt.len() > JWT_BYTES_MAX {
-            return Err(refused("no token of a service account", "the service account token is too long"));
+            return Err(refused("service account token too long", "the service account token is too long"));
         }
         // Check the role first, to limit the load that unauthenticated clients can put on the API server.
         let claimed: UnverifiedClaims = insecure_decode_claims(jwt).map_err(|_| wrong())?;

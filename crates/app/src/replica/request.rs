@@ -109,5 +109,8 @@ pub(super) fn committed(outcome: Outcome) -> Result<Outcome, AppError> {
 
 fn reject() -> AppError {
     set_basis(Basis::Rejected);
-    AppError::unavailable("this node's state may be stale; retry the request", "change without a barrier")
+    AppError::unavailable(
+        "this node's state may be stale; retry the request",
+        "write attempted without a read barrier",
+    )
 }

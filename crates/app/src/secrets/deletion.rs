@@ -199,7 +199,7 @@ impl Secrets {
             match self.version_state(view, &secret, number)? {
                 Some(VersionState::Deleted) => Ok(secret),
                 None | Some(VersionState::Destroyed | VersionState::Pending) => Err(NO_SUCH_VERSION.into()),
-                Some(_) => Err(AppError::Conflict("this version isn't deleted".to_owned()).into()),
+                Some(_) => Err(AppError::Conflict("this version is not deleted".to_owned()).into()),
             }
         };
         let secret = self.replica.check_state(found).await?;

@@ -31,9 +31,9 @@ impl ValueSource {
             return Ok(());
         }
         Err(AppError::Invalid(match format {
-            SecretFormat::Opaque => "the secret's format is opaque: it takes value".to_owned(),
+            SecretFormat::Opaque => "the secret's format is opaque; specify value".to_owned(),
             SecretFormat::UserPass => {
-                "the secret's format is userpass: it takes username and password".to_owned()
+                "the secret's format is userpass; specify username and password".to_owned()
             }
             SecretFormat::Map => "the secret's format is map: it takes data".to_owned(),
         }))

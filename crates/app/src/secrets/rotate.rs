@@ -56,7 +56,7 @@ impl Secrets {
         }
         Err(AppError::unavailable(
             "too many concurrent changes to this secret; try again",
-            "version conflicts",
+            "repeated write conflicts",
         ))
     }
 

@@ -22,7 +22,7 @@ use crate::replica::Replica;
 /// Retry interval while anchoring is unsupported or failing.
 const NOT_READY_INTERVAL: Duration = Duration::from_secs(1);
 /// The audit `detail` recorded when the log does not match its anchor.
-const BROKEN: &str = "records that were anchored are missing or were changed";
+const BROKEN: &str = "anchored records are missing or were modified";
 
 pub struct AuditAnchor {
     replica: Arc<Replica>,

@@ -37,7 +37,7 @@ impl Job for TokenUsage {
             && let Err(error) =
                 self.replica.propose_recorded(Command::TouchTokens(TouchTokens { uses })).await
         {
-            tracing::warn!(detail = error.detail(), "token uses were not replicated: {error}");
+            tracing::warn!(detail = error.detail(), "failed to replicate token usage: {error}");
         }
         BATCH_WINDOW
     }

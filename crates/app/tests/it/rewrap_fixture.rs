@@ -46,11 +46,11 @@ pub(crate) const POLL: Duration = Duration::from_secs(3_600);
 /// Returns the error to inject, if any, given the call number (from 1) and encryption context.
 type Script = Box<dyn Fn(u64, &str) -> Option<KmsError> + Send>;
 
-/// A KMS whose wrapped keys record the master key, context and re-wrap count in plain text.
+/// A KMS whose wrapped keys record the master key, context and rewrap count in plain text.
 pub(crate) struct FakeKms {
     current: Mutex<CurrentKey>,
     script: Mutex<Script>,
-    /// Time of each call to re-wrap.
+    /// Time of each call to rewrap.
     pub(crate) calls: Mutex<Vec<Instant>>,
     latency_ms: AtomicU64,
     polls: AtomicU64,
@@ -100,7 +100,7 @@ pub(crate) fn tampered() -> KmsError {
     KmsError::Tampered { detail: "invalid ciphertext".to_owned() }
 }
 
-/// `<key>|<rotation>|<context>|<times re-wrapped>`
+/// `<key>|<rotation>|<context>|<times rewrapped>`
 fn wrapped(key: &CurrentKey, context: &str, times: u32) -> Vec<u8> {
     format!("{}|{:?}|{context}|{times}", key.key_id, key.rotated_at).into_bytes()
 }
@@ -185,7 +185,7 @@ fn hold_time() {
 }
 
 impl Cluster {
-    /// Creates a cluster that supports re-wrapping, with node 1 as leader and a master key that was never rotated.
+    /// Creates a cluster that supports rewrapping, with node 1 as leader and a master key that was never rotated.
     pub(crate) fn new() -> Arc<Cluster> {
         let cluster = Cluster::at_level_1();
         cluster.raise_level();
@@ -271,7 +271,7 @@ impl Cluster {
         versions::get(&*self.log.view(), &name, VersionNumber::FIRST).unwrap().unwrap().sealed
     }
 
-    /// Returns the re-wrap count recorded in the secret's wrapped data key.
+    /// Returns the rewrap count recorded in the secret's wrapped data key.
     pub(crate) fn times_rewrapped(&self, name: &str) -> u32 {
         let text = String::from_utf8(self.sealed(name).wrapped_data_key).unwrap();
         text.rsplit('|').next().unwrap().parse().unwrap()
@@ -300,7 +300,7 @@ impl Cluster {
     }
 }
 
-/// A node's re-wrap worker and service.
+/// A node's rewrap worker and service.
 pub(crate) struct Node {
     pub(crate) worker: Arc<Rewrap>,
     rewrap_passes: RewrapPasses,

@@ -1,4 +1,4 @@
-//! Manually requested re-wrap passes and progress reporting.
+//! Manually requested rewrap passes and progress reporting.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The leader re-wraps each data key once after the master key is rotated or replaced.
+//! The leader rewraps each data key once after the master key is rotated or replaced.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,7 +44,7 @@ async fn first_poll_adopts_baseline_without_rewrapping() {
     assert_eq!(node.actions(), ["kms.adopt_rotation"]);
 }
 
-/// Regression: a new key was adopted as the baseline, so data keys under the old one were never re-wrapped.
+/// Regression: a new key was adopted as the baseline, so data keys under the old one were never rewrapped.
 #[tokio::test(start_paused = true)]
 async fn first_poll_rewraps_versions_under_other_key() {
     let cluster = Cluster::new();
@@ -165,7 +165,7 @@ async fn runs_at_configured_rate() {
     assert!(calls.windows(11).all(|window| window[10] - window[0] >= Duration::from_millis(999)));
 }
 
-/// No version is re-wrapped twice, and the totals include both leaders' work.
+/// No version is rewrapped twice, and the totals include both leaders' work.
 #[tokio::test(start_paused = true)]
 async fn new_leader_resumes_pass() {
     let rate_limited = RewrapConfig { versions_per_sec_max: Some(10), ..enabled() };

@@ -53,7 +53,7 @@ async fn ignores_rotation_of_other_key() {
     assert_eq!(stamp(&vault, 1), None);
 }
 
-/// The rotation may have happened after the key was wrapped. A version stamped with it would never be re-wrapped.
+/// The rotation may have happened after the key was wrapped. A version stamped with it would never be rewrapped.
 #[tokio::test]
 async fn ignores_rotation_seen_during_key_generation() {
     let vault = Vault::new();

@@ -162,7 +162,7 @@ async fn truncates_torn_line_and_records_recovery() {
         let log = open(&config);
         let last = records(&config.path).pop().unwrap();
         assert_eq!((last.seq, last.action, last.actor.as_str()), (3, Action::AuditRecovered, "system:audit"));
-        assert_eq!(last.detail.unwrap(), format!("cut {} bytes of a torn line", len - kept));
+        assert_eq!(last.detail.unwrap(), format!("truncated a partial line of {} bytes", len - kept));
         log.append(read_event("after")).await.unwrap();
         log.close().await.unwrap();
         assert_eq!(verify(&config.path, Some(log.head())).unwrap().last_seq, 4);

@@ -28,7 +28,7 @@ pub(super) fn run(args: &CheckArgs) -> anyhow::Result<()> {
     ignore_broken_pipe(print(&report))?;
     match (report.damage.is_empty(), report.is_complete) {
         (true, _) => Ok(()),
-        (false, true) => bail!("found damage, but no data is lost: start the node and it repairs itself"),
+        (false, true) => bail!("found repairable damage; no data was lost. Start the node to repair it"),
         (false, false) => bail!(
             "found damage that this node can't repair from its own files: rebuild it from the other members, or \
              restore a backup (see docs/recovery.md)"

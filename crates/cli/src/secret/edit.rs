@@ -58,7 +58,7 @@ pub(super) async fn edit(client: &Client, args: &EditArgs) -> anyhow::Result<()>
             bail!("the edited file is empty, so nothing was changed; {EMPTY_INPUT_HINT}");
         }
         let error = match save(&mut conditional, &secret, &document, &text).await {
-            Ok(version) => return line(&format!("{} is at version {version}", secret.name)),
+            Ok(version) => return line(&format!("updated {} (version {version})", secret.name)),
             Err(error) => error,
         };
         if !io::stdin().is_terminal() {

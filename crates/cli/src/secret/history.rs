@@ -78,7 +78,7 @@ pub(super) async fn history(client: &Client, args: &HistoryArgs) -> anyhow::Resu
 pub(super) async fn roll_back(client: &Client, args: &RollbackArgs) -> anyhow::Result<()> {
     let changed = args.precondition.apply(client).roll_back(&args.name, args.to).await.map_err(with_hint)?;
     let message =
-        format!("{} is at version {}, with the value of version {}", changed.name, changed.version, args.to);
+        format!("rolled back {} to version {} (new version {})", changed.name, args.to, changed.version);
     print_changed(client, &changed, &args.format, message).await
 }
 
@@ -89,7 +89,7 @@ pub(super) async fn undelete(client: &Client, args: &UndeleteArgs) -> anyhow::Re
             client,
             &restored,
             &args.format,
-            format!("version {version} of {} is restored", restored.name),
+            format!("restored version {version} of {}", restored.name),
         )
         .await;
     }
@@ -124,7 +124,7 @@ async fn undelete_folder(client: &Client, args: &UndeleteArgs) -> anyhow::Result
 }
 
 fn restored_message(restored: &SecretMetadata) -> String {
-    format!("{} is restored at version {}", restored.name, restored.version)
+    format!("restored {} (version {})", restored.name, restored.version)
 }
 
 /// Adds an undelete hint to a read error if the secret is recoverable.

@@ -127,15 +127,15 @@ pub(super) async fn import(client: &Client, args: &ImportArgs) -> anyhow::Result
         return line("nothing was changed");
     }
     let count = steps.len();
-    let secrets = if count == 1 { "1 secret is".to_owned() } else { format!("{count} secrets are") };
-    confirm(args.yes, &format!("{secrets} about to be written."), "yes")?;
+    let secrets = if count == 1 { "1 secret".to_owned() } else { format!("{count} secrets") };
+    confirm(args.yes, &format!("{secrets} will be written."), "yes")?;
     for (number, step) in steps.iter().enumerate() {
         let name = &step.planned.secret.name;
         let progress =
             || format!("failed to import {name} ({number} of {count} written; rerun the command to resume)");
         step.apply(client).await.with_context(progress)?;
     }
-    line(&format!("{secrets} written"))
+    line(&format!("imported {secrets}"))
 }
 
 /// Parses the input into secrets and skipped items.

@@ -143,7 +143,7 @@ pub(super) async fn put(client: &Client, args: &PutArgs) -> anyhow::Result<()> {
         },
     };
     match (client.create_secret(&create_request(args, request)).await, rejection) {
-        (Ok(_), _) => print_change(client, &args.name, &args.format, "is created").await,
+        (Ok(_), _) => print_change(client, &args.name, &args.format, &format!("created {}", args.name)).await,
         (Err(error), Some(rejection)) if error.status() == Some(CONFLICT) => Err(with_hint(rejection)),
         (Err(error), _) => Err(with_hint(error)),
     }
@@ -181,7 +181,7 @@ async fn put_field(client: &Client, args: &PutArgs, field: &str) -> anyhow::Resu
         return print_update(client, &args.format, &changed.map_err(with_hint)?).await;
     }
     match client.create_material(&args.name, &material, &options).await {
-        Ok(_) => print_change(client, &args.name, &args.format, "is created").await,
+        Ok(_) => print_change(client, &args.name, &args.format, &format!("created {}", args.name)).await,
         Err(error) if error.status() == Some(CONFLICT) => Err(with_hint(rejection)),
         Err(error) => Err(with_hint(error)),
     }
@@ -231,7 +231,7 @@ async fn put_bytes(client: &Client, args: &PutArgs) -> anyhow::Result<()> {
         Err(rejection) => return Err(with_hint(rejection)),
     };
     match client.create_material(&args.name, &material, &options).await {
-        Ok(_) => print_change(client, &args.name, &args.format, "is created").await,
+        Ok(_) => print_change(client, &args.name, &args.format, &format!("created {}", args.name)).await,
         Err(error) if error.status() == Some(CONFLICT) => Err(with_hint(rejection)),
         Err(error) => Err(with_hint(error)),
     }
@@ -259,7 +259,7 @@ async fn update(
 }
 
 async fn print_update(client: &Client, format: &Format, changed: &SecretMetadata) -> anyhow::Result<()> {
-    let label = format!("{} is at version {}", changed.name, changed.version);
+    let label = format!("updated {} (version {})", changed.name, changed.version);
     print_changed(client, changed, format, label).await
 }
 

@@ -101,8 +101,8 @@ async fn relocate(
         }
         relocate_one(&precondition.apply(client), from, &to, operation).await?;
         return line(&match operation {
-            Operation::Copy => format!("{from} is copied to {to}"),
-            Operation::Move => format!("{from} is now {to}"),
+            Operation::Copy => format!("copied {from} to {to}"),
+            Operation::Move => format!("moved {from} to {to}"),
         });
     };
     precondition.reject_for_folder()?;
@@ -122,9 +122,8 @@ async fn relocate(
         let progress = || format!("failed at {from} ({number} of {} done{hint})", pairs.len());
         relocate_one(client, from, to, operation).await.with_context(progress)?;
     }
-    let secrets =
-        if pairs.len() == 1 { "1 secret is".to_owned() } else { format!("{} secrets are", pairs.len()) };
-    line(&format!("{secrets} {}", if operation == Operation::Copy { "copied" } else { "moved" }))
+    let secrets = if pairs.len() == 1 { "1 secret".to_owned() } else { format!("{} secrets", pairs.len()) };
+    line(&format!("{} {secrets}", if operation == Operation::Copy { "copied" } else { "moved" }))
 }
 
 async fn names(client: &Client, prefix: &str) -> anyhow::Result<BTreeSet<String>> {

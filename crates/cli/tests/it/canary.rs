@@ -111,7 +111,7 @@ impl Run {
 fn describe(response: &Response, status: u16) -> (String, String) {
     let url = response.url().path().to_owned();
     assert_eq!(response.status().as_u16(), status, "{url}");
-    (format!("answer {status} of {url}"), format!("{:?}\n", response.headers()))
+    (format!("response {status} from {url}"), format!("{:?}\n", response.headers()))
 }
 
 #[tokio::test]

@@ -177,7 +177,7 @@ async fn stale_etag_blocks_rotate_and_delete() {
     assert_eq!(send(Method::POST, rotate, "\"1\"", 200).await["version"], 2);
     for (method, path) in [(Method::POST, rotate), (Method::DELETE, "/v1/secrets/s")] {
         let stale = send(method.clone(), path, "\"1\"", 412).await;
-        assert_eq!(stale["error"], "the secret is at version 2, not at the one in If-Match");
+        assert_eq!(stale["error"], "If-Match does not match the current version (2)");
         let weak = send(method.clone(), path, "W/\"2\"", 412).await;
         assert!(weak["error"].as_str().unwrap().contains("weak"), "{weak}");
         send(method, path, "2", 400).await;

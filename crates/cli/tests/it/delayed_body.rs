@@ -55,5 +55,5 @@ async fn lockout_applies_to_in_flight_guesses() {
         assert!([200, 429].contains(&response.status), "{response:?}");
         verdicts += u32::from(response.status == 200);
     }
-    assert!(verdicts <= 5, "{verdicts} guesses were answered");
+    assert!(verdicts <= 5, "{verdicts} guesses were evaluated");
 }

@@ -140,7 +140,7 @@ async fn delete_honors_if_match() {
         expect(vault.admin(Method::DELETE, &path).header("If-Match", tag), status).await
     };
     let stale = delete_if_match("\"1\"", 412).await;
-    assert_eq!(stale["error"], "the secret is at version 2, not at the one in If-Match");
+    assert_eq!(stale["error"], "If-Match does not match the current version (2)");
     assert_eq!(value(&vault, "a").await, "two");
     delete_if_match("\"2\"", 204).await;
     assert_eq!(deleted(&vault).await.len(), 1);

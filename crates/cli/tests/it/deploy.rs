@@ -267,5 +267,5 @@ fn cluster_runs_only_over_wireguard() {
     let path = format!("{}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", binaries.display());
     let mut script = Command::new(root().join("deploy/wireguard/try.sh"));
     let (succeeded, report) = run_captured(script.env("PATH", path));
-    assert!(succeeded && report.contains("nothing is open past the overlay"), "{report}");
+    assert!(succeeded && report.contains("no ports are reachable outside the overlay"), "{report}");
 }

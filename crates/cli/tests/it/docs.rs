@@ -114,7 +114,7 @@ fn dev_server_prints_only_working_commands() {
     assert!(created.contains(r#""value":"world""#), "{created}");
     assert_eq!(shell(vault.printed("read")), created);
     assert!(vault.printed("token").starts_with("hvt_"));
-    let page = shell(&format!("curl -sS -L {}", vault.printed("page")));
+    let page = shell(&format!("curl -sS -L {}", vault.printed("web UI")));
     assert!(page.contains("/ui/sign-in"), "{page}");
     assert!(vault.printed("sign in").contains("/ui/sign-in#"));
 

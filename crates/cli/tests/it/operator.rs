@@ -47,7 +47,7 @@ async fn put(vault: &Vault, name: &str) {
 async fn backup_verify_and_restore() {
     let vault = Vault::start(&[]);
     put(&vault, "shop/db").await;
-    expect_code(&run(&vault, &["backup", "b.jsonl"]), 0, "b.jsonl: whole");
+    expect_code(&run(&vault, &["backup", "b.jsonl"]), 0, "b.jsonl: OK");
     expect_code(&run(&vault, &["backup", "verify", "b.jsonl"]), 0, "1 secrets, 1 versions");
     expect_code(&run(&vault, &["backup", "b.jsonl"]), 1, "already exists");
     put(&vault, "shop/new").await;
@@ -58,13 +58,17 @@ async fn backup_verify_and_restore() {
     );
     expect_code(&run(&vault, &["restore", "b.jsonl"]), 1, "pass --yes to proceed (nothing was changed)");
     expect(vault.request(Method::GET, "/v1/secrets/shop/new"), 200).await;
-    expect_code(&run(&vault, &["restore", "b.jsonl", "--yes"]), 0, "its values need the master key local:");
+    expect_code(
+        &run(&vault, &["restore", "b.jsonl", "--yes"]),
+        0,
+        "the restored values require master key local:",
+    );
     expect(vault.request(Method::GET, "/v1/secrets/shop/new"), 404).await;
     let named = run(&vault, &["backup"]);
     expect_code(&named, 0, "hyperion-vault-");
     let piped = run(&vault, &["backup", "-"]);
     fs::write(vault.home().join("piped.jsonl"), &piped.stdout).unwrap();
-    expect_code(&run(&vault, &["backup", "verify", "piped.jsonl"]), 0, "whole");
+    expect_code(&run(&vault, &["backup", "verify", "piped.jsonl"]), 0, ": OK");
 }
 
 #[tokio::test]
@@ -91,7 +95,7 @@ async fn skips_unreachable_node() {
     let vault = Vault::start(&[]);
     let mut command = program(&vault, &["backup", "b.jsonl"]);
     command.env("VAULT_ADDR", format!("http://127.0.0.1:1,http://{}", vault.address()));
-    expect_code(&command.output().unwrap(), 0, "whole");
+    expect_code(&command.output().unwrap(), 0, ": OK");
 }
 
 /// Returns a stopped server whose audit log spans several segments and is fully anchored.
@@ -186,7 +190,7 @@ async fn detects_tampering_offline() {
     for (tamper, label) in tamperings {
         let tampered = Tampered::with(tamper).await;
         let output = tampered.offline();
-        expect_code(&output, 1, "NOT WHOLE");
+        expect_code(&output, 1, "FAILED");
         expect_code(&output, 1, label);
     }
 }
@@ -194,7 +198,7 @@ async fn detects_tampering_offline() {
 #[tokio::test]
 async fn anchors_detect_truncation_and_replacement() {
     let cut = Tampered::with(|copy| edit(&copy.join("audit.jsonl"), |lines| drop(lines.pop()))).await;
-    expect_code(&cut.offline(), 0, "whole");
+    expect_code(&cut.offline(), 0, ": OK");
     expect_code(&cut.with_anchors(), 1, "the log is truncated");
 
     let rewritten = Tampered::with(|copy| {
@@ -206,9 +210,9 @@ async fn anchors_detect_truncation_and_replacement() {
         fs::copy(other.audit_path(), copy.join("audit.jsonl")).unwrap();
     })
     .await;
-    expect_code(&rewritten.offline(), 0, "whole");
+    expect_code(&rewritten.offline(), 0, ": OK");
     let output = rewritten.with_anchors();
-    expect_code(&output, 1, "NOT WHOLE");
+    expect_code(&output, 1, "FAILED");
 }
 
 /// Alters the records and recomputes the hash chain, as an attacker who knows the format could.
@@ -233,7 +237,7 @@ fn recompute_chain(copy: &Path) {
 #[tokio::test]
 async fn anchors_detect_recomputed_chain() {
     let forged = Tampered::with(recompute_chain).await;
-    expect_code(&forged.offline(), 0, "whole");
+    expect_code(&forged.offline(), 0, ": OK");
     expect_code(&forged.with_anchors(), 1, "the log was rewritten");
 }
 

@@ -35,7 +35,7 @@ async fn share_opens_once() {
 
     assert_eq!(expect(open(&vault, &format!(" {code}\n")), 200).await, json!({"value": value}));
     let gone = expect(open(&vault, code), 404).await;
-    assert_eq!(gone["error"], "the code is not valid or was used already");
+    assert_eq!(gone["error"], "the code is invalid or has already been used");
     let records = records(&vault);
     let find_record =
         |action: &str| records.iter().find(|record| record["action"] == action).unwrap().clone();

@@ -137,7 +137,7 @@ async fn read_value(vault: &Vault, name: &str) -> Value {
 #[tokio::test]
 async fn put_reads_pipe_file_and_prompt() {
     let vault = Vault::start(&[]);
-    expect_code(&run_piped(&vault, &["secret", "put", "a"], "from a pipe\n"), 0, "a is created");
+    expect_code(&run_piped(&vault, &["secret", "put", "a"], "from a pipe\n"), 0, "created a");
     assert_eq!(read_value(&vault, "a").await, "from a pipe");
     fs::write(vault.home().join("value"), "two\nlines\n").unwrap();
     expect_code(&run(&vault, &["secret", "put", "a", "--value-file", "value"]), 0, "version 2");

@@ -189,5 +189,5 @@ async fn bootstraps_only_without_valid_admin_token() {
         restart_with(&mut vault, token);
         list_with(&vault, token, 401).await;
     }
-    assert!(vault.log().contains("no admin token is left"), "{}", vault.log());
+    assert!(vault.log().contains("no admin token remains"), "{}", vault.log());
 }

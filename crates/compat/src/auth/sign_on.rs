@@ -35,7 +35,7 @@ pub(crate) async fn begin(api: &VaultApi, matched: &RouteMatch, call: &mut Call)
     match api.logins.begin_sign_on(&target.mounted, request).await {
         Ok(auth_url) => {
             // Distinguishes this audit record from that of a completed login.
-            call.audit.detail("led to the issuer");
+            call.audit.detail("redirected to the identity provider");
             Ok(Reply::json(&AuthUrlResponse { auth_url }))
         }
         Err(LoginError::App(error)) => Err(error.into()),

@@ -120,8 +120,11 @@ pub(crate) async fn write(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Ha
             result => return Ok(write_reply(&api.secrets, &result?, call)?.warn_ignored(&fields.unknown())),
         }
     }
-    Err(AppError::unavailable("too many concurrent changes to the secret; try again", "writes conflict")
-        .into())
+    Err(AppError::unavailable(
+        "too many concurrent changes to the secret; try again",
+        "repeated write conflicts",
+    )
+    .into())
 }
 
 /// Requires `update` if the secret exists, and `create` otherwise.

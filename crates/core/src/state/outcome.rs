@@ -184,7 +184,7 @@ pub enum Refusal {
     TokenNotRenewable,
     #[error("the requested expiry exceeds the token's maximum TTL")]
     RenewalTooLong,
-    #[error("the code is not valid or was used already")]
+    #[error("the code is invalid or has already been used")]
     OneTimeGone,
     #[error("the one-time code is already in use; generate a new one")]
     OneTimeExists,

@@ -105,7 +105,7 @@ async fn rewraps_across_regions_via_multi_region_key() {
     else {
         panic!("cross-region rewrap should fail");
     };
-    assert!(detail.contains("re-wrap to a multi-Region key in eu-central-1 first"), "{detail}");
+    assert!(detail.contains("rewrap to a multi-Region key in eu-central-1 first"), "{detail}");
 
     let vault = provider(&emulator, OTHER_REGION, &multi);
     let moved = vault.rewrap_data_key(&generated.wrapped, &context("a", 1)).await.unwrap();

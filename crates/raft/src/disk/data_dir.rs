@@ -101,7 +101,7 @@ impl DataDir {
         let mut paths = (1..=QUARANTINES_MAX).map(|number| root.join(number.to_string()));
         let path = paths.find(|path| !path.exists()).ok_or_else(|| {
             io::Error::other(format!(
-                "{} already holds {QUARANTINES_MAX} sets of damaged files; check the disk, then remove them",
+                "{} already contains {QUARANTINES_MAX} sets of damaged files; check the disk, then remove them",
                 root.display()
             ))
         })?;

@@ -30,7 +30,7 @@ const TURN_OPEN_MS: u64 = 3_000;
 /// Why a rebuild can't begin yet.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 enum Obstacle {
-    #[error("no leader confirms a quorum of the other members")]
+    #[error("no leader has confirmed that the other members have a quorum")]
     NoQuorum,
     #[error("node {0} is still joining or rebuilding")]
     Rebuilding(u64),
@@ -57,7 +57,7 @@ pub(crate) async fn open_or_rebuild(
         }
         opened => return opened,
     };
-    tracing::error!(%damage, "waiting for healthy peers to rebuild this node from");
+    tracing::error!(%damage, "waiting for healthy peers before rebuilding this node");
     if let Err(obstacle) = wait_for_peers(config).await {
         tracing::error!(%obstacle, "this node can't be rebuilt now; its files are unchanged");
         return Err(damage);

@@ -41,7 +41,7 @@ pub enum RecoverError {
     #[error(transparent)]
     DataDir(#[from] DataDirError),
     /// There is nothing to recover.
-    #[error("these files belong to no cluster")]
+    #[error("the data directory is not part of a cluster")]
     NoCluster,
     /// Reading or writing the files failed.
     #[error(transparent)]

@@ -36,13 +36,13 @@ pub enum PemError {
         source: Error,
     },
     /// The file contains no certificate.
-    #[error("{} holds no certificate", path.display())]
+    #[error("{} contains no certificate", path.display())]
     NoCertificate {
         /// Path of the file.
         path: PathBuf,
     },
     /// The file contains no private key.
-    #[error("{} holds no private key", path.display())]
+    #[error("{} contains no private key", path.display())]
     NoKey {
         /// Path of the file.
         path: PathBuf,

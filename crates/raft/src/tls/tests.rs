@@ -388,9 +388,9 @@ mod operator_pki {
         let issued = || issue(folder.path(), &ca, &[&node_name(1)]);
         assert!(load_error(PkiFiles { key: folder.path().join("absent"), ..issued() }).contains("absent"));
         let swapped = PkiFiles { key: files(folder.path()).certificate, ..issued() };
-        assert!(load_error(swapped).contains("node.crt holds no private key"));
+        assert!(load_error(swapped).contains("node.crt contains no private key"));
         let swapped = PkiFiles { ca: files(folder.path()).key, ..issued() };
-        assert!(load_error(swapped).contains("node.key holds no certificate"));
+        assert!(load_error(swapped).contains("node.key contains no certificate"));
         let files = issued();
         fs::write(&files.key, KeyPair::generate().unwrap().serialize_pem()).unwrap();
         assert!(load_error(files).contains("not a valid certificate and key pair"));

@@ -11,7 +11,7 @@ use super::settings_table::{
     LOCAL_PREVIOUS_KEYS, Setting,
 };
 
-/// Maximum number of previous master keys in local mode. Each is needed until its data keys have been re-wrapped.
+/// Maximum number of previous master keys in local mode. Each is needed until its data keys have been rewrapped.
 pub const LOCAL_PREVIOUS_KEYS_MAX: usize = 16;
 /// Maximum length of `KeyId` in the AWS KMS API.
 pub const KMS_KEY_ID_BYTES_MAX: usize = 2_048;
@@ -112,7 +112,7 @@ fn validate_local(env: &mut Environment, local: KmsMode) -> KmsMode {
     let (master, previous) = (env.is_set(&LOCAL_MASTER_KEY), env.is_set(&LOCAL_PREVIOUS_KEYS));
     match (master, previous) {
         (true, _) => {}
-        // Re-wrapping under an ephemeral key would lose all data on exit.
+        // Rewrapping under an ephemeral key would lose all data on exit.
         (false, true) => {
             env.reject(&LOCAL_MASTER_KEY, format!("required when {} is set", LOCAL_PREVIOUS_KEYS.name))
         }

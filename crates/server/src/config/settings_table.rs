@@ -166,7 +166,7 @@ pub const KMS_REWRAP_ENABLED: Setting = Setting {
     name: "VAULT_KMS_REWRAP_ENABLED",
     values: FLAG,
     default: Default::Is("false"),
-    doc: "Whether the leader polls for master key rotations and re-wraps all data keys when it detects one.",
+    doc: "Whether the leader polls for master key rotations and rewraps all data keys when it detects one.",
 };
 pub const KMS_REWRAP_POLL_SECS: Setting = Setting {
     name: "VAULT_KMS_REWRAP_POLL_SECS",
@@ -178,7 +178,7 @@ pub const KMS_REWRAP_MAX_PER_SEC: Setting = Setting {
     name: "VAULT_KMS_REWRAP_MAX_PER_SEC",
     values: Values::Number { min: 0, max: 100_000 },
     default: Default::Is("10"),
-    doc: "Maximum number of data keys re-wrapped per second. 0 means no limit.",
+    doc: "Maximum number of data keys rewrapped per second. 0 means no limit.",
 };
 pub const LOCAL_MASTER_KEY: Setting = Setting {
     name: "VAULT_LOCAL_MASTER_KEY",
@@ -190,7 +190,7 @@ pub const LOCAL_PREVIOUS_KEYS: Setting = Setting {
     name: "VAULT_LOCAL_PREVIOUS_KEYS",
     values: Values::Secret,
     default: Default::Unset("none"),
-    doc: "Up to 16 previous master keys for `local` mode, base64-encoded and comma-separated. Used to unwrap data keys that have not been re-wrapped yet.",
+    doc: "Up to 16 previous master keys for `local` mode, base64-encoded and comma-separated. Used to unwrap data keys that have not been rewrapped yet.",
 };
 pub const DEK_CACHE_TTL_SECS: Setting = Setting {
     name: "VAULT_DEK_CACHE_TTL_SECS",

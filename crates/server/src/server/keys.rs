@@ -70,7 +70,7 @@ pub async fn recover_admin(mut settings: Settings) -> Result<Zeroizing<String>, 
 
 /// Periodically evicts expired data keys. Never returns.
 pub(super) async fn sweep(keys: Arc<Keys>) {
-    // The probe reveals the current master key ID, which is needed to count versions awaiting a re-wrap.
+    // The probe reveals the current master key ID, which is needed to count versions awaiting a rewrap.
     let _ = keys.generate_data_key(&EncryptionContext::for_probe()).await;
     loop {
         tokio::time::sleep(CACHE_SWEEP_INTERVAL).await;

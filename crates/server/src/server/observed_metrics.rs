@@ -51,14 +51,14 @@ fn audit_metrics(audit_log: &Arc<AuditLog>) -> [ObservedMetric; 8] {
         counter("audit_groups", "Audit record batches written", audit_log, |audit_log| {
             audit_log.stats().groups
         }),
-        counter("audit_syncs", "Syncs of the audit log", audit_log, |audit_log| audit_log.stats().syncs),
+        counter("audit_syncs", "Audit log syncs", audit_log, |audit_log| audit_log.stats().syncs),
         counter(
             "audit_breaks",
-            "Times that anchored audit records were missing or changed",
+            "Number of times anchored audit records were found missing or modified",
             audit_log,
             |audit_log| audit_log.stats().breaks,
         ),
-        counter("audit_failures", "Failed writes of the audit log", audit_log, |audit_log| {
+        counter("audit_failures", "Failed audit log writes", audit_log, |audit_log| {
             audit_log.stats().failures
         }),
         counter(
@@ -93,14 +93,12 @@ fn storage_metrics(node: &Arc<Node>) -> [ObservedMetric; 8] {
         duration_counter("raft_log_sync_seconds", "Time spent syncing the Raft log", node, |node| {
             node.stats().log_sync_time.get()
         }),
-        counter("raft_log_syncs", "Syncs of the Raft log", node, |node| node.stats().log_syncs.get()),
+        counter("raft_log_syncs", "Raft log syncs", node, |node| node.stats().log_syncs.get()),
         counter("raft_log_batches", "Raft log batches written", node, |node| node.stats().log_batches.get()),
         counter("raft_entries_applied", "Entries applied", node, |node| node.stats().entries_applied.get()),
-        counter("state_syncs", "Syncs of the state file", node, |node| node.stats().state_syncs.get()),
-        counter("state_views", "Views of the state published", node, |node| {
-            node.stats().views_published.get()
-        }),
-        counter("state_checkpoints", "Checkpoints of the state", node, |node| node.stats().checkpoints.get()),
+        counter("state_syncs", "State file syncs", node, |node| node.stats().state_syncs.get()),
+        counter("state_views", "State views published", node, |node| node.stats().views_published.get()),
+        counter("state_checkpoints", "State checkpoints", node, |node| node.stats().checkpoints.get()),
         counter("snapshots", "Snapshots built", node, |node| node.stats().snapshots.get()),
     ]
 }
@@ -153,7 +151,7 @@ fn consensus_metrics(node: &Arc<Node>) -> [ObservedMetric; 12] {
 fn rewrap_metrics(node: &Arc<Node>, keys: &Arc<Keys>) -> [ObservedMetric; 2] {
     let sources = Arc::new((Arc::clone(node), Arc::clone(keys)));
     [
-        gauge("rewrap_pending_versions", "Versions waiting to be re-wrapped", &sources, |(node, keys)| {
+        gauge("rewrap_pending_versions", "Versions waiting to be rewrapped", &sources, |(node, keys)| {
             let key_id = keys.sealing_key_id();
             rewrap::pending_under(&*node.view(), key_id.as_deref())
                 .ok()
@@ -161,7 +159,7 @@ fn rewrap_metrics(node: &Arc<Node>, keys: &Arc<Keys>) -> [ObservedMetric; 2] {
         }),
         gauge(
             "rewrap_completed_rotation_seconds",
-            "Unix time of the latest master key rotation for which re-wrapping is complete",
+            "Unix time of the latest master key rotation for which rewrapping is complete",
             node,
             |node| {
                 let state = rewrap::get(&*node.view()).ok()??;

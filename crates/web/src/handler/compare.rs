@@ -178,7 +178,7 @@ impl WebUi {
         let names: Vec<SecretName> =
             common.iter().flat_map(|(_, left, right)| [(*left).clone(), (*right).clone()]).collect();
         call.audit.set_secrets(&names);
-        call.audit.detail("compared inside the vault: no value was shown");
+        call.audit.detail("compared on the server; no values revealed");
         let permits = names.iter().map(|name| user.principal.authorize(Action::Read, name));
         let opened = self.secrets.read_batch(permits.collect::<Result<_, _>>()?).await?;
         let mut opened = opened.into_iter().map(|opened| opened.map(|opened| opened.payload));

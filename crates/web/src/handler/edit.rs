@@ -148,7 +148,7 @@ async fn keys(
     if secret.format != SecretFormat::Map || !described.is_readable || !may_open(user, &secret.name, call) {
         return Ok(Vec::new());
     }
-    call.audit.detail("listed inside the vault: no value was shown");
+    call.audit.detail("keys listed; no values revealed");
     let opened = read_secret(ui, user, &secret.name, None, call).await?;
     let values = values(&opened.payload).map_err(|error| match error {
         AppError::Invalid(reason) => AppError::Conflict(reason),

@@ -57,7 +57,7 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let mut seen = DisplayedValues { content: masked(secret.format), difference: None };
     // Listing keys or comparing versions requires decryption, although no value is displayed.
     if may_read && is_readable && (secret.format == SecretFormat::Map || compare.is_some()) {
-        call.audit.detail("compared or listed inside the vault: no value was shown");
+        call.audit.detail("compared or listed on the server; no values revealed");
         match read_secret(ui, &user, &name, None, call).await {
             Ok(current) => {
                 seen.content = content(&current.payload, Open::None)?;

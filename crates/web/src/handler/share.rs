@@ -98,7 +98,7 @@ pub(crate) async fn receive(_: &WebUi, call: &mut Call) -> HandlerResult {
 /// Redeems a share code. No session is required.
 pub(crate) async fn open(ui: &WebUi, call: &mut Call) -> HandlerResult {
     if !origin::is_same_origin(&call.headers, call.host()) || !call.has_allowed_host() {
-        call.audit.detail("a form from another origin");
+        call.audit.detail("cross-origin form submission");
         return Err(HandlerError::Csrf);
     }
     let form = Form::read(call).await?;

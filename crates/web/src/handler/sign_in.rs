@@ -31,7 +31,7 @@ pub(crate) async fn show_form(ui: &WebUi, call: &mut Call) -> HandlerResult {
 pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     // There is no CSRF token before sign-in, so rely on the origin check.
     if !origin::is_same_origin(&call.headers, call.host()) || !call.has_allowed_host() {
-        call.audit.detail("a form from another origin");
+        call.audit.detail("cross-origin form submission");
         return Err(HandlerError::Csrf);
     }
     let form = Form::read(call).await?;

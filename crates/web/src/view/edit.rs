@@ -179,7 +179,7 @@ impl Edit {
             Format::Pairs => {
                 let named = self.pairs.iter().enumerate().filter(|(_, pair)| !pair.key.value.is_empty());
                 let pairs = named.map(|(number, pair)| (number.to_string(), pair.key.value.as_str()));
-                std::iter::once(("new".to_owned(), "a new pair")).chain(pairs).collect()
+                std::iter::once(("new".to_owned(), "a new key-value pair")).chain(pairs).collect()
             }
         }
     }

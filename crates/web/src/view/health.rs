@@ -79,7 +79,7 @@ pub struct KmsStatus {
     pub rewrapping: Rewrapping,
 }
 
-/// Progress of re-wrapping data keys with the latest master key.
+/// Progress of rewrapping data keys with the latest master key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Rewrapping {
     Off,

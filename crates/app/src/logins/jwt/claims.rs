@@ -55,16 +55,16 @@ impl ClaimRefusal {
     /// Returns the `detail` value for the audit record.
     pub(super) fn detail(&self) -> &'static str {
         match self {
-            ClaimRefusal::MissingExpiry | ClaimRefusal::Expired => "expired login token",
-            ClaimRefusal::NotYet => "login token not valid yet",
-            ClaimRefusal::Issuer => "claim iss of the login token",
+            ClaimRefusal::MissingExpiry | ClaimRefusal::Expired => "expired JWT",
+            ClaimRefusal::NotYet => "JWT not yet valid",
+            ClaimRefusal::Issuer => "JWT iss claim mismatch",
             ClaimRefusal::Audience | ClaimRefusal::UnboundAudience | ClaimRefusal::Client => {
-                "claim aud of the login token"
+                "JWT aud claim mismatch"
             }
-            ClaimRefusal::Subject | ClaimRefusal::SubjectMismatch => "claim sub of the login token",
-            ClaimRefusal::Nonce => "claim nonce of the login token",
-            ClaimRefusal::Bound(_) => "bound claim of the login token",
-            ClaimRefusal::User(_) => "user claim of the login token",
+            ClaimRefusal::Subject | ClaimRefusal::SubjectMismatch => "JWT sub claim mismatch",
+            ClaimRefusal::Nonce => "JWT nonce mismatch",
+            ClaimRefusal::Bound(_) => "JWT bound claim mismatch",
+            ClaimRefusal::User(_) => "JWT user claim missing or invalid",
         }
     }
 }

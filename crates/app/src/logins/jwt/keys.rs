@@ -24,7 +24,7 @@ pub(super) enum KeyError {
     #[error("the token's signing algorithm is not allowed")]
     Algorithm,
     /// The issuer may have rotated its keys.
-    #[error("no known key of the issuer verifies the token's signature")]
+    #[error("the token's signature does not match any of the issuer's keys")]
     UnknownKey,
     #[error("the token's signature is invalid")]
     Signature,

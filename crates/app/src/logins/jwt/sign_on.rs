@@ -123,7 +123,7 @@ impl Logins {
         let now = self.replica.now(&self.replica.view())?;
         pending.filter(|pending| !pending.is_expired(now)).ok_or_else(|| {
             let reason = "the sign-in state is invalid or expired; sign in again";
-            LoginError::not_admitted("unknown or old sign-in", reason)
+            LoginError::not_admitted("invalid or expired sign-in state", reason)
         })
     }
 
@@ -196,7 +196,7 @@ impl Logins {
         };
         let response = self.provider.request(request).await.map_err(|error| match error {
             ProviderError::Refused => LoginError::not_admitted(
-                "code of a sign-in",
+                "authorization code rejected",
                 "the issuer rejected the authorization code: it may be expired or already used, or the client ID or secret \
                  may be wrong",
             ),
@@ -243,7 +243,7 @@ fn check_redirect(role: &JwtRole, uri: &str) -> Result<(), LoginError> {
         return Ok(());
     }
     let reason = "redirect_uri is not in the role's allowed_redirect_uris";
-    Err(LoginError::not_admitted("redirect of a sign-in", reason))
+    Err(LoginError::not_admitted("redirect URI not allowed", reason))
 }
 
 /// Builds a Basic authorization header. The ID and secret are percent-encoded first (RFC 6749, section 2.3.1).

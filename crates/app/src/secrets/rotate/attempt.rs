@@ -188,7 +188,7 @@ impl Secrets {
         let (Some(target), Some(attempt)) =
             (&started.target, started.pending().map(|pending| pending.attempts))
         else {
-            return Err(AttemptError::of(RotationFault::Internal, "nothing to apply"));
+            return Err(AttemptError::of(RotationFault::Internal, "no pending version to apply"));
         };
         let PendingLogin { login, role, password } = self.open_pending(started, target).await?;
         // An earlier attempt may already have changed the password in the database.

@@ -23,7 +23,7 @@ async fn kill_at(vault: &mut Vault, step: &str, file: String) {
         tokio::select! {
             () = paused => {}
             response = restoring => panic!("restore did not pause at {step}: {response:?}"),
-            () = tokio::time::sleep(TIMEOUT) => panic!("it never came to {step}"),
+            () = tokio::time::sleep(TIMEOUT) => panic!("never reached {step}"),
         }
     }
     vault.kill();

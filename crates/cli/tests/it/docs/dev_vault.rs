@@ -15,7 +15,7 @@ const PRINTED: [(&str, &str); 6] = [
     ("token", "token    "),
     ("create", ""),
     ("read", ""),
-    ("page", "page     "),
+    ("web UI", "web UI   "),
     ("sign in", "sign in  "),
 ];
 

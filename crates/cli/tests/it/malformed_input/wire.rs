@@ -219,7 +219,7 @@ async fn lifetime(vault: &Vault, start: &str, drip: &'static [u8]) -> (Duration,
     tokio::select! {
         _ = reader.read_to_end(&mut response) => {}
         () = dripping => {}
-        () = sleep(RESPONSE_TIMEOUT) => panic!("nobody cut {start:?}"),
+        () = sleep(RESPONSE_TIMEOUT) => panic!("the connection was not closed: {start:?}"),
     }
     (started.elapsed(), statuses(&response))
 }

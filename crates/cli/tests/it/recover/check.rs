@@ -34,7 +34,7 @@ async fn reports_and_repairs_corrupt_row() {
     }
     fs::write(&path, state).unwrap();
     let output = check(&vault.data_dir());
-    assert!(error_output(&output).contains("no data is lost"), "{output:?}");
+    assert!(error_output(&output).contains("no data was lost"), "{output:?}");
     assert!(String::from_utf8_lossy(&output.stdout).contains(r#"secret "db/victim""#), "{output:?}");
 
     vault.resume();

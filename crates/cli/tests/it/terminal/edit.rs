@@ -13,7 +13,7 @@ async fn edits_secret_and_removes_temp_file() {
     let editor = "f() { echo \"at $1 ${VAULT_TOKEN:-none}\"; sed -i s/old/new/ \"$1\"; }; f";
     let line = format!("EDITOR='{editor}' {} secret edit a", env!("CARGO_BIN_EXE_hyperion-vault"));
     let (code, transcript) = shell_in_pty(&vault, &line, &[]);
-    assert!(code == Some(0) && transcript.contains("a is at version 2"), "{transcript}");
+    assert!(code == Some(0) && transcript.contains("updated a (version 2)"), "{transcript}");
     assert_eq!(read_value(&vault, "a").await, "the new value");
     let at = transcript.lines().find_map(|line| line.strip_prefix("at ")).unwrap();
     let (path, token) = at.trim().rsplit_once(' ').unwrap();
@@ -36,7 +36,7 @@ async fn edits_map_as_yaml_preserving_types() {
     run_piped(&vault, &["secret", "import", "-", "--into", "app", "--yes"], map);
     let edit =
         |editor: &str| command(&vault, &["secret", "edit", "app"]).env("EDITOR", editor).output().unwrap();
-    expect_code(&edit("sed -i s/db/other/"), 0, "app is at version 2");
+    expect_code(&edit("sed -i s/db/other/"), 0, "updated app (version 2)");
     let read: Value = serde_json::from_slice(&run(&vault, &["secret", "get", "app"]).stdout).unwrap();
     assert_eq!(read, json!({"PORT": 5432, "HOST": "other"}));
     expect_code(&edit("sed -i 1s/^/[/"), 1, "YAML");
@@ -54,6 +54,6 @@ async fn second_save_overwrites_conflict() {
     let line = format!("EDITOR='sh ./editor' {program} secret edit a");
     let (code, transcript) = shell_in_pty(&vault, &line, &[("to cancel: ", "")]);
     assert!(code == Some(0) && transcript.contains("changed while you were editing"), "{transcript}");
-    assert!(transcript.contains("a is at version 3"), "{transcript}");
+    assert!(transcript.contains("updated a (version 3)"), "{transcript}");
     assert_eq!(read_value(&vault, "a").await, "mine");
 }

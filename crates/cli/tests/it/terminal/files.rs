@@ -19,7 +19,7 @@ async fn accepts_windows_encodings() {
     for (number, bytes) in saved("hunter2\n").iter().enumerate() {
         let name = format!("value/{number}");
         keep("value", bytes);
-        expect_code(&run(&vault, &["secret", "put", &name, "--value-file", "value"]), 0, "is created");
+        expect_code(&run(&vault, &["secret", "put", &name, "--value-file", "value"]), 0, "created ");
         assert_eq!(read_value(&vault, &name).await, "hunter2");
         expect_code(&run_piped(&vault, &["secret", "verify", &name], bytes), 0, "valid");
     }
@@ -41,13 +41,13 @@ async fn accepts_windows_encodings() {
         expect_code(
             &run_piped(&vault, &[&put[..], &["--target", "target"]].concat(), "first"),
             0,
-            "is created",
+            "created ",
         );
     }
     assert!(run(&vault, &["backup", "backup"]).status.success());
     let [utf_8, utf_16] = saved(&fs::read_to_string(vault.home().join("backup")).unwrap());
     keep("backup.txt", &utf_8);
-    expect_code(&run(&vault, &["backup", "verify", "backup.txt"]), 0, "whole");
+    expect_code(&run(&vault, &["backup", "verify", "backup.txt"]), 0, ": OK");
     expect_code(&run(&vault, &["restore", "backup.txt", "--yes"]), 0, "restored");
     keep("backup.txt", &utf_16);
     expect_code(&run(&vault, &["restore", "backup.txt", "--yes"]), 1, "UTF-16 byte-order mark");
@@ -57,7 +57,7 @@ async fn accepts_windows_encodings() {
 async fn exact_preserves_every_byte() {
     let vault = Vault::start(&[]);
     let exact = "\u{feff}two\r\nlines\r\n";
-    expect_code(&run_piped(&vault, &["secret", "put", "a", "--exact"], exact), 0, "is created");
+    expect_code(&run_piped(&vault, &["secret", "put", "a", "--exact"], exact), 0, "created ");
     assert_eq!(run(&vault, &["secret", "get", "a"]).stdout, exact.as_bytes());
     expect_code(&run_piped(&vault, &["secret", "verify", "a", "--exact"], exact), 0, "valid");
     expect_code(&run_piped(&vault, &["secret", "verify", "a"], exact), 1, "not valid");

@@ -28,7 +28,11 @@ async fn shows_history_diffs_and_rolls_back() {
     run_piped(&vault, &["secret", "put", "lines", "--binary"], [0, 0xff]);
     let lines = run(&vault, &["secret", "diff", "lines", "--reveal"]);
     expect_code(&lines, 0, "~ value\n  - one\n  - two\n  + (2 bytes of binary data)\n");
-    expect_code(&run(&vault, &["secret", "rollback", "a", "--to", "1"]), 0, "a is at version 4");
+    expect_code(
+        &run(&vault, &["secret", "rollback", "a", "--to", "1"]),
+        0,
+        "rolled back a to version 1 (new version 4)",
+    );
     assert_eq!(read_value(&vault, "a").await, "first");
     expect_code(&run(&vault, &["secret", "diff", "a", "--version", "1"]), 0, "no difference");
 }
@@ -40,7 +44,7 @@ async fn destroys_version_and_limits_retention() {
         run_piped(&vault, &["secret", "put", "a"], value);
     }
     let remove = |version: &str| run(&vault, &["secret", "delete", "a", "--version", version, "--yes"]);
-    expect_code(&remove("2"), 0, "version 2 of a is deleted");
+    expect_code(&remove("2"), 0, "destroyed version 2 of a");
     assert_ne!(run(&vault, &["secret", "get", "a", "--version", "2"]).status.code(), Some(0));
     for gone in ["2", "3", "9"] {
         assert_ne!(remove(gone).status.code(), Some(0), "{gone}");
@@ -71,7 +75,7 @@ async fn folder_diff_hides_values() {
 async fn undeletes_unless_permanently_deleted() {
     let vault = Vault::start(&[]);
     run_piped(&vault, &["secret", "put", "a"], "kept");
-    expect_code(&run(&vault, &["secret", "delete", "a", "--yes"]), 0, "a is deleted");
+    expect_code(&run(&vault, &["secret", "delete", "a", "--yes"]), 0, "deleted a");
     vault.expect(Method::GET, "/v1/secrets/a", Value::Null, 404).await;
     expect_code(&run(&vault, &["secret", "list", "--deleted"]), 0, "a ");
     for command in ["get", "history"] {
@@ -79,11 +83,11 @@ async fn undeletes_unless_permanently_deleted() {
     }
     run_piped(&vault, &["secret", "put", "a"], "another");
     expect_code(&run(&vault, &["secret", "undelete", "a"]), 1, "`secret mv a`");
-    expect_code(&run(&vault, &["secret", "mv", "a", "b"]), 0, "a is now b");
+    expect_code(&run(&vault, &["secret", "mv", "a", "b"]), 0, "moved a to b");
     let (code, transcript) = run_in_pty(&vault, &["secret", "undelete", "a"], &[]);
-    assert!(code == Some(0) && transcript.contains("a is restored"), "{transcript}");
+    assert!(code == Some(0) && transcript.contains("restored a (version"), "{transcript}");
     assert_eq!(read_value(&vault, "a").await, "kept");
-    expect_code(&run(&vault, &["secret", "delete", "a", "--forever", "--yes"]), 0, "a is deleted");
+    expect_code(&run(&vault, &["secret", "delete", "a", "--forever", "--yes"]), 0, "deleted a");
     expect_code(&run(&vault, &["secret", "undelete", "a"]), 3, "");
 
     // The ID in the last column selects among deleted secrets with the same name.
@@ -93,7 +97,7 @@ async fn undeletes_unless_permanently_deleted() {
     }
     let listed = String::from_utf8(run(&vault, &["secret", "list", "--deleted"]).stdout).unwrap();
     let id = listed.lines().nth(1).unwrap().rsplit(' ').next().unwrap();
-    expect_code(&run(&vault, &["secret", "undelete", "twice", "--id", id]), 0, "twice is restored");
+    expect_code(&run(&vault, &["secret", "undelete", "twice", "--id", id]), 0, "restored twice (version");
 }
 
 #[tokio::test]
@@ -104,11 +108,11 @@ async fn deletes_and_undeletes_folder() {
     }
     let (code, transcript) = run_in_pty(&vault, &["secret", "rm", "a/"], &[("to continue: ", "no")]);
     assert!(code == Some(1) && transcript.contains("2 secrets"), "{transcript}");
-    expect_code(&run(&vault, &["secret", "rm", "a/", "--yes"]), 0, "a/b/y is deleted\na/x is deleted\n");
+    expect_code(&run(&vault, &["secret", "rm", "a/", "--yes"]), 0, "deleted a/b/y\ndeleted a/x\n");
     expect_code(&run(&vault, &["secret", "rm", "a/", "--yes"]), 1, "no secrets found in a/");
     assert_eq!(read_value(&vault, "ab").await, "kept");
     run_piped(&vault, &["secret", "put", "a/x"], "new");
     let back = run(&vault, &["secret", "undelete", "a/"]);
-    expect_code(&back, 0, "a/b/y is restored at version 1\na/x already exists\n");
+    expect_code(&back, 0, "restored a/b/y (version 1)\na/x already exists\n");
     assert_eq!(read_value(&vault, "a/x").await, "new");
 }

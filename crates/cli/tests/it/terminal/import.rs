@@ -56,7 +56,7 @@ async fn imports_map_after_confirmation() {
 async fn imports_each_entry_separately() {
     let vault = Vault::start(&[]);
     let words = ["secret", "import", "-", "--into", "app", "--each", "--yes"];
-    expect_code(&run_piped(&vault, &words, "spring.url=u\nspring.name=n\n"), 0, "2 secrets are written");
+    expect_code(&run_piped(&vault, &words, "spring.url=u\nspring.name=n\n"), 0, "imported 2 secrets");
     expect_code(&run(&vault, &["secret", "get", "app/spring.url"]), 0, "u");
     expect_code(&run_piped(&vault, &words, "a\u{1}b=c\n"), 1, "line 1");
 }
@@ -67,7 +67,7 @@ async fn imports_other_tools_exports() {
     let export = r#"{"folders": [{"id": "f", "name": "db"}], "items": [{"type": 1, "name": "main", "folderId": "f",
         "login": {"username": "app", "password": "of the app"}}]}"#;
     let words = ["secret", "import", "-", "--from", "bitwarden", "--into", "team", "--yes"];
-    expect_code(&run_piped(&vault, &words, export), 0, "1 secret is written");
+    expect_code(&run_piped(&vault, &words, export), 0, "imported 1 secret");
     let password = run(&vault, &["secret", "get", "team/db/main", "--field", "password"]);
     assert_eq!(password.stdout, b"of the app");
     let without_tool = ["secret", "import", "-", "--into", "team", "--yes"];
@@ -119,13 +119,13 @@ async fn reads_map_key_exactly() {
 async fn put_field_preserves_other_keys() {
     let vault = Vault::start(&[]);
     let put = ["secret", "put", "app", "--field", "HOST"];
-    expect_code(&run_piped(&vault, &put, "db"), 0, "app is created");
+    expect_code(&run_piped(&vault, &put, "db"), 0, "created app");
     expect_code(
         &run_piped(&vault, &["secret", "put", "app", "--field", "PORT"], "5432"),
         0,
-        "app is at version 2",
+        "updated app (version 2)",
     );
-    expect_code(&run_piped(&vault, &put, "other \"db\"\n"), 0, "app is at version 3");
+    expect_code(&run_piped(&vault, &put, "other \"db\"\n"), 0, "updated app (version 3)");
     assert_eq!(read_json(&vault, "app")["data"], json!({"HOST": "other \"db\"", "PORT": "5432"}));
     expect_code(&run_piped(&vault, &["secret", "put", "app"], "text"), 1, "use --field to change one key");
     let (code, transcript) = run_in_pty(&vault, &["secret", "get", "app"], &[]);

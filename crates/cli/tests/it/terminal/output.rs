@@ -27,7 +27,7 @@ async fn ignores_broken_pipe() {
 async fn broken_pipe_preserves_exit_code() {
     let vault = Vault::start(&[]);
     run_piped(&vault, &["secret", "put", "a"], VALUE);
-    expect_code(&run(&vault, &["backup", "backup"]), 0, "whole");
+    expect_code(&run(&vault, &["backup", "backup"]), 0, ": OK");
     std::fs::write(vault.home().join("guess"), "a guess").unwrap();
     for (words, code) in [
         (["restore", "backup", "--yes"].as_slice(), 0),

@@ -31,7 +31,7 @@ async fn rejects_unused_input() {
     );
     assert_eq!(read_value(&vault, "a").await, VALUE);
     let taken = ["secret", "put", "b", "--kind", "automatic", "--rotate-every", "1d", "--value-file", "-"];
-    expect_code(&run_piped(&vault, &taken, "the first"), 0, "b is created");
+    expect_code(&run_piped(&vault, &taken, "the first"), 0, "created b");
     assert_eq!(read_value(&vault, "b").await, "the first");
 }
 
@@ -52,7 +52,7 @@ async fn reports_relevant_error() {
         command.output().unwrap()
     };
     fs::write(vault.home().join("value"), VALUE).unwrap();
-    expect_code(&put(), 0, "made/a is created");
+    expect_code(&put(), 0, "created made/a");
     expect_code(&put(), 4, "status 403");
 }
 
@@ -60,8 +60,8 @@ async fn reports_relevant_error() {
 #[tokio::test]
 async fn value_updates_password() {
     let vault = Vault::start(&[]);
-    expect_code(&run_piped(&vault, &["secret", "put", "db", "--username", "app"], "one"), 0, "db is created");
-    expect_code(&run_piped(&vault, &["secret", "put", "db"], "two"), 0, "db is at version 2");
+    expect_code(&run_piped(&vault, &["secret", "put", "db", "--username", "app"], "one"), 0, "created db");
+    expect_code(&run_piped(&vault, &["secret", "put", "db"], "two"), 0, "updated db (version 2)");
     let read = run(&vault, &["secret", "get", "db", "--json"]);
     let read: serde_json::Value = serde_json::from_slice(&read.stdout).unwrap();
     assert_eq!((&read["username"], &read["password"]), (&"app".into(), &"two".into()));
@@ -71,9 +71,9 @@ async fn value_updates_password() {
 async fn binary_value_round_trips() {
     let vault = Vault::start(&[]);
     let bytes = [0, 0xff, b'\n', 0xfe];
-    expect_code(&run_piped(&vault, &["secret", "put", "a", "--binary"], bytes), 0, "a is created");
+    expect_code(&run_piped(&vault, &["secret", "put", "a", "--binary"], bytes), 0, "created a");
     assert_eq!(run(&vault, &["secret", "get", "a"]).stdout, bytes);
-    expect_code(&run_piped(&vault, &["secret", "put", "a", "--binary"], [0xff]), 0, "a is at version 2");
+    expect_code(&run_piped(&vault, &["secret", "put", "a", "--binary"], [0xff]), 0, "updated a (version 2)");
     let (code, transcript) = run_in_pty(&vault, &["secret", "get", "a", "--reveal"], &[]);
     assert!(code == Some(0) && transcript.contains("redirect standard output"), "{transcript}");
 }

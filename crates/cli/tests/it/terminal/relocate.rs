@@ -19,13 +19,13 @@ async fn finds_copies_and_moves() {
     expect_code(&run(&vault, &["secret", "find", "STRIPE_KEY"]), 0, "map keys are not searched");
 
     let copy = ["secret", "cp", "app/staging", "app/production"];
-    expect_code(&run(&vault, &copy), 0, "2 secrets are copied");
+    expect_code(&run(&vault, &copy), 0, "copied 2 secrets");
     assert_eq!(read_value(&vault, "app/production/db").await, "one");
     expect_code(&run(&vault, &copy), 1, "already exists");
     run_piped(&vault, &["secret", "put", "app/staging/new"], "four");
     let rest = run(&vault, &["secret", "cp", "--no-clobber", "app/staging", "app/production"]);
-    expect_code(&rest, 0, "skipped 2 existing\n1 secret is copied");
-    expect_code(&run(&vault, &["secret", "mv", "shop", "app/"]), 0, "shop is now app/shop");
+    expect_code(&rest, 0, "skipped 2 existing\ncopied 1 secret");
+    expect_code(&run(&vault, &["secret", "mv", "shop", "app/"]), 0, "moved shop to app/shop");
     assert_eq!(read_value(&vault, "app/shop").await, "three");
     expect_code(&run(&vault, &["secret", "mv", "no/such", "a"]), 3, "no such secret");
 }

@@ -44,5 +44,5 @@ async fn bash_completes_secret_names() {
     ];
     let (_, transcript) = shell_in_pty(&vault, "exec bash --rcfile start -i", &keys);
     assert!(transcript.contains("name      app/staging/api-key"), "{transcript}");
-    assert!(transcript.contains("old/one is restored"), "{transcript}");
+    assert!(transcript.contains("restored old/one (version"), "{transcript}");
 }

@@ -63,20 +63,24 @@ async fn undeletes_or_overwrites_kv_deletion() {
     for words in [["secret", "get", "a"], ["secret", "edit", "a"]] {
         expect_code(&run(&vault, &words), 3, "restore it with `secret undelete`");
     }
-    expect_code(&run(&vault, &["secret", "undelete", "a"]), 0, "a is restored at version 2");
+    expect_code(&run(&vault, &["secret", "undelete", "a"]), 0, "restored a (version 2)");
     assert_eq!(read_map(&vault, "a").await, json!({"V":"2"}));
     expect_code(&run(&vault, &["secret", "undelete", "a"]), 3, "no recoverable deleted secret");
 
     vault.expect(Method::POST, "/v1/secret/delete/a", json!({"versions": [1]}), 204).await;
     expect_code(&run(&vault, &["secret", "rollback", "a", "--to", "1"]), 1, "`secret undelete --version`");
     let first = ["secret", "undelete", "a", "--version", "1"];
-    expect_code(&run(&vault, &first), 0, "version 1 of a is restored");
-    expect_code(&run(&vault, &first), 1, "isn't deleted");
+    expect_code(&run(&vault, &first), 0, "restored version 1 of a");
+    expect_code(&run(&vault, &first), 1, "is not deleted");
     expect_code(&run(&vault, &["secret", "undelete", "a", "--version", "9"]), 3, "no such version");
-    expect_code(&run(&vault, &["secret", "rollback", "a", "--to", "1"]), 0, "at version 3");
+    expect_code(&run(&vault, &["secret", "rollback", "a", "--to", "1"]), 0, "new version 3");
 
     kv_delete(&vault, "a").await;
-    expect_code(&run_piped(&vault, &["secret", "put", "a", "--field", "W"], "new"), 0, "a is at version 4");
+    expect_code(
+        &run_piped(&vault, &["secret", "put", "a", "--field", "W"], "new"),
+        0,
+        "updated a (version 4)",
+    );
     assert_eq!(read_map(&vault, "a").await, json!({"W":"new"}));
     kv_delete(&vault, "a").await;
     expect_code(
@@ -94,7 +98,7 @@ async fn kv_undelete_restores_deleted_secret() {
     for value in ["1", "2"] {
         kv_put(&vault, "a", json!({"V": value})).await;
     }
-    expect_code(&run(&vault, &["secret", "delete", "a", "--yes"]), 0, "a is deleted");
+    expect_code(&run(&vault, &["secret", "delete", "a", "--yes"]), 0, "deleted a");
     let undelete = |version: u64| json!({"versions": [version]});
     vault.expect(Method::POST, "/v1/secret/undelete/a", undelete(9), 204).await;
     vault.expect(Method::GET, "/v1/secrets/a", Value::Null, 404).await;
@@ -151,7 +155,7 @@ async fn lists_and_revokes_service_tokens() {
     );
     let accessor = listed[0]["accessor"].as_str().unwrap();
     expect_code(&run(&vault, &["token", "list", "--given"]), 0, accessor);
-    expect_code(&run(&vault, &["token", "revoke", accessor, "--yes"]), 0, "is revoked");
+    expect_code(&run(&vault, &["token", "revoke", accessor, "--yes"]), 0, "revoked token");
     expect_code(&run(&vault, &["token", "revoke", accessor, "--yes"]), 3, "");
     let own = command(&vault, &["secret", "list"]).env_remove("VAULT_TOKEN").output().unwrap();
     expect_code(&own, 4, "");

@@ -29,7 +29,7 @@ pub fn page(
 
 fn taken(key: &[u8], value: &[u8]) -> Result<UsedBootstrapToken, StateFault> {
     let bytes = key.last_chunk::<32>().filter(|_| key.len() == 33);
-    let bytes = bytes.ok_or(row::corrupt(key, "key without a fingerprint"))?;
+    let bytes = bytes.ok_or(row::corrupt(key, "key has no fingerprint"))?;
     Ok(UsedBootstrapToken { fingerprint: TokenFingerprint::from_bytes(*bytes), at: row::decode(key, value)? })
 }
 

@@ -155,7 +155,7 @@ pub fn page(
 fn number_of(key: &[u8]) -> Result<VersionNumber, CorruptRow> {
     match key.last_chunk::<8>() {
         Some(number) => Ok(VersionNumber::new(u64::from_be_bytes(*number))),
-        None => Err(CorruptRow { table: Tag::Versions as u8, reason: "key without a version number" }),
+        None => Err(CorruptRow { table: Tag::Versions as u8, reason: "key has no version number" }),
     }
 }
 

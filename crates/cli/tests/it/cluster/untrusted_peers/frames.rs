@@ -91,7 +91,7 @@ impl Call {
 
 /// Decodes the first frame of a response.
 pub(super) fn read<T: for<'b> Decode<'b, ()>>(body: &[u8]) -> RpcResult<T> {
-    let [0, _, _, _, _, FRAME_FORMAT, cbor @ ..] = body else { panic!("no answer: {body:02x?}") };
+    let [0, _, _, _, _, FRAME_FORMAT, cbor @ ..] = body else { panic!("no response: {body:02x?}") };
     minicbor::decode(cbor).unwrap()
 }
 
