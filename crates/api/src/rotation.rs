@@ -163,7 +163,7 @@ impl GeneratorInfo {
     }
 
     /// # Errors
-    /// [`GeneratorError`](domain::GeneratorError) says which rule is broken.
+    /// [`GeneratorError`](domain::GeneratorError) if the generator is invalid.
     pub fn parse(&self) -> Result<domain::Generator, domain::GeneratorError> {
         let (alphabet, required) = self.parts();
         domain::Generator::new(self.length, alphabet)?.with_required_sets(required)

@@ -21,7 +21,7 @@ impl AssociatedData<'_> {
     /// Encodes the authenticated bytes:
     ///
     /// ```text
-    /// domain, ends in 0 | format u8 | secret id, 16 bytes | version u64 BE | name length u64 BE | name
+    /// NUL-terminated domain | format u8 | secret id, 16 bytes | version u64 BE | name length u64 BE | name
     /// ```
     ///
     /// The encoding is unambiguous because the name is length-prefixed and all other fields have a fixed size.

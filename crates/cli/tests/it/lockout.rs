@@ -41,7 +41,7 @@ fn verify(vault: &Vault, address: &str) -> RequestBuilder {
     from_address(vault.request(Method::POST, "/v1/secrets/a/verify"), address).json(&json!({"value": "v"}))
 }
 
-/// Seconds that the refusal asks to wait.
+/// Asserts a 429 response and returns its `Retry-After` value in seconds.
 async fn expect_lockout(request: RequestBuilder) -> u64 {
     let response = request.send().await.unwrap();
     assert_eq!(response.status(), 429);

@@ -101,7 +101,7 @@ impl AppRoleSecretId {
         self.grant.uses_max.map(|max| max.saturating_sub(self.uses))
     }
 
-    /// Backups omit use-limited secret IDs, which are short-lived and can be issued again.
+    /// Backups omit use-limited secret IDs, which can be issued again.
     pub(crate) fn is_in_backups(&self) -> bool {
         self.grant.uses_max.is_none()
     }

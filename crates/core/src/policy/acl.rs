@@ -25,7 +25,7 @@ pub struct Acl {
     prefixes: PrefixTable<CapabilitySet>,
     /// Sorted by descending priority, so the first match applies.
     wildcards: Vec<(Wildcard, CapabilitySet)>,
-    /// What the token's roles grant without its policies; `None` if it has no role.
+    /// Permissions from the token's roles, excluding its policies. `None` if it has no role.
     roles_only: Option<Box<Acl>>,
     /// The token's policies without its roles. Present only if it has a role and a policy contains a `deny`.
     policies_only: Option<Box<Acl>>,

@@ -58,8 +58,8 @@ impl Regions {
         self.candidates(key_id).into_iter().next().map(|candidate| candidate.region)
     }
 
-    /// Tries `call` on each candidate and returns the first success. If all fail, returns the last error with the
-    /// earlier ones appended.
+    /// Tries `call` on each candidate and returns the first success. Throttling and tampering errors are returned
+    /// immediately. If all candidates fail, returns the last error with the earlier ones appended.
     pub(super) async fn call_with_failover<T, Fut>(
         &self,
         key_id: &str,

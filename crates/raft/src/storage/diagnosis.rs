@@ -140,7 +140,7 @@ impl StateFindings {
         }
     }
 
-    /// Reads past failed page checksums to name the affected rows. If that fails too, the first error stands.
+    /// Reads past failed page checksums to name the affected rows. If that fails too, returns the original error.
     fn identify_rows(&mut self, verifier: &StateVerifier) {
         if self.error.is_some()
             && let Ok(summary) = verifier.summary(false)

@@ -105,7 +105,7 @@ fn source<'a>(
 ) -> Result<&'a HeartbeatResponse, Obstacle> {
     let leaders = peers.iter().filter(|peer| peer.role == Role::Leader);
     let leader = leaders.max_by_key(|peer| peer.vote.leader_id.term).ok_or(Obstacle::NoQuorum)?;
-    // A learner that has caught up is no obstacle: the operator may never promote it.
+    // A learner that has caught up does not block a rebuild: the operator may never promote it.
     let is_rebuilding = |peer: &&HeartbeatResponse| {
         let is_behind = peer.last_log_id.map(|last| last.index) < leader.applied_index;
         peer.lineage_id.is_none() || (peer.role == Role::Learner && is_behind)

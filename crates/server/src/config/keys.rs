@@ -27,7 +27,7 @@ pub struct Keys {
     pub data_key_cache_outage_ttl: Seconds,
 }
 
-/// Which key management service wraps the data keys.
+/// The KMS that wraps the data keys.
 pub enum KmsMode {
     /// AWS KMS. The SDK reads credentials, region and endpoint from its environment.
     Aws {

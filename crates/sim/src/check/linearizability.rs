@@ -7,7 +7,7 @@ use super::Span;
 /// A request with its observed result. Values are hashes, and version 0 means that the secret doesn't exist.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Operation {
-    /// A write or rotation. `value` and `version` are `None` if only the lost response would have told them.
+    /// A write or rotation. `value` and `version` are `None` if they are unknown because the response was lost.
     Write {
         condition: Condition,
         value: Option<u64>,

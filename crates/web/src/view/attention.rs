@@ -12,7 +12,7 @@ use crate::html::{self, Html, RenderError, RenderMode, View};
 #[template(path = "attention.html")]
 pub struct Attention {
     pub frame: Frame,
-    /// Failures come before warnings.
+    /// In display order.
     pub alerts: Vec<Alert>,
     pub may_back_up: bool,
 }

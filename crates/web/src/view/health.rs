@@ -18,7 +18,7 @@ use crate::html::{Html, RenderError, RenderMode, View};
 #[template(path = "health.html", blocks = ["part"])]
 pub struct Health {
     pub frame: Frame,
-    /// Failures come before warnings.
+    /// In display order.
     pub alerts: Vec<Alert>,
     pub may_back_up: bool,
     pub nodes: Vec<Node>,

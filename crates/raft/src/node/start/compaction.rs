@@ -22,7 +22,7 @@ use crate::types::{LogId, TypeConfig};
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// A requested snapshot may be postponed for lack of space. The request is repeated after this time.
 const SNAPSHOT_RETRY: Duration = Duration::from_secs(2);
-/// On a nearly full disk every write makes a snapshot due. This limits their rate.
+/// Minimum delay between snapshots on a nearly full disk, where every write would trigger one.
 const LOW_SPACE_PAUSE: Duration = Duration::from_secs(1);
 /// A snapshot on a nearly full disk leaves this much free, which is enough for further deletions.
 const SNAPSHOT_MARGIN_BYTES: u64 = 3 * 1024 * 1024;
