@@ -266,8 +266,8 @@ impl ClusterBootstrap {
     /// but only at a feature level that a freshly upgraded cluster may not have reached.
     fn was_revoked(&self, fingerprint: &TokenFingerprint) -> Result<bool, StateFault> {
         let view = self.replica.view();
-        let was_taken = bootstraps::taken_at(&*view, fingerprint)?.is_some();
-        Ok(!was_taken && revocations::get(&*view, fingerprint)?.is_some())
+        let was_used = bootstraps::used_at(&*view, fingerprint)?.is_some();
+        Ok(!was_used && revocations::get(&*view, fingerprint)?.is_some())
     }
 
     /// Returns whether the bootstrap token was revoked and no valid admin token remains.

@@ -5,13 +5,13 @@
 
 mod approle;
 mod certificate;
+mod default_method;
 pub(crate) mod glob;
 mod identity_provider;
 mod issue;
 mod jwt;
 mod kubernetes;
 mod passwords;
-mod people;
 mod renewal;
 mod sealed_text;
 mod settings;
@@ -29,10 +29,10 @@ use tokio::sync::Semaphore;
 
 pub use approle::{AppRoleInput, IssuedSecretId, SecretIdInput};
 pub use certificate::{CertificateRoleInput, PresentedCertificates};
+pub use default_method::SingleSignOn;
 pub use identity_provider::{IdentityProvider, KubernetesApi, ProviderError, ProviderRequest};
 pub use jwt::{GroupInput, JwtConfigInput, JwtRoleInput, KeySource, SignOn, SignOnCallback};
 pub use kubernetes::{KubernetesConfigInput, KubernetesRoleInput};
-pub use people::SingleSignOn;
 pub use settings::{MountedAuthMethod, SettingInput};
 pub use token_input::TokenSettingsInput;
 pub use userpass::UserInput;

@@ -116,7 +116,7 @@ impl OneTimeStore {
             let row = one_time::get(&**view, &fingerprint)?;
             Ok(row.filter(|row| self.kind.can_retrieve(row, now)).ok_or(Refusal::OneTimeGone)?)
         });
-        let Some(row) = unless_gone(found.await)? else { return Ok(None) };
+        let Some(row) = none_if_missing(found.await)? else { return Ok(None) };
         Ok(Some(FoundOneTime { content: code.open(&row.sealed).map_err(AppError::internal)?, row }))
     }
 
@@ -145,7 +145,7 @@ impl OneTimeStore {
     ) -> Result<bool, AppError> {
         audit.set_name(&row.accessor.to_string());
         let command = Command::TakeOneTime(TakeOneTime { fingerprint: row.fingerprint });
-        Ok(unless_gone(self.replica.change(command, audit).await)?.is_some())
+        Ok(none_if_missing(self.replica.change(command, audit).await)?.is_some())
     }
 
     fn seal(&self, code: &OneTimeCode, new: &NewOneTime<'_>) -> Result<OneTimeResponse, AppError> {
@@ -167,7 +167,7 @@ impl OneTimeStore {
 }
 
 /// Turns the refusal for a missing value into `None`.
-pub(crate) fn unless_gone<T>(result: Result<T, ChangeError>) -> Result<Option<T>, AppError> {
+pub(crate) fn none_if_missing<T>(result: Result<T, ChangeError>) -> Result<Option<T>, AppError> {
     match result {
         Err(ChangeError::Refused(Refusal::OneTimeGone)) => Ok(None),
         other => Ok(Some(other?)),

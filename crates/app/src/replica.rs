@@ -383,6 +383,6 @@ fn schedules(command: &Command) -> bool {
             | Command::AdoptPassword(_)
             | Command::RotateSecret(_)
             | Command::PrepareRotation(_)
-            | Command::HastenRotation(_)
+            | Command::ExpediteRotation(_)
     )
 }

@@ -2,8 +2,8 @@
 
 mod create;
 mod listing;
+mod permissions;
 mod renew;
-mod rights;
 
 use std::sync::Arc;
 

@@ -14,7 +14,7 @@ use hyperion_vault_crypto::Plaintext;
 pub use crate::one_time::{IssuedOneTime, NewOneTime, OneTimeInfo};
 
 use crate::error::AppError;
-use crate::one_time::{FoundOneTime, Kind, OneTimeStore, parse_code, unless_gone};
+use crate::one_time::{FoundOneTime, Kind, OneTimeStore, none_if_missing, parse_code};
 use crate::replica::Replica;
 
 pub struct Wrapping(OneTimeStore);
@@ -108,7 +108,7 @@ impl Wrapping {
     ) -> Result<IssuedOneTime, AppError> {
         let (created_by, wrapped_accessor) = (row.created_by.as_str(), row.wrapped_accessor);
         let new = NewOneTime { content: &content, ttl, path, created_by, wrapped_accessor };
-        unless_gone(self.0.put(new, Some(row.fingerprint), Some(audit)).await)?.ok_or_else(invalid_error)
+        none_if_missing(self.0.put(new, Some(row.fingerprint), Some(audit)).await)?.ok_or_else(invalid_error)
     }
 
     async fn select(&self, selector: TokenSelector<'_>) -> Result<Option<OneTimeResponse>, AppError> {

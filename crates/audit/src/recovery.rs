@@ -5,7 +5,7 @@ use std::io::{BufReader, Read};
 use std::path::Path;
 
 use super::chain::{Head, check, parse_seq};
-use super::disk::{create_directory, open_lock, reopen};
+use super::disk::{create_parent_directory, open_lock, reopen};
 use super::error::{AuditOpenError, LineError};
 use super::journal::{Active, UNSYNCED_BYTES_MAX};
 use super::lines::{BackwardLines, ForwardLines, Line, end_of_last_line};
@@ -27,7 +27,7 @@ pub(super) struct Recovered {
 
 /// Locks the log at `path`, truncates any partial line and finds the chain's head.
 pub(super) fn recover(path: &Path) -> Result<Recovered, AuditOpenError> {
-    create_directory(path).map_err(AuditOpenError::io(path, "cannot create the directory"))?;
+    create_parent_directory(path).map_err(AuditOpenError::io(path, "cannot create the directory"))?;
     let lock = lock(path)?;
     let Some(file) = open_active(path)? else {
         return Ok(Recovered { lock, active: None, head: read_segments_head(path)?, truncated_bytes: 0 });

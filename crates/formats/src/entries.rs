@@ -131,7 +131,7 @@ impl Entry {
         Entry { line: Some(line), ..self }
     }
 
-    pub(crate) fn with_remarks(self, warnings: Vec<Warning>) -> Entry {
+    pub(crate) fn with_warnings(self, warnings: Vec<Warning>) -> Entry {
         Entry { warnings, ..self }
     }
 

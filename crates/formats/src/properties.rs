@@ -31,7 +31,7 @@ pub(crate) fn read(text: &str) -> Result<Entries, ReadError> {
         let text = unescape(value).map_err(|cause| ReadError::of(&key, number, cause))?;
         let warnings =
             if value.ends_with(WHITESPACE) { vec![Warning::TrailingWhitespace] } else { Vec::new() };
-        let entry = Entry::new(text.finish()).on_line(number).with_remarks(warnings);
+        let entry = Entry::new(text.finish()).on_line(number).with_warnings(warnings);
         let inserted = entries.insert_entry(key.as_str().to_owned(), entry);
         inserted.map_err(|error| ReadError::of(&key, number, error))?;
     }

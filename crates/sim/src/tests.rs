@@ -12,7 +12,7 @@ const SAMPLE_SEEDS: Range<u64> = 0..3;
 const SOAK_SEEDS: u64 = 2_000;
 
 #[test]
-fn the_same_seed_gives_the_same_trace() {
+fn same_seed_gives_same_trace() {
     let first = run(100);
     assert_eq!(first, run(100));
     assert_eq!(first.violation, None);
@@ -24,7 +24,7 @@ fn sample() {
 }
 
 #[test]
-fn the_bug_patches_apply() {
+fn bug_patches_apply() {
     let mut git = Command::new("sh");
     git.args(["-c", "cat crates/sim/bugs/*.patch | git apply --check --unidiff-zero"]);
     let output = git.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../..")).output().unwrap();

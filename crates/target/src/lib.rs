@@ -15,7 +15,7 @@ pub struct Login {
 
 /// The result of verifying a password by logging in with it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Proof {
+pub enum Verification {
     /// The password is correct.
     Accepted,
     /// The password is incorrect.
@@ -53,5 +53,5 @@ pub trait CredentialTarget: Send + Sync + 'static {
         target: &Target,
         role: &DatabaseIdentifier,
         password: &Plaintext,
-    ) -> Result<Proof, DatabaseError>;
+    ) -> Result<Verification, DatabaseError>;
 }

@@ -58,7 +58,7 @@ use self::login_watch::PasswordExchange;
 use self::scram::SALT_BYTES;
 use self::session::{Account, Session};
 use self::tls::TlsModes;
-use super::{CredentialTarget, DatabaseError, Login, Proof};
+use super::{CredentialTarget, DatabaseError, Login, Verification};
 
 pub use self::tls::CaFileError;
 
@@ -133,7 +133,7 @@ impl CredentialTarget for PostgresTarget {
         target: &Target,
         role: &DatabaseIdentifier,
         password: &Plaintext,
-    ) -> Result<Proof, DatabaseError> {
+    ) -> Result<Verification, DatabaseError> {
         let exchange = match target.kind {
             TargetKind::Postgres => PasswordExchange::Scram,
             TargetKind::PgReplica => PasswordExchange::Md5,
@@ -141,7 +141,7 @@ impl CredentialTarget for PostgresTarget {
         let account = Account { role, password: validate_password(password)?, exchange };
         with_timeout(async {
             let results = primary::probe_hosts(target, account, &self.tls).await;
-            primary::proof(&target.hosts, results).await
+            primary::verification(&target.hosts, results).await
         })
         .await
     }

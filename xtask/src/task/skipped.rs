@@ -39,10 +39,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_missing_prerequisite_fails_in_ci_and_is_listed_elsewhere() {
+    fn missing_prerequisite_fails_in_ci_and_is_listed_elsewhere() {
         let root = tempfile::tempdir().unwrap();
         let log = SkipLog::create(root.path(), "test").unwrap();
-        let test = "task::skipped::tests::an_installed_program_is_found";
+        let test = "task::skipped::tests::installed_program_is_found";
         let passes_without_programs = |ci: &str| {
             let mut child = Command::new(std::env::current_exe().unwrap());
             child.args(["--exact", test, "--test-threads=2"]).env_remove("NEXTEST_TEST_NAME");
@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn an_installed_program_is_found() {
+    fn installed_program_is_found() {
         assert_eq!(has("true"), Command::new("true").status().is_ok());
     }
 }

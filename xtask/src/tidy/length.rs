@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_function_may_have_seventy_lines() {
+    fn function_may_have_seventy_lines() {
         assert!(findings(&function(70)).is_empty());
         assert_eq!(findings(&function(71)), ["a.rs:1: `f` has 71 lines (limit 70): split it"]);
     }
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_may_have_six_hundred_lines() {
+    fn file_may_have_six_hundred_lines() {
         assert!(findings(&"\n".repeat(600)).is_empty());
         assert_eq!(findings(&"\n".repeat(601)).len(), 1);
     }

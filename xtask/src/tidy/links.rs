@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn an_anchor_must_match_a_heading_outside_code() {
+    fn anchor_must_match_heading_outside_code() {
         let headings = "# Vault's `kv_get`: a tour\n## Twice\n## Twice\n```sh\n# comment\n```\n";
         let faults = |link: &str| findings("docs/guide.md", &format!("{headings}[a]({link})"));
         for link in ["#vaults-kv_get-a-tour", "#twice", "guide.md#twice-1"] {

@@ -8,7 +8,9 @@ use hyperion_vault_core::state::command::{
     AdoptPassword, CreateSecret, DeleteSecret, MetadataChange, SetHistory, UpdateSecret,
 };
 use hyperion_vault_core::state::table::{meta, secrets};
-use hyperion_vault_core::state::{Command, Effect, HISTORY_SINCE, Outcome, PROOFS_SINCE, Refusal};
+use hyperion_vault_core::state::{
+    Command, Effect, HISTORY_SINCE, Outcome, PASSWORD_VERIFICATION_SINCE, Refusal,
+};
 use hyperion_vault_crypto::AssociatedData;
 use tokio::time::Instant;
 
@@ -145,7 +147,8 @@ impl Secrets {
         while Instant::now() < deadline {
             let (view, secret) = self.replica.check_state(|view| self.changeable(view, name, change)).await?;
             // Older members cannot track the fallback passwords that the target may still have.
-            let adopts = change.adopts_for(&secret) && meta::feature_level(&*view)? >= PROOFS_SINCE;
+            let adopts =
+                change.adopts_for(&secret) && meta::feature_level(&*view)? >= PASSWORD_VERIFICATION_SINCE;
             let number = if adopts { secret.adopted_number() } else { secret.current.next() };
             let sealed = match &change.payload {
                 Some(payload) => Some(kms_timeout.of(self.seal_as(number, &view, &secret, payload)).await?),

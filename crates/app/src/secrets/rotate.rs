@@ -1,8 +1,8 @@
 //! Rotating automatic secrets.
 
 mod attempt;
-mod proof;
 mod target;
+mod verification;
 
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, SecretPermit};

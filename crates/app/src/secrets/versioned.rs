@@ -20,7 +20,7 @@ use crate::ports::View;
 use crate::replica::ChangeError;
 
 /// Number of versions listed if neither the secret nor the mount sets a limit.
-const SHOWN_DEFAULT: u64 = 10;
+const VISIBLE_VERSIONS_DEFAULT: u64 = 10;
 /// Maximum entries in a folder listing.
 const FOLDER_NAMES_MAX: usize = 100_000;
 /// Page size for scanning the state.
@@ -101,9 +101,9 @@ impl Secrets {
         let History { settings, versions, .. } = versions::history(&*view, &secret, now)?;
         let number = number.unwrap_or(secret.current);
         // Skip the mount lookup for the current version, which most reads request.
-        let is_shown = number == secret.current
-            || is_shown(number, &secret, shown_versions(&settings, &secrets_mount(&*view)?));
-        let found = versions.into_iter().find(|version| is_shown && version.number == number);
+        let is_visible = number == secret.current
+            || is_visible(number, &secret, visible_versions(&settings, &secrets_mount(&*view)?));
+        let found = versions.into_iter().find(|version| is_visible && version.number == number);
         let Some(metadata) = found else { return Ok(None) };
         let payload = match metadata.state(&secret, now) {
             VersionState::Current => Some(self.open_current(&view, secret).await?.payload),
@@ -268,8 +268,8 @@ impl Secrets {
         let Some(secret) = secrets::get(&**view, name)? else { return Ok(None) };
         let now = self.replica.now(view)?;
         let History { settings, mut versions, .. } = versions::history(&**view, &secret, now)?;
-        let shown = shown_versions(&settings, &secrets_mount(&**view)?);
-        versions.retain(|version| is_shown(version.number, &secret, shown));
+        let visible = visible_versions(&settings, &secrets_mount(&**view)?);
+        versions.retain(|version| is_visible(version.number, &secret, visible));
         Ok(Some(VersionedSecret { secret, settings, versions, now }))
     }
 
@@ -287,15 +287,15 @@ impl Secrets {
     }
 }
 
-/// The next write enforces an explicit limit, so every stored version is shown. The default stores one more than KV v2 shows.
-fn shown_versions(settings: &HistorySettings, mount: &SecretsMount) -> u64 {
-    if settings.versions_max.or(mount.versions_max).is_some() { u64::MAX } else { SHOWN_DEFAULT }
+/// The next write enforces an explicit limit, so every stored version is visible. The default stores one more than KV v2 shows.
+fn visible_versions(settings: &HistorySettings, mount: &SecretsMount) -> u64 {
+    if settings.versions_max.or(mount.versions_max).is_some() { u64::MAX } else { VISIBLE_VERSIONS_DEFAULT }
 }
 
-/// Returns whether a version is among the latest `shown` and is not pending.
-fn is_shown(number: VersionNumber, secret: &Secret, shown: u64) -> bool {
+/// Returns whether a version is among the latest `visible` and is not pending.
+fn is_visible(number: VersionNumber, secret: &Secret, visible: u64) -> bool {
     let current = secret.current.get();
-    number.get() <= current && number.get().saturating_add(shown) > current
+    number.get() <= current && number.get().saturating_add(visible) > current
 }
 
 /// Returns the first path segment after `folder`, including any trailing slash.

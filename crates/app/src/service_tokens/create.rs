@@ -14,7 +14,7 @@ use hyperion_vault_core::time::Seconds;
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_core::token_limits::{LimitSources, ParentLimits, RequestedLimits, SYSTEM_TTL_MAX};
 
-use super::rights::Rights;
+use super::permissions::Permissions;
 use super::{IssuedServiceToken, ServiceTokens, capped_warning};
 use crate::auth_settings::auth_name;
 use crate::error::AppError;
@@ -142,7 +142,8 @@ impl ServiceTokens {
     ) -> Result<(TokenGrant, Option<String>), AppError> {
         let now = self.now()?;
         let role = self.role_for(issuer.kind, request)?;
-        let Rights { policies, roles } = Rights::for_child(issuer.parent, &role, request, issuer.has_sudo)?;
+        let Permissions { policies, roles } =
+            Permissions::for_child(issuer.parent, &role, request, issuer.has_sudo)?;
         let sources = LimitSources {
             mount: self.token_mount_limits()?,
             role: &role.token,

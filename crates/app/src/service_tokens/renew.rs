@@ -11,7 +11,7 @@ use hyperion_vault_core::state::{Bearer, Command, Effect, Refusal, login_source_
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token_limits::{LimitSources, ParentLimits, RequestedLimits, TokenLimits};
 
-use super::rights::check_role_allows;
+use super::permissions::check_role_allows;
 use super::{ServiceTokens, TokenRef, capped_warning};
 use crate::auth_settings::auth_name;
 use crate::error::AppError;

@@ -38,7 +38,7 @@ struct Fixture {
     /// May update `app/*`.
     worker: String,
     /// Has an admin role.
-    chief: String,
+    custom_admin: String,
     revoked: String,
 }
 
@@ -47,15 +47,15 @@ impl Fixture {
         let env = TestEnv::new();
         let node = env.started().await;
         node.create_role("ops", false, vec![rule(Right::Update, "app/*")]).await;
-        node.create_role("chiefs", true, Vec::new()).await;
+        node.create_role("custom-admins", true, Vec::new()).await;
         let worker = node.issue("worker", "ops").await;
-        let chief = node.issue("chief", "chiefs").await;
-        let revoked = node.issue("revoked", "chiefs").await;
+        let custom_admin = node.issue("custom-admin", "custom-admins").await;
+        let revoked = node.issue("revoked", "custom-admins").await;
         node.tokens.revoke(permit(), token("revoked"), &mut node.audit_context()).await.unwrap();
         assert!(node.may(&worker, Right::Update, "app/x") && !node.may(&worker, Right::Read, "app/x"));
-        assert!(node.authenticate(&chief).unwrap().authorize_admin().is_ok());
+        assert!(node.authenticate(&custom_admin).unwrap().authorize_admin().is_ok());
         assert!(node.authenticate(ADMIN).unwrap().authorize_admin().is_ok());
-        let fixture = Fixture { env, node, worker, chief, revoked };
+        let fixture = Fixture { env, node, worker, custom_admin, revoked };
         assert_eq!(fixture.alerts().await, [], "unexpected alert before tampering");
         fixture
     }
@@ -116,24 +116,27 @@ async fn rejects_escalated_role() {
     type Change = (&'static str, fn(&mut Role, &Role));
     let changes: [Change; 6] = [
         ("made an admin", |ops, _| ops.is_admin = true),
-        ("made an admin, with an admin role's MAC", |ops, chiefs| {
-            (ops.is_admin, ops.mac) = (true, chiefs.mac);
+        ("made an admin, with an admin role's MAC", |ops, admin_role| {
+            (ops.is_admin, ops.mac) = (true, admin_role.mac);
         }),
         ("rules widened", |ops, _| ops.rules = vec![rule(Right::Any, "*")]),
         ("a rule more", |ops, _| ops.rules.push(rule(Right::Read, "extra rule"))),
         ("without a MAC", |ops, _| ops.mac = None),
-        ("an admin role under its name", |ops, chiefs| {
-            *ops = Role { name: ops.name.clone(), ..chiefs.clone() };
+        ("an admin role under its name", |ops, admin_role| {
+            *ops = Role { name: ops.name.clone(), ..admin_role.clone() };
         }),
     ];
     for (case, change) in changes {
         let fixture = Fixture::new().await;
         fixture.write(|rows| {
-            let chiefs = record::<Role>(rows, &role_key("chiefs"));
-            edit(rows, &role_key("ops"), |ops: &mut Role| change(ops, &chiefs));
+            let admin_role = record::<Role>(rows, &role_key("custom-admins"));
+            edit(rows, &role_key("ops"), |ops: &mut Role| change(ops, &admin_role));
         });
         fixture.assert_rejected(&[&fixture.worker], &[("ops", ROLE)], case).await;
-        assert!(fixture.node.authenticate(&fixture.chief).is_ok(), "unmodified tokens should still work");
+        assert!(
+            fixture.node.authenticate(&fixture.custom_admin).is_ok(),
+            "unmodified tokens should still work"
+        );
     }
 }
 
@@ -142,8 +145,8 @@ async fn rejects_escalated_token() {
     type Change = (&'static str, fn(&mut Token, &Token));
     let changes: [Change; 7] = [
         ("another role", |worker, _| worker.role = role("admin")),
-        ("another role, with a copied MAC", |worker, chief| {
-            (worker.role, worker.mac) = (chief.role.clone(), chief.mac);
+        ("another role, with a copied MAC", |worker, custom_admin| {
+            (worker.role, worker.mac) = (custom_admin.role.clone(), custom_admin.mac);
         }),
         ("expires later", |worker, _| {
             worker.expires_at = worker.expires_at.map(|at| at.plus(Seconds::new(1)));
@@ -158,8 +161,8 @@ async fn rejects_escalated_token() {
     for (case, change) in changes {
         let fixture = Fixture::new().await;
         fixture.write(|rows| {
-            let chief = record::<Token>(rows, &token_key("chief"));
-            edit(rows, &token_key("worker"), |worker: &mut Token| change(worker, &chief));
+            let custom_admin = record::<Token>(rows, &token_key("custom-admin"));
+            edit(rows, &token_key("worker"), |worker: &mut Token| change(worker, &custom_admin));
         });
         fixture.assert_rejected(&[&fixture.worker], &[("worker", TOKEN)], case).await;
     }
@@ -210,8 +213,8 @@ async fn rejects_forged_index_entry() {
 async fn rejects_planted_admin_role() {
     let fixture = Fixture::new().await;
     fixture.write(|rows| {
-        let chiefs = record::<Role>(rows, &role_key("chiefs"));
-        put(rows, &role_key("planted"), &Role { name: role("planted"), ..chiefs });
+        let admin_role = record::<Role>(rows, &role_key("custom-admins"));
+        put(rows, &role_key("planted"), &Role { name: role("planted"), ..admin_role });
     });
     // Even a genuine token gains nothing from the forged role.
     let misled = fixture.node.issue("misled", "planted").await;
@@ -222,18 +225,19 @@ async fn rejects_planted_admin_role() {
 async fn rejects_swapped_rows() {
     let fixture = Fixture::new().await;
     fixture.write(|rows| {
-        let (ops, chiefs) = (record::<Role>(rows, &role_key("ops")), record(rows, &role_key("chiefs")));
-        put(rows, &role_key("ops"), &Role { name: role("ops"), ..chiefs });
-        put(rows, &role_key("chiefs"), &Role { name: role("chiefs"), ..ops });
-        let (worker, chief) =
-            (record::<Token>(rows, &token_key("worker")), record(rows, &token_key("chief")));
-        put(rows, &token_key("worker"), &Token { name: token("worker"), ..chief });
-        put(rows, &token_key("chief"), &Token { name: token("chief"), ..worker });
-        index(rows, &fixture.worker, "chief");
-        index(rows, &fixture.chief, "worker");
+        let (ops, admin_role) =
+            (record::<Role>(rows, &role_key("ops")), record(rows, &role_key("custom-admins")));
+        put(rows, &role_key("ops"), &Role { name: role("ops"), ..admin_role });
+        put(rows, &role_key("custom-admins"), &Role { name: role("custom-admins"), ..ops });
+        let (worker, custom_admin) =
+            (record::<Token>(rows, &token_key("worker")), record(rows, &token_key("custom-admin")));
+        put(rows, &token_key("worker"), &Token { name: token("worker"), ..custom_admin });
+        put(rows, &token_key("custom-admin"), &Token { name: token("custom-admin"), ..worker });
+        index(rows, &fixture.worker, "custom-admin");
+        index(rows, &fixture.custom_admin, "worker");
     });
-    let altered = [("chiefs", ROLE), ("ops", ROLE), ("chief", TOKEN), ("worker", TOKEN)];
-    fixture.assert_rejected(&[&fixture.worker, &fixture.chief], &altered, "swapped").await;
+    let altered = [("custom-admins", ROLE), ("ops", ROLE), ("custom-admin", TOKEN), ("worker", TOKEN)];
+    fixture.assert_rejected(&[&fixture.worker, &fixture.custom_admin], &altered, "swapped").await;
 }
 
 /// A row whose name does not match its key is treated as corruption.
@@ -241,8 +245,8 @@ async fn rejects_swapped_rows() {
 async fn reports_row_under_wrong_key() {
     let fixture = Fixture::new().await;
     fixture.write(|rows| {
-        let chiefs = record::<Role>(rows, &role_key("chiefs"));
-        put(rows, &role_key("ops"), &chiefs);
+        let admin_role = record::<Role>(rows, &role_key("custom-admins"));
+        put(rows, &role_key("ops"), &admin_role);
     });
     assert!(matches!(fixture.node.authenticate(&fixture.worker), Err(AppError::Internal { .. })));
     fixture.node.check.round().await;
@@ -253,9 +257,9 @@ async fn reports_row_under_wrong_key() {
 async fn rejects_token_with_removed_revocation() {
     let fixture = Fixture::new().await;
     fixture.write(|rows| {
-        let chief = record::<Token>(rows, &token_key("chief"));
+        let custom_admin = record::<Token>(rows, &token_key("custom-admin"));
         edit(rows, &token_key("revoked"), |revoked: &mut Token| {
-            (revoked.revoked_at, revoked.mac) = (None, chief.mac);
+            (revoked.revoked_at, revoked.mac) = (None, custom_admin.mac);
         });
     });
     fixture.assert_rejected(&[&fixture.revoked], &[("revoked", TOKEN)], "revived").await;
@@ -278,8 +282,8 @@ async fn detects_forged_revocation() {
 async fn rejects_modified_built_in_role() {
     let fixture = Fixture::new().await;
     fixture.write(|rows| {
-        let chiefs = record::<Role>(rows, &role_key("chiefs"));
-        edit(rows, &role_key("admin"), |admin: &mut Role| admin.mac = chiefs.mac);
+        let admin_role = record::<Role>(rows, &role_key("custom-admins"));
+        edit(rows, &role_key("admin"), |admin: &mut Role| admin.mac = admin_role.mac);
     });
     fixture.assert_rejected(&[ADMIN], &[("admin", ROLE)], "the built-in role").await;
 }
@@ -301,7 +305,7 @@ async fn rejects_grants_forged_in_raft_log() {
             description: None,
             is_admin: true,
             rules: Vec::new(),
-            mac: record::<Role>(&rows, &role_key("chiefs")).mac,
+            mac: record::<Role>(&rows, &role_key("custom-admins")).mac,
         }),
         Command::SetRules(SetRules {
             name: role("ops"),
@@ -322,7 +326,7 @@ async fn rejects_grants_forged_in_raft_log() {
 #[tokio::test]
 async fn rejects_forged_bootstrap() {
     let fixture = Fixture::new().await;
-    for name in ["bootstrap-admin", "chief"] {
+    for name in ["bootstrap-admin", "custom-admin"] {
         fixture.node.tokens.revoke(permit(), token(name), &mut fixture.node.audit_context()).await.unwrap();
     }
     let fingerprint = TokenFingerprint::of(FORGED_TOKEN.as_bytes());
@@ -343,7 +347,7 @@ async fn altered_role_can_only_be_deleted() {
     let rules = vec![rule(Right::Read, "app/*")];
     assert!(internal(node.roles.set_rules(permit(), role("ops"), rules, &mut node.audit_context()).await));
     let listed = node.roles.list(permit()).unwrap();
-    assert_eq!(listed.iter().map(|role| role.name.as_str()).collect::<Vec<_>>(), ["admin", "chiefs"]);
+    assert_eq!(listed.iter().map(|role| role.name.as_str()).collect::<Vec<_>>(), ["admin", "custom-admins"]);
     node.tokens.revoke(permit(), token("worker"), &mut node.audit_context()).await.unwrap();
     node.roles.delete(permit(), role("ops"), &mut node.audit_context()).await.unwrap();
     assert_eq!(fixture.alerts().await, []);
@@ -355,7 +359,7 @@ async fn altered_token_is_hidden_but_revocable() {
     fixture.write(|rows| edit(rows, &token_key("worker"), |worker: &mut Token| worker.role = role("admin")));
     let listed = fixture.node.tokens.list(permit()).unwrap();
     let names: Vec<_> = listed.iter().map(|token| token.name.as_str()).collect();
-    assert_eq!(names, ["bootstrap-admin", "chief", "revoked"]);
+    assert_eq!(names, ["bootstrap-admin", "custom-admin", "revoked"]);
     fixture.node.tokens.revoke(permit(), token("worker"), &mut fixture.node.audit_context()).await.unwrap();
     assert_eq!(fixture.alerts().await, []);
 }
@@ -395,7 +399,7 @@ async fn genuine_grants_survive_restart() {
     );
     let detail = "token not allowed from this address";
     assert_eq!(result.unwrap_err(), AppError::Unauthenticated { detail, may_be_guess: false });
-    assert!(restarted.authenticate(&fixture.chief).is_ok() && restarted.authenticate(ADMIN).is_ok());
+    assert!(restarted.authenticate(&fixture.custom_admin).is_ok() && restarted.authenticate(ADMIN).is_ok());
 }
 
 /// Documents a known limitation: a node cannot detect a rollback on its own.
@@ -405,13 +409,18 @@ async fn row_rollback_is_not_detected() {
     let before = fixture.env.disk.rows();
     let node = &fixture.node;
     node.roles.set_rules(permit(), role("ops"), Vec::new(), &mut node.audit_context()).await.unwrap();
-    node.tokens.revoke(permit(), token("chief"), &mut node.audit_context()).await.unwrap();
-    assert!(!node.may(&fixture.worker, Right::Update, "app/x") && node.authenticate(&fixture.chief).is_err());
+    node.tokens.revoke(permit(), token("custom-admin"), &mut node.audit_context()).await.unwrap();
+    assert!(
+        !node.may(&fixture.worker, Right::Update, "app/x")
+            && node.authenticate(&fixture.custom_admin).is_err()
+    );
     fixture.write(|rows| {
-        for key in [role_key("ops"), token_key("chief")] {
+        for key in [role_key("ops"), token_key("custom-admin")] {
             rows.insert(key.clone(), before[&key].clone());
         }
     });
-    assert!(node.may(&fixture.worker, Right::Update, "app/x") && node.authenticate(&fixture.chief).is_ok());
+    assert!(
+        node.may(&fixture.worker, Right::Update, "app/x") && node.authenticate(&fixture.custom_admin).is_ok()
+    );
     assert_eq!(fixture.alerts().await, []);
 }

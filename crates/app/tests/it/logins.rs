@@ -350,7 +350,7 @@ async fn rejects_user_with_altered_row() {
 
 /// An altered policy was displayed, so an admin who saved an edit signed the altered text.
 #[tokio::test]
-async fn an_altered_policy_is_withheld_and_can_be_replaced() {
+async fn altered_policy_is_withheld_and_can_be_replaced() {
     let fixture = Fixture::new().await;
     let policies = Policies::new(Arc::clone(&fixture.node.replica), Arc::clone(&fixture.node.grants));
     let path = || PolicyName::parse("shop").unwrap().into();
@@ -368,7 +368,7 @@ async fn an_altered_policy_is_withheld_and_can_be_replaced() {
 
 /// The background scan skipped secret IDs.
 #[tokio::test]
-async fn the_mac_scan_finds_an_altered_secret_id() {
+async fn mac_scan_finds_altered_secret_id() {
     let fixture = Fixture::new().await;
     let mounted = fixture.enable("approle", AuthMethod::AppRole);
     let mut audit = fixture.node.audit_context();

@@ -19,7 +19,7 @@ use hyperion_vault_core::target::{DatabaseIdentifier, Target, TargetText};
 use hyperion_vault_crypto::{Plaintext, SecretPayload};
 use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_kms::KmsError;
-use hyperion_vault_target::{CredentialTarget, DatabaseError, Login, Proof};
+use hyperion_vault_target::{CredentialTarget, DatabaseError, Login, Verification};
 use hyperion_vault_telemetry::request_id::RequestIds;
 use tokio::sync::Notify;
 use tokio::task::yield_now;
@@ -94,7 +94,7 @@ impl CredentialTarget for Database {
         _: &Target,
         role: &DatabaseIdentifier,
         password: &Plaintext,
-    ) -> Result<Proof, DatabaseError> {
+    ) -> Result<Verification, DatabaseError> {
         yield_now().await;
         let held = self.gate.lock().unwrap().take();
         if let Some(release) = held {
@@ -102,7 +102,7 @@ impl CredentialTarget for Database {
         }
         self.check_fault()?;
         let matches = self.password(role.as_str()) == Some(text(password));
-        Ok(if matches { Proof::Accepted } else { Proof::Refused })
+        Ok(if matches { Verification::Accepted } else { Verification::Refused })
     }
 }
 

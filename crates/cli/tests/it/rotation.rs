@@ -1,7 +1,7 @@
 //! Password rotation against a real PostgreSQL server.
 
 mod accounts;
-mod crowd;
+mod concurrent;
 mod exposure;
 mod failover;
 

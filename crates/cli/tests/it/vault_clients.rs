@@ -54,6 +54,6 @@ fn random_operations_get_the_same_responses_as_from_openbao() {
 }
 
 #[test]
-fn the_differential_test_detects_and_shrinks_differences() {
+fn differential_test_detects_and_shrinks_differences() {
     assert_succeeds(python().args(["-m", "pytest", "-q", "vault-client-tests/differential"]));
 }

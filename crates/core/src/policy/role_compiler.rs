@@ -17,13 +17,13 @@ pub(super) fn add<'a>(rules: &mut AclBuilder, granted: impl Iterator<Item = &'a 
     let (mut names, mut prefixes) = (BTreeMap::new(), BTreeMap::new());
     for Rule { action, path } in granted {
         let (paths, path, rights) = match path.as_str().strip_suffix('*') {
-            Some(prefix) => (&mut prefixes, prefix, Rights::of(*action).with_lists()),
-            None => (&mut names, path.as_str(), Rights::of(*action)),
+            Some(prefix) => (&mut prefixes, prefix, Permissions::of(*action).with_lists()),
+            None => (&mut names, path.as_str(), Permissions::of(*action)),
         };
-        let all: &mut Rights = paths.entry(Box::<str>::from(path)).or_default();
+        let all: &mut Permissions = paths.entry(Box::<str>::from(path)).or_default();
         *all = all.union(&rights);
     }
-    let prefixes = PrefixTable::with_inheritance(prefixes, |own: Rights, shorter| own.union(shorter));
+    let prefixes = PrefixTable::with_inheritance(prefixes, |own: Permissions, shorter| own.union(shorter));
     for (name, own) in names {
         let rights = prefixes.longest(&name).map_or(own, |(_, enclosing)| own.union(enclosing));
         // An exact rule also matches the folder of the same name, so it must keep `list` from the prefix rules.
@@ -38,14 +38,14 @@ pub(super) fn add<'a>(rules: &mut AclBuilder, granted: impl Iterator<Item = &'a 
 
 /// The capabilities for each of [`Folder::ALL`].
 #[derive(Debug, Clone, Copy, Default)]
-struct Rights([CapabilitySet; Folder::ALL.len()]);
+struct Permissions([CapabilitySet; Folder::ALL.len()]);
 
-impl Rights {
-    fn of(action: Action) -> Rights {
-        Rights(Folder::ALL.map(|folder| capabilities(action, folder)))
+impl Permissions {
+    fn of(action: Action) -> Permissions {
+        Permissions(Folder::ALL.map(|folder| capabilities(action, folder)))
     }
 
-    fn union(self, other: &Rights) -> Rights {
+    fn union(self, other: &Permissions) -> Permissions {
         let mut all = self;
         for (capabilities, others) in all.0.iter_mut().zip(other.0) {
             *capabilities = capabilities.union(others);
@@ -54,12 +54,12 @@ impl Rights {
     }
 
     /// Adds `list` on the metadata path.
-    fn with_lists(self) -> Rights {
+    fn with_lists(self) -> Permissions {
         let list = Folder::ALL.map(|folder| match folder {
             Folder::Metadata => Capability::List.into(),
             _ => CapabilitySet::default(),
         });
-        self.union(&Rights(list))
+        self.union(&Permissions(list))
     }
 
     fn add_to(&self, rules: &mut AclBuilder, path: impl Fn(&str) -> RulePath) {

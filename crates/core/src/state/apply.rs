@@ -79,7 +79,7 @@ pub(super) fn dispatch(
         Command::BeginAttempt(command) => command.apply(now, rows),
         Command::PromoteVersion(command) => command.apply(now, rows),
         Command::FailRotation(command) => command.apply(now, rows),
-        Command::HastenRotation(command) => command.apply(now, rows),
+        Command::ExpediteRotation(command) => command.apply(now, rows),
         Command::Conditional(command) => command.apply(now, rows),
         Command::AnchorAuditHead(command) => {
             // Anchoring is periodic, so receipts are removed even if no further keyed write arrives.

@@ -20,9 +20,9 @@ mod delete_policy;
 mod delete_role;
 mod delete_secret;
 mod end_rewrap;
+mod expedite_rotation;
 mod fail_rotation;
 mod finish_copy;
-mod hasten_rotation;
 mod hide_secret;
 mod initialize_cluster;
 mod install_integrity_key;
@@ -86,9 +86,9 @@ pub use delete_policy::DeletePolicy;
 pub use delete_role::DeleteRole;
 pub use delete_secret::DeleteSecret;
 pub use end_rewrap::EndRewrap;
+pub use expedite_rotation::ExpediteRotation;
 pub use fail_rotation::FailRotation;
 pub use finish_copy::FinishCopy;
-pub use hasten_rotation::HastenRotation;
 pub use hide_secret::HideSecret;
 pub use initialize_cluster::InitializeCluster;
 pub use install_integrity_key::InstallIntegrityKey;
@@ -181,7 +181,7 @@ pub enum Command {
     #[n(22)]
     FailRotation(#[n(0)] FailRotation),
     #[n(23)]
-    HastenRotation(#[n(0)] HastenRotation),
+    ExpediteRotation(#[n(0)] ExpediteRotation),
     #[n(24)]
     AnchorAuditHead(#[n(0)] AnchorAuditHead),
     #[n(25)]

@@ -127,9 +127,9 @@ fn walk_grants<E: From<StateFault>>(
     )?;
     pages(
         |last: Option<&UsedBootstrapToken>| {
-            bootstraps::page(rows, last.map(|taken| &taken.fingerprint), PAGE_ROWS)
+            bootstraps::page(rows, last.map(|used| &used.fingerprint), PAGE_ROWS)
         },
-        |taken| visit(ContentRecord::Bootstrap(taken)),
+        |used| visit(ContentRecord::Bootstrap(used)),
     )
 }
 
@@ -183,7 +183,7 @@ pub(super) fn put(rows: &mut dyn RowsMut, record: ContentRecord) -> Result<(), S
     match record {
         ContentRecord::Role(role) => put_role(rows, &role),
         ContentRecord::Token(token) => put_token(rows, &token),
-        ContentRecord::Bootstrap(taken) => bootstraps::put(rows, &taken.fingerprint, taken.at),
+        ContentRecord::Bootstrap(used) => bootstraps::put(rows, &used.fingerprint, used.at),
         ContentRecord::Secret(secret) => put_secret(rows, &secret),
         ContentRecord::Version(stored) => put_version(rows, &stored),
         ContentRecord::History(history) => {

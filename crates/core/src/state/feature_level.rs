@@ -38,7 +38,7 @@ pub const SETTLED_ROTATION_SINCE: u32 = 7;
 pub const REVOCATIONS_SINCE: u32 = 7;
 
 /// The first level that retains earlier passwords until a user-supplied one is verified on the target.
-pub const PROOFS_SINCE: u32 = 8;
+pub const PASSWORD_VERIFICATION_SINCE: u32 = 8;
 
 /// The first level that rejects known tokens as bootstrap tokens, preserves fingerprint entries when names are reused,
 /// and removes stale tokens.

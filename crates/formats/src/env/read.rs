@@ -13,7 +13,7 @@ pub(crate) fn read(text: &str) -> Result<Entries, ReadError> {
         let line = reader.line;
         let key = reader.take_key().map_err(|cause| ReadError::at(line, cause))?;
         let (text, warnings) = reader.take_value().map_err(|cause| ReadError::of(key, line, cause))?;
-        let entry = Entry::new(text.finish()).on_line(line).with_remarks(warnings);
+        let entry = Entry::new(text.finish()).on_line(line).with_warnings(warnings);
         let inserted = entries.insert_entry(key.to_owned(), entry);
         inserted.map_err(|error| ReadError::of(key, line, error))?;
     }

@@ -60,8 +60,8 @@ fn warns_about_variables_without_expanding_them() {
         texts(&read),
         [("A", "pa$word"), ("B", "${X}"), ("C", "$X"), ("D", "$X"), ("E", "5$"), ("F", "$(id)")]
     );
-    let remarked: Vec<_> = read.iter().filter(|(_, entry)| entry.warnings() == [Warning::Variable]).collect();
-    assert_eq!(remarked.iter().map(|(key, _)| *key).collect::<Vec<_>>(), ["A", "B", "F"]);
+    let warned: Vec<_> = read.iter().filter(|(_, entry)| entry.warnings() == [Warning::Variable]).collect();
+    assert_eq!(warned.iter().map(|(key, _)| *key).collect::<Vec<_>>(), ["A", "B", "F"]);
 }
 
 #[test]

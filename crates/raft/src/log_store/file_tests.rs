@@ -250,7 +250,7 @@ fn any_two_lost_segment_headers_are_reconstructed() {
 }
 
 #[test]
-fn a_discarded_group_does_not_return_when_its_slot_is_reused() {
+fn discarded_group_does_not_return_when_its_slot_is_reused() {
     let disk = CrashingDisk::default();
     let append =
         |term, index| open(&disk).commit([LogWrite::Append(&[entry(term, index, 1_100_000)])].into_iter());

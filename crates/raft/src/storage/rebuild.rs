@@ -29,7 +29,7 @@ const TURN_OPEN_MS: u64 = 3_000;
 
 /// Why a rebuild can't begin yet.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-enum Obstacle {
+enum RebuildBlocker {
     #[error("no leader has confirmed that the other members have a quorum")]
     NoQuorum,
     #[error("node {0} is still joining or rebuilding")]
@@ -58,8 +58,8 @@ pub(crate) async fn open_or_rebuild(
         opened => return opened,
     };
     tracing::error!(%damage, "waiting for healthy peers before rebuilding this node");
-    if let Err(obstacle) = wait_for_peers(config).await {
-        tracing::error!(%obstacle, "this node can't be rebuilt now; its files are unchanged");
+    if let Err(blocker) = wait_for_peers(config).await {
+        tracing::error!(obstacle = %blocker, "this node can't be rebuilt now; its files are unchanged");
         return Err(damage);
     }
     let files = Arc::clone(disk);
@@ -68,7 +68,7 @@ pub(crate) async fn open_or_rebuild(
     open().await.map_err(failed)?
 }
 
-async fn wait_for_peers(config: &NodeConfig) -> Result<(), Obstacle> {
+async fn wait_for_peers(config: &NodeConfig) -> Result<(), RebuildBlocker> {
     let connector = Connector::new(config);
     let others = config.peers.iter().filter(|(id, _)| **id != config.node_id);
     let peers: BTreeMap<u64, Connection> =
@@ -82,7 +82,7 @@ async fn wait_for_peers(config: &NodeConfig) -> Result<(), Obstacle> {
     }
 }
 
-async fn probe(config: &NodeConfig, peers: &BTreeMap<u64, Connection>) -> Result<(), Obstacle> {
+async fn probe(config: &NodeConfig, peers: &BTreeMap<u64, Connection>) -> Result<(), RebuildBlocker> {
     let boot = Boot { disk_id: config.random_ids.disk_id, count: 0, nonce: config.random_ids.boot_nonce };
     let caller = |to| Caller { lineage_id: None, from: config.node_id, boot, to, to_boot: None };
     let requests: Vec<_> =
@@ -92,9 +92,10 @@ async fn probe(config: &NodeConfig, peers: &BTreeMap<u64, Connection>) -> Result
     // The leader returns a read index only to a member, and only after a quorum has confirmed its leadership.
     let caller =
         Caller { lineage_id: leader.lineage_id, to_boot: Some(leader.boot), ..caller(leader.node_id) };
-    match peers.get(&leader.node_id).ok_or(Obstacle::NoQuorum)?.read_index(caller, PROBE_TIMEOUT).await {
+    match peers.get(&leader.node_id).ok_or(RebuildBlocker::NoQuorum)?.read_index(caller, PROBE_TIMEOUT).await
+    {
         Ok(LeaderResponse::Done(_)) => Ok(()),
-        _ => Err(Obstacle::NoQuorum),
+        _ => Err(RebuildBlocker::NoQuorum),
     }
 }
 
@@ -102,22 +103,22 @@ async fn probe(config: &NodeConfig, peers: &BTreeMap<u64, Connection>) -> Result
 fn source<'a>(
     config: &NodeConfig,
     peers: &'a [HeartbeatResponse],
-) -> Result<&'a HeartbeatResponse, Obstacle> {
+) -> Result<&'a HeartbeatResponse, RebuildBlocker> {
     let leaders = peers.iter().filter(|peer| peer.role == Role::Leader);
-    let leader = leaders.max_by_key(|peer| peer.vote.leader_id.term).ok_or(Obstacle::NoQuorum)?;
+    let leader = leaders.max_by_key(|peer| peer.vote.leader_id.term).ok_or(RebuildBlocker::NoQuorum)?;
     // A learner that has caught up does not block a rebuild: the operator may never promote it.
     let is_rebuilding = |peer: &&HeartbeatResponse| {
         let is_behind = peer.last_log_id.map(|last| last.index) < leader.applied_index;
         peer.lineage_id.is_none() || (peer.role == Role::Learner && is_behind)
     };
     if let Some(peer) = peers.iter().find(is_rebuilding) {
-        return Err(Obstacle::Rebuilding(peer.node_id));
+        return Err(RebuildBlocker::Rebuilding(peer.node_id));
     }
     let (members, rank) = (config.peers.len() as u64, config.peers.range(..config.node_id).count() as u64);
     let now_ms = leader.clock.as_unix_ms();
     let has_turn = (now_ms / TURN_MS).checked_rem(members) == Some(rank) && now_ms % TURN_MS < TURN_OPEN_MS;
     let all_respond = peers.len() as u64 + 1 == members;
-    if all_respond || has_turn { Ok(leader) } else { Err(Obstacle::OutOfTurn) }
+    if all_respond || has_turn { Ok(leader) } else { Err(RebuildBlocker::OutOfTurn) }
 }
 
 #[cfg(test)]

@@ -20,9 +20,12 @@ fn quorum(now_ms: u64) -> Vec<HeartbeatResponse> {
 fn rebuild_waits_for_the_one_in_progress() {
     let with = |fourth| source(&config(5), &[quorum(0), vec![fourth]].concat()).map(|leader| leader.node_id);
     assert_eq!(with(heartbeat(4)), Ok(1));
-    assert_eq!(with(HeartbeatResponse { lineage_id: None, ..heartbeat(4) }), Err(Obstacle::Rebuilding(4)));
+    assert_eq!(
+        with(HeartbeatResponse { lineage_id: None, ..heartbeat(4) }),
+        Err(RebuildBlocker::Rebuilding(4))
+    );
     let learner = HeartbeatResponse { role: Role::Learner, last_log_id: None, ..heartbeat(4) };
-    assert_eq!(with(learner), Err(Obstacle::Rebuilding(4)));
+    assert_eq!(with(learner), Err(RebuildBlocker::Rebuilding(4)));
 }
 
 #[test]

@@ -12,7 +12,7 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::CertifiedKey;
 
-use super::authority::LEAF_RENEWED_AFTER;
+use super::ca::LEAF_RENEWED_AFTER;
 use super::error::TlsError;
 
 /// An immutable certificate, private key and set of peer verifiers.

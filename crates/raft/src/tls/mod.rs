@@ -10,7 +10,7 @@
 //! certificate, key and CA files ───┘   (replaced by `renew`)
 //! ```
 
-mod authority;
+mod ca;
 mod credentials;
 mod error;
 mod live_credentials;
@@ -35,7 +35,7 @@ use rustls::time_provider::TimeProvider;
 use rustls::version::TLS13;
 use rustls::{ClientConfig, ServerConfig};
 
-use authority::ClusterCa;
+use ca::ClusterCa;
 use live_credentials::LiveCredentials;
 
 pub use error::TlsError;

@@ -19,7 +19,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
-use super::authority::ClusterCa;
+use super::ca::ClusterCa;
 use super::credentials::Credentials;
 use super::live_credentials::LiveCredentials;
 use super::{ClusterSecret, NodeTls, PkiFiles, Renewal, TlsError, node_name, peer_node_id};

@@ -148,7 +148,7 @@ async fn shutdown_during_snapshot_is_clean() {
 }
 
 #[tokio::test]
-async fn a_state_ahead_of_the_log_gets_a_snapshot_that_covers_it() {
+async fn snapshots_state_ahead_of_log() {
     let directory = tempfile::tempdir().unwrap();
     let node = start(config(), directory.path()).await;
     node.propose(create(1, 10)).await.unwrap();

@@ -27,7 +27,7 @@ const FILE_SUFFIX: &str = "_FILE";
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// Lets tests make a debug build act as an older release. Release builds ignore it.
-const PRETEND_FEATURE_LEVEL: &str = "HYPERION_VAULT_PRETEND_FEATURE_LEVEL";
+const FEATURE_LEVEL_OVERRIDE: &str = "HYPERION_VAULT_PRETEND_FEATURE_LEVEL";
 
 /// Reads a secret file from disk. Pass this as `read_file` to [`super::Settings::from_env`].
 ///
@@ -52,7 +52,7 @@ pub fn read_secret_file(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
 pub(super) struct Environment {
     /// A `None` value marks an unreadable file, for which an error has been recorded.
     raw: BTreeMap<&'static str, Option<Zeroizing<Vec<u8>>>>,
-    /// The value of [`PRETEND_FEATURE_LEVEL`].
+    /// The value of [`FEATURE_LEVEL_OVERRIDE`].
     feature_level_override: Option<OsString>,
     errors: Vec<SettingError>,
     warnings: Vec<Warning>,
@@ -84,7 +84,7 @@ impl Environment {
                 // The first of any duplicates wins, as with getenv(3).
                 let value = Zeroizing::new(value.into_encoded_bytes());
                 env.raw.entry(setting.name).or_insert(Some(value));
-            } else if cfg!(debug_assertions) && name == PRETEND_FEATURE_LEVEL {
+            } else if cfg!(debug_assertions) && name == FEATURE_LEVEL_OVERRIDE {
                 env.feature_level_override = Some(value);
             } else if let Some(setting) = secret_by_file_name(name) {
                 files.push((setting, PathBuf::from(value)));
@@ -105,7 +105,7 @@ impl Environment {
         let level = level.filter(|level| (1..=FEATURE_LEVEL).contains(level));
         if level.is_none() {
             let reason = format!("is not a number from 1 to {FEATURE_LEVEL}");
-            self.errors.push(SettingError { name: PRETEND_FEATURE_LEVEL.to_owned(), reason });
+            self.errors.push(SettingError { name: FEATURE_LEVEL_OVERRIDE.to_owned(), reason });
         }
         level
     }

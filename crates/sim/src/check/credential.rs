@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_revocation_counts_once_it_is_observed() {
+    fn unknown_revocation_counts_once_it_is_observed() {
         let after = |first, second| {
             history(false, &[(Span::since(5), Revoked), (FIRST, first), (SECOND, second)]).check(&[])
         };
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn one_use_means_one() {
+    fn single_use_credential_is_accepted_once() {
         assert_eq!(history(true, &[(FIRST, Used), (FIRST, Used)]).check(&[]), Err("used twice"));
         assert_eq!(
             history(true, &[(Span::since(5), Used), (FIRST, Used), (SECOND, Rejected)]).check(&[]),
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rejection_needs_an_earlier_cause() {
+    fn rejection_needs_earlier_cause() {
         let lost = history(false, &[(FIRST, Used), (FIRST, Rejected), (SECOND, Revoked)]);
         assert_eq!(lost.check(&[Span::between(1, 2)]), Err("rejected although it was valid"));
         assert_eq!(lost.check(&[Span::since(1)]), Ok(()));

@@ -141,14 +141,14 @@ mod tests {
     }
 
     #[test]
-    fn a_concurrent_write_takes_effect_at_one_point() {
+    fn concurrent_write_takes_effect_at_one_point() {
         let with = |reads| [vec![(Span::between(0, 99), write(1))], in_order(reads)].concat();
         assert!(is_linearizable(&with(&[NotFound, Read { version: 1, value: 1 }])));
         assert!(!is_linearizable(&with(&[Read { version: 1, value: 1 }, NotFound])));
     }
 
     #[test]
-    fn an_unknown_write_applies_at_most_once_after_its_start() {
+    fn unknown_write_applies_at_most_once_after_its_start() {
         let unknown = (Span::since(15), Write { condition: Condition::Always, value: None, version: None });
         let allows = |reads: &[Operation]| is_linearizable(&[vec![unknown], in_order(reads)].concat());
         assert!(allows(&[NotFound, NotFound]) && allows(&[NotFound, NotFound, read(1)]));

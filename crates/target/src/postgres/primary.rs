@@ -10,7 +10,7 @@ use super::CONNECT_SECONDS_MAX;
 use super::fault::PostgresError;
 use super::session::{Account, Session, SessionError};
 use super::tls::TlsModes;
-use crate::Proof;
+use crate::Verification;
 
 /// A server with an authenticated session.
 pub(super) struct Server {
@@ -77,7 +77,10 @@ pub(super) async fn primary(
 
 /// Determines from the role's login results whether its password is valid on the primary. Returns an error if the
 /// results are inconclusive.
-pub(super) async fn proof(hosts: &[DatabaseHost], results: Vec<ProbeResult>) -> Result<Proof, PostgresError> {
+pub(super) async fn verification(
+    hosts: &[DatabaseHost],
+    results: Vec<ProbeResult>,
+) -> Result<Verification, PostgresError> {
     let ProbeResults { primaries, standbys, others } = sort(hosts, results);
     let (is_at_primary, is_at_standby) = (!primaries.is_empty(), !standbys.is_empty());
     let split_brain = split_brain(&primaries);
@@ -85,13 +88,13 @@ pub(super) async fn proof(hosts: &[DatabaseHost], results: Vec<ProbeResult>) -> 
     let all = |predicate: fn(&SessionError) -> bool| others.iter().all(|(_, other)| predicate(other));
     match split_brain {
         Some(fault) => Err(fault),
-        None if is_at_primary => Ok(Proof::Accepted),
+        None if is_at_primary => Ok(Verification::Accepted),
         // Every host rejected the password, including the primary if there is one.
         None if !is_at_standby && all(|other| matches!(other, SessionError::WrongPassword)) => {
-            Ok(Proof::Refused)
+            Ok(Verification::Refused)
         }
         None if !others.is_empty() && all(|other| matches!(other, SessionError::AfterLogin(_))) => {
-            Ok(Proof::Accepted)
+            Ok(Verification::Accepted)
         }
         None => {
             let any_responded =

@@ -2,7 +2,7 @@
 
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_fixtures::postgres_server::Server;
-use hyperion_vault_target::Proof;
+use hyperion_vault_target::Verification;
 
 use crate::fixture::{APP, FIRST_PASSWORD, TestTarget, create_roles, server};
 
@@ -13,7 +13,7 @@ async fn finds_primary_after_failover() {
     primary.wait_for(&standby);
     let database = TestTarget::of(&[&standby, &primary]);
     database.apply(APP, "second").await.unwrap();
-    assert_eq!(database.verify_password(APP, "second").await, Ok(Proof::Accepted));
+    assert_eq!(database.verify_password(APP, "second").await, Ok(Verification::Accepted));
     primary.wait_for(&standby);
 
     primary.kill();
@@ -23,9 +23,9 @@ async fn finds_primary_after_failover() {
     assert_eq!(unknown.fault, RotationFault::NoPrimary, "a standby is not authoritative");
 
     standby.promote();
-    assert_eq!(database.verify_password(APP, "second").await, Ok(Proof::Accepted));
+    assert_eq!(database.verify_password(APP, "second").await, Ok(Verification::Accepted));
     database.apply(APP, "third").await.unwrap();
-    assert_eq!(database.verify_password(APP, "third").await, Ok(Proof::Accepted));
+    assert_eq!(database.verify_password(APP, "third").await, Ok(Verification::Accepted));
     assert!(standby.can_log_in(APP, "third"));
     assert!(!standby.can_log_in(APP, "second"));
 }
@@ -39,10 +39,14 @@ async fn ignores_lagging_standby() {
     let database = TestTarget::of(&[&standby, &primary]);
     database.apply(APP, "second").await.unwrap();
     assert!(standby.can_log_in(APP, FIRST_PASSWORD), "the standby should still have the old password");
-    assert_eq!(database.verify_password(APP, "second").await, Ok(Proof::Accepted));
+    assert_eq!(database.verify_password(APP, "second").await, Ok(Verification::Accepted));
     let stale = database.verify_password(APP, FIRST_PASSWORD).await.unwrap_err();
     assert_eq!(stale.fault, RotationFault::NoPrimary);
-    assert_eq!(database.verify_password(APP, "never").await, Ok(Proof::Refused), "all hosts reject it");
+    assert_eq!(
+        database.verify_password(APP, "never").await,
+        Ok(Verification::Refused),
+        "all hosts reject it"
+    );
 }
 
 #[tokio::test]
@@ -79,5 +83,5 @@ async fn treats_host_aliases_as_one_primary() {
     create_roles(&server);
     let database = TestTarget::at(vec![format!("localhost:{}", server.port()), server.host()]);
     database.apply(APP, "second").await.unwrap();
-    assert_eq!(database.verify_password(APP, "second").await, Ok(Proof::Accepted));
+    assert_eq!(database.verify_password(APP, "second").await, Ok(Verification::Accepted));
 }

@@ -8,7 +8,7 @@ use hyperion_vault_crypto::Plaintext;
 use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_fixtures::postgres_server::{Server, quoted};
 use hyperion_vault_target::postgres::PostgresTarget;
-use hyperion_vault_target::{CredentialTarget, DatabaseError, Login, Proof};
+use hyperion_vault_target::{CredentialTarget, DatabaseError, Login, Verification};
 
 /// The role whose password rotates.
 pub(crate) const APP: &str = "app";
@@ -76,7 +76,11 @@ impl TestTarget {
         self.client.apply(&self.target(), &login, &identifier(role), &plaintext(password)).await
     }
 
-    pub(crate) async fn verify_password(&self, role: &str, password: &str) -> Result<Proof, DatabaseError> {
+    pub(crate) async fn verify_password(
+        &self,
+        role: &str,
+        password: &str,
+    ) -> Result<Verification, DatabaseError> {
         self.client.verify_password(&self.target(), &identifier(role), &plaintext(password)).await
     }
 }

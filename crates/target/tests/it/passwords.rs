@@ -7,7 +7,7 @@ use futures::future::join_all;
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_fixtures::postgres_server::{SUPERUSER, SUPERUSER_PASSWORD, Server, quoted};
 use hyperion_vault_target::postgres::TARGET_SECONDS_MAX;
-use hyperion_vault_target::{DatabaseError, Proof};
+use hyperion_vault_target::{DatabaseError, Verification};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::Instant;
 
@@ -19,12 +19,12 @@ use crate::fixture::{
 async fn new_password_replaces_old() {
     let server = server();
     let database = TestTarget::of(&[&server]);
-    assert_eq!(database.verify_password(APP, FIRST_PASSWORD).await, Ok(Proof::Accepted));
-    assert_eq!(database.verify_password(APP, "the second password").await, Ok(Proof::Refused));
+    assert_eq!(database.verify_password(APP, FIRST_PASSWORD).await, Ok(Verification::Accepted));
+    assert_eq!(database.verify_password(APP, "the second password").await, Ok(Verification::Refused));
 
     database.apply(APP, "the second password").await.unwrap();
-    assert_eq!(database.verify_password(APP, "the second password").await, Ok(Proof::Accepted));
-    assert_eq!(database.verify_password(APP, FIRST_PASSWORD).await, Ok(Proof::Refused));
+    assert_eq!(database.verify_password(APP, "the second password").await, Ok(Verification::Accepted));
+    assert_eq!(database.verify_password(APP, FIRST_PASSWORD).await, Ok(Verification::Refused));
     assert!(server.can_log_in(APP, "the second password"));
     assert!(!server.can_log_in(APP, FIRST_PASSWORD));
 }
@@ -39,7 +39,7 @@ async fn reapplying_password_changes_only_salt() {
     assert!(first.starts_with("SCRAM-SHA-256$4096:"), "{first}");
     database.apply(APP, "new").await.unwrap();
     assert_ne!(verifier(), first);
-    assert_eq!(database.verify_password(APP, "new").await, Ok(Proof::Accepted));
+    assert_eq!(database.verify_password(APP, "new").await, Ok(Verification::Accepted));
 }
 
 #[tokio::test]
@@ -48,7 +48,7 @@ async fn role_changes_own_password() {
     let database = TestTarget::of(&[&server]);
     database.apply_as((APP, FIRST_PASSWORD), APP, "second").await.unwrap();
     database.apply_as((APP, "second"), APP, "third").await.unwrap();
-    assert_eq!(database.verify_password(APP, "third").await, Ok(Proof::Accepted));
+    assert_eq!(database.verify_password(APP, "third").await, Ok(Verification::Accepted));
 }
 
 #[tokio::test]
@@ -69,10 +69,10 @@ async fn quotes_role_names() {
     ] {
         create_role(&server, role);
         database.apply(role, "new").await.unwrap();
-        assert_eq!(database.verify_password(role, "new").await, Ok(Proof::Accepted), "{role}");
+        assert_eq!(database.verify_password(role, "new").await, Ok(Verification::Accepted), "{role}");
         assert!(server.can_log_in(role, "new"), "{role}");
     }
-    assert_eq!(database.verify_password(APP, FIRST_PASSWORD).await, Ok(Proof::Accepted));
+    assert_eq!(database.verify_password(APP, FIRST_PASSWORD).await, Ok(Verification::Accepted));
 }
 
 #[tokio::test]
@@ -96,7 +96,7 @@ async fn special_character_passwords_work_with_other_clients() {
     ] {
         database.apply(APP, password).await.unwrap();
         assert!(server.can_log_in(APP, password), "{password:?}");
-        assert_eq!(database.verify_password(APP, password).await, Ok(Proof::Accepted), "{password:?}");
+        assert_eq!(database.verify_password(APP, password).await, Ok(Verification::Accepted), "{password:?}");
     }
 }
 
@@ -131,7 +131,7 @@ async fn distinguishes_login_and_permission_errors() {
     assert_eq!(class(fault(missing)), RotationFault::NoSuchRole);
     assert_eq!(
         database.verify_password(APP, FIRST_PASSWORD).await,
-        Ok(Proof::Accepted),
+        Ok(Verification::Accepted),
         "nothing was changed"
     );
     assert!(server.can_log_in(SUPERUSER, SUPERUSER_PASSWORD));
@@ -170,8 +170,12 @@ async fn verifies_password_despite_connection_restrictions() {
         ("CONNECTION LIMIT -1", &missing),
     ] {
         server.sql(&format!("ALTER ROLE {APP} {change}"));
-        assert_eq!(database.verify_password(APP, FIRST_PASSWORD).await, Ok(Proof::Accepted), "{change}");
-        assert_eq!(database.verify_password(APP, "wrong").await, Ok(Proof::Refused), "{change}");
+        assert_eq!(
+            database.verify_password(APP, FIRST_PASSWORD).await,
+            Ok(Verification::Accepted),
+            "{change}"
+        );
+        assert_eq!(database.verify_password(APP, "wrong").await, Ok(Verification::Refused), "{change}");
     }
     let fault = missing.apply(APP, "new").await.unwrap_err();
     assert!(fault.detail.starts_with("the database does not exist at "), "{}", fault.detail);
@@ -189,9 +193,9 @@ async fn verifies_password_despite_connection_restrictions() {
 async fn rejects_missing_or_expired_role() {
     let server = server();
     let database = TestTarget::of(&[&server]);
-    assert_eq!(database.verify_password("missing", "any").await, Ok(Proof::Refused));
+    assert_eq!(database.verify_password("missing", "any").await, Ok(Verification::Refused));
     server.sql(&format!("ALTER ROLE {APP} VALID UNTIL '2001-01-01'"));
-    assert_eq!(database.verify_password(APP, FIRST_PASSWORD).await, Ok(Proof::Refused));
+    assert_eq!(database.verify_password(APP, FIRST_PASSWORD).await, Ok(Verification::Refused));
 }
 
 #[tokio::test]
@@ -304,17 +308,17 @@ async fn upgrades_md5_password_to_scram() {
     let database = TestTarget::of(&[&server]);
     assert_eq!(
         database.verify_password(APP, FIRST_PASSWORD).await,
-        Ok(Proof::Refused),
+        Ok(Verification::Refused),
         "the vault didn't set it"
     );
     database.apply_as((APP, FIRST_PASSWORD), APP, "second").await.unwrap();
-    assert_eq!(database.verify_password(APP, "second").await, Ok(Proof::Accepted));
+    assert_eq!(database.verify_password(APP, "second").await, Ok(Verification::Accepted));
 
     // The rotation function may store the password in any format.
     server.sql(&format!("SET password_encryption = md5; ALTER ROLE {APP} PASSWORD 'third'"));
     let replica = TestTarget { kind: "pg_replica", ..database };
-    assert_eq!(replica.verify_password(APP, "third").await, Ok(Proof::Accepted));
-    assert_eq!(replica.verify_password(APP, "second").await, Ok(Proof::Refused));
+    assert_eq!(replica.verify_password(APP, "third").await, Ok(Verification::Accepted));
+    assert_eq!(replica.verify_password(APP, "second").await, Ok(Verification::Refused));
 }
 
 /// Regression: a forged `AuthenticationOk` message counted as verification, so the vault promoted a password that the
@@ -348,7 +352,7 @@ async fn rejects_forged_authentication_success() {
             let _ = tokio::io::copy(&mut stream, &mut tokio::io::sink()).await;
         });
         let result = database.verify_password(APP, "never applied").await;
-        assert_ne!(result, Ok(Proof::Accepted));
+        assert_ne!(result, Ok(Verification::Accepted));
         task.abort();
     }
 }

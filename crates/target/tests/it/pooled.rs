@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_fixtures::postgres_server::Identity;
-use hyperion_vault_target::Proof;
+use hyperion_vault_target::Verification;
 use rcgen::{CertificateParams, KeyPair};
 use tokio::net::TcpStream;
 use tokio_postgres::{Config, NoTls};
@@ -45,7 +45,7 @@ async fn leaves_pooled_session_unchanged() {
     for (kind, next) in [("postgres", "second"), ("pg_replica", "third")] {
         let database = TestTarget { kind, ..TestTarget::at(vec![pool.host()]) };
         database.apply_as((APP, password), APP, next).await.unwrap();
-        assert_eq!(database.verify_password(APP, next).await, Ok(Proof::Accepted), "{kind}");
+        assert_eq!(database.verify_password(APP, next).await, Ok(Verification::Accepted), "{kind}");
         assert!(server.can_log_in(APP, next), "{kind}");
         assert_eq!(session_settings(&pool, next).await, before, "{kind}");
         password = next;
@@ -63,8 +63,8 @@ async fn rotates_through_pool_with_tls() {
     let pool = Pool::start(&server, Some(identity));
     let database = TestTarget { sslmode: "require", ..TestTarget::at(vec![pool.host()]) };
     database.apply_as((APP, FIRST_PASSWORD), APP, "second").await.unwrap();
-    assert_eq!(database.verify_password(APP, "second").await, Ok(Proof::Accepted));
-    assert_eq!(database.verify_password(APP, FIRST_PASSWORD).await, Ok(Proof::Refused));
+    assert_eq!(database.verify_password(APP, "second").await, Ok(Verification::Accepted));
+    assert_eq!(database.verify_password(APP, FIRST_PASSWORD).await, Ok(Verification::Refused));
     let error = database.apply_as((APP, FIRST_PASSWORD), APP, "third").await.unwrap_err();
     assert_eq!(error.fault, RotationFault::LoginRefused);
 }

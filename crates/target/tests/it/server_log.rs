@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_fixtures::postgres_server::Server;
-use hyperion_vault_target::Proof;
+use hyperion_vault_target::Verification;
 
 use crate::fixture::{APP, FIRST_PASSWORD, ROTATOR, TestTarget, server};
 
@@ -56,7 +56,7 @@ async fn calls_function_when_parameters_are_not_logged() {
         server.sql(setting);
         let database = replica(&server);
         database.apply(APP, NEW).await.unwrap();
-        assert_eq!(database.verify_password(APP, NEW).await, Ok(Proof::Accepted), "{setting}");
+        assert_eq!(database.verify_password(APP, NEW).await, Ok(Verification::Accepted), "{setting}");
         assert!(server.can_log_in(APP, NEW), "{setting}");
         assert_is_not_logged(&server, NEW);
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_fixtures::postgres_server::{Identity, Server};
-use hyperion_vault_target::Proof;
+use hyperion_vault_target::Verification;
 use hyperion_vault_target::postgres::{CaFileError, PostgresTarget};
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, PKCS_ECDSA_P256_SHA256,
@@ -94,7 +94,7 @@ async fn verifies_issuer_and_name_per_sslmode() {
         let Some(reason) = refused else {
             result.unwrap_or_else(|fault| panic!("{sslmode} {host}: {fault}"));
             assert!(was_over_tls(&server));
-            assert_eq!(database.verify_password(APP, "second").await, Ok(Proof::Accepted));
+            assert_eq!(database.verify_password(APP, "second").await, Ok(Verification::Accepted));
             continue;
         };
         let fault = result.unwrap_err();

@@ -191,10 +191,10 @@ impl WebUi {
             ..Query::default()
         };
         let found = self.audit_trails.search_recent(user.admin()?, &backup).await?;
-        let is_whole_trail = found.next.is_none() && found.unreachable.is_empty();
+        let covers_entire_log = found.next.is_none() && found.unreachable.is_empty();
         let last = found.records.into_iter().next();
         let last = last.map(|record| (record.time, crate::display::actor(&record.actor).to_owned()));
-        Ok(Backups { last, is_whole_trail })
+        Ok(Backups { last, covers_entire_log })
     }
 
     fn expiring_tokens(&self, user: &User) -> Result<Vec<Alert>, HandlerError> {
@@ -210,7 +210,7 @@ impl WebUi {
 /// Reports a stale or missing backup. It counts as missing only if the whole audit trail was searched.
 fn stale_backup_alert(backups: &Backups, now: Timestamp) -> Option<Alert> {
     let last_at = backups.last.as_ref().map(|(at, _)| *at);
-    let is_old = last_at.map_or(backups.is_whole_trail, |at| at.plus(BACKUP_AGE_MAX) < now);
+    let is_old = last_at.map_or(backups.covers_entire_log, |at| at.plus(BACKUP_AGE_MAX) < now);
     is_old.then_some(Alert::BackupStale { last_at })
 }
 
@@ -296,11 +296,11 @@ mod tests {
         let now = Timestamp::from_unix_ms(90 * 86_400_000);
         let backup = |days_ago: u64| {
             let at = Timestamp::from_unix_ms((90 - days_ago) * 86_400_000);
-            Backups { last: Some((at, "backup".to_owned())), is_whole_trail: false }
+            Backups { last: Some((at, "backup".to_owned())), covers_entire_log: false }
         };
         assert_eq!(stale_backup_alert(&backup(6), now), None);
         assert!(matches!(stale_backup_alert(&backup(8), now), Some(Alert::BackupStale { last_at: Some(_) })));
-        let none = |is_whole_trail| stale_backup_alert(&Backups { last: None, is_whole_trail }, now);
+        let none = |covers_entire_log| stale_backup_alert(&Backups { last: None, covers_entire_log }, now);
         assert_eq!((none(true), none(false)), (Some(Alert::BackupStale { last_at: None }), None));
     }
 }

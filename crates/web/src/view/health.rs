@@ -68,7 +68,7 @@ pub struct Backups {
     /// Time and actor of the latest backup.
     pub last: Option<(Timestamp, String)>,
     /// Whether the trails were searched completely. If not, an older backup may exist.
-    pub is_whole_trail: bool,
+    pub covers_entire_log: bool,
 }
 
 /// Status of the KMS that wraps the data keys.

@@ -206,7 +206,7 @@ fn health(text: Text) -> Health {
             next: Some((text("storefront/prod/cache-auth"), ahead(14 * MINUTE))),
             failing: 1,
         },
-        backups: Backups { last: Some((ago(6 * HOUR), text("backup-nightly"))), is_whole_trail: true },
+        backups: Backups { last: Some((ago(6 * HOUR), text("backup-nightly"))), covers_entire_log: true },
         keys: KmsStatus {
             master_key: text("alias/vault-production"),
             rewrapping: Rewrapping::Pending { done: 6_420, versions: 9_874, is_running: false },

@@ -14,7 +14,7 @@ use hyperion_vault_core::state::table::{secrets, versions};
 use hyperion_vault_core::state::{Command, Refusal};
 use hyperion_vault_core::target::{DatabaseIdentifier, Target, TargetRoles};
 use hyperion_vault_crypto::{Plaintext, SecretPayload};
-use hyperion_vault_target::{CredentialTarget, DatabaseError, Login, Proof};
+use hyperion_vault_target::{CredentialTarget, DatabaseError, Login, Verification};
 use hyperion_vault_telemetry::request_id::RequestIds;
 use tokio::sync::RwLock;
 use tokio::time::timeout;
@@ -193,14 +193,14 @@ impl Secrets {
         let PendingLogin { login, role, password } = self.open_pending(started, target).await?;
         // An earlier attempt may already have changed the password in the database.
         let before = match attempt {
-            ..=1 => Ok(Proof::Refused),
+            ..=1 => Ok(Verification::Refused),
             _ => dependencies.target.verify_password(target, &role, &password).await,
         };
-        if before != Ok(Proof::Accepted) {
+        if before != Ok(Verification::Accepted) {
             let applied = self.apply_as(started, target, dependencies, (&login, &role, &password)).await;
             applied.map_err(|fault| most_specific_error(fault, before.err()))?;
             reached("rotation", "applied").await;
-            if dependencies.target.verify_password(target, &role, &password).await? == Proof::Refused {
+            if dependencies.target.verify_password(target, &role, &password).await? == Verification::Refused {
                 return Err(AttemptError::of(
                     RotationFault::NotProven,
                     "login failed immediately after the password change",
@@ -305,7 +305,7 @@ pub(super) fn next_username(secret: &Secret, current: Plaintext) -> Plaintext {
 /// If the login was refused, prefers the earlier probe's error: the new password may already be in place.
 fn most_specific_error(fault: DatabaseError, before: Option<DatabaseError>) -> DatabaseError {
     match before {
-        Some(unproved) if fault.fault == RotationFault::LoginRefused => unproved,
+        Some(unverified) if fault.fault == RotationFault::LoginRefused => unverified,
         _ => fault,
     }
 }

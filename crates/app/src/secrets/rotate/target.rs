@@ -7,7 +7,7 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::policy::{Action, SecretPermit};
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::secret::Secret;
-use hyperion_vault_core::state::command::{HastenRotation, PrepareRotation};
+use hyperion_vault_core::state::command::{ExpediteRotation, PrepareRotation};
 use hyperion_vault_core::state::table::{secrets, versions};
 use hyperion_vault_core::state::{Command, Effect, Refusal};
 use tokio::time::Instant;
@@ -58,7 +58,7 @@ impl Secrets {
             let (view, secret) =
                 self.replica.check_state(|view| rotatable(view, name, expected_version)).await?;
             let result = match secret.pending() {
-                Some(_) => self.hasten(&view, &secret, audit).await,
+                Some(_) => self.expedite(&view, &secret, audit).await,
                 None => self.prepare(&view, secret, audit).await,
             };
             match result {
@@ -74,16 +74,16 @@ impl Secrets {
         ))
     }
 
-    async fn hasten(
+    async fn expedite(
         &self,
         view: &View,
         secret: &Secret,
         audit: &mut AuditContext,
     ) -> Result<Prepared, ChangeError> {
-        let command = HastenRotation { name: secret.name.clone(), id: secret.id, expected: secret.current };
+        let command = ExpediteRotation { name: secret.name.clone(), id: secret.id, expected: secret.current };
         let stored = versions::get(&**view, &secret.name, secret.current.next()).map_err(AppError::from)?;
         let nonce = stored.ok_or_else(|| AppError::internal("a pending version is missing"))?.sealed.nonce;
-        let secret = pending_secret(self.replica.change(Command::HastenRotation(command), audit).await?)?;
+        let secret = pending_secret(self.replica.change(Command::ExpediteRotation(command), audit).await?)?;
         Ok(Prepared { secret, nonce })
     }
 

@@ -140,7 +140,7 @@ async fn without_a_deny_the_canary_is_detected_on_indirect_paths() {
 
 /// A sample of the run in `cargo xtask soak`.
 #[tokio::test]
-async fn a_denied_value_appears_in_no_response() {
+async fn denied_value_appears_in_no_response() {
     let seed = test_env::seed();
     let mut rng = fastrand::Rng::with_seed(seed);
     for round in 0..test_env::rounds(2) {

@@ -50,7 +50,7 @@ async fn deny_on_the_data_path_covers_native_only_operations() {
 
 /// Regression test: signing in created a session without a use limit.
 #[tokio::test]
-async fn web_ui_and_the_apis_share_the_uses_of_a_token() {
+async fn token_use_limit_is_shared_across_frontends() {
     let (fixture, _) = start(State::Map, &[("secret/*", "read")]).await;
     let token = fixture.token(json!({"policies": [policy::NAME], "num_uses": 3})).await;
     let caller = Caller::sign_in(&fixture.vault, &token).await;
@@ -88,7 +88,7 @@ async fn writing_data_does_not_allow_erasing_history() {
 
 /// Regression test: permission to read metadata was enough to list.
 #[tokio::test]
-async fn policy_lists_only_with_list_and_a_role_lists_its_names() {
+async fn list_authorization_for_policies_and_roles() {
     let (fixture, caller) = start(State::Map, &[("secret/*", "read")]).await;
     assert_eq!(caller.json("GET /v1/secrets?prefix=app/d").await, json!([]));
     assert!(!caller.expect("GET /ui/secrets/", 200).await.contains("app/db"));

@@ -49,7 +49,7 @@ async fn concurrent_attempts_at_all_nodes_get_one_result() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_retry_at_a_lagging_follower_neither_overwrites_nor_reveals_later_writes() {
+async fn stale_retry_does_not_affect_later_writes() {
     let Some(pair) = Pair::start().await else { return };
     pair.policy("writer", &["create", "update"]).await;
     let ([token, _], [other, _]) = (pair.token("writer", 0).await, pair.token("writer", 0).await);
@@ -140,13 +140,13 @@ async fn put_with_lost_response(vault: Vault) -> Output {
 }
 
 #[tokio::test]
-async fn the_cli_retries_a_write_whose_response_was_lost() {
+async fn cli_retries_write_whose_response_was_lost() {
     let output = put_with_lost_response(Vault::start(&[])).await;
     assert!(output.status.success(), "{output:?}");
 }
 
 #[tokio::test]
-async fn the_cli_does_not_retry_against_a_cluster_that_ignores_keys() {
+async fn cli_does_not_retry_against_cluster_that_ignores_keys() {
     let output = put_with_lost_response(Vault::start(&[("HYPERION_VAULT_PRETEND_FEATURE_LEVEL", "9")])).await;
     assert!(!output.status.success(), "{output:?}");
 }

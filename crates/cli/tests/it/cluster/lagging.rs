@@ -150,7 +150,7 @@ async fn new_tokens_secrets_and_permissions_work_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn writes_obey_revocations_and_settings_that_the_follower_has_not_seen() {
+async fn lagging_follower_enforces_latest_access_rules() {
     let Some(pair) = Pair::start().await else { return };
     pair.put("guarded").await;
     pair.policy("writer", &["create"]).await;

@@ -7,13 +7,13 @@ use serde_json::json;
 use super::Cluster;
 use super::writers::create_many;
 
-const PRETEND: &str = "HYPERION_VAULT_PRETEND_FEATURE_LEVEL";
+const FEATURE_LEVEL_OVERRIDE: &str = "HYPERION_VAULT_PRETEND_FEATURE_LEVEL";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn oldest_member_limits_feature_level() {
     let newest = u64::from(FEATURE_LEVEL);
     let mut cluster = Cluster::prepare(3);
-    cluster.set(3, PRETEND, "1");
+    cluster.set(3, FEATURE_LEVEL_OVERRIDE, "1");
     cluster.start_all().await;
     cluster.expect_one_cluster().await;
     let mut written = create_many(&cluster.client(), "at-1", 20, 3, 0).await;
@@ -33,7 +33,7 @@ async fn oldest_member_limits_feature_level() {
     assert!(refused.body["error"].as_str().unwrap().contains("upgrade all nodes"), "{}", refused.body);
 
     assert_eq!(cluster.terminate(3).await.code(), Some(0));
-    cluster.unset(3, PRETEND);
+    cluster.unset(3, FEATURE_LEVEL_OVERRIDE);
     cluster.start_node(3).await;
     cluster.wait_status("the level is raised", |status| status.feature_level() == Some(newest)).await;
     written = written.merge(create_many(&cluster.client(), "at-2", 20, 3, 0).await);

@@ -199,8 +199,8 @@ async fn killed(launcher: &[String], release: &Path, backed_up: &Auth) {
     let opened = open(launcher, release, "killed", &mut manifest, &auth).await;
     for name in acknowledged {
         let path = format!("/v1/secrets/{name}");
-        let is_there = |exchange: &Exchange| exchange.path == path && exchange.response["value"] == name;
-        assert!(manifest.exchanges.iter().any(is_there), "acknowledged secret {name} is missing");
+        let has_secret = |exchange: &Exchange| exchange.path == path && exchange.response["value"] == name;
+        assert!(manifest.exchanges.iter().any(has_secret), "acknowledged secret {name} is missing");
     }
     let stopped = Manifest::read(release, "stopped");
     let taken = fs::read(release.join("backup.jsonl")).unwrap();

@@ -79,7 +79,7 @@ async fn only_an_admin_obtains_the_credentials_of_an_admin_login() {
 }
 
 #[tokio::test]
-async fn only_an_admin_chooses_the_issuer_or_groups_claim_of_an_admin_login() {
+async fn admin_login_issuer_changes_require_admin() {
     let (api, manager) = start().await;
     let keys = json!({"jwt_validation_pubkeys": [JwtIssuer::generate().public_key_pem()]});
     let cluster = json!({"kubernetes_host": "https://cluster.example"});

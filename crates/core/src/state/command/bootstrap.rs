@@ -46,7 +46,7 @@ impl Bootstrap {
         now: Timestamp,
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
-        if bootstraps::taken_at(rows, &self.fingerprint)?.is_some() {
+        if bootstraps::used_at(rows, &self.fingerprint)?.is_some() {
             return Ok(Refusal::BootstrapTokenUsed.outcome());
         }
         if live_admin_exists(rows, now)? {

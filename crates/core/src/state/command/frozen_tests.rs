@@ -237,7 +237,7 @@ fn change(secret: &Secret, choice: u64, mark: u8) -> Command {
             let retry_after_ms = u64::from(mark) * 100;
             Command::FailRotation(FailRotation { name, id, expected, attempt, fault, retry_after_ms })
         }
-        16 => Command::HastenRotation(HastenRotation { name, id, expected }),
+        16 => Command::ExpediteRotation(ExpediteRotation { name, id, expected }),
         17 => Command::ConfirmVersion(ConfirmVersion { name, id, expected }),
         18 | 19 => {
             let number = secret.adopted_number();

@@ -323,7 +323,7 @@ fn level_4_additions() -> Vec<Proposal> {
         Command::PromoteVersion(PromoteVersion { name: name.clone(), id, expected, attempt: 2 }),
         Command::FailRotation(FailRotation { attempt: None, ..fail.clone() }),
         Command::FailRotation(fail),
-        Command::HastenRotation(HastenRotation { name, id, expected }),
+        Command::ExpediteRotation(ExpediteRotation { name, id, expected }),
     ];
     commands.into_iter().map(|command| Proposal { stamp: STAMP, command, origin: None }).collect()
 }

@@ -2,14 +2,15 @@
 //! an unknown field.
 
 use super::{
-    BeginAttempt, Command, ConfirmVersion, DeleteSecret, FailRotation, HastenRotation, PromoteVersion,
+    BeginAttempt, Command, ConfirmVersion, DeleteSecret, ExpediteRotation, FailRotation, PromoteVersion,
 };
 use crate::name::{Author, SecretName};
 use crate::secret::SealedVersion;
 use crate::state::content::ContentRecord;
 use crate::state::feature_level::{
-    ANCHORS_SINCE, CONDITIONS_SINCE, FIRST_FEATURE_LEVEL, HISTORY_SINCE, KNOWN_TOKENS_SINCE, PROOFS_SINCE,
-    RESTORE_SINCE, REWRAP_SINCE, RULES_SINCE, SERVICE_TOKENS_SINCE, TARGETS_SINCE,
+    ANCHORS_SINCE, CONDITIONS_SINCE, FIRST_FEATURE_LEVEL, HISTORY_SINCE, KNOWN_TOKENS_SINCE,
+    PASSWORD_VERIFICATION_SINCE, RESTORE_SINCE, REWRAP_SINCE, RULES_SINCE, SERVICE_TOKENS_SINCE,
+    TARGETS_SINCE,
 };
 
 impl Command {
@@ -38,7 +39,7 @@ impl Command {
             | Command::BeginAttempt(BeginAttempt { name, .. })
             | Command::PromoteVersion(PromoteVersion { name, .. })
             | Command::FailRotation(FailRotation { name, .. })
-            | Command::HastenRotation(HastenRotation { name, .. })
+            | Command::ExpediteRotation(ExpediteRotation { name, .. })
             | Command::ConfirmVersion(ConfirmVersion { name, .. }) => !name.is_legacy_compatible(),
             Command::RemoveExpired(command) => command.due.iter().any(|due| !due.name.is_legacy_compatible()),
             Command::RewrapKeys(command) => {
@@ -84,7 +85,7 @@ impl Command {
             | Command::BeginAttempt(_)
             | Command::PromoteVersion(_)
             | Command::FailRotation(_)
-            | Command::HastenRotation(_) => TARGETS_SINCE,
+            | Command::ExpediteRotation(_) => TARGETS_SINCE,
             Command::Conditional(_) => CONDITIONS_SINCE,
             Command::AnchorAuditHead(_) => ANCHORS_SINCE,
             Command::BeginRestore(_)
@@ -92,7 +93,7 @@ impl Command {
             | Command::SwitchRestore(_)
             | Command::AbandonRestore(_)
             | Command::SweepRestore(_) => RESTORE_SINCE,
-            Command::AdoptPassword(_) | Command::ConfirmVersion(_) => PROOFS_SINCE,
+            Command::AdoptPassword(_) | Command::ConfirmVersion(_) => PASSWORD_VERIFICATION_SINCE,
             Command::RecoverAdmin(_) | Command::IssueMarkedToken(_) | Command::RemoveStaleTokens(_) => {
                 KNOWN_TOKENS_SINCE
             }

@@ -52,13 +52,13 @@ impl Versions {
         version.superseded_at.is_some_and(|(at, _)| version.is_destroyed || at + self.grace_ms <= now)
     }
 
-    fn is_there(version: &Expected, now: u64) -> bool {
+    fn is_live(version: &Expected, now: u64) -> bool {
         !version.is_destroyed && version.deleted_at.is_none_or(|at| now < at)
     }
 
     fn accepted(&self, now: u64) -> Vec<u8> {
         let accepted =
-            self.known.values().filter(|one| Versions::is_there(one, now) && !self.is_past(one, now));
+            self.known.values().filter(|one| Versions::is_live(one, now) && !self.is_past(one, now));
         accepted.map(|version| version.mark).collect()
     }
 
@@ -68,9 +68,7 @@ impl Versions {
         let past = self.known.iter().rev().filter(|(_, version)| self.is_past(version, now)).take(self.max);
         let kept =
             past.filter(|(_, version)| version.superseded_at.is_some_and(|(_, has_histories)| has_histories));
-        kept.filter(|(_, one)| Versions::is_there(one, now))
-            .map(|(number, one)| (*number, one.mark))
-            .collect()
+        kept.filter(|(_, one)| Versions::is_live(one, now)).map(|(number, one)| (*number, one.mark)).collect()
     }
 }
 

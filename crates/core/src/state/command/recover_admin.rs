@@ -40,7 +40,7 @@ impl RecoverAdmin {
         now: Timestamp,
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
-        if bootstraps::taken_at(rows, &self.fingerprint)?.is_some() {
+        if bootstraps::used_at(rows, &self.fingerprint)?.is_some() {
             return Ok(Refusal::BootstrapTokenUsed.outcome());
         }
         if is_known(rows, &self.fingerprint)? {

@@ -134,9 +134,9 @@ impl Vault {
         }))
     }
 
-    fn hasten(&mut self) -> Result<Secret, Refusal> {
+    fn expedite(&mut self) -> Result<Secret, Refusal> {
         let (name, expected) = (name(), self.expected());
-        self.run(Command::HastenRotation(HastenRotation { name, id: ID, expected }))
+        self.run(Command::ExpediteRotation(ExpediteRotation { name, id: ID, expected }))
     }
 
     fn rotate(&mut self) -> Result<Secret, Refusal> {
@@ -322,7 +322,7 @@ fn only_current_attempt_can_promote() {
     let mut vault = Vault::with_target(0);
     assert_eq!(vault.promote(0), Err(Refusal::NothingPending));
     assert_eq!(vault.begin(), Err(Refusal::NothingPending));
-    assert_eq!(vault.hasten(), Err(Refusal::NothingPending));
+    assert_eq!(vault.expedite(), Err(Refusal::NothingPending));
     vault.prepare(2).unwrap();
     assert_eq!(vault.promote(1), Err(Refusal::AttemptTakenOver));
     let (first, second) = (vault.begin().unwrap(), vault.begin().unwrap());
@@ -346,7 +346,7 @@ fn failure_keeps_versions_and_schedules_retry() {
         vault.check();
         vault.now_ms += 5_000;
     }
-    vault.hasten().unwrap();
+    vault.expedite().unwrap();
     let attempt = vault.begin().unwrap();
     let rotation = vault.promote(attempt).unwrap().rotation.unwrap();
     assert_eq!((rotation.failures, rotation.last_fault, rotation.next_attempt_at), (0, None, None));
@@ -360,7 +360,7 @@ fn retry_delay_is_capped_and_skippable() {
     let now = Timestamp::from_unix_ms(vault.now_ms);
     let failed = vault.fail(Some(attempt), u64::MAX).unwrap();
     assert_eq!(failed.due_at(), Some(now.plus_ms(RETRY_AFTER_MS_MAX)));
-    assert_eq!(vault.hasten().unwrap().due_at(), Some(now));
+    assert_eq!(vault.expedite().unwrap().due_at(), Some(now));
     vault.check();
 }
 
@@ -456,7 +456,7 @@ enum Step {
     Begin,
     Promote,
     Fail,
-    Hasten,
+    Expedite,
     Override,
     Adopt,
     Confirm,
@@ -474,7 +474,7 @@ fn step() -> impl Strategy<Value = Step> {
         4 => Just(Step::Begin),
         3 => Just(Step::Promote),
         2 => Just(Step::Fail),
-        1 => Just(Step::Hasten),
+        1 => Just(Step::Expedite),
         1 => Just(Step::Override),
         2 => Just(Step::Adopt),
         1 => Just(Step::Confirm),
@@ -511,7 +511,7 @@ proptest! {
                 },
                 Step::Promote => if vault.promote(attempt).is_ok() { applied = None },
                 Step::Fail => drop(vault.fail(Some(attempt), 1_000)),
-                Step::Hasten => drop(vault.hasten()),
+                Step::Expedite => drop(vault.expedite()),
                 Step::Override => if vault.update(Some(sealed(mark)), None, Some(true)).is_ok() { applied = None },
                 Step::Adopt => if vault.adopt(mark).is_ok() { applied = None },
                 Step::Confirm => drop(vault.confirm()),

@@ -104,7 +104,7 @@ impl SetHistory {
             lifetime.apply_to(&mut settings.delete_after);
         }
         if let Some(change) = &self.custom_metadata {
-            settings.custom_metadata = change.made_to(&settings.custom_metadata)?;
+            settings.custom_metadata = change.apply_to(&settings.custom_metadata)?;
         }
         Ok(())
     }
@@ -133,7 +133,7 @@ impl SetHistory {
 }
 
 impl MetadataChange {
-    fn made_to(&self, metadata: &CustomMetadata) -> Result<CustomMetadata, Refusal> {
+    fn apply_to(&self, metadata: &CustomMetadata) -> Result<CustomMetadata, Refusal> {
         match self {
             MetadataChange::Replace(metadata) => Ok(metadata.clone()),
             MetadataChange::Merge(set, removed) => {

@@ -7,7 +7,7 @@ use super::service_token_end::end;
 use crate::limits::SWEPT_ACCESS_MAX;
 use crate::rotation::expired;
 use crate::service_token::{Accessor, TokenParent};
-use crate::state::table::deadlines::{self, Deadline, Ending};
+use crate::state::table::deadlines::{self, Deadline, ExpiringItem};
 use crate::state::table::{one_time, revocation_list, secret_ids, service_token_children, service_tokens};
 use crate::state::{Effect, Outcome, RowsMut, StateFault};
 use crate::time::Timestamp;
@@ -44,28 +44,28 @@ impl SweepAccess {
 /// Processes a deadline, removing up to `limit` dependent records and returning their count. The deadline is removed
 /// once none remain.
 fn sweep(due: &Deadline, limit: usize, now: Timestamp, rows: &mut dyn RowsMut) -> Result<usize, StateFault> {
-    let count = match &due.ending {
-        Ending::ServiceToken(accessor) => {
+    let count = match &due.item {
+        ExpiringItem::ServiceToken(accessor) => {
             expire_token(accessor, now, rows)?;
             0
         }
-        Ending::ChildrenOf(parent) => remove_children(*parent, limit, now, rows)?,
-        Ending::Revocation(fingerprint) => {
+        ExpiringItem::ChildrenOf(parent) => remove_children(*parent, limit, now, rows)?,
+        ExpiringItem::Revocation(fingerprint) => {
             revocation_list::remove(rows, fingerprint)?;
             0
         }
-        Ending::SecretId(role, accessor) => {
+        ExpiringItem::SecretId(role, accessor) => {
             if let Some(secret_id) = secret_ids::get(rows, *role, accessor)? {
                 remove_secret_id::end(&secret_id, now, rows)?;
             }
             0
         }
-        Ending::SecretIdsOf(role) => {
+        ExpiringItem::SecretIdsOf(role) => {
             let left = secret_ids::page(rows, *role, None, limit)?;
             left.iter().try_for_each(|secret_id| remove_secret_id::end(secret_id, now, rows))?;
             left.len()
         }
-        Ending::OneTimeResponse(fingerprint) => {
+        ExpiringItem::OneTimeResponse(fingerprint) => {
             if let Some(response) = one_time::get(rows, fingerprint)? {
                 one_time::remove(rows, &response)?;
             }

@@ -127,7 +127,7 @@ impl UpdateSecret {
             }
         }
         if self.target.is_some() {
-            try_again_now(&mut chain.secret, now);
+            schedule_immediate_retry(&mut chain.secret, now);
         }
         chain.secret.updated_at = now;
         Ok(Effect::Secret(Box::new(chain.save()?)).outcome())
@@ -181,7 +181,7 @@ fn clear_failures(secret: &mut Secret, now: Timestamp) {
 }
 
 /// Schedules an immediate retry after a target change and invalidates any attempt against the old target.
-fn try_again_now(secret: &mut Secret, now: Timestamp) {
+fn schedule_immediate_retry(secret: &mut Secret, now: Timestamp) {
     let has_target = secret.target.is_some();
     let Some(rotation) = &mut secret.rotation else { return };
     if let Some(pending) = &mut rotation.pending {

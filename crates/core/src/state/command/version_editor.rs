@@ -73,7 +73,7 @@ struct HistoryEdit {
     mount: SecretsMount,
     is_stored: bool,
     /// Whether this edit produced a past version, which may exceed the retention limit.
-    has_new_past: bool,
+    added_past_version: bool,
 }
 
 impl<'a> VersionEditor<'a> {
@@ -218,7 +218,7 @@ impl<'a> VersionEditor<'a> {
         version.expires_at = Some(at);
         if at <= self.now || version.is_destroyed {
             version.has_expired = true;
-            edit.has_new_past = true;
+            edit.added_past_version = true;
         }
         Ok(())
     }
@@ -268,7 +268,7 @@ impl<'a> VersionEditor<'a> {
             return false;
         };
         version.has_expired = true;
-        edit.has_new_past = true;
+        edit.added_past_version = true;
         true
     }
 
@@ -310,7 +310,7 @@ impl<'a> VersionEditor<'a> {
         let is_new_past = !is_current && !version.has_expired;
         version.has_expired |= is_new_past;
         if let Some(edit) = &mut self.edit {
-            edit.has_new_past |= is_new_past;
+            edit.added_past_version |= is_new_past;
         }
         self.remove_value(number)
     }
@@ -336,7 +336,9 @@ impl<'a> VersionEditor<'a> {
     /// Writes the secret and its history. If the edit produced a past version, first prunes to the retention limit.
     pub(super) fn save(mut self) -> Result<Secret, StateFault> {
         let surplus = match &self.edit {
-            Some(edit) if edit.has_new_past => edit.history.surplus(&self.secret, &edit.mount, self.now),
+            Some(edit) if edit.added_past_version => {
+                edit.history.surplus(&self.secret, &edit.mount, self.now)
+            }
             _ => Vec::new(),
         };
         surplus.into_iter().try_for_each(|number| self.forget(number))?;
@@ -359,7 +361,7 @@ fn edit(rows: &dyn Rows, name: &SecretName) -> Result<HistoryEdit, StateFault> {
         None => versions::derive_history(rows, name)?,
     };
     let mount = auth_settings::secrets_mount(rows)?;
-    Ok(HistoryEdit { history: before.clone(), before, mount, is_stored, has_new_past: false })
+    Ok(HistoryEdit { history: before.clone(), before, mount, is_stored, added_past_version: false })
 }
 
 /// Replaces `before` with `secret`, which may have a different name, and updates the rotation and purge indexes.

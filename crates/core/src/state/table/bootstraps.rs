@@ -11,7 +11,7 @@ fn key_of(fingerprint: &TokenFingerprint) -> Vec<u8> {
 }
 
 /// Returns when the bootstrap token was registered, if ever.
-pub fn taken_at(rows: &dyn Rows, fingerprint: &TokenFingerprint) -> Result<Option<Timestamp>, StateFault> {
+pub fn used_at(rows: &dyn Rows, fingerprint: &TokenFingerprint) -> Result<Option<Timestamp>, StateFault> {
     row::get(rows, &key_of(fingerprint))
 }
 
@@ -24,10 +24,10 @@ pub fn page(
     let prefix = key(Tag::Bootstraps, &[]);
     let from = last.map_or(prefix.clone(), |last| after(key_of(last)));
     let found = rows.scan(&from, end_of_prefix(&prefix).as_deref(), limit)?;
-    found.iter().map(|(key, value)| taken(key, value)).collect()
+    found.iter().map(|(key, value)| decode_row(key, value)).collect()
 }
 
-fn taken(key: &[u8], value: &[u8]) -> Result<UsedBootstrapToken, StateFault> {
+fn decode_row(key: &[u8], value: &[u8]) -> Result<UsedBootstrapToken, StateFault> {
     let bytes = key.last_chunk::<32>().filter(|_| key.len() == 33);
     let bytes = bytes.ok_or(row::corrupt(key, "key has no fingerprint"))?;
     Ok(UsedBootstrapToken { fingerprint: TokenFingerprint::from_bytes(*bytes), at: row::decode(key, value)? })

@@ -11,7 +11,7 @@ use crate::token::TokenFingerprint;
 
 /// The records to remove at a deadline.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub enum Ending {
+pub enum ExpiringItem {
     #[n(0)]
     ServiceToken(#[n(0)] Accessor),
     /// The children of a removed or revoked token.
@@ -35,30 +35,32 @@ pub struct Deadline {
     #[n(0)]
     pub at: Timestamp,
     #[n(1)]
-    pub ending: Ending,
+    pub item: ExpiringItem,
 }
 
-impl Ending {
+impl ExpiringItem {
     /// Returns the table tag, plus the kind and ID that order entries with the same deadline.
     fn sort_key(&self) -> (Tag, u8, Vec<u8>) {
         match self {
-            Ending::ServiceToken(accessor) => (Tag::Deadlines, 0, accessor.as_bytes().to_vec()),
-            Ending::ChildrenOf(parent) => (Tag::Deadlines, 1, parent.to_key()),
-            Ending::Revocation(fingerprint) => (Tag::LastingDeadlines, 2, fingerprint.as_bytes().to_vec()),
-            Ending::OneTimeResponse(fingerprint) => {
+            ExpiringItem::ServiceToken(accessor) => (Tag::Deadlines, 0, accessor.as_bytes().to_vec()),
+            ExpiringItem::ChildrenOf(parent) => (Tag::Deadlines, 1, parent.to_key()),
+            ExpiringItem::Revocation(fingerprint) => {
+                (Tag::LastingDeadlines, 2, fingerprint.as_bytes().to_vec())
+            }
+            ExpiringItem::OneTimeResponse(fingerprint) => {
                 (Tag::LastingDeadlines, 3, fingerprint.as_bytes().to_vec())
             }
-            Ending::SecretId(role, accessor) => {
+            ExpiringItem::SecretId(role, accessor) => {
                 (Tag::Deadlines, 4, [role.as_bytes().as_slice(), accessor.as_bytes()].concat())
             }
-            Ending::SecretIdsOf(role) => (Tag::Deadlines, 5, role.as_bytes().to_vec()),
+            ExpiringItem::SecretIdsOf(role) => (Tag::Deadlines, 5, role.as_bytes().to_vec()),
         }
     }
 }
 
 impl Keyed for Deadline {
     fn key(&self) -> Vec<u8> {
-        let (tag, kind, id) = self.ending.sort_key();
+        let (tag, kind, id) = self.item.sort_key();
         key(tag, &[&self.at.as_unix_ms().to_be_bytes(), &[kind], &id])
     }
 }

@@ -3,7 +3,7 @@
 
 use minicbor::{Decode, Encode};
 
-use super::deadlines::{self, Deadline, Ending};
+use super::deadlines::{self, Deadline, ExpiringItem};
 use super::{Keyed, Tag, after, key, record, records};
 use crate::service_token::{Accessor, TokenText};
 use crate::state::{Rows, RowsMut, StateFault, row};
@@ -42,7 +42,7 @@ pub struct OneTimeResponse {
 
 impl OneTimeResponse {
     fn deadline(&self) -> Deadline {
-        Deadline { at: self.expires_at, ending: Ending::OneTimeResponse(self.fingerprint) }
+        Deadline { at: self.expires_at, item: ExpiringItem::OneTimeResponse(self.fingerprint) }
     }
 }
 

@@ -3,7 +3,7 @@
 
 use minicbor::{Decode, Encode};
 
-use super::deadlines::{self, Deadline, Ending};
+use super::deadlines::{self, Deadline, ExpiringItem};
 use super::{Keyed, Tag, key, record};
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
@@ -20,7 +20,7 @@ struct Revocation {
 
 impl Revocation {
     fn deadline(&self) -> Option<Deadline> {
-        Some(Deadline { at: self.until?, ending: Ending::Revocation(self.fingerprint) })
+        Some(Deadline { at: self.until?, item: ExpiringItem::Revocation(self.fingerprint) })
     }
 }
 

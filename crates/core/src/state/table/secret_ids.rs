@@ -1,6 +1,6 @@
 //! `AppRole` secret IDs by role and accessor, with indexes by fingerprint and expiry time.
 
-use super::deadlines::{self, Deadline, Ending};
+use super::deadlines::{self, Deadline, ExpiringItem};
 use super::{Keyed, Tag, access_counts, after, key, record, records};
 use crate::auth::{AppRoleId, AppRoleSecretId};
 use crate::service_token::Accessor;
@@ -16,8 +16,8 @@ impl Keyed for AppRoleSecretId {
 
 impl AppRoleSecretId {
     fn deadline(&self) -> Option<Deadline> {
-        let ending = Ending::SecretId(self.grant.role, self.grant.accessor);
-        Some(Deadline { at: self.grant.expires_at?, ending })
+        let item = ExpiringItem::SecretId(self.grant.role, self.grant.accessor);
+        Some(Deadline { at: self.grant.expires_at?, item })
     }
 }
 
@@ -92,5 +92,5 @@ pub(crate) fn orphan(rows: &mut dyn RowsMut, role: AppRoleId, gone_at: Timestamp
     if page(rows, role, None, 1)?.is_empty() {
         return Ok(());
     }
-    deadlines::put(rows, &Deadline { at: gone_at, ending: Ending::SecretIdsOf(role) })
+    deadlines::put(rows, &Deadline { at: gone_at, item: ExpiringItem::SecretIdsOf(role) })
 }

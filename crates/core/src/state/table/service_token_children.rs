@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-use super::deadlines::{self, Deadline, Ending};
+use super::deadlines::{self, Deadline, ExpiringItem};
 use super::{Keyed, Tag, key, records};
 use crate::service_token::{Accessor, TokenParent};
 use crate::state::{Rows, RowsMut, StateFault, row};
@@ -54,5 +54,5 @@ pub(crate) fn orphan(
     if of(rows, parent, 1)?.is_empty() {
         return Ok(());
     }
-    deadlines::put(rows, &Deadline { at: gone_at, ending: Ending::ChildrenOf(parent) })
+    deadlines::put(rows, &Deadline { at: gone_at, item: ExpiringItem::ChildrenOf(parent) })
 }

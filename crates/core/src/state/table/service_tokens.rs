@@ -1,6 +1,6 @@
 //! Service tokens by accessor, with indexes by fingerprint, parent and expiry time.
 
-use super::deadlines::{self, Deadline, Ending};
+use super::deadlines::{self, Deadline, ExpiringItem};
 use super::service_token_children::{self, Child};
 use super::{Keyed, Tag, access_counts, after, key, record, records};
 use crate::service_token::{Accessor, ServiceToken, TokenGrant, TokenParent};
@@ -86,5 +86,5 @@ fn child_of(grant: &TokenGrant) -> Option<Child> {
 }
 
 fn deadline_for(grant: &TokenGrant) -> Option<Deadline> {
-    Some(Deadline { at: grant.expires_at?, ending: Ending::ServiceToken(grant.accessor) })
+    Some(Deadline { at: grant.expires_at?, item: ExpiringItem::ServiceToken(grant.accessor) })
 }

@@ -15,7 +15,7 @@ use crate::time::Seconds;
 
 /// Returns every access command, ordered so that all succeed and every table is populated.
 fn commands() -> Vec<Command> {
-    [policies(), service_tokens(), one_time_answers(), settings_put(), secret_ids()].concat()
+    [policies(), service_tokens(), one_time_responses(), settings_put(), secret_ids()].concat()
 }
 
 fn policies() -> Vec<Command> {
@@ -64,7 +64,7 @@ fn service_tokens() -> Vec<Command> {
     ]
 }
 
-fn one_time_answers() -> Vec<Command> {
+fn one_time_responses() -> Vec<Command> {
     let response = |code| OneTimeResponse {
         fingerprint: fingerprint(code),
         accessor: accessor(code),
@@ -133,11 +133,11 @@ fn settings() -> Vec<(&'static str, &'static str, AuthSetting)> {
     let mut app = app_role(1, "role-id");
     if let AuthSetting::AppRole(role) = &mut app {
         (role.secret_id_ttl, role.secret_id_uses_max) = (Some(Seconds::new(60)), Some(3));
-        role.secret_id_allowed_ips = Some(one("::1"));
+        role.secret_id_allowed_ips = Some(single_item_list("::1"));
     }
     let config = |keys, secret: &[u8]| JwtConfig {
         keys,
-        algorithms: one("ES256"),
+        algorithms: single_item_list("ES256"),
         ca_pem: Some("pem".to_owned()),
         bound_issuer: Some("https://issuer.example".to_owned()),
         default_role: Some(name("ci")),
@@ -159,7 +159,7 @@ fn settings() -> Vec<(&'static str, &'static str, AuthSetting)> {
             "",
             AuthSetting::JwtConfig(config(JwtKeys::Discovery("https://gitlab.example".to_owned()), &[2])),
         ),
-        ("old", "", AuthSetting::JwtConfig(config(JwtKeys::Public(one("pem")), &[3]))),
+        ("old", "", AuthSetting::JwtConfig(config(JwtKeys::Public(single_item_list("pem")), &[3]))),
         ("jwt", "ci", AuthSetting::JwtRole(jwt_role(&token))),
         ("kubernetes", "", AuthSetting::KubernetesConfig(kubernetes())),
         ("kubernetes", "app", AuthSetting::KubernetesRole(kubernetes_role(&token))),
@@ -171,7 +171,7 @@ fn settings() -> Vec<(&'static str, &'static str, AuthSetting)> {
     ]
 }
 
-fn one(text: &str) -> Vec<String> {
+fn single_item_list(text: &str) -> Vec<String> {
     vec![text.to_owned()]
 }
 
@@ -194,7 +194,7 @@ fn token_settings() -> TokenSettings {
         explicit_max_ttl: ttl,
         period: ttl,
         uses_max: Some(2),
-        allowed_ips: Some(one("::1")),
+        allowed_ips: Some(single_item_list("::1")),
         token_type: Some(text("service")),
     }
 }
@@ -216,15 +216,15 @@ fn jwt_role(token: &TokenSettings) -> JwtRole {
     JwtRole {
         is_interactive: true,
         user_claim: "sub".to_owned(),
-        bound_audiences: one("vault"),
-        bound_claims: BTreeMap::from([("ref".to_owned(), one("main"))]),
+        bound_audiences: single_item_list("vault"),
+        bound_claims: BTreeMap::from([("ref".to_owned(), single_item_list("main"))]),
         bound_claims_are_globs: true,
         claim_mappings: BTreeMap::from([("ref".to_owned(), "branch".to_owned())]),
         token: token.clone(),
         bound_subject: Some("repo:org/app".to_owned()),
         groups_claim: Some("groups".to_owned()),
-        allowed_redirect_uris: Some(one("https://vault.example/ui/signed-in")),
-        scopes: Some(one("profile")),
+        allowed_redirect_uris: Some(single_item_list("https://vault.example/ui/signed-in")),
+        scopes: Some(single_item_list("profile")),
     }
 }
 
@@ -239,8 +239,8 @@ fn kubernetes() -> KubernetesConfig {
 
 fn kubernetes_role(token: &TokenSettings) -> KubernetesRole {
     KubernetesRole {
-        service_accounts: one("app"),
-        namespaces: one("*"),
+        service_accounts: single_item_list("app"),
+        namespaces: single_item_list("*"),
         token: token.clone(),
         audience: Some("vault".to_owned()),
     }
@@ -253,11 +253,11 @@ fn user(token: &TokenSettings) -> User {
 fn certificate(token: &TokenSettings) -> CertificateRole {
     CertificateRole {
         certificate_pem: "pem".to_owned(),
-        common_names: one("a"),
-        dns_names: one("b"),
-        email_addresses: one("c"),
-        uris: one("d"),
-        organizational_units: one("e"),
+        common_names: single_item_list("a"),
+        dns_names: single_item_list("b"),
+        email_addresses: single_item_list("c"),
+        uris: single_item_list("d"),
+        organizational_units: single_item_list("e"),
         token: token.clone(),
         display_name: Some(text("app")),
     }

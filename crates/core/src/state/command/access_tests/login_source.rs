@@ -42,7 +42,7 @@ impl Vault {
     }
 
     /// Returns the tokens whose login source is still valid.
-    fn standing(&self, bytes: impl IntoIterator<Item = u8>) -> Vec<u8> {
+    fn valid_tokens(&self, bytes: impl IntoIterator<Item = u8>) -> Vec<u8> {
         let rows = self.visible_rows();
         let stands = |byte: &u8| {
             let bearer = find_bearer(&rows, &fingerprint_for(accessor(*byte))).unwrap().unwrap();
@@ -65,19 +65,19 @@ fn deleting_user_or_mount_invalidates_tokens() {
     let parent = Some(TokenParent::Service(accessor(1)));
     vault.issue(TokenGrant { parent, ..grant(accessor(3)) }).unwrap();
     vault.issue(grant(accessor(4))).unwrap();
-    assert_eq!(vault.standing(1..=4), [1, 2, 3, 4]);
+    assert_eq!(vault.valid_tokens(1..=4), [1, 2, 3, 4]);
 
     vault.delete_setting("people", AuthKind::User, "login");
-    assert_eq!(vault.standing(1..=4), [2, 4], "descendants are invalidated too");
+    assert_eq!(vault.valid_tokens(1..=4), [2, 4], "descendants are invalidated too");
     vault.put_setting("people", "login", user());
     vault.issue_to(5, "auth/people/login/login", ("username", "login"));
-    assert_eq!(vault.standing(1..=5), [2, 4, 5], "a recreated user must not revive the token");
+    assert_eq!(vault.valid_tokens(1..=5), [2, 4, 5], "a recreated user must not revive the token");
 
     vault.run(Command::DeleteAuthMount(DeleteAuthMount { mount: name("people") })).unwrap();
-    assert_eq!(vault.standing(1..=5), [4]);
+    assert_eq!(vault.valid_tokens(1..=5), [4]);
     vault.enable("people", AuthMethod::UserPass);
     vault.put_setting("people", "ada", user());
-    assert_eq!(vault.standing(1..=5), [4], "a recreated mount must not revive the token");
+    assert_eq!(vault.valid_tokens(1..=5), [4], "a recreated mount must not revive the token");
 }
 
 #[test]
@@ -105,9 +105,9 @@ fn checks_source_for_every_method() {
             vault.enable(mount, method);
             vault.put_setting(mount, "it", setting);
             vault.issue_to(1, &format!("auth/{mount}/{call}"), (key, "it"));
-            assert_eq!(vault.standing([1]), [1], "{method:?} {call}");
+            assert_eq!(vault.valid_tokens([1]), [1], "{method:?} {call}");
             vault.delete_setting(mount, kind, "it");
-            assert!(vault.standing([1]).is_empty(), "{method:?} {call}");
+            assert!(vault.valid_tokens([1]).is_empty(), "{method:?} {call}");
         }
     }
 }
@@ -140,9 +140,9 @@ fn restore_does_not_lock_out_caller() {
     let policies = PolicyNames::new([policy_name("root")]).unwrap();
     vault.issue(TokenGrant { parent, policies, ..grant(accessor(2)) }).unwrap();
     vault.restore(backup, false, fingerprint_for(accessor(2))).unwrap();
-    assert_eq!(vault.standing([2]), [2]);
+    assert_eq!(vault.valid_tokens([2]), [2]);
     vault.now_ms += 3_600_000;
-    assert!(vault.standing([2]).is_empty(), "the exemption expires after an hour");
+    assert!(vault.valid_tokens([2]).is_empty(), "the exemption expires after an hour");
     let rows = vault.visible_rows();
     let login = find_bearer(&rows, &fingerprint_for(accessor(1))).unwrap().unwrap();
     assert!(!login_source_exists(&rows, &login, vault.now()).unwrap(), "the token must not be renewable");

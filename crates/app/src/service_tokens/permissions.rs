@@ -10,19 +10,19 @@ use super::TokenRequest;
 use crate::error::AppError;
 use crate::logins::glob;
 
-pub(super) struct Rights {
+pub(super) struct Permissions {
     pub policies: PolicyNames,
     pub roles: Vec<RoleName>,
 }
 
-impl Rights {
-    fn of(token: &Bearer) -> Rights {
+impl Permissions {
+    fn of(token: &Bearer) -> Permissions {
         let (policies, roles) = match token {
             Bearer::Named(token) if token.role.as_str() == ADMIN_ROLE => (PolicyNames::root(), Vec::new()),
             Bearer::Named(token) => (PolicyNames::default(), vec![token.role.clone()]),
             Bearer::Service(token) => (token.grant.policies.clone(), token.grant.roles.clone()),
         };
-        Rights { policies, roles }
+        Permissions { policies, roles }
     }
 
     /// The rights of a new token. They exceed the parent's only with `sudo`, or through the role's allowed policies.
@@ -31,8 +31,8 @@ impl Rights {
         role: &TokenRole,
         request: &TokenRequest,
         has_sudo: bool,
-    ) -> Result<Rights, AppError> {
-        let own = Rights::of(parent);
+    ) -> Result<Permissions, AppError> {
+        let own = Permissions::of(parent);
         let default = policy_name(DEFAULT_POLICY)?;
         let omits_default = request.no_default_policy || role.token.no_default_policy;
         let mut names =
@@ -62,7 +62,7 @@ impl Rights {
             names.push(default);
         }
         check_role_allows(role, &names)?;
-        Ok(Rights { policies: normalized(names, own.policies.contains_root())?, roles })
+        Ok(Permissions { policies: normalized(names, own.policies.contains_root())?, roles })
     }
 }
 

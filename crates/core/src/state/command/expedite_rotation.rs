@@ -9,7 +9,7 @@ use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
 use crate::time::Timestamp;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct HastenRotation {
+pub struct ExpediteRotation {
     #[n(0)]
     pub name: SecretName,
     #[n(1)]
@@ -19,7 +19,7 @@ pub struct HastenRotation {
     pub expected: VersionNumber,
 }
 
-impl HastenRotation {
+impl ExpediteRotation {
     pub(in crate::state) fn apply(
         &self,
         now: Timestamp,

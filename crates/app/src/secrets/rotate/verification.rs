@@ -8,7 +8,7 @@ use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::ConfirmVersion;
 use hyperion_vault_core::target::{DatabaseIdentifier, Target};
 use hyperion_vault_crypto::Plaintext;
-use hyperion_vault_target::{DatabaseError, Login, Proof};
+use hyperion_vault_target::{DatabaseError, Login, Verification};
 use tokio::time::timeout;
 
 use super::attempt::{ATTEMPT_TIMEOUT, AttemptError, RotationDependencies, database_role, retract_on_error};
@@ -29,12 +29,12 @@ impl Secrets {
         secret: &Secret,
         dependencies: &RotationDependencies,
     ) -> Result<(), AttemptError> {
-        let proved = timeout(ATTEMPT_TIMEOUT, self.verify_current(secret, dependencies)).await;
-        match proved.unwrap_or_else(|_| {
+        let verified = timeout(ATTEMPT_TIMEOUT, self.verify_current(secret, dependencies)).await;
+        match verified.unwrap_or_else(|_| {
             Err(AttemptError::of(RotationFault::TimedOut, "password verification exceeded its deadline"))
         })? {
-            Proof::Accepted => {}
-            Proof::Refused => {
+            Verification::Accepted => {}
+            Verification::Refused => {
                 let detail = "the supplied password was rejected; the previous one is retained";
                 return Err(AttemptError::of(RotationFault::LoginRefused, detail));
             }
@@ -51,7 +51,7 @@ impl Secrets {
         &self,
         secret: &Secret,
         dependencies: &RotationDependencies,
-    ) -> Result<Proof, AttemptError> {
+    ) -> Result<Verification, AttemptError> {
         let Some(target) = &secret.target else {
             return Err(AttemptError::of(RotationFault::Internal, "the secret has no target"));
         };
