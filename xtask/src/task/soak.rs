@@ -76,7 +76,7 @@ const SOAKS: &[Soak] = &[
         description: "300 simultaneous rotations do not overload the database",
         needs: NEEDS,
         step: LONG_TESTS,
-        args: &["--package", "hyperion-vault", "rotation::crowd"],
+        args: &["--package", "hyperion-vault", "rotation::concurrent"],
     },
     Soak {
         name: "growth",
@@ -180,7 +180,7 @@ const SOAKS: &[Soak] = &[
         description: "a denied value appears in no response, in 50 random rounds",
         needs: &[],
         step: TESTS.with_env(&[("VAULT_TEST_ROUNDS", "50")]),
-        args: &["--package", "hyperion-vault", "agreement::canary::a_denied_value"],
+        args: &["--package", "hyperion-vault", "agreement::canary::denied_value"],
     },
     Soak {
         name: "fuzz",

@@ -202,7 +202,7 @@ async fn destructive_commands_require_confirmation() {
     // Regression test: this path traversal used to delete the role.
     expect_code(&run(&vault, &["secret", "delete", "../roles/shop", "--yes"]), 1, "name must not contain");
     expect_code(&run(&vault, &["role", "show", "shop"]), 0, "read:shop/*");
-    expect_code(&run(&vault, &["role", "set", "shop", "--nothing"]), 0, "changed");
+    expect_code(&run(&vault, &["role", "set", "shop", "--nothing"]), 0, "updated role shop");
     expect_code(&run(&vault, &["token", "create", "t", "--role", "shop"]), 0, "hvt_");
     expect_code(&run(&vault, &["token", "revoke", "t"]), 1, "confirmation required");
     expect_code(&run(&vault, &["token", "revoke", "t", "--yes"]), 0, "revoked");

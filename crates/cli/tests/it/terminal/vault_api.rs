@@ -86,7 +86,7 @@ async fn undeletes_or_overwrites_kv_deletion() {
     expect_code(
         &run_piped(&vault, &["secret", "import", "-", "--into", "a", "--yes"], "X=1\n"),
         0,
-        "written",
+        "imported 1 secret",
     );
     assert_eq!(read_map(&vault, "a").await, json!({"X":"1"}));
 }
