@@ -306,6 +306,10 @@ impl StoredEntries {
         self.layout().index.bytes_between(from, to)
     }
 
+    pub(super) fn is_closed(&self) -> bool {
+        self.layout().is_closed
+    }
+
     /// See [`EntryIndex::purge_point`].
     pub(crate) fn purge_point(&self, to: u64, bytes: u64) -> Option<u64> {
         self.layout().index.purge_point(to, bytes)

@@ -36,9 +36,14 @@ impl LogReader {
         &self.memory
     }
 
+    /// Halts the node, unless it is already stopping: openraft's replication tasks can outlive its shutdown.
+    fn report(&self, fault: Fault) -> io::Error {
+        if self.file.is_closed() { fault } else { self.latch.raise(fault) }.into_io()
+    }
+
     /// Reads the entries in `range`, or a prefix if `bytes_max` is set. A read error halts the node.
     async fn read(&self, range: Range<u64>, bytes_max: Option<usize>) -> io::Result<Vec<Entry>> {
-        self.try_read(range, bytes_max).await.map_err(|fault| self.latch.raise(fault).into_io())
+        self.try_read(range, bytes_max).await.map_err(|fault| self.report(fault))
     }
 
     async fn try_read(&self, range: Range<u64>, bytes_max: Option<usize>) -> Result<Vec<Entry>, Fault> {
@@ -90,7 +95,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
         if start < after(self.memory.log_state().last_purged_log_id) {
             return Ok(Vec::new());
         }
-        read.map_err(|fault| self.latch.raise(fault).into_io())
+        read.map_err(|fault| self.report(fault))
     }
 
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<Entry>> + OptionalSend

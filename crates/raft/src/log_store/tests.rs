@@ -265,6 +265,20 @@ async fn read_error_halts_node() {
     assert!(log.halted.load(Ordering::SeqCst), "the fault was not reported");
 }
 
+/// Regression: a replication task that outlived a clean shutdown made the process exit with a storage fault.
+#[tokio::test]
+async fn read_after_close_is_not_a_fault() {
+    let mut log = open(0);
+    log.append([entry(1, 10)]).await.await.unwrap().unwrap();
+    log.writer.stop().await.unwrap();
+    let log = open_on(log.disk, 0);
+    let mut reader = log.store.reader.clone();
+    log.writer.stop().await.unwrap();
+    assert!(reader.limited_get_log_entries(1, 2).await.is_err());
+    assert!(reader.try_get_log_entries(1..2).await.is_err());
+    assert!(!log.halted.load(Ordering::SeqCst));
+}
+
 #[tokio::test]
 async fn purge_requires_durable_state() {
     let mut log = open(5);
