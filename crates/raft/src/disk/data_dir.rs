@@ -88,7 +88,8 @@ impl DataDir {
         let exists = |path: &Path| {
             path.try_exists().map_err(|source| DataDirError::Io { path: path.to_owned(), source })
         };
-        Ok(exists(state_file)? || exists(&state_file.with_extension(LOG_EXTENSION))?)
+        let [log, mark] = [LOG_EXTENSION, MARK_EXTENSION].map(|name| state_file.with_extension(name));
+        Ok(exists(state_file)? || exists(&log)? || exists(&mark)?)
     }
 
     /// A view of the files that keeps all writes in memory.

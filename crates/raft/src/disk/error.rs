@@ -75,9 +75,9 @@ pub enum DataDirError {
     /// The log and the state file have different disk identities.
     #[error("the Raft log and the state come from different disks")]
     OtherDisk,
-    /// The state exists without its log. The node must not start, because it has lost its vote and could vote twice.
+    /// Other files exist without their log. The node must not start, because it has lost its vote and could vote twice.
     #[error(
-        "the Raft log is missing but the state exists; restore the log, or start with an empty directory"
+        "the Raft log is missing or empty, but the node had data; restore the log, or start with an empty directory"
     )]
     LogMissing,
     /// Reading or writing the files failed.

@@ -102,6 +102,9 @@ impl LogFile {
             }
             None => migration::migrate(disk, &mut log)?,
         };
+        if identity.is_none() && log.mark.as_deref().map_or(Ok(false), SyncMark::records_entries)? {
+            return Err(DataDirError::LogMissing);
+        }
         // The legacy log can be removed only after its migration is durable.
         disk.remove_legacy_log().map_err(failed)?;
         Ok((log, identity))

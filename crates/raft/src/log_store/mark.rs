@@ -44,6 +44,13 @@ impl SyncMark {
         }))
     }
 
+    /// Whether the file records at least one entry. The checksum can't be verified without the log's identity.
+    pub(super) fn records_entries(file: &dyn StorageBackend) -> Result<bool, Fault> {
+        let mut next_index = [0; 8];
+        read_padded(file, file.len().map_err(io_fault)?, 8, &mut next_index).map_err(io_fault)?;
+        Ok(next_index != [0; 8])
+    }
+
     pub(super) fn write(self, file: &dyn StorageBackend, seed: ChecksumSeed) -> Result<(), Fault> {
         let mut bytes = [self.end.to_le_bytes(), self.next_index.to_le_bytes()].concat();
         let group = NewGroup { metadata: self.metadata, truncated_from: None, entries: Vec::new() };

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use hyperion_vault_raft::{DataDir, DataDirError, DatabaseFile, Disk, NodeConfig, StartError};
 
+use crate::files::{LOG, STATE, check_files};
 use crate::fixture::*;
 
 fn mode(path: &Path) -> u32 {
@@ -76,6 +77,19 @@ async fn rejects_missing_log() {
     let directory = populated_directory().await;
     fs::remove_file(directory.path().join("vault.raft.log")).unwrap();
     assert!(matches!(refusal(directory.path()).await, DataDirError::LogMissing));
+}
+
+/// Regression: the node started as a new vault, and accepted its revoked bootstrap token again.
+#[tokio::test]
+async fn rejects_loss_of_both_log_and_state() {
+    for lose in [|path| fs::remove_file(path), |path| fs::write(path, [])] {
+        let directory = populated_directory().await;
+        for file in [LOG, STATE] {
+            lose(directory.path().join(file)).unwrap();
+        }
+        assert!(!check_files(directory.path()).unwrap().is_complete);
+        assert!(matches!(refusal(directory.path()).await, DataDirError::LogMissing));
+    }
 }
 
 #[tokio::test]
