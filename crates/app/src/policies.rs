@@ -62,7 +62,8 @@ impl Policies {
     /// serves `reads_without_token`, which bypass policies.
     ///
     /// # Errors
-    /// [`AppError::Invalid`] with the line number if the policy is invalid or unsupported.
+    /// [`AppError::Invalid`] with the line number if the policy is invalid or unsupported, or if a new policy's
+    /// name is ambiguous in a URL.
     pub async fn write(
         &self,
         permit: &Permit<call::WritePolicy>,
@@ -72,6 +73,10 @@ impl Policies {
     ) -> Result<(), AppError> {
         let policy = Policy::parse(text).map_err(|error| AppError::Invalid(error.to_string()))?;
         let name = permit.target().name.clone();
+        if !name.is_normalized_path() && policies::get(&*self.replica.view(), &name)?.is_none() {
+            let message = "policy name must not start or end with `/`, or have an empty, `.` or `..` segment";
+            return Err(AppError::Invalid(message.to_owned()));
+        }
         let mut put = PutPolicy { name, text: policy.text().to_owned(), mac: GrantMac::from_bytes([0; 32]) };
         put.mac = self.grants.mac(&put.mac_input())?;
         self.change(Command::PutPolicy(put), audit).await?;

@@ -11,10 +11,11 @@ use hyperion_vault_core::name::{RoleName, TokenName};
 use hyperion_vault_core::policy::AdminPermit;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::state::command::{IssueMarkedToken, IssueToken, RemoveStaleTokens, RevokeToken};
-use hyperion_vault_core::state::table::{meta, tokens};
+use hyperion_vault_core::state::table::{meta, service_tokens, tokens};
 use hyperion_vault_core::state::{Command, Effect, KNOWN_TOKENS_SINCE, Refusal, StateFault};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::{Token, TokenFingerprint};
+use hyperion_vault_core::token_limits::LimitError;
 use hyperion_vault_crypto::{GENERATED_RANDOM_BYTES, Plaintext, generated_value};
 use zeroize::Zeroizing;
 
@@ -84,15 +85,16 @@ impl Tokens {
     /// Issues a token and returns it. It cannot be retrieved again.
     ///
     /// # Errors
-    /// [`AppError::Invalid`] if the role does not exist, or [`AppError::Conflict`] if an unrevoked token has the same
-    /// name.
+    /// [`AppError::Invalid`] if the role does not exist or the caller has a use limit, or [`AppError::Conflict`] if an
+    /// unrevoked token has the same name.
     pub async fn issue(
         &self,
-        _: AdminPermit,
+        permit: AdminPermit,
         new: NewToken,
         audit: &mut AuditContext,
     ) -> Result<Zeroizing<String>, AppError> {
         let view = self.replica.view();
+        check_no_use_limit(&view, &permit)?;
         let (now, marks) = (self.replica.now(&view)?, meta::feature_level(&*view)? >= KNOWN_TOKENS_SINCE);
         drop(view);
         let random = self.sealing.generate();
@@ -157,6 +159,15 @@ impl Tokens {
             Effect::Token(_) => Ok(()),
             _ => Err(AppError::internal("unexpected result from token command")),
         }
+    }
+}
+
+fn check_no_use_limit(view: &View, permit: &AdminPermit) -> Result<(), AppError> {
+    let Some(fingerprint) = permit.service_token() else { return Ok(()) };
+    // The row is already gone if this request was the token's last use.
+    match service_tokens::by_fingerprint(&**view, fingerprint)? {
+        Some(token) if token.grant.uses_max.is_none() => Ok(()),
+        _ => Err(LimitError::ParentHasUseLimit.into()),
     }
 }
 

@@ -220,7 +220,17 @@ impl SecretPermit {
 
 /// Authorizes administration of roles, tokens, the audit log and the cluster.
 #[derive(Debug, Clone)]
-pub struct AdminPermit(());
+pub struct AdminPermit {
+    service_token: Option<TokenFingerprint>,
+}
+
+impl AdminPermit {
+    /// The caller's token, unless it is a named token.
+    #[must_use]
+    pub fn service_token(&self) -> Option<&TokenFingerprint> {
+        self.service_token.as_ref()
+    }
+}
 
 /// No rule allows the request, or a rule denies it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -274,7 +284,8 @@ impl Principal {
     /// [`Denied`] unless the token has `update` and `sudo` on [`ADMIN_PATH`].
     pub fn authorize_admin(&self) -> Result<AdminPermit, Denied> {
         let needed = CapabilitySet::of(&[Capability::Update, Capability::Sudo]);
-        if self.acl.permits(ADMIN_PATH, needed) { Ok(AdminPermit(())) } else { Err(Denied) }
+        let service_token = self.role.is_none().then_some(self.fingerprint);
+        if self.acl.permits(ADMIN_PATH, needed) { Ok(AdminPermit { service_token }) } else { Err(Denied) }
     }
 
     /// Whether a listing by `prefix` includes the secret. A prefix that is the full name is a metadata read: it reveals
@@ -422,7 +433,10 @@ mod tests {
     #[test]
     fn rules_never_grant_admin_access() {
         assert!(principal(false, &[(Action::Any, "*")]).authorize_admin().is_err());
-        assert!(principal(true, &[]).authorize_admin().is_ok());
+        let named = principal(true, &[]);
+        assert_eq!(named.authorize_admin().unwrap().service_token(), None);
+        let service = Principal { role: None, ..named };
+        assert_eq!(service.authorize_admin().unwrap().service_token(), Some(&service.fingerprint));
         assert!(principal(true, &[]).authorize(Action::Delete, &name("n")).is_ok());
     }
 

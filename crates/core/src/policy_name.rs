@@ -54,6 +54,12 @@ impl PolicyName {
         !matches!(self.as_str(), ROOT_POLICY | RESPONSE_WRAPPING)
     }
 
+    /// Whether no segment is empty, `.` or `..`. In a URL, such a name would be taken for another policy's.
+    #[must_use]
+    pub fn is_normalized_path(&self) -> bool {
+        !self.as_str().split('/').any(|segment| matches!(segment, "" | "." | ".."))
+    }
+
     #[must_use]
     pub fn can_be_deleted(&self) -> bool {
         self.can_be_written() && self.as_str() != DEFAULT_POLICY

@@ -27,6 +27,18 @@ async fn deny_holds_for_every_spelling() {
     }
 }
 
+/// Regression: these became separate policies, and deleting `limited/` deleted `limited`.
+#[tokio::test]
+async fn ambiguous_policy_names_are_rejected() {
+    let api = Api::start().await;
+    let token = api.limited(&[("*", "update")]).await;
+    let body = json!({"policy": r#"path "a" { capabilities = ["read"] }"#});
+    for (name, status) in [("%2Flimited", 400), (".%2Flimited", 400), ("x%2F..%2Flimited", 400), ("x/y", 204)]
+    {
+        api.post(&token, &format!("sys/policies/acl/{name}"), body.clone(), status).await;
+    }
+}
+
 #[tokio::test]
 async fn deny_stops_a_list_with_or_without_a_slash() {
     let api = Api::start().await;

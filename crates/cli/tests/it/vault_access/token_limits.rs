@@ -1,9 +1,10 @@
 //! Limits of the mount, role and parent hold for a new token.
 
+use reqwest::Method;
 use serde_json::json;
 
 use super::{Api, token};
-use crate::vault::ADMIN;
+use crate::vault::{ADMIN, expect};
 
 const CREATE: &str = "auth/token/create";
 
@@ -14,6 +15,17 @@ async fn use_limited_token_creates_no_tokens() {
     let parent = api.auth(CREATE, json!({"num_uses": 3})).await;
     for suffix in ["", "/job", "-orphan"] {
         api.post(token(&parent), &format!("{CREATE}{suffix}"), json!({}), 400).await;
+    }
+}
+
+/// Regression: a root token with one use issued a permanent admin token through the native API.
+#[tokio::test]
+async fn use_limited_token_issues_no_named_tokens() {
+    let api = Api::start().await;
+    for (uses, status) in [(1, 400), (3, 400), (0, 201)] {
+        let parent = api.auth(CREATE, json!({"num_uses": uses, "ttl": 600})).await;
+        let request = api.0.request(Method::POST, "/v1/tokens").bearer_auth(token(&parent));
+        expect(request.json(&json!({"name": "lasting", "role": "admin"})), status).await;
     }
 }
 
