@@ -27,6 +27,7 @@ use crate::output::{line, or_dash, table};
 
 const DENIED: u16 = 403;
 const NOT_FOUND: u16 = 404;
+const CONFLICT: u16 = 409;
 /// Pairs of top-level keys that identify another tool's export.
 const TOOL_SIGNATURES: [([&str; 2], &str); 2] =
     [(["lease_id", "data"], "vault"), (["encrypted", "items"], "bitwarden")];
@@ -289,6 +290,12 @@ impl Step {
         };
         if result.as_ref().is_err_and(|error| error.status() == Some(PRECONDITION_FAILED)) {
             bail!("the secret changed after the preview and was not overwritten");
+        }
+        if self.updater.is_none() && result.as_ref().is_err_and(|error| error.status() == Some(CONFLICT)) {
+            bail!(
+                "the secret already exists and was not overwritten; either it was created after the preview, or the \
+                 token needs `list` on its folder in secret/metadata"
+            );
         }
         result.map_err(with_hint)
     }

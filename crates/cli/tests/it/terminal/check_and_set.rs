@@ -99,3 +99,15 @@ async fn import_keeps_change_made_after_preview() {
     expect_code(&child.wait_with_output().unwrap(), 1, "changed after the preview");
     assert_eq!(read_value(&vault, "app/KEY").await, "concurrent");
 }
+
+#[tokio::test]
+async fn import_names_the_missing_list_capability() {
+    let vault = Vault::start(&[("VAULT_READ_AUTH", "token")]);
+    let policy = r#"path "secret/data/*" { capabilities = ["create", "read", "update"] }"#;
+    let token = policy_token(&vault, policy).await;
+    fs::write(vault.home().join("v"), "KEY=value").unwrap();
+    for (code, expected) in [(0, "imported 1 secret"), (1, "needs `list`")] {
+        let mut cli = command(&vault, &["secret", "import", "v", "--into", "map", "--yes"]);
+        expect_code(&cli.env("VAULT_TOKEN", &token).output().unwrap(), code, expected);
+    }
+}
