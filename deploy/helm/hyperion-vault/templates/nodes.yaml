@@ -66,6 +66,11 @@ spec:
           lifecycle:
             preStop:
               sleep: {seconds: 5}
+          # A node does not respond while it verifies or repairs its files.
+          startupProbe:
+            httpGet: {path: /healthz, port: api, scheme: HTTPS}
+            periodSeconds: 2
+            failureThreshold: 300
           # A node that is waiting for its peers is live, but not ready until it has caught up.
           livenessProbe:
             httpGet: {path: /healthz, port: api, scheme: HTTPS}
