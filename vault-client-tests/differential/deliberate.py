@@ -65,6 +65,16 @@ def renewal_without_policies(case: Case) -> bool:
 
 
 @_rule("Renewal", discard)
+def renewal_with_capitals(case: Case) -> bool:
+    # OpenBao compares the token's lowercased policies with the user's as they were written.
+    if not (case.at(RENEWAL) and case.statuses(500, 200) and case.openbao_says("policies have changed")):
+        return False
+    written = set(case.source["token_policies"]) - {"default"}
+    held = set(case.world.issued[subject(case.step)]["policies"] or ()) - {"default"}
+    return written != held == {name.lower() for name in written}
+
+
+@_rule("Renewal", discard)
 def explicit_maximum(case: Case) -> bool:
     if not (case.at(RENEWAL) and case.name == "auth.lease_duration" and case.source):
         return False

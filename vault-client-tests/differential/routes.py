@@ -16,6 +16,9 @@ TABLE_ROW = re.compile(VERB + r'"/v1/(\w[^"]*)"')
 MANAGEMENT_ARM = re.compile(VERB + r"\[([^\]]*)\]")
 # `(AuthMethod::AppRole, [LOGIN])` in auth.rs.
 LOGIN_ARM = re.compile(r"\(AuthMethod::(\w+), \[LOGIN([^\]]*)\]")
+# Every line that starts a table row, and every match arm with a slice pattern, whatever its form.
+ANY_ROW = re.compile(r"^\s*\w+\((.*), O::\w+\),$", re.MULTILINE)
+ANY_ARM = re.compile(r"^\s*(?:\| )?(\([^\n=]*\[[^\n=]*?\))(?: if .*| =>.*)?$", re.MULTILINE)
 
 EXEMPT = {
     # OpenBao maps groups through its identity store instead.
@@ -35,17 +38,30 @@ def generated() -> set[str]:
 def problems(source: Path = SOURCE) -> list[str]:
     """Checks both directions, so the test also fails if the source changes into a form that isn't recognized."""
     served, covered = set(_served(source)), generated() | EXEMPT
-    return [f"{route} has no generator in differential/generators" for route in sorted(served - covered)] + [
-        f"{route} was not found in {source}" for route in sorted(covered - served)
+    return [
+        *(f"{route} has no generator in differential/generators" for route in sorted(served - covered)),
+        *(f"{route} was not found in {source}" for route in sorted(covered - served)),
+        *(f"{code} is not a form of route that differential/routes.py can read" for code in _unreadable(source)),
     ]
+
+
+def _unreadable(source: Path) -> Iterator[str]:
+    for row in ANY_ROW.findall(_code(source / "route.rs")):
+        if not re.fullmatch(VERB + r'"/v1/[^"]*"', f"({row}"):
+            yield row
+    for module in (source / "auth").rglob("*.rs"):
+        for arm in ANY_ARM.findall(_code(module)):
+            if not re.fullmatch(MANAGEMENT_ARM.pattern + r"\)", arm):
+                yield arm
 
 
 def _served(source: Path) -> Iterator[str]:
     for verb, pattern in TABLE_ROW.findall(_code(source / "route.rs")):
         yield f"{METHODS[verb]} {pattern.replace('{*}', '{}')}"
-    for module in (source / "auth").glob("*.rs"):
+    for module in (source / "auth").rglob("*.rs"):
+        method = module.relative_to(source / "auth").parts[0].removesuffix(".rs")
         for verb, segments in MANAGEMENT_ARM.findall(_code(module)):
-            yield from _expand(f"{METHODS[verb]} auth/{module.stem}", segments)
+            yield from _expand(f"{METHODS[verb]} auth/{method}", segments)
     dispatcher = _code(source / "auth.rs")
     for method, segments in LOGIN_ARM.findall(dispatcher):
         yield from _expand(f"POST auth/{method.lower()}/login", segments)

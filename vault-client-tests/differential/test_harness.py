@@ -30,6 +30,24 @@ def test_a_route_without_a_generator_is_reported(tmp_path: Path, file: str, code
     assert problem.startswith(f"{route} has no generator")
 
 
+@pytest.mark.parametrize(
+    ("file", "code"),
+    [
+        ("route.rs", "row(Read, SUBKEYS, O::ReadSubkeys),"),
+        ("auth/approle.rs", '(Read | List, ["tidy"]) => tidy(),'),
+        ("auth/approle.rs", '(_, ["tidy"]) => tidy(),'),
+        ("auth/approle.rs", '(Write, ["role", name] | ["tidy"]) => tidy(),'),
+        ("auth/approle/tidy.rs", '(Write, ["tidy"]) => tidy(),'),
+    ],
+)
+def test_a_route_in_another_form_is_reported(tmp_path: Path, file: str, code: str) -> None:
+    shutil.copytree(routes.SOURCE, tmp_path, dirs_exist_ok=True)
+    (tmp_path / file).parent.mkdir(exist_ok=True)
+    (tmp_path / file).touch()
+    (tmp_path / file).write_text(f"{code}\n{(tmp_path / file).read_text()}")
+    assert len(routes.problems(tmp_path)) == 1
+
+
 def test_a_sequence_depends_on_its_seed_and_survives_saving(tmp_path: Path) -> None:
     first, again, other = (list(generate(seed, World(), "")) for seed in (1, 1, 2))
     save(first, tmp_path / "steps")
