@@ -1,4 +1,4 @@
-//! Offline recovery of a stopped node after the loss of quorum or of the last admin token.
+//! Offline recovery of a stopped node after damage, or the loss of quorum or of the last admin token.
 
 pub(crate) mod admin_recovery_file;
 
@@ -6,13 +6,16 @@ pub use admin_recovery_file::path as admin_recovery_path;
 
 use std::path::Path;
 
+use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::state::StateFault;
 use hyperion_vault_core::state::command::RecoverAdmin;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_kms::{KeyProvider, KmsError};
-use hyperion_vault_raft::{DataDir, DataDirError, Disk, RecoverError, check, inspect_offline, recover};
+use hyperion_vault_raft::{
+    DataDir, DataDirError, Disk, RecoverError, SalvageError, check, inspect_offline, recover, salvage,
+};
 use zeroize::Zeroizing;
 
 pub use hyperion_vault_raft::{CheckReport, Recovery};
@@ -30,6 +33,8 @@ pub enum RecoveryError {
     Files(#[from] DataDirError),
     #[error(transparent)]
     Recover(#[from] RecoverError),
+    #[error(transparent)]
+    Salvage(#[from] SalvageError),
     #[error("failed to read the state: {0}")]
     State(#[from] StateFault),
     #[error("the vault has no integrity key yet; start the node, wait until it is ready, and stop it")]
@@ -45,12 +50,21 @@ pub enum RecoveryError {
 /// Turns a stopped node into a single-member cluster with a new lineage, which its former peers cannot join. Blocks the
 /// calling thread.
 pub fn recover_node(state_file: &Path, entropy: &dyn Entropy) -> Result<Recovery, RecoveryError> {
+    let mut lineage = [0; 16];
+    entropy.fill(&mut lineage);
+    Ok(recover(&open_existing(state_file)?, lineage)?)
+}
+
+/// Discards the secrets of a stopped single node that have no intact copy, and returns their names. Blocks.
+pub fn salvage_node(state_file: &Path) -> Result<Vec<SecretName>, RecoveryError> {
+    Ok(salvage(&open_existing(state_file)?)?)
+}
+
+fn open_existing(state_file: &Path) -> Result<DataDir, RecoveryError> {
     if !state_file.is_file() {
         return Err(RecoveryError::Missing(state_file.display().to_string()));
     }
-    let mut lineage = [0; 16];
-    entropy.fill(&mut lineage);
-    Ok(recover(&DataDir::for_state_file(state_file)?, lineage)?)
+    Ok(DataDir::for_state_file(state_file)?)
 }
 
 /// Verifies the files of the stopped node with this state file, without changing them. If they are damaged, the next
@@ -80,11 +94,8 @@ pub async fn request_admin_recovery(
     keys: &dyn KeyProvider,
     entropy: &dyn Entropy,
 ) -> Result<Zeroizing<String>, RecoveryError> {
-    if !state_file.is_file() {
-        return Err(RecoveryError::Missing(state_file.display().to_string()));
-    }
     // Holds the directory lock, so that the node cannot start concurrently.
-    let files = DataDir::for_state_file(state_file)?;
+    let files = open_existing(state_file)?;
     let (cluster, wrapped) = inspect_offline(&files, |rows| {
         Ok::<_, RecoveryError>((meta::cluster(rows)?, meta::integrity_key(rows)?))
     })?;

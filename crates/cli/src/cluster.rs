@@ -1,6 +1,7 @@
 //! `hyperion-vault cluster`: membership changes and offline recovery.
 
 mod check;
+mod salvage;
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -35,6 +36,7 @@ enum ClusterCommand {
     Remove(members::RemoveArgs),
     StepDown(members::StepDownArgs),
     Check(check::CheckArgs),
+    Salvage(salvage::SalvageArgs),
     Recover(RecoverArgs),
     RecoverAdmin(recover_admin::RecoverAdminArgs),
 }
@@ -63,6 +65,7 @@ pub(crate) fn run(args: &ClusterArgs) -> anyhow::Result<()> {
         ClusterCommand::Remove(args) => members::remove(args),
         ClusterCommand::StepDown(args) => members::step_down(args),
         ClusterCommand::Check(args) => check::run(args),
+        ClusterCommand::Salvage(args) => salvage::run(args),
         ClusterCommand::Recover(args) => recover(args),
         ClusterCommand::RecoverAdmin(args) => recover_admin::run(args),
     }

@@ -14,6 +14,7 @@ mod outcome;
 mod overlay;
 mod row;
 mod rows;
+mod salvage;
 mod slot;
 pub mod table;
 
@@ -38,4 +39,5 @@ pub use outcome::{Effect, Outcome, Refusal};
 pub use overlay::{ChangedRow, Overlay, scan_changed};
 pub use row::CorruptRow;
 pub use rows::{RawRow, Rows, RowsMut, StateFault, StorageFault};
+pub use salvage::discard_damaged_secrets;
 pub use slot::Slot;

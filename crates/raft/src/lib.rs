@@ -69,7 +69,9 @@ pub use peers::{ClusterStatus, MemberStatus};
 pub use proposal::ProposeError;
 pub use state::{Applied, StateView};
 pub use stats::{Counter, StorageStats};
-pub use storage::{CheckReport, RecoverError, Recovery, check, inspect_offline, recover};
+pub use storage::{
+    CheckReport, RecoverError, Recovery, SalvageError, check, inspect_offline, recover, salvage,
+};
 
 /// Entry points for the fuzz targets. Each panics if its input violates an invariant.
 #[cfg(any(test, feature = "fuzzing"))]

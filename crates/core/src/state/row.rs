@@ -37,7 +37,7 @@ impl CorruptRow {
     /// Whether the row holds a secret or one of its versions. Such a key starts with the secret's name.
     #[must_use]
     pub fn is_of_secret(&self) -> bool {
-        self.table == Tag::Secrets as u8 || self.table == Tag::Versions as u8
+        [Tag::Secrets, Tag::HiddenSecrets, Tag::Versions].iter().any(|table| *table as u8 == self.table)
     }
 }
 

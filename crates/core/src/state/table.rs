@@ -110,7 +110,7 @@ impl Tag {
 pub(super) fn is_slotted(key: &[u8]) -> bool {
     let Some((first, rest)) = key.split_first() else { return false };
     let tag = first & !OTHER_SLOT;
-    Tag::SLOTTED.iter().any(|banked| *banked as u8 == tag)
+    Tag::SLOTTED.iter().any(|slotted| *slotted as u8 == tag)
         || (tag == Tag::Meta as u8 && meta::is_slotted(rest))
 }
 
@@ -192,6 +192,22 @@ fn records<T: Keyed>(
     let from = from.max(prefix);
     let found = rows.scan(from, end_of_prefix(prefix).as_deref(), limit)?;
     found.iter().map(|(key, value)| Ok(decode(key, value)?)).collect()
+}
+
+/// Visits every record of a table, one page at a time to bound memory use.
+pub(super) fn for_each_record<T: Keyed>(
+    rows: &dyn Rows,
+    table: Tag,
+    mut visit: impl FnMut(T) -> Result<(), StateFault>,
+) -> Result<(), StateFault> {
+    const PAGE_RECORDS: usize = 256;
+    let mut from = Vec::new();
+    loop {
+        let page: Vec<T> = records(rows, &key(table, &[]), &from, PAGE_RECORDS)?;
+        let Some(last) = page.last() else { return Ok(()) };
+        from = after(last.key());
+        page.into_iter().try_for_each(&mut visit)?;
+    }
 }
 
 /// The key right after `key`.

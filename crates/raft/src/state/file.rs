@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use hyperion_vault_core::state::{Overlay, RowsMut};
 use redb::{Database, Durability, ReadableDatabase, WriteTransaction};
 
-use super::changes::Changes;
+use super::changes::{Changes, Revision};
 use super::file_rows::FileRows;
 use super::health::StateHealth;
 use super::rows::ROWS_TABLE;
@@ -96,6 +97,21 @@ impl StateFile {
         self.commit(transaction, applied, membership)?;
         self.stats.checkpoints.increment();
         Ok(())
+    }
+
+    /// Changes the raw rows in one durable transaction, without a log entry. Only for offline repair.
+    pub(crate) fn edit<T, E: From<Fault>>(
+        &mut self,
+        edit: impl FnOnce(&mut dyn RowsMut) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let view = self.durable.view()?;
+        let stored = view.stored();
+        let mut overlay = Overlay::over(&stored);
+        let result = edit(&mut overlay)?;
+        let changes = Changes::default();
+        changes.add(Revision::after(view.applied()), overlay.into_changes());
+        self.flush(&changes, view.applied(), view.membership().clone())?;
+        Ok(result)
     }
 
     /// Replaces the state with a snapshot in one durable transaction.

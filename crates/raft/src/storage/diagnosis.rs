@@ -33,6 +33,8 @@ pub(super) struct Diagnosis {
     /// One line per finding.
     pub(super) damage: Vec<String>,
     pub(super) damaged_snapshots: Vec<(SnapshotFile, Fault)>,
+    /// The keys of the state file's damaged rows.
+    pub(super) damaged_keys: Vec<Vec<u8>>,
     pub(super) rows_verified: u64,
 }
 
@@ -97,8 +99,9 @@ pub(super) fn diagnose(
     if newest < purged && snapshots.damaged.is_empty() {
         damage.push("the snapshot is missing or unreadable".to_owned());
     }
+    let damaged_keys = state.damaged_rows().map(|row| row.key.clone()).collect();
     let rows_verified = state.scan.map_or(0, |scan| scan.rows);
-    Ok(Diagnosis { remedy, damage, damaged_snapshots: snapshots.damaged, rows_verified })
+    Ok(Diagnosis { remedy, damage, damaged_snapshots: snapshots.damaged, damaged_keys, rows_verified })
 }
 
 /// The log is created first, so any other data without it means that it was lost.

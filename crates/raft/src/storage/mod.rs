@@ -6,6 +6,7 @@ mod free_space;
 mod inspect;
 mod rebuild;
 mod recover;
+mod salvage;
 mod scrub;
 
 use std::sync::Arc;
@@ -25,6 +26,7 @@ pub(crate) use free_space::FreeSpace;
 pub use inspect::inspect_offline;
 pub(crate) use rebuild::open_or_rebuild;
 pub use recover::{RecoverError, Recovery, recover};
+pub use salvage::{SalvageError, salvage};
 pub(crate) use scrub::{Scrubber, marking_suspect};
 
 /// A node's open data files.
@@ -108,7 +110,7 @@ fn repair(disk: &dyn Disk, config: &NodeConfig, diagnosis: &Diagnosis) -> Result
         }
         // Refusing to start would make every other secret of a single node unavailable too.
         Remedy::ServeDegraded if config.peers.len() < 2 => {
-            tracing::error!(%damage, "damaged secrets have no intact copy; serving the others. Restore a backup");
+            tracing::error!(%damage, "damaged secrets have no intact copy; serving the others. Restore a backup or run `cluster salvage`");
             return Ok(());
         }
         Remedy::ServeDegraded | Remedy::Unrepairable => return Err(DataDirError::Unrepairable { damage }),

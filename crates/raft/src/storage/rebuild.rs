@@ -34,7 +34,7 @@ enum RebuildBlocker {
     NoQuorum,
     #[error("node {0} is still joining or rebuilding")]
     Rebuilding(u64),
-    #[error("an unreachable member may be about to rebuild")]
+    #[error("another member is unreachable, and may be needed for a quorum or about to rebuild")]
     OutOfTurn,
 }
 

@@ -19,7 +19,7 @@ use crate::types::{CommittedLeaderId, Entry, EntryPayload, LogId, MemberNode, Me
 /// Maximum size of each log read.
 const READ_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// A small page cache suffices, because few rows are read.
-const STATE_CACHE_BYTES: usize = 4 * 1024 * 1024;
+pub(super) const STATE_CACHE_BYTES: usize = 4 * 1024 * 1024;
 
 /// The result of [`recover`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -118,7 +118,7 @@ impl RecoveryPlan {
 }
 
 /// Returns the latest unapplied membership in the log, committed or not.
-fn last_membership(
+pub(super) fn last_membership(
     log: &LogFile,
     written: &RecoveredLog,
     applied: Option<LogId>,

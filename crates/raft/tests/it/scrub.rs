@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use hyperion_vault_fixtures::wait::until;
-use hyperion_vault_raft::{Node, NodeConfig};
+use hyperion_vault_raft::{DataDir, Node, NodeConfig, SalvageError, salvage};
 
 use crate::files::*;
 use crate::fixture::*;
@@ -105,4 +105,25 @@ async fn single_node_serves_remaining_secrets_when_degraded() {
     }
     assert_eq!(node.stats().snapshots.get(), 0);
     node.shutdown().await.unwrap();
+}
+
+#[tokio::test]
+async fn salvage_discards_only_secrets_without_intact_copy() {
+    let small = SmallNode::new().await;
+    for files in [&small.stopped, &small.killed] {
+        let copy = write_files(files);
+        let run = || salvage(&DataDir::open(copy.path()).unwrap());
+        flip_secret(&copy.path().join(STATE), 3);
+        assert!(matches!(run(), Err(SalvageError::NotNeeded)));
+        flip_secret(&snapshot_path(copy.path()), 3);
+        assert_eq!(run().unwrap(), [secret_name(3)]);
+
+        let intact = write_files(files);
+        let node = start(config(), intact.path()).await;
+        node.propose(delete(3)).await.unwrap();
+        let expected: Vec<_> = rows(&node.view()).into_keys().collect();
+        node.shutdown().await.unwrap();
+        assert_eq!(Vec::from_iter(recovered_rows(copy.path()).await.unwrap().into_keys()), expected);
+        assert_eq!(check_files(copy.path()).unwrap().damage, [""; 0]);
+    }
 }

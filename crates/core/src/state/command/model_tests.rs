@@ -4,7 +4,10 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::auth::SecretsMount;
+use crate::state::command::secret_rows;
 use crate::state::content::{self, ContentRecord};
+use crate::state::slot::InSlot;
+use crate::state::{CorruptRow, discard_damaged_secrets};
 use crate::state::{Slot, StateFault};
 use crate::token::TokenFingerprint;
 use crate::wrap::{WrapEpoch, wrapped_fingerprint};
@@ -362,5 +365,30 @@ proptest! {
             run.step(step);
             run.check();
         }
+    }
+
+    /// Discarding a secret with a flipped bit in any of its rows leaves the same state as deleting it.
+    #[test]
+    fn salvage_matches_deletion(
+        steps in prop::collection::vec(step(), 10..40),
+        (row, byte) in any::<(prop::sample::Index, prop::sample::Index)>(),
+    ) {
+        let mut run = Run::at_level(HISTORY_SINCE);
+        steps.into_iter().for_each(|step| run.step(step));
+        let mut salvaged = run.vault.rows.clone();
+        let of_secret = |key: &&Vec<u8>| CorruptRow::detect(key, &[]).unwrap().is_of_secret();
+        let keys: Vec<_> = run.vault.rows.keys().filter(of_secret).collect();
+        prop_assume!(!keys.is_empty());
+        let (mut key, mut value) = salvaged.remove_entry(*row.get(&keys)).unwrap();
+        // The last byte of the key, or any byte of the value.
+        let at = byte.index(value.len() + 1);
+        *value.get_mut(at).or(key.last_mut()).unwrap() ^= 0x80;
+        salvaged.insert(key.clone(), value);
+
+        let discarded = Vec::from_iter(discard_damaged_secrets(&mut salvaged, &[key]).unwrap());
+        let [name] = discarded.try_into().unwrap();
+        let secret = secrets::get(&visible_rows(&run.vault.rows), &name).unwrap().unwrap();
+        secret_rows::remove(&mut InSlot::in_use(&mut run.vault.rows).unwrap(), &secret).unwrap();
+        prop_assert_eq!(salvaged, run.vault.rows);
     }
 }

@@ -10,6 +10,7 @@ use crate::secret::{Secret, Version, VersionNumber};
 use crate::state::content::StoredVersion;
 use crate::state::{CorruptRow, Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
+use crate::wrap::WrapEpoch;
 
 /// Number of versions read per page. Kept small because versions can be large.
 pub(in crate::state) const PAGE_VERSIONS: usize = 16;
@@ -199,6 +200,16 @@ pub(crate) fn remove(
     number: VersionNumber,
     version: &Version,
 ) -> Result<(), StateFault> {
-    wraps::remove(rows, &version.sealed.epoch(), name, number)?;
+    remove_in_epoch(rows, name, number, &version.sealed.epoch())
+}
+
+/// Like [`remove`], for a version of which only the wrap epoch is known.
+pub(in crate::state) fn remove_in_epoch(
+    rows: &mut dyn RowsMut,
+    name: &SecretName,
+    number: VersionNumber,
+    epoch: &WrapEpoch,
+) -> Result<(), StateFault> {
+    wraps::remove(rows, epoch, name, number)?;
     Ok(rows.remove(&key_of(name, number))?)
 }

@@ -1,0 +1,43 @@
+//! `hyperion-vault cluster salvage`: discards a single node's irreparably damaged secrets.
+
+use std::path::PathBuf;
+
+use anyhow::Context;
+use clap::Args;
+use hyperion_vault_app::recovery::salvage_node;
+
+use super::state_file_in;
+use crate::confirm::confirm;
+use crate::output::line;
+
+const CONFIRMATION_WORD: &str = "salvage";
+
+/// Discard the secrets that a stopped single node cannot repair.
+///
+/// Permanently deletes each secret that is damaged in both the state file and the snapshot, with all its versions, so
+/// that lists and backups work again. `cluster check` names these secrets. Needs no key or token.
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault cluster salvage --data-dir /var/lib/hyperion-vault")]
+pub(super) struct SalvageArgs {
+    /// The node's data directory (VAULT_DATA_DIR); VAULT_DB_PATH also applies
+    #[arg(long, value_name = "DIR")]
+    data_dir: PathBuf,
+    /// Skip the confirmation prompt
+    #[arg(long)]
+    yes: bool,
+}
+
+pub(super) fn run(args: &SalvageArgs) -> anyhow::Result<()> {
+    let state_file = state_file_in(&args.data_dir);
+    let warning = format!(
+        "The damaged secrets of the node at {} will be permanently deleted, including their intact versions.\nCopy \
+         the data directory first.",
+        state_file.display()
+    );
+    confirm(args.yes, &warning, CONFIRMATION_WORD)?;
+    for name in salvage_node(&state_file).context("failed to salvage the node")? {
+        line(&format!("discarded {name}"))?;
+    }
+    line("start the node and take a backup")
+}

@@ -1,0 +1,80 @@
+//! Removes secrets that have damaged rows, so that the remaining state is consistent again.
+//!
+//! This is not a command: it runs offline, on the only member of a cluster. A damaged row can't be decoded and its key
+//! may be wrong too, so the affected secrets are identified by the index entries that refer to a missing row.
+
+use std::collections::BTreeSet;
+
+use super::rows::{Rows, RowsMut, StateFault};
+use super::slot::InSlot;
+use super::table::expiry_due::ExpiryDue;
+use super::table::purge_due::PurgeDue;
+use super::table::rotation_due::RotationDue;
+use super::table::wraps::{self, Wrap};
+use super::table::{Keyed, Tag, for_each_record, meta, secrets, versions};
+use crate::history::History;
+use crate::name::SecretName;
+
+/// Removes the rows with the physical keys `damaged`, and everything else that belongs to their secrets. Returns the
+/// names of those secrets.
+pub fn discard_damaged_secrets(
+    stored: &mut dyn RowsMut,
+    damaged: &[Vec<u8>],
+) -> Result<BTreeSet<SecretName>, StateFault> {
+    damaged.iter().try_for_each(|key| stored.remove(key))?;
+    let rows = &mut InSlot::in_use(stored)?;
+    let lost = incomplete_secrets(rows)?;
+
+    let lost_versions = matching(rows, Tag::Wraps, |wrap: &Wrap| lost.contains(&wrap.name))?;
+    for epoch in wraps::epochs(rows)?.into_iter().map(|counted| counted.epoch) {
+        let id = epoch.id();
+        for wrap in lost_versions.iter().filter(|wrap| wrap.epoch == id) {
+            versions::remove_in_epoch(rows, &wrap.name, wrap.version, &epoch)?;
+        }
+    }
+    remove_matching(rows, Tag::Histories, |history: &History| lost.contains(&history.name))?;
+    remove_matching(rows, Tag::ExpiryDue, |due: &ExpiryDue| lost.contains(&due.name))?;
+    remove_matching(rows, Tag::RotationDue, |due: &RotationDue| lost.contains(&due.name))?;
+    remove_matching(rows, Tag::PurgeDue, |due: &PurgeDue| lost.contains(&due.name))?;
+    lost.iter().try_for_each(|name| secrets::remove(rows, name))?;
+    meta::count(rows, |counts| {
+        counts.secrets = counts.secrets.saturating_sub(lost.len() as u64);
+        counts.versions = counts.versions.saturating_sub(lost_versions.len() as u64);
+    })?;
+    Ok(lost)
+}
+
+/// Finds the secrets that lack their own row or a version row. A secret without versions always has a history.
+fn incomplete_secrets(rows: &dyn Rows) -> Result<BTreeSet<SecretName>, StateFault> {
+    let mut names = BTreeSet::new();
+    for_each_record(rows, Tag::Wraps, |Wrap { name, version, .. }| {
+        if secrets::get(rows, &name)?.is_none() || versions::get(rows, &name, version)?.is_none() {
+            names.insert(name);
+        }
+        Ok(())
+    })?;
+    for_each_record(rows, Tag::Histories, |History { name, .. }| {
+        if secrets::get(rows, &name)?.is_none() {
+            names.insert(name);
+        }
+        Ok(())
+    })?;
+    Ok(names)
+}
+
+fn matching<T: Keyed>(rows: &dyn Rows, table: Tag, keep: impl Fn(&T) -> bool) -> Result<Vec<T>, StateFault> {
+    let mut found = Vec::new();
+    for_each_record(rows, table, |record| {
+        found.extend(Some(record).filter(&keep));
+        Ok(())
+    })?;
+    Ok(found)
+}
+
+fn remove_matching<T: Keyed>(
+    rows: &mut dyn RowsMut,
+    table: Tag,
+    is_lost: impl Fn(&T) -> bool,
+) -> Result<(), StateFault> {
+    Ok(matching(rows, table, is_lost)?.iter().try_for_each(|record| rows.remove(&record.key()))?)
+}
