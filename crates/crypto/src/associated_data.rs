@@ -8,8 +8,8 @@ const DOMAIN: &[u8] = b"hyperion-vault sealed version\0";
 
 /// Identifies the secret version that a ciphertext belongs to.
 ///
-/// Always computed from the request and never read from storage, so a ciphertext copied to another row fails to
-/// decrypt.
+/// Rebuilt from the secret's ID, name and version instead of being stored with the ciphertext, so a ciphertext copied
+/// to another row fails to decrypt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AssociatedData<'a> {
     pub secret_id: &'a SecretId,

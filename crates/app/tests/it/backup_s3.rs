@@ -28,7 +28,7 @@ struct ChildOutput {
 /// Uploads a backup of `bytes` bytes from a child process with the given environment.
 async fn put(environment: &[(&str, &str)], bytes: usize) -> ChildOutput {
     let process = Command::new(std::env::current_exe().unwrap())
-        .args(["--ignored", "--exact", "--nocapture", &format!("backup_s3::keeps_{bytes}_bytes")])
+        .args(["--ignored", "--exact", "--nocapture", &format!("backup_s3::uploads_{bytes}_bytes")])
         .env_clear()
         .env("AWS_EC2_METADATA_DISABLED", "true")
         .envs(environment.iter().copied())
@@ -46,13 +46,13 @@ async fn put(environment: &[(&str, &str)], bytes: usize) -> ChildOutput {
 
 #[tokio::test]
 #[ignore = "run as a child process by the tests below"]
-async fn keeps_5000_bytes() {
+async fn uploads_5000_bytes() {
     upload_backup(SMALL).await;
 }
 
 #[tokio::test]
 #[ignore = "run as a child process by the tests below"]
-async fn keeps_17000000_bytes() {
+async fn uploads_17000000_bytes() {
     upload_backup(LARGE).await;
 }
 

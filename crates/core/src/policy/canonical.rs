@@ -4,14 +4,14 @@
 
 use std::borrow::Cow;
 
-/// Converts a request path or an exact rule. Policy names are also trimmed, as they are when a token is created.
+/// Canonicalizes a request path or an exact rule. Policy names are also trimmed, as they are when a token is created.
 pub(super) fn canonical(path: &str) -> Cow<'_, str> {
     let Some(name) = policy_name(path) else { return canonical_pattern(path) };
     let (before, _) = path.split_at(path.len() - name.len());
     Cow::Owned(format!("{before}{}", fold_case(name.trim())))
 }
 
-/// Converts a rule with wildcards. Trimming would widen it: `team *` must not match `teams`.
+/// Canonicalizes a rule with wildcards. Trimming would widen it: `team *` must not match `teams`.
 pub(super) fn canonical_pattern(path: &str) -> Cow<'_, str> {
     let Some((name, after)) = case_insensitive_name(path) else { return Cow::Borrowed(path) };
     let (before, _) = path.split_at(path.len() - name.len() - after.len());

@@ -195,7 +195,7 @@ fn rejects_corruption_before_tail() {
         disk.damage(disk.find(&[index; 100])[0]);
         let refused = try_open(&disk).err().expect("opening should fail");
         assert!(matches!(refused, DataDirError::Damaged { .. }), "{refused}");
-        assert!(refused.to_string().contains("is broken"), "{refused}");
+        assert!(refused.to_string().contains("is corrupt"), "{refused}");
     }
 }
 

@@ -41,7 +41,7 @@ pub(crate) struct LogDamage {
 /// Synced entries are unreadable.
 #[derive(Debug, Clone, Copy, thiserror::Error)]
 #[error(
-    "the synced group at position {position} is broken, so the log is incomplete before entry {intact_from}"
+    "the synced group at position {position} is corrupt, so the log is incomplete before entry {intact_from}"
 )]
 pub(crate) struct LogGap {
     position: u64,
@@ -89,7 +89,7 @@ pub(super) fn read_log(
                 mark.next_index
             }
             (None, _) => {
-                return Err(Fault::Log(format!("the synced group at position {position} is broken")));
+                return Err(Fault::Log(format!("the synced group at position {position} is corrupt")));
             }
         };
         let is_needed = is_at_end || intact_from > after(metadata.purged);

@@ -83,7 +83,7 @@ impl Peer {
     ) -> PeerIdentity {
         let identity = identify(record, &self.history, own_lineage_id, &heartbeat);
         self.history.update(identity, &heartbeat);
-        // A gap in the responses, such as a pause of this process, says nothing about the other direction.
+        // Restart the timer after a gap in responses: while paused, this process could not receive heartbeats.
         let is_unbroken = self.observed_within(REACHABLE_WITHIN, received_at).is_some();
         self.one_way_since = self.one_way_since.filter(|_| is_unbroken).or(Some(received_at));
         let before = self.observation.take();

@@ -296,7 +296,7 @@ impl PeerRoutes for PeerTable {
     }
 }
 
-/// Keeps a node that isn't a member in the table.
+/// Keeps a non-member node in the peer table until dropped.
 pub(crate) struct Probe {
     peers: Arc<PeerTable>,
     node_id: u64,

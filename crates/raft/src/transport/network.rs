@@ -80,7 +80,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     }
 }
 
-/// Sends to one member.
+/// The Raft RPC client for one peer.
 #[derive(Clone)]
 pub(crate) struct PeerNetwork {
     peer: u64,

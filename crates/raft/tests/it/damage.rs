@@ -82,7 +82,7 @@ async fn repairs_corrupt_applied_entry() {
     for (files, number) in [(&node.killed, 8), (&node.stopped, 12), (&node.stopped, 19)] {
         let copy = write_files(files);
         flip_secret(&copy.path().join(LOG), number);
-        node.assert_repaired(copy.path(), "is broken").await;
+        node.assert_repaired(copy.path(), "is corrupt").await;
         // The repair also restored the second copy.
         fs::remove_file(copy.path().join(STATE)).unwrap();
         node.assert_repaired(copy.path(), "missing or empty").await;

@@ -50,7 +50,7 @@ async fn reading_a_damaged_row_leads_to_its_repair() {
 }
 
 #[tokio::test]
-async fn scrubber_bypasses_page_cache() {
+async fn scrubber_bypasses_database_cache() {
     let directory = tempfile::tempdir().unwrap();
     let config =
         NodeConfig { scrub_interval: SHORT_INTERVAL, checkpoint_interval: SHORT_INTERVAL, ..large_state() };

@@ -95,7 +95,7 @@ fn create_role(name: &str) -> Vec<u8> {
 }
 
 /// Sends `bytes`, asserts that the node closes the connection, and returns the response.
-async fn is_closed_after(mut stream: impl AsyncRead + AsyncWrite + Unpin, bytes: &[u8]) -> Vec<u8> {
+async fn send_and_expect_close(mut stream: impl AsyncRead + AsyncWrite + Unpin, bytes: &[u8]) -> Vec<u8> {
     let mut response = Vec::new();
     let exchange = async {
         // The node may close the connection during the write.
@@ -131,7 +131,7 @@ async fn rejects_peer_without_valid_certificate() {
     }
     let plain_http_1 = async |number| {
         let stream = connect_tcp(fixture.port(targets[number % 2])).await.unwrap();
-        let response = is_closed_after(stream, HTTP_1).await;
+        let response = send_and_expect_close(stream, HTTP_1).await;
         assert!(!response.starts_with(b"HTTP"), "{response:02x?}");
     };
     fixture.expect_no_leak("plain HTTP/1", tries(), plain_http_1).await;
@@ -237,7 +237,7 @@ async fn rejects_malformed_frames() {
         let unknown = Call { name: "Unseal", body: frames::grpc(&[b"x"]) };
         assert_eq!(peer.call(port, &unknown).await.unwrap(), Bytes::new());
         for bytes in [HTTP_1, &[0xff; 40_000], &[0; 40_000]] {
-            is_closed_after(peer.connect(port).await.unwrap(), bytes).await;
+            send_and_expect_close(peer.connect(port).await.unwrap(), bytes).await;
         }
     };
     fixture.expect_no_leak("garbage", tries() / 6, attempt).await;

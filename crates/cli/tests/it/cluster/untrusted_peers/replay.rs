@@ -9,7 +9,7 @@ use tokio_util::io::InspectWriter;
 use super::dialler::{Dialler, call_over, connect_tcp};
 use super::fixture::LoadedCluster;
 use super::frames::{self, Anything, Call, Caller, RpcResult};
-use super::{create_role, dialler_for, fetch_heartbeat, forged_caller, is_closed_after};
+use super::{create_role, dialler_for, fetch_heartbeat, forged_caller, send_and_expect_close};
 use crate::vault::expect;
 
 const ROLE: &str = "said-once";
@@ -65,7 +65,7 @@ async fn replays_have_no_effect() {
     fixture.expect_no_leak("the same frame", 50, again).await;
     assert!(!fixture.has_role().await, "the proposal was applied twice");
     let replay = async |_| {
-        let response = is_closed_after(connect_tcp(fixture.port(leader)).await.unwrap(), &sent).await;
+        let response = send_and_expect_close(connect_tcp(fixture.port(leader)).await.unwrap(), &sent).await;
         // Expect only the server's first handshake flight and an alert.
         assert!(response.len() < 4_096, "{} bytes", response.len());
     };
