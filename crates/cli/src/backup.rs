@@ -143,11 +143,11 @@ fn print_verified(file: &Path, verified: &Verified) -> io::Result<()> {
     writeln!(out, "created   {}, log index {}", rfc3339(header.time), header.log_index)?;
     writeln!(
         out,
-        "contents  {} secrets, {} versions, {} roles, {} tokens",
+        "contents  secrets: {}, versions: {}, roles: {}, tokens: {}",
         counts.secrets, counts.versions, counts.roles, counts.tokens
     )?;
     for key in &verified.trailer.kms_keys {
-        writeln!(out, "KMS key   {} ({} versions)", key.key_id, key.versions)?;
+        writeln!(out, "requires  master key {} (versions: {})", key.key_id, key.versions)?;
     }
     Ok(())
 }

@@ -106,8 +106,8 @@ fn report(recovery: &Recovery) -> io::Result<()> {
         writeln!(out, "1. start node {node_id} as before")?;
         writeln!(out, "2. stop the former members ({others}) and move their data directories aside")?;
         writeln!(out, "3. start them with empty data directories, and add each:")?;
-        writeln!(out, "   POST /v1/admin/cluster/nodes {{\"id\": …, \"address\": \"host:port\"}}")?;
-        writeln!(out, "   POST /v1/admin/cluster/nodes/{{id}}/promote")?;
+        writeln!(out, "   hyperion-vault cluster add ID HOST:PORT")?;
+        writeln!(out, "   hyperion-vault cluster promote ID")?;
     } else {
         writeln!(out, "it was already the only member; start it as usual")?;
     }

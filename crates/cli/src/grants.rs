@@ -164,7 +164,7 @@ fn roles_table(roles: &[RoleInfo]) -> String {
             or_dash(role.description.as_ref()),
         ]
     });
-    table(["NAME", "ALLOWS", "DESCRIPTION"], rows)
+    table(["NAME", "PERMISSIONS", "DESCRIPTION"], rows)
 }
 
 /// Create, list and revoke tokens

@@ -99,7 +99,7 @@ fn members_table(cluster: &ClusterInfo) -> String {
             or_dash(node.version.as_ref()),
         ]
     });
-    let members = table(["ID", "ADDRESS", "ROLE", "VOTES", "LAG", "HEARD", "VERSION"], rows);
+    let members = table(["ID", "ADDRESS", "ROLE", "VOTER", "LAG", "LAST CONTACT", "VERSION"], rows);
     let quorum = if cluster.quorum { "quorum available" } else { "NO QUORUM" };
     format!("{members}\ncluster {}, term {}, {quorum}", or_dash(cluster.cluster_id.as_ref()), cluster.term)
 }

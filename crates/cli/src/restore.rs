@@ -71,7 +71,9 @@ pub(crate) fn run(args: &RestoreArgs) -> anyhow::Result<()> {
             if args.dry_run {
                 return Ok(());
             }
-            confirm(args.yes, "Changes made since the backup will be lost.", CONFIRMATION_WORD)?;
+            let scope = args.prefix.as_ref().map(|prefix| format!(" to secrets under {prefix:?}"));
+            let warning = format!("Changes made{} since the backup will be lost.", scope.unwrap_or_default());
+            confirm(args.yes, &warning, CONFIRMATION_WORD)?;
         }
         restore(&client, &options, &file).await
     })

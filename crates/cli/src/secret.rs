@@ -344,7 +344,7 @@ fn secrets_table(secrets: &[DescribedSecret]) -> String {
             or_dash(secret.description.as_ref()),
         ]
     });
-    let header = ["NAME", "KIND", "VERSION", "EVERY", "NEXT", "ROTATION", "DESCRIPTION"];
+    let header = ["NAME", "KIND", "VERSION", "INTERVAL", "NEXT", "ROTATION", "DESCRIPTION"];
     let has_settings =
         |secret: &DescribedSecret| secret.versions_max.is_some() || !secret.custom_metadata.is_empty();
     if !secrets.iter().any(has_settings) {

@@ -30,8 +30,8 @@ pub(super) fn run(args: &CheckArgs) -> anyhow::Result<()> {
         (true, _) => Ok(()),
         (false, true) => bail!("found repairable damage; no data was lost. Start the node to repair it"),
         (false, false) => bail!(
-            "found damage that this node can't repair from its own files: rebuild it from the other members, \
-             restore a backup, or discard damaged secrets with `cluster salvage` (see docs/recovery.md)"
+            "found damage that this node can't repair from its own files: rebuild it from the other members or \
+             restore a backup. If only secrets are damaged, `cluster salvage` can discard them (see docs/recovery.md)"
         ),
     }
 }

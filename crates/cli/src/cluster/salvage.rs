@@ -14,8 +14,8 @@ const CONFIRMATION_WORD: &str = "salvage";
 
 /// Discard the secrets that a stopped single node cannot repair.
 ///
-/// Permanently deletes each secret that is damaged in both the state file and the snapshot, with all its versions, so
-/// that lists and backups work again. `cluster check` names these secrets. Needs no key or token.
+/// Applies if secrets are damaged in the state file and the snapshot is damaged too. Permanently deletes those secrets
+/// with all their versions, so that lists and backups work again. `cluster check` names them. Needs no key or token.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault cluster salvage --data-dir /var/lib/hyperion-vault")]
@@ -37,7 +37,8 @@ pub(super) fn run(args: &SalvageArgs) -> anyhow::Result<()> {
     );
     confirm(args.yes, &warning, CONFIRMATION_WORD)?;
     for name in salvage_node(&state_file).context("failed to salvage the node")? {
-        line(&format!("discarded {name}"))?;
+        let kind = if name.is_hidden() { "a soft-deleted secret named " } else { "" };
+        line(&format!("discarded {kind}{name}"))?;
     }
     line("start the node and take a backup")
 }

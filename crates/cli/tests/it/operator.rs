@@ -48,7 +48,7 @@ async fn backup_verify_and_restore() {
     let vault = Vault::start(&[]);
     put(&vault, "shop/db").await;
     expect_code(&run(&vault, &["backup", "b.jsonl"]), 0, "b.jsonl: OK");
-    expect_code(&run(&vault, &["backup", "verify", "b.jsonl"]), 0, "1 secrets, 1 versions");
+    expect_code(&run(&vault, &["backup", "verify", "b.jsonl"]), 0, "secrets: 1, versions: 1");
     expect_code(&run(&vault, &["backup", "b.jsonl"]), 1, "already exists");
     put(&vault, "shop/new").await;
     expect_code(

@@ -1,4 +1,4 @@
-//! Discards secrets that have no intact copy, so that a single node can list, back up and compact the others again.
+//! Discards damaged secrets that no snapshot can repair, so that a single node can list, back up and compact the others again.
 
 use std::sync::Arc;
 
@@ -29,8 +29,8 @@ pub enum SalvageError {
     State(#[from] StateFault),
 }
 
-/// Atomically removes the secrets that are damaged in both the state and the snapshot of a stopped node, and returns
-/// their names. The next start replaces the snapshot. Blocks.
+/// Atomically removes the secrets that are damaged in a stopped node's state file, if its snapshot is unusable too, and
+/// returns their names. The next start replaces the snapshot. Blocks.
 ///
 /// # Errors
 /// [`SalvageError`].
