@@ -40,7 +40,7 @@ async fn grace_period_ends_simultaneously() {
             "node {id} accepted the password after it expired: {samples:?}"
         );
     }
-    fixture.expect_done(2).await;
+    assert!(fixture.can_log_in(new));
 }
 
 /// One verification of the old password, with the Unix times of the request and the response.
