@@ -41,8 +41,11 @@ pub(super) struct ClusterCa {
     pub(super) key: Zeroizing<KeyPair>,
     params: CertificateParams,
     pub(super) certificate: CertificateDer<'static>,
-    /// CA certificates derived from the secret with or without a BOM or trailing newline.
-    equivalents: Vec<CertificateDer<'static>>,
+    /// The CA certificates of the previous secrets, and of all secrets with or without a BOM or trailing newline.
+    also_trusted: Vec<CertificateDer<'static>>,
+    /// This CA's key, certified by each previous CA, so that members with only a previous secret can verify this node.
+    /// These are self-issued, so they do not count towards the path length (RFC 5280, section 6.1).
+    cross_signed: Vec<CertificateDer<'static>>,
 }
 
 impl ClusterCa {
@@ -51,9 +54,17 @@ impl ClusterCa {
         let params = ca_params();
         // Ed25519 signatures are deterministic (RFC 8032), so every node produces the same certificate.
         let certificate = |key: &KeyPair| params.self_signed(key).map(CertificateDer::from);
-        let equivalents = secret.equivalents().iter().map(|other| Ok(certificate(&*ca_key(other)?)?));
-        let equivalents = equivalents.collect::<Result<_, TlsError>>()?;
-        Ok(ClusterCa { certificate: certificate(&key)?, equivalents, key, params })
+        let previous = secret.previous().iter();
+        let equivalents =
+            std::iter::once(secret).chain(previous.clone()).flat_map(ClusterSecret::equivalents);
+        let also_trusted =
+            previous.clone().chain(equivalents).map(|other| Ok(certificate(&*ca_key(other)?)?));
+        let also_trusted = also_trusted.collect::<Result<_, TlsError>>()?;
+        let cross_signed = previous.map(|previous| {
+            Ok(params.signed_by(&*key, &Issuer::from_params(&params, &*ca_key(previous)?))?.into())
+        });
+        let cross_signed = cross_signed.collect::<Result<_, TlsError>>()?;
+        Ok(ClusterCa { certificate: certificate(&key)?, also_trusted, cross_signed, key, params })
     }
 
     /// Generates a key pair and a certificate for the node.
@@ -65,13 +76,14 @@ impl ClusterCa {
         let certificate = leaf_params(node_id, now)?.signed_by(&*key, &issuer)?;
         let pkcs8 = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.serialized_der()));
         let signing_key = any_supported_type(&pkcs8).map_err(TlsError::Library)?;
-        let identity = CertifiedKey::new(vec![certificate.into()], signing_key);
+        let chain = std::iter::once(certificate.into()).chain(self.cross_signed.iter().cloned());
+        let identity = CertifiedKey::new(chain.collect(), signing_key);
         Credentials::new(identity, self.roots()?, now)
     }
 
     fn roots(&self) -> Result<RootCertStore, TlsError> {
         let mut roots = RootCertStore::empty();
-        for certificate in std::iter::once(&self.certificate).chain(&self.equivalents) {
+        for certificate in std::iter::once(&self.certificate).chain(&self.also_trusted) {
             roots.add(certificate.clone()).map_err(TlsError::Library)?;
         }
         Ok(roots)

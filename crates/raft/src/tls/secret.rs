@@ -26,6 +26,8 @@ pub struct ClusterSecret {
     secret: Box<[u8; SECRET_BYTES]>,
     /// Secrets derived from the same text with or without a BOM or trailing newline.
     equivalents: Vec<ClusterSecret>,
+    /// Secrets that members may still use during a rolling change.
+    previous: Vec<ClusterSecret>,
 }
 
 impl ClusterSecret {
@@ -53,6 +55,17 @@ impl ClusterSecret {
         ClusterSecret::from_fn(|secret| expand(text, TEXT_LABEL, secret))
     }
 
+    /// Also connects with members that have only `previous`, in both directions.
+    #[must_use]
+    pub fn with_previous(mut self, previous: ClusterSecret) -> ClusterSecret {
+        self.previous.push(previous);
+        self
+    }
+
+    pub(super) fn previous(&self) -> &[ClusterSecret] {
+        &self.previous
+    }
+
     /// Variants of the secret that are also trusted.
     pub(super) fn equivalents(&self) -> &[ClusterSecret] {
         &self.equivalents
@@ -70,7 +83,11 @@ impl ClusterSecret {
     }
 
     fn from_fn(fill: impl FnOnce(&mut [u8; SECRET_BYTES])) -> ClusterSecret {
-        let mut secret = ClusterSecret { secret: Box::new([0; SECRET_BYTES]), equivalents: Vec::new() };
+        let mut secret = ClusterSecret {
+            secret: Box::new([0; SECRET_BYTES]),
+            equivalents: Vec::new(),
+            previous: Vec::new(),
+        };
         fill(&mut secret.secret);
         secret
     }

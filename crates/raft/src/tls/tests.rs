@@ -174,6 +174,33 @@ mod derived {
     }
 
     #[tokio::test]
+    async fn previous_secret_connects_old_and_new_members() {
+        let clock = MockClock::at(NOON);
+        let text = |text: &str| ClusterSecret::from_text(text.as_bytes()).unwrap();
+        let secret = |stage| match stage {
+            "old" => text("the secret of last year\n"),
+            "both" => secret()
+                .with_previous(text("an unrelated secret"))
+                .with_previous(text("the secret of last year")),
+            "new" => secret(),
+            _ => other_secret(),
+        };
+        let node = |stage, id| NodeTls::derived(&secret(stage), id, Arc::<MockClock>::clone(&clock)).unwrap();
+        for (one, other, connects) in [
+            ("both", "old", true),
+            ("both", "both", true),
+            ("both", "new", true),
+            ("old", "new", false),
+            ("both", "other", false),
+        ] {
+            for (caller, callee) in [(one, other), (other, one)] {
+                let result = connect(&node(caller, 1), &node(callee, 2), 2).await;
+                assert_eq!(result.is_ok(), connects, "{caller} to {callee}");
+            }
+        }
+    }
+
+    #[tokio::test]
     async fn rejects_other_cluster_in_both_directions() {
         let clock = MockClock::at(NOON);
         let member = node(2, &clock);
