@@ -140,10 +140,10 @@ spec:
             periodSeconds: 10
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /readyz, port: api, scheme: HTTPS}
+            # Unlike /readyz, this passes during a KMS outage, when cached data keys still serve reads.
+            httpGet: {path: /servingz, port: api, scheme: HTTPS}
             periodSeconds: 2
-            # The readiness check may call the KMS.
-            timeoutSeconds: 9
+            timeoutSeconds: 3
           resources:
             requests: {cpu: 250m, memory: 512Mi}
             limits: {memory: 1Gi}

@@ -61,6 +61,13 @@ groups:
         annotations:
           summary: The KMS is unreachable; reads succeed only while their data keys are cached
           action: See docs/key-management.md.
+      - alert: VaultRecoveryIncomplete
+        expr: hyperion_vault_recovery_pending_versions > 0
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: The recovery key does not cover every version
+          action: Check that all nodes have the same recipients, and the leader's log. See docs/recovery-key.md.
       - alert: VaultRotationOverdue
         expr: hyperion_vault_rotation_overdue_seconds > 3600
         labels: {severity: warning}
@@ -102,8 +109,8 @@ groups:
       - alert: VaultErrors
         # Probes are excluded because they return 503 while a node is not ready.
         expr: |
-          sum by (job) (rate(hyperion_vault_requests_total{status=~"5..", endpoint!~"Ready|Health|Metrics"}[5m]))
-          / sum by (job) (rate(hyperion_vault_requests_total{endpoint!~"Ready|Health|Metrics"}[5m])) > 0.05
+          sum by (job) (rate(hyperion_vault_requests_total{status=~"5..", endpoint!~"Ready|Serving|Health|Metrics"}[5m]))
+          / sum by (job) (rate(hyperion_vault_requests_total{endpoint!~"Ready|Serving|Health|Metrics"}[5m])) > 0.05
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -1,5 +1,7 @@
 //! Wire types for KMS administration.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 /// `POST /v1/admin/kms/rewrap`: the result of the pass. Counts are versions; `failed` also includes the cluster's
@@ -59,4 +61,40 @@ pub struct EndedRewrapPass {
     pub ended_at: String,
     /// Whether nothing was left to rewrap.
     pub complete: bool,
+}
+
+/// `GET /v1/admin/kms/status`, as seen by the responding node.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct KmsStatus {
+    /// The node's `VAULT_KMS_MODE`.
+    pub provider: String,
+    /// The configured master key. `null` while the KMS is unusable.
+    pub key_id: Option<String>,
+    /// The master key that wraps the integrity key.
+    pub integrity_key_id: Option<String>,
+    /// The number of stored versions under each master key.
+    pub versions_by_key: BTreeMap<String, u64>,
+    /// The reason, by node ID, for each member that cannot use `key_id` yet. While there are any, new versions stay
+    /// under the provider of `integrity_key_id`.
+    pub waiting_for_nodes: BTreeMap<String, String>,
+    pub recovery: RecoveryCoverage,
+}
+
+/// How much of the vault can be recovered with an offline recovery key.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RecoveryCoverage {
+    /// The node's `VAULT_RECOVERY_RECIPIENTS`.
+    pub recipients: Vec<String>,
+    /// Whether any one recipient can recover a backup taken now.
+    pub complete: bool,
+    pub total_versions: u64,
+    /// Versions with a recovery copy for exactly these recipients.
+    pub covered_versions: u64,
+    /// Versions with a recovery copy for other recipients, or from another cluster.
+    pub outdated_versions: u64,
+    pub integrity_key_covered: bool,
 }

@@ -184,7 +184,8 @@ impl GrantVerifier {
         self.altered.load(Ordering::Relaxed)
     }
 
-    fn key(&self) -> Result<&IntegrityKey, AppError> {
+    /// Fails until the integrity key is installed.
+    pub(crate) fn key(&self) -> Result<&IntegrityKey, AppError> {
         self.key.get().ok_or_else(|| self.not_ready())
     }
 

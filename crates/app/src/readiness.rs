@@ -1,4 +1,4 @@
-//! The readiness check behind `/readyz`.
+//! The checks behind `/readyz` and `/servingz`.
 
 use std::sync::Arc;
 
@@ -29,6 +29,12 @@ impl Readiness {
 
     /// Returns the first reason that the node is not ready. The message contains no secrets.
     pub async fn check(&self) -> Result<(), String> {
+        self.check_serving()?;
+        self.sealing.health().await.map_err(|error| error.to_string())
+    }
+
+    /// Like [`Readiness::check`], without calling the KMS. During a KMS outage the node still serves cached keys.
+    pub fn check_serving(&self) -> Result<(), String> {
         // Report a startup error first, because it is more specific than the checks below.
         if let Some(fault) = self.grants.fault() {
             return Err(fault);
@@ -36,7 +42,6 @@ impl Readiness {
         self.replica.check_ready()?;
         self.replica.check_disk_space()?;
         self.audit_log.health().map_err(|error| error.to_string())?;
-        self.grants.ensure_ready().map_err(|error| error.to_string())?;
-        self.sealing.health().await.map_err(|error| error.to_string())
+        self.grants.ensure_ready().map_err(|error| error.to_string())
     }
 }

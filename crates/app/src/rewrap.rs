@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::error::AppError;
+use crate::key_move::KeyMove;
 use crate::ports::{ProposeError, View};
 use crate::replica::{ChangeError, Replica};
 
@@ -35,6 +36,7 @@ const STILL_RUNNING: &str = "the rewrap pass is still running; check GET /v1/adm
 pub struct RewrapPasses {
     replica: Arc<Replica>,
     keys: Arc<dyn KeyProvider>,
+    key_move: Option<Arc<KeyMove>>,
     enabled: bool,
     stop: CancellationToken,
 }
@@ -60,18 +62,27 @@ impl RewrapPasses {
         enabled: bool,
         stop: CancellationToken,
     ) -> RewrapPasses {
-        RewrapPasses { replica, keys, enabled, stop }
+        RewrapPasses { replica, keys, key_move: None, enabled, stop }
+    }
+
+    /// Refuses passes while a member holds back the move.
+    #[must_use]
+    pub fn with_key_move(self, key_move: Option<Arc<KeyMove>>) -> RewrapPasses {
+        RewrapPasses { key_move, ..self }
     }
 
     /// Starts a pass over all data keys and waits for it to finish.
     ///
     /// # Errors
-    /// [`AppError::Conflict`] if a pass is running or a member is too old to support rewrapping.
+    /// [`AppError::Conflict`] if a pass is running, or a member is too old or cannot use the new master key.
     /// [`AppError::Unavailable`] if the KMS is unreachable or the wait times out.
     pub async fn force(&self, _: AdminPermit, audit: &mut AuditContext) -> Result<EndedPass, AppError> {
         self.replica.wait_for_level(REWRAP_SINCE).await?;
         // Check first to avoid an unnecessary KMS call.
         self.replica.check_state(may_begin).await?;
+        if let Some(key_move) = &self.key_move {
+            key_move.confirm().await?;
+        }
         let current = self.keys.current_key().await?;
         let pending = rewrap::pending_under(&*self.replica.view(), Some(&current.key_id))?;
         let rotation_at = match current.rotated_at {
@@ -120,7 +131,7 @@ impl RewrapPasses {
             Ok(Ok(CurrentKey { key_id, rotated_at })) => (Some(key_id), rotated_at.ok()),
             Ok(Err(error)) => {
                 tracing::warn!(%error, "failed to query the latest master key rotation");
-                (self.sealing_key_id().await, None)
+                (sealing_key_id(&*self.keys).await, None)
             }
             Err(_) => (None, None),
         };
@@ -131,13 +142,13 @@ impl RewrapPasses {
         let latest_rotation_at = rotated_at.unwrap_or_else(known);
         Ok(RewrapProgress { enabled: self.enabled, rewrap_state, pending, latest_rotation_at })
     }
+}
 
-    /// Finds the current key ID by generating a data key, which needs no permission to list rotations.
-    async fn sealing_key_id(&self) -> Option<String> {
-        let context = EncryptionContext::for_probe();
-        let generated = timeout(LATEST_WAIT_MAX, self.keys.generate_data_key(&context)).await;
-        Some(generated.ok()?.ok()?.wrapped.key_id)
-    }
+/// Finds the current key ID by generating a data key, which needs no permission to list rotations.
+pub(crate) async fn sealing_key_id(keys: &dyn KeyProvider) -> Option<String> {
+    let context = EncryptionContext::for_probe();
+    let generated = timeout(LATEST_WAIT_MAX, keys.generate_data_key(&context)).await;
+    Some(generated.ok()?.ok()?.wrapped.key_id)
 }
 
 /// Checks that the cluster supports rewrapping and that no pass is running.

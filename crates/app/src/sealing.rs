@@ -15,18 +15,34 @@ use hyperion_vault_kms::{KeyProvider, KmsError, WrappedDataKey};
 use zeroize::Zeroizing;
 
 use crate::error::AppError;
+use crate::key_move::KeyMove;
 use crate::ports::View;
+use crate::recovery_key::RecoveryKeys;
 
 /// Encrypts and decrypts secret versions, and generates random values.
 pub struct Sealing {
     keys: Arc<dyn KeyProvider>,
     entropy: Arc<dyn Entropy>,
+    key_move: Option<Arc<KeyMove>>,
+    recovery: Option<Arc<RecoveryKeys>>,
 }
 
 impl Sealing {
     #[must_use]
     pub fn new(keys: Arc<dyn KeyProvider>, entropy: Arc<dyn Entropy>) -> Sealing {
-        Sealing { keys, entropy }
+        Sealing { keys, entropy, key_move: None, recovery: None }
+    }
+
+    /// Wraps with the previous provider while a member holds back the move.
+    #[must_use]
+    pub fn with_key_move(self, key_move: Option<Arc<KeyMove>>) -> Sealing {
+        Sealing { key_move, ..self }
+    }
+
+    /// Adds a recovery copy to each new version.
+    #[must_use]
+    pub fn with_recovery(self, recovery: Option<Arc<RecoveryKeys>>) -> Sealing {
+        Sealing { recovery, ..self }
     }
 
     /// Generates a random secret ID.
@@ -73,13 +89,29 @@ impl Sealing {
         let known = rewrap::get(&**view)?.map(|rewrap| rewrap.target);
         let plaintext = payload.encode().map_err(AppError::internal)?;
         let context = EncryptionContext::for_version(aad.name, aad.version);
-        let data_key = self.keys.generate_data_key(&context).await?;
+        let data_key = self.wrapping_provider(view)?.generate_data_key(&context).await?;
+        // If no copy can be made yet, the backfill adds it later.
+        let recovery = match &self.recovery {
+            Some(keys) if keys.is_usable(&**view)? => {
+                Some(Box::new(keys.copy(&data_key.plaintext, &context)?))
+            }
+            _ => None,
+        };
         let mut nonce = [0; NONCE_BYTES];
         self.entropy.fill(&mut nonce);
         let sealed = seal(data_key.plaintext, nonce, aad, &plaintext).map_err(AppError::internal)?;
         let sealed = sealed.with_wrapped_key(data_key.wrapped.key_id, data_key.wrapped.bytes);
         let known = known.filter(|known| known.kms_key_id == sealed.kms_key_id);
-        Ok(SealedVersion { wrapped_rotation_at: known.and_then(|known| known.rotation_at), ..sealed })
+        Ok(SealedVersion {
+            wrapped_rotation_at: known.and_then(|known| known.rotation_at),
+            recovery,
+            ..sealed
+        })
+    }
+
+    fn wrapping_provider(&self, view: &View) -> Result<&dyn KeyProvider, AppError> {
+        let interim = self.key_move.as_ref().map_or(Ok(None), |key_move| key_move.interim_provider(view))?;
+        Ok(interim.map_or(&*self.keys, |interim| &**interim))
     }
 
     /// Decrypts a version of the secret.

@@ -141,6 +141,8 @@ string_enum! {
     KmsRewrap = "kms.rewrap",
     KmsRewrapEnd = "kms.rewrap_end",
     KmsRewrapStatus = "kms.rewrap_status",
+    KmsStatus = "kms.status",
+    KmsRecoveryBackfill = "kms.recovery_backfill",
     KmsAdoptRotation = "kms.adopt_rotation",
     Unknown = "unknown",
 }

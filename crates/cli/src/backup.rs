@@ -1,5 +1,7 @@
 //! `hyperion-vault backup`: downloads and verifies backups.
 
+mod recover;
+
 use std::fs::File;
 use std::io::{self, BufReader, IsTerminal, Write};
 use std::path::{Path, PathBuf};
@@ -9,17 +11,19 @@ use clap::{Args, Subcommand};
 use hyperion_vault_api::client::{Client, Download};
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::backup::format::{FormatError, Verified, read_all};
-use indicatif::{ProgressBar, ProgressStyle};
+use hyperion_vault_core::state::content::ContentRecord;
+use tempfile::NamedTempFile;
 
+use self::recover::RecoverArgs;
 use crate::backup_file::{self, StripCarriageReturns};
 use crate::failure::with_hint;
-use crate::output::ignore_broken_pipe;
+use crate::output::{bytes_bar, ignore_broken_pipe};
 use crate::remote::{Remote, block_on};
 
 /// File name prefix for incomplete downloads.
 const PARTIAL_PREFIX: &str = ".hyperion-vault-";
 
-/// Write a backup of the whole vault to a file, or verify one.
+/// Write a backup of the whole vault to a file, or verify or recover one.
 ///
 /// A backup is a consistent snapshot of the replicated data, including secrets, versions, roles and tokens. Values stay
 /// encrypted and cannot be read without the master key, but names are visible, so treat the file as sensitive. The file
@@ -48,31 +52,47 @@ pub(crate) struct BackupArgs {
 #[derive(Subcommand)]
 enum BackupCommand {
     Verify(VerifyArgs),
+    Recover(RecoverArgs),
 }
 
 /// Verify a backup file offline.
 ///
-/// Detects corrupt, truncated, missing and reordered records. To also check that the backup is authentic, use `restore
-/// --dry-run`.
+/// Detects corrupt, truncated, missing and reordered records. With --identity, also authenticates the backup and decrypts
+/// every value with the recovery key, without the KMS. To authenticate it with the KMS, use `restore --dry-run`.
 #[derive(Args)]
-#[command(after_help = "Example:
-  hyperion-vault backup verify vault.jsonl")]
+#[command(after_help = "Examples:
+  hyperion-vault backup verify vault.jsonl
+  hyperion-vault backup verify vault.jsonl --identity recovery.key")]
 struct VerifyArgs {
     /// Backup file
     #[arg(value_name = "FILE")]
     file: PathBuf,
+    /// File with an age private key, or `-` for standard input; may be repeated
+    #[arg(long, short, value_name = "FILE")]
+    identity: Vec<PathBuf>,
+}
+
+/// A backup whose checksum is valid.
+struct Summary {
+    verified: Verified,
+    versions_with_recovery_copy: u64,
 }
 
 pub(crate) fn run(args: &BackupArgs) -> anyhow::Result<()> {
-    if let Some(BackupCommand::Verify(VerifyArgs { file })) = &args.command {
-        return ignore_broken_pipe(print_verified(file, &verify(file)?));
+    match &args.command {
+        Some(BackupCommand::Verify(VerifyArgs { file, identity })) if identity.is_empty() => {
+            return ignore_broken_pipe(print_summary(file, &verify(file)?));
+        }
+        Some(BackupCommand::Verify(VerifyArgs { file, identity })) => return recover::verify(file, identity),
+        Some(BackupCommand::Recover(args)) => return recover::run(args),
+        None => {}
     }
     let client = args.remote.client()?;
     match args.file.as_deref() {
         Some(file) if file == Path::new("-") => block_on(print(&client, args.local)),
         file => {
-            let (file, verified) = block_on(save(&client, args.local, file))?;
-            ignore_broken_pipe(print_verified(&file, &verified))
+            let (file, summary) = block_on(save(&client, args.local, file))?;
+            ignore_broken_pipe(print_summary(&file, &summary))
         }
     }
 }
@@ -90,24 +110,36 @@ async fn print(client: &Client, local: bool) -> anyhow::Result<()> {
 }
 
 /// Downloads to a temporary file, which is renamed once it is synced and verified.
-async fn save(client: &Client, local: bool, file: Option<&Path>) -> anyhow::Result<(PathBuf, Verified)> {
+async fn save(client: &Client, local: bool, file: Option<&Path>) -> anyhow::Result<(PathBuf, Summary)> {
     let mut download = client.backup(local).await.map_err(with_hint)?;
     let name = download.file_name().unwrap_or("hyperion-vault.jsonl");
     let path = file.map_or_else(|| PathBuf::from(name), Path::to_owned);
+    let mut partial = create_partial(&path)?;
+    write_all(&mut download, partial.as_file_mut()).await?;
+    let summary = verify(partial.path())?;
+    persist(partial, &path)?;
+    Ok((path, summary))
+}
+
+/// Creates a private temporary file next to `path`, which must not exist.
+fn create_partial(path: &Path) -> anyhow::Result<NamedTempFile> {
     if path.exists() {
         bail!("{} already exists", path.display());
     }
-    let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let partial = tempfile::Builder::new().prefix(PARTIAL_PREFIX).tempfile_in(directory);
-    let mut partial = partial.with_context(|| directory.display().to_string())?;
-    write_all(&mut download, partial.as_file_mut()).await?;
+    let partial = tempfile::Builder::new().prefix(PARTIAL_PREFIX).tempfile_in(directory_of(path));
+    partial.with_context(|| directory_of(path).display().to_string())
+}
+
+/// Syncs the file and renames it to `path`, without overwriting a file that was created in the meantime.
+fn persist(partial: NamedTempFile, path: &Path) -> anyhow::Result<()> {
     partial.as_file().sync_all().with_context(|| path.display().to_string())?;
-    let verified = verify(partial.path())?;
-    // Do not overwrite a file that was created during the download.
-    partial.persist_noclobber(&path).with_context(|| path.display().to_string())?;
-    let synced = File::open(directory).and_then(|directory| directory.sync_all());
-    synced.with_context(|| directory.display().to_string())?;
-    Ok((path, verified))
+    partial.persist_noclobber(path).with_context(|| path.display().to_string())?;
+    let synced = File::open(directory_of(path)).and_then(|directory| directory.sync_all());
+    synced.with_context(|| directory_of(path).display().to_string())
+}
+
+fn directory_of(path: &Path) -> &Path {
+    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 async fn write_all(download: &mut Download, file: &mut File) -> anyhow::Result<()> {
@@ -120,19 +152,29 @@ async fn write_all(download: &mut Download, file: &mut File) -> anyhow::Result<(
     Ok(())
 }
 
-/// Creates a progress bar, which is only drawn on a terminal.
-pub(crate) fn bytes_bar(total_bytes: Option<u64>) -> ProgressBar {
-    let (bar, template) = match total_bytes {
-        Some(bytes) => (ProgressBar::new(bytes), "{bar:40} {bytes}/{total_bytes} {bytes_per_sec} {eta}"),
-        None => (ProgressBar::new_spinner(), "{spinner} {bytes} {bytes_per_sec}"),
-    };
-    bar.with_style(ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar()))
+fn verify(file: &Path) -> anyhow::Result<Summary> {
+    let opened = backup_file::open(file).with_context(|| file.display().to_string())?;
+    let mut versions_with_recovery_copy = 0;
+    let read = read_all(BufReader::new(StripCarriageReturns(opened)), |_, record| {
+        let has_copy =
+            matches!(record, ContentRecord::Version(stored) if stored.version.sealed.recovery.is_some());
+        versions_with_recovery_copy += u64::from(has_copy);
+        Ok::<(), FormatError>(())
+    });
+    Ok(Summary { verified: read.with_context(|| file.display().to_string())?, versions_with_recovery_copy })
 }
 
-fn verify(file: &Path) -> anyhow::Result<Verified> {
-    let opened = backup_file::open(file).with_context(|| file.display().to_string())?;
-    let read = read_all(BufReader::new(StripCarriageReturns(opened)), |_, _| Ok::<(), FormatError>(()));
-    read.with_context(|| file.display().to_string())
+fn print_summary(file: &Path, summary: &Summary) -> io::Result<()> {
+    let Summary { verified, versions_with_recovery_copy } = summary;
+    print_verified(file, verified)?;
+    if verified.header.integrity_key.recovery.is_none() {
+        return Ok(());
+    }
+    writeln!(
+        io::stdout(),
+        "recovery  {versions_with_recovery_copy} of {} versions have a recovery copy; test them with --identity",
+        verified.header.counts.versions
+    )
 }
 
 fn print_verified(file: &Path, verified: &Verified) -> io::Result<()> {

@@ -3,17 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use anyhow::{Context, bail};
-use futures::{StreamExt, TryStreamExt, stream};
 use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::history::{DescribedSecret, Material, SecretMaterial};
 use hyperion_vault_formats::{Entries, VariableError, Variables, read_map};
 use zeroize::Zeroizing;
 
+use crate::bulk::{self, BulkError};
 use crate::failure::with_hint;
 use crate::field::{VALUE, all_fields};
 
-/// Maximum number of concurrent reads.
-const CONCURRENT_READS_MAX: usize = 8;
 const DENIED: u16 = 403;
 const NOT_FOUND: u16 = 404;
 
@@ -92,8 +90,9 @@ impl Collection {
         let listed = client.describe_secrets(folder, "").await;
         let listed = listed.map_err(|error| ReadError { secret: folder.to_owned(), error })?;
         let existing = listed.into_iter().filter(DescribedSecret::is_readable);
-        let reads = stream::iter(existing).map(|secret| read_if_exists(client.clone(), secret.metadata.name));
-        let read: Vec<_> = reads.buffered(CONCURRENT_READS_MAX).try_collect().await?;
+        let names: Vec<_> = existing.map(|secret| secret.metadata.name).collect();
+        let read = bulk::run(&names, |name| read_if_exists(client, name)).await;
+        let read = read.map_err(|BulkError { item, error, .. }| ReadError { secret: item.clone(), error })?;
         let secrets: Vec<_> = read.into_iter().flatten().collect();
         Ok((!secrets.is_empty()).then(|| Collection { folder: Some(folder.to_owned()), secrets }))
     }
@@ -144,11 +143,10 @@ pub(crate) async fn read_secret(client: Client, secret: String) -> Result<Secret
 }
 
 /// Returns `None` if the secret was deleted after the listing, or an older server listed a deleted secret.
-async fn read_if_exists(client: Client, secret: String) -> Result<Option<SecretMaterial>, ReadError> {
-    match read_secret(client, secret).await {
-        Ok(secret) => Ok(Some(secret)),
-        Err(read_error) if read_error.error.status() == Some(NOT_FOUND) => Ok(None),
-        Err(read_error) => Err(read_error),
+async fn read_if_exists(client: &Client, secret: &str) -> Result<Option<SecretMaterial>, ClientError> {
+    match client.read_material(secret, None).await {
+        Err(error) if error.status() == Some(NOT_FOUND) => Ok(None),
+        result => result.map(Some),
     }
 }
 

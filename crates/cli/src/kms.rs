@@ -1,18 +1,20 @@
-//! `hyperion-vault kms`: KMS checks and rewrapping.
+//! `hyperion-vault kms`: KMS checks, status and rewrapping.
 
 use std::io::Write;
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
+use hyperion_vault_api::kms::{KmsStatus, RecoveryCoverage};
+use hyperion_vault_kms::{CheckStep, ProviderCheck};
 use hyperion_vault_server::hardening::harden_process;
-use hyperion_vault_server::server::{CheckStep, check_keys};
+use hyperion_vault_server::server::check_keys;
 
 use crate::failure::with_hint;
-use crate::output::{self, Format, ignore_broken_pipe};
+use crate::output::{self, Format, ignore_broken_pipe, printable};
 use crate::remote::{Remote, block_on};
 use crate::server::read_settings;
 
-/// Check the KMS and rewrap data keys
+/// Check the KMS, show its status and rewrap data keys
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault kms check")]
@@ -25,13 +27,14 @@ pub(crate) struct KmsArgs {
 enum KmsCommand {
     Rewrap(RewrapArgs),
     RewrapStatus(RewrapStatusArgs),
+    Status(StatusArgs),
     Check(CheckArgs),
 }
 
 /// Test the KMS configuration and permissions.
 ///
 /// Reads the server settings from the environment. Generates and unwraps a data key, checks that unwrapping fails with
-/// the wrong context, and tests rewrapping. Nothing is changed or stored. Exits with 0 if the server can run, even if
+/// the wrong context, and tests rewrapping. Other configured providers are tested too. Nothing is changed or stored. Exits with 0 if the server can run, even if
 /// rewrapping is unavailable.
 #[derive(Args)]
 #[command(after_help = "Example:
@@ -43,6 +46,17 @@ struct CheckArgs {}
 #[command(after_help = "Example:
   hyperion-vault kms rewrap")]
 struct RewrapArgs {
+    #[command(flatten)]
+    format: Format,
+    #[command(flatten)]
+    remote: Remote,
+}
+
+/// Show the master keys in use and the coverage of the recovery key.
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault kms status")]
+struct StatusArgs {
     #[command(flatten)]
     format: Format,
     #[command(flatten)]
@@ -63,6 +77,7 @@ struct RewrapStatusArgs {
 pub(crate) fn run(args: &KmsArgs) -> anyhow::Result<ExitCode> {
     match &args.command {
         KmsCommand::Check(CheckArgs {}) => check(),
+        KmsCommand::Status(args) => status(args).map(|()| ExitCode::SUCCESS),
         KmsCommand::Rewrap(args) => rewrap(args).map(|()| ExitCode::SUCCESS),
         KmsCommand::RewrapStatus(args) => rewrap_status(args).map(|()| ExitCode::SUCCESS),
     }
@@ -88,46 +103,103 @@ fn rewrap_status(RewrapStatusArgs { format, remote }: &RewrapStatusArgs) -> anyh
     })
 }
 
+fn status(StatusArgs { format, remote }: &StatusArgs) -> anyhow::Result<()> {
+    let client = remote.client()?;
+    let status = block_on(async { client.kms_status().await.map_err(with_hint) })?;
+    output::print(format, &status, describe_status)
+}
+
+fn describe_status(status: &KmsStatus) -> String {
+    let key_id = status.key_id.as_deref().unwrap_or("unknown, because the KMS is unusable; run `kms check`");
+    let mut lines = vec![format!("provider    {}", status.provider), format!("master key  {key_id}")];
+    let mut in_use = status.versions_by_key.clone();
+    in_use.extend(
+        status
+            .integrity_key_id
+            .iter()
+            .filter(|id| !status.versions_by_key.contains_key(*id))
+            .map(|id| (id.clone(), 0)),
+    );
+    for (key_id, versions) in in_use {
+        let integrity_key =
+            if status.integrity_key_id.as_ref() == Some(&key_id) { ", integrity key" } else { "" };
+        lines.push(format!("in use      {key_id} (versions: {versions}{integrity_key})"));
+    }
+    lines.extend(
+        status.waiting_for_nodes.iter().map(|(node, reason)| format!("waiting for node {node}: {reason}")),
+    );
+    lines.push(format!("recovery    {}", describe_coverage(&status.recovery)));
+    lines.extend(status.recovery.recipients.iter().map(|recipient| format!("recipient   {recipient}")));
+    lines.iter().map(|line| printable(line)).collect::<Vec<_>>().join("\n")
+}
+
+fn describe_coverage(coverage: &RecoveryCoverage) -> String {
+    let RecoveryCoverage { total_versions, covered_versions, outdated_versions, .. } = coverage;
+    let mut text = match coverage.complete {
+        _ if coverage.recipients.is_empty() => "no recipients are configured".to_owned(),
+        true => format!("complete (versions: {total_versions})"),
+        false if coverage.integrity_key_covered => {
+            format!("INCOMPLETE: {covered_versions} of {total_versions} versions")
+        }
+        false => "INCOMPLETE: the integrity key is not covered yet".to_owned(),
+    };
+    if *outdated_versions > 0 {
+        text.push_str(&format!("; versions with a copy for other recipients: {outdated_versions}"));
+    }
+    text
+}
+
 fn check() -> anyhow::Result<ExitCode> {
     // Harden the process before loading any secret.
     harden_process()?;
     let (settings, _) = read_settings(None)?;
-    let steps = block_on(async { Ok(check_keys(settings.keys).await) })?;
-    ignore_broken_pipe(report(&steps))?;
-    let (required_failed, _) = failed(&steps);
+    let checks = block_on(async { Ok(check_keys(settings.keys).await) })?;
+    ignore_broken_pipe(report(&checks))?;
+    let (required_failed, _) = failed(&checks);
     Ok(if required_failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
-fn report(steps: &[CheckStep]) -> std::io::Result<()> {
+fn report(checks: &[ProviderCheck]) -> std::io::Result<()> {
     let mut out = std::io::stdout().lock();
-    for step in steps {
-        let mark = match (&step.result, step.required) {
-            (Ok(_), _) => "ok",
-            (Err(_), true) => "FAILED",
-            (Err(_), false) => "missing",
-        };
-        writeln!(
-            out,
-            "{mark:<8} {:<28} {:>6.0} ms  {}",
-            step.name,
-            step.took.as_secs_f64() * 1e3,
-            step.permission
-        )?;
-        match &step.result {
-            Ok(found) => writeln!(out, "         {found}")?,
-            Err(error) => writeln!(out, "         {error}")?,
+    for (index, check) in checks.iter().enumerate() {
+        if checks.len() > 1 {
+            let role = if index == 0 { "for new data keys" } else { "for existing data keys" };
+            writeln!(out, "{}, {role}:", check.kind.as_str())?;
         }
+        report_steps(&mut out, &check.steps)?;
     }
-    let (required_failed, optional_failed) = failed(steps);
-    match (required_failed, optional_failed) {
+    match failed(checks) {
         (true, _) => writeln!(out, "The server cannot run with these settings."),
         (false, true) => writeln!(out, "The server can run with these settings, but cannot rewrap."),
         (false, false) => writeln!(out, "The server can run and rewrap with these settings."),
     }
 }
 
+fn report_steps(out: &mut impl Write, steps: &[CheckStep]) -> std::io::Result<()> {
+    for step in steps {
+        let mark = match (&step.result, step.required) {
+            (Ok(_), _) => "ok",
+            (Err(_), true) => "FAILED",
+            (Err(_), false) => "missing",
+        };
+        let line = format!(
+            "{mark:<8} {:<28} {:>6.0} ms  {}",
+            step.name,
+            step.took.as_secs_f64() * 1e3,
+            step.permission
+        );
+        writeln!(out, "{}", line.trim_end())?;
+        match &step.result {
+            Ok(found) => writeln!(out, "         {found}")?,
+            Err(error) => writeln!(out, "         {error}")?,
+        }
+    }
+    Ok(())
+}
+
 /// Returns whether any required step failed, and whether any optional step did.
-fn failed(steps: &[CheckStep]) -> (bool, bool) {
-    let any = |required| steps.iter().any(|step| step.required == required && step.result.is_err());
+fn failed(checks: &[ProviderCheck]) -> (bool, bool) {
+    let steps = || checks.iter().flat_map(|check| &check.steps);
+    let any = |required| steps().any(|step| step.required == required && step.result.is_err());
     (any(true), any(false))
 }

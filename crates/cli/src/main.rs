@@ -3,6 +3,7 @@
 mod audit;
 mod backup;
 mod backup_file;
+mod bulk;
 mod cluster;
 mod collection;
 mod compose;

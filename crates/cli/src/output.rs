@@ -1,9 +1,10 @@
-//! Table, JSON and raw output.
+//! Tables, JSON, raw output and progress bars.
 
 use std::io::{self, IsTerminal, Write};
 
 use anyhow::Context;
 use comfy_table::{ColumnConstraint, ContentArrangement, Table};
+use indicatif::{ProgressBar, ProgressStyle};
 use rustix::termios::tcgetwinsize;
 use serde::Serialize;
 
@@ -65,6 +66,25 @@ pub(crate) fn secret(bytes: &[u8]) -> anyhow::Result<()> {
         return secret_line(bytes);
     }
     ignore_broken_pipe(out.write_all(bytes).and_then(|()| out.flush()))
+}
+
+/// Creates a progress bar for a transfer. Progress bars are only drawn on a terminal.
+pub(crate) fn bytes_bar(total_bytes: Option<u64>) -> ProgressBar {
+    match total_bytes {
+        Some(bytes) => {
+            styled(ProgressBar::new(bytes), "{bar:40} {bytes}/{total_bytes} {bytes_per_sec} {eta}")
+        }
+        None => styled(ProgressBar::new_spinner(), "{spinner} {bytes} {bytes_per_sec}"),
+    }
+}
+
+/// Creates a progress bar that counts `items`.
+pub(crate) fn count_bar(total: u64, items: &'static str) -> ProgressBar {
+    styled(ProgressBar::new(total), "{bar:40} {pos}/{len} {msg} {eta}").with_message(items)
+}
+
+fn styled(bar: ProgressBar, template: &str) -> ProgressBar {
+    bar.with_style(ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar()))
 }
 
 /// Renders an aligned table.

@@ -11,11 +11,10 @@ use hyperion_vault_api::client::{Client, RestoreOptions, Upload};
 use indicatif::ProgressBar;
 use tokio_util::io::ReaderStream;
 
-use crate::backup::bytes_bar;
 use crate::backup_file;
 use crate::confirm::confirm;
 use crate::failure::with_hint;
-use crate::output::ignore_broken_pipe;
+use crate::output::{bytes_bar, ignore_broken_pipe};
 use crate::remote::{Remote, block_on};
 
 const CONFIRMATION_WORD: &str = "restore";

@@ -1,5 +1,5 @@
-//! Unauthenticated status endpoints. Every node serves reads and writes, so none reports standby. A node that is not ready
-//! reports that it is sealed.
+//! Unauthenticated status endpoints. Every node serves reads and writes, so none reports standby. A node that is not
+//! serving reports that it is sealed.
 
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_pipeline::{Call, RequestError};
@@ -24,8 +24,9 @@ impl VaultApi {
         Ok(cluster.map(|cluster| uuid(&cluster.id)).unwrap_or_default())
     }
 
-    async fn is_sealed(&self) -> bool {
-        self.readiness.check().await.is_err()
+    /// A KMS outage does not count, because load balancers for Vault route by this.
+    fn is_sealed(&self) -> bool {
+        self.readiness.check_serving().is_err()
     }
 }
 
@@ -44,7 +45,7 @@ struct Health {
 }
 
 pub(crate) async fn health(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
-    let sealed = api.is_sealed().await;
+    let sealed = api.is_sealed();
     let (parameter, default_status) = if sealed { ("sealedcode", 503) } else { ("activecode", 200) };
     let status = match query::value(call.raw_query(), parameter) {
         None => default_status,
@@ -93,7 +94,7 @@ pub(crate) async fn seal(api: &VaultApi, _: &RouteMatch, _: &mut Call) -> Handle
         // The KMS unseals the vault automatically, so there are no key shares.
         kind: "kms",
         initialized: true,
-        sealed: api.is_sealed().await,
+        sealed: api.is_sealed(),
         t: 0,
         n: 0,
         progress: 0,

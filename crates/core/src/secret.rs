@@ -8,7 +8,7 @@ use crate::name::{Author, SecretName};
 use crate::rotation::{PendingVersion, RotationProgress, expired, next_rotation};
 use crate::target::Target;
 use crate::time::{Seconds, Timestamp};
-use crate::wrap::WrapEpoch;
+use crate::wrap::{RecoveryCopy, WrapEpoch, WrapGroup};
 
 /// A secret's random ID. Recreating a secret assigns a new ID, so old versions can't be decrypted as part of the new
 /// secret.
@@ -133,6 +133,9 @@ pub struct SealedVersion {
     /// Time of the latest known master key rotation at or before wrapping, if any.
     #[n(5)]
     pub wrapped_rotation_at: Option<Timestamp>,
+    /// Requires feature level [`RECOVERY_SINCE`](crate::state::RECOVERY_SINCE). Boxed because most vaults have none.
+    #[n(6)]
+    pub recovery: Option<Box<RecoveryCopy>>,
 }
 
 impl SealedVersion {
@@ -140,6 +143,12 @@ impl SealedVersion {
     #[must_use]
     pub fn epoch(&self) -> WrapEpoch {
         WrapEpoch { kms_key_id: self.kms_key_id.clone(), rotation_at: self.wrapped_rotation_at }
+    }
+
+    /// Returns the version's group in the wrap index.
+    #[must_use]
+    pub fn group(&self) -> WrapGroup {
+        WrapGroup { epoch: self.epoch(), recipients: self.recovery.as_ref().map(|copy| copy.recipients) }
     }
 
     /// Whether the ciphertext fits the size limit below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).

@@ -1,4 +1,4 @@
-//! Identifies the master key and rotation used to wrap a data key.
+//! Identifies how a data key is protected: the master key and rotation that wrap it, and its recovery recipients.
 
 use minicbor::{Decode, Encode};
 use sha2::{Digest, Sha256};
@@ -7,6 +7,9 @@ use crate::time::Timestamp;
 
 /// Domain separation label, NUL-terminated so that it can't be a prefix of another label.
 const LABEL: &[u8] = b"hyperion-vault wrap epoch\0";
+
+/// As [`LABEL`], for groups with recovery copies.
+const GROUP_LABEL: &[u8] = b"hyperion-vault wrap group\0";
 
 /// A master key during the period between two of its rotations.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -33,10 +36,47 @@ impl WrapEpoch {
             .chain_update(at.unwrap_or_default())
             .chain_update(self.kms_key_id.as_bytes())
             .finalize();
-        let mut id = WrapEpochId::default();
-        id.iter_mut().zip(digest).for_each(|(byte, digest)| *byte = digest);
-        id
+        truncated(&digest)
     }
+}
+
+/// Identifies a list of recovery recipients within one cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+#[cbor(transparent)]
+pub struct RecipientsId(#[cbor(n(0), with = "minicbor::bytes")] pub [u8; 16]);
+
+/// A data key encrypted to the recovery recipients, so that it can be recovered without the KMS.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct RecoveryCopy {
+    #[n(0)]
+    pub recipients: RecipientsId,
+    /// A file in the age format.
+    #[cbor(n(1), with = "minicbor::bytes")]
+    pub encrypted: Vec<u8>,
+}
+
+/// The data keys that share an epoch and recovery recipients.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WrapGroup {
+    pub epoch: WrapEpoch,
+    /// `None` for keys without a recovery copy.
+    pub recipients: Option<RecipientsId>,
+}
+
+impl WrapGroup {
+    /// Without recipients this is the epoch's ID, which earlier releases stored.
+    #[must_use]
+    pub fn id(&self) -> WrapEpochId {
+        let epoch = self.epoch.id();
+        let Some(RecipientsId(recipients)) = self.recipients else { return epoch };
+        truncated(
+            &Sha256::new_with_prefix(GROUP_LABEL).chain_update(epoch).chain_update(recipients).finalize(),
+        )
+    }
+}
+
+fn truncated(digest: &[u8]) -> WrapEpochId {
+    digest.first_chunk().copied().unwrap_or_default()
 }
 
 /// Returns the SHA-256 hash that identifies a wrapped data key.

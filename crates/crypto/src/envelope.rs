@@ -77,6 +77,7 @@ impl Sealed {
             nonce: self.nonce,
             ciphertext: self.ciphertext,
             wrapped_rotation_at: None,
+            recovery: None,
         }
     }
 }

@@ -23,6 +23,7 @@ mod key_bytes;
 mod one_time;
 mod payload;
 mod plaintext;
+mod recovery;
 mod wrap;
 
 pub use associated_data::AssociatedData;
@@ -36,4 +37,5 @@ pub use key_bytes::KEY_BYTES;
 pub use one_time::{ONE_TIME_FORMAT, OneTimeCode};
 pub use payload::{PayloadError, SecretPayload};
 pub use plaintext::Plaintext;
+pub use recovery::{RecoveredKey, recipients_id, recovery_plaintext};
 pub use wrap::{MasterKey, UnwrapError, WRAP_FORMAT, WrapError, unwrap, wrap};

@@ -22,7 +22,10 @@ use hyperion_vault_crypto::{DataKey, EncryptionContext};
 use tokio::sync::OnceCell;
 use zeroize::Zeroizing;
 
-use crate::provider::{CurrentKey, GeneratedDataKey, KeyProvider, KmsError, Outage, WrappedDataKey};
+use crate::observe::Operation;
+use crate::provider::{
+    Backend, CurrentKey, GeneratedDataKey, KeyProvider, KmsError, Outage, ProviderKind, WrappedDataKey,
+};
 pub use environment::AwsEnvironment;
 use failure::{failure, has_no_rotations};
 use key_name::{are_replicas, arn_region, key_id_in_region};
@@ -95,7 +98,7 @@ async fn newest_rotation(
         let Some(page) = pages.next().await else { break };
         let page = match page {
             Err(error) if has_no_rotations(&error) => return Ok(None),
-            page => page.map_err(|error| failure(&error, "kms:ListKeyRotations", &key_id))?,
+            page => page.map_err(|error| failure(&error, permission(Operation::CurrentKey), &key_id))?,
         };
         let dates = page.rotations().iter().filter_map(|rotation| rotation.rotation_date());
         newest = dates.filter_map(timestamp).chain(newest).max();
@@ -110,7 +113,7 @@ impl KeyProvider for AwsProvider {
         let call = |RegionalKey { client, key_id, .. }: RegionalKey| async move {
             let request = client.generate_data_key().key_id(&key_id).key_spec(DataKeySpec::Aes256);
             let response = request.set_encryption_context(Some(pairs(context))).send().await;
-            response.map_err(|error| failure(&error, "kms:GenerateDataKey", &key_id))
+            response.map_err(|error| failure(&error, permission(Operation::Generate), &key_id))
         };
         let response =
             regions.call_with_failover(&self.key_id, regions.candidates(&self.key_id), call).await?;
@@ -130,7 +133,9 @@ impl KeyProvider for AwsProvider {
             let request =
                 client.decrypt().key_id(&key_id).ciphertext_blob(Blob::new(wrapped.bytes.as_slice()));
             let response = request.set_encryption_context(Some(pairs(context))).send().await;
-            data_key(response.map_err(|error| failure(&error, "kms:Decrypt", &key_id))?.plaintext)
+            data_key(
+                response.map_err(|error| failure(&error, permission(Operation::Unwrap), &key_id))?.plaintext,
+            )
         };
         regions.call_with_failover(&wrapped.key_id, regions.candidates(&wrapped.key_id), call).await
     }
@@ -154,8 +159,7 @@ impl KeyProvider for AwsProvider {
             let request =
                 request.destination_key_id(&key_id).set_destination_encryption_context(Some(pairs(context)));
             let from_to = format!("{source} to {key_id}");
-            let permissions = "kms:ReEncryptFrom, kms:ReEncryptTo";
-            request.send().await.map_err(|error| failure(&error, permissions, &from_to))
+            request.send().await.map_err(|error| failure(&error, permission(Operation::Rewrap), &from_to))
         };
         let response = regions.call_with_failover(&self.key_id, candidates, call).await?;
         self.wrapped(response.key_id, response.ciphertext_blob)
@@ -189,6 +193,44 @@ impl KeyProvider for AwsProvider {
         regions
             .preferred_region(key_id)
             .filter(|region| regions.preferred_region(&self.key_id).as_ref() != Some(region))
+    }
+}
+
+#[async_trait]
+impl Backend for AwsProvider {
+    fn kind(&self) -> ProviderKind {
+        ProviderKind::Aws
+    }
+
+    async fn wrap_data_key(
+        &self,
+        key: &DataKey,
+        context: &EncryptionContext,
+    ) -> Result<WrappedDataKey, KmsError> {
+        let regions = self.regions().await?;
+        let call = |RegionalKey { client, key_id, .. }: RegionalKey| async move {
+            let request = client.encrypt().key_id(&key_id).plaintext(Blob::new(key.expose().as_slice()));
+            let response = request.set_encryption_context(Some(pairs(context))).send().await;
+            response.map_err(|error| failure(&error, permission(Operation::Wrap), &key_id))
+        };
+        let response =
+            regions.call_with_failover(&self.key_id, regions.candidates(&self.key_id), call).await?;
+        self.wrapped(response.key_id, response.ciphertext_blob)
+    }
+
+    fn permission(&self, operation: Operation) -> &'static str {
+        permission(operation)
+    }
+}
+
+/// Returns the IAM actions that `operation` requires.
+fn permission(operation: Operation) -> &'static str {
+    match operation {
+        Operation::Generate => "kms:GenerateDataKey",
+        Operation::Wrap => "kms:Encrypt",
+        Operation::Unwrap => "kms:Decrypt",
+        Operation::Rewrap => "kms:ReEncryptFrom, kms:ReEncryptTo",
+        Operation::CurrentKey => "kms:ListKeyRotations",
     }
 }
 

@@ -10,25 +10,34 @@
 //! [`CachingKeyProvider::evict_expired`] periodically bounds a key's lifetime in an idle vault to its TTL plus that
 //! period. Each caller receives its own copy of the key, which is zeroized on drop.
 //!
+//! **Refresh.** A hit late in a key's lifetime unwraps the key again in the background, so readers of a key in constant
+//! use never wait for the provider. If the provider rejects the key, it is evicted at once.
+//!
 //! **Outages.** A stale key may be served for up to [`CacheConfig::outage_ttl`] beyond its TTL. The provider is tried
 //! first, and the stale key is used only if the provider is down. Throttling does not count as an outage. Stale keys
 //! are evicted once the provider responds again, and the cache probes it if there is no other traffic.
 
+mod contact;
+mod entry;
+
 use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use hyperion_vault_core::limits::PERIOD_MAX;
 use hyperion_vault_crypto::{DataKey, EncryptionContext};
 use moka::future::Cache;
+use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-use crate::provider::{CurrentKey, GeneratedDataKey, KeyProvider, KmsError, Outage, WrappedDataKey};
+use self::contact::ProviderContact;
+use self::entry::CachedKey;
+use crate::provider::{CurrentKey, GeneratedDataKey, KeyProvider, KmsError, WrappedDataKey};
 
-/// Minimum interval between provider probes while the cache holds stale keys.
-const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+/// Leaves most of the provider's concurrency to requests that are waiting.
+const CONCURRENT_REFRESHES_MAX: usize = 16;
 
 /// Cache size and lifetime limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,33 +66,54 @@ pub struct CacheStats {
 
 /// A key provider wrapper that caches unwrapped data keys.
 pub struct CachingKeyProvider<P> {
-    provider: P,
+    upstream: Arc<Upstream<P>>,
     /// `None` if caching is disabled.
     cache: Option<Cache<Fingerprint, Arc<CachedKey>>>,
     fingerprints: Fingerprints,
     ttl: Duration,
     /// Whether keys may be served beyond `ttl` during an outage.
     serves_stale: bool,
-    contact: ProviderContact,
     hits: AtomicU64,
     misses: AtomicU64,
-    provider_calls: AtomicU64,
+}
+
+/// The provider and its call tracking, shared with background refreshes.
+struct Upstream<P> {
+    provider: P,
+    contact: ProviderContact,
+    unwraps: AtomicU64,
+    refresh_slots: Semaphore,
+}
+
+impl<P: KeyProvider> Upstream<P> {
+    async fn unwrap(
+        &self,
+        wrapped: &WrappedDataKey,
+        context: &EncryptionContext,
+    ) -> Result<DataKey, KmsError> {
+        self.unwraps.fetch_add(1, Ordering::Relaxed);
+        self.contact.record(self.provider.unwrap_data_key(wrapped, context).await)
+    }
 }
 
 impl<P: KeyProvider> CachingKeyProvider<P> {
     #[must_use]
     pub fn new(provider: P, config: CacheConfig) -> CachingKeyProvider<P> {
         let is_disabled = config.ttl.is_zero() || config.entries_max == 0;
-        CachingKeyProvider {
+        let upstream = Upstream {
             provider,
+            contact: ProviderContact::default(),
+            unwraps: AtomicU64::new(0),
+            refresh_slots: Semaphore::new(CONCURRENT_REFRESHES_MAX),
+        };
+        CachingKeyProvider {
+            upstream: Arc::new(upstream),
             cache: (!is_disabled).then(|| build_cache(config)),
             fingerprints: Fingerprints::default(),
             ttl: config.ttl,
             serves_stale: !config.outage_ttl.is_zero(),
-            contact: ProviderContact::default(),
             hits: AtomicU64::new(0),
             misses: AtomicU64::new(0),
-            provider_calls: AtomicU64::new(0),
         }
     }
 
@@ -92,7 +122,7 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
         CacheStats {
             hits: self.hits.load(Ordering::Relaxed),
             misses: self.misses.load(Ordering::Relaxed),
-            provider_calls: self.provider_calls.load(Ordering::Relaxed),
+            provider_calls: self.upstream.unwraps.load(Ordering::Relaxed),
             entries: self.cache.as_ref().map_or(0, Cache::entry_count),
         }
     }
@@ -113,12 +143,12 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
         let stale: Vec<_> =
             stale.map(|(fingerprint, cached)| (*fingerprint, cached.unwrapped_at + self.ttl)).collect();
         let Some(latest) = stale.iter().map(|(_, since)| *since).max() else { return };
-        if !self.contact.reached_since(latest) && self.contact.try_start_probe() {
+        if !self.upstream.contact.reached_since(latest) && self.upstream.contact.try_start_probe() {
             // The call updates `contact`, so its result is not needed.
             let _ = self.generate_data_key(&EncryptionContext::for_probe()).await;
         }
         for (fingerprint, since) in stale {
-            if self.contact.reached_since(since) {
+            if self.upstream.contact.reached_since(since) {
                 cache.invalidate(&fingerprint).await;
             }
         }
@@ -132,10 +162,19 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
     ) -> Result<DataKey, KmsError> {
         let fingerprint = self.fingerprints.compute(wrapped, context);
         let found = cache.get(&fingerprint).await;
-        if let Some(key) =
-            found.as_ref().filter(|cached| self.is_fresh(cached)).and_then(|cached| cached.copy())
+        if let Some(cached) = found.as_ref().filter(|cached| self.is_fresh(cached))
+            && let Some(key) = cached.copy()
         {
             self.hits.fetch_add(1, Ordering::Relaxed);
+            if cached.start_refresh(self.ttl, fingerprint[0]) {
+                self.spawn_refresh(
+                    cache.clone(),
+                    fingerprint,
+                    Arc::clone(cached),
+                    wrapped.clone(),
+                    context.clone(),
+                );
+            }
             return Ok(key);
         }
         self.misses.fetch_add(1, Ordering::Relaxed);
@@ -144,7 +183,7 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
         }
         let mut loaded = None;
         let load = async {
-            let key = self.call_provider(wrapped, context).await?;
+            let key = self.upstream.unwrap(wrapped, context).await?;
             let cached = Arc::new(CachedKey::new(&key));
             loaded = Some(key);
             Ok::<_, KmsError>(cached)
@@ -155,8 +194,32 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
         match loaded.or_else(|| cached.copy()) {
             Some(key) => Ok(key),
             // Another caller loaded the key, but it has already been evicted.
-            None => self.call_provider(wrapped, context).await,
+            None => self.upstream.unwrap(wrapped, context).await,
         }
+    }
+
+    /// At most one task runs per entry, so the cache size bounds their number.
+    fn spawn_refresh(
+        &self,
+        cache: Cache<Fingerprint, Arc<CachedKey>>,
+        fingerprint: Fingerprint,
+        cached: Arc<CachedKey>,
+        wrapped: WrappedDataKey,
+        context: EncryptionContext,
+    ) {
+        let (upstream, ttl) = (Arc::clone(&self.upstream), self.ttl);
+        tokio::spawn(async move {
+            let _slot = upstream.refresh_slots.acquire().await;
+            // After a long wait for the slot, the next reader loads the key.
+            if !cached.is_fresh(ttl) {
+                return;
+            }
+            match upstream.unwrap(&wrapped, &context).await {
+                Ok(key) => cache.insert(fingerprint, Arc::new(CachedKey::new(&key))).await,
+                Err(KmsError::Unavailable { .. }) => cached.retry_refresh_later(ttl),
+                Err(_) => cache.invalidate(&fingerprint).await,
+            }
+        });
     }
 
     /// Without an outage TTL, the map's own expiry guarantees freshness.
@@ -183,7 +246,7 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
         if let Some((_, error)) = failed.as_ref().filter(|(at, _)| *at >= requested_at) {
             return stale.fallback(error.clone());
         }
-        match self.call_provider(wrapped, context).await {
+        match self.upstream.unwrap(wrapped, context).await {
             Ok(key) => {
                 cache.insert(fingerprint, Arc::new(CachedKey::new(&key))).await;
                 Ok(key)
@@ -198,21 +261,12 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
             }
         }
     }
-
-    async fn call_provider(
-        &self,
-        wrapped: &WrappedDataKey,
-        context: &EncryptionContext,
-    ) -> Result<DataKey, KmsError> {
-        self.provider_calls.fetch_add(1, Ordering::Relaxed);
-        self.contact.record(self.provider.unwrap_data_key(wrapped, context).await)
-    }
 }
 
 #[async_trait]
 impl<P: KeyProvider> KeyProvider for CachingKeyProvider<P> {
     async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        self.contact.record(self.provider.generate_data_key(context).await)
+        self.upstream.contact.record(self.upstream.provider.generate_data_key(context).await)
     }
 
     async fn unwrap_data_key(
@@ -224,7 +278,7 @@ impl<P: KeyProvider> KeyProvider for CachingKeyProvider<P> {
             Some(cache) => self.unwrap_through(cache, wrapped, context).await,
             None => {
                 self.misses.fetch_add(1, Ordering::Relaxed);
-                self.call_provider(wrapped, context).await
+                self.upstream.unwrap(wrapped, context).await
             }
         }
     }
@@ -234,19 +288,19 @@ impl<P: KeyProvider> KeyProvider for CachingKeyProvider<P> {
         wrapped: &WrappedDataKey,
         context: &EncryptionContext,
     ) -> Result<WrappedDataKey, KmsError> {
-        self.contact.record(self.provider.rewrap_data_key(wrapped, context).await)
+        self.upstream.contact.record(self.upstream.provider.rewrap_data_key(wrapped, context).await)
     }
 
     async fn current_key(&self) -> Result<CurrentKey, KmsError> {
-        self.contact.record(self.provider.current_key().await)
+        self.upstream.contact.record(self.upstream.provider.current_key().await)
     }
 
     async fn health(&self) -> Result<(), KmsError> {
-        self.provider.health().await
+        self.upstream.provider.health().await
     }
 
     fn is_reachable(&self) -> bool {
-        self.provider.is_reachable()
+        self.upstream.provider.is_reachable()
     }
 }
 
@@ -256,84 +310,6 @@ fn build_cache(config: CacheConfig) -> Cache<Fingerprint, Arc<CachedKey>> {
         .time_to_live(config.ttl.saturating_add(config.outage_ttl).min(Duration::from_secs(PERIOD_MAX.get())))
         .eviction_listener(|_, evicted: Arc<CachedKey>, _| evicted.wipe())
         .build()
-}
-
-/// Returns whether the error means that the provider is down. Throttling does not count.
-fn is_outage(error: &KmsError) -> bool {
-    matches!(error, KmsError::Unavailable { outage, .. } if *outage != Outage::Throttled)
-}
-
-/// Tracks when the provider last responded.
-#[derive(Default)]
-struct ProviderContact(Mutex<LastContact>);
-
-#[derive(Default)]
-struct LastContact {
-    reached_at: Option<Instant>,
-    probed_at: Option<Instant>,
-}
-
-impl ProviderContact {
-    /// Records the time of contact unless the result indicates an outage, and returns the result unchanged.
-    fn record<T>(&self, result: Result<T, KmsError>) -> Result<T, KmsError> {
-        if !result.as_ref().err().is_some_and(is_outage) {
-            self.lock().reached_at = Some(Instant::now());
-        }
-        result
-    }
-
-    fn reached_since(&self, since: Instant) -> bool {
-        self.lock().reached_at.is_some_and(|at| at >= since)
-    }
-
-    /// Returns `true` at most once per `PROBE_INTERVAL`.
-    fn try_start_probe(&self) -> bool {
-        let mut last = self.lock();
-        let is_due = last.probed_at.is_none_or(|at| at.elapsed() >= PROBE_INTERVAL);
-        if is_due {
-            last.probed_at = Some(Instant::now());
-        }
-        is_due
-    }
-
-    fn lock(&self) -> MutexGuard<'_, LastContact> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// A cache entry whose key can be zeroized while the entry is still referenced.
-struct CachedKey {
-    key: Mutex<Option<DataKey>>,
-    unwrapped_at: Instant,
-    /// Serializes renewals, and holds the time and error of the last failed one.
-    renewing: tokio::sync::Mutex<Option<(Instant, KmsError)>>,
-}
-
-impl CachedKey {
-    fn new(key: &DataKey) -> CachedKey {
-        let key = Mutex::new(Some(DataKey::from_bytes(key.expose())));
-        CachedKey { key, unwrapped_at: Instant::now(), renewing: tokio::sync::Mutex::default() }
-    }
-
-    fn is_fresh(&self, ttl: Duration) -> bool {
-        self.unwrapped_at.elapsed() < ttl
-    }
-
-    /// Returns the stale key if `error` indicates an outage, or the error otherwise.
-    fn fallback(&self, error: KmsError) -> Result<DataKey, KmsError> {
-        let key = if is_outage(&error) { self.copy() } else { None };
-        key.ok_or(error)
-    }
-
-    /// Copies the key, or returns `None` if it has been zeroized.
-    fn copy(&self) -> Option<DataKey> {
-        let key = self.key.lock().unwrap_or_else(PoisonError::into_inner);
-        key.as_ref().map(|key| DataKey::from_bytes(key.expose()))
-    }
-
-    fn wipe(&self) {
-        self.key.lock().unwrap_or_else(PoisonError::into_inner).take();
-    }
 }
 
 /// The cache lookup key.

@@ -5,7 +5,9 @@ use std::time::Duration;
 use hyperion_vault_crypto::EncryptionContext;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::provider::{GeneratedDataKey, KeyProvider, KmsError, Outage};
+use crate::observe::Operation;
+use crate::provider::{Backend, GeneratedDataKey, KmsError, Outage, ProviderKind};
+use crate::ring::KeyRing;
 
 /// Timeout for one step, allowing for region and credential lookup on a cold start.
 const STEP_MAX: Duration = Duration::from_secs(10);
@@ -17,7 +19,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CheckStep {
     pub name: &'static str,
-    /// The IAM permission that the step requires in AWS KMS.
+    /// The permission that the step requires in the KMS. May be empty.
     pub permission: &'static str,
     /// `false` if the operation is needed only for rewrapping.
     pub required: bool,
@@ -26,24 +28,62 @@ pub struct CheckStep {
     pub took: Duration,
 }
 
-/// Generates and unwraps a data key, checks that a wrong context is rejected and tests rewrapping. Stores nothing. If
-/// key generation fails, the remaining steps are skipped.
-pub async fn check(provider: &dyn KeyProvider) -> Vec<CheckStep> {
-    let context = EncryptionContext::for_probe();
-    let (generated, took) = step(|| provider.generate_data_key(&context)).await;
+/// The diagnostic steps for one backend.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ProviderCheck {
+    pub kind: ProviderKind,
+    pub steps: Vec<CheckStep>,
+}
+
+/// Checks the current backend first, then the others. If there are others, also checks that data keys can be moved to
+/// the current one.
+pub async fn check(ring: &KeyRing) -> Vec<ProviderCheck> {
+    let (current, context) = (&**ring.current(), EncryptionContext::for_probe());
+    let (mut steps, generated) = check_round_trip(current, &context).await;
+    if let Some(generated) = &generated {
+        steps.extend(check_rewrap(current, generated, &context).await);
+        if !ring.others().is_empty() {
+            steps.push(check_wrap(current, generated, &context).await);
+        }
+    }
+    let mut checks = vec![ProviderCheck { kind: current.kind(), steps }];
+    for other in ring.others() {
+        checks
+            .push(ProviderCheck { kind: other.kind(), steps: check_round_trip(&**other, &context).await.0 });
+    }
+    checks
+}
+
+/// Generates and unwraps a data key, and checks that a wrong context is rejected. Stores nothing. If key generation
+/// fails, the remaining steps are skipped.
+async fn check_round_trip(
+    provider: &dyn Backend,
+    context: &EncryptionContext,
+) -> (Vec<CheckStep>, Option<GeneratedDataKey>) {
+    let (generated, took) = step(|| provider.generate_data_key(context)).await;
     let summary =
         generated.as_ref().map(|generated| generated.wrapped.key_id.clone()).map_err(KmsError::clone);
-    let mut steps = vec![required("generate a data key", "kms:GenerateDataKey", summary, took)];
-    if let Ok(generated) = generated {
-        steps.push(check_unwrap(provider, &generated, &context).await);
-        steps.push(check_wrong_context(provider, &generated).await);
-        steps.extend(check_rewrap(provider, &generated, &context).await);
+    let mut steps =
+        vec![required("generate a data key", provider.permission(Operation::Generate), summary, took)];
+    if let Ok(generated) = &generated {
+        steps.push(check_unwrap(provider, generated, context).await);
+        steps.push(check_wrong_context(provider, generated).await);
     }
-    steps
+    (steps, generated.ok())
+}
+
+async fn check_wrap(
+    provider: &dyn Backend,
+    generated: &GeneratedDataKey,
+    context: &EncryptionContext,
+) -> CheckStep {
+    let (wrapped, took) = step(|| provider.wrap_data_key(&generated.plaintext, context)).await;
+    let summary = wrapped.map(|wrapped| wrapped.key_id);
+    optional("wrap an existing data key", provider.permission(Operation::Wrap), summary, took)
 }
 
 async fn check_unwrap(
-    provider: &dyn KeyProvider,
+    provider: &dyn Backend,
     generated: &GeneratedDataKey,
     context: &EncryptionContext,
 ) -> CheckStep {
@@ -54,11 +94,11 @@ async fn check_unwrap(
             Err(KmsError::Tampered { detail: "the unwrapped key differs from the generated key".to_owned() })
         }
     });
-    required("unwrap the data key", "kms:Decrypt", summary, took)
+    required("unwrap the data key", provider.permission(Operation::Unwrap), summary, took)
 }
 
 /// A provider that ignores the encryption context would allow wrapped keys to be moved between secrets.
-async fn check_wrong_context(provider: &dyn KeyProvider, generated: &GeneratedDataKey) -> CheckStep {
+async fn check_wrong_context(provider: &dyn Backend, generated: &GeneratedDataKey) -> CheckStep {
     let wrong_context = EncryptionContext::for_integrity_key(&[0; 16]);
     let (unwrapped, took) = step(|| provider.unwrap_data_key(&generated.wrapped, &wrong_context)).await;
     let summary = match unwrapped {
@@ -68,11 +108,11 @@ async fn check_wrong_context(provider: &dyn KeyProvider, generated: &GeneratedDa
             detail: "the KMS does not enforce the encryption context".to_owned(),
         }),
     };
-    required("unwrap with a wrong context", "kms:Decrypt", summary, took)
+    required("unwrap with a wrong context", provider.permission(Operation::Unwrap), summary, took)
 }
 
 async fn check_rewrap(
-    provider: &dyn KeyProvider,
+    provider: &dyn Backend,
     generated: &GeneratedDataKey,
     context: &EncryptionContext,
 ) -> [CheckStep; 2] {
@@ -81,10 +121,11 @@ async fn check_rewrap(
         Some(_) => "rotated before".to_owned(),
         None => "never rotated".to_owned(),
     });
-    let rotations = optional("list the key's rotations", "kms:ListKeyRotations", summary, took);
+    let rotations =
+        optional("list the key's rotations", provider.permission(Operation::CurrentKey), summary, took);
     let (rewrapped, took) = step(|| provider.rewrap_data_key(&generated.wrapped, context)).await;
     let summary = rewrapped.map(|rewrapped| rewrapped.key_id);
-    [rotations, optional("rewrap the data key", "kms:ReEncryptFrom, kms:ReEncryptTo", summary, took)]
+    [rotations, optional("rewrap the data key", provider.permission(Operation::Rewrap), summary, took)]
 }
 
 async fn step<T, Fut>(call: impl Fn() -> Fut) -> (Result<T, KmsError>, Duration)

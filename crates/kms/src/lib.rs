@@ -1,8 +1,10 @@
 //! Key providers, which generate, unwrap and rewrap data keys under a master key.
 //!
-//! [`AwsProvider`] implements [`KeyProvider`] with AWS KMS, and [`LocalProvider`] with an in-process master key.
-//! [`RetryingKeyProvider`] adds retries, timeouts and a circuit breaker to either. [`CachingKeyProvider`] is the
-//! outermost layer and caches unwrapped keys.
+//! There are four backends: [`AwsProvider`], [`Pkcs11Provider`], [`TransitProvider`] and [`LocalProvider`].
+//! [`RetryingKeyProvider`] adds retries, timeouts and a circuit breaker to one of them. A [`KeyRing`] combines several
+//! and selects one by the stored key ID. [`CachingKeyProvider`] is the outermost layer and caches unwrapped keys.
+//!
+//! [`Recipients`] and [`Identities`] encrypt and decrypt recovery copies of data keys, which need no provider.
 
 mod aws;
 mod cache;
@@ -10,15 +12,25 @@ mod check;
 mod circuit;
 mod local;
 mod observe;
+mod pkcs11;
 mod provider;
+mod recovery;
 mod resilient;
 mod retry;
+mod ring;
+mod transit;
 
 pub use aws::{AwsConfig, AwsEnvironment, AwsProvider};
 pub use cache::{CacheConfig, CacheStats, CachingKeyProvider};
-pub use check::{CheckStep, check};
+pub use check::{CheckStep, ProviderCheck, check};
 pub use hyperion_vault_crypto::EncryptionContext;
 pub use local::{LocalProvider, MasterKeyError, parse_master_key};
 pub use observe::{CallResult, KmsObserver, Operation};
-pub use provider::{CurrentKey, GeneratedDataKey, KeyProvider, KmsError, Outage, WrappedDataKey};
+pub use pkcs11::{Pkcs11Config, Pkcs11Provider};
+pub use provider::{
+    Backend, CurrentKey, GeneratedDataKey, KeyProvider, KmsError, Outage, ProviderKind, WrappedDataKey,
+};
+pub use recovery::{Identities, IdentitiesError, RECIPIENTS_MAX, Recipients, RecipientsError};
 pub use resilient::{ATTEMPT_MAX, CALL_MAX, KmsRetryConfig, RetryingKeyProvider};
+pub use ring::KeyRing;
+pub use transit::{TransitAddress, TransitConfig, TransitKey, TransitProvider};

@@ -7,12 +7,13 @@ use base64::Engine as _;
 use base64::alphabet::{STANDARD, URL_SAFE};
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use hyperion_vault_core::ports::Entropy;
-use hyperion_vault_crypto::{
-    DataKey, EncryptionContext, KEY_BYTES, MasterKey, NONCE_BYTES, UnwrapError, unwrap, wrap,
-};
+use hyperion_vault_crypto::{DataKey, EncryptionContext, KEY_BYTES, MasterKey, NONCE_BYTES, unwrap, wrap};
 use zeroize::Zeroizing;
 
-use crate::provider::{CurrentKey, GeneratedDataKey, KeyProvider, KmsError, Outage, WrappedDataKey};
+use crate::observe::Operation;
+use crate::provider::{
+    Backend, CurrentKey, GeneratedDataKey, KeyProvider, KmsError, Outage, ProviderKind, WrappedDataKey,
+};
 
 /// Padding is optional because not all tools emit it.
 const PADDING_OPTIONAL: GeneralPurposeConfig =
@@ -44,16 +45,14 @@ pub fn parse_master_key(text: &str) -> Result<MasterKey, MasterKeyError> {
 /// Wraps data keys under a master key held in memory.
 pub struct LocalProvider {
     master_key: MasterKey,
-    /// Earlier master keys, used only for unwrapping.
-    previous: Vec<MasterKey>,
     entropy: Arc<dyn Entropy>,
 }
 
 impl LocalProvider {
-    /// `master_key` must be the same on all nodes of a cluster. The `previous` keys are used only for unwrapping.
+    /// `master_key` must be the same on all nodes of a cluster.
     #[must_use]
-    pub fn new(master_key: MasterKey, previous: Vec<MasterKey>, entropy: Arc<dyn Entropy>) -> LocalProvider {
-        LocalProvider { master_key, previous, entropy }
+    pub fn new(master_key: MasterKey, entropy: Arc<dyn Entropy>) -> LocalProvider {
+        LocalProvider { master_key, entropy }
     }
 
     /// Uses a random master key that is never stored. Data cannot be decrypted by other nodes or after a restart.
@@ -61,44 +60,20 @@ impl LocalProvider {
     pub fn ephemeral(entropy: Arc<dyn Entropy>) -> LocalProvider {
         let mut bytes = Zeroizing::new([0; KEY_BYTES]);
         entropy.fill(bytes.as_mut_slice());
-        LocalProvider::new(MasterKey::from_bytes(&bytes), Vec::new(), entropy)
+        LocalProvider::new(MasterKey::from_bytes(&bytes), entropy)
     }
 
-    /// Returns the current master key's ID, which does not reveal the key.
+    /// Returns the master key's ID, which does not reveal the key.
     #[must_use]
     pub fn key_id(&self) -> &str {
         self.master_key.key_id()
-    }
-
-    fn wrap(&self, plaintext: &DataKey, context: &EncryptionContext) -> Result<WrappedDataKey, KmsError> {
-        let mut nonce = [0; NONCE_BYTES];
-        self.entropy.fill(&mut nonce);
-        let bytes = wrap(&self.master_key, nonce, context, plaintext)
-            .map_err(|error| KmsError::Unavailable { outage: Outage::Faulty, detail: error.to_string() })?;
-        Ok(WrappedDataKey { key_id: self.key_id().to_owned(), bytes })
-    }
-
-    fn unknown_key_error(&self, key_id: &str) -> KmsError {
-        let detail = format!(
-            "data key was wrapped under {key_id}, but the master key is {}{}; set the wrapping key in \
-             VAULT_LOCAL_MASTER_KEY or VAULT_LOCAL_PREVIOUS_KEYS",
-            self.key_id(),
-            if self.previous.is_empty() { "" } else { " and no previous key matches" }
-        );
-        KmsError::Misconfigured { detail }
-    }
-
-    fn tampered_error(&self, wrapped: &WrappedDataKey, error: UnwrapError) -> KmsError {
-        KmsError::Tampered { detail: format!("{error} (key {})", wrapped.key_id) }
     }
 }
 
 #[async_trait]
 impl KeyProvider for LocalProvider {
     async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
-        let plaintext = DataKey::init_with(|key| self.entropy.fill(key));
-        let wrapped = self.wrap(&plaintext, context)?;
-        Ok(GeneratedDataKey { plaintext, wrapped })
+        GeneratedDataKey::wrapped_by(self, &*self.entropy, context).await
     }
 
     async fn unwrap_data_key(
@@ -106,11 +81,17 @@ impl KeyProvider for LocalProvider {
         wrapped: &WrappedDataKey,
         context: &EncryptionContext,
     ) -> Result<DataKey, KmsError> {
-        let known = std::iter::once(&self.master_key).chain(&self.previous);
-        let Some(master_key) = known.into_iter().find(|key| key.key_id() == wrapped.key_id) else {
-            return Err(self.unknown_key_error(&wrapped.key_id));
-        };
-        unwrap(master_key, &wrapped.bytes, context).map_err(|error| self.tampered_error(wrapped, error))
+        let key_id = &wrapped.key_id;
+        if !self.handles(key_id) {
+            let detail = format!(
+                "data key was wrapped under {key_id}, but the master key is {}; {}",
+                self.key_id(),
+                ProviderKind::of(key_id).setup_advice()
+            );
+            return Err(KmsError::Misconfigured { detail });
+        }
+        unwrap(&self.master_key, &wrapped.bytes, context)
+            .map_err(|error| KmsError::Tampered { detail: format!("{error} (key {key_id})") })
     }
 
     async fn rewrap_data_key(
@@ -118,8 +99,7 @@ impl KeyProvider for LocalProvider {
         wrapped: &WrappedDataKey,
         context: &EncryptionContext,
     ) -> Result<WrappedDataKey, KmsError> {
-        let plaintext = self.unwrap_data_key(wrapped, context).await?;
-        self.wrap(&plaintext, context)
+        self.wrap_data_key(&self.unwrap_data_key(wrapped, context).await?, context).await
     }
 
     async fn current_key(&self) -> Result<CurrentKey, KmsError> {
@@ -128,5 +108,32 @@ impl KeyProvider for LocalProvider {
 
     async fn health(&self) -> Result<(), KmsError> {
         Ok(())
+    }
+}
+
+#[async_trait]
+impl Backend for LocalProvider {
+    fn kind(&self) -> ProviderKind {
+        ProviderKind::Local
+    }
+
+    fn handles(&self, key_id: &str) -> bool {
+        key_id == self.key_id()
+    }
+
+    async fn wrap_data_key(
+        &self,
+        key: &DataKey,
+        context: &EncryptionContext,
+    ) -> Result<WrappedDataKey, KmsError> {
+        let mut nonce = [0; NONCE_BYTES];
+        self.entropy.fill(&mut nonce);
+        let bytes = wrap(&self.master_key, nonce, context, key)
+            .map_err(|error| KmsError::Unavailable { outage: Outage::Faulty, detail: error.to_string() })?;
+        Ok(WrappedDataKey { key_id: self.key_id().to_owned(), bytes })
+    }
+
+    fn permission(&self, _: Operation) -> &'static str {
+        ""
     }
 }

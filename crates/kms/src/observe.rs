@@ -8,6 +8,8 @@ use crate::provider::{KmsError, Outage};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Operation {
     Generate,
+    /// Wraps an existing data key.
+    Wrap,
     Unwrap,
     Rewrap,
     CurrentKey,
@@ -19,6 +21,7 @@ impl Operation {
     pub fn as_str(self) -> &'static str {
         match self {
             Operation::Generate => "generate",
+            Operation::Wrap => "wrap",
             Operation::Unwrap => "unwrap",
             Operation::Rewrap => "rewrap",
             Operation::CurrentKey => "current_key",

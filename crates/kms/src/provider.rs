@@ -3,8 +3,11 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_crypto::{DataKey, EncryptionContext};
+
+use crate::observe::Operation;
 
 /// Generates, unwraps and rewraps data keys under a master key that never leaves the provider.
 #[async_trait]
@@ -20,8 +23,8 @@ pub trait KeyProvider: Send + Sync + 'static {
         context: &EncryptionContext,
     ) -> Result<DataKey, KmsError>;
 
-    /// Rewraps a data key under the latest version of the current master key, with the same `context`. The plaintext
-    /// key does not leave the provider.
+    /// Rewraps a data key under the latest version of the current master key, with the same `context`. Where the KMS
+    /// supports it, the plaintext key does not leave the KMS.
     async fn rewrap_data_key(
         &self,
         wrapped: &WrappedDataKey,
@@ -47,6 +50,80 @@ pub trait KeyProvider: Send + Sync + 'static {
     }
 }
 
+/// A single KMS, as opposed to a layer over several.
+#[async_trait]
+pub trait Backend: KeyProvider {
+    fn kind(&self) -> ProviderKind;
+
+    /// Whether this backend unwraps data keys with this stored key ID.
+    fn handles(&self, key_id: &str) -> bool {
+        ProviderKind::of(key_id) == self.kind()
+    }
+
+    /// Wraps an existing data key under the current master key, to move it here from another backend.
+    async fn wrap_data_key(
+        &self,
+        key: &DataKey,
+        context: &EncryptionContext,
+    ) -> Result<WrappedDataKey, KmsError>;
+
+    /// Names the permission that `operation` requires in the KMS. Empty if there is none.
+    fn permission(&self, operation: Operation) -> &'static str;
+
+    /// Renews credentials that are about to expire. Call this about once a second, also while the vault is idle.
+    async fn renew_credentials(&self) {}
+}
+
+/// A type of KMS.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ProviderKind {
+    Aws,
+    Pkcs11,
+    Transit,
+    Local,
+}
+
+impl ProviderKind {
+    pub const ALL: [ProviderKind; 4] =
+        [ProviderKind::Aws, ProviderKind::Pkcs11, ProviderKind::Transit, ProviderKind::Local];
+
+    /// Returns the kind that a stored key ID belongs to. An ID is either an ARN or starts with the kind and a colon.
+    #[must_use]
+    pub fn of(key_id: &str) -> ProviderKind {
+        let prefix = key_id.split_once(':').map(|(prefix, _)| prefix);
+        prefix.and_then(ProviderKind::parse).unwrap_or(ProviderKind::Aws)
+    }
+
+    /// The inverse of [`ProviderKind::as_str`].
+    #[must_use]
+    pub fn parse(name: &str) -> Option<ProviderKind> {
+        ProviderKind::ALL.into_iter().find(|kind| kind.as_str() == name)
+    }
+
+    /// Returns the value of `VAULT_KMS_MODE` that selects this kind.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            ProviderKind::Aws => "aws",
+            ProviderKind::Pkcs11 => "pkcs11",
+            ProviderKind::Transit => "transit",
+            ProviderKind::Local => "local",
+        }
+    }
+
+    /// Explains how to make a master key of this kind available for unwrapping.
+    pub(crate) fn setup_advice(self) -> &'static str {
+        match self {
+            ProviderKind::Aws => "set VAULT_KMS_KEY_ID to use AWS KMS",
+            ProviderKind::Pkcs11 => "set VAULT_PKCS11_MODULE and the related settings to use the HSM",
+            ProviderKind::Transit => "set VAULT_TRANSIT_ADDR and the related settings to use Transit",
+            ProviderKind::Local => {
+                "set the wrapping key in VAULT_LOCAL_MASTER_KEY or VAULT_LOCAL_PREVIOUS_KEYS"
+            }
+        }
+    }
+}
+
 /// An encrypted data key in its stored form.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct WrappedDataKey {
@@ -62,6 +139,19 @@ pub struct GeneratedDataKey {
     pub plaintext: DataKey,
     /// Store this with the ciphertext.
     pub wrapped: WrappedDataKey,
+}
+
+impl GeneratedDataKey {
+    /// Generates the key in this process, for a backend that only encrypts.
+    pub(crate) async fn wrapped_by(
+        backend: &impl Backend,
+        entropy: &dyn Entropy,
+        context: &EncryptionContext,
+    ) -> Result<GeneratedDataKey, KmsError> {
+        let plaintext = DataKey::init_with(|key| entropy.fill(key));
+        let wrapped = backend.wrap_data_key(&plaintext, context).await?;
+        Ok(GeneratedDataKey { plaintext, wrapped })
+    }
 }
 
 /// The master key that new data keys are wrapped under.
@@ -158,5 +248,32 @@ impl<P: KeyProvider + ?Sized> KeyProvider for Arc<P> {
 
     fn other_service_for(&self, key_id: &str) -> Option<String> {
         (**self).other_service_for(key_id)
+    }
+}
+
+#[async_trait]
+impl<P: Backend + ?Sized> Backend for Arc<P> {
+    fn kind(&self) -> ProviderKind {
+        (**self).kind()
+    }
+
+    fn handles(&self, key_id: &str) -> bool {
+        (**self).handles(key_id)
+    }
+
+    async fn wrap_data_key(
+        &self,
+        key: &DataKey,
+        context: &EncryptionContext,
+    ) -> Result<WrappedDataKey, KmsError> {
+        (**self).wrap_data_key(key, context).await
+    }
+
+    fn permission(&self, operation: Operation) -> &'static str {
+        (**self).permission(operation)
+    }
+
+    async fn renew_credentials(&self) {
+        (**self).renew_credentials().await;
     }
 }

@@ -17,7 +17,9 @@ use tracing::Instrument;
 
 use crate::circuit::{AttemptOutcome, CallPermit, Circuit, CircuitChange};
 use crate::observe::{CallResult, KmsObserver, Operation};
-use crate::provider::{CurrentKey, GeneratedDataKey, KeyProvider, KmsError, Outage, WrappedDataKey};
+use crate::provider::{
+    Backend, CurrentKey, GeneratedDataKey, KeyProvider, KmsError, Outage, ProviderKind, WrappedDataKey,
+};
 use crate::retry;
 
 /// Timeout for a single attempt.
@@ -264,5 +266,32 @@ impl<P: KeyProvider> KeyProvider for RetryingKeyProvider<P> {
 
     fn is_reachable(&self) -> bool {
         self.service.circuit.is_closed() && self.provider.is_reachable()
+    }
+}
+
+#[async_trait]
+impl<P: Backend> Backend for RetryingKeyProvider<P> {
+    fn kind(&self) -> ProviderKind {
+        self.provider.kind()
+    }
+
+    fn handles(&self, key_id: &str) -> bool {
+        self.provider.handles(key_id)
+    }
+
+    async fn wrap_data_key(
+        &self,
+        key: &DataKey,
+        context: &EncryptionContext,
+    ) -> Result<WrappedDataKey, KmsError> {
+        self.call(&self.service, Operation::Wrap, || self.provider.wrap_data_key(key, context)).await
+    }
+
+    fn permission(&self, operation: Operation) -> &'static str {
+        self.provider.permission(operation)
+    }
+
+    async fn renew_credentials(&self) {
+        self.provider.renew_credentials().await;
     }
 }

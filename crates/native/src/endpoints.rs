@@ -89,10 +89,12 @@ endpoints! {
     StepDown          POST   "/v1/admin/cluster/step-down"            200 Applied      Token   ClusterStepDown     cluster::step_down(cluster),
     Rewrap            POST   "/v1/admin/kms/rewrap"                   200 Applied      Token   KmsRewrap           kms::rewrap(rewrap_passes),
     ReadRewrapStatus  GET    "/v1/admin/kms/rewrap/status"            200 Applied      Token   KmsRewrapStatus     kms::rewrap_status(rewrap_passes),
+    ReadKmsStatus     GET    "/v1/admin/kms/status"                   200 Applied      Token   KmsStatus           kms::key_status(key_status),
     Describe          GET    "/v1/openapi.json"                       200 Applied      Token   ApiRead             description::describe(),
     View              GET    "/docs"                                  200 Applied      Token   ApiView             description::view(),
     ViewFile          GET    "/docs/{name}"                           200 Applied      Token   ApiFile             description::view_file(),
     Metrics           GET    "/metrics"                               200 Unneeded     Token   MetricsRead         probes::metrics(metrics),
     Health            GET    "/healthz"                               200 Unneeded     Probe   Unknown             probes::health(),
     Ready             GET    "/readyz"                                200 Unneeded     Probe   Unknown             probes::ready(readiness),
+    Serving           GET    "/servingz"                              200 Unneeded     Probe   Unknown             probes::serving(readiness),
 }

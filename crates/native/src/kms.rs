@@ -1,8 +1,9 @@
-//! Handlers for rewrapping data keys with the latest master key.
+//! Handlers for the KMS status and for rewrapping data keys.
 
 use axum::http::StatusCode;
-use hyperion_vault_api::kms::{EndedRewrapPass, RewrapAnswer, RewrapPass, RewrapStatus};
+use hyperion_vault_api::kms::{EndedRewrapPass, KmsStatus, RewrapAnswer, RewrapPass, RewrapStatus};
 use hyperion_vault_api::time::rfc3339;
+use hyperion_vault_app::key_status::{KeyReport, KeyStatus};
 use hyperion_vault_app::rewrap::{RewrapPasses, RewrapProgress};
 use hyperion_vault_core::state::table::rewrap::{EndedPass, Pass};
 use hyperion_vault_core::time::Timestamp;
@@ -21,6 +22,27 @@ pub(crate) async fn rewrap(rewrap_passes: &RewrapPasses, call: &mut Call) -> Han
 pub(crate) async fn rewrap_status(rewrap_passes: &RewrapPasses, call: &mut Call) -> HandlerResult {
     let permit = call.admin()?;
     Ok(respond::json(StatusCode::OK, &status(rewrap_passes.progress(permit).await?)))
+}
+
+pub(crate) async fn key_status(key_status: &KeyStatus, call: &mut Call) -> HandlerResult {
+    let permit = call.admin()?;
+    Ok(respond::json(StatusCode::OK, &kms_status(key_status.report(permit).await?)))
+}
+
+fn kms_status(report: KeyReport) -> KmsStatus {
+    let KeyReport { provider, key_id, integrity_key_id, versions_by_key, waiting_for, recovery } = report;
+    let mut status = KmsStatus::default();
+    (status.provider, status.key_id) = (provider.to_owned(), key_id);
+    (status.integrity_key_id, status.versions_by_key) = (integrity_key_id, versions_by_key);
+    status.waiting_for_nodes =
+        waiting_for.into_iter().map(|node| (node.node_id.to_string(), node.reason)).collect();
+    status.recovery.complete = recovery.pending() == 0;
+    status.recovery.recipients = recovery.recipients;
+    status.recovery.total_versions = recovery.total_versions;
+    status.recovery.covered_versions = recovery.covered_versions;
+    status.recovery.outdated_versions = recovery.outdated_versions;
+    status.recovery.integrity_key_covered = recovery.is_integrity_key_covered;
+    status
 }
 
 fn status(progress: RewrapProgress) -> RewrapStatus {

@@ -33,6 +33,7 @@ use hyperion_vault_app::audit_heads::AuditHeads;
 use hyperion_vault_app::authentication::LockoutGuard;
 use hyperion_vault_app::backup::Backups;
 use hyperion_vault_app::cluster::Cluster;
+use hyperion_vault_app::key_status::KeyStatus;
 use hyperion_vault_app::readiness::Readiness;
 use hyperion_vault_app::rewrap::RewrapPasses;
 use hyperion_vault_app::roles::Roles;
@@ -55,6 +56,7 @@ pub struct NativeApi {
     pub service_tokens: ServiceTokens,
     pub cluster: Cluster,
     pub rewrap_passes: RewrapPasses,
+    pub key_status: KeyStatus,
     pub backups: Arc<Backups>,
     pub audit_log: Arc<AuditLog>,
     pub audit_heads: AuditHeads,

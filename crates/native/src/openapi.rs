@@ -10,7 +10,7 @@ use hyperion_vault_api::history::{
     DeletedSecret, OpenShareRequest, OpenedShare, RelocateRequest, RollbackRequest, ShareAnswer,
     ShareRequest, UndeleteRequest, VersionEntry,
 };
-use hyperion_vault_api::kms::{RewrapAnswer, RewrapStatus};
+use hyperion_vault_api::kms::{KmsStatus, RewrapAnswer, RewrapStatus};
 use hyperion_vault_api::lockouts::LockoutInfo;
 use hyperion_vault_api::material::{
     CreateSecretBody, MERGE_PATCH_MEDIA_TYPE, MetadataAnswer, UpdateSecretBody,
@@ -201,12 +201,14 @@ impl EndpointDoc {
             Endpoint::RemoveNode => new("Remove a node", Token),
             Endpoint::StepDown => new("Transfer leadership to another node", Token).response::<StepDownAnswer>(schemas),
             Endpoint::Rewrap => new("Rewrap all data keys and wait for completion", Token).response::<RewrapAnswer>(schemas),
+            Endpoint::ReadKmsStatus => new("Get master key usage and recovery coverage", Token).response::<KmsStatus>(schemas),
             Endpoint::ReadRewrapStatus => new("Get rewrap progress", Token).response::<RewrapStatus>(schemas),
             Endpoint::Describe => EndpointDoc { response: Some((JSON, Schema::Object(ObjectBuilder::new().build()).into())), ..new("Get the OpenAPI document", Public) },
             Endpoint::View => new("Browse the API in Swagger UI", Public).text_response(HTML),
             Endpoint::ViewFile => new("Get a Swagger UI asset", Public).text_response("*/*"),
             Endpoint::Metrics => new("Get metrics in OpenMetrics format", Readers).text_response(METRICS),
             Endpoint::Health => new("Check liveness", Public).text_response(TEXT),
+            Endpoint::Serving => new("Check readiness, except for the KMS", Public).text_response(TEXT),
             Endpoint::Ready => new("Check readiness", Public).text_response(TEXT),
         };
         doc.with_query_parameters(endpoint)

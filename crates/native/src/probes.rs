@@ -16,7 +16,16 @@ pub(crate) async fn health(_: &mut Call) -> HandlerResult {
 
 /// The readiness probe. Requires a leader, current state, a working KMS and a writable audit log.
 pub(crate) async fn ready(readiness: &Readiness, _: &mut Call) -> HandlerResult {
-    let Err(reason) = readiness.check().await else { return Ok(respond::text(StatusCode::OK, "ready")) };
+    probe_response(readiness.check().await, "ready")
+}
+
+/// The probe for load balancers. Like [`ready`], but it keeps passing during a KMS outage.
+pub(crate) async fn serving(readiness: &Readiness, _: &mut Call) -> HandlerResult {
+    probe_response(readiness.check_serving(), "serving")
+}
+
+fn probe_response(checked: Result<(), String>, success: &'static str) -> HandlerResult {
+    let Err(reason) = checked else { return Ok(respond::text(StatusCode::OK, success)) };
     let mut response = respond::text(StatusCode::SERVICE_UNAVAILABLE, reason);
     response.headers_mut().insert(RETRY_AFTER, HeaderValue::from(error::RETRY_AFTER.get()));
     Ok(response)

@@ -35,6 +35,7 @@ fn create(number: u64) -> Command {
         nonce: [2; 24],
         ciphertext: vec![3; 216],
         wrapped_rotation_at: None,
+        recovery: None,
     };
     Command::CreateSecret(CreateSecret {
         name: SecretName::parse(&format!("load/{spread:016x}/{number}")).unwrap(),

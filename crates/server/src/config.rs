@@ -43,7 +43,7 @@ pub use environment::{SECRET_FILE_BYTES_MAX, read_secret_file};
 pub use error::{SettingError, Warning};
 use hosts::read_hosts;
 pub use hyperion_vault_api::text::SecretText;
-pub use keys::{KMS_KEY_ID_BYTES_MAX, Keys, KmsMode, LOCAL_PREVIOUS_KEYS_MAX};
+pub use keys::{KMS_KEY_ID_BYTES_MAX, Keys, LOCAL_PREVIOUS_KEYS_MAX, Provider};
 use listen::{is_loopback, read_listen};
 pub use log::{Log, LogFormat};
 pub use node::{Node, PEERS_MAX};

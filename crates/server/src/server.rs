@@ -38,18 +38,17 @@ use hyperion_vault_target::CredentialTarget;
 use hyperion_vault_target::postgres::{CaFileError, PostgresTarget};
 use hyperion_vault_telemetry::metrics::Metrics;
 use hyperion_vault_telemetry::request_id::RequestIds;
-use keys::Keys;
+use keys::KeyManagement;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::adapters::consensus::RaftConsensus;
 use crate::adapters::kms_metrics::KmsMetrics;
-use crate::adapters::peers::AuditPeerHandler;
+use crate::adapters::peers::{PeerHandler, RaftPeers};
 use crate::config::Settings;
 
-pub use hyperion_vault_kms::CheckStep;
-pub use keys::{check_keys, recover_admin};
+pub use keys::{check_keys, current_provider, recover_admin};
 
 /// How long shutdown waits for running workers.
 const WORKER_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -68,7 +67,7 @@ pub struct Server {
     /// The background bootstrap task, or `None` if bootstrap finished before serving began.
     bootstrap: Option<JoinHandle<()>>,
     workers: Supervisor,
-    sweeper: JoinHandle<()>,
+    key_maintenance: JoinHandle<()>,
     tls: Option<Arc<ReloadableTls>>,
     /// Reloads the certificate when its files change. `None` without TLS.
     tls_watcher: Option<JoinHandle<()>>,
@@ -114,7 +113,7 @@ struct Components {
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
     request_ids: RequestIds,
-    keys: Arc<Keys>,
+    keys: KeyManagement,
     audit_log: Arc<AuditLog>,
     node: Arc<Node>,
     replica: Arc<Replica>,
@@ -199,7 +198,7 @@ impl Server {
         if tokio::time::timeout(WORKER_SHUTDOWN_TIMEOUT, self.workers.ended()).await.is_err() {
             tracing::warn!("timed out waiting for workers to stop");
         }
-        self.sweeper.abort();
+        self.key_maintenance.abort();
         if let Some(tls_watcher) = &self.tls_watcher {
             tls_watcher.abort();
         }
@@ -229,15 +228,18 @@ impl Components {
         let node = Arc::new(Node::start(node_config, disk, Arc::clone(&clock), on_fault).await?);
         let kms_metrics = Arc::new(KmsMetrics::default());
         let observer = Arc::clone(&kms_metrics) as Arc<_>;
-        let keys = Arc::new(keys::provider_chain(&mut settings.keys, &entropy, observer));
         let consensus = Arc::new(RaftConsensus(Arc::clone(&node)));
         let replica = Arc::new(Replica::new(consensus, node.cluster_clock()));
-        let sealing = Arc::new(Sealing::new(Arc::clone(&keys) as Arc<_>, Arc::clone(&entropy)));
+        let (grants, peers) = (Arc::new(GrantVerifier::default()), Arc::new(RaftPeers(Arc::clone(&node))));
+        let keys = KeyManagement::new(&mut settings.keys, &entropy, observer, (&replica, peers), &grants);
+        let sealing = Sealing::new(Arc::clone(&keys.cached) as Arc<_>, Arc::clone(&entropy));
+        let sealing =
+            Arc::new(sealing.with_key_move(keys.key_move.clone()).with_recovery(keys.recovery.clone()));
         let secrets =
             Secrets::new(Arc::clone(&replica), Arc::clone(&sealing), settings.workers.rotation_enabled)
                 .with_deleted_retention(settings.workers.deleted_keep);
-        let grants = Arc::new(GrantVerifier::default());
-        let backups = Arc::new(backups::backups(&settings.storage, &replica, &grants, &keys, &entropy));
+        let backups =
+            Arc::new(backups::backups(&settings.storage, &replica, &grants, &keys.cached, &entropy));
         let observed = observed_metrics::all(&audit_log, &keys, &node, &grants, tls);
         let metrics = Metrics::new(observed).with(|registry| kms_metrics.register(registry));
         metrics.expect_requests(ROUTES.iter().map(|route| (route.name, route.success)));
@@ -269,7 +271,7 @@ impl Components {
         ClusterBootstrap {
             replica: Arc::clone(&self.replica),
             grants: Arc::clone(&self.grants),
-            keys: Arc::clone(&self.keys) as Arc<_>,
+            keys: Arc::clone(&self.keys.cached) as Arc<_>,
             audit_log: Arc::clone(&self.audit_log),
             request_ids: self.request_ids.clone(),
             entropy: Arc::clone(&self.entropy),
@@ -303,12 +305,14 @@ impl Components {
     ) -> Server {
         let stop = CancellationToken::new();
         let address = listener.local_addr().unwrap_or(SocketAddr::from(([0, 0, 0, 0], 0)));
-        self.node
-            .set_peer_handler(Arc::new(AuditPeerHandler(LocalAuditTrail::new(Arc::clone(&self.audit_log)))));
+        self.node.set_peer_handler(Arc::new(PeerHandler {
+            audit_trail: LocalAuditTrail::new(Arc::clone(&self.audit_log)),
+            keys: Arc::clone(&self.keys.ring) as Arc<_>,
+        }));
         let audit_anchor = self.audit_anchor(settings.node.id, &settings.workers);
         let workers = self.workers(&settings, &audit_anchor, &stop);
         self.warn_about_tokenless_reads(&settings, &stop);
-        let sweeper = tokio::spawn(keys::sweep(Arc::clone(&self.keys)));
+        let key_maintenance = tokio::spawn(self.keys.maintain());
         let limits = ConnectionLimits {
             connections_max: file_limit::raise_for_connections(),
             idle_max: Duration::from_secs(settings.idle_max.get()),
@@ -323,7 +327,7 @@ impl Components {
             serve_task: tokio::spawn(serve_task),
             bootstrap,
             workers,
-            sweeper,
+            key_maintenance,
             tls,
             tls_watcher,
             audit_anchor,

@@ -12,6 +12,7 @@ use hyperion_vault_app::authentication::LockoutGuard;
 use hyperion_vault_app::backup::Backups;
 use hyperion_vault_app::cluster::Cluster;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::key_status::KeyStatus;
 use hyperion_vault_app::logins::Logins;
 use hyperion_vault_app::policies::Policies;
 use hyperion_vault_app::readiness::Readiness;
@@ -46,6 +47,7 @@ pub struct WebUi {
     pub logins: Arc<Logins>,
     pub cluster: Cluster,
     pub rewrap_passes: RewrapPasses,
+    pub key_status: KeyStatus,
     pub backups: Arc<Backups>,
     /// The local node's audit log.
     pub audit_log: Arc<AuditLog>,

@@ -129,7 +129,7 @@ const NODE_VAULT_ENVIRONMENT: &str = "target/tools/node-vault";
 
 pub(crate) const VAULT_CLIENTS: Need = Need {
     name: "hvac and the OpenBao CLI",
-    used_by: "the Vault API tests",
+    used_by: "the Vault API and Transit tests",
     if_missing: IfMissing::Failing,
     check: Step::new("sh", &["-c", IS_INSTALLED, CLIENTS_REQUIREMENTS, CLIENTS_ENVIRONMENT]),
     install: Some(Step::new("sh", &["-c", INSTALL, CLIENTS_REQUIREMENTS, CLIENTS_ENVIRONMENT])),
@@ -322,6 +322,19 @@ pub(crate) const NEEDS: &[Need] = &[
         install: Some(Step::new("sh", &["-c", apt_get!("pgbouncer")])),
         advice: "install it with the system package manager",
     },
+    Need {
+        name: "SoftHSM and OpenSC",
+        used_by: "the PKCS#11 tests",
+        if_missing: IfMissing::Failing,
+        check: Step::new("sh", &["-c", "command -v softhsm2-util && command -v pkcs11-tool"]),
+        install: Some(Step::new("sh", &["-c", apt_get!("softhsm2 opensc")])),
+        advice: "install them with the system package manager",
+    },
+    Need {
+        if_missing: IfMissing::Failing,
+        ..package("the recovery key tests", "age", &["--version"], &["-c", apt_get!("age")])
+    },
+    package("the load balancer test", "/usr/sbin/haproxy", &["-v"], &["-c", apt_get!("haproxy")]),
     tool("curl"),
     tool("openssl"),
     tool("python3"),

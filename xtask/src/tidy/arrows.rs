@@ -37,6 +37,8 @@ const RESTRICTED: &[(&str, &[&str])] = &[
     ("redb", &["raft"]),
     ("chacha20", &["crypto"]),
     ("aws-lc-rs", &["crypto"]),
+    ("age", &["kms"]),
+    ("cryptoki", &["kms"]),
     ("tokio-postgres", &["target"]),
     ("axum", &["http", "pipeline", "native", "compat", "web", "server"]),
 ];

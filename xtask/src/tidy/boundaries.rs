@@ -40,6 +40,8 @@ const BOUNDARIES: &[Boundary] = &[
             path.starts_with(&["hyperion_vault_raft", "Node"])
                 || path.contains("LocalProvider")
                 || path.contains("AwsProvider")
+                || path.contains("Pkcs11Provider")
+                || path.contains("TransitProvider")
                 || path.contains("PostgresTarget")
         },
         allowed_in: &[

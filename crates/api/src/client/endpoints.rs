@@ -9,7 +9,7 @@ use serde_json::json;
 use super::{ApiRequest, Client, ClientError, Path, X_REQUEST_ID, header, read_json, read_list, write};
 use crate::audit::{AuditHeads, AuditPage};
 use crate::cluster::{ClusterInfo, MemberAnswer, StepDownAnswer, WARNING_HEADER};
-use crate::kms::{RewrapAnswer, RewrapStatus};
+use crate::kms::{KmsStatus, RewrapAnswer, RewrapStatus};
 use crate::lockouts::LockoutInfo;
 use crate::roles::{Permission, RoleInfo};
 use crate::secrets::{
@@ -258,6 +258,11 @@ impl Client {
     /// `GET /v1/admin/kms/rewrap/status`.
     pub async fn rewrap_status(&self) -> Result<RewrapStatus, ClientError> {
         read_json(self.execute(ApiRequest::get(Path::new("/v1/admin/kms/rewrap/status"))).await?).await
+    }
+
+    /// `GET /v1/admin/kms/status`.
+    pub async fn kms_status(&self) -> Result<KmsStatus, ClientError> {
+        read_json(self.execute(ApiRequest::get(Path::new("/v1/admin/kms/status"))).await?).await
     }
 
     /// `GET /v1/admin/lockouts`.

@@ -142,7 +142,7 @@ fn unwrap_error(key_id: &str, error: KmsError) -> AppError {
         // The caller is an admin and has the backup: the reason reveals nothing.
         KmsError::Misconfigured { .. } | KmsError::Tampered { .. } => AppError::Invalid(format!(
             "cannot authenticate the backup: failed to unwrap its integrity key with master key {key_id}; check that \
-             this is the right backup and that this vault can use that key: {error}"
+             this is the right backup and that this vault can use that key, or use `backup recover` with a recovery key: {error}"
         )),
     }
 }

@@ -1,4 +1,4 @@
-//! Backup format 1: JSON Lines, so that tools such as `jq` can inspect it.
+//! The backup format: JSON Lines, so that tools such as `jq` can inspect it.
 //!
 //! ```text
 //! header   {"hyperion_vault_backup":1, "cluster_id", "log_index", "time", "feature_level", "counts", "integrity_key"}
@@ -11,6 +11,8 @@
 //!
 //! `sha256` covers all bytes before `,"sha256"` and detects corruption. `mac` authenticates the SHA-256 of all bytes
 //! before `,"mac"` with the cluster's integrity key, so forging it requires KMS access.
+//!
+//! Format 2 adds `recovery` to the header's `integrity_key`. A backup without it is written as format 1.
 
 mod lines;
 mod order;
@@ -25,8 +27,8 @@ use hyperion_vault_core::time::Timestamp;
 pub use reader::{BackupReader, Verified, read_all};
 pub use writer::BackupWriter;
 
-/// The format that this version writes, and the newest that it reads.
-pub const BACKUP_FORMAT: u32 = 1;
+/// The newest format that this version reads and writes.
+pub const BACKUP_FORMAT: u32 = 2;
 /// Maximum line length: the largest record that can be staged, in base64, plus its JSON wrapper.
 pub const LINE_BYTES_MAX: usize = COMMAND_BYTES_MAX.div_ceil(3) * 4 + 16 * 1024;
 /// Maximum master keys listed in the trailer. Further keys are counted together under an empty ID.

@@ -17,6 +17,7 @@ pub(crate) async fn generate_integrity_key(
         kms_key_id: generated.key_id,
         wrapped: generated.bytes,
         wrapped_rotation_at: known.and_then(|known| known.rotation_at),
+        recovery: None,
     })
 }
 

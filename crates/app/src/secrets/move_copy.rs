@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::{StreamExt, TryStreamExt, stream};
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::history::{History, VersionMetadata, VersionState};
-use hyperion_vault_core::limits::{COMMAND_ITEMS_MAX, MOVED_BYTES_MAX, STAGED_BYTES_MAX};
+use hyperion_vault_core::limits::{MOVED_BYTES_MAX, STAGED_BYTES_MAX};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, Denied, Operation, Principal, SecretPermit};
 use hyperion_vault_core::secret::{Secret, SecretId, VersionNumber};
@@ -29,6 +29,8 @@ use crate::failpoint::reached;
 use crate::ports::View;
 use crate::replica::ChangeError;
 
+/// Leaves room in a command for the largest recovery copy of each version.
+const CHUNK_VERSIONS_MAX: usize = 64;
 /// How long an idle staged copy is retained. Much longer than one staging step.
 const STAGING_TTL: Seconds = Seconds::new(120);
 
@@ -250,7 +252,7 @@ fn chunks(
     for version in copied().filter(|version| !staged.contains(&version.number)) {
         let size = version.ciphertext_bytes;
         let fits = |chunk: &&mut Vec<VersionNumber>| {
-            chunk.len() < COMMAND_ITEMS_MAX && bytes + size <= STAGED_BYTES_MAX as u64
+            chunk.len() < CHUNK_VERSIONS_MAX && bytes + size <= STAGED_BYTES_MAX as u64
         };
         if let Some(chunk) = chunks.last_mut().filter(fits) {
             chunk.push(version.number);

@@ -138,6 +138,7 @@ mod tests {
             nonce: [0; 24],
             ciphertext: vec![],
             wrapped_rotation_at: None,
+            recovery: None,
         }
     }
 

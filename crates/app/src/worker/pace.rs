@@ -1,4 +1,4 @@
-//! Rate limiting, backoff and failure limits for a rewrap pass.
+//! Rate limiting, backoff and failure limits for a pass over all data keys.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

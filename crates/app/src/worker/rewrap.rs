@@ -3,7 +3,6 @@
 //! The leader runs the pass recorded in the replicated state, regardless of which node started it. If automatic
 //! rewrapping is enabled, it also starts a pass when the KMS reports a rotation or keys remain from an earlier pass.
 
-mod pace;
 mod pass;
 
 use std::sync::Arc;
@@ -24,17 +23,20 @@ use hyperion_vault_telemetry::request_id::RequestIds;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use self::pace::{FailureTracker, RateLimit};
 use self::pass::{Pass, PassEnd};
+use super::pace::{FailureTracker, RateLimit};
 use super::periodic::PeriodicTimer;
 use super::supervisor::{Job, RunsOn};
 use crate::error::AppError;
+use crate::key_move::KeyMove;
 use crate::replica::{ChangeError, Replica};
 
 /// Delay between passes over remaining keys, capped by the poll interval.
 const PASS_PAUSE: Duration = Duration::from_secs(60);
 /// Delay after a failed round.
 const FAILURE_PAUSE: Duration = Duration::from_secs(2);
+/// Delay while a member cannot use the new master key yet.
+const MEMBERS_PAUSE: Duration = Duration::from_secs(2);
 /// Delay when nothing is due. The supervisor caps it.
 const IDLE_DELAY: Duration = Duration::from_secs(3_600);
 
@@ -52,6 +54,8 @@ pub struct RewrapConfig {
 pub struct Rewrap {
     pub replica: Arc<Replica>,
     pub keys: Arc<dyn KeyProvider>,
+    /// `None` if only one provider is configured.
+    pub key_move: Option<Arc<KeyMove>>,
     pub audit_log: Arc<AuditLog>,
     pub metrics: Arc<Metrics>,
     pub request_ids: RequestIds,
@@ -114,6 +118,11 @@ impl Rewrap {
         }
         if !self.config.enabled || !self.is_at_level()? {
             return Ok(IDLE_DELAY);
+        }
+        if let Some(key_move) = &self.key_move
+            && !key_move.waiting_for()?.is_empty()
+        {
+            return Ok(MEMBERS_PAUSE);
         }
         if self.timers.poll_timer.is_due() {
             self.check_for_rotation(recorded_state.as_ref()).await?;

@@ -72,7 +72,7 @@ impl FakeKms {
 }
 
 fn provider(number: u8) -> LocalProvider {
-    LocalProvider::new(MasterKey::from_bytes(&[number; 32]), Vec::new(), Arc::new(TestEntropy))
+    LocalProvider::new(MasterKey::from_bytes(&[number; 32]), Arc::new(TestEntropy))
 }
 
 #[async_trait]

@@ -229,6 +229,7 @@ async fn rejects_forged_key_installation() {
         kms_key_id: integrity_key_row(&env).unwrap().kms_key_id,
         wrapped: data_key.bytes,
         wrapped_rotation_at: None,
+        recovery: None,
     };
     let install = || Command::InstallIntegrityKey(InstallIntegrityKey { key: key.clone() });
     let refused = |refusal| Ok(Outcome::Refused(refusal));

@@ -53,7 +53,7 @@ impl Node {
         let audit_path = log_path(dir.path());
         let member = Arc::new(member.lagging());
         let entropy = Arc::new(TestEntropy);
-        let keys = LocalProvider::new(MasterKey::from_bytes(&[3; 32]), Vec::new(), entropy.clone());
+        let keys = LocalProvider::new(MasterKey::from_bytes(&[3; 32]), entropy.clone());
         let sealing = Arc::new(Sealing::new(Arc::new(keys), entropy));
         let replica = Arc::new(Replica::new(member.clone(), MockClock::new()));
         let grants = Arc::new(GrantVerifier::default());

@@ -212,6 +212,7 @@ impl Cluster {
             kms_key_id: "key-1".to_owned(),
             wrapped: wrapped(&cluster.kms.current(), &context, 0),
             wrapped_rotation_at: None,
+            recovery: None,
         };
         cluster.apply(Command::InstallIntegrityKey(InstallIntegrityKey { key }));
         cluster
@@ -248,6 +249,7 @@ impl Cluster {
             nonce: [7; 24],
             ciphertext: format!("ciphertext of {name}").into_bytes(),
             wrapped_rotation_at: rotation_at,
+            recovery: None,
         };
         let outcome = self.apply(Command::CreateSecret(CreateSecret {
             name,
@@ -328,6 +330,7 @@ impl Node {
         let replica = Arc::new(Replica::new(member, Arc::new(BlockingClock)));
         let keys = Arc::clone(&cluster.kms) as Arc<dyn KeyProvider>;
         let worker = Rewrap {
+            key_move: None,
             replica: Arc::clone(&replica),
             keys: Arc::clone(&keys),
             audit_log: Arc::clone(&audit),

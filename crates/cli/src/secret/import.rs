@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, bail};
 use clap::{Args, ValueEnum};
-use hyperion_vault_api::client::Client;
+use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::history::{Material, PutOptions, SecretMaterial};
 use hyperion_vault_api::secrets::Kind;
 use hyperion_vault_api::text::SecretText;
@@ -19,11 +19,12 @@ use hyperion_vault_formats::{read, write};
 use zeroize::Zeroizing;
 
 use super::compare::{Change, Fields, compare};
+use crate::bulk::{self, BulkError};
 use crate::confirm::confirm;
 use crate::failure::{PRECONDITION_FAILED, with_hint};
 use crate::field::{VALUE, all_fields};
 use crate::input::{display_name, read_bytes};
-use crate::output::{line, or_dash, table};
+use crate::output::{count_bar, line, or_dash, table};
 
 const DENIED: u16 = 403;
 const NOT_FOUND: u16 = 404;
@@ -36,7 +37,8 @@ const TOOL_SIGNATURES: [([&str; 2], &str); 2] =
 ///
 /// Shows a preview without values and asks for confirmation. The file becomes one map, or one secret per entry with
 /// --each. Variables such as $HOME are not expanded. An existing map is replaced, so keys missing from the file are
-/// removed. The import stops at a secret that changed after the preview.
+/// removed. Secrets are written concurrently. One that changed after the preview is not overwritten, and stops
+/// the import.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault secret import .env --into app/staging
@@ -107,6 +109,20 @@ struct Step {
     changes: Option<Vec<(String, Change)>>,
 }
 
+/// The current state of a secret that is about to be imported.
+enum Stored {
+    Missing,
+    /// The secret exists, but its current version is deleted.
+    Deleted {
+        version: u64,
+    },
+    /// The token cannot read it.
+    Denied {
+        version: u64,
+    },
+    Value(Box<SecretMaterial>),
+}
+
 pub(super) async fn import(client: &Client, args: &ImportArgs) -> anyhow::Result<()> {
     let file = || display_name(&args.file);
     let bytes = read_bytes(&args.file, FILE_BYTES_MAX as u64)?;
@@ -130,11 +146,15 @@ pub(super) async fn import(client: &Client, args: &ImportArgs) -> anyhow::Result
     let count = steps.len();
     let secrets = if count == 1 { "1 secret".to_owned() } else { format!("{count} secrets") };
     confirm(args.yes, &format!("{secrets} will be written."), "yes")?;
-    for (number, step) in steps.iter().enumerate() {
+    let progress = count_bar(count as u64, "secrets");
+    let written =
+        bulk::run(&steps, async |step| step.apply(client).await.inspect(|()| progress.inc(1))).await;
+    progress.finish_and_clear();
+    if let Err(BulkError { item: step, error, succeeded }) = written {
         let name = &step.planned.secret.name;
-        let progress =
-            || format!("failed to import {name} ({number} of {count} written; rerun the command to resume)");
-        step.apply(client).await.with_context(progress)?;
+        return Err(step.explain(error).context(format!(
+            "failed to import {name} ({succeeded} of {count} written; rerun the command to resume)"
+        )));
     }
     line(&format!("imported {secrets}"))
 }
@@ -228,12 +248,21 @@ async fn compare_with_vault(
 ) -> anyhow::Result<Vec<Step>> {
     let existing = client.list_secrets(into.trim_end_matches('/')).await.map_err(with_hint)?;
     let existing: BTreeMap<_, _> = existing.into_iter().map(|secret| (secret.name, secret.version)).collect();
+    let read = bulk::run(&planned, async |planned| match existing.get(&planned.secret.name) {
+        Some(version) => read_stored(client, &planned.secret.name, *version).await,
+        None => Ok(Stored::Missing),
+    });
+    let read =
+        read.await.map_err(|failed| with_hint(failed.error).context(failed.item.secret.name.clone()))?;
     let mut steps = Vec::new();
-    for planned in planned {
-        let mut updater = existing.get(&planned.secret.name).map(|version| client.if_version(*version));
-        let stored = match &mut updater {
-            Some(updater) => stored_fields(updater, &planned.secret).await?,
-            None => Some(Fields::new()),
+    for (planned, stored) in planned.into_iter().zip(read) {
+        let (updater, stored) = match stored {
+            Stored::Missing => (None, Some(Fields::new())),
+            Stored::Deleted { version } => (Some(client.if_version(version)), Some(Fields::new())),
+            Stored::Denied { version } => (Some(client.if_version(version)), None),
+            Stored::Value(stored) => {
+                (Some(client.if_unchanged(&stored)), Some(replaced_fields(&stored, &planned.secret)?))
+            }
         };
         let parts: Fields = all_fields(&planned.secret)?.into_iter().collect();
         let owned = |(name, change): (&str, Change)| (name.to_owned(), change);
@@ -243,26 +272,26 @@ async fn compare_with_vault(
     Ok(steps)
 }
 
-/// Reads the stored fields and makes `client` conditional on that version. Returns `None` if the token cannot read
-/// them.
-async fn stored_fields(client: &mut Client, planned: &SecretMaterial) -> anyhow::Result<Option<Fields>> {
-    let name = &planned.name;
+async fn read_stored(client: &Client, name: &str, version: u64) -> Result<Stored, ClientError> {
     match client.read_material(name, None).await {
-        Ok(stored) if format_name(&stored.material) != format_name(&planned.material) => bail!(
-            "{name} is {} and cannot be replaced by {}; choose another name or rename it with `secret mv` \
-             (nothing was changed)",
-            format_name(&stored.material),
-            format_name(&planned.material)
-        ),
-        Ok(stored) => {
-            *client = client.if_unchanged(&stored);
-            Ok(Some(all_fields(&stored)?.into_iter().collect()))
-        }
-        Err(error) if error.status() == Some(DENIED) => Ok(None),
-        // The secret exists, but its current version is deleted.
-        Err(error) if error.status() == Some(NOT_FOUND) => Ok(Some(Fields::new())),
-        Err(error) => Err(with_hint(error).context(name.to_owned())),
+        Ok(stored) => Ok(Stored::Value(Box::new(stored))),
+        Err(error) if error.status() == Some(DENIED) => Ok(Stored::Denied { version }),
+        Err(error) if error.status() == Some(NOT_FOUND) => Ok(Stored::Deleted { version }),
+        Err(error) => Err(error),
     }
+}
+
+/// Returns the fields of `stored`, or an error if `planned` has another format.
+fn replaced_fields(stored: &SecretMaterial, planned: &SecretMaterial) -> anyhow::Result<Fields> {
+    let (stored_format, planned_format) = (format_name(&stored.material), format_name(&planned.material));
+    if stored_format != planned_format {
+        bail!(
+            "{} is {stored_format} and cannot be replaced by {planned_format}; choose another name or rename it with \
+             `secret mv` (nothing was changed)",
+            planned.name
+        );
+    }
+    Ok(all_fields(stored)?.into_iter().collect())
 }
 
 /// Describes the secret's format, which cannot change after creation.
@@ -281,23 +310,26 @@ impl Step {
         self.updater.is_none() || !self.changes.as_ref().is_some_and(all_same)
     }
 
-    async fn apply(&self, client: &Client) -> anyhow::Result<()> {
+    async fn apply(&self, client: &Client) -> Result<(), ClientError> {
         let SecretMaterial { name, material, .. } = &self.planned.secret;
         let options = PutOptions::default();
-        let result = match &self.updater {
+        match &self.updater {
             Some(updater) => updater.update_material(name, Some(material), &options).await.map(drop),
             None => client.create_material(name, material, &options).await.map(drop),
-        };
-        if result.as_ref().is_err_and(|error| error.status() == Some(PRECONDITION_FAILED)) {
-            bail!("the secret changed after the preview and was not overwritten");
         }
-        if self.updater.is_none() && result.as_ref().is_err_and(|error| error.status() == Some(CONFLICT)) {
-            bail!(
+    }
+
+    fn explain(&self, error: ClientError) -> anyhow::Error {
+        match error.status() {
+            Some(PRECONDITION_FAILED) => {
+                anyhow!("the secret changed after the preview and was not overwritten")
+            }
+            Some(CONFLICT) if self.updater.is_none() => anyhow!(
                 "the secret already exists and was not overwritten; either it was created after the preview, or the \
                  token needs `list` on its folder in secret/metadata"
-            );
+            ),
+            _ => with_hint(error),
         }
-        result.map_err(with_hint)
     }
 }
 

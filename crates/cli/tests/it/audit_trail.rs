@@ -69,7 +69,7 @@ const ANY_ACCESSOR: &str = "an accessor";
 /// An authorized request for every route, plus setup and cleanup. A few cannot succeed here: membership changes need
 /// more nodes, a restore needs a backup, and share codes are random.
 #[rustfmt::skip]
-const SUCCESSES: [Step; 49] = [
+const SUCCESSES: [Step; 50] = [
     (Caller::Admin, "POST /v1/secrets", r#"{"name": "db/a", "kind": "automatic", "rotation_interval_secs": 86400}"#, 201, "secret.create", "db/a", 1),
     (Caller::Admin, "GET /v1/secrets", "", 200, "secret.list", "", 0),
     (Caller::Reader, "GET /v1/secrets/db/a", "", 200, "secret.read", "db/a", 1),
@@ -115,6 +115,7 @@ const SUCCESSES: [Step; 49] = [
     (Caller::Admin, "POST /v1/admin/cluster/step-down", "", 409, "cluster.step_down", "", 0),
     (Caller::Admin, "POST /v1/admin/kms/rewrap", "", 200, "kms.rewrap", "", 0),
     (Caller::Admin, "GET /v1/admin/kms/rewrap/status", "", 200, "kms.rewrap_status", "", 0),
+    (Caller::Admin, "GET /v1/admin/kms/status", "", 200, "kms.status", "", 0),
     (Caller::Outsider, "GET /v1/openapi.json", "", 200, "api.read", "", 0),
     (Caller::Outsider, "GET /docs", "", 200, "api.view", "", 0),
     (Caller::Outsider, "GET /docs/index.css", "", 200, "api.file", "index.css", 0),
@@ -221,7 +222,7 @@ async fn records_each_request_once_in_response_order() {
         assert_eq!(response.status, step.3, "{step:?}: {response:?}");
         expected.push(expected_fields(step, response.request_id()));
         // Health probes are not audited.
-        for probe in ["/healthz", "/readyz"] {
+        for probe in ["/healthz", "/readyz", "/servingz"] {
             assert_eq!(connection.exchange("GET", probe, &[], "").await.status, 200);
         }
     }

@@ -4,6 +4,7 @@ mod backup;
 mod dev_vault;
 mod examples;
 mod key_management;
+mod key_providers;
 mod rotation;
 
 use std::os::unix::fs::PermissionsExt;
@@ -20,10 +21,12 @@ use hyperion_vault_native::endpoints::ROUTES;
 use tempfile::TempDir;
 use tokio::time::Instant;
 
+use crate::emulator::Emulator;
+
 const README_TOUR: (&str, &str) = ("README.md", "## Five commands");
 
 /// Reads a file, given its path from the repository root.
-fn document(path: &str) -> String {
+pub(crate) fn document(path: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path);
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
@@ -175,6 +178,13 @@ fn production_example_works() {
     let [prepare, start, query] = all.as_slice() else {
         panic!("expected three blocks: prepare, start, query")
     };
+    let emulator = Emulator::start();
+    let aws = format!(
+        "## Create the keys\n{}{}",
+        key_management::aws_setup(&emulator),
+        document("docs/production.md")
+    );
+    run(&examples(&aws, "## Create the keys"), home.path(), &[]);
     run(std::slice::from_ref(prepare), home.path(), &[]);
 
     let port = free_port().to_string();
@@ -185,6 +195,7 @@ fn production_example_works() {
     let mut server = Server(
         Command::new("sh")
             .args(["-c", &commands])
+            .envs(emulator.env())
             .current_dir(home.path())
             .stdout(Stdio::null())
             .stderr(Stdio::null())
@@ -363,7 +374,7 @@ fn all_endpoints_are_documented() {
 }
 
 /// Returns the first code block in `language`.
-fn block(document: &str, language: &str) -> String {
+pub(crate) fn block(document: &str, language: &str) -> String {
     let (_, after) = document.split_once(&format!("```{language}\n")).unwrap();
     after.split_once("```").unwrap().0.to_owned()
 }

@@ -1,9 +1,11 @@
 //! Runs the server against an AWS KMS emulator that enforces the AWS behavior on which the server relies.
 
+mod bulk;
 mod check;
 mod faults;
 mod local;
 mod outage;
+mod recovery_key;
 mod rotation;
 
 use std::time::Duration;

@@ -106,7 +106,7 @@ async fn lockout_allows_requests_that_cannot_be_guesses() {
     let from = |method: Method, path: &str| from_address(vault.request(method, path), READER);
     assert_eq!(read(&vault, READER, 200).await["value"], "v");
     expect(from(Method::POST, "/v1/batch/secrets").json(&json!({"names": ["a"]})), 200).await;
-    for probe in ["/healthz", "/readyz"] {
+    for probe in ["/healthz", "/readyz", "/servingz"] {
         expect(from(Method::GET, probe), 200).await;
     }
     list(&vault, READER, &issued, 200).await;

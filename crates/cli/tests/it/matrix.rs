@@ -33,7 +33,7 @@ enum Access {
 }
 
 /// The required authorization for every route.
-const TABLE: [(&str, Access); 44] = [
+const TABLE: [(&str, Access); 46] = [
     ("POST /v1/secrets", Access::Rule),
     ("GET /v1/secrets", Access::Token),
     ("GET /v1/secrets/{name}", Access::Reader),
@@ -72,12 +72,14 @@ const TABLE: [(&str, Access); 44] = [
     ("POST /v1/admin/cluster/step-down", Access::Admin),
     ("POST /v1/admin/kms/rewrap", Access::Admin),
     ("GET /v1/admin/kms/rewrap/status", Access::Admin),
+    ("GET /v1/admin/kms/status", Access::Admin),
     ("GET /v1/openapi.json", Access::Probe),
     ("GET /docs", Access::Probe),
     ("GET /docs/{name}", Access::Probe),
     ("GET /metrics", Access::Metrics),
     ("GET /healthz", Access::Probe),
     ("GET /readyz", Access::Probe),
+    ("GET /servingz", Access::Probe),
 ];
 
 /// Placeholder for the status of an authorized request.
@@ -304,6 +306,7 @@ impl Matrix {
             | Endpoint::StepDown
             | Endpoint::Rewrap
             | Endpoint::ReadRewrapStatus
+            | Endpoint::ReadKmsStatus
             | Endpoint::ListSecrets
             | Endpoint::ListDeleted
             | Endpoint::ListRoles
@@ -317,6 +320,7 @@ impl Matrix {
             | Endpoint::View
             | Endpoint::Metrics
             | Endpoint::Health
+            | Endpoint::Serving
             | Endpoint::Ready => (path(""), Value::Null),
         }
     }

@@ -49,7 +49,7 @@ pub(crate) fn command(vault: &Vault, words: &[&str]) -> Command {
     command
 }
 
-fn run(vault: &Vault, words: &[&str]) -> Output {
+pub(crate) fn run(vault: &Vault, words: &[&str]) -> Output {
     command(vault, words).output().unwrap()
 }
 
@@ -67,7 +67,7 @@ fn run_with_input(command: &mut Command, input: &[u8]) -> Output {
 }
 
 /// Formats a shell command line. Arguments must not contain `'`.
-fn shell_line(words: &[&str]) -> String {
+pub(crate) fn shell_line(words: &[&str]) -> String {
     let words: Vec<_> = words.iter().map(|word| format!("'{word}'")).collect();
     format!("{} {}", env!("CARGO_BIN_EXE_hyperion-vault"), words.join(" "))
 }
@@ -78,7 +78,7 @@ fn run_in_pty(vault: &Vault, words: &[&str], replies: &[(&str, &str)]) -> (Optio
 }
 
 /// Runs a shell command line on a pseudo-terminal.
-fn shell_in_pty(vault: &Vault, line: &str, replies: &[(&str, &str)]) -> (Option<i32>, String) {
+pub(crate) fn shell_in_pty(vault: &Vault, line: &str, replies: &[(&str, &str)]) -> (Option<i32>, String) {
     let mut script = command(vault, &[]);
     let environment: Vec<_> =
         script.get_envs().map(|(name, value)| (name.to_owned(), value.unwrap().to_owned())).collect();
@@ -116,7 +116,7 @@ fn read_until(screen: &mut impl Read, prompt: &str, transcript: &mut Vec<u8>) {
 }
 
 #[track_caller]
-fn expect_code(output: &Output, code: i32, words: &str) {
+pub(crate) fn expect_code(output: &Output, code: i32, words: &str) {
     let printed =
         format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(output.status.code() == Some(code) && printed.contains(words), "{:?}: {printed}", output.status);

@@ -74,6 +74,7 @@ pub(super) fn dispatch(
         Command::AdoptRotation(command) => command.apply(rows),
         Command::BeginRewrap(command) => command.apply(rows),
         Command::RewrapKeys(command) => command.apply(rows),
+        Command::StoreRecoveryCopies(command) => command.apply(rows),
         Command::EndRewrap(command) => command.apply(now, rows),
         Command::PrepareRotation(command) => command.apply(now, rows),
         Command::BeginAttempt(command) => command.apply(now, rows),
@@ -81,10 +82,9 @@ pub(super) fn dispatch(
         Command::FailRotation(command) => command.apply(now, rows),
         Command::ExpediteRotation(command) => command.apply(now, rows),
         Command::Conditional(command) => command.apply(now, rows),
+        // Anchoring is periodic, so receipts are removed even if no further keyed write arrives.
         Command::AnchorAuditHead(command) => {
-            // Anchoring is periodic, so receipts are removed even if no further keyed write arrives.
-            receipts::sweep(rows, now)?;
-            command.apply(now, rows)
+            receipts::sweep(rows, now).and_then(|()| command.apply(now, rows))
         }
         Command::BeginRestore(command) => command.apply(now, rows),
         Command::StageRecords(command) => command.apply(now, rows),

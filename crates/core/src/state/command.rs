@@ -56,6 +56,7 @@ mod set_rules;
 mod settle_access;
 mod stage_copy;
 mod stage_records;
+mod store_recovery_copies;
 mod sweep_access;
 mod sweep_restore;
 mod switch_restore;
@@ -116,6 +117,7 @@ pub use set_history::{MetadataChange, SetHistory};
 pub use set_rules::SetRules;
 pub use stage_copy::{CopiedVersion, StageCopy};
 pub use stage_records::StageRecords;
+pub use store_recovery_copies::{StoreRecoveryCopies, VersionRecoveryCopy};
 pub use sweep_access::SweepAccess;
 pub use sweep_restore::SweepRestore;
 pub use switch_restore::SwitchRestore;
@@ -250,6 +252,8 @@ pub enum Command {
     LoginWithSecretId(#[n(0)] LoginWithSecretId),
     #[n(80)]
     Conditional(#[n(0)] Conditional),
+    #[n(81)]
+    StoreRecoveryCopies(#[n(0)] StoreRecoveryCopies),
 }
 
 /// The payload of a log entry: a command with its timestamp and origin.

@@ -7,7 +7,10 @@
 pub const FIRST_FEATURE_LEVEL: u32 = 1;
 
 /// The highest level that this build can decode and apply.
-pub const FEATURE_LEVEL: u32 = 10;
+pub const FEATURE_LEVEL: u32 = 11;
+
+/// The first level with recovery copies of data keys.
+pub const RECOVERY_SINCE: u32 = 11;
 
 /// The first level with conditional commands: the settings revision and idempotency keys.
 pub const CONDITIONS_SINCE: u32 = 10;

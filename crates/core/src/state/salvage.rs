@@ -10,7 +10,7 @@ use super::slot::InSlot;
 use super::table::expiry_due::ExpiryDue;
 use super::table::purge_due::PurgeDue;
 use super::table::rotation_due::RotationDue;
-use super::table::wraps::{self, Wrap};
+use super::table::wraps::{self, EpochCount, Wrap};
 use super::table::{Keyed, Tag, for_each_record, meta, secrets, versions};
 use crate::history::History;
 use crate::name::SecretName;
@@ -26,10 +26,10 @@ pub fn discard_damaged_secrets(
     let lost = incomplete_secrets(rows)?;
 
     let lost_versions = matching(rows, Tag::Wraps, |wrap: &Wrap| lost.contains(&wrap.name))?;
-    for epoch in wraps::epochs(rows)?.into_iter().map(|counted| counted.epoch) {
-        let id = epoch.id();
+    for group in wraps::epochs(rows)?.iter().map(EpochCount::group) {
+        let id = group.id();
         for wrap in lost_versions.iter().filter(|wrap| wrap.epoch == id) {
-            versions::remove_in_epoch(rows, &wrap.name, wrap.version, &epoch)?;
+            versions::remove_in_group(rows, &wrap.name, wrap.version, &group)?;
         }
     }
     remove_matching(rows, Tag::Histories, |history: &History| lost.contains(&history.name))?;
@@ -62,7 +62,11 @@ fn incomplete_secrets(rows: &dyn Rows) -> Result<BTreeSet<SecretName>, StateFaul
     Ok(names)
 }
 
-fn matching<T: Keyed>(rows: &dyn Rows, table: Tag, keep: impl Fn(&T) -> bool) -> Result<Vec<T>, StateFault> {
+fn matching<T: Keyed + Clone>(
+    rows: &dyn Rows,
+    table: Tag,
+    keep: impl Fn(&T) -> bool,
+) -> Result<Vec<T>, StateFault> {
     let mut found = Vec::new();
     for_each_record(rows, table, |record| {
         found.extend(Some(record).filter(&keep));
@@ -71,7 +75,7 @@ fn matching<T: Keyed>(rows: &dyn Rows, table: Tag, keep: impl Fn(&T) -> bool) ->
     Ok(found)
 }
 
-fn remove_matching<T: Keyed>(
+fn remove_matching<T: Keyed + Clone>(
     rows: &mut dyn RowsMut,
     table: Tag,
     is_lost: impl Fn(&T) -> bool,

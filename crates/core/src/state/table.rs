@@ -32,6 +32,7 @@ pub mod wraps;
 
 use minicbor::Decode;
 
+use super::content::{PAGE_ROWS, pages};
 use super::rows::Rows;
 use super::slot::OTHER_SLOT;
 use super::{CorruptRow, StateFault, row};
@@ -195,19 +196,13 @@ fn records<T: Keyed>(
 }
 
 /// Visits every record of a table, one page at a time to bound memory use.
-pub(super) fn for_each_record<T: Keyed>(
+pub(super) fn for_each_record<T: Keyed + Clone>(
     rows: &dyn Rows,
     table: Tag,
-    mut visit: impl FnMut(T) -> Result<(), StateFault>,
+    visit: impl FnMut(T) -> Result<(), StateFault>,
 ) -> Result<(), StateFault> {
-    const PAGE_RECORDS: usize = 256;
-    let mut from = Vec::new();
-    loop {
-        let page: Vec<T> = records(rows, &key(table, &[]), &from, PAGE_RECORDS)?;
-        let Some(last) = page.last() else { return Ok(()) };
-        from = after(last.key());
-        page.into_iter().try_for_each(&mut visit)?;
-    }
+    let from = |last: Option<&T>| last.map_or(Vec::new(), |last| after(last.key()));
+    pages(|last| records(rows, &key(table, &[]), &from(last), PAGE_ROWS), visit)
 }
 
 /// The key right after `key`.

@@ -21,7 +21,7 @@ const ALIAS: &str = "alias/vault";
 const SHORT_TIMEOUT: Duration = Duration::from_millis(400);
 const CALL_MAX: Duration = Duration::from_secs(20);
 
-fn provider(emulator: &Emulator, key: &str) -> AwsProvider {
+pub(crate) fn provider(emulator: &Emulator, key: &str) -> AwsProvider {
     provider_with(emulator, key, CALL_MAX)
 }
 

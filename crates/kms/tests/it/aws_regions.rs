@@ -1,13 +1,15 @@
 //! Tests for AWS KMS keys in other regions and accounts.
 
+use std::sync::Arc;
+
 use aws_sdk_kms::Client;
 use aws_sdk_kms::config::retry::RetryConfig;
 use aws_sdk_kms::config::{BehaviorVersion, Credentials, Region};
-use hyperion_vault_kms::{AwsConfig, AwsProvider, CurrentKey, KeyProvider, KmsError, check};
+use hyperion_vault_kms::{AwsConfig, AwsProvider, CurrentKey, KeyProvider, KmsError};
 use serde_json::json;
 
 use crate::emulator::{ACCESS_KEY_ID, Emulator, REGION, SECRET_ACCESS_KEY};
-use crate::fixture::context;
+use crate::fixture::{check_steps, context};
 
 const OTHER_REGION: &str = "us-east-1";
 
@@ -39,8 +41,8 @@ fn replicate(emulator: &Emulator, key: &str) -> String {
 async fn uses_region_from_key_arn() {
     let emulator = Emulator::start();
     let key = emulator.create_key();
-    let vault = provider(&emulator, OTHER_REGION, &key);
-    let steps = check(&vault).await;
+    let vault = Arc::new(provider(&emulator, OTHER_REGION, &key));
+    let steps = check_steps(Arc::clone(&vault)).await;
     assert!(steps.iter().all(|step| step.result.is_ok()), "{steps:?}");
 
     // Existing data keys still unwrap after a different master key is configured.
@@ -125,7 +127,7 @@ async fn rewrap_works_without_rotation_history() {
     let current = vault.current_key().await.unwrap();
     assert_eq!(current.key_id, key);
     assert!(matches!(current.rotated_at, Err(KmsError::Misconfigured { .. })), "{current:?}");
-    let steps = check(&vault).await;
+    let steps = check_steps(vault).await;
     let failed: Vec<_> =
         steps.iter().filter(|step| step.result.is_err()).map(|step| step.permission).collect();
     assert_eq!(failed, ["kms:ListKeyRotations"]);

@@ -3,11 +3,11 @@
 use async_trait::async_trait;
 use hyperion_vault_crypto::DataKey;
 use hyperion_vault_kms::{
-    CurrentKey, EncryptionContext, GeneratedDataKey, KeyProvider, KmsError, LocalProvider, Operation,
-    WrappedDataKey, check,
+    Backend, CurrentKey, EncryptionContext, GeneratedDataKey, KeyProvider, KmsError, LocalProvider,
+    Operation, ProviderKind, WrappedDataKey,
 };
 
-use crate::fixture::{context, local_provider};
+use crate::fixture::{check_steps, context, local_provider};
 
 /// A provider that can deny one operation or ignore the encryption context.
 struct RestrictedProvider {
@@ -65,9 +65,29 @@ impl KeyProvider for RestrictedProvider {
     }
 }
 
+#[async_trait]
+impl Backend for RestrictedProvider {
+    fn kind(&self) -> ProviderKind {
+        ProviderKind::Local
+    }
+
+    async fn wrap_data_key(
+        &self,
+        key: &DataKey,
+        requested: &EncryptionContext,
+    ) -> Result<WrappedDataKey, KmsError> {
+        self.permit(Operation::Wrap)?;
+        self.local.wrap_data_key(key, &self.effective_context(requested)).await
+    }
+
+    fn permission(&self, operation: Operation) -> &'static str {
+        operation.as_str()
+    }
+}
+
 /// Returns the permissions of the failed steps and the total number of steps.
 async fn failed(denied: Option<Operation>, binds_context: bool) -> (Vec<&'static str>, usize) {
-    let steps = check(&RestrictedProvider { local: local_provider(), denied, binds_context }).await;
+    let steps = check_steps(RestrictedProvider { local: local_provider(), denied, binds_context }).await;
     let failed = steps.iter().filter(|step| step.result.is_err()).map(|step| step.permission).collect();
     (failed, steps.len())
 }
@@ -80,16 +100,16 @@ async fn passes_with_all_permissions() {
 #[tokio::test]
 async fn reports_each_missing_permission() {
     let without = |operation| failed(Some(operation), true);
-    assert_eq!(without(Operation::Generate).await, (vec!["kms:GenerateDataKey"], 1));
-    assert_eq!(without(Operation::Unwrap).await, (vec!["kms:Decrypt", "kms:Decrypt"], 5));
-    assert_eq!(without(Operation::CurrentKey).await, (vec!["kms:ListKeyRotations"], 5));
-    assert_eq!(without(Operation::Rewrap).await, (vec!["kms:ReEncryptFrom, kms:ReEncryptTo"], 5));
+    assert_eq!(without(Operation::Generate).await, (vec!["generate"], 1));
+    assert_eq!(without(Operation::Unwrap).await, (vec!["unwrap", "unwrap"], 5));
+    assert_eq!(without(Operation::CurrentKey).await, (vec!["current_key"], 5));
+    assert_eq!(without(Operation::Rewrap).await, (vec!["rewrap"], 5));
 }
 
 #[tokio::test]
 async fn detects_ignored_encryption_context() {
     let steps =
-        check(&RestrictedProvider { local: local_provider(), denied: None, binds_context: false }).await;
+        check_steps(RestrictedProvider { local: local_provider(), denied: None, binds_context: false }).await;
     let failed: Vec<_> = steps.iter().filter(|step| step.result.is_err()).map(|step| step.name).collect();
     assert_eq!(failed, ["unwrap with a wrong context"]);
 }
@@ -97,7 +117,7 @@ async fn detects_ignored_encryption_context() {
 #[tokio::test]
 async fn only_rewrap_steps_are_optional() {
     let steps =
-        check(&RestrictedProvider { local: local_provider(), denied: None, binds_context: true }).await;
+        check_steps(RestrictedProvider { local: local_provider(), denied: None, binds_context: true }).await;
     let optional: Vec<_> = steps.iter().filter(|step| !step.required).map(|step| step.permission).collect();
-    assert_eq!(optional, ["kms:ListKeyRotations", "kms:ReEncryptFrom, kms:ReEncryptTo"]);
+    assert_eq!(optional, ["current_key", "rewrap"]);
 }

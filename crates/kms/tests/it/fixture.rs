@@ -6,7 +6,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::secret::VersionNumber;
-use hyperion_vault_kms::{EncryptionContext, LocalProvider, parse_master_key};
+use hyperion_vault_kms::{
+    Backend, CheckStep, EncryptionContext, KeyRing, LocalProvider, check, parse_master_key,
+};
 
 /// A deterministic, non-repeating entropy source.
 #[derive(Default)]
@@ -33,5 +35,10 @@ pub(crate) fn context(name: &str, version: u64) -> EncryptionContext {
 pub(crate) const MASTER_KEY: &str = "AwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwM=";
 
 pub(crate) fn local_provider() -> LocalProvider {
-    LocalProvider::new(parse_master_key(MASTER_KEY).unwrap(), Vec::new(), entropy())
+    LocalProvider::new(parse_master_key(MASTER_KEY).unwrap(), entropy())
+}
+
+/// Runs the diagnostics on one backend.
+pub(crate) async fn check_steps(backend: impl Backend) -> Vec<CheckStep> {
+    check(&KeyRing::new(Arc::new(backend), Vec::new())).await.remove(0).steps
 }

@@ -1,8 +1,10 @@
 //! Tests for `LocalProvider` and master key parsing.
 
+use std::sync::Arc;
+
 use hyperion_vault_crypto::MasterKey;
 use hyperion_vault_kms::{
-    KeyProvider, KmsError, LocalProvider, MasterKeyError, WrappedDataKey, parse_master_key,
+    KeyProvider, KeyRing, KmsError, LocalProvider, MasterKeyError, WrappedDataKey, parse_master_key,
 };
 
 use crate::fixture::{MASTER_KEY, context, entropy, local_provider};
@@ -113,15 +115,17 @@ async fn previous_key_is_used_only_for_unwrapping() {
     let old = local_provider();
     let generated = old.generate_data_key(&context("a", 1)).await.unwrap();
     let key = |text| parse_master_key(text).unwrap();
-    let both = LocalProvider::new(key(OTHER_KEY), vec![key(MASTER_KEY)], entropy());
+    let [current, previous] =
+        [OTHER_KEY, MASTER_KEY].map(|text| Arc::new(LocalProvider::new(key(text), entropy())));
+    let both = KeyRing::new(current.clone(), vec![previous]);
     let opened = both.unwrap_data_key(&generated.wrapped, &context("a", 1)).await.unwrap();
     assert_eq!(opened.expose(), generated.plaintext.expose());
-    assert_ne!(both.key_id(), old.key_id());
-    assert_eq!(both.generate_data_key(&context("a", 1)).await.unwrap().wrapped.key_id, both.key_id());
+    assert_ne!(current.key_id(), old.key_id());
+    assert_eq!(both.generate_data_key(&context("a", 1)).await.unwrap().wrapped.key_id, current.key_id());
 
     let moved = both.rewrap_data_key(&generated.wrapped, &context("a", 1)).await.unwrap();
     assert_eq!(moved.key_id, both.current_key().await.unwrap().key_id);
-    let new_only = LocalProvider::new(key(OTHER_KEY), vec![], entropy());
+    let new_only = LocalProvider::new(key(OTHER_KEY), entropy());
     assert_eq!(
         new_only.unwrap_data_key(&moved, &context("a", 1)).await.unwrap().expose(),
         generated.plaintext.expose()
@@ -132,7 +136,7 @@ async fn previous_key_is_used_only_for_unwrapping() {
 #[tokio::test]
 async fn wrong_master_key_is_misconfiguration() {
     let generated = local_provider().generate_data_key(&context("a", 1)).await.unwrap();
-    let other = LocalProvider::new(parse_master_key(OTHER_KEY).unwrap(), vec![], entropy());
+    let other = LocalProvider::new(parse_master_key(OTHER_KEY).unwrap(), entropy());
     let error = other.unwrap_data_key(&generated.wrapped, &context("a", 1)).await.err().unwrap();
     let KmsError::Misconfigured { detail } = &error else { panic!("{error}") };
     for part in [generated.wrapped.key_id.as_str(), other.key_id(), "VAULT_LOCAL_PREVIOUS_KEYS"] {

@@ -7,11 +7,16 @@ mod aws_provider;
 mod aws_regions;
 mod cache;
 mod check;
+mod conformance;
 mod fixture;
 mod local;
 mod outage;
+mod pkcs11;
+mod recovery;
+mod refresh;
 mod resilient;
 mod scripted;
 mod setup;
+mod transit;
 
 use hyperion_vault_fixtures::emulator;

@@ -5,10 +5,10 @@ use std::io::Write;
 use std::net::{Ipv4Addr, TcpListener};
 use std::process::Command;
 
-use hyperion_vault_kms::{ATTEMPT_MAX, AwsConfig, AwsProvider, KeyProvider, check};
+use hyperion_vault_kms::{ATTEMPT_MAX, AwsConfig, AwsProvider, KeyProvider};
 use tokio::time::{Instant, timeout};
 
-use crate::fixture::context;
+use crate::fixture::{check_steps, context};
 
 const ARN: &str = "arn:aws:kms:eu-central-1:123456789012:key/k";
 const NO_IMDS: (&str, &str) = ("AWS_EC2_METADATA_DISABLED", "true");
@@ -54,7 +54,7 @@ async fn call_with_arn() {
 #[ignore = "run as a subprocess by the tests below"]
 async fn call_with_retries() {
     let provider = AwsProvider::new(AwsConfig { key_id: ARN.to_owned() });
-    let generated = check(&provider).await.remove(0);
+    let generated = check_steps(provider).await.remove(0);
     let mut stdout = std::io::stdout();
     writeln!(stdout, "\nERROR {}", generated.result.unwrap_err()).unwrap();
 }

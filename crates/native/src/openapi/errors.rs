@@ -49,7 +49,7 @@ pub(super) fn add(
 ) -> ResponsesBuilder {
     match route.endpoint {
         Endpoint::Health => responses,
-        Endpoint::Ready => responses.response("503", not_ready()),
+        Endpoint::Ready | Endpoint::Serving => responses.response("503", not_ready()),
         _ => ERROR_RESPONSES.iter().filter(|error| can_return(error.status, route, access, takes_body)).fold(
             responses,
             |responses, error| {

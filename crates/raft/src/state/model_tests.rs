@@ -89,6 +89,7 @@ fn sealed(byte: u8) -> SealedVersion {
         nonce: [byte; 24],
         ciphertext: vec![byte; usize::from(byte) * 8],
         wrapped_rotation_at: None,
+        recovery: None,
     }
 }
 

@@ -69,6 +69,7 @@ pub(crate) fn create(number: u64, ciphertext_bytes: usize) -> Command {
         nonce: [2; 24],
         ciphertext: vec![3; ciphertext_bytes],
         wrapped_rotation_at: None,
+        recovery: None,
     };
     Command::CreateSecret(CreateSecret {
         name: secret_name(number),

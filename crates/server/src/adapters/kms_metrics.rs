@@ -12,8 +12,8 @@ use prometheus_client::registry::Registry;
 /// Latency histogram buckets. An attempt times out after 2 s.
 const CALL_SECONDS: [f64; 10] = [0.000_5, 0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 2.5];
 
-const OPERATIONS: [Operation; 4] =
-    [Operation::Generate, Operation::Unwrap, Operation::Rewrap, Operation::CurrentKey];
+const OPERATIONS: [Operation; 5] =
+    [Operation::Generate, Operation::Wrap, Operation::Unwrap, Operation::Rewrap, Operation::CurrentKey];
 const RESULTS: [CallResult; 8] = [
     CallResult::Ok,
     CallResult::Unavailable(Outage::Throttled),

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use hyperion_vault_app::audit_trails::LocalAuditTrail;
+use hyperion_vault_app::key_move;
 use hyperion_vault_app::ports::Peers;
+use hyperion_vault_kms::KeyProvider;
 use hyperion_vault_raft::{Node, PeerRequestHandler};
 
 /// Sends requests to other members.
@@ -24,12 +26,19 @@ impl Peers for RaftPeers {
     }
 }
 
-/// Serves peers' queries from the local audit log.
-pub struct AuditPeerHandler(pub LocalAuditTrail);
+/// Serves peers' audit queries and master key tests.
+pub struct PeerHandler {
+    pub audit_trail: LocalAuditTrail,
+    /// Must not be cached.
+    pub keys: Arc<dyn KeyProvider>,
+}
 
 #[async_trait]
-impl PeerRequestHandler for AuditPeerHandler {
+impl PeerRequestHandler for PeerHandler {
     async fn handle(&self, request: Vec<u8>) -> Option<Vec<u8>> {
-        self.0.handle(&request).await
+        match key_move::handle_peer_request(&*self.keys, &request).await {
+            Some(response) => Some(response),
+            None => self.audit_trail.handle(&request).await,
+        }
     }
 }

@@ -2,8 +2,9 @@
 
 use super::access::BOOTSTRAP_TOKEN_BYTES_RECOMMENDED;
 use super::settings_table::{
-    ALLOWED_IPS, BOOTSTRAP_TOKEN, CLUSTER_SECRET, DEK_CACHE_OUTAGE_TTL_SECS, DEK_CACHE_TTL_SECS, KMS_MODE,
-    LOCAL_MASTER_KEY, LOCAL_PREVIOUS_KEYS, PEERS, RAFT_TLS, TRUST_PROXY, TRUSTED_PROXIES,
+    ALLOWED_IPS, BOOTSTRAP_TOKEN, CLUSTER_PREVIOUS_SECRET, CLUSTER_SECRET, DEK_CACHE_OUTAGE_TTL_SECS,
+    DEK_CACHE_TTL_SECS, KMS_MODE, LOCAL_MASTER_KEY, LOCAL_PREVIOUS_KEYS, PEERS, RAFT_TLS, TRANSIT_ADDR,
+    TRUST_PROXY, TRUSTED_PROXIES,
 };
 
 /// Longer values are truncated in messages.
@@ -35,8 +36,26 @@ pub enum Warning {
         LOCAL_MASTER_KEY.name
     )]
     EphemeralMasterKey,
-    #[error("{name}: ignored because {} is {mode}", KMS_MODE.name)]
-    UnusedInKmsMode { name: &'static str, mode: &'static str },
+    #[error(
+        "{}: ignored because {} is {mode}; to unwrap with this key, list it in {}",
+        LOCAL_MASTER_KEY.name,
+        KMS_MODE.name,
+        LOCAL_PREVIOUS_KEYS.name
+    )]
+    UnusedMasterKey { mode: &'static str },
+    #[error("{name}: ignored because {} is local and {} is not set", KMS_MODE.name, LOCAL_MASTER_KEY.name)]
+    UnusedWithEphemeralKey { name: &'static str },
+    #[error(
+        "{name}: kept for existing data keys; remove it once `kms status` no longer lists its master key"
+    )]
+    OtherProvider { name: &'static str },
+    #[error("{}: not HTTPS, so data keys and the token are sent unencrypted", TRANSIT_ADDR.name)]
+    PlainTransit,
+    #[error(
+        "{}: its holder can act as a member; remove it once every node has the new secret",
+        CLUSTER_PREVIOUS_SECRET.name
+    )]
+    PreviousClusterSecret,
     #[error(
         "{}: ignored because {} is 0, which disables the data key cache",
         DEK_CACHE_OUTAGE_TTL_SECS.name,
@@ -45,10 +64,10 @@ pub enum Warning {
     OutageWithoutCache,
     #[error(
         "{}: the cluster secret is derived from {}, so nodes that still use a previous key cannot \
-         connect to this one; set the same {} on every node, or restart all nodes together",
+         connect to this one; set {} to that key during the rolling restart",
         LOCAL_PREVIOUS_KEYS.name,
         LOCAL_MASTER_KEY.name,
-        CLUSTER_SECRET.name
+        CLUSTER_PREVIOUS_SECRET.name
     )]
     ClusterSecretChanged,
     #[error("{}: ignored because {} is not true", TRUSTED_PROXIES.name, TRUST_PROXY.name)]

@@ -1,11 +1,13 @@
 //! Names, allowed values, defaults and descriptions of all settings.
 
 mod document;
+mod keys;
 
 use hyperion_vault_core::limits::PERIOD_MAX;
 use hyperion_vault_core::lockout::LOCKOUT_FAILURES_LIMIT;
 
 pub use document::document;
+pub use keys::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Setting {
@@ -143,66 +145,6 @@ pub const DB_PATH: Setting = Setting {
     values: Values::Path,
     default: Default::Is("vault.redb"),
     doc: "Path of the state file. The Raft log (`.raft.log`), snapshots (`.snapshots`) and lock file (`.lock`) are stored next to it.",
-};
-pub const KMS_MODE: Setting = Setting {
-    name: "VAULT_KMS_MODE",
-    values: Values::Words(&["aws", "local"]),
-    default: Default::Is("aws"),
-    doc: "Master key provider: AWS KMS, or the local key in `VAULT_LOCAL_MASTER_KEY`.",
-};
-pub const KMS_KEY_ID: Setting = Setting {
-    name: "VAULT_KMS_KEY_ID",
-    values: Values::Text("key ID, ARN or alias"),
-    default: Default::Unset("required in `aws` mode"),
-    doc: "AWS KMS key that wraps new data keys. Credentials, region and endpoint come from the standard AWS SDK configuration (`AWS_*`).",
-};
-pub const KMS_MAX_RETRIES: Setting = Setting {
-    name: "VAULT_KMS_MAX_RETRIES",
-    values: Values::Number { min: 0, max: 100 },
-    default: Default::Is("5"),
-    doc: "Maximum retries of a KMS request after throttling, a timeout or a service error, within 4 s in total. 0 disables retries.",
-};
-pub const KMS_REWRAP_ENABLED: Setting = Setting {
-    name: "VAULT_KMS_REWRAP_ENABLED",
-    values: FLAG,
-    default: Default::Is("false"),
-    doc: "Whether the leader polls for master key rotations and rewraps all data keys when it detects one.",
-};
-pub const KMS_REWRAP_POLL_SECS: Setting = Setting {
-    name: "VAULT_KMS_REWRAP_POLL_SECS",
-    values: Values::Number { min: 1, max: 366 * DAY_SECS },
-    default: Default::Is("86400"),
-    doc: "Interval between checks for a master key rotation, in seconds.",
-};
-pub const KMS_REWRAP_MAX_PER_SEC: Setting = Setting {
-    name: "VAULT_KMS_REWRAP_MAX_PER_SEC",
-    values: Values::Number { min: 0, max: 100_000 },
-    default: Default::Is("10"),
-    doc: "Maximum number of data keys rewrapped per second. 0 means no limit.",
-};
-pub const LOCAL_MASTER_KEY: Setting = Setting {
-    name: "VAULT_LOCAL_MASTER_KEY",
-    values: Values::Secret,
-    default: Default::Unset("a random key that is lost when the process exits"),
-    doc: "Master key for `local` mode: 32 bytes, base64-encoded. Must be the same on every node.",
-};
-pub const LOCAL_PREVIOUS_KEYS: Setting = Setting {
-    name: "VAULT_LOCAL_PREVIOUS_KEYS",
-    values: Values::Secret,
-    default: Default::Unset("none"),
-    doc: "Up to 16 previous master keys for `local` mode, base64-encoded and comma-separated. Used to unwrap data keys that have not been rewrapped yet.",
-};
-pub const DEK_CACHE_TTL_SECS: Setting = Setting {
-    name: "VAULT_DEK_CACHE_TTL_SECS",
-    values: Values::Number { min: 0, max: DAY_SECS },
-    default: Default::Is("300"),
-    doc: "How long an unwrapped data key is cached, in seconds. 0 disables the cache.",
-};
-pub const DEK_CACHE_OUTAGE_TTL_SECS: Setting = Setting {
-    name: "VAULT_DEK_CACHE_OUTAGE_TTL_SECS",
-    values: Values::Number { min: 0, max: 7 * DAY_SECS },
-    default: Default::Is("0"),
-    doc: "How much longer a data key stays cached while the KMS is unavailable, in seconds.",
 };
 pub const ALLOWED_IPS: Setting = Setting {
     name: "VAULT_ALLOWED_IPS",
@@ -372,6 +314,12 @@ pub const CLUSTER_SECRET: Setting = Setting {
     default: Default::Unset("in local mode, derived from the master key"),
     doc: "Shared secret that nodes use to authenticate each other. Use at least 16 random bytes, preferably 32.",
 };
+pub const CLUSTER_PREVIOUS_SECRET: Setting = Setting {
+    name: "VAULT_CLUSTER_PREVIOUS_SECRET",
+    values: Values::Secret,
+    default: Default::Unset("none"),
+    doc: "The earlier cluster secret, or the local master key that it was derived from. Lets this node connect to members that still use it. Remove it after every node has the new secret.",
+};
 pub const RAFT_TLS: Setting = Setting {
     name: "VAULT_RAFT_TLS",
     values: Values::Words(&["on", "off"]),
@@ -448,6 +396,16 @@ pub const TABLE: &[&Setting] = &[
     &KMS_REWRAP_MAX_PER_SEC,
     &LOCAL_MASTER_KEY,
     &LOCAL_PREVIOUS_KEYS,
+    &PKCS11_MODULE,
+    &PKCS11_TOKEN_LABEL,
+    &PKCS11_PIN,
+    &PKCS11_KEY_LABEL,
+    &TRANSIT_ADDR,
+    &TRANSIT_TOKEN,
+    &TRANSIT_KEY,
+    &TRANSIT_NAMESPACE,
+    &TRANSIT_CA_FILE,
+    &RECOVERY_RECIPIENTS,
     &DEK_CACHE_TTL_SECS,
     &DEK_CACHE_OUTAGE_TTL_SECS,
     &ALLOWED_IPS,
@@ -478,6 +436,7 @@ pub const TABLE: &[&Setting] = &[
     &NODE_ID,
     &PEERS,
     &CLUSTER_SECRET,
+    &CLUSTER_PREVIOUS_SECRET,
     &RAFT_TLS,
     &RAFT_TLS_CERT,
     &RAFT_TLS_KEY,

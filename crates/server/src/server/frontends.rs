@@ -8,6 +8,7 @@ use hyperion_vault_app::audit_trails::AuditTrails;
 use hyperion_vault_app::auth_settings::AuthSettings;
 use hyperion_vault_app::authentication::{Authenticator, LockoutGuard};
 use hyperion_vault_app::cluster::Cluster;
+use hyperion_vault_app::key_status::KeyStatus;
 use hyperion_vault_app::logins::Logins;
 use hyperion_vault_app::mounts::Mounts;
 use hyperion_vault_app::policies::Policies;
@@ -192,10 +193,18 @@ impl Components {
             cluster: Cluster::new(Arc::clone(replica), Arc::new(RaftMembership(Arc::clone(&self.node)))),
             rewrap_passes: RewrapPasses::new(
                 Arc::clone(replica),
-                Arc::clone(&self.keys) as Arc<_>,
+                Arc::clone(&self.keys.cached) as Arc<_>,
                 rewrap_enabled,
                 stop.clone(),
-            ),
+            )
+            .with_key_move(self.keys.key_move.clone()),
+            key_status: KeyStatus {
+                replica: Arc::clone(replica),
+                provider: self.keys.ring.current().kind(),
+                keys: Arc::clone(&self.keys.cached) as Arc<_>,
+                key_move: self.keys.key_move.clone(),
+                recovery: self.keys.recovery.clone(),
+            },
             backups: Arc::clone(&self.backups),
             audit_log: Arc::clone(&self.audit_log),
             audit_heads: AuditHeads::new(Arc::clone(replica)),
@@ -222,6 +231,7 @@ impl Components {
             service_tokens,
             cluster,
             rewrap_passes,
+            key_status,
             backups,
             audit_log,
             audit_heads,
@@ -241,6 +251,7 @@ impl Components {
             logins,
             cluster,
             rewrap_passes,
+            key_status,
             backups,
             audit_log,
             audit_heads,

@@ -1,61 +1,135 @@
-//! Constructs the configured key provider.
+//! Constructs the configured key providers.
 //!
-//! From the outside in, the layers are: error logging, the data key cache, retries with a circuit breaker, and the
-//! provider.
+//! From the outside in, the layers are: error logging, the data key cache, the key ring, and for each provider, retries
+//! with a circuit breaker.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use hyperion_vault_app::grants::GrantVerifier;
+use hyperion_vault_app::key_move::KeyMove;
 use hyperion_vault_app::logging_keys::LoggingKeyProvider;
+use hyperion_vault_app::ports::Peers;
 use hyperion_vault_app::recovery::{RecoveryError, request_admin_recovery};
+use hyperion_vault_app::recovery_key::RecoveryKeys;
+use hyperion_vault_app::replica::Replica;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_kms::{
-    AwsConfig, AwsProvider, CacheConfig, CachingKeyProvider, CheckStep, EncryptionContext, KeyProvider,
-    KmsObserver, KmsRetryConfig, LocalProvider, RetryingKeyProvider, check,
+    AwsProvider, Backend, CacheConfig, CachingKeyProvider, EncryptionContext, KeyProvider, KeyRing,
+    KmsObserver, KmsRetryConfig, LocalProvider, Pkcs11Provider, ProviderCheck, RetryingKeyProvider,
+    TransitProvider, check,
 };
 use zeroize::Zeroizing;
 
 use crate::adapters::entropy::OsEntropy;
-use crate::config::{self, KmsMode, Settings};
+use crate::adapters::kms_metrics::KmsMetrics;
+use crate::config::{self, Provider, Settings};
 
 /// Cache capacity. Each entry uses 32 bytes plus about 200 bytes of overhead.
 const CACHED_DATA_KEYS_MAX: u64 = 100_000;
 /// Bounds how long an expired data key stays in memory.
 const CACHE_SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+/// Bounds how late a credential is renewed.
+const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The key provider with all its layers.
-pub(super) type Keys = LoggingKeyProvider<CachingKeyProvider<RetryingKeyProvider<Arc<dyn KeyProvider>>>>;
+/// The key ring with its outer layers.
+pub(super) type Keys = LoggingKeyProvider<CachingKeyProvider<Arc<KeyRing>>>;
 
-/// Moves the master keys out of `settings`, so that only the provider holds them.
-pub(super) fn provider_chain(
-    settings: &mut config::Keys,
-    entropy: &Arc<dyn Entropy>,
-    observer: Arc<dyn KmsObserver>,
-) -> Keys {
-    let provider = provider(&mut settings.mode, Arc::clone(entropy));
-    let retry_config = KmsRetryConfig { retries_max: settings.retries_max };
-    let retrying = RetryingKeyProvider::new(provider, retry_config, Arc::clone(entropy), observer);
+/// The node's components for key management.
+pub(super) struct KeyManagement {
+    pub(super) cached: Arc<Keys>,
+    pub(super) ring: Arc<KeyRing>,
+    /// `None` if only one provider is configured.
+    pub(super) key_move: Option<Arc<KeyMove>>,
+    /// `None` without recovery recipients.
+    pub(super) recovery: Option<Arc<RecoveryKeys>>,
+}
+
+impl KeyManagement {
+    /// Moves the master keys and credentials out of `settings`, so that only the providers hold them.
+    pub(super) fn new(
+        settings: &mut config::Keys,
+        entropy: &Arc<dyn Entropy>,
+        observer: Arc<dyn KmsObserver>,
+        (replica, peers): (&Arc<Replica>, Arc<dyn Peers>),
+        grants: &Arc<GrantVerifier>,
+    ) -> KeyManagement {
+        let ring = Arc::new(key_ring(settings, entropy, Some(observer)));
+        let key_move =
+            (!ring.others().is_empty()).then(|| KeyMove::new(Arc::clone(replica), Arc::clone(&ring), peers));
+        let recipients = settings.recovery_recipients.take();
+        KeyManagement {
+            cached: Arc::new(cached(Arc::clone(&ring), settings)),
+            ring,
+            key_move: key_move.map(Arc::new),
+            recovery: recipients
+                .map(|recipients| Arc::new(RecoveryKeys::new(recipients, Arc::clone(grants)))),
+        }
+    }
+
+    /// Evicts expired data keys and renews credentials. Never returns.
+    pub(super) fn maintain(&self) -> impl Future<Output = ()> + use<> {
+        let (keys, ring) = (Arc::clone(&self.cached), Arc::clone(&self.ring));
+        async move {
+            tokio::join!(sweep(&keys), renew_credentials(&ring));
+        }
+    }
+}
+
+fn cached(ring: Arc<KeyRing>, settings: &config::Keys) -> Keys {
     let cache_config = CacheConfig {
         ttl: Duration::from_secs(settings.data_key_cache_ttl.get()),
         outage_ttl: Duration::from_secs(settings.data_key_cache_outage_ttl.get()),
         entries_max: CACHED_DATA_KEYS_MAX,
     };
-    LoggingKeyProvider::new(CachingKeyProvider::new(retrying, cache_config))
+    LoggingKeyProvider::new(CachingKeyProvider::new(ring, cache_config))
 }
 
-fn provider(mode: &mut KmsMode, entropy: Arc<dyn Entropy>) -> Arc<dyn KeyProvider> {
-    match mode {
-        KmsMode::Aws { key_id } => Arc::new(AwsProvider::new(AwsConfig { key_id: std::mem::take(key_id) })),
-        KmsMode::Local { master_key, previous } => Arc::new(match master_key.take() {
-            Some(current) => LocalProvider::new(current, std::mem::take(previous), entropy),
-            None => LocalProvider::ephemeral(entropy),
-        }),
+/// Without an observer, the providers have no retries and no circuit breaker.
+fn key_ring(
+    settings: &mut config::Keys,
+    entropy: &Arc<dyn Entropy>,
+    observer: Option<Arc<dyn KmsObserver>>,
+) -> KeyRing {
+    let layers = Layers { entropy, retries: KmsRetryConfig { retries_max: settings.retries_max }, observer };
+    let others = std::mem::take(&mut settings.others).into_iter().map(|provider| layers.backend(provider));
+    KeyRing::new(layers.backend(std::mem::take(&mut settings.current)), others.collect())
+}
+
+struct Layers<'a> {
+    entropy: &'a Arc<dyn Entropy>,
+    retries: KmsRetryConfig,
+    observer: Option<Arc<dyn KmsObserver>>,
+}
+
+impl Layers<'_> {
+    fn backend(&self, provider: Provider) -> Arc<dyn Backend> {
+        let entropy = Arc::clone(self.entropy);
+        let backend: Arc<dyn Backend> = match provider {
+            Provider::Aws(config) => Arc::new(AwsProvider::new(config)),
+            Provider::Pkcs11(config) => Arc::new(Pkcs11Provider::new(config, entropy)),
+            Provider::Transit(config) => Arc::new(TransitProvider::new(config, entropy)),
+            Provider::Local(key) => Arc::new(LocalProvider::new(key, entropy)),
+            Provider::Ephemeral => Arc::new(LocalProvider::ephemeral(entropy)),
+        };
+        let Some(observer) = self.observer.clone() else { return backend };
+        Arc::new(RetryingKeyProvider::new(backend, self.retries, Arc::clone(self.entropy), observer))
     }
 }
 
+fn os_entropy() -> Arc<dyn Entropy> {
+    Arc::new(OsEntropy)
+}
+
 /// Runs each required KMS operation once and returns the results.
-pub async fn check_keys(mut keys: config::Keys) -> Vec<CheckStep> {
-    check(&*provider(&mut keys.mode, Arc::new(OsEntropy))).await
+pub async fn check_keys(mut keys: config::Keys) -> Vec<ProviderCheck> {
+    check(&key_ring(&mut keys, &os_entropy(), None)).await
+}
+
+/// Returns the provider that wraps new data keys, with retries, for use outside a server.
+#[must_use]
+pub fn current_provider(mut keys: config::Keys) -> Arc<dyn Backend> {
+    Arc::clone(key_ring(&mut keys, &os_entropy(), Some(Arc::new(KmsMetrics::default()))).current())
 }
 
 /// Creates a new admin token for a stopped node. See [`request_admin_recovery`].
@@ -63,18 +137,23 @@ pub async fn check_keys(mut keys: config::Keys) -> Vec<CheckStep> {
 /// # Errors
 /// Fails if the state or integrity key cannot be opened, or the recovery file cannot be written.
 pub async fn recover_admin(mut settings: Settings) -> Result<Zeroizing<String>, RecoveryError> {
-    let entropy: Arc<dyn Entropy> = Arc::new(OsEntropy);
-    let keys = provider(&mut settings.keys.mode, Arc::clone(&entropy));
-    request_admin_recovery(&settings.storage.state_file, &*keys, &*entropy).await
+    let keys = key_ring(&mut settings.keys, &os_entropy(), None);
+    request_admin_recovery(&settings.storage.state_file, &keys, &OsEntropy).await
 }
 
-/// Periodically evicts expired data keys. Never returns.
-pub(super) async fn sweep(keys: Arc<Keys>) {
+async fn sweep(keys: &Keys) {
     // The probe reveals the current master key ID, which is needed to count versions awaiting a rewrap.
     let _ = keys.generate_data_key(&EncryptionContext::for_probe()).await;
     loop {
         tokio::time::sleep(CACHE_SWEEP_INTERVAL).await;
         keys.provider().evict_expired().await;
+    }
+}
+
+async fn renew_credentials(ring: &KeyRing) {
+    loop {
+        ring.renew_credentials().await;
+        tokio::time::sleep(RENEWAL_CHECK_INTERVAL).await;
     }
 }
 
@@ -86,7 +165,6 @@ mod tests {
     use hyperion_vault_kms::KmsError;
 
     use super::*;
-    use crate::adapters::kms_metrics::KmsMetrics;
 
     const OLD_KEY: (&str, &str) = ("VAULT_LOCAL_MASTER_KEY", "AwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwM=");
     const NEW_KEY: (&str, &str) = ("VAULT_LOCAL_MASTER_KEY", "BAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQ=");
@@ -101,8 +179,9 @@ mod tests {
     }
 
     fn chain(vars: &[(&str, &str)]) -> Keys {
-        let entropy: Arc<dyn Entropy> = Arc::new(OsEntropy);
-        provider_chain(&mut settings(vars), &entropy, Arc::new(KmsMetrics::default()))
+        let mut settings = settings(vars);
+        let ring = key_ring(&mut settings, &os_entropy(), Some(Arc::new(KmsMetrics::default())));
+        cached(Arc::new(ring), &settings)
     }
 
     #[tokio::test]
@@ -135,7 +214,7 @@ mod tests {
 
     #[tokio::test]
     async fn checks_configured_provider() {
-        let steps = check_keys(settings(&[OLD_KEY])).await;
+        let steps = check_keys(settings(&[OLD_KEY])).await.remove(0).steps;
         assert!(steps.len() >= 4 && steps.iter().all(|step| step.result.is_ok()), "{steps:?}");
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use hyperion_vault_app::cluster::HostPort;
 use hyperion_vault_core::ports::{Clock, Entropy};
-use hyperion_vault_raft::tls::{ClusterSecret, NodeTls, TlsError, TransportSecurity};
+use hyperion_vault_raft::tls::{NodeTls, TlsError, TransportSecurity};
 use hyperion_vault_raft::{NodeConfig, RANDOM_ID_BYTES};
 
 use crate::config::{PeerSecurity, Settings};
@@ -61,11 +61,9 @@ fn transport_security(
     let tls = match security {
         PeerSecurity::Plain => return Ok(TransportSecurity::Plain),
         PeerSecurity::Files(files) => NodeTls::from_files(files.clone(), node_id, clock)?,
-        PeerSecurity::Secret(text) => {
-            let secret = ClusterSecret::from_text(text.expose().as_bytes())?;
-            NodeTls::derived(&secret, node_id, clock)?
+        PeerSecurity::Secret(secret) | PeerSecurity::MasterKey(secret) => {
+            NodeTls::derived(secret, node_id, clock)?
         }
-        PeerSecurity::MasterKey(secret) => NodeTls::derived(secret, node_id, clock)?,
     };
     Ok(TransportSecurity::Tls(Arc::new(tls)))
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_app::grants::GrantVerifier;
+use hyperion_vault_app::recovery_key::Coverage;
 use hyperion_vault_audit::AuditLog;
 use hyperion_vault_core::state::table::{meta, rewrap, rotation_due};
 use hyperion_vault_http::tls::ReloadableTls;
@@ -12,22 +13,24 @@ use hyperion_vault_raft::{MemberStatus, Node};
 use hyperion_vault_telemetry::metrics::{MetricValue, ObservedMetric};
 use hyperion_vault_telemetry::output::log_lines_dropped;
 
-use super::keys::Keys;
+use super::keys::{KeyManagement, Keys};
 
 pub(super) fn all(
     audit_log: &Arc<AuditLog>,
-    keys: &Arc<Keys>,
+    key_management: &KeyManagement,
     node: &Arc<Node>,
     grants: &Arc<GrantVerifier>,
     tls: Option<&Arc<ReloadableTls>>,
 ) -> Vec<ObservedMetric> {
+    let keys = &key_management.cached;
     let metrics = audit_metrics(audit_log).into_iter().chain(key_metrics(keys));
     let metrics =
         metrics.chain(storage_metrics(node)).chain(consensus_metrics(node)).chain(rewrap_metrics(node, keys));
-    let metrics = metrics
-        .chain(rotation_metrics(node))
-        .chain(grant_metrics(grants))
-        .chain([tls_metric(tls), log_metric()]);
+    let metrics = metrics.chain(rotation_metrics(node)).chain(grant_metrics(grants)).chain([
+        recovery_metric(node, key_management),
+        tls_metric(tls),
+        log_metric(),
+    ]);
     metrics.collect()
 }
 
@@ -167,6 +170,15 @@ fn rewrap_metrics(node: &Arc<Node>, keys: &Arc<Keys>) -> [ObservedMetric; 2] {
             },
         ),
     ]
+}
+
+fn recovery_metric(node: &Arc<Node>, keys: &KeyManagement) -> ObservedMetric {
+    let sources = Arc::new((Arc::clone(node), keys.recovery.clone()));
+    let help = "Versions without a recovery copy for this node's recipients; 0 if it has none";
+    gauge("recovery_pending_versions", help, &sources, |(node, recovery)| match recovery {
+        Some(recovery) => Some(signed(Coverage::of(Some(recovery), &*node.view()).ok()?.pending())),
+        None => Some(0),
+    })
 }
 
 /// Limits the work done per scrape.

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use hyperion_vault_app::secrets::RotationDependencies;
 use hyperion_vault_app::worker::{
-    AccessSweep, AuditAnchor, BackupTimer, Expiry, GrantCheck, Purge, RestoreCleanup, Rewrap, RewrapTimers,
-    Rotation, RotationAttempts, ScheduledBackup, StaleTokens, Supervisor, TokenUsage,
+    AccessSweep, AuditAnchor, BackfillTimer, BackupTimer, Expiry, GrantCheck, Purge, RecoveryBackfill,
+    RestoreCleanup, Rewrap, RewrapTimers, Rotation, RotationAttempts, ScheduledBackup, StaleTokens,
+    Supervisor, TokenUsage,
 };
 use tokio::sync::RwLock;
 use tokio_util::sync::CancellationToken;
@@ -51,16 +52,7 @@ impl Components {
             metrics: Arc::clone(&self.metrics),
             request_ids: self.request_ids.clone(),
         });
-        workers.run(Rewrap {
-            replica: Arc::clone(&self.replica),
-            keys: Arc::clone(&self.keys) as Arc<_>,
-            audit_log: Arc::clone(&self.audit_log),
-            metrics: Arc::clone(&self.metrics),
-            request_ids: self.request_ids.clone(),
-            config: settings.rewrap,
-            timers: RewrapTimers::new(&settings.rewrap),
-            stop: stop.clone(),
-        });
+        self.run_key_workers(&mut workers, settings, stop);
         workers.run(GrantCheck::new(
             Arc::clone(&self.replica),
             Arc::clone(&self.grants),
@@ -89,6 +81,35 @@ impl Components {
         workers.run(RestoreCleanup { replica: Arc::clone(&self.replica) });
         workers.run(TokenUsage { replica: Arc::clone(&self.replica), uses: Arc::clone(&self.uses) });
         workers
+    }
+
+    fn run_key_workers(&self, workers: &mut Supervisor, settings: &Workers, stop: &CancellationToken) {
+        workers.run(Rewrap {
+            replica: Arc::clone(&self.replica),
+            keys: Arc::clone(&self.keys.cached) as Arc<_>,
+            key_move: self.keys.key_move.clone(),
+            audit_log: Arc::clone(&self.audit_log),
+            metrics: Arc::clone(&self.metrics),
+            request_ids: self.request_ids.clone(),
+            config: settings.rewrap,
+            timers: RewrapTimers::new(&settings.rewrap),
+            stop: stop.clone(),
+        });
+        if let Some(key_move) = &self.keys.key_move {
+            workers.run(Arc::clone(key_move));
+        }
+        if let Some(recovery) = &self.keys.recovery {
+            workers.run(RecoveryBackfill {
+                replica: Arc::clone(&self.replica),
+                keys: Arc::clone(&self.keys.ring) as Arc<_>,
+                recovery: Arc::clone(recovery),
+                audit_log: Arc::clone(&self.audit_log),
+                request_ids: self.request_ids.clone(),
+                versions_per_sec_max: settings.rewrap.versions_per_sec_max,
+                timer: BackfillTimer::default(),
+                stop: stop.clone(),
+            });
+        }
     }
 
     fn attempts(&self, stop: &CancellationToken) -> RotationAttempts {

@@ -15,6 +15,7 @@ use hyperion_vault_app::backup::{BackupDependencies, Backups};
 use hyperion_vault_app::bootstrap::ClusterBootstrap;
 use hyperion_vault_app::cluster::Cluster;
 use hyperion_vault_app::grants::GrantVerifier;
+use hyperion_vault_app::key_status::KeyStatus;
 use hyperion_vault_app::logins::{IdentityProvider, KubernetesApi, Logins, ProviderError, ProviderRequest};
 use hyperion_vault_app::mounts::Mounts;
 use hyperion_vault_app::policies::Policies;
@@ -37,7 +38,7 @@ use hyperion_vault_core::lockout::LockoutConfig;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_http::serve::Peer;
-use hyperion_vault_kms::{LocalProvider, parse_master_key};
+use hyperion_vault_kms::{LocalProvider, ProviderKind, parse_master_key};
 use hyperion_vault_native::NativeApi;
 use hyperion_vault_pipeline::{AllowedHosts, Consistency, Guard, HostNames, Pipeline};
 use hyperion_vault_raft::Node;
@@ -96,8 +97,7 @@ struct Parts {
 impl Parts {
     fn new(node: &Arc<Node>, seed: u64) -> Parts {
         let (entropy, grants) = (Arc::new(Random::new(seed)), Arc::new(GrantVerifier::default()));
-        let keys =
-            Arc::new(LocalProvider::new(parse_master_key(MASTER_KEY).unwrap(), Vec::new(), entropy.clone()));
+        let keys = Arc::new(LocalProvider::new(parse_master_key(MASTER_KEY).unwrap(), entropy.clone()));
         let replica = Arc::new(Replica::new(Arc::new(RaftConsensus(node.clone())), node.cluster_clock()));
         Parts {
             sealing: Arc::new(Sealing::new(keys.clone(), entropy.clone())),
@@ -170,6 +170,13 @@ impl Parts {
             service_tokens: self.service_tokens(),
             cluster: Cluster::new(replica.clone(), Arc::new(RaftMembership(node.clone()))),
             rewrap_passes: RewrapPasses::new(replica.clone(), keys.clone(), false, CancellationToken::new()),
+            key_status: KeyStatus {
+                replica: replica.clone(),
+                provider: ProviderKind::Local,
+                keys: keys.clone(),
+                key_move: None,
+                recovery: None,
+            },
             backups: Arc::new(Backups::new(BackupDependencies {
                 replica: replica.clone(),
                 grants: grants.clone(),

@@ -8,6 +8,7 @@ use futures::stream;
 use hyperion_vault_app::cluster::{ClusterOverview, NewNode, NodeId};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::{MemberStatus, Role};
+use hyperion_vault_app::recovery_key::Coverage;
 use hyperion_vault_app::rewrap::RewrapProgress;
 use hyperion_vault_audit::{Action as AuditAction, Outcome, Query};
 use hyperion_vault_core::name::SecretName;
@@ -26,8 +27,8 @@ use crate::notice::{Notice, NoticeKind};
 use crate::response::{self, render_mode, render_view};
 use crate::session::User;
 use crate::view::{
-    Alert, Attention, Backups, Field, Health, KmsStatus, Lockout, Node, NodeState, Rewrapping, Rotation,
-    Rotations,
+    Alert, Attention, Backups, Field, Health, KmsStatus, Lockout, Node, NodeState, RecoveryKey, Rewrapping,
+    Rotation, Rotations,
 };
 
 const SEE_OTHER: u16 = 303;
@@ -176,7 +177,10 @@ impl WebUi {
             new_node_address: Field::default(),
             rotations: rotations(&rotating),
             backups,
-            keys: keys(self.rewrap_passes.progress(user.admin()?).await?),
+            keys: keys(
+                self.rewrap_passes.progress(user.admin()?).await?,
+                &self.key_status.coverage(user.admin()?)?,
+            ),
             lockouts: lockouts
                 .map(|lockout| Lockout { address: lockout.client.to_string(), until: lockout.until })
                 .collect(),
@@ -266,7 +270,7 @@ fn rotations(rotating: &[Secret]) -> Rotations {
     }
 }
 
-fn keys(progress: RewrapProgress) -> KmsStatus {
+fn keys(progress: RewrapProgress, coverage: &Coverage) -> KmsStatus {
     let RewrapProgress { enabled, rewrap_state, pending, .. } = progress;
     let rewrapping = if pending.count() > 0 {
         Rewrapping::Pending {
@@ -284,6 +288,14 @@ fn keys(progress: RewrapProgress) -> KmsStatus {
     KmsStatus {
         master_key: rewrap_state.map(|rewrap_state| rewrap_state.target.kms_key_id).unwrap_or_default(),
         rewrapping,
+        recovery: match coverage.pending() {
+            _ if coverage.recipients.is_empty() => RecoveryKey::None,
+            0 => RecoveryKey::Complete,
+            _ => RecoveryKey::Partial {
+                covered: if coverage.is_integrity_key_covered { coverage.covered_versions } else { 0 },
+                versions: coverage.total_versions,
+            },
+        },
     }
 }
 

@@ -77,6 +77,15 @@ pub struct KmsStatus {
     /// Empty if unknown.
     pub master_key: String,
     pub rewrapping: Rewrapping,
+    pub recovery: RecoveryKey,
+}
+
+/// How much of the vault an offline recovery key covers.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum RecoveryKey {
+    None,
+    Complete,
+    Partial { covered: u64, versions: u64 },
 }
 
 /// Progress of rewrapping data keys with the latest master key.

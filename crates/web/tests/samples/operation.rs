@@ -1,6 +1,6 @@
 use hyperion_vault_web::view::{
     Alert, Attention, Audit, AuditFilter, AuditOutcome, AuditRecord, AuditResource, Backups, Field, Health,
-    Integrity, KmsStatus, Lockout, Node, NodeState, Rewrapping, Rotations, Trail,
+    Integrity, KmsStatus, Lockout, Node, NodeState, RecoveryKey, Rewrapping, Rotations, Trail,
 };
 
 use super::{DAY, HOUR, MINUTE, Sample, Text, ago, ahead, frame, sample};
@@ -23,6 +23,7 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
     let adding = Health {
         new_node_id: Field::with_error(text("3"), text("Node 3 already exists.")),
         keys: KmsStatus {
+            recovery: RecoveryKey::Complete,
             master_key: text("local"),
             rewrapping: Rewrapping::Done { at: Some(ago(9 * DAY)) },
         },
@@ -208,6 +209,7 @@ fn health(text: Text) -> Health {
         },
         backups: Backups { last: Some((ago(6 * HOUR), text("backup-nightly"))), covers_entire_log: true },
         keys: KmsStatus {
+            recovery: RecoveryKey::Partial { covered: 120, versions: 4_000 },
             master_key: text("alias/vault-production"),
             rewrapping: Rewrapping::Pending { done: 6_420, versions: 9_874, is_running: false },
         },

@@ -77,10 +77,10 @@ spec:
             periodSeconds: 10
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /readyz, port: api, scheme: HTTPS}
+            # Unlike /readyz, this passes during a KMS outage, when cached data keys still serve reads.
+            httpGet: {path: /servingz, port: api, scheme: HTTPS}
             periodSeconds: 2
-            # The readiness check may call the KMS.
-            timeoutSeconds: 9
+            timeoutSeconds: 3
           resources: {{- toYaml .Values.resources | nindent 12 }}
           securityContext:
             allowPrivilegeEscalation: false

@@ -8,6 +8,7 @@ use hyperion_vault_api::time::{parse_rfc3339, rfc3339};
 use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_core::state::table::meta::WrappedIntegrityKey;
 use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_core::wrap::{RecipientsId, RecoveryCopy};
 use serde::{Deserialize, Serialize};
 
 use super::{BACKUP_FORMAT, Counts, Header, KmsKeyUse};
@@ -36,6 +37,28 @@ struct IntegrityKeyField {
     kms_key_id: String,
     wrapped: String,
     wrapped_rotation_at: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    recovery: Option<RecoveryField>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RecoveryField {
+    /// In hex.
+    recipients_id: String,
+    /// In base64.
+    age: String,
+}
+
+impl RecoveryField {
+    fn of(copy: &RecoveryCopy) -> RecoveryField {
+        RecoveryField { recipients_id: hex::encode(copy.recipients.0), age: STANDARD.encode(&copy.encrypted) }
+    }
+
+    fn copy(self) -> Option<RecoveryCopy> {
+        let recipients = RecipientsId(hex::decode(self.recipients_id).ok()?.try_into().ok()?);
+        Some(RecoveryCopy { recipients, encrypted: STANDARD.decode(self.age).ok()? })
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -67,7 +90,7 @@ impl HeaderLine {
     pub(super) fn of(header: &Header) -> HeaderLine {
         let key = &header.integrity_key;
         HeaderLine {
-            hyperion_vault_backup: BACKUP_FORMAT,
+            hyperion_vault_backup: if key.recovery.is_some() { BACKUP_FORMAT } else { 1 },
             cluster_id: hex::encode(header.cluster_id),
             log_index: header.log_index,
             time: rfc3339(header.time),
@@ -77,6 +100,7 @@ impl HeaderLine {
                 kms_key_id: key.kms_key_id.clone(),
                 wrapped: STANDARD.encode(&key.wrapped),
                 wrapped_rotation_at: key.wrapped_rotation_at.map(rfc3339),
+                recovery: key.recovery.as_ref().map(RecoveryField::of),
             },
         }
     }
@@ -95,6 +119,7 @@ impl HeaderLine {
                 kms_key_id: key.kms_key_id,
                 wrapped: STANDARD.decode(&key.wrapped).ok()?,
                 wrapped_rotation_at: parse_time(key.wrapped_rotation_at.as_deref())?,
+                recovery: key.recovery.map_or(Some(None), |field| field.copy().map(Some))?,
             },
         })
     }

@@ -19,9 +19,9 @@ use hyperion_vault_kms::{KeyProvider, KmsError, WrappedDataKey};
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use super::pace::{FailureTracker, RateLimit};
 use crate::error::AppError;
 use crate::replica::Replica;
+use crate::worker::pace::{FailureTracker, RateLimit};
 
 /// Enough concurrent KMS calls to hide latency without slowing client requests.
 const CONCURRENT_CALLS: usize = 8;

@@ -10,22 +10,24 @@ use crate::vault::Vault;
 
 const PAGE: &str = "docs/key-management.md";
 
+/// Returns an example block that points the `aws` CLI and the vault at the emulator.
+pub(super) fn aws_setup(emulator: &Emulator) -> String {
+    // AWS CLI version 1, from PyPI, ignores `AWS_REGION`.
+    let variables = emulator.env().into_iter().chain([("AWS_DEFAULT_REGION", REGION.to_owned())]);
+    let exports: String = variables.map(|(name, value)| format!("export {name}='{value}'\n")).collect();
+    let tools = Emulator::tools().canonicalize().unwrap();
+    format!("```sh\n{exports}PATH='{}:{}'\n```\n", tools.display(), path())
+}
+
 #[test]
 fn examples_work() {
     if !has("curl") {
         return;
     }
     let emulator = Emulator::start();
-    let path = format!("{}:{}", Emulator::tools().canonicalize().unwrap().display(), path());
-    let mut setting = String::new();
-    for (name, value) in emulator.env() {
-        setting.push_str(&format!("export {name}='{value}'\n"));
-    }
-    // AWS CLI version 1, from PyPI, ignores `AWS_REGION`.
-    setting.push_str(&format!("export AWS_DEFAULT_REGION={REGION}\n"));
-    let page = format!("```sh\n{setting}```\n{}", document(PAGE));
+    let page = aws_setup(&emulator) + &document(PAGE);
     let address = format!("127.0.0.1:{}", free_port());
-    run_in_demo_directory(&page, "", &[("PATH", &path), ("VAULT_API_LISTEN", &address)]);
+    run_in_demo_directory(&page, "", &[("VAULT_API_LISTEN", &address)]);
 }
 
 fn policy() -> Value {

@@ -153,6 +153,7 @@ impl Command {
                     | Command::DeleteSecret(_)
                     | Command::RemoveExpired(_)
                     | Command::RewrapKeys(_)
+                    | Command::StoreRecoveryCopies(_)
                     | Command::TouchTokens(_)
                     | Command::AnchorAuditHead(_)
                     | Command::IssueServiceToken(_)

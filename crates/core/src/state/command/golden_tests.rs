@@ -453,6 +453,7 @@ fn level_1_commands() -> Vec<Command> {
                 kms_key_id: "local:k".to_owned(),
                 wrapped: vec![5; 8],
                 wrapped_rotation_at: None,
+                recovery: None,
             },
         }),
     ]

@@ -39,8 +39,12 @@ fn initialized() -> Table {
 }
 
 fn install() -> Command {
-    let key =
-        WrappedIntegrityKey { kms_key_id: "k".to_owned(), wrapped: vec![1, 2], wrapped_rotation_at: None };
+    let key = WrappedIntegrityKey {
+        kms_key_id: "k".to_owned(),
+        wrapped: vec![1, 2],
+        wrapped_rotation_at: None,
+        recovery: None,
+    };
     Command::InstallIntegrityKey(InstallIntegrityKey { key })
 }
 

@@ -9,8 +9,8 @@ use crate::secret::SealedVersion;
 use crate::state::content::ContentRecord;
 use crate::state::feature_level::{
     ANCHORS_SINCE, CONDITIONS_SINCE, FIRST_FEATURE_LEVEL, HISTORY_SINCE, KNOWN_TOKENS_SINCE,
-    PASSWORD_VERIFICATION_SINCE, RESTORE_SINCE, REWRAP_SINCE, RULES_SINCE, SERVICE_TOKENS_SINCE,
-    TARGETS_SINCE,
+    PASSWORD_VERIFICATION_SINCE, RECOVERY_SINCE, RESTORE_SINCE, REWRAP_SINCE, RULES_SINCE,
+    SERVICE_TOKENS_SINCE, TARGETS_SINCE,
 };
 
 impl Command {
@@ -20,7 +20,26 @@ impl Command {
         if let Command::Conditional(conditional) = self {
             return conditional.command.level().max(self.first_level());
         }
+        if self.has_recovery_copy() {
+            return RECOVERY_SINCE;
+        }
         if self.needs_history() { HISTORY_SINCE } else { self.first_level() }
+    }
+
+    fn has_recovery_copy(&self) -> bool {
+        let has_copy = |sealed: &SealedVersion| sealed.recovery.is_some();
+        match self {
+            Command::CreateSecret(command) => has_copy(&command.sealed),
+            Command::UpdateSecret(command) => command.sealed.as_ref().is_some_and(has_copy),
+            Command::AdoptPassword(command) => command.change.sealed.as_ref().is_some_and(has_copy),
+            Command::RotateSecret(command) => has_copy(&command.sealed),
+            Command::PrepareRotation(command) => has_copy(&command.sealed),
+            Command::StageCopy(command) => command.versions.iter().any(|version| has_copy(&version.sealed)),
+            Command::StageRecords(command) => command.records.iter().any(
+                |record| matches!(record, ContentRecord::Version(stored) if has_copy(&stored.version.sealed)),
+            ),
+            _ => false,
+        }
     }
 
     /// Whether the command contains an author, a map, or a name or value that older builds reject.
@@ -87,6 +106,7 @@ impl Command {
             | Command::FailRotation(_)
             | Command::ExpediteRotation(_) => TARGETS_SINCE,
             Command::Conditional(_) => CONDITIONS_SINCE,
+            Command::StoreRecoveryCopies(_) => RECOVERY_SINCE,
             Command::AnchorAuditHead(_) => ANCHORS_SINCE,
             Command::BeginRestore(_)
             | Command::StageRecords(_)

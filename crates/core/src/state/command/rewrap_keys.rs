@@ -112,12 +112,13 @@ fn replace_integrity_key(
     target: &WrapEpoch,
 ) -> Result<(), StateFault> {
     match meta::integrity_key(rows)?.filter(|stored| key.replaces(&stored.wrapped)) {
-        Some(_) => meta::put_integrity_key(
+        Some(stored) => meta::put_integrity_key(
             rows,
             &WrappedIntegrityKey {
                 kms_key_id: key.kms_key_id.clone(),
                 wrapped: key.wrapped.clone(),
                 wrapped_rotation_at: key.rotation_at(target),
+                recovery: stored.recovery,
             },
         ),
         None => Ok(()),

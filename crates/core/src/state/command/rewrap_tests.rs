@@ -14,7 +14,7 @@ use crate::state::table::rewrap::{self, Pass, Pending};
 use crate::state::table::{expiry_due, meta, secrets, versions, wraps};
 use crate::state::{Effect, Outcome, Refusal, apply};
 use crate::time::Seconds;
-use crate::wrap::{WrapEpoch, wrapped_fingerprint};
+use crate::wrap::{RecipientsId, RecoveryCopy, WrapEpoch, wrapped_fingerprint};
 
 type Table = BTreeMap<Vec<u8>, Vec<u8>>;
 
@@ -33,6 +33,7 @@ impl Vault {
             kms_key_id: "k1".to_owned(),
             wrapped: vec![7; 9],
             wrapped_rotation_at: None,
+            recovery: None,
         };
         vault.run(Command::InstallIntegrityKey(InstallIntegrityKey { key })).unwrap();
         vault
@@ -56,6 +57,7 @@ impl Vault {
             nonce: [3; 24],
             ciphertext: vec![4; 20],
             wrapped_rotation_at: epoch.rotation_at,
+            recovery: None,
         }
     }
 
@@ -171,6 +173,63 @@ fn name(text: &str) -> SecretName {
 
 fn epoch(key_id: &str, rotation_at: Option<u64>) -> WrapEpoch {
     WrapEpoch { kms_key_id: key_id.to_owned(), rotation_at: rotation_at.map(Timestamp::from_unix_ms) }
+}
+
+fn recovery_copy(recipients: u8) -> RecoveryCopy {
+    RecoveryCopy { recipients: RecipientsId([recipients; 16]), encrypted: vec![5; 4] }
+}
+
+fn store_copy(secret: &str, nonce: u8, recipients: u8) -> Command {
+    let (version, copy) = (VersionNumber::FIRST, recovery_copy(recipients));
+    let versions =
+        vec![VersionRecoveryCopy { name: name(secret), version, nonce: [nonce; 24], copy: copy.clone() }];
+    Command::StoreRecoveryCopies(StoreRecoveryCopies { versions, integrity_key: Some(copy) })
+}
+
+#[test]
+fn recovery_copies_and_rewraps_preserve_each_other() {
+    let (mut vault, target) = (Vault::new(), epoch("k2", None));
+    for secret in ["a", "b"] {
+        vault.create(&name(secret), &epoch("k1", None), 0).unwrap();
+    }
+    let uncovered = |vault: &Vault, recipients| -> Vec<_> {
+        let found = wraps::uncovered(&vault.rows, RecipientsId([recipients; 16]), None, 9).unwrap();
+        found.into_iter().map(|wrap| wrap.name.to_string()).collect::<BTreeSet<_>>().into_iter().collect()
+    };
+    vault.begin(&target).unwrap();
+    let rewrapped = vault.rewrapped(&name("a"), VersionNumber::FIRST, "k2");
+    vault.run(store_copy("a", 3, 1)).unwrap();
+    assert_eq!(vault.rewrap(vec![rewrapped]), Ok(Effect::Rewrapped(1)));
+    vault.rewrap_integrity_key("k2");
+    assert_eq!(meta::integrity_key(&vault.rows).unwrap().unwrap().recovery, Some(recovery_copy(1)));
+    assert_eq!((uncovered(&vault, 1), vault.pending().versions), (vec!["b".to_owned()], 1));
+
+    // Another nonce means that the secret was recreated since its key was read.
+    vault.run(store_copy("b", 9, 1)).unwrap();
+    assert_eq!(uncovered(&vault, 1), ["b"]);
+    vault.run(store_copy("a", 3, 2)).unwrap();
+    assert_eq!((uncovered(&vault, 1), vault.pending().versions), (vec!["a".to_owned(), "b".to_owned()], 1));
+    ["a", "b"].into_iter().for_each(|secret| vault.delete(&name(secret)));
+    assert_eq!(wraps::epochs(&vault.rows).unwrap(), []);
+}
+
+#[test]
+fn level_11_encoding_is_stable() {
+    let command = store_copy("a", 3, 1);
+    let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+    let copy = format!("8250{}4405050505", "01".repeat(16));
+    let expected = format!("821851818281846161015818{}{copy}{copy}", "03".repeat(24));
+    assert_eq!((hex(&minicbor::to_vec(&command).unwrap()), command.level()), (expected, 11));
+
+    let sealed = SealedVersion {
+        recovery: Some(Box::new(recovery_copy(1))),
+        ..Vault::new().sealed(&epoch("k1", None))
+    };
+    assert!(hex(&minicbor::to_vec(&sealed).unwrap()).ends_with(&format!("f6{copy}")));
+    assert_eq!(hex(&sealed.group().id()), "a399adb2068be315d10d421e4ac0c9a6");
+    let (id, expected) = (SecretId::from_bytes([7; 16]), VersionNumber::FIRST);
+    let rotate = RotateSecret { name: name("a"), id, expected, sealed, author: None };
+    assert_eq!(Command::RotateSecret(rotate).level(), 11);
 }
 
 #[test]

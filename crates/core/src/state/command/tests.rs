@@ -162,6 +162,7 @@ pub(super) fn sealed(byte: u8) -> SealedVersion {
         nonce: [byte; 24],
         ciphertext: vec![byte; 32],
         wrapped_rotation_at: None,
+        recovery: None,
     }
 }
 

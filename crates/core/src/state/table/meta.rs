@@ -7,7 +7,7 @@ use crate::state::feature_level::{FIRST_FEATURE_LEVEL, supported};
 use crate::state::slot::{OTHER_SLOT, Slot};
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
-use crate::wrap::WrapEpoch;
+use crate::wrap::{RecoveryCopy, WrapEpoch};
 
 const CLOCK: &[u8] = b"clock";
 const CLUSTER: &[u8] = b"cluster";
@@ -50,6 +50,8 @@ pub struct WrappedIntegrityKey {
     /// As for [`SealedVersion`](crate::secret::SealedVersion).
     #[n(2)]
     pub wrapped_rotation_at: Option<Timestamp>,
+    #[n(3)]
+    pub recovery: Option<RecoveryCopy>,
 }
 
 impl WrappedIntegrityKey {

@@ -1,5 +1,5 @@
 //! Versions by secret name and number. Mutable metadata lives in the secret's [history](super::histories), if it has
-//! one, so a version row changes only on rewrap or promotion.
+//! one, so a version row changes only on promotion, on rewrap or when it gets a recovery copy.
 
 use super::{SEPARATOR, Tag, after, end_of_prefix, histories, key, wraps};
 use crate::history::{History, HistorySettings, VersionMetadata, VersionState};
@@ -10,7 +10,7 @@ use crate::secret::{Secret, Version, VersionNumber};
 use crate::state::content::StoredVersion;
 use crate::state::{CorruptRow, Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
-use crate::wrap::WrapEpoch;
+use crate::wrap::WrapGroup;
 
 /// Number of versions read per page. Kept small because versions can be large.
 pub(in crate::state) const PAGE_VERSIONS: usize = 16;
@@ -167,11 +167,11 @@ pub(crate) fn add(
     number: VersionNumber,
     version: &Version,
 ) -> Result<(), StateFault> {
-    wraps::add(rows, &version.sealed.epoch(), name, number)?;
+    wraps::add(rows, &version.sealed.group(), name, number)?;
     row::put(rows, &key_of(name, number), version)
 }
 
-/// Overwrites an existing version. Its wrap epoch must be unchanged.
+/// Overwrites an existing version. Its wrap group must be unchanged.
 pub(crate) fn amend(
     rows: &mut dyn RowsMut,
     name: &SecretName,
@@ -181,7 +181,7 @@ pub(crate) fn amend(
     row::put(rows, &key_of(name, number), version)
 }
 
-/// Replaces a version with its rewrapped form and updates the wrap index.
+/// Replaces a version whose wrapped key or recovery copy changed, and updates the wrap index.
 pub(crate) fn rewrap(
     rows: &mut dyn RowsMut,
     name: &SecretName,
@@ -189,7 +189,7 @@ pub(crate) fn rewrap(
     before: &Version,
     after: &Version,
 ) -> Result<(), StateFault> {
-    wraps::remove(rows, &before.sealed.epoch(), name, number)?;
+    wraps::remove(rows, &before.sealed.group(), name, number)?;
     add(rows, name, number, after)
 }
 
@@ -200,16 +200,16 @@ pub(crate) fn remove(
     number: VersionNumber,
     version: &Version,
 ) -> Result<(), StateFault> {
-    remove_in_epoch(rows, name, number, &version.sealed.epoch())
+    remove_in_group(rows, name, number, &version.sealed.group())
 }
 
-/// Like [`remove`], for a version of which only the wrap epoch is known.
-pub(in crate::state) fn remove_in_epoch(
+/// Like [`remove`], for a version of which only the wrap group is known.
+pub(in crate::state) fn remove_in_group(
     rows: &mut dyn RowsMut,
     name: &SecretName,
     number: VersionNumber,
-    epoch: &WrapEpoch,
+    group: &WrapGroup,
 ) -> Result<(), StateFault> {
-    wraps::remove(rows, epoch, name, number)?;
+    wraps::remove(rows, group, name, number)?;
     Ok(rows.remove(&key_of(name, number))?)
 }

@@ -1,36 +1,47 @@
-//! Index and counts of versions by wrap epoch, so that pending rewrap work can be found without a full scan.
+//! Index and counts of versions by [`WrapGroup`], so that versions that need a rewrap or a recovery copy can be found
+//! without a full scan.
 //!
 //! Only [`versions`](super::versions) updates this index, together with its own rows.
 
 use minicbor::{Decode, Encode};
 
-use super::{Keyed, SEPARATOR, Tag, after, end_of_prefix, key, record, records};
+use super::{Keyed, SEPARATOR, Tag, after, end_of_prefix, key, records};
 use crate::name::SecretName;
 use crate::secret::VersionNumber;
 use crate::state::{Rows, RowsMut, StateFault, row};
-use crate::wrap::{WrapEpoch, WrapEpochId};
+use crate::wrap::{RecipientsId, WrapEpoch, WrapEpochId, WrapGroup};
 
-/// Maximum number of epochs scanned. Exceeded only if the master key is regenerated on every start.
+/// Maximum number of groups scanned. Exceeded only if the master key is regenerated on every start.
 const EPOCHS_MAX: usize = 10_000;
 
-/// The number of stored versions in an epoch.
+/// The number of stored versions in a group.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct EpochCount {
     #[n(0)]
     pub epoch: WrapEpoch,
     #[n(1)]
     pub versions: u64,
+    #[n(2)]
+    pub recipients: Option<RecipientsId>,
+}
+
+impl EpochCount {
+    #[must_use]
+    pub fn group(&self) -> WrapGroup {
+        WrapGroup { epoch: self.epoch.clone(), recipients: self.recipients }
+    }
 }
 
 impl Keyed for EpochCount {
     fn key(&self) -> Vec<u8> {
-        count_key(&self.epoch.id())
+        count_key(&self.group().id())
     }
 }
 
 /// The index entry for a stored version.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Wrap {
+    /// The [`WrapGroup::id`].
     #[cbor(n(0), with = "minicbor::bytes")]
     pub epoch: WrapEpochId,
     #[n(1)]
@@ -52,17 +63,24 @@ fn count_key(epoch: &WrapEpochId) -> Vec<u8> {
 
 /// Returns the number of stored versions in `epoch`.
 pub fn count(rows: &dyn Rows, epoch: &WrapEpoch) -> Result<u64, StateFault> {
-    let found: Option<EpochCount> = record(rows, &count_key(&epoch.id()))?;
-    Ok(found.map_or(0, |found| found.versions))
+    count_matching(rows, |counted| counted.epoch == *epoch)
 }
 
 /// Returns the number of stored versions across all epochs of a master key.
 pub fn count_for_key(rows: &dyn Rows, kms_key_id: &str) -> Result<u64, StateFault> {
-    let for_key = epochs(rows)?.into_iter().filter(|counted| counted.epoch.kms_key_id == kms_key_id);
-    Ok(for_key.map(|counted| counted.versions).sum())
+    count_matching(rows, |counted| counted.epoch.kms_key_id == kms_key_id)
 }
 
-/// Returns all epochs that contain at least one version.
+/// Returns the number of stored versions with a recovery copy for `recipients`, or with none if that is `None`.
+pub fn count_for_recipients(rows: &dyn Rows, recipients: Option<RecipientsId>) -> Result<u64, StateFault> {
+    count_matching(rows, |counted| counted.recipients == recipients)
+}
+
+fn count_matching(rows: &dyn Rows, matches: impl Fn(&EpochCount) -> bool) -> Result<u64, StateFault> {
+    Ok(epochs(rows)?.into_iter().filter(matches).map(|counted| counted.versions).sum())
+}
+
+/// Returns all groups that contain at least one version.
 pub fn epochs(rows: &dyn Rows) -> Result<Vec<EpochCount>, StateFault> {
     records(rows, &key(Tag::WrapEpochs, &[]), &[], EPOCHS_MAX)
 }
@@ -74,12 +92,31 @@ pub fn pending(
     last: Option<&Wrap>,
     limit: usize,
 ) -> Result<Vec<Wrap>, StateFault> {
-    let (target, from) = (target.id(), last.map_or(Vec::new(), |last| after(last.key())));
+    page(rows, |counted| counted.epoch != *target, last, limit)
+}
+
+/// Like [`pending`], for versions without a recovery copy for `recipients`.
+pub fn uncovered(
+    rows: &dyn Rows,
+    recipients: RecipientsId,
+    last: Option<&Wrap>,
+    limit: usize,
+) -> Result<Vec<Wrap>, StateFault> {
+    page(rows, |counted| counted.recipients != Some(recipients), last, limit)
+}
+
+fn page(
+    rows: &dyn Rows,
+    matches: impl Fn(&EpochCount) -> bool,
+    last: Option<&Wrap>,
+    limit: usize,
+) -> Result<Vec<Wrap>, StateFault> {
+    let from = last.map_or(Vec::new(), |last| after(last.key()));
     let mut found = Vec::new();
-    for counted in epochs(rows)? {
-        let prefix = key(Tag::Wraps, &[&counted.epoch.id()]);
+    for counted in epochs(rows)?.into_iter().filter(matches) {
+        let prefix = key(Tag::Wraps, &[&counted.group().id()]);
         let passed = end_of_prefix(&prefix).is_some_and(|end| end <= from);
-        if counted.epoch.id() != target && !passed {
+        if !passed {
             found.extend(records::<Wrap>(rows, &prefix, &from, limit - found.len())?);
         }
         if found.len() >= limit {
@@ -91,40 +128,42 @@ pub fn pending(
 
 pub(super) fn add(
     rows: &mut dyn RowsMut,
-    epoch: &WrapEpoch,
+    group: &WrapGroup,
     name: &SecretName,
     version: VersionNumber,
 ) -> Result<(), StateFault> {
-    let wrap = Wrap { epoch: epoch.id(), name: name.clone(), version };
+    let wrap = Wrap { epoch: group.id(), name: name.clone(), version };
     row::put(rows, &wrap.key(), &wrap)?;
-    recount(rows, epoch, &wrap.epoch, |versions| versions.saturating_add(1))
+    recount(rows, group, &wrap.epoch, |versions| versions.saturating_add(1))
 }
 
 pub(super) fn remove(
     rows: &mut dyn RowsMut,
-    epoch: &WrapEpoch,
+    group: &WrapGroup,
     name: &SecretName,
     version: VersionNumber,
 ) -> Result<(), StateFault> {
-    let wrap = Wrap { epoch: epoch.id(), name: name.clone(), version };
+    let wrap = Wrap { epoch: group.id(), name: name.clone(), version };
     rows.remove(&wrap.key())?;
-    recount(rows, epoch, &wrap.epoch, |versions| versions.saturating_sub(1))
+    recount(rows, group, &wrap.epoch, |versions| versions.saturating_sub(1))
 }
 
-/// Updates an epoch's count. `id` must equal `epoch.id()`, and is passed in to avoid recomputing the hash.
+/// Updates a group's count. `id` must equal `group.id()`, and is passed in to avoid recomputing the hash.
 fn recount(
     rows: &mut dyn RowsMut,
-    epoch: &WrapEpoch,
+    group: &WrapGroup,
     id: &WrapEpochId,
     counted: impl FnOnce(u64) -> u64,
 ) -> Result<(), StateFault> {
-    let key = count_key(id);
+    let (key, WrapGroup { epoch, recipients }) = (count_key(id), group);
     let before: Option<EpochCount> = row::get(rows, &key)?;
-    if before.as_ref().is_some_and(|before| before.epoch != *epoch) {
+    if before.as_ref().is_some_and(|before| before.epoch != *epoch || before.recipients != *recipients) {
         return Err(row::corrupt(&key, "record does not match its key").into());
     }
     match counted(before.map_or(0, |before| before.versions)) {
         0 => Ok(rows.remove(&key)?),
-        versions => row::put(rows, &key, &EpochCount { epoch: epoch.clone(), versions }),
+        versions => {
+            row::put(rows, &key, &EpochCount { epoch: epoch.clone(), versions, recipients: *recipients })
+        }
     }
 }

@@ -87,6 +87,7 @@ fn warns_when_derived_cluster_secret_changes() {
     assert!(
         !warned(&[THREE_PEERS, KEY])
             && !warned(&[KEY, previous])
+            && !warned(&[THREE_PEERS, KEY, previous, ("VAULT_CLUSTER_PREVIOUS_SECRET", previous.1)])
             && !warned(&[THREE_PEERS, KEY, previous, SECRET])
     );
 }
@@ -95,10 +96,7 @@ fn warns_when_derived_cluster_secret_changes() {
 fn prefers_explicit_peer_credentials() {
     let security = |vars: &[_]| settings(vars).peer_security.unwrap();
     assert!(matches!(security(&[THREE_PEERS, KEY]), PeerSecurity::MasterKey(_)));
-    let PeerSecurity::Secret(secret) = security(&[THREE_PEERS, KEY, SECRET]) else {
-        panic!("expected a cluster secret")
-    };
-    assert_eq!(secret.expose(), SECRET.1);
+    assert!(matches!(security(&[THREE_PEERS, KEY, SECRET]), PeerSecurity::Secret(_)));
     let [certificate, key, ca] = FILES;
     let PeerSecurity::Files(files) = security(&[THREE_PEERS, KEY, certificate, key, ca]) else {
         panic!("expected certificate files")

@@ -5,18 +5,27 @@ use super::*;
 const OTHER_KEY: &str = "BAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQ=";
 const ARN: &str = "arn:aws:kms:eu-central-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab";
 const AWS: [(&str, &str); 2] = [("VAULT_KMS_MODE", "aws"), ("VAULT_KMS_KEY_ID", ARN)];
+const PKCS11: [(&str, &str); 4] = [
+    ("VAULT_PKCS11_MODULE", "hsm.so"),
+    ("VAULT_PKCS11_TOKEN_LABEL", "My Token"),
+    ("VAULT_PKCS11_PIN", "1234"),
+    ("VAULT_PKCS11_KEY_LABEL", "master"),
+];
+const TRANSIT: [(&str, &str); 3] = [
+    ("VAULT_TRANSIT_ADDR", "https://bao:8200"),
+    ("VAULT_TRANSIT_TOKEN", "s.token"),
+    ("VAULT_TRANSIT_KEY", "transit/master"),
+];
 
 fn aws_key_id(settings: Settings) -> String {
-    let KmsMode::Aws { key_id } = settings.keys.mode else { panic!("expected AWS mode") };
-    key_id
+    let Provider::Aws(config) = settings.keys.current else { panic!("expected AWS mode") };
+    config.key_id
 }
 
 /// Returns whether a master key is set, and the number of previous keys.
 fn local_keys(vars: &[(&str, &str)]) -> (bool, usize) {
-    let KmsMode::Local { master_key, previous } = settings(vars).keys.mode else {
-        panic!("expected local mode")
-    };
-    (master_key.is_some(), previous.len())
+    let keys = settings(vars).keys;
+    (matches!(keys.current, Provider::Local(_)), keys.others.len())
 }
 
 #[test]
@@ -33,7 +42,7 @@ fn defaults_to_aws_mode() {
 #[test]
 fn aws_mode_requires_key_id() {
     let expected = "VAULT_KMS_KEY_ID: not set, but VAULT_KMS_MODE=aws, the default, requires the ID, ARN or alias of the \
-                   AWS KMS key that wraps the data keys; without AWS, set VAULT_KMS_MODE=local and VAULT_LOCAL_MASTER_KEY";
+                   AWS KMS key that wraps the data keys; without AWS, set VAULT_KMS_MODE to pkcs11, transit or local";
     assert_eq!(error_messages(&[("VAULT_KMS_MODE", "aws")]), [expected]);
     let unset = Settings::from_env(std::iter::empty(), NO_FILES).err().unwrap();
     assert_eq!(unset.iter().map(ToString::to_string).collect::<Vec<_>>(), [expected]);
@@ -57,25 +66,61 @@ fn validates_key_id_in_both_modes() {
 fn unknown_mode_causes_one_error() {
     assert_eq!(
         error_messages(&[("VAULT_KMS_MODE", "gcp")]),
-        ["VAULT_KMS_MODE: \"gcp\" is not one of: aws, local"]
+        ["VAULT_KMS_MODE: \"gcp\" is not one of: aws, pkcs11, transit, local"]
     );
 }
 
 #[test]
-fn warns_about_settings_of_other_mode() {
-    let unused = |name, mode| Warning::UnusedInKmsMode { name, mode };
+fn other_providers_unwrap_with_a_warning() {
+    let other = |name| Warning::OtherProvider { name };
     let local = ("VAULT_LOCAL_MASTER_KEY", MASTER_KEY);
-    let previous = ("VAULT_LOCAL_PREVIOUS_KEYS", OTHER_KEY);
-    let (settings, warnings) = read(&[AWS[0], AWS[1], local, previous]);
+    let (settings, warnings) = read(&[AWS[0], AWS[1], local, ("VAULT_LOCAL_PREVIOUS_KEYS", OTHER_KEY)]);
+    assert!(matches!(settings.keys.others.as_slice(), [Provider::Local(_)]), "the master key is not used");
     assert_eq!(aws_key_id(settings), ARN);
-    assert!(warnings.contains(&unused("VAULT_LOCAL_MASTER_KEY", "aws")));
-    assert!(warnings.contains(&unused("VAULT_LOCAL_PREVIOUS_KEYS", "aws")));
+    assert!(warnings.contains(&Warning::UnusedMasterKey { mode: "aws" }));
+    assert!(warnings.contains(&other("VAULT_LOCAL_PREVIOUS_KEYS")));
     assert!(!warnings.contains(&Warning::EphemeralMasterKey));
 
-    let (_, warnings) = read(&[local, AWS[1]]);
-    let warning = unused("VAULT_KMS_KEY_ID", "local");
-    assert!(warnings.contains(&warning));
-    assert_eq!(warning.to_string(), "VAULT_KMS_KEY_ID: ignored because VAULT_KMS_MODE is local");
+    let (settings, warnings) = read(&[&[local, AWS[1]], PKCS11.as_slice(), &TRANSIT].concat());
+    assert!(matches!(
+        settings.keys.others.as_slice(),
+        [Provider::Aws(_), Provider::Pkcs11(_), Provider::Transit(_)]
+    ));
+    assert!(warnings.contains(&other("VAULT_KMS_KEY_ID")) && warnings.contains(&other("VAULT_TRANSIT_ADDR")));
+}
+
+#[test]
+fn nothing_can_move_to_an_ephemeral_key() {
+    let (settings, warnings) = read(&[AWS[1]]);
+    assert!(settings.keys.others.is_empty());
+    assert!(warnings.contains(&Warning::UnusedWithEphemeralKey { name: "VAULT_KMS_KEY_ID" }));
+}
+
+#[test]
+fn provider_settings_are_required_together() {
+    for (mode, all) in [("pkcs11", PKCS11.as_slice()), ("transit", &TRANSIT)] {
+        let selected = [("VAULT_KMS_MODE", mode)];
+        assert_eq!(settings(&[&selected, all].concat()).keys.mode.as_str(), mode);
+        let required = |from: usize, cause: String| -> Vec<_> {
+            all[from..].iter().map(|(name, _)| format!("{name}: required when {cause}")).collect()
+        };
+        assert_eq!(error_messages(&selected), required(0, format!("VAULT_KMS_MODE is {mode}")));
+        assert_eq!(error_messages(&all[..1]), required(1, format!("{} is set", all[0].0)));
+    }
+}
+
+#[test]
+fn warns_about_transit_without_tls() {
+    let is_warned = |address| {
+        warnings(&[("VAULT_TRANSIT_ADDR", address), TRANSIT[1], TRANSIT[2]]).contains(&Warning::PlainTransit)
+    };
+    assert_eq!(["http://bao:8200", "https://bao:8200"].map(is_warned), [true, false]);
+}
+
+#[test]
+fn private_recovery_key_is_rejected_without_echoing_it() {
+    let errors = error_messages(&[("VAULT_RECOVERY_RECIPIENTS", "AGE-SECRET-KEY-1HIDDEN")]).concat();
+    assert!(errors.contains("is a private key") && !errors.contains("HIDDEN"), "{errors}");
 }
 
 #[test]
@@ -127,8 +172,7 @@ fn reads_previous_keys_from_file() {
     };
     let (settings, _) =
         Settings::from_env(vars.into_iter(), file).unwrap_or_else(|errors| panic!("{errors:?}"));
-    let KmsMode::Local { previous, .. } = settings.keys.mode else { panic!("expected local mode") };
-    assert_eq!(previous.len(), 1);
+    assert!(matches!(settings.keys.others.as_slice(), [Provider::Local(_)]));
 }
 
 #[test]

@@ -1,0 +1,143 @@
+//! Runs many requests concurrently, so that their KMS round trips overlap.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use hyperion_vault_api::client::ClientError;
+
+/// Half of the KMS calls that a node makes at once.
+const CONCURRENT_REQUESTS_MAX: usize = 32;
+/// The server's message for a failed KMS call, after which nothing was changed.
+const KMS_UNAVAILABLE: &str = "key management unavailable";
+
+/// The first request that failed.
+pub(crate) struct BulkError<'a, I> {
+    pub(crate) item: &'a I,
+    pub(crate) error: ClientError,
+    /// The number of requests that succeeded, including later ones that were already running.
+    pub(crate) succeeded: usize,
+}
+
+/// Makes one request per item and returns the results in order. After a failure, waits for the running requests
+/// and starts no more.
+///
+/// If the KMS fails one request while others succeed, it is throttling. That request is repeated, with half the
+/// concurrency.
+pub(crate) async fn run<'a, I, T, F>(
+    items: &'a [I],
+    request: impl Fn(&'a I) -> F,
+) -> Result<Vec<T>, BulkError<'a, I>>
+where
+    F: Future<Output = Result<T, ClientError>>,
+{
+    let (mut waiting, mut running) =
+        (items.iter().enumerate().collect::<VecDeque<_>>(), FuturesUnordered::new());
+    let (mut results, mut failures) = (BTreeMap::new(), BTreeMap::new());
+    let mut concurrency = CONCURRENT_REQUESTS_MAX;
+    loop {
+        while running.len() < concurrency
+            && failures.is_empty()
+            && let Some((index, item)) = waiting.pop_front()
+        {
+            let (response, succeeded_before) = (request(item), results.len());
+            running.push(async move { (index, item, succeeded_before, response.await) });
+        }
+        match running.next().await {
+            Some((index, _, _, Ok(result))) => drop(results.insert(index, result)),
+            Some((index, item, succeeded_before, Err(error)))
+                if is_kms_failure(&error) && results.len() > succeeded_before =>
+            {
+                concurrency = concurrency.div_ceil(2);
+                waiting.push_front((index, item));
+            }
+            Some((index, item, _, Err(error))) => drop(failures.insert(index, (item, error))),
+            None => break,
+        }
+    }
+    match failures.pop_first() {
+        Some((_, (item, error))) => Err(BulkError { item, error, succeeded: results.len() }),
+        None => Ok(results.into_values().collect()),
+    }
+}
+
+fn is_kms_failure(error: &ClientError) -> bool {
+    matches!(error, ClientError::Refused { status: 503, message, .. } if message == KMS_UNAVAILABLE)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::{Cell, RefCell};
+    use std::time::Duration;
+
+    use tokio::time::{Instant, sleep};
+
+    use super::*;
+
+    const LATENCY: Duration = Duration::from_millis(20);
+
+    fn numbers(count: usize) -> Vec<usize> {
+        (0..count).collect()
+    }
+
+    fn refused(status: u16, message: &str) -> ClientError {
+        ClientError::Refused { status, message: message.to_owned(), request_id: None }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn overlaps_requests_and_keeps_their_order() {
+        let started = Instant::now();
+        let items = numbers(200);
+        let results = run(&items, async |&index| {
+            sleep(LATENCY).await;
+            Ok(index)
+        });
+        assert_eq!(results.await.ok(), Some((0..200).collect()));
+        assert_eq!(started.elapsed(), LATENCY * 7);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn repeats_throttled_requests() {
+        let (running, applied) = (Cell::new(0), RefCell::new(Vec::new()));
+        let items = numbers(100);
+        let results = run(&items, async |&index| {
+            let is_throttled = running.replace(running.get() + 1) >= 3;
+            sleep(if is_throttled { LATENCY * 10 } else { LATENCY }).await;
+            running.set(running.get() - 1);
+            if is_throttled && running.get() > 20 {
+                return Err(refused(503, KMS_UNAVAILABLE));
+            }
+            applied.borrow_mut().push(index);
+            Ok(())
+        });
+        assert!(results.await.is_ok());
+        applied.borrow_mut().sort_unstable();
+        assert_eq!(applied.into_inner(), (0..100).collect::<Vec<_>>());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn outage_fails_without_repeating() {
+        let calls = Cell::new(0);
+        let items = numbers(100);
+        let results = run(&items, async |_| {
+            calls.set(calls.get() + 1);
+            Err::<(), _>(refused(503, KMS_UNAVAILABLE))
+        });
+        assert_eq!(results.await.err().map(|error| (*error.item, error.succeeded)), Some((0, 0)));
+        assert!(calls.get() <= CONCURRENT_REQUESTS_MAX);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn counts_requests_that_finish_after_a_failure() {
+        let items = numbers(100);
+        let results = run(&items, async |&index| {
+            if index == 5 {
+                return Err(refused(412, "changed"));
+            }
+            sleep(LATENCY).await;
+            Ok(())
+        });
+        let failure = results.await.err().map(|error| (*error.item, error.succeeded));
+        assert_eq!(failure, Some((5, CONCURRENT_REQUESTS_MAX - 1)));
+    }
+}

@@ -1,0 +1,51 @@
+//! Bulk CLI operations overlap their KMS calls, and outlast throttling.
+
+use std::fs;
+use std::time::Duration;
+
+use super::AwsVault;
+use crate::emulator::ALL_OPERATIONS;
+use crate::terminal::{expect_code, run, shell_in_pty, shell_line};
+
+const IMPORT: [&str; 7] = ["secret", "import", "many.env", "--into", "app", "--each", "--yes"];
+const COUNT_VARIABLES: [&str; 7] = ["run", "--all", "app", "--", "sh", "-c", "env | grep -c =value-"];
+
+fn with_file(secrets: usize, settings: &[(&str, &str)]) -> AwsVault {
+    let aws = AwsVault::start(settings);
+    let lines: String = (0..secrets).map(|number| format!("KEY_{number}=value-{number}\n")).collect();
+    fs::write(aws.vault.home().join("many.env"), lines).unwrap();
+    aws
+}
+
+#[test]
+fn import_overlaps_kms_calls_and_shows_progress() {
+    let aws = with_file(64, &[]);
+    aws.emulator.stall(ALL_OPERATIONS, Duration::from_millis(800));
+    let line = format!("TERM=xterm {}", shell_line(&IMPORT));
+    let (code, transcript) = shell_in_pty(&aws.vault, &line, &[]);
+    assert!(code == Some(0) && transcript.contains("/64 secrets"), "{transcript}");
+    assert!(aws.emulator.stats().in_flight_max > 16);
+}
+
+#[test]
+fn run_overlaps_kms_calls() {
+    let aws = with_file(32, &[]);
+    expect_code(&run(&aws.vault, &IMPORT), 0, "imported 32 secrets");
+    let before = aws.emulator.stats().of("Decrypt");
+    aws.emulator.stall(&["Decrypt"], Duration::from_millis(1_000));
+    let started = tokio::time::Instant::now();
+    expect_code(&run(&aws.vault, &COUNT_VARIABLES), 0, "32");
+    // With 8 reads at a time, this would take 4 s.
+    assert!(started.elapsed() < Duration::from_millis(3_900), "{:?}", started.elapsed());
+    assert_eq!(aws.emulator.stats().of("Decrypt") - before, 32);
+}
+
+/// Without server retries, many requests use up the client's retries as well.
+#[test]
+fn throttling_slows_import_and_run_without_failing_them() {
+    let aws = with_file(36, &[("VAULT_KMS_MAX_RETRIES", "0")]);
+    aws.emulator.throttle(3);
+    expect_code(&run(&aws.vault, &IMPORT), 0, "imported 36 secrets");
+    expect_code(&run(&aws.vault, &COUNT_VARIABLES), 0, "36");
+    assert!(aws.emulator.stats().throttled > 36);
+}

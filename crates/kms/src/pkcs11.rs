@@ -1,0 +1,206 @@
+//! The PKCS#11 provider. An AES key in an HSM wraps data keys with AES-GCM, with the encryption context as associated
+//! data.
+//!
+//! The stored key ID is `pkcs11:` followed by the key's label. It omits the token, whose label may differ between
+//! replicas of an HSM. A wrapped key is:
+//!
+//! ```text
+//! format u8 | IV, 12 bytes | encrypted key, 32 bytes | tag, 16 bytes
+//! ```
+
+mod failure;
+mod token;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use cryptoki::mechanism::Mechanism;
+use cryptoki::mechanism::aead::GcmParams;
+use cryptoki::object::ObjectHandle;
+use cryptoki::session::Session;
+use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_crypto::{DataKey, EncryptionContext, KEY_BYTES};
+use tokio::sync::Semaphore;
+use zeroize::Zeroizing;
+
+use self::failure::{Failure, may_be_wrong_tag};
+use self::token::Token;
+use crate::observe::Operation;
+use crate::provider::{
+    Backend, CurrentKey, GeneratedDataKey, KeyProvider, KmsError, Outage, ProviderKind, WrappedDataKey,
+};
+
+const KEY_ID_PREFIX: &str = "pkcs11:";
+const FORMAT: u8 = 1;
+const IV_BYTES: usize = 12;
+const TAG_BYTES: usize = 16;
+const TAG_BITS: u32 = 128;
+/// Domain separator for the associated data.
+const DOMAIN: &[u8] = b"hyperion-vault pkcs11 data key, v1\0";
+/// Maximum number of concurrent calls, and so of sessions. A call cannot be cancelled, so this also bounds the threads
+/// that a hung HSM blocks.
+const SESSIONS_MAX: usize = 16;
+
+/// PKCS#11 provider configuration.
+pub struct Pkcs11Config {
+    /// The vendor's shared library.
+    pub module: PathBuf,
+    pub token_label: String,
+    /// The user PIN.
+    pub pin: Zeroizing<String>,
+    /// Label of the AES key that wraps new data keys.
+    pub key_label: String,
+}
+
+/// A key provider backed by an HSM.
+pub struct Pkcs11Provider {
+    token: Arc<Token>,
+    key_label: String,
+    slots: Arc<Semaphore>,
+    entropy: Arc<dyn Entropy>,
+}
+
+impl Pkcs11Provider {
+    /// Does not load the module. Errors surface on the first call.
+    #[must_use]
+    pub fn new(config: Pkcs11Config, entropy: Arc<dyn Entropy>) -> Pkcs11Provider {
+        Pkcs11Provider {
+            token: Arc::new(Token::new(config.module, config.token_label, &config.pin)),
+            key_label: config.key_label,
+            slots: Arc::new(Semaphore::new(SESSIONS_MAX)),
+            entropy,
+        }
+    }
+
+    /// Runs a blocking operation with the key that has `label`.
+    async fn with_key<T: Send + 'static>(
+        &self,
+        label: &str,
+        operation: impl Fn(&Session, ObjectHandle) -> Result<T, Failure> + Send + 'static,
+    ) -> Result<T, KmsError> {
+        let slot = Arc::clone(&self.slots).acquire_owned().await;
+        let (token, label) = (Arc::clone(&self.token), label.to_owned());
+        let finished = tokio::task::spawn_blocking(move || {
+            let _slot = slot;
+            token.with_key(&label, operation).map_err(|failure| failure.into_error(&label))
+        });
+        finished.await.unwrap_or_else(|error| {
+            Err(KmsError::Unavailable {
+                outage: Outage::Faulty,
+                detail: format!("PKCS#11 call failed: {error}"),
+            })
+        })
+    }
+
+    fn key_id(&self) -> String {
+        format!("{KEY_ID_PREFIX}{}", self.key_label)
+    }
+
+    fn random_iv(&self) -> [u8; IV_BYTES] {
+        let mut iv = [0; IV_BYTES];
+        self.entropy.fill(&mut iv);
+        iv
+    }
+}
+
+#[async_trait]
+impl KeyProvider for Pkcs11Provider {
+    async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
+        GeneratedDataKey::wrapped_by(self, &*self.entropy, context).await
+    }
+
+    async fn unwrap_data_key(
+        &self,
+        wrapped: &WrappedDataKey,
+        context: &EncryptionContext,
+    ) -> Result<DataKey, KmsError> {
+        let label = wrapped.key_id.strip_prefix(KEY_ID_PREFIX).unwrap_or(&wrapped.key_id);
+        let (bytes, aad, test_iv) = (wrapped.bytes.clone(), associated_data(context), self.random_iv());
+        self.with_key(label, move |session, key| match decrypt(session, key, &aad, &bytes) {
+            // Modules report a wrong tag with general error codes too. If the key still works, the data is at fault.
+            Err(Failure::Call(error)) if may_be_wrong_tag(&error) => {
+                let sample = encrypt(session, key, test_iv, DOMAIN, &DataKey::from_bytes(&[0; KEY_BYTES]))?;
+                decrypt(session, key, DOMAIN, &sample).and(Err(Failure::Tampered))
+            }
+            decrypted => decrypted,
+        })
+        .await
+    }
+
+    /// PKCS#11 cannot re-encrypt, so the data key passes through this process.
+    async fn rewrap_data_key(
+        &self,
+        wrapped: &WrappedDataKey,
+        context: &EncryptionContext,
+    ) -> Result<WrappedDataKey, KmsError> {
+        self.wrap_data_key(&self.unwrap_data_key(wrapped, context).await?, context).await
+    }
+
+    /// A PKCS#11 key has no versions. It is replaced by a key with another label.
+    async fn current_key(&self) -> Result<CurrentKey, KmsError> {
+        self.health().await?;
+        Ok(CurrentKey { key_id: self.key_id(), rotated_at: Ok(None) })
+    }
+
+    async fn health(&self) -> Result<(), KmsError> {
+        self.generate_data_key(&EncryptionContext::for_probe()).await.map(drop)
+    }
+}
+
+#[async_trait]
+impl Backend for Pkcs11Provider {
+    fn kind(&self) -> ProviderKind {
+        ProviderKind::Pkcs11
+    }
+
+    async fn wrap_data_key(
+        &self,
+        key: &DataKey,
+        context: &EncryptionContext,
+    ) -> Result<WrappedDataKey, KmsError> {
+        let (data_key, aad, iv) =
+            (DataKey::from_bytes(key.expose()), associated_data(context), self.random_iv());
+        let wrap = move |session: &Session, key| encrypt(session, key, iv, &aad, &data_key);
+        Ok(WrappedDataKey { key_id: self.key_id(), bytes: self.with_key(&self.key_label, wrap).await? })
+    }
+
+    fn permission(&self, operation: Operation) -> &'static str {
+        match operation {
+            Operation::Generate | Operation::Wrap | Operation::CurrentKey => "CKA_ENCRYPT",
+            Operation::Unwrap => "CKA_DECRYPT",
+            Operation::Rewrap => "CKA_DECRYPT, CKA_ENCRYPT",
+        }
+    }
+}
+
+fn associated_data(context: &EncryptionContext) -> Vec<u8> {
+    [DOMAIN, &context.encode()].concat()
+}
+
+/// Stores the IV as it is after the call, because some HSMs replace it with their own.
+fn encrypt(
+    session: &Session,
+    key: ObjectHandle,
+    mut iv: [u8; IV_BYTES],
+    aad: &[u8],
+    data_key: &DataKey,
+) -> Result<Vec<u8>, Failure> {
+    let encrypted = session.encrypt(&aes_gcm(&mut iv, aad)?, key, data_key.expose())?;
+    if encrypted.len() != KEY_BYTES + TAG_BYTES {
+        return Err(Failure::Setup("the module's AES-GCM output has a non-standard layout".to_owned()));
+    }
+    Ok([&[FORMAT], iv.as_slice(), &encrypted].concat())
+}
+
+fn decrypt(session: &Session, key: ObjectHandle, aad: &[u8], wrapped: &[u8]) -> Result<DataKey, Failure> {
+    let parts = wrapped.strip_prefix(&[FORMAT]).and_then(<[u8]>::split_first_chunk::<IV_BYTES>);
+    let parts = parts.filter(|(_, encrypted)| encrypted.len() == KEY_BYTES + TAG_BYTES);
+    let (&(mut iv), encrypted) = parts.ok_or(Failure::Tampered)?;
+    let plaintext = Zeroizing::new(session.decrypt(&aes_gcm(&mut iv, aad)?, key, encrypted)?);
+    plaintext.as_slice().try_into().map(DataKey::from_bytes).map_err(|_| Failure::Tampered)
+}
+
+fn aes_gcm<'a>(iv: &'a mut [u8], aad: &'a [u8]) -> Result<Mechanism<'a>, Failure> {
+    Ok(Mechanism::AesGcm(GcmParams::new(iv, aad, std::ffi::c_ulong::from(TAG_BITS).into())?))
+}

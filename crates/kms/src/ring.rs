@@ -1,0 +1,109 @@
+//! Combines the configured backends. The current one wraps, and the stored key ID selects the one that unwraps.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use hyperion_vault_crypto::{DataKey, EncryptionContext};
+
+use crate::provider::{
+    Backend, CurrentKey, GeneratedDataKey, KeyProvider, KmsError, ProviderKind, WrappedDataKey,
+};
+
+/// All backends that this node can use. Each local master key is a backend of its own.
+pub struct KeyRing {
+    current: Arc<dyn Backend>,
+    others: Vec<Arc<dyn Backend>>,
+}
+
+impl KeyRing {
+    #[must_use]
+    pub fn new(current: Arc<dyn Backend>, others: Vec<Arc<dyn Backend>>) -> KeyRing {
+        KeyRing { current, others }
+    }
+
+    /// Returns the backend that wraps new data keys.
+    #[must_use]
+    pub fn current(&self) -> &Arc<dyn Backend> {
+        &self.current
+    }
+
+    /// Returns the remaining backends.
+    #[must_use]
+    pub fn others(&self) -> &[Arc<dyn Backend>] {
+        &self.others
+    }
+
+    /// Returns the backend for `key_id`, or `None` if that is the current one or there is none.
+    #[must_use]
+    pub fn other_for(&self, key_id: &str) -> Option<&Arc<dyn Backend>> {
+        if self.current.handles(key_id) {
+            return None;
+        }
+        self.others.iter().find(|backend| backend.handles(key_id))
+    }
+
+    /// Calls [`Backend::renew_credentials`] on every backend.
+    pub async fn renew_credentials(&self) {
+        for backend in std::iter::once(&self.current).chain(&self.others) {
+            backend.renew_credentials().await;
+        }
+    }
+
+    /// Fails unless the current backend is of the key's kind. A local backend reports a wrong key itself.
+    fn current_for(&self, key_id: &str) -> Result<&dyn Backend, KmsError> {
+        let kind = ProviderKind::of(key_id);
+        if kind == self.current.kind() {
+            return Ok(&*self.current);
+        }
+        let advice = kind.setup_advice();
+        let detail =
+            format!("data key was wrapped under {key_id}, which is not configured on this node; {advice}");
+        Err(KmsError::Misconfigured { detail })
+    }
+}
+
+#[async_trait]
+impl KeyProvider for KeyRing {
+    async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
+        self.current.generate_data_key(context).await
+    }
+
+    async fn unwrap_data_key(
+        &self,
+        wrapped: &WrappedDataKey,
+        context: &EncryptionContext,
+    ) -> Result<DataKey, KmsError> {
+        match self.other_for(&wrapped.key_id) {
+            Some(other) => other.unwrap_data_key(wrapped, context).await,
+            None => self.current_for(&wrapped.key_id)?.unwrap_data_key(wrapped, context).await,
+        }
+    }
+
+    /// Between backends, the plaintext key passes through this process, as it does for a read.
+    async fn rewrap_data_key(
+        &self,
+        wrapped: &WrappedDataKey,
+        context: &EncryptionContext,
+    ) -> Result<WrappedDataKey, KmsError> {
+        match self.other_for(&wrapped.key_id) {
+            Some(other) => {
+                let key = other.unwrap_data_key(wrapped, context).await?;
+                self.current.wrap_data_key(&key, context).await
+            }
+            None => self.current_for(&wrapped.key_id)?.rewrap_data_key(wrapped, context).await,
+        }
+    }
+
+    async fn current_key(&self) -> Result<CurrentKey, KmsError> {
+        self.current.current_key().await
+    }
+
+    /// Checks only the current backend, because another one may have been retired already.
+    async fn health(&self) -> Result<(), KmsError> {
+        self.current.health().await
+    }
+
+    fn is_reachable(&self) -> bool {
+        self.current.is_reachable()
+    }
+}

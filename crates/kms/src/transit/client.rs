@@ -1,0 +1,242 @@
+//! HTTP requests to OpenBao or Vault, and the classification of their errors.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use reqwest::header::HeaderValue;
+use reqwest::{Certificate, Method, Response, Url};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use tokio::sync::OnceCell;
+use zeroize::Zeroizing;
+
+use crate::provider::{KmsError, Outage};
+use crate::resilient::ATTEMPT_MAX;
+
+const CONNECT_MAX: Duration = Duration::from_secs(1);
+/// Holds the version list of a key that was rotated hourly for years.
+const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
+/// Larger than a response that contains a data key, so that its buffer is never reallocated.
+const RESPONSE_BYTES_RESERVED: usize = 4 * 1024;
+/// Maximum length of error text copied from a response, in characters.
+const TEXT_CHARS_MAX: usize = 300;
+/// Transit returns 400 for any unusable request, so only these messages identify a modified ciphertext.
+const TAMPERED: [&str; 2] = ["message authentication failed", "invalid ciphertext"];
+/// A replica has not seen the rotation yet, or the server was restored to an earlier state.
+const VERSION_UNKNOWN: &str = "version is too new";
+
+/// The base URL of a server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TransitAddress(Url);
+
+impl TransitAddress {
+    /// The error does not include `text`, which may contain a password.
+    pub fn parse(text: &str) -> Result<TransitAddress, &'static str> {
+        let is_plain = |url: &Url| {
+            matches!(url.scheme(), "http" | "https")
+                && url.username().is_empty()
+                && url.password().or(url.query()).or(url.fragment()).is_none()
+        };
+        let url = Url::parse(text).ok().filter(is_plain);
+        url.map(TransitAddress)
+            .ok_or("must be a URL without credentials or query, such as https://bao.example.com:8200")
+    }
+
+    /// Whether data keys would cross the network unencrypted.
+    #[must_use]
+    pub fn is_unencrypted_remote(&self) -> bool {
+        self.0.scheme() == "http" && !self.is_loopback()
+    }
+
+    fn is_loopback(&self) -> bool {
+        let host = self.0.host_str().unwrap_or_default().trim_matches(['[', ']']);
+        host == "localhost" || host.parse().is_ok_and(|address: std::net::IpAddr| address.is_loopback())
+    }
+}
+
+pub(super) struct Client {
+    address: TransitAddress,
+    token: Zeroizing<String>,
+    namespace: Option<String>,
+    ca_file: Option<PathBuf>,
+    http: OnceCell<reqwest::Client>,
+}
+
+#[derive(Deserialize)]
+struct Data<T> {
+    data: T,
+}
+
+#[derive(Deserialize)]
+struct Errors {
+    errors: Vec<String>,
+}
+
+impl Client {
+    pub(super) fn new(
+        address: TransitAddress,
+        token: Zeroizing<String>,
+        namespace: Option<String>,
+        ca_file: Option<PathBuf>,
+    ) -> Client {
+        Client { address, token, namespace, ca_file, http: OnceCell::new() }
+    }
+
+    /// Returns the `data` field of the response.
+    pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, KmsError> {
+        self.send::<Data<T>>(Method::GET, path, None).await.map(|response| response.data)
+    }
+
+    /// Returns the `data` field of the response.
+    pub(super) async fn post<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        fields: &[(&str, &str)],
+    ) -> Result<T, KmsError> {
+        self.send::<Data<T>>(Method::POST, path, Some(fields)).await.map(|response| response.data)
+    }
+
+    /// Returns the whole response. Copies of the bodies in the HTTP and TLS stacks cannot be zeroized from here.
+    pub(super) async fn send<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        fields: Option<&[(&str, &str)]>,
+    ) -> Result<T, KmsError> {
+        let http = self.http.get_or_try_init(|| async { self.build() }).await?;
+        let url = format!("{}/v1/{path}", self.address.0.as_str().trim_end_matches('/'));
+        let mut token = HeaderValue::from_str(&self.token)
+            .map_err(|_| misconfigured("VAULT_TRANSIT_TOKEN contains invalid characters".to_owned()))?;
+        token.set_sensitive(true);
+        let mut request =
+            http.request(method, &url).header("X-Vault-Token", token).header("X-Vault-Request", "true");
+        if let Some(namespace) = &self.namespace {
+            request = request.header("X-Vault-Namespace", namespace);
+        }
+        if let Some(fields) = fields {
+            request = request.json(&fields.iter().copied().collect::<BTreeMap<_, _>>());
+        }
+        let response = request.send().await.map_err(|error| transport_failure(&error, &url))?;
+        let status = response.status();
+        let body = read_body(response, &url).await?;
+        if !status.is_success() {
+            return Err(classify(status.as_u16(), &body, &url));
+        }
+        // The parser's message is omitted, because it may quote the body.
+        serde_json::from_slice(&body).map_err(|_| {
+            misconfigured(format!(
+                "unexpected response from {url}; it must be a Transit engine with a symmetric key"
+            ))
+        })
+    }
+
+    fn build(&self) -> Result<reqwest::Client, KmsError> {
+        // A redirect could send the token and data keys to another host.
+        let mut builder = reqwest::Client::builder()
+            .redirect(reqwest::redirect::Policy::none())
+            .connect_timeout(CONNECT_MAX)
+            .timeout(ATTEMPT_MAX);
+        if self.address.is_loopback() {
+            builder = builder.no_proxy();
+        }
+        if let Some(file) = &self.ca_file {
+            builder = builder.tls_certs_only(read_certificates(file)?);
+        } else if self.address.0.scheme() == "http" {
+            builder = builder.tls_certs_only([]);
+        }
+        builder
+            .build()
+            .map_err(|error| misconfigured(format!("failed to set up TLS for Transit: {}", cause(&error))))
+    }
+}
+
+fn read_certificates(file: &Path) -> Result<Vec<Certificate>, KmsError> {
+    let invalid =
+        |reason: String| misconfigured(format!("VAULT_TRANSIT_CA_FILE {}: {reason}", file.display()));
+    let bytes = std::fs::read(file).map_err(|error| invalid(error.to_string()))?;
+    let pem = hyperion_vault_core::text_file::decode(&bytes).map_err(|error| invalid(error.to_string()))?;
+    let certificates = Certificate::from_pem_bundle(pem.as_bytes()).ok().filter(|found| !found.is_empty());
+    certificates.ok_or_else(|| invalid("contains no PEM certificate".to_owned()))
+}
+
+async fn read_body(mut response: Response, url: &str) -> Result<Zeroizing<Vec<u8>>, KmsError> {
+    let mut body = Zeroizing::new(Vec::with_capacity(RESPONSE_BYTES_RESERVED));
+    while let Some(chunk) = response.chunk().await.map_err(|error| transport_failure(&error, url))? {
+        if body.len() + chunk.len() > RESPONSE_BYTES_MAX {
+            return Err(misconfigured(format!("the response from {url} exceeds {RESPONSE_BYTES_MAX} bytes")));
+        }
+        body.extend_from_slice(&chunk);
+    }
+    Ok(body)
+}
+
+fn classify(status: u16, body: &[u8], url: &str) -> KmsError {
+    let errors =
+        serde_json::from_slice::<Errors>(body).map(|body| body.errors.join("; ")).unwrap_or_default();
+    let words: Vec<_> = errors.split_whitespace().collect();
+    let message: String = words.join(" ").chars().take(TEXT_CHARS_MAX).collect();
+    let detail = format!("{url} returned {status}{}{message}", if message.is_empty() { "" } else { ": " });
+    let advice = match status {
+        429 => return KmsError::Unavailable { outage: Outage::Throttled, detail },
+        408 => return KmsError::Unavailable { outage: Outage::TimedOut, detail },
+        // 412 comes from a replica that is behind, and 503 from a sealed server.
+        412 | 500.. => return KmsError::Unavailable { outage: Outage::Faulty, detail },
+        400 if message.contains(VERSION_UNKNOWN) => {
+            "the server lacks the key version that wrapped this data key"
+        }
+        400 if TAMPERED.iter().any(|part| message.contains(part)) => return KmsError::Tampered { detail },
+        400 if message.contains(super::NO_UPSERT_TYPE) => {
+            return misconfigured(format!(
+                "{url}: the key does not exist; create it, or correct VAULT_TRANSIT_KEY"
+            ));
+        }
+        300..400 => "set VAULT_TRANSIT_ADDR to the final address, because redirects are not followed",
+        401 | 403 => {
+            "check that the key exists, and that VAULT_TRANSIT_TOKEN is valid and its policy allows this path"
+        }
+        _ => "check VAULT_TRANSIT_KEY and the key's configuration",
+    };
+    misconfigured(format!("{detail}; {advice}"))
+}
+
+fn transport_failure(error: &reqwest::Error, url: &str) -> KmsError {
+    let outage = if error.is_timeout() { Outage::TimedOut } else { Outage::Unreachable };
+    KmsError::Unavailable { outage, detail: format!("{url}: {}", cause(error)) }
+}
+
+fn cause(error: &(dyn Error + 'static)) -> String {
+    std::iter::successors(Some(error), |&error| error.source()).last().unwrap_or(error).to_string()
+}
+
+fn misconfigured(detail: String) -> KmsError {
+    KmsError::Misconfigured { detail }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_overload_and_server_faults_are_transient() {
+        let outage = |status| match classify(status, b"<html>", "url") {
+            KmsError::Unavailable { outage, .. } => Some(outage),
+            _ => None,
+        };
+        assert_eq!(
+            [429, 408, 412, 502].map(outage),
+            [Outage::Throttled, Outage::TimedOut, Outage::Faulty, Outage::Faulty].map(Some)
+        );
+        assert_eq!([307, 400, 403, 404].map(outage), [None; 4]);
+    }
+
+    #[test]
+    fn address_must_be_a_plain_url() {
+        for text in ["bao:8200", "ftp://bao", "https://user:password@bao", "https://bao?a=b", ""] {
+            assert!(TransitAddress::parse(text).is_err(), "{text}");
+        }
+        let is_exposed = |text| TransitAddress::parse(text).unwrap().is_unencrypted_remote();
+        assert_eq!(["http://bao", "https://bao", "http://[::1]:8200/"].map(is_exposed), [true, false, false]);
+    }
+}

@@ -1,0 +1,169 @@
+//! The settings of each key provider. A provider is configured if its first setting is set.
+
+use hyperion_vault_crypto::MasterKey;
+use hyperion_vault_kms::{
+    AwsConfig, Pkcs11Config, ProviderKind, TransitAddress, TransitConfig, TransitKey, parse_master_key,
+};
+use zeroize::Zeroizing;
+
+use crate::config::environment::Environment;
+use crate::config::error::Warning;
+use crate::config::settings_table::{
+    KMS_KEY_ID, KMS_MODE, LOCAL_MASTER_KEY, LOCAL_PREVIOUS_KEYS, PKCS11_KEY_LABEL, PKCS11_MODULE, PKCS11_PIN,
+    PKCS11_TOKEN_LABEL, Setting, TRANSIT_ADDR, TRANSIT_CA_FILE, TRANSIT_KEY, TRANSIT_NAMESPACE,
+    TRANSIT_TOKEN,
+};
+
+/// Maximum number of previous local master keys. Each is needed until its data keys have been rewrapped.
+pub const LOCAL_PREVIOUS_KEYS_MAX: usize = 16;
+/// Maximum length of `KeyId` in the AWS KMS API.
+pub const KMS_KEY_ID_BYTES_MAX: usize = 2_048;
+const LABEL_BYTES_MAX: usize = 255;
+
+const PKCS11_REQUIRED: [&Setting; 4] = [&PKCS11_MODULE, &PKCS11_TOKEN_LABEL, &PKCS11_PIN, &PKCS11_KEY_LABEL];
+const TRANSIT_REQUIRED: [&Setting; 3] = [&TRANSIT_ADDR, &TRANSIT_TOKEN, &TRANSIT_KEY];
+
+/// A configured key provider.
+#[derive(Default)]
+pub enum Provider {
+    /// The SDK reads credentials, region and endpoint from its environment.
+    Aws(AwsConfig),
+    Pkcs11(Pkcs11Config),
+    Transit(TransitConfig),
+    Local(MasterKey),
+    /// A random local key for the lifetime of the process.
+    #[default]
+    Ephemeral,
+}
+
+/// Returns the provider of `mode` and all other configured ones. `mode` is `None` if its setting is invalid.
+pub(super) fn read(env: &mut Environment, mode: Option<ProviderKind>) -> (Provider, Vec<Provider>) {
+    let remote = [
+        (ProviderKind::Aws, &KMS_KEY_ID, read_aws(env, mode)),
+        (ProviderKind::Pkcs11, &PKCS11_MODULE, read_pkcs11(env, mode).map(Provider::Pkcs11)),
+        (ProviderKind::Transit, &TRANSIT_ADDR, read_transit(env, mode).map(Provider::Transit)),
+    ];
+    let (master_key, previous_keys) = (read_master_key(env), read_previous_keys(env));
+    let (mut current, mut others) = (Provider::Ephemeral, Vec::new());
+    let mut unwrapping = Vec::new();
+    for (kind, setting, provider) in remote {
+        match provider {
+            Some(provider) if Some(kind) == mode => current = provider,
+            Some(provider) => {
+                others.push(provider);
+                unwrapping.push(setting.name);
+            }
+            None => {}
+        }
+    }
+    unwrapping.extend((!previous_keys.is_empty()).then_some(LOCAL_PREVIOUS_KEYS.name));
+    others.extend(previous_keys.into_iter().map(Provider::Local));
+    match (mode, master_key) {
+        (Some(ProviderKind::Local), Some(key)) => current = Provider::Local(key),
+        (Some(ProviderKind::Local), None) if !env.is_set(&LOCAL_MASTER_KEY) => {
+            if env.is_set(&LOCAL_PREVIOUS_KEYS) {
+                env.reject(&LOCAL_MASTER_KEY, format!("required when {} is set", LOCAL_PREVIOUS_KEYS.name));
+            }
+            env.warn(Warning::EphemeralMasterKey);
+            // Rewrapping under an ephemeral key would lose all data on exit.
+            unwrapping.into_iter().for_each(|name| env.warn(Warning::UnusedWithEphemeralKey { name }));
+            return (current, Vec::new());
+        }
+        (Some(mode), Some(_)) => env.warn(Warning::UnusedMasterKey { mode: mode.as_str() }),
+        _ => {}
+    }
+    unwrapping.into_iter().for_each(|name| env.warn(Warning::OtherProvider { name }));
+    (current, others)
+}
+
+fn read_aws(env: &mut Environment, mode: Option<ProviderKind>) -> Option<Provider> {
+    if mode == Some(ProviderKind::Aws) && !env.is_set(&KMS_KEY_ID) {
+        let reason = format!(
+            "not set, but {0}=aws, the default, requires the ID, ARN or alias of the AWS KMS key that wraps the data \
+             keys; without AWS, set {0} to pkcs11, transit or local",
+            KMS_MODE.name
+        );
+        env.reject(&KMS_KEY_ID, reason);
+    }
+    env.parse(&KMS_KEY_ID, parse_key_id).map(|key_id| Provider::Aws(AwsConfig { key_id }))
+}
+
+fn read_pkcs11(env: &mut Environment, mode: Option<ProviderKind>) -> Option<Pkcs11Config> {
+    require_together(env, &PKCS11_REQUIRED, mode.filter(|mode| *mode == ProviderKind::Pkcs11));
+    let (module, pin) = (env.path(&PKCS11_MODULE), env.secret(&PKCS11_PIN));
+    let [token_label, key_label] =
+        [&PKCS11_TOKEN_LABEL, &PKCS11_KEY_LABEL].map(|label| env.parse(label, parse_label));
+    let pin = Zeroizing::new(pin?.expose().trim_end_matches(['\r', '\n']).to_owned());
+    Some(Pkcs11Config { module: module?, token_label: token_label?, pin, key_label: key_label? })
+}
+
+fn read_transit(env: &mut Environment, mode: Option<ProviderKind>) -> Option<TransitConfig> {
+    require_together(env, &TRANSIT_REQUIRED, mode.filter(|mode| *mode == ProviderKind::Transit));
+    let (address, key) =
+        (env.parse(&TRANSIT_ADDR, TransitAddress::parse), env.parse(&TRANSIT_KEY, TransitKey::parse));
+    let (namespace, ca_file) = (env.parse(&TRANSIT_NAMESPACE, parse_key_id), env.path(&TRANSIT_CA_FILE));
+    if address.as_ref().is_some_and(TransitAddress::is_unencrypted_remote) {
+        env.warn(Warning::PlainTransit);
+    }
+    let token = Zeroizing::new(env.secret(&TRANSIT_TOKEN)?.expose().trim().to_owned());
+    Some(TransitConfig { address: address?, token, key: key?, namespace, ca_file })
+}
+
+/// Requires all of `settings` if one of them is set, or if they belong to `mode`.
+fn require_together(env: &mut Environment, settings: &[&Setting], mode: Option<ProviderKind>) {
+    let cause = match (mode, settings.iter().find(|setting| env.is_set(setting))) {
+        (Some(mode), _) => format!("{} is {}", KMS_MODE.name, mode.as_str()),
+        (None, Some(set)) => format!("{} is set", set.name),
+        (None, None) => return,
+    };
+    for setting in settings {
+        if !env.is_set(setting) {
+            env.reject(setting, format!("required when {cause}"));
+        }
+    }
+}
+
+/// A key's label becomes part of its key ID, which is listed in a comma-separated header.
+fn parse_label(text: &str) -> Result<String, String> {
+    let is_allowed = |byte: u8| (byte.is_ascii_graphic() && byte != b',') || byte == b' ';
+    if text.len() > LABEL_BYTES_MAX || !text.bytes().all(is_allowed) || text.trim() != text {
+        return Err(format!(
+            "must be at most {LABEL_BYTES_MAX} printable ASCII characters, without commas or surrounding spaces"
+        ));
+    }
+    Ok(text.to_owned())
+}
+
+fn parse_key_id(text: &str) -> Result<String, String> {
+    if text.len() > KMS_KEY_ID_BYTES_MAX {
+        return Err(format!("is longer than {KMS_KEY_ID_BYTES_MAX} bytes"));
+    }
+    if !text.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err("must contain only printable ASCII characters without spaces".to_owned());
+    }
+    Ok(text.to_owned())
+}
+
+fn read_master_key(env: &mut Environment) -> Option<MasterKey> {
+    let text = env.secret(&LOCAL_MASTER_KEY)?;
+    let parsed = parse_master_key(text.expose());
+    parsed.map_err(|error| env.reject(&LOCAL_MASTER_KEY, error.to_string())).ok()
+}
+
+/// Errors identify an invalid key by position, because its value is secret.
+fn read_previous_keys(env: &mut Environment) -> Vec<MasterKey> {
+    let Some(text) = env.secret(&LOCAL_PREVIOUS_KEYS) else { return Vec::new() };
+    let entries: Vec<_> = text.expose().split(',').filter(|entry| !entry.trim().is_empty()).collect();
+    if entries.len() > LOCAL_PREVIOUS_KEYS_MAX {
+        env.reject(&LOCAL_PREVIOUS_KEYS, format!("lists more than {LOCAL_PREVIOUS_KEYS_MAX} keys"));
+        return Vec::new();
+    }
+    let mut keys = Vec::with_capacity(entries.len());
+    for (index, entry) in entries.into_iter().enumerate() {
+        match parse_master_key(entry) {
+            Ok(key) => keys.push(key),
+            Err(error) => env.reject(&LOCAL_PREVIOUS_KEYS, format!("key {} of the list {error}", index + 1)),
+        }
+    }
+    keys
+}
