@@ -12,13 +12,14 @@ mod process;
 mod report;
 mod rounds;
 mod servers;
+mod slow_kms;
 
 use std::path::PathBuf;
 
 use anyhow::Context;
 use clap::{Parser, Subcommand, ValueEnum};
 
-use part::{builds, growth, one_node, peer, three_nodes};
+use part::{builds, growth, one_node, peer, remote_kms, three_nodes};
 use report::Report;
 use rounds::Schedule;
 
@@ -72,6 +73,7 @@ enum Part {
     OneNode,
     ThreeNodes,
     Peer,
+    RemoteKms,
     Growth,
 }
 
@@ -106,6 +108,9 @@ async fn run(arguments: &RunArguments) -> anyhow::Result<()> {
     if let Some(openbao) = arguments.openbao.as_ref().filter(|_| is_wanted(Part::Peer)) {
         report.add(peer::run(&environment, openbao, 1, schedule).await.context("peer, one node")?)?;
         report.add(peer::run(&environment, openbao, 3, schedule).await.context("peer, three nodes")?)?;
+    }
+    if is_wanted(Part::RemoteKms) {
+        report.add(remote_kms::run(&environment, schedule).await.context("remote KMS")?)?;
     }
     if is_wanted(Part::Growth) {
         report.add(growth::run(&environment, arguments.secrets, schedule).await.context("growth")?)?;

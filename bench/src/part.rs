@@ -4,4 +4,5 @@ pub(crate) mod builds;
 pub(crate) mod growth;
 pub(crate) mod one_node;
 pub(crate) mod peer;
+pub(crate) mod remote_kms;
 pub(crate) mod three_nodes;

@@ -55,9 +55,7 @@ pub(crate) struct Row {
 impl Row {
     /// Returns the median of a metric over all rounds.
     pub(crate) fn median(&self, metric: fn(&Metrics) -> f64) -> f64 {
-        let mut all: Vec<f64> = self.rounds.iter().map(metric).collect();
-        all.sort_unstable_by(f64::total_cmp);
-        all.get(all.len() / 2).copied().unwrap_or(f64::NAN)
+        median(self.rounds.iter().map(metric).collect())
     }
 
     /// Returns the lowest and highest throughput.
@@ -65,6 +63,12 @@ impl Row {
         let rates = self.rounds.iter().map(|metrics| metrics.per_second);
         rates.fold((f64::INFINITY, 0.0), |(low, high), rate| (rate.min(low), rate.max(high)))
     }
+}
+
+/// Returns NaN if there are no values.
+pub(crate) fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_unstable_by(f64::total_cmp);
+    values.get(values.len() / 2).copied().unwrap_or(f64::NAN)
 }
 
 /// Runs every case once per round.

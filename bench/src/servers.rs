@@ -254,6 +254,14 @@ impl Vault {
         client(&self.nodes.first().context("the cluster has no nodes")?.address, self.ca_certificate()?)
     }
 
+    /// Returns a CLI command that is signed in to the first node.
+    pub(crate) fn cli(&self, environment: &Environment) -> anyhow::Result<Command> {
+        let address = &self.nodes.first().context("the cluster has no nodes")?.address;
+        let mut command = Command::new(&environment.vault);
+        command.env_clear().env("VAULT_ADDR", address).env("VAULT_TOKEN", TOKEN).kill_on_drop(true);
+        Ok(command)
+    }
+
     pub(crate) fn pids(&self) -> anyhow::Result<Vec<u32>> {
         self.nodes.iter().map(Server::pid).collect()
     }
