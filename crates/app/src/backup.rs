@@ -41,6 +41,7 @@ pub use take::BackupStream;
 
 use crate::error::AppError;
 use crate::grants::GrantVerifier;
+use crate::recovery_key::{Coverage, RecoveryKeys};
 use crate::replica::Replica;
 
 /// Maximum concurrent backups per node. Each one prevents the database from reusing the pages of its view.
@@ -147,6 +148,11 @@ impl Backups {
         upload: impl Stream<Item = Result<Bytes, E>>,
     ) -> Result<SpooledBackup, AppError> {
         SpooledBackup::receive(&self.dependencies.spool_dir, upload).await
+    }
+
+    /// Returns whether the recovery key would open all of a backup taken now.
+    pub(crate) fn is_recoverable(&self, keys: &RecoveryKeys) -> Result<bool, AppError> {
+        Ok(Coverage::of(Some(keys), &*self.dependencies.replica.view())?.pending() == 0)
     }
 }
 

@@ -3,6 +3,7 @@
 use std::io::Write;
 use std::process::ExitCode;
 
+use anyhow::bail;
 use clap::{Args, Subcommand};
 use hyperion_vault_api::kms::{KmsStatus, RecoveryCoverage};
 use hyperion_vault_kms::{CheckStep, ProviderCheck};
@@ -42,6 +43,8 @@ enum KmsCommand {
 struct CheckArgs {}
 
 /// Rewrap data keys with the latest master key version and wait for completion.
+///
+/// Exits with 1 if a key could not be rewrapped.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault kms rewrap")]
@@ -88,7 +91,13 @@ fn rewrap(RewrapArgs { format, remote }: &RewrapArgs) -> anyhow::Result<()> {
     let response = block_on(async { client.rewrap().await.map_err(with_hint) })?;
     output::print(format, &response, |response| {
         format!("{} scanned, {} rewrapped, {} failed", response.scanned, response.rewrapped, response.failed)
-    })
+    })?;
+    if response.failed > 0 {
+        bail!(
+            "the rewrap is incomplete, so keep the old key; see the leader's log for the cause, or run `kms check`"
+        );
+    }
+    Ok(())
 }
 
 fn rewrap_status(RewrapStatusArgs { format, remote }: &RewrapStatusArgs) -> anyhow::Result<()> {

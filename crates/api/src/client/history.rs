@@ -164,12 +164,12 @@ impl Client {
 
     /// `POST /v1/secrets/{name}/move`, with its history.
     pub async fn move_secret(&self, name: &str, to: &str) -> Result<SecretMetadata, ClientError> {
-        self.post_action(name, "/move", &json!(RelocateRequest { to: to.to_owned() })).await
+        self.relocate(name, "/move", to).await
     }
 
     /// `POST /v1/secrets/{name}/copy`, with its history.
     pub async fn copy_secret(&self, name: &str, to: &str) -> Result<SecretMetadata, ClientError> {
-        self.post_action(name, "/copy", &json!(RelocateRequest { to: to.to_owned() })).await
+        self.relocate(name, "/copy", to).await
     }
 
     /// `POST /v1/shares`: creates a one-time code for the value.
@@ -197,6 +197,18 @@ impl Client {
         let path = Path::secret(name)?.then("/undelete").with(&[("version", &version.to_string())]);
         let body = write::plain(&json!(UndeleteRequest::default()));
         read_json(self.execute(ApiRequest::keyed(Method::POST, path).with(body)).await?).await
+    }
+
+    /// Re-encrypting a long history can take longer than other changes.
+    async fn relocate(
+        &self,
+        name: &str,
+        action: &'static str,
+        to: &str,
+    ) -> Result<SecretMetadata, ClientError> {
+        let body = write::plain(&json!(RelocateRequest { to: to.to_owned() }));
+        let call = ApiRequest::keyed(Method::POST, Path::secret(name)?.then(action)).with(body);
+        read_json(self.execute(call.allow_long()).await?).await
     }
 
     async fn post_action(

@@ -26,7 +26,7 @@ pub enum RecoverError {
     #[error(transparent)]
     Format(#[from] FormatError),
     #[error(
-        "the backup has no recovery copies; VAULT_RECOVERY_RECIPIENTS was not in effect when it was taken"
+        "the backup has no recovery copies; it was taken without VAULT_RECOVERY_RECIPIENTS, or before the backfill started"
     )]
     NoCopies,
     #[error("no given private key decrypts the backup; it was made for other recipients, or was modified")]

@@ -4,10 +4,10 @@
 //! plaintext. Versions are staged in chunks. One final log entry creates the destination and, for a move, deletes the
 //! source. The leader purges unfinished copies.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, stream};
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::history::{History, VersionMetadata, VersionState};
 use hyperion_vault_core::limits::{MOVED_BYTES_MAX, STAGED_BYTES_MAX};
@@ -165,6 +165,7 @@ impl Secrets {
         Ok(())
     }
 
+    /// If the KMS fails some versions while others succeed, it is throttling. Those are repeated with half the concurrency.
     async fn reseal_versions(
         &self,
         job: &CopyJob<'_>,
@@ -172,9 +173,28 @@ impl Secrets {
         source: &Secret,
         numbers: &[VersionNumber],
     ) -> Result<Vec<CopiedVersion>, AppError> {
-        let sealing: Vec<_> =
-            numbers.iter().map(|number| self.reseal_version(job, view, source, *number)).collect();
-        stream::iter(sealing).buffered(CONCURRENT_UNWRAPS).try_collect().await
+        let (mut copied, mut concurrency) = (BTreeMap::new(), numbers.len().clamp(1, CONCURRENT_UNWRAPS));
+        loop {
+            let (copied_before, mut outage) = (copied.len(), None);
+            let missing = numbers.iter().filter(|number| !copied.contains_key(*number));
+            let sealing: Vec<_> =
+                missing.map(|number| self.reseal_version(job, view, source, *number)).collect();
+            let mut results = stream::iter(sealing).buffer_unordered(concurrency);
+            while let Some(result) = results.next().await {
+                match result {
+                    Ok(version) => drop(copied.insert(version.number, version)),
+                    Err(error @ AppError::Unavailable { .. }) => outage = Some(error),
+                    Err(error) => return Err(error),
+                }
+            }
+            match outage {
+                None => return Ok(copied.into_values().collect()),
+                Some(error) if copied.len() == copied_before && concurrency == 1 => return Err(error),
+                // A version takes two calls, so concurrent versions can use up the quota without finishing any.
+                Some(_) if copied.len() == copied_before => concurrency = 1,
+                Some(_) => concurrency = concurrency.div_ceil(2),
+            }
+        }
     }
 
     async fn reseal_version(

@@ -1,6 +1,7 @@
 //! Takes scheduled backups on the leader, for each configured store.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -12,17 +13,22 @@ use super::periodic::PeriodicTimer;
 use super::supervisor::{Job, RunsOn};
 use crate::backup::{BackupName, BackupStore, Backups, Schedule, StoreError};
 use crate::error::AppError;
+use crate::recovery_key::RecoveryKeys;
 
 /// Maximum retry delay after a failed backup.
 const FAILURE_PAUSE_MAX: Duration = Duration::from_secs(3_600);
 /// Retry delay while this node is not ready to take a backup.
 const NOT_READY_DELAY: Duration = Duration::from_secs(1);
+/// Interval at which an incomplete recovery backfill is checked.
+const BACKFILL_POLL: Duration = Duration::from_secs(10);
 
 /// Scheduled backups into one store.
 pub struct ScheduledBackup {
     pub backups: Arc<Backups>,
     pub store: Arc<dyn BackupStore>,
     pub schedule: Schedule,
+    /// `None` without recovery recipients.
+    pub recovery: Option<Arc<RecoveryKeys>>,
     pub audit_log: Arc<AuditLog>,
     pub request_ids: RequestIds,
     pub metrics: Arc<Metrics>,
@@ -31,12 +37,17 @@ pub struct ScheduledBackup {
 }
 
 /// Schedules the next check of a backup store.
-pub struct BackupTimer(PeriodicTimer);
+pub struct BackupTimer {
+    timer: PeriodicTimer,
+    /// Whether a backfill was seen running, so that the latest backup lacks recovery copies.
+    awaits_backfill: AtomicBool,
+}
 
 impl BackupTimer {
     #[must_use]
     pub fn new(schedule: &Schedule) -> BackupTimer {
-        BackupTimer(PeriodicTimer::new(Duration::from_secs(schedule.interval.get()), FAILURE_PAUSE_MAX))
+        let timer = PeriodicTimer::new(Duration::from_secs(schedule.interval.get()), FAILURE_PAUSE_MAX);
+        BackupTimer { timer, awaits_backfill: AtomicBool::new(false) }
     }
 }
 
@@ -51,11 +62,14 @@ impl Job for ScheduledBackup {
     }
 
     async fn round(&self) -> Duration {
-        let timer = &self.next.0;
+        let timer = &self.next.timer;
         if !timer.is_due() {
             return timer.due_in();
         }
         match self.take_when_due().await {
+            Ok(next) if self.next.awaits_backfill.load(Ordering::Relaxed) => {
+                timer.due_after(next.min(BACKFILL_POLL))
+            }
             Ok(next) => timer.due_after(next),
             Err(error) if error.is_unavailability() => timer.due_after(NOT_READY_DELAY),
             Err(error) => {
@@ -77,7 +91,11 @@ impl ScheduledBackup {
         let now = self.backups.next_name()?;
         let names = self.store.names().await.map_err(AppError::internal)?;
         let in_ms = self.schedule.due_in_ms(&names, &now);
-        if in_ms > 0 {
+        let is_recoverable =
+            self.recovery.as_deref().map_or(Ok(true), |keys| self.backups.is_recoverable(keys))?;
+        let was_waiting = self.next.awaits_backfill.fetch_or(!is_recoverable, Ordering::Relaxed);
+        // An extra backup follows a backfill, because the recovery key cannot open the earlier ones.
+        if in_ms > 0 && !(was_waiting && is_recoverable) {
             return Ok(Duration::from_millis(in_ms));
         }
         let audit_log = Arc::clone(&self.audit_log);
@@ -88,6 +106,10 @@ impl ScheduledBackup {
         let outcome = if taken.is_ok() { Outcome::Ok } else { Outcome::Error };
         audit.finish(Completion { status: None, outcome }).await?;
         let name = taken?;
+        self.next.awaits_backfill.store(!is_recoverable, Ordering::Relaxed);
+        if !is_recoverable {
+            tracing::warn!(%name, "the backup lacks recovery copies; another follows when the backfill is complete");
+        }
         self.metrics.record_backup(true);
         tracing::info!(place = self.store.location(), %name, "scheduled backup completed");
         if let Err(error) = self.remove_surplus(&name).await {

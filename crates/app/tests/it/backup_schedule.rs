@@ -44,6 +44,7 @@ impl IdleVault {
             backups: Arc::new(backups),
             store: Arc::new(BackupDirectory::new(dir.path().join("backups"))),
             schedule,
+            recovery: None,
             audit_log: Arc::new(open(&AuditConfig::at(log_path(dir.path())))),
             request_ids: RequestIds::new(Arc::new(TestEntropy)),
             metrics: Arc::new(Metrics::new(Vec::new())),

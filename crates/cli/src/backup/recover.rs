@@ -20,6 +20,7 @@ use crate::remote::block_on;
 use crate::server::read_settings;
 
 const IDENTITY_FILE_BYTES_MAX: u64 = 64 * 1024;
+const AGE_PRIVATE_KEY: &str = "AGE-SECRET-KEY-";
 /// The start of an encrypted identity file, whose remainder is not text.
 const AGE_HEADER: &str = "age-encryption.org/v1";
 
@@ -92,6 +93,12 @@ fn read_identities(files: &[PathBuf]) -> anyhow::Result<Identities> {
     harden_process()?;
     let mut identities = Identities::default();
     for file in files {
+        // An error about the file would print its name.
+        if file.to_string_lossy().to_ascii_uppercase().contains(AGE_PRIVATE_KEY) {
+            bail!(
+                "--identity takes the name of a file, not the private key; pass the key on standard input with `--identity -`"
+            );
+        }
         let bytes = read_bytes(file, IDENTITY_FILE_BYTES_MAX)?;
         let text = if bytes.starts_with(AGE_HEADER.as_bytes()) { AGE_HEADER.as_bytes() } else { &bytes };
         let text = text_file::decode(text).with_context(|| display_name(file))?;

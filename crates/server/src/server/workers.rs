@@ -64,6 +64,7 @@ impl Components {
                 backups: Arc::clone(&self.backups),
                 store: Arc::clone(store),
                 schedule: backup.schedule,
+                recovery: self.keys.recovery.clone(),
                 audit_log: Arc::clone(&self.audit_log),
                 request_ids: self.request_ids.clone(),
                 metrics: Arc::clone(&self.metrics),

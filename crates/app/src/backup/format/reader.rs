@@ -152,7 +152,8 @@ struct TrailerParts<'a> {
 
 impl TrailerParts<'_> {
     fn split(line: &[u8]) -> Option<TrailerParts<'_>> {
-        let text = std::str::from_utf8(line).ok()?.strip_suffix('\n')?;
+        // Some tools drop the final newline. The checksum still proves that the file is complete.
+        let text = std::str::from_utf8(line.strip_suffix(b"\n").unwrap_or(line)).ok()?;
         let (rest, sum) = text.split_at_checked(text.len().checked_sub(SHA256_BYTES)?)?;
         let (body, mac_text) = rest.split_at_checked(rest.len().checked_sub(MAC_BYTES)?)?;
         let mac = digits(mac_text, ",\"mac\":\"", "\"")?;

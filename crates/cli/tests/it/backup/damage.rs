@@ -57,7 +57,7 @@ async fn rejects_structural_corruption() {
         (String::new(), "not a backup"),
         ("\n".to_owned(), "not a backup"),
         (joined(&lines[..last]), "truncated"),
-        (file[..file.len() - 1].to_owned(), "unreadable trailer"),
+        (file[..file.len() - 2].to_owned(), "unreadable trailer"),
         (file[..file.len() / 2].to_owned(), "line"),
         (format!("{file}\n"), "after the trailer"),
         (format!("{file}{file}"), "after the trailer"),
@@ -73,6 +73,8 @@ async fn rejects_structural_corruption() {
         assert!(message.contains(reason), "{reason}: {message}");
     }
     assert_eq!(content(&vault).await, before);
+    // A file that lacks only its final newline is complete.
+    assert_eq!(restore(&vault, "", file.trim_end().to_owned()).await.status(), 204);
 }
 
 /// Git and mail clients convert line endings, and PowerShell writes UTF-16.

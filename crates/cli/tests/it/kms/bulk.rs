@@ -49,3 +49,16 @@ fn throttling_slows_import_and_run_without_failing_them() {
     expect_code(&run(&aws.vault, &COUNT_VARIABLES), 0, "36");
     assert!(aws.emulator.stats().throttled > 36);
 }
+
+#[test]
+fn throttling_slows_a_move_without_failing_it() {
+    let aws = with_file(1, &[("VAULT_KMS_MAX_RETRIES", "2")]);
+    for number in 0..10 {
+        fs::write(aws.vault.home().join("many.env"), format!("KEY=value-{number}\n")).unwrap();
+        expect_code(&run(&aws.vault, &IMPORT), 0, "1 secret");
+    }
+    aws.emulator.throttle(3);
+    expect_code(&run(&aws.vault, &["secret", "mv", "app/", "moved/"]), 0, "moved 1 secret");
+    assert!(aws.emulator.stats().throttled > 10);
+    expect_code(&run(&aws.vault, &["secret", "get", "moved/KEY", "--version", "1"]), 0, "value-0");
+}

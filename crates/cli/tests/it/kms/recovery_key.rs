@@ -97,6 +97,36 @@ async fn backup_is_recovered_after_its_kms_key_is_destroyed() {
 }
 
 #[tokio::test]
+async fn scheduled_backup_is_repeated_after_the_backfill() {
+    let mut vault = Vault::start(&[("VAULT_KMS_REWRAP_MAX_PER_SEC", "2")]);
+    for name in ["a", "b", "c", "d", "e", "f"] {
+        create(&vault, name, "v").await;
+    }
+    let (key, directory) = (key(&vault, "recovery.key"), vault.home().join("backups"));
+    vault.set("VAULT_BACKUP_DIR", directory.to_str().unwrap());
+    restart_with(&mut vault, &key.recipient);
+    let is_recoverable = |file: fs::DirEntry| {
+        run(&vault, &["backup", "verify", file.path().to_str().unwrap(), "-i", "recovery.key"])
+            .status
+            .success()
+    };
+    until("a backup is recoverable", async || {
+        fs::read_dir(&directory).ok()?.flatten().any(is_recoverable).then_some(())
+    })
+    .await;
+    assert_eq!(fs::read_dir(&directory).unwrap().count(), 2);
+}
+
+#[test]
+fn private_key_in_place_of_a_file_name_is_not_echoed() {
+    let vault = Vault::start(&[]);
+    let key = fs::read_to_string(key(&vault, "recovery.key").identity_file).unwrap();
+    let output = run(&vault, &["backup", "verify", "b.jsonl", "-i", key.lines().last().unwrap()]);
+    expect_code(&output, 1, "takes the name of a file");
+    assert!(!String::from_utf8_lossy(&output.stderr).contains("AGE-SECRET"));
+}
+
+#[tokio::test]
 async fn replaced_recipient_cannot_open_new_backups() {
     let mut vault = Vault::start(&[("VAULT_KMS_REWRAP_MAX_PER_SEC", "0")]);
     create(&vault, "a", "v").await;

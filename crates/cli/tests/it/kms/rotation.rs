@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::{AwsVault, rewrap, rewrap_status, until};
 use crate::emulator::Emulator;
 use crate::offline_storage::open_node;
+use crate::terminal::{expect_code, run};
 use crate::vault::Vault;
 
 const NAMES: [&str; 3] = ["a", "b/c", "in/grace"];
@@ -163,6 +164,7 @@ async fn failed_rewrap_keeps_watermark() {
     let done = rewrap(&aws.vault).await;
     // Four versions, and the integrity key.
     assert_eq!((&done["rewrapped"], &done["failed"]), (&json!(0), &json!(5)));
+    expect_code(&run(&aws.vault, &["kms", "rewrap"]), 1, "keep the old key");
     let status = rewrap_status(&aws.vault).await;
     assert_eq!(
         (&status["last_completed_rotation_at"], &status["pending_versions"]),
