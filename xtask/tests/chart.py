@@ -27,6 +27,7 @@ OTHER_VALUES = {
         "VAULT_TLS_CERT": "",
     },
     "serviceAccount": {"annotations": {"eks.amazonaws.com/role-arn": "arn:aws:iam::123456789012:role/vault"}},
+    "kubernetesAuth": True,
     "service": {"type": "LoadBalancer", "annotations": {"a": "b"}},
     "storage": {"className": "fast"},
     "nodeSelector": {"disk": "ssd"},
@@ -83,6 +84,11 @@ def main(chart, plain, others):
         wrong.append(f"settings are changed on their way: {settings}")
     if "VAULT_KMS_KEY_ID" in settings or settings["VAULT_PEERS"].count("team-hyperion-vault-nodes.a.svc:8300") != 5:
         wrong.append(f"settings don't follow the values: {settings}")
+    pod = objects([other])["StatefulSet", "team-hyperion-vault"]["spec"]["template"]["spec"]
+    binding = objects([other])["ClusterRoleBinding", "a:team-hyperion-vault:auth-delegator"]
+    account = {"kind": "ServiceAccount", "name": pod["serviceAccountName"], "namespace": "a"}
+    if pod["automountServiceAccountToken"] is not True or binding["subjects"] != [account]:
+        wrong.append(f"the pods cannot review tokens: {binding}")
     print("\n".join(wrong))
     return 1 if wrong else 0
 

@@ -30,6 +30,10 @@ serviceAccount:
   # On AWS, set eks.amazonaws.com/role-arn to use an IAM role (IRSA).
   annotations: {}
 
+# Lets the kubernetes auth method review tokens in this cluster: mounts the service account's token and binds it to
+# system:auth-delegator.
+kubernetesAuth: false
+
 service:
   type: ClusterIP
   annotations: {}

@@ -21,7 +21,7 @@ spec:
       labels: {{- include "hyperion-vault.selector" . | nindent 8 }}
     spec:
       serviceAccountName: {{ $name }}
-      automountServiceAccountToken: false
+      automountServiceAccountToken: {{ .Values.kubernetesAuth }}
       # Shutdown transfers leadership and drains connections within 25 s.
       terminationGracePeriodSeconds: 40
       securityContext:
