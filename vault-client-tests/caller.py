@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from pattern import ANY_TEXT, TEXT, Map, differences, having, like
+from pattern import ANY_TEXT, TEXT, Map, differences, having, either, like
 
 MERGE_PATCH = {"Content-Type": "application/merge-patch+json"}
 TIMEOUT_SECS = 30
@@ -76,6 +76,11 @@ class Answer:
         must, may = (pattern.must, pattern.may) if isinstance(pattern, Map) else (pattern, {})
         return self.expect(200, Map({**envelope(data=pattern), **must}, may))["data"]
 
+    def data(self) -> Any:
+        """Returns the data of a successful response, whatever its shape."""
+        self.expect_status(200)
+        return json.loads(self.body)["data"]
+
     def expect_auth(self, pattern: object, warnings: object = None) -> Any:
         """An envelope with this in `auth`, which is returned."""
         return self.expect(200, envelope(auth=pattern, warnings=warnings))["auth"]
@@ -108,7 +113,8 @@ class Answer:
 
     def expect_denied(self) -> None:
         """403, on which clients log in again."""
-        self.expect_error(403, like("permission denied"))
+        denied = like("permission denied")
+        self.expect(403, {"errors": either([denied], [denied, "invalid token"])})
 
     def expect_missing(self) -> None:
         """404 as it is said of what isn't there: clients take any other JSON for a secret."""

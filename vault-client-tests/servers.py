@@ -79,6 +79,7 @@ def vault(program: Path, home: Path, pki: Pki, *, with_tls: bool) -> Iterator[Se
         "VAULT_TLS_KEY": str(pki.key("server")),
         "VAULT_TLS_CLIENT_CA": str(pki.certificate("ca")),
         "VAULT_TLS_CLIENT_AUTH": "optional",
+        "VAULT_TLS_MIN_VERSION": "1.2",
     }
     command = [str(program), "server"]
     with contextlib.ExitStack() as running:

@@ -7,8 +7,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from fnmatch import fnmatchcase
 
-from .rule import Case, Recovery, Rule, discard, end_sequence, repeat_as_root, state_is_equal
-from .step import ROOT, Step, is_positive
+from .rule import Case, Recovery, Rule, discard, end_sequence, state_is_equal
+from .step import Step, is_positive
 from .world import World, covers, subject
 
 RENEWAL = "auth/token/renew.*"
@@ -153,13 +153,6 @@ def root_login_policy(case: Case) -> bool:
 def malformed_accessor(case: Case) -> bool:
     # OpenBao returns 200 with a warning only if it found no token, and 204 otherwise.
     return case.at("auth/token/revoke-accessor") and case.statuses(200, 400) and case.vault_says("^invalid accessor$")
-
-
-@_rule("Tuning", repeat_as_root)
-def tuning_needs_sudo(case: Case) -> bool:
-    return (
-        case.at("sys/mounts/auth/.+/tune") and case.name == "status" and case.vault == 403 and case.step.caller != ROOT
-    )
 
 
 @_rule("Lenient requests")

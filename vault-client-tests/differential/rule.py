@@ -2,10 +2,10 @@
 
 import re
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any
 
-from .step import ROOT, Exchange, Object, Step
+from .step import Exchange, Object, Step
 from .world import World, subject
 
 
@@ -72,10 +72,6 @@ def state_is_equal(_: Case) -> list[Step]:
 
 def end_sequence(_: Case) -> None:
     return None
-
-
-def repeat_as_root(case: Case) -> list[Step]:
-    return [replace(case.step, caller=ROOT)]
 
 
 def discard(case: Case) -> list[Step]:

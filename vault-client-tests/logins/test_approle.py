@@ -6,7 +6,7 @@ from typing import Any
 import hvac
 import pytest
 
-from caller import Caller
+from caller import Caller, token_of
 from clients import Bao
 from pattern import COUNT, TEXT, TIME, Map, like
 from shapes import AUTH, ROLE_TOKEN, TOKEN, WRAPPED, holding, policies
@@ -168,3 +168,13 @@ def test_the_agent_logs_in(root: Caller, bao: Bao, role: str, path: str, tmp_pat
     files = "\n".join(f'{name}_file_path = "{tmp_path / name}"' for name in ids)
     method = f'type = "approle"\n config = {{ {files} }}'
     assert bao.render(method, f"secret/data/{path}", "password") == "of-the-app"
+
+
+def test_token_cidrs_restrict_the_token_but_not_the_login(root: Caller, nobody: Caller, name: str) -> None:
+    role = f"auth/approle/role/{name}"
+    root.post(role, {"token_bound_cidrs": "10.0.0.0/8"}).expect_nothing()
+    role_id = root.get(f"{role}/role-id").data()["role_id"]
+    secret_id = root.post(f"{role}/secret-id").data()["secret_id"]
+    token = token_of(nobody.post("auth/approle/login", {"role_id": role_id, "secret_id": secret_id}))
+    # Without "invalid token", which would make an agent log in again and again.
+    root.with_token(token).get("auth/token/lookup-self").expect_error(403, like("permission denied"))

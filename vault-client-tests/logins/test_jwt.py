@@ -1,16 +1,19 @@
 """JSON web tokens, as GitLab, GitHub and others give them to a job."""
 
 import time
+from operator import attrgetter
 from typing import Any
 
 import hvac
 import jwt
 import pytest
+from cryptography.hazmat.primitives.asymmetric import ec, rsa
+from jwt.utils import base64url_encode
 
 from caller import Caller, token_of
 from pattern import having
 from pki import Pki
-from services import Issuer
+from services import Issuer, serving
 from shapes import AUTH, ROLE_TOKEN, TOKEN, VERSION, holding, policies
 from target import by_target
 
@@ -67,7 +70,7 @@ def test_tokens_that_are_not_for_this_vault_are_refused(nobody: Caller, issuer: 
 
 
 def _forged(issuer: Issuer, algorithm: str, key: Any) -> str:
-    claims = {"iss": issuer.address, "sub": "project:a", "aud": "vault", "exp": int(time.time()) + 600}
+    claims = {"iss": issuer.address, "sub": "project:a", "aud": "vault", "exp": int(time.time()) + 120}
     return jwt.encode(claims, key, algorithm=algorithm)
 
 
@@ -164,3 +167,54 @@ def test_a_token_stops_renewing_when_its_group_is_removed(
     member.post("auth/token/renew-self").expect_status(200)
     root.delete(f"auth/jwt/group/{role}").expect_status(changed)
     member.post("auth/token/renew-self").expect_status(renewed)
+
+
+def test_clock_skew_is_configurable(root: Caller, nobody: Caller, issuer: Issuer, role: str) -> None:
+    now = int(time.time())
+    for leeway, age, status in (
+        ({"clock_skew_leeway": "10m"}, 300, 200),
+        ({"clock_skew_leeway": -1}, 10, 400),
+        ({"clock_skew_leeway": 0}, 10, 200),
+        ({"expiration_leeway": 600}, 300, 400),
+    ):
+        root.post(f"auth/jwt/role/{role}", {"role_type": "jwt", **leeway}).expect_nothing()
+        token = issuer.token(iat=now - 900, nbf=now - 900, exp=now - age)
+        nobody.post("auth/jwt/login", {"role": role, "jwt": token}).expect_status(status)
+
+
+def test_hvac_creates_a_role_without_warnings(python: hvac.Client, name: str) -> None:
+    uris = ["http://vault.example/unused"]
+    created = python.auth.jwt.create_role(name, "sub", uris, role_type="jwt", bound_audiences=["vault"])
+    assert created.status_code == 204
+    assert python.auth.jwt.read_role(name)["data"]["allowed_redirect_uris"] == uris
+
+
+def test_a_certificate_serves_as_a_key(root: Caller, nobody: Caller, pki: Pki, role: str) -> None:
+    root.post("auth/jwt/config", {"jwt_validation_pubkeys": [pki.text("client")]}).expect_nothing()
+    for signer, status in (("client", 200), ("ca", 400)):
+        token = _forged(Issuer(), "ES256", pki.key(signer).read_text())
+        nobody.post("auth/jwt/login", {"role": role, "jwt": token}).expect_status(status)
+
+
+@pytest.mark.parametrize("algorithm", ["ES512", "RS256"])
+def test_keys_as_issuers_publish_them(root: Caller, nobody: Caller, pki: Pki, role: str, algorithm: str) -> None:
+    """SPIFFE's `use`, and a modulus with a sign byte."""
+    if algorithm == "ES512":
+        key, other = (ec.generate_private_key(ec.SECP521R1()) for _ in range(2))
+        x, y = (
+            base64url_encode(n.to_bytes(66)).decode() for n in attrgetter("x", "y")(key.public_key().public_numbers())
+        )
+        published = {"kty": "EC", "crv": "P-521", "x": x, "y": y}
+    else:
+        key, other = (rsa.generate_private_key(65537, 2048) for _ in range(2))
+        modulus = key.public_key().public_numbers().n.to_bytes(257)
+        published = {"kty": "RSA", "e": "AQAB", "n": base64url_encode(modulus).decode()}
+    issuer = Issuer()
+    issuer.answer = lambda *_: {"keys": [{**published, "use": "jwt-svid", "alg": algorithm}]}
+    with serving(issuer, pki):
+        config = {"jwks_url": issuer.address, "jwks_ca_pem": pki.text("ca"), "jwt_supported_algs": algorithm}
+        root.post("auth/jwt/config", config).expect_nothing()
+        for signer, status in ((key, 200), (other, 400)):
+            nobody.post("auth/jwt/login", {"role": role, "jwt": _forged(issuer, algorithm, signer)}).expect_status(
+                status
+            )

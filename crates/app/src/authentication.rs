@@ -29,7 +29,7 @@ use hyperion_vault_audit::AuditContext;
 use role_acls::RoleAcls;
 use service_acls::ServiceAcls;
 
-use crate::error::AppError;
+use crate::error::{AppError, TokenProblem};
 use crate::grants::GrantVerifier;
 use crate::ports::View;
 use crate::replica::Replica;
@@ -69,6 +69,8 @@ enum TokenError {
     Unknown,
     /// The token is invalid for a reason that does not indicate guessing.
     Refused(&'static str),
+    /// The token is not allowed from this address.
+    Address,
     /// The token could not be verified.
     Unchecked(AppError),
 }
@@ -82,6 +84,16 @@ impl From<AppError> for TokenError {
 impl From<StateFault> for TokenError {
     fn from(fault: StateFault) -> TokenError {
         TokenError::Unchecked(fault.into())
+    }
+}
+
+impl From<TokenRefusal> for TokenError {
+    fn from(refusal: TokenRefusal) -> TokenError {
+        match refusal {
+            TokenRefusal::Revoked => TokenError::Refused("revoked token"),
+            TokenRefusal::Expired => TokenError::Refused("expired token"),
+            TokenRefusal::Address => TokenError::Address,
+        }
     }
 }
 
@@ -103,25 +115,26 @@ impl Authenticator {
     ///
     /// # Errors
     /// [`AppError::Unauthenticated`] if the token is missing, invalid, tampered with or not allowed from this address.
-    /// The message does not reveal which. [`AppError::Unavailable`] until this node can verify tokens.
+    /// [`AppError::Unavailable`] until this node can verify tokens.
     pub fn authenticate(
         &self,
         token: Option<&[u8]>,
         client: IpAddr,
         audit: &mut AuditContext,
     ) -> Result<Principal, AppError> {
-        let (detail, may_be_guess) = match token.map(|token| self.principal(token, client)) {
+        let (detail, token) = match token.map(|token| self.principal(token, client)) {
             Some(Ok(principal)) => {
                 audit.actor(principal.token.as_str());
                 return Ok(principal);
             }
-            Some(Err(TokenError::Unknown)) => ("unknown token", true),
-            Some(Err(TokenError::Refused(detail))) => (detail, false),
+            Some(Err(TokenError::Unknown)) => ("unknown token", TokenProblem::Unknown),
+            Some(Err(TokenError::Refused(detail))) => (detail, TokenProblem::Invalid),
+            Some(Err(TokenError::Address)) => ("token not allowed from this address", TokenProblem::Address),
             Some(Err(TokenError::Unchecked(error))) => return Err(error),
-            None => ("no bearer token", false),
+            None => ("no bearer token", TokenProblem::Missing),
         };
         audit.detail(detail);
-        Err(AppError::Unauthenticated { detail, may_be_guess })
+        Err(AppError::Unauthenticated { detail, token })
     }
 
     fn principal(&self, token: &[u8], client: IpAddr) -> Result<Principal, TokenError> {
@@ -145,7 +158,7 @@ impl Authenticator {
         let token = token.ok_or(refused("unknown token"))?;
         let token = self.grants.authentic(token)?.ok_or(refused("altered token row"))?;
         let now = self.replica.now(&view)?;
-        token.admits(client, now).map_err(|refusal| refused(refusal_detail(refusal)))?;
+        token.admits(client, now)?;
         let role = roles::get(&*view, &token.role)?.ok_or(refused("token role no longer exists"))?;
         let role = self.grants.authentic(role)?.ok_or(refused("altered role row"))?;
         self.uses.note(&token, now);
@@ -164,7 +177,7 @@ impl Authenticator {
         let found = match authenticate(&**view, fingerprint, client, now)? {
             Ok(found) => found,
             Err(BearerRefusal::Unknown) => return Ok(None),
-            Err(BearerRefusal::Refused(refusal)) => return Err(TokenError::Refused(refusal_detail(refusal))),
+            Err(BearerRefusal::Refused(refusal)) => return Err(refusal.into()),
             Err(BearerRefusal::Ancestor) => {
                 return Err(TokenError::Refused("parent token is invalid"));
             }
@@ -224,12 +237,4 @@ fn unknown(view: &View, token: &[u8], fingerprint: &TokenFingerprint) -> Result<
     // Malformed input, such as a placeholder pasted from an example, does not count as a guess.
     let is_well_formed = token.len() <= BOOTSTRAP_TOKEN_BYTES_MAX && token.iter().all(u8::is_ascii_graphic);
     Ok(if is_well_formed { TokenError::Unknown } else { TokenError::Refused("malformed token") })
-}
-
-fn refusal_detail(refusal: TokenRefusal) -> &'static str {
-    match refusal {
-        TokenRefusal::Revoked => "revoked token",
-        TokenRefusal::Expired => "expired token",
-        TokenRefusal::Address => "token not allowed from this address",
-    }
 }

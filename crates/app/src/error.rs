@@ -22,13 +22,25 @@ const DISK_FULL: &str = "the write was not applied: the leader's disk is nearly 
 /// The message for KMS failures. It is part of the API contract and reveals no details.
 const KEYS_UNAVAILABLE: &str = "key management unavailable";
 
+/// Why a request's token was not accepted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TokenProblem {
+    Missing,
+    /// The token was never issued, so it may be a guess.
+    Unknown,
+    /// The token is malformed, revoked or expired.
+    Invalid,
+    /// The token is valid, but not from this address.
+    Address,
+}
+
 /// A failed operation. Messages are sent to the client and never contain secrets. `detail` is only logged.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AppError {
     #[error("{0}")]
     Invalid(String),
     #[error("authentication required: send a valid token")]
-    Unauthenticated { detail: &'static str, may_be_guess: bool },
+    Unauthenticated { detail: &'static str, token: TokenProblem },
     #[error("{message}")]
     Denied { message: &'static str },
     #[error("reads are not allowed from this address")]
@@ -92,7 +104,10 @@ impl AppError {
     /// client at the address.
     #[must_use]
     pub fn may_be_guess(&self) -> bool {
-        matches!(self, AppError::Unauthenticated { may_be_guess: true, .. } | AppError::ReaderDenied)
+        matches!(
+            self,
+            AppError::Unauthenticated { token: TokenProblem::Unknown, .. } | AppError::ReaderDenied
+        )
     }
 
     /// Returns details for the log, which must not be sent to the client.

@@ -30,7 +30,7 @@ use tokio::sync::Semaphore;
 pub use approle::{AppRoleInput, IssuedSecretId, SecretIdInput};
 pub use certificate::{CertificateRoleInput, PresentedCertificates};
 pub use default_method::SingleSignOn;
-pub use identity_provider::{IdentityProvider, KubernetesApi, ProviderError, ProviderRequest};
+pub use identity_provider::{IdentityProvider, KubernetesApi, OAuthError, ProviderError, ProviderRequest};
 pub use jwt::{GroupInput, JwtConfigInput, JwtRoleInput, KeySource, SignOn, SignOnCallback};
 pub use kubernetes::{KubernetesConfigInput, KubernetesRoleInput};
 pub use settings::{MountedAuthMethod, SettingInput};

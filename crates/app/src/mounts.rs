@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthMount, AuthName, AuthSetting, SecretsMount};
+use hyperion_vault_core::auth::{
+    AuthKind, AuthMethod, AuthMount, AuthName, AuthSetting, InertChange, SecretsMount,
+};
 use hyperion_vault_core::policy::{Permit, call};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::service_token::{Accessor, TokenText};
@@ -43,6 +45,7 @@ pub struct MountChange {
     pub default_ttl: Option<Seconds>,
     pub max_ttl: Option<Seconds>,
     pub description: Option<TokenText>,
+    pub inert: InertChange,
 }
 
 impl Mounts {
@@ -78,6 +81,7 @@ impl Mounts {
             settings.default_ttl = change.default_ttl.or(settings.default_ttl);
             settings.max_ttl = change.max_ttl.or(settings.max_ttl);
             settings.description = change.description.clone().or(settings.description.take());
+            settings.inert = change.inert.apply(settings.inert.take());
         };
         self.change_secrets(apply, audit).await
     }
@@ -138,8 +142,14 @@ impl Mounts {
                 return Err(AppError::Invalid(format!("path is already in use at {name}/")));
             }
             let accessor = Accessor::from_bytes(accessor);
-            let new =
-                AuthMount { method, accessor, description: text("")?, default_ttl: None, max_ttl: None };
+            let new = AuthMount {
+                method,
+                accessor,
+                description: text("")?,
+                default_ttl: None,
+                max_ttl: None,
+                inert: None,
+            };
             let new = if is_oidc { new.as_oidc() } else { new };
             Ok(AuthSetting::Mount(changed(new, change)?))
         };
@@ -199,6 +209,7 @@ impl Mounts {
             description: text("token based credentials")?,
             default_ttl: None,
             max_ttl: None,
+            inert: None,
         })
     }
 }
@@ -218,6 +229,7 @@ fn changed(mount: AuthMount, change: &MountChange) -> Result<AuthMount, AppError
         default_ttl: merge_ttl(change.default_ttl, mount.default_ttl),
         max_ttl: merge_ttl(change.max_ttl, mount.max_ttl),
         description: change.description.clone().unwrap_or(mount.description),
+        inert: change.inert.apply(mount.inert),
         ..mount
     };
     match (changed.default_ttl, changed.max_ttl) {

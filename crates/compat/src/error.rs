@@ -1,7 +1,6 @@
-//! Maps errors to the statuses that Vault clients expect. A rejected token is always 403, which makes them log in again,
-//! and a conflict is 400.
+//! Maps errors to the statuses that Vault clients expect. A rejected token is always 403, and a conflict is 400.
 
-use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::error::{AppError, TokenProblem};
 use hyperion_vault_pipeline::RequestError;
 
 use crate::fields::InvalidFields;
@@ -11,12 +10,17 @@ use crate::reply::Reply;
 pub(crate) const CAS_MISMATCH: &str = "check-and-set parameter did not match the current version";
 
 const DENIED: &str = "permission denied";
+/// Vault's agent and proxy log in again only if a 403 contains this message.
+const INVALID_TOKEN: &str = "invalid token";
 
 pub(crate) fn reply(error: &RequestError) -> Reply {
     let text = error.to_string();
     let status = error.status().as_u16();
     let RequestError::App(error) = error else { return Reply::errors(status, &[&text]) };
     match error {
+        AppError::Unauthenticated { token: TokenProblem::Unknown | TokenProblem::Invalid, .. } => {
+            Reply::errors(403, &[DENIED, INVALID_TOKEN])
+        }
         AppError::Unauthenticated { .. } => Reply::errors(403, &[DENIED]),
         AppError::Denied { .. } | AppError::ReaderDenied if text.starts_with(DENIED) => {
             Reply::errors(403, &[&text])
@@ -51,7 +55,7 @@ mod tests {
     #[test]
     fn maps_errors_to_vault_statuses() {
         for (error, status) in [
-            (AppError::Unauthenticated { detail: "x", may_be_guess: true }, 403),
+            (AppError::Unauthenticated { detail: "x", token: TokenProblem::Unknown }, 403),
             (AppError::ReaderDenied, 403),
             (AppError::Conflict("taken".to_owned()), 400),
             (AppError::OtherVersion { current: 3 }, 400),

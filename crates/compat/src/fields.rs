@@ -105,6 +105,18 @@ impl<'a> Fields<'a> {
         self.read_field(name, expected, |value| duration::parse(&scalar(value.get())?).ok())
     }
 
+    /// Like [`Fields::seconds`], but accepts a minus sign.
+    ///
+    /// # Errors
+    /// [`InvalidFields`] if the value is not a duration.
+    pub fn signed_seconds(&self, name: &'static str) -> Result<Option<i64>, InvalidFields> {
+        self.read_field(name, "expected seconds or a duration such as 30m", |value| {
+            let text = scalar(value.get())?;
+            let (sign, length) = text.strip_prefix('-').map_or((1, text.as_str()), |length| (-1, length));
+            Some(sign * i64::try_from(duration::parse(length).ok()?.get()).ok()?)
+        })
+    }
+
     /// Reads a list from an array, a comma-separated string or a single value.
     ///
     /// # Errors

@@ -11,6 +11,7 @@ mod error;
 mod fallback;
 pub mod fields;
 mod frontend;
+mod inert;
 mod kv;
 mod mounts;
 pub mod operation;

@@ -19,6 +19,7 @@ use serde::Serialize;
 use crate::VaultApi;
 use crate::error::invalid;
 use crate::fields::Fields;
+use crate::inert::{self, Kind};
 use crate::reply::{HandlerResult, Reply};
 use crate::route_match::RouteMatch;
 
@@ -28,6 +29,19 @@ const OIDC: &str = "oidc";
 const SUPPORTED: &str = "supported";
 const KV_DESCRIPTION: &str = "key/value secret storage";
 
+const INERT_TUNING: &inert::Table = &[
+    ("allowed_response_headers", Kind::List),
+    ("audit_non_hmac_request_keys", Kind::List),
+    ("audit_non_hmac_response_keys", Kind::List),
+    ("listing_visibility", Kind::Choice(&["", "hidden", "unauth"])),
+    ("passthrough_request_headers", Kind::List),
+];
+/// Every token is a service token.
+const INERT_AUTH_TUNING: &inert::Table =
+    &[("token_type", Kind::Choice(&["default-service", "default-batch", "service", "batch"]))];
+/// Set only when a mount is enabled.
+const INERT_OPTIONS: &inert::Table = &[("local", Kind::Flag(false)), ("seal_wrap", Kind::Flag(false))];
+
 #[derive(Serialize)]
 struct Mount {
     accessor: String,
@@ -35,14 +49,14 @@ struct Mount {
     deprecation_status: &'static str,
     description: String,
     external_entropy_access: bool,
-    local: bool,
     options: Option<BTreeMap<&'static str, &'static str>>,
-    seal_wrap: bool,
     #[serde(rename = "type")]
     kind: &'static str,
     uuid: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     path: Option<&'static str>,
+    #[serde(flatten)]
+    inert: inert::Values,
 }
 
 #[derive(Serialize)]
@@ -50,8 +64,8 @@ struct MountConfig {
     default_lease_ttl: u64,
     force_no_cache: bool,
     max_lease_ttl: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    token_type: Option<&'static str>,
+    #[serde(flatten)]
+    inert: inert::Values,
 }
 
 /// The mount that a `sys/` path refers to.
@@ -82,7 +96,7 @@ fn seconds(ttl: Option<Seconds>) -> u64 {
 
 impl VaultApi {
     fn secrets_mount(&self) -> Result<Mount, RequestError> {
-        let SecretsMount { default_ttl, max_ttl, description, .. } = self.mounts.secrets()?;
+        let SecretsMount { default_ttl, max_ttl, description, inert, .. } = self.mounts.secrets()?;
         let id = self.cluster_id()?;
         Ok(Mount {
             accessor: format!("{KV}_{}", id.get(..8).unwrap_or_default()),
@@ -90,14 +104,13 @@ impl VaultApi {
                 default_lease_ttl: seconds(default_ttl),
                 force_no_cache: false,
                 max_lease_ttl: seconds(max_ttl),
-                token_type: None,
+                inert: inert::stored_values(INERT_TUNING, inert.as_ref()),
             },
             deprecation_status: SUPPORTED,
             description: description.map_or_else(|| KV_DESCRIPTION.to_owned(), |text| text.to_string()),
             external_entropy_access: false,
-            local: false,
             options: Some(BTreeMap::from([("version", "2")])),
-            seal_wrap: false,
+            inert: inert::values(INERT_OPTIONS, None),
             kind: KV,
             uuid: id,
             path: None,
@@ -108,20 +121,21 @@ impl VaultApi {
 fn auth_mount(mount: &AuthMount) -> Mount {
     let kind = if mount.is_oidc() { OIDC } else { type_name(mount.method) };
     let accessor = mount.accessor.to_string();
+    let mut tuning = inert::stored_values(INERT_TUNING, mount.inert.as_ref());
+    tuning.extend(inert::values(INERT_AUTH_TUNING, mount.inert.as_ref()));
     Mount {
         accessor: format!("auth_{kind}_{}", accessor.get(..8).unwrap_or_default()),
         config: MountConfig {
             default_lease_ttl: seconds(mount.default_ttl),
             force_no_cache: false,
             max_lease_ttl: seconds(mount.max_ttl),
-            token_type: Some("default-service"),
+            inert: tuning,
         },
         deprecation_status: SUPPORTED,
         description: mount.description.to_string(),
         external_entropy_access: false,
-        local: false,
         options: None,
-        seal_wrap: false,
+        inert: inert::values(INERT_OPTIONS, mount.inert.as_ref()),
         kind,
         uuid: uuid(mount.accessor.as_bytes()),
         path: None,
@@ -170,6 +184,9 @@ pub(crate) async fn read(api: &VaultApi, matched: &RouteMatch, _: &mut Call) -> 
         MountPath::Secrets(name) => Err(invalid(format!("No secret engine mount at {name}/"))),
         MountPath::Auth(name) => match api.mounts.login(name)? {
             Some(mount) => Ok(Reply::flattened(&auth_mount(&mount))),
+            None if matched.path.starts_with("sys/mounts/") => {
+                Err(invalid(format!("No secret engine mount at auth/{name}/")))
+            }
             None => Err(invalid(format!("No auth engine at {name}/"))),
         },
     }
@@ -198,8 +215,8 @@ struct Tuning {
     max_lease_ttl: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     options: Option<BTreeMap<&'static str, &'static str>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    token_type: Option<&'static str>,
+    #[serde(flatten)]
+    inert: inert::Values,
 }
 
 pub(crate) async fn read_tuning(api: &VaultApi, matched: &RouteMatch, _: &mut Call) -> HandlerResult {
@@ -217,19 +234,20 @@ pub(crate) async fn read_tuning(api: &VaultApi, matched: &RouteMatch, _: &mut Ca
         force_no_cache: false,
         max_lease_ttl: or_default(mount.config.max_lease_ttl),
         options: mount.options,
-        token_type: mount.config.token_type,
+        inert: mount.config.inert,
     }))
 }
 
 pub(crate) async fn tune(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
     let (caller, body) = matched.body(call).await?;
-    let change = mount_change(&Fields::parse(&body)?)?;
     match MountPath::new(&matched.path) {
         MountPath::Secrets(name) if is_kv_mount(name) => {
+            let change = mount_change(&Fields::parse(&body)?)?;
             api.mounts.tune_secrets(&caller.permit(TuneSecretsMount(()))?, &change, &mut call.audit).await?;
         }
         MountPath::Secrets(name) => return Err(invalid(format!("no mount at {name}/"))),
         MountPath::Auth(name) => {
+            let change = auth_mount_change(&Fields::parse(&body)?)?;
             let route =
                 if matched.path.starts_with("sys/auth/") { TuneRoute::Auth } else { TuneRoute::Mounts };
             let permit = caller.permit(TuneAuthMethod((route, auth_name(name)?)))?;
@@ -246,7 +264,14 @@ fn mount_change(fields: &Fields<'_>) -> Result<MountChange, RequestError> {
         default_ttl: ttl(fields, "default_lease_ttl")?,
         max_ttl: ttl(fields, "max_lease_ttl")?,
         description: description.map_err(|error| invalid(format!("description {error}")))?,
+        inert: inert::read(INERT_TUNING, fields)?,
     })
+}
+
+fn auth_mount_change(fields: &Fields<'_>) -> Result<MountChange, RequestError> {
+    let mut change = mount_change(fields)?;
+    change.inert.0.extend(inert::read(INERT_AUTH_TUNING, fields)?.0);
+    Ok(change)
 }
 
 /// Parses a TTL, treating an empty string as absent.
@@ -270,8 +295,9 @@ pub(crate) async fn enable_auth_method(
     let method = AUTH_METHODS.iter().find(|(known, _)| *known == kind).map(|(_, method)| *method);
     let method = method.ok_or_else(|| invalid("plugin not found in the catalog: unknown auth method"))?;
     let config = fields.object("config")?;
-    let mut change = config.as_ref().map(mount_change).transpose()?.unwrap_or_default();
+    let mut change = config.as_ref().map(auth_mount_change).transpose()?.unwrap_or_default();
     change.description = mount_change(&fields)?.description.or(change.description);
+    change.inert.0.extend(inert::read(INERT_OPTIONS, &fields)?.0);
     let permit = caller.permit(EnableAuthMethod(auth_name(name)?))?;
     api.mounts.enable(&permit, (method, kind == OIDC), &change, &mut call.audit).await?;
     Ok(Reply::no_content())

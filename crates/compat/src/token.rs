@@ -1,6 +1,6 @@
 //! `auth/token/…`: creates tokens, and looks up, renews and revokes them by value or accessor.
 
-use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::error::{AppError, TokenProblem};
 use hyperion_vault_app::service_tokens::{IssuedServiceToken, TokenRef, TokenRequest};
 use hyperion_vault_core::auth::AuthName;
 use hyperion_vault_core::policy::call::{
@@ -29,7 +29,8 @@ impl VaultApi {
         }
         let found =
             call.token().map(|token| self.service_tokens.find(&TokenRef::Token(token))).transpose()?;
-        let revoked = AppError::Unauthenticated { detail: "revoked or expired token", may_be_guess: false };
+        let revoked =
+            AppError::Unauthenticated { detail: "revoked or expired token", token: TokenProblem::Invalid };
         Ok(found.flatten().ok_or(revoked)?)
     }
 

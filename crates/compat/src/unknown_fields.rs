@@ -20,8 +20,6 @@ const RESTRICTION_PREFIXES: [&str; 8] = [
     "required_",
     "token_",
 ];
-/// Has such a prefix, but only selects token metadata.
-const METADATA_FIELD: &str = "allowed_metadata_extensions";
 /// Maximum edit distance at which a name is treated as a typo.
 const EDIT_DISTANCE_MAX: usize = 2;
 /// Shorter names are too similar to each other for typo detection.
@@ -36,7 +34,7 @@ pub(crate) fn check(fields: &Fields<'_>, harmless: &[&str]) -> Result<Vec<String
         |name: &str| fields.iter().filter(|(key, _)| *key == name).last().map(|(_, value)| value.get());
     let mut names = fields.unknown();
     names.retain(|name| value(name).is_some_and(is_set));
-    for name in names.iter().filter(|name| !harmless.contains(name) && **name != METADATA_FIELD) {
+    for name in names.iter().filter(|name| !harmless.contains(name)) {
         if let Some(suggestion) = fields.missing().into_iter().find(|known| is_similar(name, known)) {
             return Err(invalid(format!("unknown field {name}: did you mean {suggestion}?")));
         }

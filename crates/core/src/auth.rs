@@ -2,6 +2,7 @@
 
 mod approle;
 mod certificate;
+mod inert;
 mod jwt;
 mod kubernetes;
 mod mount;
@@ -17,6 +18,7 @@ use minicbor::{Decode, Encode};
 
 pub use approle::{AppRole, AppRoleId, AppRoleSecretId, SecretIdGrant};
 pub use certificate::CertificateRole;
+pub use inert::{InertChange, InertFields};
 pub use jwt::{Group, JwtConfig, JwtKeys, JwtRole};
 pub use kubernetes::{KubernetesConfig, KubernetesRole};
 pub use mount::{AuthMethod, AuthMount};
@@ -109,6 +111,23 @@ impl AuthSetting {
             | AuthSetting::KubernetesConfig(_)
             | AuthSetting::Group(_)
             | AuthSetting::SecretsMount(_) => None,
+        }
+    }
+
+    /// Whether the setting has a field that builds before feature level 11 would drop.
+    pub(crate) const fn needs_inert_fields(&self) -> bool {
+        match self {
+            AuthSetting::JwtRole(role) => role.inert.is_some() || role.clock_skew.is_some(),
+            AuthSetting::Mount(AuthMount { inert, .. })
+            | AuthSetting::JwtConfig(JwtConfig { inert, .. })
+            | AuthSetting::KubernetesConfig(KubernetesConfig { inert, .. })
+            | AuthSetting::KubernetesRole(KubernetesRole { inert, .. })
+            | AuthSetting::CertificateRole(CertificateRole { inert, .. })
+            | AuthSetting::SecretsMount(SecretsMount { inert, .. }) => inert.is_some(),
+            AuthSetting::TokenRole(_)
+            | AuthSetting::AppRole(_)
+            | AuthSetting::User(_)
+            | AuthSetting::Group(_) => false,
         }
     }
 

@@ -14,13 +14,15 @@
 //! widen to a larger network and a full table blocks no one.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::fmt;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
 
 use crate::time::{Seconds, Timestamp};
+use crate::token::TokenFingerprint;
 
-/// Upper bound to which `failures_max` is clamped, because each failure stores an 8-byte timestamp.
+/// Upper bound to which `failures_max` is clamped, because each failure takes memory.
 pub const LOCKOUT_FAILURES_LIMIT: u32 = 100;
 
 /// Prefix length that identifies a client.
@@ -59,12 +61,36 @@ pub struct Lockout {
     pub until: Timestamp,
 }
 
+/// Identifies a guessed token, so that repeating it counts as one guess. Different guesses could only share an ID through
+/// a 64-bit SHA-256 collision for each of them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct GuessId([u8; 8]);
+
+impl GuessId {
+    #[must_use]
+    pub fn of(token: &[u8]) -> GuessId {
+        GuessId(TokenFingerprint::of(token).as_bytes().first_chunk().copied().unwrap_or_default())
+    }
+}
+
+impl fmt::Debug for GuessId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("GuessId(..)")
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Failure {
+    at: Timestamp,
+    guess: Option<GuessId>,
+}
+
 /// Node-local failure and lockout state.
 #[derive(Debug)]
 pub struct Lockouts {
     config: LockoutConfig,
-    /// Failure timestamps per client, oldest first, at most `failures_max` each.
-    failures: HashMap<IpNet, VecDeque<Timestamp>>,
+    /// Failures per client, oldest first, at most `failures_max` each.
+    failures: HashMap<IpNet, VecDeque<Failure>>,
     /// Index of `failures`, ordered by most recent failure.
     failures_by_last: BTreeSet<(Timestamp, IpNet)>,
     locked: HashMap<IpNet, Timestamp>,
@@ -99,12 +125,22 @@ impl Lockouts {
     /// Records a failure and returns the lockout it triggered, if any. Failures during a lockout are ignored and don't
     /// extend it.
     pub fn record_failure(&mut self, client: IpAddr, now: Timestamp) -> Option<Lockout> {
+        self.record_guess(client, None, now)
+    }
+
+    /// Like [`Lockouts::record_failure`], but ignores a guess that is already counted in the window.
+    pub fn record_guess(
+        &mut self,
+        client: IpAddr,
+        guess: Option<GuessId>,
+        now: Timestamp,
+    ) -> Option<Lockout> {
         if self.config.failures_max == 0 || self.check(client, now).is_err() {
             return None;
         }
         self.prune_expired(now);
         let client = client_network(client);
-        if self.count_failure(client, now) < self.config.failures_max as usize {
+        if self.count_failure(client, Failure { at: now, guess }) < self.config.failures_max as usize {
             return None;
         }
         self.remove_failures(client);
@@ -127,17 +163,19 @@ impl Lockouts {
         was_locked
     }
 
-    /// Adds a failure and returns the number of failures within the window.
-    fn count_failure(&mut self, client: IpNet, now: Timestamp) -> usize {
-        let mut times = self.remove_failures(client);
-        while times.front().is_some_and(|time| time.plus(self.config.window) <= now) {
-            times.pop_front();
+    /// Adds a failure unless it repeats a guess, and returns the number of failures within the window.
+    fn count_failure(&mut self, client: IpNet, new: Failure) -> usize {
+        let mut failures = self.remove_failures(client);
+        while failures.front().is_some_and(|failure| failure.at.plus(self.config.window) <= new.at) {
+            failures.pop_front();
         }
-        times.push_back(now);
-        let count = times.len();
+        if new.guess.is_none() || failures.iter().all(|failure| failure.guess != new.guess) {
+            failures.push_back(new);
+        }
+        let (count, last) = (failures.len(), failures.back().unwrap_or(&new).at);
         self.evict_oldest_failures();
-        self.failures.insert(client, times);
-        self.failures_by_last.insert((now, client));
+        self.failures.insert(client, failures);
+        self.failures_by_last.insert((last, client));
         count
     }
 
@@ -160,12 +198,12 @@ impl Lockouts {
         }
     }
 
-    fn remove_failures(&mut self, client: IpNet) -> VecDeque<Timestamp> {
-        let times = self.failures.remove(&client).unwrap_or_default();
-        if let Some(last) = times.back() {
-            self.failures_by_last.remove(&(*last, client));
+    fn remove_failures(&mut self, client: IpNet) -> VecDeque<Failure> {
+        let failures = self.failures.remove(&client).unwrap_or_default();
+        if let Some(last) = failures.back() {
+            self.failures_by_last.remove(&(last.at, client));
         }
-        times
+        failures
     }
 
     fn evict_oldest_failures(&mut self) {

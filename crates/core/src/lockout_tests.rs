@@ -27,6 +27,20 @@ fn nth(number: u32) -> IpAddr {
     Ipv4Addr::from(0x0a00_0000 + number).into()
 }
 
+#[test]
+fn a_repeated_guess_counts_once() {
+    let (mut lockouts, client) = (Lockouts::new(CONFIG), nth(1));
+    let mut guess = |token: &str, seconds| {
+        lockouts.record_guess(client, Some(GuessId::of(token.as_bytes())), at(seconds))
+    };
+    for seconds in 0..1_000 {
+        for token in ["a", "b", "c", "d"] {
+            assert_eq!(guess(token, seconds), None, "{token} at {seconds}");
+        }
+    }
+    assert!(guess("e", 1_000).is_some());
+}
+
 /// Records failures until the client is locked out, and returns the lockout.
 fn lock_out(lockouts: &mut Lockouts, client: IpAddr, now: Timestamp) -> Lockout {
     (0..CONFIG.failures_max).find_map(|_| lockouts.record_failure(client, now)).unwrap()

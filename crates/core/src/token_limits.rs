@@ -189,6 +189,7 @@ mod tests {
             description: TokenText::default(),
             default_ttl: secs(5),
             max_ttl: secs(10),
+            inert: None,
         });
         assert_eq!((limits.default_ttl, limits.max_ttl), (secs(5), secs(10)));
     }

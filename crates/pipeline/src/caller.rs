@@ -7,6 +7,7 @@ use axum::http::header::HOST;
 use axum::http::uri::Authority;
 use hyperion_vault_app::authentication::{Authenticator, LockoutGuard, Reader};
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_core::lockout::GuessId;
 use hyperion_vault_core::policy::{Acl, AdminPermit, Principal};
 use hyperion_vault_core::state::Bearer;
 use serde::de::DeserializeOwned;
@@ -51,7 +52,7 @@ impl Call {
                 }
                 Ok(Some(principal))
             }
-            Err(error) if error.may_be_guess() => self.record_guess(false).map(|()| None),
+            Err(error) if error.may_be_guess() => self.record_unknown_token().map(|()| None),
             Err(AppError::Unauthenticated { .. }) => Ok(None),
             Err(error) => Err(error.into()),
         }
@@ -124,7 +125,21 @@ impl Call {
     /// Records a guess before the response is sent. Fails if concurrent guesses have locked the client out, so that the
     /// result is not revealed.
     pub fn record_guess(&self, is_correct: bool) -> Result<(), RequestError> {
-        Ok(self.guard.lockouts.check_and_record(self.client, !is_correct)?)
+        let lockouts = &self.guard.lockouts;
+        Ok(if is_correct {
+            lockouts.check(self.client)
+        } else {
+            lockouts.check_and_record(self.client, None)
+        }?)
+    }
+
+    /// Records the request's token as a wrong guess, like [`Call::record_guess`]. Repeating a token is one guess.
+    pub fn record_unknown_token(&self) -> Result<(), RequestError> {
+        Ok(self.guard.lockouts.check_and_record(self.client, self.token_guess())?)
+    }
+
+    pub(crate) fn token_guess(&self) -> Option<GuessId> {
+        self.token.as_deref().map(GuessId::of)
     }
 
     /// Protects address-based access from DNS rebinding. A valid token is exempt, because a malicious page has none.

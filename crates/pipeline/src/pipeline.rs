@@ -133,8 +133,11 @@ impl Pipeline {
             call.audit.restart();
             result = self.run_handler(frontend, route.endpoint, call).await;
         }
-        if matches!(&result, Err(RequestError::App(error)) if error.may_be_guess()) {
-            self.guard.lockouts.record_failure(call.client);
+        if let Err(RequestError::App(error)) = &result
+            && error.may_be_guess()
+        {
+            let is_token_guess = matches!(error, AppError::Unauthenticated { .. });
+            self.guard.lockouts.record_failure(call.client, call.token_guess().filter(|_| is_token_guess));
         }
         result
     }

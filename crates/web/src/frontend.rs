@@ -112,7 +112,7 @@ impl WebUi {
         let rendered = match failure {
             HandlerError::Request(RequestError::App(error @ AppError::Unauthenticated { .. })) => {
                 if error.may_be_guess() {
-                    call.record_guess(false)?;
+                    call.record_unknown_token()?;
                 }
                 sign_in::require_sign_in(self, call)
             }

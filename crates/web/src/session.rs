@@ -7,7 +7,7 @@ use axum::http::HeaderMap;
 use axum::http::header::COOKIE;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::error::{AppError, TokenProblem};
 use hyperion_vault_app::service_tokens::{SESSION_PATH, TokenRef};
 use hyperion_vault_core::name::{SecretName, TokenName};
 use hyperion_vault_core::policy::{Action, AdminPermit, Denied, Operation, Principal};
@@ -79,7 +79,7 @@ impl WebUi {
             return Err(AppError::Denied { message }.into());
         }
         let principal = call.principal()?;
-        let unknown = AppError::Unauthenticated { detail: "no bearer token", may_be_guess: false };
+        let unknown = AppError::Unauthenticated { detail: "no bearer token", token: TokenProblem::Missing };
         let token = token(&call.headers).ok_or(unknown)?;
         let bearer = self.service_tokens.find(&TokenRef::Token(&token))?;
         let form_token = TokenFingerprint::of(&Zeroizing::new([FORM_DOMAIN, &*token].concat()));
@@ -106,7 +106,7 @@ impl WebUi {
         call: &mut Call,
     ) -> Result<Zeroizing<String>, HandlerError> {
         let principal = call.principal()?;
-        let unknown = AppError::Unauthenticated { detail: "unknown token", may_be_guess: false };
+        let unknown = AppError::Unauthenticated { detail: "unknown token", token: TokenProblem::Invalid };
         let bearer = self.service_tokens.find(&TokenRef::Token(token))?.ok_or(unknown)?;
         let name = user_name(&bearer).unwrap_or(principal.token.as_str()).to_owned();
         call.audit.actor(&name);

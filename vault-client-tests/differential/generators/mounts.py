@@ -36,6 +36,7 @@ AREA = Area(
         Generator("DELETE sys/mounts/{}", (UNKNOWN,)),
         Generator("GET sys/mounts/{}/tune", SECRET_MOUNTS),
         Generator("POST sys/mounts/{}/tune", SECRET_MOUNTS, lease_limits),
+        Generator("GET sys/mounts/auth/{}", AUTH_MOUNTS),
         Generator("GET sys/mounts/auth/{}/tune", AUTH_MOUNTS),
         Generator("POST sys/mounts/auth/{}/tune", AUTH_MOUNTS, tuning),
         Generator("GET sys/auth"),

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use hyperion_vault_audit::{AuditContext, AuditError};
-use hyperion_vault_core::lockout::{LockedOut, Lockout, LockoutConfig, Lockouts};
+use hyperion_vault_core::lockout::{GuessId, LockedOut, Lockout, LockoutConfig, Lockouts};
 use hyperion_vault_core::policy::AdminPermit;
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_telemetry::metrics::Metrics;
@@ -30,22 +30,21 @@ impl LockoutGuard {
         checked.map_err(locked_out)
     }
 
-    pub fn record_failure(&self, client: IpAddr) {
-        let new_lockout = self.lock().record_failure(client, self.clock.now());
+    /// Records a failure. Failures with the same `guess` count once.
+    pub fn record_failure(&self, client: IpAddr, guess: Option<GuessId>) {
+        let new_lockout = self.lock().record_guess(client, guess, self.clock.now());
         self.report_lockout(new_lockout);
     }
 
     /// Atomically rechecks the lockout and records a failure before the response is sent, so that concurrent guesses
     /// cannot exceed the limit.
-    pub fn check_and_record(&self, client: IpAddr, failed: bool) -> Result<(), AppError> {
+    pub fn check_and_record(&self, client: IpAddr, guess: Option<GuessId>) -> Result<(), AppError> {
         let now = self.clock.now();
         let mut lockouts = self.lock();
         lockouts.check(client, now).map_err(locked_out)?;
-        if failed {
-            let new_lockout = lockouts.record_failure(client, now);
-            drop(lockouts);
-            self.report_lockout(new_lockout);
-        }
+        let new_lockout = lockouts.record_guess(client, guess, now);
+        drop(lockouts);
+        self.report_lockout(new_lockout);
         Ok(())
     }
 

@@ -11,7 +11,7 @@ use hyperion_vault_core::state::{Command, Effect, Outcome};
 use hyperion_vault_core::token::TokenFingerprint;
 
 use super::Authenticator;
-use crate::error::AppError;
+use crate::error::{AppError, TokenProblem};
 
 /// A token whose use has been counted for the current request.
 pub struct UsedToken {
@@ -39,7 +39,10 @@ impl Authenticator {
         let command = Command::UseServiceToken(UseServiceToken { accessor: limited.grant.accessor });
         match self.replica.propose_recorded(command).await? {
             Outcome::Applied(Effect::ServiceToken(row)) => Ok(Some(UsedToken { principal, row: *row })),
-            _ => Err(AppError::Unauthenticated { detail: "token use limit reached", may_be_guess: false }),
+            _ => Err(AppError::Unauthenticated {
+                detail: "token use limit reached",
+                token: TokenProblem::Invalid,
+            }),
         }
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthName, CertificateRole, MethodSetting};
+use hyperion_vault_core::auth::{AuthName, CertificateRole, InertChange, MethodSetting};
 use hyperion_vault_core::service_token::{TokenGrant, TokenText};
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::time::Timestamp;
@@ -50,6 +50,7 @@ pub struct CertificateRoleInput {
     pub organizational_units: Option<Vec<String>>,
     pub display_name: Option<String>,
     pub token: TokenSettingsInput,
+    pub inert: InertChange,
 }
 
 impl SettingInput for CertificateRoleInput {
@@ -81,6 +82,7 @@ impl SettingInput for CertificateRoleInput {
                 old.organizational_units,
             )?,
             token: self.token.apply(old.token)?,
+            inert: self.inert.apply(old.inert),
             display_name,
         };
         let certificates = trusted_certificates(&role).filter(|found| {
@@ -181,7 +183,7 @@ impl Logins {
                 let mut metadata = names.metadata();
                 metadata.insert("cert_name".to_owned(), name.to_string());
                 let subject = names.common_name().unwrap_or(name.as_str());
-                let display_name = role.display_name.as_ref().map_or(subject, TokenText::as_str);
+                let display_name = role.display_name.as_ref().map_or(name.as_str(), TokenText::as_str);
                 let identity = LoginIdentity {
                     subject,
                     display_name: format!("{}-{display_name}", mounted.name()),

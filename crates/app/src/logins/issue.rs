@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::allowlist::Allowlist;
-use hyperion_vault_core::auth::{AuthMount, AuthName, TokenSettings};
+use hyperion_vault_core::auth::{AuthMethod, AuthMount, AuthName, TokenSettings};
 use hyperion_vault_core::limits::TOKEN_TEXT_BYTES_MAX;
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::service_token::{Accessor, TokenGrant, TokenMetadata, TokenText};
@@ -55,7 +55,9 @@ impl Logins {
         command: impl FnOnce(IssueServiceToken) -> Command,
     ) -> Result<IssuedServiceToken, LoginError> {
         let settings = identity.settings;
-        if !allows(settings.allowed_ips.as_deref(), origin.client) {
+        // An orchestrator may log in with an AppRole on behalf of the machine that the token is bound to.
+        let must_be_usable = mounted.method() != AuthMethod::AppRole;
+        if must_be_usable && !allows(settings.allowed_ips.as_deref(), origin.client) {
             let reason = "login is not allowed for this address (token_bound_cidrs)";
             return Err(LoginError::not_admitted("login not allowed from this address", reason));
         }
@@ -193,6 +195,7 @@ mod tests {
             description: TokenText::default(),
             default_ttl: default_ttl.map(Seconds::new),
             max_ttl: max_ttl.map(Seconds::new),
+            inert: None,
         }
     }
 

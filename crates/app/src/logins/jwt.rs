@@ -3,6 +3,7 @@
 //! `keys.rs` verifies signatures, `claims.rs` validates claims, `issuer_keys.rs` caches published keys, and
 //! `sign_on.rs` implements the browser flow.
 
+mod algorithm;
 mod claims;
 mod discovery;
 mod group;
@@ -14,13 +15,10 @@ mod redirect;
 mod role;
 mod sign_on;
 
-use std::str::FromStr;
-
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthName, JwtConfig, JwtKeys, JwtRole};
+use hyperion_vault_core::auth::{AuthName, InertChange, JwtConfig, JwtKeys, JwtRole};
 use hyperion_vault_core::policy::{Permit, call};
 use hyperion_vault_core::state::Command;
-use jsonwebtoken::Algorithm;
 use zeroize::Zeroizing;
 
 pub use group::GroupInput;
@@ -33,6 +31,7 @@ use super::settings::{invalid, name};
 use super::{LoginError, Logins, MountedAuthMethod, Origin, ProviderError};
 use crate::error::AppError;
 use crate::service_tokens::IssuedServiceToken;
+use algorithm::{ALGORITHMS, Algorithm};
 use issuer_keys::Source;
 use keys::{KeyError, KeySet};
 
@@ -41,18 +40,6 @@ pub(super) const JWT_BYTES_MAX: usize = 16 * 1024;
 /// Maximum static public keys per auth method.
 const PUBLIC_KEYS_MAX: usize = 32;
 const URL_BYTES_MAX: usize = 2_048;
-/// The default algorithms: all supported asymmetric ones.
-const ALGORITHMS: [Algorithm; 9] = [
-    Algorithm::RS256,
-    Algorithm::RS384,
-    Algorithm::RS512,
-    Algorithm::PS256,
-    Algorithm::PS384,
-    Algorithm::PS512,
-    Algorithm::ES256,
-    Algorithm::ES384,
-    Algorithm::EdDSA,
-];
 
 /// The source of the signature verification keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -79,6 +66,7 @@ pub struct JwtConfigInput {
     /// The OAuth client ID for browser sign-in.
     pub client_id: Option<String>,
     pub client_secret: Option<Zeroizing<String>>,
+    pub inert: InertChange,
 }
 
 impl JwtConfigInput {
@@ -102,6 +90,7 @@ impl JwtConfigInput {
             },
             client_id: self.client_id.clone().filter(|id| !id.is_empty()),
             client_secret: None,
+            inert: self.inert.apply(None),
         };
         if config.client_id.is_none() && self.client_secret.is_some() {
             return Err(invalid("oidc_client_secret", "needs oidc_client_id"));
@@ -125,15 +114,14 @@ pub(super) fn checked_url(field: &str, url: &str) -> Result<String, AppError> {
     Err(invalid(field, "must be a URL that begins with https://"))
 }
 
-/// Returns the accepted algorithms, which never include `none` or HMAC.
+/// Returns the accepted algorithms, by default all.
 fn algorithms(config: &JwtConfig) -> Result<Vec<Algorithm>, AppError> {
     if config.algorithms.is_empty() {
         return Ok(ALGORITHMS.to_vec());
     }
-    let known = |name: &String| Algorithm::from_str(name).ok().filter(|found| ALGORITHMS.contains(found));
-    let found: Option<Vec<_>> = config.algorithms.iter().map(known).collect();
+    let found: Option<Vec<_>> = config.algorithms.iter().map(|name| Algorithm::parse(name)).collect();
     found.ok_or_else(|| {
-        let names = ALGORITHMS.map(|algorithm| format!("{algorithm:?}")).join(", ");
+        let names = ALGORITHMS.map(|algorithm| algorithm.name).join(", ");
         invalid("jwt_supported_algs", format_args!("must contain only {names}"))
     })
 }
@@ -271,7 +259,7 @@ fn public_keys(config: &JwtConfig) -> Result<KeySet, AppError> {
     KeySet::from_pem(pems).ok_or_else(|| {
         invalid(
             "jwt_validation_pubkeys",
-            "must be public keys in PEM (BEGIN PUBLIC KEY): RSA, P-256, P-384 or Ed25519",
+            "must be public keys or certificates in PEM (BEGIN PUBLIC KEY): RSA, P-256, P-384, P-521 or Ed25519",
         )
     })
 }

@@ -1,7 +1,7 @@
 //! The Kubernetes auth method, which verifies service account tokens with the `TokenReview` API.
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthName, KubernetesConfig, KubernetesRole};
+use hyperion_vault_core::auth::{AuthName, InertChange, KubernetesConfig, KubernetesRole};
 use hyperion_vault_core::policy::{Permit, call};
 use hyperion_vault_core::state::Command;
 use jsonwebtoken::dangerous::insecure_decode_claims;
@@ -31,6 +31,7 @@ pub struct KubernetesConfigInput {
     pub reviewer_jwt: Option<Zeroizing<String>>,
     /// Disables the fallback to the CA and token of the vault's pod.
     pub no_local_ca: bool,
+    pub inert: InertChange,
 }
 
 /// An update to a role. `None` leaves a field unchanged.
@@ -42,6 +43,7 @@ pub struct KubernetesRoleInput {
     pub namespaces: Option<Vec<String>>,
     pub audience: Option<String>,
     pub token: TokenSettingsInput,
+    pub inert: InertChange,
 }
 
 impl SettingInput for KubernetesRoleInput {
@@ -53,6 +55,7 @@ impl SettingInput for KubernetesRoleInput {
             service_accounts: self.service_accounts.clone().unwrap_or(old.service_accounts),
             namespaces: self.namespaces.clone().unwrap_or(old.namespaces),
             token: self.token.apply(old.token)?,
+            inert: self.inert.apply(old.inert),
             audience: match &self.audience {
                 Some(audience) => Some(audience.clone()).filter(|audience| !audience.is_empty()),
                 None => old.audience,
@@ -170,6 +173,7 @@ impl Logins {
         let config = KubernetesConfig {
             host: checked_url("kubernetes_host", input.host.trim_end_matches('/'))?,
             no_local_ca: input.no_local_ca,
+            inert: input.inert.apply(None),
             ca_pem: input.ca_pem.clone().filter(|pem| !pem.trim().is_empty()),
             reviewer_jwt: reviewer
                 .map(|jwt| self.seal_text(permit.target().mount(), jwt.trim()))

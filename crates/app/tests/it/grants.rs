@@ -8,7 +8,7 @@
 
 use std::net::IpAddr;
 
-use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::error::{AppError, TokenProblem};
 use hyperion_vault_app::ports::Consensus;
 use hyperion_vault_app::worker::Job;
 use hyperion_vault_audit::{Action, Outcome as AuditOutcome};
@@ -369,7 +369,7 @@ async fn authentication_error_reports_altered_row() {
     let fixture = Fixture::new().await;
     fixture.write(|rows| edit(rows, &role_key("ops"), |ops: &mut Role| ops.is_admin = true));
     let result = fixture.node.authenticate(&fixture.worker);
-    assert_eq!(result.unwrap_err(), AppError::Unauthenticated { detail: ROLE, may_be_guess: false });
+    assert_eq!(result.unwrap_err(), AppError::Unauthenticated { detail: ROLE, token: TokenProblem::Invalid });
     let reader = fixture.node.access.admit_reader(
         Some(fixture.worker.as_bytes()),
         CLIENT,
@@ -398,7 +398,7 @@ async fn genuine_grants_survive_restart() {
         &mut restarted.audit_context(),
     );
     let detail = "token not allowed from this address";
-    assert_eq!(result.unwrap_err(), AppError::Unauthenticated { detail, may_be_guess: false });
+    assert_eq!(result.unwrap_err(), AppError::Unauthenticated { detail, token: TokenProblem::Address });
     assert!(restarted.authenticate(&fixture.custom_admin).is_ok() && restarted.authenticate(ADMIN).is_ok());
 }
 

@@ -103,6 +103,7 @@ impl Fixture {
             description: TokenText::default(),
             default_ttl: None,
             max_ttl: None,
+            inert: None,
         };
         let mac = self.node.grants.mac(&[]).unwrap();
         let (mount_name, setting) = (auth_name(name), AuthSetting::Mount(mount));

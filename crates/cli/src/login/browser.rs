@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use hyperion_vault_api::client::{Client, GivenToken, SignOn};
+use hyperion_vault_app::logins::OAuthError;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_server::adapters::entropy::OsEntropy;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -69,7 +70,7 @@ async fn wait_for_callback(listener: &TcpListener, address: &str) -> anyhow::Res
             Some(query) if parameter(&target, "code").is_some() => return Ok((query.to_owned(), browser)),
             Some(_) => {
                 respond(browser, "200 OK", "You are not logged in.").await;
-                bail!("the login was cancelled or denied by the identity provider");
+                bail!(OAuthError::describe(parameter(&target, "error").unwrap_or_default()));
             }
         }
     }

@@ -9,7 +9,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::audit_log::{find_record, records, request_records, without_chain_fields};
-use crate::callers::{behind_proxy, token_with_permissions};
+use crate::callers::{behind_proxy, new_guess, token_with_permissions};
 use crate::connection::{Connection, RawResponse};
 use crate::vault::{ADMIN, Vault};
 
@@ -203,8 +203,8 @@ async fn send_step(
     let (caller, request, body, ..) = *step;
     let (method, path) = request.split_once(' ').unwrap();
     let mut all = vec![("x-forwarded-for", caller.forwarded_for())];
-    let guess = (caller == Caller::Guesser).then_some("Bearer hvt_a-guess");
-    let bearer = bearers.get(caller.actor()).map(String::as_str).or(guess);
+    let guess = (caller == Caller::Guesser).then(|| format!("Bearer {}", new_guess()));
+    let bearer = bearers.get(caller.actor()).map(String::as_str).or(guess.as_deref());
     all.extend(bearer.map(|bearer| ("authorization", bearer)));
     all.extend(headers);
     connection.exchange(method, path, &all, body).await

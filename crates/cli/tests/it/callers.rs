@@ -1,5 +1,7 @@
 //! Helpers for creating roles and tokens and for simulating client addresses.
 
+use std::sync::atomic::{AtomicU32, Ordering};
+
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 
@@ -49,4 +51,10 @@ pub(crate) async fn token_with_permissions(
 
 pub(crate) async fn revoke_token(vault: &Vault, name: &str) {
     vault.expect(Method::DELETE, &format!("/v1/tokens/{name}"), Value::Null, 204).await;
+}
+
+/// Returns a token that was never issued, and a different one each time, because a repeated token is one guess.
+pub(crate) fn new_guess() -> String {
+    static GUESSES: AtomicU32 = AtomicU32::new(0);
+    format!("hvt_guess-{}", GUESSES.fetch_add(1, Ordering::Relaxed))
 }

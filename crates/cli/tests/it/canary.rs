@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
-use crate::callers::{BEHIND_PROXY, from_address};
+use crate::callers::{BEHIND_PROXY, from_address, new_guess};
 use crate::leak::{Canaries, canary, files_under};
 use crate::offline_storage::open_node;
 use crate::vault::Vault;
@@ -351,7 +351,9 @@ async fn malformed_requests(run: &mut Run, scenario: &str) {
 async fn denied_requests(run: &mut Run, scenario: &str) {
     let wrong = run.secret(&format!("{scenario} wrong token"));
     let list = format!("http://{}/v1/secrets", run.vault.address());
-    let guess = |run: &Run| from_address(run.http.get(&list), OUTSIDER).bearer_auth(&wrong);
+    let guess = |run: &Run| {
+        from_address(run.http.get(&list), OUTSIDER).bearer_auth(format!("{wrong}{}", new_guess()))
+    };
     for _ in 0..20 {
         run.send_public(guess(run), 401).await;
     }

@@ -10,7 +10,7 @@ use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use crate::callers::{behind_proxy, from_address, token_with_permissions};
+use crate::callers::{behind_proxy, from_address, new_guess, token_with_permissions};
 use crate::vault::{ADMIN, Vault, expect};
 
 const PATCH: &str = "application/merge-patch+json";
@@ -87,9 +87,9 @@ async fn past_version_token_guesses_trigger_lockout() {
     with_versions(&vault, "a", 2).await;
     let read_past = |token: &str| vault.request(Method::GET, "/v1/secrets/a?version=1").bearer_auth(token);
     for _ in 0..3 {
-        expect(read_past("hvt_a-guess"), 404).await;
+        expect(read_past(&new_guess()), 404).await;
     }
-    expect(read_past("hvt_a-guess"), 429).await;
+    expect(read_past(&new_guess()), 429).await;
     expect(read_past(ADMIN), 429).await;
     assert_eq!(expect(vault.request(Method::GET, "/v1/secrets/a"), 200).await["value"], "2");
 }

@@ -3,6 +3,7 @@
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 
+use crate::callers::new_guess;
 use crate::vault::{ADMIN, Vault, expect};
 
 const FOREIGN: &str = "attacker.example:8200";
@@ -44,7 +45,7 @@ async fn blocks_dns_rebinding_on_loopback() {
     // An invalid token counts towards lockout.
     for _ in 0..5 {
         let guess = vault.request(Method::GET, "/v1/secrets/a").header("host", FOREIGN);
-        expect(guess.bearer_auth("hvt_a-guess"), 401).await;
+        expect(guess.bearer_auth(new_guess()), 401).await;
     }
     let locked = vault.request(Method::GET, "/v1/secrets/a").header("host", FOREIGN);
     expect(locked.bearer_auth(ADMIN), 429).await;

@@ -6,7 +6,9 @@ use reqwest::header::RETRY_AFTER;
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 
-use crate::callers::{behind_proxy, from_address, issue_token, revoke_token, token_with_permissions};
+use crate::callers::{
+    behind_proxy, from_address, issue_token, new_guess, revoke_token, token_with_permissions,
+};
 use crate::vault::{Vault, expect};
 
 /// An allowlisted address.
@@ -29,7 +31,7 @@ async fn read(vault: &Vault, address: &str, status: u16) -> Value {
 
 /// Causes one authentication failure with an unknown token.
 async fn fail(vault: &Vault, address: &str) {
-    list(vault, address, "hvt_a-guess", 401).await;
+    list(vault, address, &new_guess(), 401).await;
 }
 
 async fn list(vault: &Vault, address: &str, token: &str, status: u16) -> Value {
@@ -49,6 +51,21 @@ async fn expect_lockout(request: RequestBuilder) -> u64 {
     let body: Value = response.json().await.unwrap();
     assert!(body["error"].as_str().unwrap().contains("too many"), "{body}");
     wait
+}
+
+/// An agent keeps sending the token of the server that it used before a migration.
+#[tokio::test]
+async fn a_repeated_token_is_one_guess() {
+    let vault = vault(&[("VAULT_AUTH_MAX_FAILURES", "2")]).await;
+    for _ in 0..3 {
+        list(&vault, READER, "s.of-the-old-server", 401).await;
+        let read = from_address(vault.request(Method::GET, "/v1/secret/data/a"), READER);
+        let refused = expect(read.header("x-vault-token", "s.of-the-old-server"), 403).await;
+        assert_eq!(refused["errors"], json!(["permission denied", "invalid token"]));
+    }
+    expect(verify(&vault, READER), 200).await;
+    fail(&vault, READER).await;
+    expect_lockout(verify(&vault, READER)).await;
 }
 
 /// Missing, placeholder or expired tokens must not lock out every client that shares the address.

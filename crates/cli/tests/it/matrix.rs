@@ -9,7 +9,7 @@ use reqwest::{Method, Response};
 use serde_json::{Value, json};
 
 use crate::callers::{
-    behind_proxy, create_role, from_address, issue_token, revoke_token, token_with_permissions,
+    behind_proxy, create_role, from_address, issue_token, new_guess, revoke_token, token_with_permissions,
 };
 use crate::vault::{ADMIN, Vault, expect};
 
@@ -348,7 +348,7 @@ impl Matrix {
     async fn lockout(&self, number: usize) -> String {
         let address = format!("172.16.{}.{}", number / 250, number % 250 + 1);
         for _ in 0..2 {
-            let guess = self.vault.request(Method::GET, "/v1/secrets").bearer_auth("hvt_a-guess");
+            let guess = self.vault.request(Method::GET, "/v1/secrets").bearer_auth(new_guess());
             expect(from_address(guess, &address), 401).await;
         }
         address

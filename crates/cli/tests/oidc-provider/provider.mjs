@@ -3,7 +3,8 @@
 //   node provider.mjs PACKAGES PORT REDIRECT_URI…
 //
 // PACKAGES is the folder that has `node_modules`. `PUT /wrong/CLAIM` has the next tokens claim something else there; `PUT
-// /wrong/key` has them signed by another issuer's key, and `PUT /wrong/` ends it.
+// /wrong/key` has them signed by another issuer's key, `/wrong/basic` refuses HTTP Basic authentication,
+// `/wrong/userinfo` refuses userinfo requests, and `PUT /wrong/` ends it.
 
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
@@ -45,6 +46,14 @@ provider.use(async (context, next) => {
   if (context.method === 'PUT') {
     wrong = context.path.slice('/wrong/'.length)
     context.status = 204
+    return
+  }
+  // Like providers behind a firewall that blocks anonymous clients.
+  const isAnonymous = context.path === '/token' && !context.get('user-agent')
+  const usesBasic = context.path === '/token' && context.get('authorization')
+  if (isAnonymous || (wrong === 'basic' && usesBasic) || (wrong === 'userinfo' && context.path === '/me')) {
+    context.status = 401
+    context.body = { error: 'invalid_client' }
     return
   }
   await next()

@@ -8,6 +8,7 @@ use hyperion_vault_app::logins::{
 use hyperion_vault_app::service_tokens::IssuedServiceToken;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{Group, JwtConfig, JwtKeys, JwtRole};
+use hyperion_vault_core::time::Seconds;
 use hyperion_vault_pipeline::RequestError;
 use serde::Serialize;
 use zeroize::Zeroizing;
@@ -17,8 +18,22 @@ use super::{ManagementRequest, required, unsupported};
 use crate::VaultApi;
 use crate::error::invalid;
 use crate::fields::Fields;
+use crate::inert::{self, Kind};
 use crate::reply::{HandlerResult, Reply};
 use crate::route::Verb::{Delete, List, Read, Write};
+
+const INERT_CONFIG: &inert::Table = &[
+    ("namespace_in_state", Kind::Flag(true)),
+    ("oidc_response_mode", Kind::Choice(&["", "query", "form_post"])),
+    ("oidc_response_types", Kind::List),
+];
+/// Vault uses the two leeways only to derive a missing `exp` or `nbf` claim.
+const INERT_ROLE: &inert::Table = &[
+    ("expiration_leeway", Kind::Leeway),
+    ("not_before_leeway", Kind::Leeway),
+    ("user_claim_json_pointer", Kind::Flag(false)),
+    ("verbose_oidc_logging", Kind::Flag(false)),
+];
 
 #[derive(Default, Serialize)]
 struct ConfigResponse {
@@ -31,6 +46,8 @@ struct ConfigResponse {
     oidc_client_id: String,
     oidc_discovery_ca_pem: String,
     oidc_discovery_url: String,
+    #[serde(flatten)]
+    inert: inert::Values,
 }
 
 impl ConfigResponse {
@@ -54,6 +71,7 @@ impl ConfigResponse {
             default_role: config.default_role.map(|role| role.to_string()).unwrap_or_default(),
             jwt_supported_algs: config.algorithms,
             oidc_client_id: config.client_id.unwrap_or_default(),
+            inert: inert::values(INERT_CONFIG, config.inert.as_ref()),
             ..keys
         }
     }
@@ -68,13 +86,18 @@ struct RoleResponse {
     bound_claims_type: &'static str,
     bound_subject: String,
     claim_mappings: Option<BTreeMap<String, String>>,
+    clock_skew_leeway: i64,
     groups_claim: String,
+    /// Always 0: a maximum authentication age is rejected.
+    max_age: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     oidc_scopes: Option<Vec<String>>,
     role_type: &'static str,
     user_claim: String,
     #[serde(flatten)]
     token: TokenFields,
+    #[serde(flatten)]
+    inert: inert::Values,
 }
 
 impl RoleResponse {
@@ -90,7 +113,14 @@ impl RoleResponse {
             groups_claim: role.groups_claim.unwrap_or_default(),
             role_type: if role.is_interactive { "oidc" } else { "jwt" },
             user_claim: role.user_claim,
+            clock_skew_leeway: match role.clock_skew.map(Seconds::get) {
+                None => 0,
+                Some(0) => -1,
+                Some(seconds) => i64::try_from(seconds).unwrap_or(i64::MAX),
+            },
+            max_age: 0,
             token: TokenFields::new(&role.token),
+            inert: inert::values(INERT_ROLE, role.inert.as_ref()),
         }
     }
 }
@@ -168,6 +198,7 @@ fn config_input(fields: &Fields<'_>) -> Result<JwtConfigInput, RequestError> {
         default_role: text("default_role")?,
         client_id: text("oidc_client_id")?,
         client_secret: text("oidc_client_secret")?.map(Zeroizing::new),
+        inert: inert::read(INERT_CONFIG, fields)?,
     })
 }
 
@@ -184,7 +215,9 @@ fn role_input(fields: &Fields<'_>) -> Result<JwtRoleInput, RequestError> {
         groups_claim: fields.text("groups_claim")?,
         allowed_redirect_uris: fields.strings("allowed_redirect_uris")?,
         scopes: fields.strings("oidc_scopes")?,
+        clock_skew: fields.signed_seconds("clock_skew_leeway")?,
         token: token_fields::read(fields)?,
+        inert: inert::read(INERT_ROLE, fields)?,
     })
 }
 

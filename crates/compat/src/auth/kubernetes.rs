@@ -14,19 +14,29 @@ use super::token_fields::{self, TokenFields};
 use super::{ManagementRequest, required, unsupported};
 use crate::VaultApi;
 use crate::fields::Fields;
+use crate::inert::{self, Kind};
 use crate::reply::{HandlerResult, Reply};
 use crate::route::Verb::{Delete, List, Read, Write};
+
+/// The API server validates a token's issuer and signature.
+const INERT_CONFIG: &inert::Table = &[
+    ("disable_iss_validation", Kind::Flag(true)),
+    ("issuer", Kind::Text),
+    ("pem_keys", Kind::List),
+    ("use_annotations_as_alias_metadata", Kind::Flag(false)),
+];
+const INERT_ROLE: &inert::Table =
+    &[("alias_name_source", Kind::Choice(&["serviceaccount_uid", "serviceaccount_name"]))];
 
 /// Omits the token reviewer JWT, which is a secret.
 #[derive(Serialize)]
 struct ConfigResponse {
-    disable_iss_validation: bool,
     disable_local_ca_jwt: bool,
-    issuer: &'static str,
     kubernetes_ca_cert: String,
     kubernetes_host: String,
-    pem_keys: [String; 0],
     token_reviewer_jwt_set: bool,
+    #[serde(flatten)]
+    inert: inert::Values,
 }
 
 #[derive(Serialize)]
@@ -36,18 +46,18 @@ struct RoleResponse {
     bound_service_account_namespaces: Vec<String>,
     #[serde(flatten)]
     token: TokenFields,
+    #[serde(flatten)]
+    inert: inert::Values,
 }
 
 impl ConfigResponse {
     fn new(config: KubernetesConfig) -> ConfigResponse {
         ConfigResponse {
-            disable_iss_validation: true,
             disable_local_ca_jwt: config.no_local_ca,
-            issuer: "",
             kubernetes_ca_cert: config.ca_pem.unwrap_or_default(),
             kubernetes_host: config.host,
-            pem_keys: [],
             token_reviewer_jwt_set: config.reviewer_jwt.is_some(),
+            inert: inert::values(INERT_CONFIG, config.inert.as_ref()),
         }
     }
 }
@@ -59,6 +69,7 @@ impl RoleResponse {
             bound_service_account_names: role.service_accounts,
             bound_service_account_namespaces: role.namespaces,
             token: TokenFields::new(&role.token),
+            inert: inert::values(INERT_ROLE, role.inert.as_ref()),
         }
     }
 }
@@ -83,13 +94,12 @@ async fn write_config(request: &ManagementRequest<'_>, audit: &mut AuditContext)
 }
 
 fn config_input(fields: &Fields<'_>) -> Result<KubernetesConfigInput, RequestError> {
-    // Many clients send this flag. It has no effect, because the API server validates the issuer.
-    fields.flag("disable_iss_validation")?;
     Ok(KubernetesConfigInput {
         host: required(fields.text("kubernetes_host")?, "kubernetes_host")?,
         ca_pem: fields.text("kubernetes_ca_cert")?,
         reviewer_jwt: fields.text("token_reviewer_jwt")?.map(Zeroizing::new),
         no_local_ca: fields.flag("disable_local_ca_jwt")?.unwrap_or_default(),
+        inert: inert::read(INERT_CONFIG, fields)?,
     })
 }
 
@@ -99,6 +109,7 @@ fn role_input(fields: &Fields<'_>) -> Result<KubernetesRoleInput, RequestError> 
         namespaces: fields.strings("bound_service_account_namespaces")?,
         audience: fields.text("audience")?,
         token: token_fields::read(fields)?,
+        inert: inert::read(INERT_ROLE, fields)?,
     })
 }
 

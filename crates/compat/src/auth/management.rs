@@ -76,6 +76,10 @@ impl ManagementRequest<'_> {
         audit: &mut AuditContext,
     ) -> HandlerResult {
         let permit = self.permit_write(self.name(name)?)?;
+        // hvac and Terraform repeat the name in the body. As in Vault, the path takes precedence.
+        for repeated in ["name", "role_name"] {
+            let _ = self.fields.raw(repeated);
+        }
         let (input, warnings) = (parse(self.fields)?, self.warnings(audit)?);
         self.api.auth_settings.write(&permit, audit, |old| input.apply(old)).await?;
         Ok(Reply::no_content().with_warnings(warnings))

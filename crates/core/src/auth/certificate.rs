@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-use super::TokenSettings;
+use super::{InertFields, TokenSettings};
 use crate::service_token::TokenText;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
@@ -25,4 +25,6 @@ pub struct CertificateRole {
     pub token: TokenSettings,
     #[n(7)]
     pub display_name: Option<TokenText>,
+    #[n(8)]
+    pub inert: Option<InertFields>,
 }

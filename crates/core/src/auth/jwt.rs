@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 
-use super::{AuthName, GuardedBytes, TokenSettings};
+use super::{AuthName, GuardedBytes, InertFields, TokenSettings};
 use crate::name::RoleName;
 use crate::policy_name::PolicyNames;
+use crate::time::Seconds;
 
 /// Source of the keys used to verify JWT signatures.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -41,6 +42,8 @@ pub struct JwtConfig {
     pub client_id: Option<String>,
     #[n(6)]
     pub client_secret: Option<GuardedBytes>,
+    #[n(7)]
+    pub inert: Option<InertFields>,
 }
 
 /// A role that restricts login based on JWT claims.
@@ -74,6 +77,11 @@ pub struct JwtRole {
     pub allowed_redirect_uris: Option<Vec<String>>,
     #[n(10)]
     pub scopes: Option<Vec<String>>,
+    /// Allowed difference between the issuer's clock and the vault's. `None` selects the default.
+    #[n(11)]
+    pub clock_skew: Option<Seconds>,
+    #[n(12)]
+    pub inert: Option<InertFields>,
 }
 
 impl JwtRole {

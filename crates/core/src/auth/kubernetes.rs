@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-use super::{GuardedBytes, TokenSettings};
+use super::{GuardedBytes, InertFields, TokenSettings};
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct KubernetesConfig {
@@ -17,6 +17,8 @@ pub struct KubernetesConfig {
     /// JWT for TokenReview requests, if one is configured.
     #[n(3)]
     pub reviewer_jwt: Option<GuardedBytes>,
+    #[n(4)]
+    pub inert: Option<InertFields>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
@@ -31,4 +33,6 @@ pub struct KubernetesRole {
     pub token: TokenSettings,
     #[n(3)]
     pub audience: Option<String>,
+    #[n(4)]
+    pub inert: Option<InertFields>,
 }

@@ -2,6 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
+use super::InertFields;
 use crate::service_token::{Accessor, TokenText};
 use crate::time::Seconds;
 
@@ -43,6 +44,8 @@ pub struct AuthMount {
     pub default_ttl: Option<Seconds>,
     #[n(4)]
     pub max_ttl: Option<Seconds>,
+    #[n(5)]
+    pub inert: Option<InertFields>,
 }
 
 impl AuthMount {
@@ -75,6 +78,7 @@ mod tests {
             description: TokenText::default(),
             default_ttl: None,
             max_ttl: None,
+            inert: None,
         };
         assert!(!mount(AuthMethod::Jwt).is_oidc() && mount(AuthMethod::Jwt).as_oidc().is_oidc());
         assert!(!mount(AuthMethod::UserPass).as_oidc().is_oidc());

@@ -2,6 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
+use super::InertFields;
 use crate::history::VersionsMax;
 use crate::service_token::TokenText;
 use crate::time::Seconds;
@@ -24,4 +25,6 @@ pub struct SecretsMount {
     pub max_ttl: Option<Seconds>,
     #[n(5)]
     pub description: Option<TokenText>,
+    #[n(6)]
+    pub inert: Option<InertFields>,
 }

@@ -42,7 +42,7 @@ calls! {
 
     EnableAuthMethod(mount = AuthName) => WithSudo(Update), format!("sys/auth/{mount}");
     DisableAuthMethod(mount = AuthName) => WithSudo(Delete), format!("sys/auth/{mount}");
-    TuneAuthMethod((route, mount) = (TuneRoute, AuthName)) => WithSudo(Update), format!("{}/{mount}/tune", route.path());
+    TuneAuthMethod((route, mount) = (TuneRoute, AuthName)) => route.requirement(), format!("{}/{mount}/tune", route.path());
     TuneSecretsMount(() = ()) => Only(Update), "sys/mounts/secret/tune";
     WriteKvConfig(() = ()) => Only(Update), "secret/config";
 
@@ -138,6 +138,13 @@ pub enum TuneRoute {
 }
 
 impl TuneRoute {
+    fn requirement(self) -> Requirement {
+        match self {
+            TuneRoute::Auth => WithSudo(Update),
+            TuneRoute::Mounts => Only(Update),
+        }
+    }
+
     fn path(self) -> &'static str {
         match self {
             TuneRoute::Auth => "sys/auth",

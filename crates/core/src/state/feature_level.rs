@@ -12,6 +12,9 @@ pub const FEATURE_LEVEL: u32 = 11;
 /// The first level with recovery copies of data keys.
 pub const RECOVERY_SINCE: u32 = 11;
 
+/// The first level at which auth settings have inert fields, and JWT roles a clock skew.
+pub(super) const INERT_FIELDS_SINCE: u32 = 11;
+
 /// The first level with conditional commands: the settings revision and idempotency keys.
 pub const CONDITIONS_SINCE: u32 = 10;
 

@@ -1,17 +1,26 @@
 //! HTTPS client for token issuers and the Kubernetes API.
 
+mod trust;
+
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use hyperion_vault_app::logins::{IdentityProvider, KubernetesApi, ProviderError, ProviderRequest};
+use hyperion_vault_app::logins::{
+    IdentityProvider, KubernetesApi, OAuthError, ProviderError, ProviderRequest,
+};
 use hyperion_vault_telemetry::root_cause::root_cause;
 use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue};
-use reqwest::{Certificate, Client, RequestBuilder, Response};
+use reqwest::{Client, RequestBuilder, Response};
+use serde::Deserialize;
 use tokio::fs;
 use zeroize::Zeroizing;
 
+/// Web application firewalls in front of some issuers block requests without one.
+const USER_AGENT: &str = concat!("hyperion-vault/", env!("CARGO_PKG_VERSION"));
+/// Kubernetes serves its key set only as the second type.
+const DOCUMENT_TYPES: &str = "application/json, application/jwk-set+json";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Covers the entire request, including reading the response body.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -53,21 +62,16 @@ impl HttpsIdentityProvider {
 
 fn new_client(ca_pem: Option<&str>) -> Result<Client, ProviderError> {
     let builder = Client::builder()
+        .user_agent(USER_AGENT)
         .connect_timeout(CONNECT_TIMEOUT)
         .timeout(REQUEST_TIMEOUT)
         // A redirect could lead to an untrusted host.
         .redirect(reqwest::redirect::Policy::none());
     let builder = match ca_pem {
         None => builder,
-        Some(pem) => {
-            let invalid_ca =
-                || ProviderError::Unavailable("the configured CA certificate is not valid PEM".to_owned());
-            let roots = Certificate::from_pem_bundle(pem.as_bytes()).map_err(|_| invalid_ca())?;
-            if roots.is_empty() {
-                return Err(invalid_ca());
-            }
-            builder.tls_certs_only(roots)
-        }
+        Some(pem) => builder.tls_backend_preconfigured(trust::client_config(pem).ok_or_else(|| {
+            ProviderError::Unavailable("the configured CA certificate is not valid PEM".to_owned())
+        })?),
     };
     builder.build().map_err(|error| unavailable(&error))
 }
@@ -75,7 +79,7 @@ fn new_client(ca_pem: Option<&str>) -> Result<Client, ProviderError> {
 #[async_trait]
 impl IdentityProvider for HttpsIdentityProvider {
     async fn document(&self, url: &str, ca_pem: Option<&str>) -> Result<Vec<u8>, ProviderError> {
-        fetch(self.client(ca_pem)?.get(url).header(ACCEPT, "application/json")).await
+        fetch(self.client(ca_pem)?.get(url).header(ACCEPT, DOCUMENT_TYPES)).await
     }
 
     async fn request(&self, params: ProviderRequest<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError> {
@@ -93,9 +97,8 @@ impl IdentityProvider for HttpsIdentityProvider {
         };
         let result = request.header(ACCEPT, "application/json").send().await;
         let response = result.map_err(|error| unavailable(&error))?;
-        // A reused authorization code results in status 400 (RFC 6749, section 5.2).
-        if response.status().as_u16() == 400 {
-            return Err(ProviderError::Refused);
+        if matches!(response.status().as_u16(), 400 | 401) {
+            return Err(oauth_error(response).await.map_or(ProviderError::Refused, ProviderError::OAuth));
         }
         let response = check_status(response)?;
         // Preallocate, because reallocation would leave copies of tokens in memory.
@@ -128,6 +131,17 @@ impl IdentityProvider for HttpsIdentityProvider {
             .body(review.to_vec());
         fetch(request).await
     }
+}
+
+/// Reads the code of an OAuth error response (RFC 6749, section 5.2).
+async fn oauth_error(response: Response) -> Option<OAuthError> {
+    #[derive(Deserialize)]
+    struct ErrorBody<'a> {
+        error: &'a str,
+    }
+    let mut body = Zeroizing::new(Vec::with_capacity(SECRET_RESPONSE_BYTES_MAX));
+    read_body(response, &mut body, SECRET_RESPONSE_BYTES_MAX).await.ok()?;
+    OAuthError::parse(serde_json::from_slice::<ErrorBody<'_>>(&body).ok()?.error)
 }
 
 /// Reads a service account file on each use, because Kubernetes rotates it. Returns `None` outside a pod.

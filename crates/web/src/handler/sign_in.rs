@@ -51,7 +51,7 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
         }
         Err(HandlerError::Request(RequestError::App(error @ AppError::Unauthenticated { .. }))) => {
             if error.may_be_guess() {
-                call.record_guess(false)?;
+                call.record_unknown_token()?;
             }
             let retry_page = ui.sign_in(call.host(), &next, Some(SignInProblem::Token));
             render_view(StatusCode::UNAUTHORIZED, &retry_page, RenderMode::Page)

@@ -4,7 +4,7 @@ use axum::http::StatusCode;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::logins::{LoginError, Origin, SignOn, SignOnCallback};
+use hyperion_vault_app::logins::{LoginError, OAuthError, Origin, SignOn, SignOnCallback};
 use hyperion_vault_app::service_tokens::IssuedServiceToken;
 use hyperion_vault_pipeline::{Call, RequestError};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
@@ -97,7 +97,10 @@ impl WebUi {
     async fn finish(&self, state: &SignOnCookie, call: &mut Call) -> Result<IssuedServiceToken, LoginError> {
         let params = Form::parse(call.raw_query())?;
         if let Some(error) = params.button("error") {
-            return Err(LoginError::UnknownRole(provider_error_message(error)));
+            return Err(LoginError::NotAdmitted {
+                detail: "sign-in refused by the identity provider",
+                reason: OAuthError::describe(error),
+            });
         }
         // Require the nonce cookie to prevent login CSRF.
         let method = self.logins.for_single_sign_on(call.host(), CALLBACK)?;
@@ -114,17 +117,6 @@ impl WebUi {
             client_nonce: &state.client_nonce,
         };
         self.logins.finish_sign_on(&method.mounted, signed_on, origin, &mut call.audit).await
-    }
-}
-
-/// Maps the provider's error code to a fixed message. The query string is untrusted and must not be echoed.
-fn provider_error_message(error: &str) -> &'static str {
-    match error {
-        "access_denied" => "sign-in was cancelled or denied by the identity provider",
-        "temporarily_unavailable" => {
-            "the identity provider is temporarily unavailable: try again in a minute"
-        }
-        _ => "the identity provider returned an error: contact your administrator",
     }
 }
 

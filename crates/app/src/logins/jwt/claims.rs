@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use hyperion_vault_core::auth::JwtRole;
-use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_core::time::{Seconds, Timestamp};
 use serde_json::{Map, Value};
 
 use crate::logins::glob;
 
-/// Allowed clock skew between the issuer and the vault.
-const SKEW_SECS: u64 = 60;
+/// Allowed clock skew between the issuer and the vault, unless the role sets one.
+const SKEW_DEFAULT: Seconds = Seconds::new(60);
 
 pub(super) type Claims = Map<String, Value>;
 
@@ -49,6 +49,10 @@ pub(super) enum ClaimRefusal {
     Bound(String),
     #[error("user claim {0:?} is missing, empty or not a scalar")]
     User(String),
+    #[error(
+        "the issuer omitted claim {0:?} because the user has too many groups; configure it to send only the groups assigned to this application"
+    )]
+    GroupsOmitted(String),
 }
 
 impl ClaimRefusal {
@@ -65,6 +69,7 @@ impl ClaimRefusal {
             ClaimRefusal::Nonce => "JWT nonce mismatch",
             ClaimRefusal::Bound(_) => "JWT bound claim mismatch",
             ClaimRefusal::User(_) => "JWT user claim missing or invalid",
+            ClaimRefusal::GroupsOmitted(_) => "JWT groups claim omitted by the issuer",
         }
     }
 }
@@ -76,7 +81,7 @@ pub(super) fn validate(
     claims: &Claims,
     now: Timestamp,
 ) -> Result<Subject, ClaimRefusal> {
-    check_times(claims, now.as_unix_ms() / 1_000)?;
+    check_times(claims, now.as_unix_ms() / 1_000, role.clock_skew.unwrap_or(SKEW_DEFAULT).get())?;
     if issuer.is_some_and(|issuer| claims.get("iss").and_then(Value::as_str) != Some(issuer)) {
         return Err(ClaimRefusal::Issuer);
     }
@@ -104,22 +109,39 @@ pub(super) fn validate(
     let name = user.ok_or_else(|| ClaimRefusal::User(role.user_claim.clone()))?;
     let metadata = role.claim_mappings.iter();
     let metadata = metadata.filter_map(|(claim, key)| Some((key.clone(), text(find(claims, claim)?)?)));
-    let groups = role.groups_claim.as_deref().and_then(|claim| find(claims, claim)).map(texts);
+    let groups = role.groups_claim.as_deref().map(|claim| groups(claims, claim)).transpose()?;
     Ok(Subject { name, metadata: metadata.collect(), groups: groups.unwrap_or_default() })
+}
+
+/// Fails if the issuer withheld the groups, because a missing group could drop a `deny` rule. Entra ID marks this with a
+/// distributed claim (OpenID Connect Core 1.0, section 5.6.2) or with `hasgroups`.
+fn groups(claims: &Claims, name: &str) -> Result<Vec<String>, ClaimRefusal> {
+    if let Some(groups) = find(claims, name) {
+        return Ok(texts(groups));
+    }
+    let name = name.trim_start_matches('/');
+    let is_distributed = claims.get("_claim_names").is_some_and(|names| names.get(name).is_some());
+    let has_groups =
+        name == "groups" && claims.get("hasgroups").and_then(text).is_some_and(|has| has == "true");
+    if is_distributed || has_groups {
+        Err(ClaimRefusal::GroupsOmitted(name.to_owned()))
+    } else {
+        Ok(Vec::new())
+    }
 }
 
 fn claim_matches(bound: &str, value: &str, is_glob: bool) -> bool {
     if is_glob { glob::matches(bound, value) } else { bound == value }
 }
 
-fn check_times(claims: &Claims, now_secs: u64) -> Result<(), ClaimRefusal> {
+fn check_times(claims: &Claims, now_secs: u64, skew_secs: u64) -> Result<(), ClaimRefusal> {
     let end = claims.get("exp").and_then(seconds).ok_or(ClaimRefusal::MissingExpiry)?;
-    if end.saturating_add(SKEW_SECS) <= now_secs {
+    if end.saturating_add(skew_secs) <= now_secs {
         return Err(ClaimRefusal::Expired);
     }
     for name in ["nbf", "iat"] {
         let Some(claim) = claims.get(name) else { continue };
-        if seconds(claim).is_none_or(|begin| begin > now_secs.saturating_add(SKEW_SECS)) {
+        if seconds(claim).is_none_or(|begin| begin > now_secs.saturating_add(skew_secs)) {
             return Err(ClaimRefusal::NotYet);
         }
     }
@@ -251,6 +273,31 @@ mod tests {
         }
         assert!(check_claims(&role(), &with("exp", &json!(1_800_000_000.5))).is_ok());
         assert!(check_claims(&role(), &with("exp", &json!(-1))).is_err());
+    }
+
+    #[test]
+    fn role_sets_the_skew() {
+        for (skew, age, is_accepted) in [(0, 0, false), (300, 299, true), (300, 300, false)] {
+            let role = JwtRole { clock_skew: Some(Seconds::new(skew)), ..role() };
+            assert_eq!(
+                check_claims(&role, &with("exp", &json!(NOW_SECS - age))).is_ok(),
+                is_accepted,
+                "{skew} {age}"
+            );
+        }
+    }
+
+    #[test]
+    fn rejects_group_overage_if_the_role_uses_groups() {
+        let grouped = JwtRole { groups_claim: Some("groups".to_owned()), ..role() };
+        for claims in [with("_claim_names", &json!({"groups": "src1"})), with("hasgroups", &json!(true))] {
+            assert_eq!(
+                check_claims(&grouped, &claims),
+                Err(ClaimRefusal::GroupsOmitted("groups".to_owned()))
+            );
+            assert!(check_claims(&role(), &claims).is_ok());
+        }
+        assert!(check_claims(&grouped, &with("_claim_names", &json!({"address": "src1"}))).is_ok());
     }
 
     #[test]

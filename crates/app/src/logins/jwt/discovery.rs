@@ -5,8 +5,12 @@ use serde::Deserialize;
 use super::checked_url;
 use crate::logins::ProviderError;
 
-/// The client authentication method to assume if the issuer lists none.
-const DEFAULT_CLIENT_AUTH_METHOD: &str = "client_secret_basic";
+/// How the client secret is sent to the token endpoint (RFC 6749, section 2.3.1).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ClientAuth {
+    Basic,
+    Form,
+}
 
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct ProviderMetadata {
@@ -33,10 +37,10 @@ impl ProviderMetadata {
         url.map(|url| endpoint("userinfo_endpoint", Some(url))).transpose()
     }
 
-    /// Returns whether to send the client secret with HTTP Basic authentication rather than in the form.
+    /// Returns whether the issuer offers HTTP Basic authentication, which is the default if it lists no methods.
     pub(super) fn supports_basic_auth(&self) -> bool {
         let methods = self.token_endpoint_auth_methods_supported.as_ref();
-        methods.is_none_or(|methods| methods.iter().any(|method| method == DEFAULT_CLIENT_AUTH_METHOD))
+        methods.is_none_or(|methods| methods.iter().any(|method| method == "client_secret_basic"))
     }
 }
 

@@ -204,7 +204,7 @@ mod tests {
     use serde_json::json;
     use zeroize::Zeroizing;
 
-    use super::super::ALGORITHMS;
+    use super::super::algorithm::ALGORITHMS;
     use super::super::keys::tests::{other_published, published, signed};
     use super::*;
     use crate::logins::{KubernetesApi, ProviderRequest};

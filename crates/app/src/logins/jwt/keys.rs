@@ -1,18 +1,21 @@
 //! Parses an issuer's public keys and verifies JWT signatures.
 
-use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, PublicKeyUse};
-use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, Validation, decode, decode_header};
+use base64::Engine as _;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use jsonwebtoken::DecodingKey;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::Value;
+use x509_parser::pem::parse_x509_pem;
 
 use super::JWT_BYTES_MAX;
+use super::algorithm::{Algorithm, KeyType};
 use super::claims::Claims;
 
 /// Maximum keys read from a JWKS. Issuers rarely publish more than ten.
 const KEYS_MAX: usize = 128;
-/// Sizes of uncompressed P-256 and P-384 points (SEC 1, section 2.3.3).
-const P256_POINT_BYTES: usize = 65;
-const P384_POINT_BYTES: usize = 97;
+/// The values of `use` that mark a signing key. SPIFFE bundles use the second.
+const SIGNING_USES: [&str; 2] = ["sig", "jwt-svid"];
 
 /// An error parsing a JWT or verifying its signature.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -30,6 +33,22 @@ pub(super) enum KeyError {
     Signature,
 }
 
+#[derive(Deserialize)]
+struct Header {
+    alg: String,
+    kid: Option<String>,
+    /// Extensions that a verifier must understand (RFC 7515, section 4.1.11). None is supported.
+    crit: Option<IgnoredAny>,
+}
+
+impl Header {
+    /// Returns `None` unless the token has three parts and a signature.
+    fn of(token: &str) -> Option<Header> {
+        let [header, _, signature] = *token.split('.').collect::<Vec<_>>() else { return None };
+        serde_json::from_slice(&URL_SAFE_NO_PAD.decode(header).ok()?).ok().filter(|_| !signature.is_empty())
+    }
+}
+
 /// A JWT whose header is parsed but whose signature is not yet verified.
 pub(super) struct UnverifiedJwt<'a> {
     text: &'a str,
@@ -45,12 +64,9 @@ impl<'a> UnverifiedJwt<'a> {
         if text.len() > JWT_BYTES_MAX {
             return Err(KeyError::TooLong);
         }
-        // Unsigned tokens (`alg: none`) fail to decode here.
-        let header = decode_header(text).map_err(|_| KeyError::Malformed)?;
-        if header.alg.family() == AlgorithmFamily::Hmac || !allowed.contains(&header.alg) {
-            return Err(KeyError::Algorithm);
-        }
-        Ok(UnverifiedJwt { text, algorithm: header.alg, key_id: header.kid })
+        let header = Header::of(text).filter(|header| header.crit.is_none()).ok_or(KeyError::Malformed)?;
+        let algorithm = Algorithm::parse(&header.alg).filter(|algorithm| allowed.contains(algorithm));
+        Ok(UnverifiedJwt { text, algorithm: algorithm.ok_or(KeyError::Algorithm)?, key_id: header.kid })
     }
 }
 
@@ -61,8 +77,7 @@ struct PublicKey {
     id: Option<String>,
     /// The key's `alg` restriction, if any.
     algorithm: Option<Algorithm>,
-    /// The algorithms supported by this key type.
-    algorithms: &'static [Algorithm],
+    key_type: KeyType,
     key: DecodingKey,
 }
 
@@ -72,17 +87,33 @@ struct Jwks {
     keys: Vec<Value>,
 }
 
+/// The public parameters of a JWK (RFC 7518, section 6).
+#[derive(Deserialize)]
+struct Jwk {
+    kty: String,
+    kid: Option<String>,
+    alg: Option<String>,
+    #[serde(rename = "use")]
+    usage: Option<String>,
+    crv: Option<String>,
+    n: Option<String>,
+    e: Option<String>,
+    x: Option<String>,
+    y: Option<String>,
+}
+
 impl KeySet {
-    /// Parses PEM keys. Returns `None` if any is not a supported public key.
+    /// Parses public keys or certificates in PEM. Returns `None` if any has no supported public key.
     pub(super) fn from_pem(pems: &[String]) -> Option<KeySet> {
         let key = |pem: &String| {
             // Reject private keys so that the operator notices the mistake.
-            if !pem.contains("PUBLIC KEY-----") || pem.contains("PRIVATE") {
+            if pem.contains("PRIVATE") {
                 return None;
             }
+            let pem = if pem.contains("PUBLIC KEY-----") { pem.clone() } else { key_of_certificate(pem)? };
             let parsers = [DecodingKey::from_rsa_pem, DecodingKey::from_ec_pem, DecodingKey::from_ed_pem];
             let key = parsers.iter().find_map(|parser| parser(pem.trim().as_bytes()).ok())?;
-            Some(PublicKey { id: None, algorithm: None, algorithms: supported_algorithms(&key)?, key })
+            Some(PublicKey { id: None, algorithm: None, key_type: KeyType::of(&key)?, key })
         };
         pems.iter().map(key).collect::<Option<_>>().map(KeySet)
     }
@@ -100,15 +131,11 @@ impl KeySet {
 
     /// Returns the claims if any key verifies the signature.
     pub(super) fn verify(&self, presented: &UnverifiedJwt<'_>) -> Result<Claims, KeyError> {
-        // Claims are validated separately, against the cluster clock.
-        let mut validation = Validation::new(presented.algorithm);
-        validation.required_spec_claims.clear();
-        (validation.validate_exp, validation.validate_aud) = (false, false);
         let mut is_known = false;
         for key in self.0.iter().filter(|key| key.may_have_signed(presented)) {
             is_known = true;
-            if let Ok(token) = decode::<Claims>(presented.text, &key.key, &validation) {
-                return Ok(token.claims);
+            if let Some(claims) = presented.algorithm.verify(presented.text, &key.key) {
+                return Ok(claims);
             }
         }
         // Without a key ID, the token may be signed by a key that has not been fetched yet.
@@ -126,55 +153,51 @@ impl PublicKey {
         };
         is_named
             && self.algorithm.is_none_or(|own| own == presented.algorithm)
-            && self.algorithms.contains(&presented.algorithm)
+            && self.key_type == presented.algorithm.key_type
     }
+}
+
+/// Returns the certificate's public key in PEM. As in Vault, its names and validity are ignored.
+fn key_of_certificate(pem: &str) -> Option<String> {
+    let (_, pem) = parse_x509_pem(pem.trim().as_bytes()).ok()?;
+    let key = STANDARD.encode(pem.parse_x509().ok()?.public_key().raw);
+    Some(format!("-----BEGIN PUBLIC KEY-----\n{key}\n-----END PUBLIC KEY-----"))
 }
 
 fn public_key(published: Value) -> Option<PublicKey> {
     let jwk: Jwk = serde_json::from_value(published).ok()?;
-    if !matches!(jwk.common.public_key_use, None | Some(PublicKeyUse::Signature)) {
+    if jwk.usage.is_some_and(|usage| !SIGNING_USES.contains(&usage.as_str())) {
         return None;
     }
-    let is_public = match &jwk.algorithm {
-        AlgorithmParameters::RSA(_) => true,
-        AlgorithmParameters::EllipticCurve(key) => {
-            matches!(key.curve, EllipticCurve::P256 | EllipticCurve::P384)
+    let key = match (jwk.kty.as_str(), jwk.crv.as_deref()) {
+        ("RSA", _) => DecodingKey::from_rsa_raw_components(&integer(&jwk.n?)?, &integer(&jwk.e?)?),
+        ("EC", Some("P-256" | "P-384" | "P-521")) => {
+            DecodingKey::from_ec_components(&jwk.x?, &jwk.y?).ok()?
         }
-        AlgorithmParameters::OctetKeyPair(key) => key.curve == EllipticCurve::Ed25519,
-        // A published symmetric key would let anyone sign tokens.
-        _ => false,
+        ("OKP", Some("Ed25519")) => DecodingKey::from_ed_components(&jwk.x?).ok()?,
+        // In particular, a published symmetric key would let anyone sign tokens.
+        _ => return None,
     };
-    let algorithm = match jwk.common.key_algorithm {
+    let algorithm = match jwk.alg {
         None => None,
-        Some(named) => Some(Algorithm::try_from(named).ok()?),
+        Some(name) => Some(Algorithm::parse(&name)?),
     };
-    let key = DecodingKey::from_jwk(&jwk).ok().filter(|_| is_public)?;
-    Some(PublicKey { id: jwk.common.key_id, algorithm, algorithms: supported_algorithms(&key)?, key })
+    Some(PublicKey { id: jwk.kid, algorithm, key_type: KeyType::of(&key)?, key })
 }
 
-fn supported_algorithms(key: &DecodingKey) -> Option<&'static [Algorithm]> {
-    use Algorithm::{ES256, ES384, EdDSA, PS256, PS384, PS512, RS256, RS384, RS512};
-    match key.family() {
-        AlgorithmFamily::Hmac => None,
-        AlgorithmFamily::Rsa => Some(&[RS256, RS384, RS512, PS256, PS384, PS512]),
-        AlgorithmFamily::Ed => Some(&[EdDSA]),
-        AlgorithmFamily::Ec => match key.try_get_as_bytes().ok()?.len() {
-            P256_POINT_BYTES => Some(&[ES256]),
-            P384_POINT_BYTES => Some(&[ES384]),
-            _ => None,
-        },
-    }
+/// Decodes a big-endian integer. Some libraries add padding, or a leading zero as a sign byte.
+fn integer(text: &str) -> Option<Vec<u8>> {
+    let bytes = URL_SAFE_NO_PAD.decode(text.trim_end_matches('=')).ok()?;
+    Some(bytes.into_iter().skip_while(|byte| *byte == 0).collect())
 }
 
 #[cfg(test)]
 #[allow(clippy::unwrap_used, clippy::panic)]
 pub(super) mod tests {
-    use base64::Engine as _;
-    use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-    use jsonwebtoken::{EncodingKey, Header, encode};
+    use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
     use serde_json::json;
 
-    use super::super::ALGORITHMS;
+    use super::super::algorithm::ALGORITHMS;
     use super::*;
 
     /// The example Ed25519 key from RFC 8410, section 10.3.

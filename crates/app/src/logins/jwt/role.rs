@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use hyperion_vault_core::auth::JwtRole;
+use hyperion_vault_core::auth::{InertChange, JwtRole};
+use hyperion_vault_core::time::Seconds;
 
 use super::checked_url;
 use crate::error::AppError;
@@ -11,11 +12,13 @@ use crate::logins::token_input::TokenSettingsInput;
 
 /// Maximum entries in each of a role's lists and maps.
 const CLAIMS_MAX: usize = 64;
+/// A larger leeway would in effect disable expiry.
+const CLOCK_SKEW_SECS_MAX: u64 = 86_400;
 
 /// An update to a role. `None` leaves a field unchanged.
 #[derive(Debug, Clone, Default)]
 pub struct JwtRoleInput {
-    /// `jwt` or `oidc`. Defaults to `oidc` if the role already has that type or has redirect URIs.
+    /// `jwt` or `oidc`. A new role defaults to `oidc` if it has redirect URIs.
     pub role_type: Option<String>,
     pub user_claim: Option<String>,
     pub bound_audiences: Option<Vec<String>>,
@@ -29,13 +32,17 @@ pub struct JwtRoleInput {
     pub allowed_redirect_uris: Option<Vec<String>>,
     /// Scopes to request in addition to `openid`.
     pub scopes: Option<Vec<String>>,
+    /// Allowed clock skew in seconds. Zero selects the default, and a negative value allows none.
+    pub clock_skew: Option<i64>,
     pub token: TokenSettingsInput,
+    pub inert: InertChange,
 }
 
 impl SettingInput for JwtRoleInput {
     type Setting = JwtRole;
 
     fn apply(&self, old: Option<JwtRole>) -> Result<JwtRole, AppError> {
+        let is_interactive = old.as_ref().map(|old| old.is_interactive);
         let old = old.unwrap_or_default();
         let list = |input: &Option<Vec<String>>, old| match input {
             Some(input) => Some(input.clone()).filter(|input| !input.is_empty()),
@@ -43,7 +50,7 @@ impl SettingInput for JwtRoleInput {
         };
         let redirects = list(&self.allowed_redirect_uris, old.allowed_redirect_uris);
         let is_interactive = match self.role_type.as_deref() {
-            None | Some("") => old.is_interactive || redirects.is_some(),
+            None | Some("") => is_interactive.unwrap_or(redirects.is_some()),
             Some("jwt") => false,
             Some("oidc") => true,
             Some(_) => return Err(invalid("role_type", "must be jwt or oidc")),
@@ -69,9 +76,22 @@ impl SettingInput for JwtRoleInput {
             groups_claim: text(&self.groups_claim, old.groups_claim),
             allowed_redirect_uris: redirects,
             scopes: list(&self.scopes, old.scopes),
+            clock_skew: self.clock_skew.map_or(Ok(old.clock_skew), clock_skew)?,
+            inert: self.inert.apply(old.inert),
         };
         check(&role)?;
         Ok(role)
+    }
+}
+
+fn clock_skew(seconds: i64) -> Result<Option<Seconds>, AppError> {
+    match u64::try_from(seconds) {
+        Ok(0) => Ok(None),
+        Ok(seconds @ ..=CLOCK_SKEW_SECS_MAX) => Ok(Some(Seconds::new(seconds))),
+        Ok(_) => {
+            Err(invalid("clock_skew_leeway", format_args!("must be at most {CLOCK_SKEW_SECS_MAX} seconds")))
+        }
+        Err(_) => Ok(Some(Seconds::ZERO)),
     }
 }
 
@@ -111,16 +131,11 @@ fn check(role: &JwtRole) -> Result<(), AppError> {
     Ok(())
 }
 
-/// Redirect URIs are required for OIDC roles and forbidden for JWT roles.
+/// OIDC roles require redirect URIs. JWT roles store them unused, because hvac demands them for every role.
 fn check_redirects(role: &JwtRole) -> Result<(), AppError> {
     let uris = role.allowed_redirect_uris.as_deref().unwrap_or_default();
-    if uris.is_empty() == role.is_interactive {
-        let rule = if role.is_interactive {
-            "is required for roles of type oidc"
-        } else {
-            "is only allowed for roles of type oidc"
-        };
-        return Err(invalid("allowed_redirect_uris", rule));
+    if uris.is_empty() && role.is_interactive {
+        return Err(invalid("allowed_redirect_uris", "is required for roles of type oidc"));
     }
     if [uris.len(), role.scopes.as_ref().map_or(0, Vec::len)].iter().any(|length| *length > CLAIMS_MAX) {
         return Err(invalid(
@@ -128,7 +143,9 @@ fn check_redirects(role: &JwtRole) -> Result<(), AppError> {
             format_args!("and oidc_scopes are each limited to {CLAIMS_MAX} entries"),
         ));
     }
-    uris.iter().try_for_each(|uri| checked_url("allowed_redirect_uris", uri).map(drop))
+    uris.iter()
+        .filter(|_| role.is_interactive)
+        .try_for_each(|uri| checked_url("allowed_redirect_uris", uri).map(drop))
 }
 
 /// Returns whether this is an OIDC role that grants access only through group mappings.
@@ -202,14 +219,22 @@ mod tests {
             JwtRoleInput { groups_claim: None, ..people() },
             JwtRoleInput { allowed_redirect_uris: uris("http://vault.example/ui/signed-in"), ..people() },
             JwtRoleInput { role_type: Some("oidc".to_owned()), allowed_redirect_uris: None, ..people() },
-            JwtRoleInput {
-                role_type: Some("jwt".to_owned()),
-                bound_subject: Some("a".to_owned()),
-                ..people()
-            },
         ] {
             assert!(bad.apply(None).is_err(), "{bad:?}");
         }
+    }
+
+    #[test]
+    fn unused_redirect_uris_are_checked_when_the_type_changes() {
+        let machines = JwtRoleInput {
+            role_type: Some("jwt".to_owned()),
+            bound_subject: Some("a".to_owned()),
+            allowed_redirect_uris: Some(vec!["http://unused.example".to_owned()]),
+            ..input()
+        };
+        let role = machines.apply(None).unwrap();
+        assert!(!JwtRoleInput::default().apply(Some(role.clone())).unwrap().is_interactive);
+        assert!(JwtRoleInput { role_type: Some("oidc".to_owned()), ..input() }.apply(Some(role)).is_err());
     }
 
     #[test]

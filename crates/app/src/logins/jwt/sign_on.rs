@@ -13,7 +13,7 @@ use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
 use super::claims::{ClaimRefusal, Claims, Subject, has};
-use super::discovery::ProviderMetadata;
+use super::discovery::{ClientAuth, ProviderMetadata};
 use super::issuer_keys::Source;
 use super::parameters::encoded;
 use super::{id_token, redirect};
@@ -145,10 +145,15 @@ impl Logins {
         let (mut claims, issuer) = self.verified_claims(&client.config, tokens.id_token.expose()).await?;
         id_token::check(&claims, &client.id, &secrets.nonce).map_err(|refusal| refused(&refusal))?;
         if let Some(access_token) = &tokens.access_token
-            && needs_userinfo(role, &claims)
-            && let Some(userinfo) = self.fetch_userinfo(&client, access_token).await?
+            && let Some(need) = userinfo_need(role, &claims)
         {
-            id_token::complete(&mut claims, userinfo).map_err(|refusal| refused(&refusal))?;
+            match self.fetch_userinfo(&client, access_token).await {
+                Ok(Some(userinfo)) => {
+                    id_token::complete(&mut claims, userinfo).map_err(|refusal| refused(&refusal))?
+                }
+                Err(error) if need == UserinfoNeed::Access => return Err(error),
+                Ok(None) | Err(_) => {}
+            }
         }
         // The audience was already checked against the client ID, so the role need not bind one.
         let mut role = role.clone();
@@ -176,37 +181,57 @@ impl Logins {
         redirect_uri: &str,
         verifier: &str,
     ) -> Result<Tokens, LoginError> {
-        let secret = client.secret.as_ref();
-        let is_in_header = secret.is_some() && client.issuer.supports_basic_auth();
-        let mut form = vec![
+        let grant = [
             ("grant_type", "authorization_code"),
             ("code", code),
             ("redirect_uri", redirect_uri),
             ("code_verifier", verifier),
         ];
-        if !is_in_header {
-            form.push(("client_id", &client.id));
-            form.extend(secret.map(|secret| ("client_secret", secret.as_str())));
+        let uses_basic = client.secret.is_some() && client.issuer.supports_basic_auth();
+        let first = if uses_basic { ClientAuth::Basic } else { ClientAuth::Form };
+        let mut response = self.request_tokens(client, &grant, first).await;
+        // An issuer that offers both methods may allow only one for this client.
+        if uses_basic && response.as_ref().is_err_and(may_be_client_auth_failure) {
+            response = self.request_tokens(client, &grant, ClientAuth::Form).await;
         }
-        let request = ProviderRequest {
-            url: client.issuer.token_endpoint().map_err(issuer_unavailable)?,
-            ca_pem: client.config.ca_pem.as_deref(),
-            authorization: secret.filter(|_| is_in_header).map(|secret| basic(&client.id, secret)),
-            form: Some(encoded(&form)),
-        };
-        let response = self.provider.request(request).await.map_err(|error| match error {
-            ProviderError::Refused => LoginError::not_admitted(
-                "authorization code rejected",
-                "the issuer rejected the authorization code: it may be expired or already used, or the client ID or secret \
-                 may be wrong",
-            ),
-            other => issuer_unavailable(other),
+        let response = response.map_err(|error| {
+            let cause = match error {
+                ProviderError::OAuth(error) => error.to_string(),
+                ProviderError::Refused => {
+                    "it may be expired or already used, or the client ID or secret may be wrong".to_owned()
+                }
+                ProviderError::Unavailable(_) => return issuer_unavailable(error),
+            };
+            let reason = format!("the issuer rejected the authorization code: {cause}");
+            LoginError::not_admitted("authorization code rejected", reason)
         })?;
         serde_json::from_slice(&response).map_err(|_| {
             issuer_unavailable(ProviderError::Unavailable(
                 "the token response has no valid id_token".to_owned(),
             ))
         })
+    }
+
+    async fn request_tokens(
+        &self,
+        client: &Client,
+        grant: &[(&str, &str)],
+        auth: ClientAuth,
+    ) -> Result<Zeroizing<Vec<u8>>, ProviderError> {
+        let (secret, mut form) = (client.secret.as_ref(), grant.to_vec());
+        if auth == ClientAuth::Form {
+            form.push(("client_id", &client.id));
+            form.extend(secret.map(|secret| ("client_secret", secret.as_str())));
+        }
+        let request = ProviderRequest {
+            url: client.issuer.token_endpoint()?,
+            ca_pem: client.config.ca_pem.as_deref(),
+            authorization: secret
+                .filter(|_| auth == ClientAuth::Basic)
+                .map(|secret| basic(&client.id, secret)),
+            form: Some(encoded(&form)),
+        };
+        self.provider.request(request).await
     }
 
     async fn fetch_userinfo(
@@ -227,15 +252,32 @@ impl Logins {
     }
 }
 
-/// Returns whether the role uses claims that the ID token lacks. Many issuers provide groups and email only through
+/// Retrying after `invalid_grant` would replay the code.
+fn may_be_client_auth_failure(error: &ProviderError) -> bool {
+    match error {
+        ProviderError::Refused => true,
+        ProviderError::OAuth(error) => error.code != "invalid_grant",
+        ProviderError::Unavailable(_) => false,
+    }
+}
+
+/// What the claims that an ID token lacks are needed for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum UserinfoNeed {
+    /// The identity or rights of the user, so the login fails without them.
+    Access,
+    Metadata,
+}
+
+/// Returns `None` if the ID token has every claim that the role uses. Many issuers provide groups and email only through
 /// userinfo.
-fn needs_userinfo(role: &JwtRole, claims: &Claims) -> bool {
-    let mut named = [Some(&role.user_claim), role.groups_claim.as_ref()]
-        .into_iter()
-        .flatten()
-        .chain(role.bound_claims.keys())
-        .chain(role.claim_mappings.keys());
-    named.any(|name| !has(claims, name))
+fn userinfo_need(role: &JwtRole, claims: &Claims) -> Option<UserinfoNeed> {
+    let is_missing = |name: &String| !has(claims, name);
+    let mut for_access = role.groups_claim.iter().chain([&role.user_claim]).chain(role.bound_claims.keys());
+    if for_access.any(is_missing) {
+        return Some(UserinfoNeed::Access);
+    }
+    role.claim_mappings.keys().any(is_missing).then_some(UserinfoNeed::Metadata)
 }
 
 fn check_redirect(role: &JwtRole, uri: &str) -> Result<(), LoginError> {

@@ -5,6 +5,7 @@ use reqwest::{Client, Method, RequestBuilder, redirect};
 use serde_json::json;
 
 use crate::audit_log::records;
+use crate::callers::new_guess;
 use crate::vault::{ADMIN, Vault};
 
 /// Signs in as the admin. Returns the client, the session cookie and the CSRF token.
@@ -130,7 +131,7 @@ async fn enforces_lockout_and_ip_allowlist() {
     assert!(response.text().await.unwrap().contains("IP address not allowed"));
     for status in [401, 401, 429] {
         let guess = client.post(format!("{base}/ui/sign-in")).header("origin", &base);
-        let response = form(guess, "with=token&token=a-guess").send().await.unwrap();
+        let response = form(guess, &format!("with=token&token={}", new_guess())).send().await.unwrap();
         assert_eq!(response.status().as_u16(), status);
     }
     // A lockout does not affect existing sessions.

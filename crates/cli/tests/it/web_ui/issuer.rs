@@ -14,7 +14,7 @@ use crate::vault::Vault;
 
 pub(super) struct Issuer {
     child: Child,
-    address: String,
+    pub(super) address: String,
 }
 
 impl Drop for Issuer {

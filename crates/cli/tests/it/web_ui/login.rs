@@ -64,6 +64,43 @@ async fn signs_in_with_password_and_oidc() {
 }
 
 #[tokio::test]
+async fn copes_with_provider_restrictions() {
+    let vault = Vault::start(&[]);
+    let base = format!("http://{}", vault.address());
+    let redirects = [format!("{base}/ui/signed-in")];
+    let issuer = Issuer::start(&redirects);
+    issuer.enable(&vault, &redirects).await;
+    let sign_in = async |fault| {
+        let mut agent = UserAgent::new();
+        let callback = agent.follow_redirects(&format!("{base}/ui/single-sign-on"), "/ui/signed-in").await;
+        issuer.corrupt_claim(fault).await;
+        request_callback(&mut agent, &callback).await
+    };
+    assert_eq!(sign_in("basic").await.0, 200);
+
+    // The groups come from userinfo, and a missing group could drop a `deny` rule.
+    assert_eq!(sign_in("userinfo").await.0, 503);
+    let role = json!({"groups_claim": "", "bound_audiences": "vault", "claim_mappings": {"email": "email"}});
+    vault.expect(Method::POST, "/v1/auth/oidc/role/people", role, 204).await;
+    assert_eq!(sign_in("userinfo").await.0, 200);
+
+    let callback = format!("{base}/ui/signed-in?error=invalid_scope&error_description=visit+evil.example");
+    let (_, text) = request_callback(&mut UserAgent::new(), &callback).await;
+    assert!(
+        text.contains("invalid_scope") && text.contains("oidc_scopes") && !text.contains("evil"),
+        "{text}"
+    );
+
+    let config = json!({
+        "oidc_discovery_url": issuer.address, "oidc_client_id": "vault", "oidc_client_secret": "wrong",
+        "default_role": "people",
+    });
+    vault.expect(Method::POST, "/v1/auth/oidc/config", config, 204).await;
+    let (status, text) = sign_in("").await;
+    assert!(status == 401 && text.contains("invalid_client"), "{status} {text}");
+}
+
+#[tokio::test]
 async fn rejects_invalid_oidc_callbacks() {
     let vault = Vault::start(&[]);
     let base = format!("http://{}", vault.address());

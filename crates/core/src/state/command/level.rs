@@ -6,11 +6,12 @@ use super::{
 };
 use crate::name::{Author, SecretName};
 use crate::secret::SealedVersion;
+use crate::state::AccessRecord;
 use crate::state::content::ContentRecord;
 use crate::state::feature_level::{
-    ANCHORS_SINCE, CONDITIONS_SINCE, FIRST_FEATURE_LEVEL, HISTORY_SINCE, KNOWN_TOKENS_SINCE,
-    PASSWORD_VERIFICATION_SINCE, RECOVERY_SINCE, RESTORE_SINCE, REWRAP_SINCE, RULES_SINCE,
-    SERVICE_TOKENS_SINCE, TARGETS_SINCE,
+    ANCHORS_SINCE, CONDITIONS_SINCE, FIRST_FEATURE_LEVEL, HISTORY_SINCE, INERT_FIELDS_SINCE,
+    KNOWN_TOKENS_SINCE, PASSWORD_VERIFICATION_SINCE, RECOVERY_SINCE, RESTORE_SINCE, REWRAP_SINCE,
+    RULES_SINCE, SERVICE_TOKENS_SINCE, TARGETS_SINCE,
 };
 
 impl Command {
@@ -23,7 +24,23 @@ impl Command {
         if self.has_recovery_copy() {
             return RECOVERY_SINCE;
         }
+        if self.has_inert_fields() {
+            return INERT_FIELDS_SINCE;
+        }
         if self.needs_history() { HISTORY_SINCE } else { self.first_level() }
+    }
+
+    fn has_inert_fields(&self) -> bool {
+        match self {
+            Command::PutAuthSetting(command) => command.setting.needs_inert_fields(),
+            Command::StageRecords(command) => command.records.iter().any(|record| match record {
+                ContentRecord::Access(record) => {
+                    matches!(&**record, AccessRecord::AuthSetting(stored) if stored.setting.needs_inert_fields())
+                }
+                _ => false,
+            }),
+            _ => false,
+        }
     }
 
     fn has_recovery_copy(&self) -> bool {

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::auth::{
-    AppRole, AppRoleId, AuthKind, AuthMethod, AuthMount, AuthName, AuthSetting, Group, SecretIdGrant,
-    TokenRole, TokenSettings,
+    AppRole, AppRoleId, AuthKind, AuthMethod, AuthMount, AuthName, AuthSetting, Group, InertChange, JwtRole,
+    SecretIdGrant, TokenRole, TokenSettings,
 };
 use crate::limits::{AUTH_SETTING_BYTES_MAX, AUTH_SETTINGS_MAX, SECRET_IDS_MAX};
 use crate::state::table::auth_settings::{self, StoredSetting};
@@ -24,6 +24,25 @@ pub(super) fn app_role(id: u8, role_id: &str) -> AuthSetting {
         secret_id_uses_max: None,
         secret_id_allowed_ips: None,
     })
+}
+
+#[test]
+fn fields_that_older_builds_drop_need_level_11() {
+    let level = |role| {
+        let (setting, mac) = (AuthSetting::JwtRole(role), GrantMac::from_bytes([0; 32]));
+        Command::PutAuthSetting(PutAuthSetting {
+            mount: name("jwt"),
+            name: name("ci"),
+            setting,
+            mac,
+            replaces: None,
+        })
+        .level()
+    };
+    let inert = InertChange(vec![("verbose_oidc_logging", Some("true".to_owned()))]).apply(None);
+    assert!(level(JwtRole::default()) < 11);
+    assert_eq!(level(JwtRole { inert, ..JwtRole::default() }), 11);
+    assert_eq!(level(JwtRole { clock_skew: Some(Seconds::ZERO), ..JwtRole::default() }), 11);
 }
 
 /// Returns a non-expiring secret ID for role 1, derived from `byte`.
@@ -187,6 +206,7 @@ fn deleting_mount_removes_settings() {
         description: text("machines"),
         default_ttl: None,
         max_ttl: None,
+        inert: None,
     };
     vault.set("approle", "", AuthSetting::Mount(mount), None).unwrap();
     for number in 0..SWEPT_ACCESS_MAX + 5 {

@@ -143,6 +143,7 @@ fn settings() -> Vec<(&'static str, &'static str, AuthSetting)> {
         default_role: Some(name("ci")),
         client_id: Some("vault".to_owned()),
         client_secret: Some(GuardedBytes::new(secret.to_vec())),
+        inert: None,
     };
     let group = Group { policies: some_policies(), roles: some_roles() };
     vec![
@@ -225,6 +226,8 @@ fn jwt_role(token: &TokenSettings) -> JwtRole {
         groups_claim: Some("groups".to_owned()),
         allowed_redirect_uris: Some(single_item_list("https://vault.example/ui/signed-in")),
         scopes: Some(single_item_list("profile")),
+        clock_skew: None,
+        inert: None,
     }
 }
 
@@ -234,6 +237,7 @@ fn kubernetes() -> KubernetesConfig {
         no_local_ca: true,
         ca_pem: Some("pem".to_owned()),
         reviewer_jwt: Some(GuardedBytes::new(vec![1, 2])),
+        inert: None,
     }
 }
 
@@ -243,6 +247,7 @@ fn kubernetes_role(token: &TokenSettings) -> KubernetesRole {
         namespaces: single_item_list("*"),
         token: token.clone(),
         audience: Some("vault".to_owned()),
+        inert: None,
     }
 }
 
@@ -260,6 +265,7 @@ fn certificate(token: &TokenSettings) -> CertificateRole {
         organizational_units: single_item_list("e"),
         token: token.clone(),
         display_name: Some(text("app")),
+        inert: None,
     }
 }
 
@@ -271,6 +277,7 @@ fn secrets_mount() -> SecretsMount {
         default_ttl: Some(Seconds::new(60)),
         max_ttl: Some(Seconds::new(60)),
         description: Some(text("all")),
+        inert: None,
     }
 }
 
@@ -281,6 +288,7 @@ fn mount() -> AuthMount {
         description: text("machines"),
         default_ttl: Some(Seconds::new(60)),
         max_ttl: Some(Seconds::new(60)),
+        inert: None,
     }
 }
 

@@ -24,7 +24,7 @@ impl Vault {
     fn enable(&mut self, mount: &str, method: AuthMethod) {
         let accessor = accessor(1);
         let (description, default_ttl, max_ttl) = (text(""), None, None);
-        let setting = AuthMount { method, accessor, description, default_ttl, max_ttl };
+        let setting = AuthMount { method, accessor, description, default_ttl, max_ttl, inert: None };
         self.put_setting(mount, "", AuthSetting::Mount(setting));
     }
 
