@@ -158,6 +158,7 @@ GROUPS = {
         DELETE auth/cert/certs/{name}
         """,
     ),
+    "programs": Group("programs"),
     "later": Group("later"),
 }
 

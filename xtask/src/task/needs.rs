@@ -145,6 +145,23 @@ pub(crate) const NODE_VAULT: Need = Need {
     advice: "installation requires Node.js, npm and access to the npm registry",
 };
 
+const PROGRAMS_REQUIREMENTS: &str = "vault-client-tests/programs/conda.txt";
+const PROGRAMS_ENVIRONMENT: &str = "target/tools/programs";
+const CONDA_INSTALL: &str = r#"micromamba create --quiet --yes --prefix "$PWD/$1" --channel conda-forge --file "$0" &&
+cp "$0" "$1/conda.txt""#;
+
+pub(crate) const PROGRAMS: Need = Need {
+    name: "Terraform, HashiCorp Vault and Kubernetes",
+    used_by: "the tests in vault-client-tests/programs",
+    if_missing: IfMissing::Failing,
+    check: Step::new(
+        "sh",
+        &["-c", r#"cmp -s "$0" "$1/conda.txt""#, PROGRAMS_REQUIREMENTS, PROGRAMS_ENVIRONMENT],
+    ),
+    install: Some(Step::new("sh", &["-c", CONDA_INSTALL, PROGRAMS_REQUIREMENTS, PROGRAMS_ENVIRONMENT])),
+    advice: "installation requires micromamba and access to conda-forge",
+};
+
 /// Identity provider for the OIDC tests.
 const OIDC_PROVIDER_PACKAGES: &str = "crates/cli/tests/oidc-provider";
 const OIDC_PROVIDER_ENVIRONMENT: &str = "target/tools/oidc-provider";

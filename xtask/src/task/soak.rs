@@ -169,6 +169,13 @@ const SOAKS: &[Soak] = &[
         ],
     },
     Soak {
+        name: "programs",
+        description: "Terraform, HashiCorp's CLI and agent, and logins with a real Kubernetes API server work",
+        needs: &[needs::VAULT_CLIENTS, needs::PROGRAMS],
+        step: TESTS,
+        args: &["--package", "hyperion-vault", "--run-ignored", "only", "terraform_agent_and_kubernetes"],
+    },
+    Soak {
         name: "agreement",
         description: "all frontends agree on 500 random policies",
         needs: &[],

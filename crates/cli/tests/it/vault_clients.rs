@@ -42,6 +42,12 @@ fn clients_use_wrapping_and_logins() {
     run_groups(&["wrapping", "approle", "kubernetes", "jwt", "userpass", "cert"]);
 }
 
+#[test]
+#[ignore = "needs large programs from conda-forge: run `cargo xtask soak programs`"]
+fn terraform_agent_and_kubernetes_work() {
+    run_groups(&["programs"]);
+}
+
 /// A fixed sample of `cargo xtask soak differential`: two sequences per area.
 #[test]
 fn random_operations_get_the_same_responses_as_from_openbao() {

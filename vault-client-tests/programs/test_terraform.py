@@ -1,0 +1,33 @@
+"""Terraform with HashiCorp's provider."""
+
+import shutil
+from pathlib import Path
+
+from caller import Caller
+from pki import Pki
+from programs.installed import PREFIX, run
+from services import Issuer, serving
+
+
+def test_applies_plans_no_change_and_destroys(root: Caller, pki: Pki, tmp_path: Path) -> None:
+    shutil.copy(Path(__file__).with_name("team.tf"), tmp_path)
+    mounts = root.get("sys/auth").data().keys()
+    issuer = Issuer()
+    with serving(issuer, pki):
+        settings = {
+            "CHECKPOINT_DISABLE": "1",
+            "TF_CLI_ARGS": "-no-color",
+            "VAULT_ADDR": root.address,
+            "VAULT_TOKEN": root.token or "",
+            "TF_VAR_certificate": pki.text("ca").strip(),
+            "TF_VAR_public_key": issuer.public_key().strip(),
+            "TF_VAR_issuer": issuer.address,
+        }
+        run(tmp_path, settings, "terraform", "init", f"-plugin-dir={PREFIX / 'plugins'}")
+        for ttl, summary in (("600", "17 added"), ("1200", "0 added")):
+            settings["TF_VAR_ttl"] = ttl
+            assert summary in run(tmp_path, settings, "terraform", "apply", "-auto-approve")
+            run(tmp_path, settings, "terraform", "plan", "-detailed-exitcode")
+        assert "17 destroyed" in run(tmp_path, settings, "terraform", "destroy", "-auto-approve")
+    assert root.get("sys/auth").data().keys() == mounts
+    root.get("secret/metadata/tf/database").expect_missing()
