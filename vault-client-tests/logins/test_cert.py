@@ -9,6 +9,7 @@ from caller import Caller, token_of
 from pattern import having, like
 from pki import Pki
 from shapes import AUTH, ROLE_TOKEN, TOKEN, holding, policies
+from target import by_target
 
 ByTls = Callable[[str | None], Caller]
 
@@ -83,12 +84,16 @@ def test_the_display_name_defaults_to_the_role_name(by_tls: ByTls, role: str) ->
 
 
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
-def test_a_version_1_certificate_does_not_abort_the_handshake(by_tls: ByTls, pki: Pki, version: ssl.TLSVersion) -> None:
+def test_a_version_1_certificate_does_not_abort_the_handshake(
+    by_tls: ByTls, pki: Pki, role: str, version: ssl.TLSVersion
+) -> None:
     pki.certificate("old").write_text(_as_version_1(pki.text("client")))
     client = by_tls(None)
     client.tls.maximum_version = version
     client.tls.load_cert_chain(pki.certificate("old"), pki.key("client"))
     client.get("auth/token/lookup-self").expect_status(200)
+    refusal = by_target(openbao=like("."), vault=like("version 3"), because="the vault names the remedy")
+    client.with_token(None).post("auth/cert/login", {"name": role}).expect_error(400, refusal)
 
 
 def _as_version_1(pem: str) -> str:

@@ -119,7 +119,11 @@ fn validate(
         return Err(refused("expired client certificate", "the certificate is expired or not valid yet"));
     }
     if !trusted.contains(leaf) && !is_issued_by(&trusted, leaf, intermediates, now) {
-        let reason = "the certificate is not a valid client certificate from a CA that the role trusts";
+        let reason = if names.is_version_3 {
+            "the certificate is not a valid client certificate from a CA that the role trusts"
+        } else {
+            "the certificate is not X.509 version 3; reissue it with an extension, such as extendedKeyUsage=clientAuth"
+        };
         return Err(refused("client certificate from an untrusted CA", reason));
     }
     match names.unmet_constraint(role) {

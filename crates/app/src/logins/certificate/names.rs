@@ -4,7 +4,7 @@ use hyperion_vault_core::auth::CertificateRole;
 use hyperion_vault_core::time::Timestamp;
 use x509_parser::extensions::GeneralName;
 use x509_parser::parse_x509_certificate;
-use x509_parser::x509::AttributeTypeAndValue;
+use x509_parser::x509::{AttributeTypeAndValue, X509Version};
 
 use super::Metadata;
 use crate::logins::glob;
@@ -20,6 +20,7 @@ pub(super) struct CertificateNames {
     serial_number: String,
     /// Inclusive bounds, in Unix seconds.
     valid: (i64, i64),
+    pub(super) is_version_3: bool,
 }
 
 impl CertificateNames {
@@ -32,6 +33,7 @@ impl CertificateNames {
             organizational_units: certificate.subject().iter_organizational_unit().filter_map(text).collect(),
             serial_number: certificate.raw_serial_as_string(),
             valid: (validity.not_before.timestamp(), validity.not_after.timestamp()),
+            is_version_3: certificate.version() == X509Version::V3,
             ..CertificateNames::default()
         };
         let alternative = certificate.subject_alternative_name().ok()?;

@@ -47,11 +47,15 @@ impl ServerCertVerifier for Trust {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
+        let (_, parsed) = parse_x509_certificate(leaf).map_err(|_| CertificateError::BadEncoding)?;
         if !self.configured.contains(leaf) {
+            // `webpki` would report that the certificate is a CA, although configuring it is the remedy.
+            if parsed.is_ca() {
+                return Err(CertificateError::UnknownIssuer.into());
+            }
             return self.chains.verify_server_cert(leaf, intermediates, name, ocsp_response, now);
         }
         rustls::client::verify_server_name(&ParsedCertificate::try_from(leaf)?, name)?;
-        let (_, parsed) = parse_x509_certificate(leaf).map_err(|_| CertificateError::BadEncoding)?;
         let (validity, now) = (parsed.validity(), i64::try_from(now.as_secs()).unwrap_or(i64::MAX));
         if now < validity.not_before.timestamp() {
             return Err(CertificateError::NotValidYet.into());
