@@ -2,6 +2,7 @@
 
 import ssl
 from collections.abc import Callable
+from pathlib import Path
 
 import pytest
 
@@ -12,6 +13,7 @@ from shapes import AUTH, ROLE_TOKEN, TOKEN, holding, policies
 from target import by_target
 
 ByTls = Callable[[str | None], Caller]
+VERSION_1 = Path(__file__).resolve().parents[2] / "crates/target/tests/vectors/x509_v1"
 
 
 @pytest.fixture
@@ -85,36 +87,11 @@ def test_the_display_name_defaults_to_the_role_name(by_tls: ByTls, role: str) ->
 
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
 def test_a_version_1_certificate_does_not_abort_the_handshake(
-    by_tls: ByTls, pki: Pki, role: str, version: ssl.TLSVersion
+    by_tls: ByTls, role: str, version: ssl.TLSVersion
 ) -> None:
-    pki.certificate("old").write_text(_as_version_1(pki.text("client")))
     client = by_tls(None)
     client.tls.maximum_version = version
-    client.tls.load_cert_chain(pki.certificate("old"), pki.key("client"))
+    client.tls.load_cert_chain(VERSION_1 / "server.pem", VERSION_1 / "server.key")
     client.get("auth/token/lookup-self").expect_status(200)
     refusal = by_target(openbao=like("."), vault=like("version 3"), because="the vault names the remedy")
     client.with_token(None).post("auth/cert/login", {"name": role}).expect_error(400, refusal)
-
-
-def _as_version_1(pem: str) -> str:
-    """Drops the version and the extensions. The issuer's signature becomes invalid, which the handshake doesn't check."""
-    body, *signature = _elements(ssl.PEM_cert_to_DER_cert(pem))
-    return ssl.DER_cert_to_PEM_cert(_sequence([_sequence(_elements(body)[1:-1]), *signature]))
-
-
-def _elements(der: bytes) -> list[bytes]:
-    def sizes(der: bytes) -> tuple[int, int]:
-        extra = der[1] - 0x80 if der[1] > 0x80 else 0
-        return 2 + extra, int.from_bytes(der[2 : 2 + extra]) if extra else der[1]
-
-    rest, elements = der[sizes(der)[0] :], []
-    while rest:
-        elements.append(rest[: sum(sizes(rest))])
-        rest = rest[len(elements[-1]) :]
-    return elements
-
-
-def _sequence(elements: list[bytes]) -> bytes:
-    content = b"".join(elements)
-    length = len(content).to_bytes((len(content).bit_length() + 7) // 8)
-    return bytes([0x30, 0x80 + len(length)]) + length + content

@@ -20,7 +20,7 @@ const DISK_FULL: &str = "the write was not applied: the leader's disk is nearly 
     delete secrets";
 
 /// The message for KMS failures. It is part of the API contract and reveals no details.
-const KEYS_UNAVAILABLE: &str = "key management unavailable";
+pub const KEYS_UNAVAILABLE: &str = "key management unavailable";
 
 /// Why a request's token was not accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

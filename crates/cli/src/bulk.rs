@@ -5,11 +5,10 @@ use std::collections::{BTreeMap, VecDeque};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use hyperion_vault_api::client::ClientError;
+use hyperion_vault_app::error::KEYS_UNAVAILABLE;
 
 /// Half of the KMS calls that a node makes at once.
 const CONCURRENT_REQUESTS_MAX: usize = 32;
-/// The server's message for a failed KMS call, after which nothing was changed.
-const KMS_UNAVAILABLE: &str = "key management unavailable";
 
 /// The first request that failed.
 pub(crate) struct BulkError<'a, I> {
@@ -61,8 +60,9 @@ where
     }
 }
 
+/// After such a failure, nothing was changed.
 fn is_kms_failure(error: &ClientError) -> bool {
-    matches!(error, ClientError::Refused { status: 503, message, .. } if message == KMS_UNAVAILABLE)
+    matches!(error, ClientError::Refused { status: 503, message, .. } if message == KEYS_UNAVAILABLE)
 }
 
 #[cfg(test)]
@@ -105,7 +105,7 @@ mod tests {
             sleep(if is_throttled { LATENCY * 10 } else { LATENCY }).await;
             running.set(running.get() - 1);
             if is_throttled && running.get() > 20 {
-                return Err(refused(503, KMS_UNAVAILABLE));
+                return Err(refused(503, KEYS_UNAVAILABLE));
             }
             applied.borrow_mut().push(index);
             Ok(())
@@ -121,7 +121,7 @@ mod tests {
         let items = numbers(100);
         let results = run(&items, async |_| {
             calls.set(calls.get() + 1);
-            Err::<(), _>(refused(503, KMS_UNAVAILABLE))
+            Err::<(), _>(refused(503, KEYS_UNAVAILABLE))
         });
         assert_eq!(results.await.err().map(|error| (*error.item, error.succeeded)), Some((0, 0)));
         assert!(calls.get() <= CONCURRENT_REQUESTS_MAX);

@@ -122,13 +122,9 @@ fn describe_status(status: &KmsStatus) -> String {
     let key_id = status.key_id.as_deref().unwrap_or("unknown, because the KMS is unusable; run `kms check`");
     let mut lines = vec![format!("provider    {}", status.provider), format!("master key  {key_id}")];
     let mut in_use = status.versions_by_key.clone();
-    in_use.extend(
-        status
-            .integrity_key_id
-            .iter()
-            .filter(|id| !status.versions_by_key.contains_key(*id))
-            .map(|id| (id.clone(), 0)),
-    );
+    if let Some(key_id) = &status.integrity_key_id {
+        in_use.entry(key_id.clone()).or_default();
+    }
     for (key_id, versions) in in_use {
         let integrity_key =
             if status.integrity_key_id.as_ref() == Some(&key_id) { ", integrity key" } else { "" };

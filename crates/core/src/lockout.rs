@@ -123,13 +123,8 @@ impl Lockouts {
     }
 
     /// Records a failure and returns the lockout it triggered, if any. Failures during a lockout are ignored and don't
-    /// extend it.
-    pub fn record_failure(&mut self, client: IpAddr, now: Timestamp) -> Option<Lockout> {
-        self.record_guess(client, None, now)
-    }
-
-    /// Like [`Lockouts::record_failure`], but ignores a guess that is already counted in the window.
-    pub fn record_guess(
+    /// extend it. A guess that is already counted in the window is ignored too.
+    pub fn record_failure(
         &mut self,
         client: IpAddr,
         guess: Option<GuessId>,

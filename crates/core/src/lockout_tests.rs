@@ -31,7 +31,7 @@ fn nth(number: u32) -> IpAddr {
 fn a_repeated_guess_counts_once() {
     let (mut lockouts, client) = (Lockouts::new(CONFIG), nth(1));
     let mut guess = |token: &str, seconds| {
-        lockouts.record_guess(client, Some(GuessId::of(token.as_bytes())), at(seconds))
+        lockouts.record_failure(client, Some(GuessId::of(token.as_bytes())), at(seconds))
     };
     for seconds in 0..1_000 {
         for token in ["a", "b", "c", "d"] {
@@ -43,7 +43,7 @@ fn a_repeated_guess_counts_once() {
 
 /// Records failures until the client is locked out, and returns the lockout.
 fn lock_out(lockouts: &mut Lockouts, client: IpAddr, now: Timestamp) -> Lockout {
-    (0..CONFIG.failures_max).find_map(|_| lockouts.record_failure(client, now)).unwrap()
+    (0..CONFIG.failures_max).find_map(|_| lockouts.record_failure(client, None, now)).unwrap()
 }
 
 fn locked(lockouts: &Lockouts, client: &str, now: Timestamp) -> bool {
@@ -55,13 +55,13 @@ fn reports_lockout_once_at_threshold() {
     let mut lockouts = Lockouts::new(CONFIG);
     let client = address("192.0.2.1");
     for second in 0..4 {
-        assert_eq!(lockouts.record_failure(client, at(second)), None);
+        assert_eq!(lockouts.record_failure(client, None, at(second)), None);
         assert_eq!(lockouts.check(client, at(second)), Ok(()));
     }
     let lockout = Lockout { client: "192.0.2.1/32".parse().unwrap(), until: at(904) };
-    assert_eq!(lockouts.record_failure(client, at(4)), Some(lockout));
+    assert_eq!(lockouts.record_failure(client, None, at(4)), Some(lockout));
     assert_eq!(lockouts.check(client, at(4)), Err(LockedOut { retry_after: Seconds::new(900) }));
-    assert_eq!(lockouts.record_failure(client, at(5)), None);
+    assert_eq!(lockouts.record_failure(client, None, at(5)), None);
     assert_eq!(lockouts.list(at(5)), [lockout]);
 }
 
@@ -70,7 +70,7 @@ fn failures_do_not_extend_lockout() {
     let mut lockouts = Lockouts::new(CONFIG);
     let client = address("192.0.2.1");
     lock_out(&mut lockouts, client, at(0));
-    lockouts.record_failure(client, at(899));
+    lockouts.record_failure(client, None, at(899));
     let almost = Timestamp::from_unix_ms(899_999);
     assert_eq!(lockouts.check(client, almost), Err(LockedOut { retry_after: Seconds::new(1) }));
     assert_eq!(lockouts.check(client, at(900)), Ok(()));
@@ -83,9 +83,9 @@ fn failure_count_resets_after_lockout() {
     let client = address("192.0.2.1");
     lock_out(&mut lockouts, client, at(0));
     for _ in 0..4 {
-        assert_eq!(lockouts.record_failure(client, at(900)), None);
+        assert_eq!(lockouts.record_failure(client, None, at(900)), None);
     }
-    assert!(lockouts.record_failure(client, at(900)).is_some());
+    assert!(lockouts.record_failure(client, None, at(900)).is_some());
 }
 
 #[test]
@@ -93,17 +93,17 @@ fn failures_count_within_a_sliding_window() {
     let mut lockouts = Lockouts::new(CONFIG);
     let client = address("192.0.2.1");
     for second in [0, 100, 200, 299] {
-        assert_eq!(lockouts.record_failure(client, at(second)), None);
+        assert_eq!(lockouts.record_failure(client, None, at(second)), None);
     }
-    assert_eq!(lockouts.record_failure(client, at(300)), None, "the first is 300 seconds old");
-    assert!(lockouts.record_failure(client, at(399)).is_some(), "100, 200, 299, 300 and 399");
+    assert_eq!(lockouts.record_failure(client, None, at(300)), None, "the first is 300 seconds old");
+    assert!(lockouts.record_failure(client, None, at(399)).is_some(), "100, 200, 299, 300 and 399");
 }
 
 #[test]
 fn zero_threshold_disables_lockout() {
     let mut lockouts = Lockouts::new(LockoutConfig { failures_max: 0, ..CONFIG });
     for _ in 0..50 {
-        assert_eq!(lockouts.record_failure(nth(1), at(0)), None);
+        assert_eq!(lockouts.record_failure(nth(1), None, at(0)), None);
     }
     assert_eq!(lockouts.check(nth(1), at(0)), Ok(()));
 }
@@ -112,16 +112,16 @@ fn zero_threshold_disables_lockout() {
 fn clamps_failure_threshold() {
     let mut lockouts = Lockouts::new(LockoutConfig { failures_max: u32::MAX, ..CONFIG });
     for _ in 1..LOCKOUT_FAILURES_LIMIT {
-        assert_eq!(lockouts.record_failure(nth(1), at(0)), None);
+        assert_eq!(lockouts.record_failure(nth(1), None, at(0)), None);
     }
-    assert!(lockouts.record_failure(nth(1), at(0)).is_some());
+    assert!(lockouts.record_failure(nth(1), None, at(0)).is_some());
 }
 
 #[test]
 fn groups_ipv6_by_prefix_and_unmaps_ipv4() {
     let mut lockouts = Lockouts::new(CONFIG);
     for host in 1..=5 {
-        lockouts.record_failure(address(&format!("2001:db8:0:1::{host}")), at(0));
+        lockouts.record_failure(address(&format!("2001:db8:0:1::{host}")), None, at(0));
     }
     assert!(locked(&lockouts, "2001:db8:0:1:ffff::9", at(0)));
     assert!(!locked(&lockouts, "2001:db8:0:2::1", at(0)));
@@ -140,10 +140,10 @@ fn lift_clears_lockout_and_failures() {
     assert!(lockouts.lift(address("2001:db8::2"), at(1)));
     assert_eq!(lockouts.check(client, at(1)), Ok(()));
     assert_eq!(lockouts.list(at(1)), []);
-    assert_eq!(lockouts.record_failure(client, at(1)), None);
+    assert_eq!(lockouts.record_failure(client, None, at(1)), None);
     assert!(!lockouts.lift(client, at(1)), "not locked out, but its failure is forgotten");
     for _ in 0..4 {
-        assert_eq!(lockouts.record_failure(client, at(1)), None);
+        assert_eq!(lockouts.record_failure(client, None, at(1)), None);
     }
 }
 
@@ -152,7 +152,7 @@ fn failure_flood_does_not_evict_lockouts() {
     let mut lockouts = Lockouts::new(CONFIG);
     lock_out(&mut lockouts, nth(0), at(0));
     for other in 1..=10_000 {
-        lockouts.record_failure(nth(other), at(1));
+        lockouts.record_failure(nth(other), None, at(1));
     }
     assert!(lockouts.check(nth(0), at(1)).is_err());
     assert!(lockouts.failures.len() <= CONFIG.entries_max);
@@ -177,20 +177,20 @@ fn full_table_does_not_block_other_clients() {
         lock_out(&mut lockouts, nth(client), at(0));
     }
     assert_eq!(lockouts.check(address("192.0.2.1"), at(0)), Ok(()));
-    assert_eq!(lockouts.record_failure(address("192.0.2.1"), at(0)), None);
+    assert_eq!(lockouts.record_failure(address("192.0.2.1"), None, at(0)), None);
 }
 
 #[test]
 fn evicts_least_recently_failed_client() {
     let mut lockouts = Lockouts::new(CONFIG);
     for client in 0..100 {
-        lockouts.record_failure(nth(client), at(0));
+        lockouts.record_failure(nth(client), None, at(0));
     }
     for _ in 0..3 {
-        lockouts.record_failure(nth(0), at(1));
+        lockouts.record_failure(nth(0), None, at(1));
     }
-    lockouts.record_failure(nth(200), at(2));
-    assert!(lockouts.record_failure(nth(0), at(3)).is_some(), "recent, so still remembered");
+    lockouts.record_failure(nth(200), None, at(2));
+    assert!(lockouts.record_failure(nth(0), None, at(3)).is_some(), "recent, so still remembered");
 }
 
 #[test]
@@ -260,7 +260,7 @@ proptest! {
                     model.forget(client);
                 }
                 Step::Fail(client) => {
-                    let triggered_lockout = lockouts.record_failure(nth(client), at(now)).is_some();
+                    let triggered_lockout = lockouts.record_failure(nth(client), None, at(now)).is_some();
                     prop_assert_eq!(triggered_lockout, model.fail(client, now));
                 }
             }
@@ -277,7 +277,7 @@ proptest! {
         let mut now = 0;
         for (client, wait) in failing {
             now += wait;
-            lockouts.record_failure(nth(client), at(now));
+            lockouts.record_failure(nth(client), None, at(now));
             prop_assert!(lockouts.failures.len() <= 8 && lockouts.locked.len() <= 8);
             prop_assert_eq!(lockouts.failures.len(), lockouts.failures_by_last.len());
             prop_assert_eq!(lockouts.locked.len(), lockouts.locked_by_expiry.len());

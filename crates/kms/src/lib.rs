@@ -30,7 +30,9 @@ pub use pkcs11::{Pkcs11Config, Pkcs11Provider};
 pub use provider::{
     Backend, CurrentKey, GeneratedDataKey, KeyProvider, KmsError, Outage, ProviderKind, WrappedDataKey,
 };
-pub use recovery::{Identities, IdentitiesError, RECIPIENTS_MAX, Recipients, RecipientsError};
+pub use recovery::{
+    Identities, IdentitiesError, PRIVATE_KEY_PREFIX, RECIPIENTS_MAX, Recipients, RecipientsError,
+};
 pub use resilient::{ATTEMPT_MAX, CALL_MAX, KmsRetryConfig, RetryingKeyProvider};
 pub use ring::KeyRing;
 pub use transit::{TransitAddress, TransitConfig, TransitKey, TransitProvider};

@@ -13,7 +13,8 @@ pub const RECIPIENTS_MAX: usize = 8;
 /// Longer than the plaintext of any recovery copy.
 const PLAINTEXT_BYTES_MAX: usize = 128;
 
-const PRIVATE_KEY_PREFIX: &str = "AGE-SECRET-KEY-";
+/// The start of an age private key.
+pub const PRIVATE_KEY_PREFIX: &str = "AGE-SECRET-KEY-";
 
 /// The public keys that recovery copies are encrypted to. Any one private key decrypts a copy.
 pub struct Recipients(BTreeMap<String, Box<dyn Recipient + Send + Sync>>);

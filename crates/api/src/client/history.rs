@@ -206,8 +206,7 @@ impl Client {
         action: &'static str,
         to: &str,
     ) -> Result<SecretMetadata, ClientError> {
-        let body = write::plain(&json!(RelocateRequest { to: to.to_owned() }));
-        let call = ApiRequest::keyed(Method::POST, Path::secret(name)?.then(action)).with(body);
+        let call = action_request(name, action, &json!(RelocateRequest { to: to.to_owned() }))?;
         read_json(self.execute(call.allow_long()).await?).await
     }
 
@@ -217,7 +216,14 @@ impl Client {
         action: &'static str,
         body: &serde_json::Value,
     ) -> Result<SecretMetadata, ClientError> {
-        let call = ApiRequest::keyed(Method::POST, Path::secret(name)?.then(action)).with(write::plain(body));
-        read_json(self.execute(call).await?).await
+        read_json(self.execute(action_request(name, action, body)?).await?).await
     }
+}
+
+fn action_request(
+    name: &str,
+    action: &'static str,
+    body: &serde_json::Value,
+) -> Result<ApiRequest, ClientError> {
+    Ok(ApiRequest::keyed(Method::POST, Path::secret(name)?.then(action)).with(write::plain(body)))
 }

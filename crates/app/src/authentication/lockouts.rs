@@ -32,7 +32,7 @@ impl LockoutGuard {
 
     /// Records a failure. Failures with the same `guess` count once.
     pub fn record_failure(&self, client: IpAddr, guess: Option<GuessId>) {
-        let new_lockout = self.lock().record_guess(client, guess, self.clock.now());
+        let new_lockout = self.lock().record_failure(client, guess, self.clock.now());
         self.report_lockout(new_lockout);
     }
 
@@ -42,7 +42,7 @@ impl LockoutGuard {
         let now = self.clock.now();
         let mut lockouts = self.lock();
         lockouts.check(client, now).map_err(locked_out)?;
-        let new_lockout = lockouts.record_guess(client, guess, now);
+        let new_lockout = lockouts.record_failure(client, guess, now);
         drop(lockouts);
         self.report_lockout(new_lockout);
         Ok(())

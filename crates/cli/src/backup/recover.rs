@@ -7,7 +7,7 @@ use anyhow::{Context, bail};
 use clap::Args;
 use hyperion_vault_app::backup::{RecoveryReport, Unrecoverable, recover, verify_recoverable};
 use hyperion_vault_core::text_file;
-use hyperion_vault_kms::Identities;
+use hyperion_vault_kms::{Identities, PRIVATE_KEY_PREFIX};
 use hyperion_vault_server::hardening::harden_process;
 use hyperion_vault_server::server::current_provider;
 use indicatif::ProgressBar;
@@ -20,7 +20,6 @@ use crate::remote::block_on;
 use crate::server::read_settings;
 
 const IDENTITY_FILE_BYTES_MAX: u64 = 64 * 1024;
-const AGE_PRIVATE_KEY: &str = "AGE-SECRET-KEY-";
 /// The start of an encrypted identity file, whose remainder is not text.
 const AGE_HEADER: &str = "age-encryption.org/v1";
 
@@ -94,7 +93,7 @@ fn read_identities(files: &[PathBuf]) -> anyhow::Result<Identities> {
     let mut identities = Identities::default();
     for file in files {
         // An error about the file would print its name.
-        if file.to_string_lossy().to_ascii_uppercase().contains(AGE_PRIVATE_KEY) {
+        if file.to_string_lossy().to_ascii_uppercase().contains(PRIVATE_KEY_PREFIX) {
             bail!(
                 "--identity takes the name of a file, not the private key; pass the key on standard input with `--identity -`"
             );
