@@ -118,10 +118,15 @@ impl KeyProvider for Pkcs11Provider {
         let label = wrapped.key_id.strip_prefix(KEY_ID_PREFIX).unwrap_or(&wrapped.key_id);
         let (bytes, aad, test_iv) = (wrapped.bytes.clone(), associated_data(context), self.random_iv());
         self.with_key(label, move |session, key| match decrypt(session, key, &aad, &bytes) {
-            // Modules report a wrong tag with general error codes too. If the key still works, the data is at fault.
+            // Modules report a wrong tag with general error codes too. If the key works and the data
+            // fails a second time, the data is at fault.
             Err(Failure::Call(error)) if may_be_wrong_tag(&error) => {
                 let sample = encrypt(session, key, test_iv, DOMAIN, &DataKey::from_bytes(&[0; KEY_BYTES]))?;
-                decrypt(session, key, DOMAIN, &sample).and(Err(Failure::Tampered))
+                decrypt(session, key, DOMAIN, &sample)?;
+                decrypt(session, key, &aad, &bytes).map_err(|failure| match failure {
+                    Failure::Call(error) if may_be_wrong_tag(&error) => Failure::Tampered,
+                    other => other,
+                })
             }
             decrypted => decrypted,
         })
