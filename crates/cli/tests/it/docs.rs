@@ -10,6 +10,7 @@ mod rotation;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use dev_vault::DevVault;
@@ -308,8 +309,11 @@ fn node_accepts_documented_certificate() {
 
 /// Returns two numbers `N` for which ports `N1`, `N2` and `N3` are free and below the ephemeral range.
 fn free_port_prefixes() -> [u16; 2] {
+    // Nothing reserves the ports, so each test in this process starts its search elsewhere.
+    static CALLS: AtomicU32 = AtomicU32::new(0);
+    let offset = std::process::id() + 50 * CALLS.fetch_add(1, Ordering::Relaxed);
+    let first = 1_100 + u16::try_from(offset % 1_000).unwrap();
     let free = |port: u16| std::net::TcpListener::bind(("127.0.0.1", port)).is_ok();
-    let first = 1_100 + u16::try_from(std::process::id() % 1_000).unwrap();
     let mut prefixes = (first..first + 1_000).filter(|prefix| (1..=3).all(|node| free(prefix * 10 + node)));
     [prefixes.next().unwrap(), prefixes.next().unwrap()]
 }

@@ -140,11 +140,7 @@ impl Vault {
 
     /// Sends the signal of this name. For `STOP`, waits until it has taken effect.
     pub(crate) fn signal(&self, name: &str) {
-        let pid = self.pid().to_string();
-        assert!(Command::new("kill").args(["-s", name, &pid]).status().unwrap().success());
-        if name == "STOP" {
-            wait_until_stopped(&pid);
-        }
+        hyperion_vault_fixtures::signal::send(self.pid(), name);
     }
 
     /// Waits for the process to exit.
@@ -230,20 +226,6 @@ pub(crate) fn resident_bytes(vault_pid: u32) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{vault_pid}/status")).unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();
     line.trim().strip_suffix(" kB").unwrap().parse::<u64>().unwrap() * 1_024
-}
-
-/// Signals are asynchronous: the process can still serve a request after `kill` returns. By the time one thread has
-/// stopped, the kernel has interrupted the others.
-fn wait_until_stopped(pid: &str) {
-    let is_stopped = |thread: std::fs::DirEntry| {
-        std::fs::read_to_string(thread.path().join("status")).is_ok_and(|status| status.contains("State:\tT"))
-    };
-    let started = Instant::now();
-    while !std::fs::read_dir(format!("/proc/{pid}/task")).unwrap().flatten().any(is_stopped) {
-        assert!(started.elapsed() < START_TIMEOUT, "process {pid} did not stop");
-        #[expect(clippy::disallowed_methods, reason = "blocks while waiting for a child process")]
-        std::thread::sleep(Duration::from_millis(1));
-    }
 }
 
 fn wait_for_address(child: &mut Child, log: &Path) -> String {
