@@ -80,6 +80,7 @@ fn audit(criterion: &mut Criterion) {
         client: Some(IpAddr::from([10, 0, 0, 7])),
         action: AuditAction::SecretRead,
         name: Some("shop/orders/database".to_owned()),
+        mount: None,
         version: Some(1),
         status: Some(200),
         outcome: Outcome::Ok,

@@ -6,7 +6,9 @@ from typing import Any
 from .step import HOUR_SECS, Exchange, Object, Response, Step
 
 # These describe the server itself, or an auth method of which only the access rules are tested.
-STATUS_ONLY = re.compile(r"sys/(health|seal-status|leader|mounts)|auth/token/accessors|auth/(jwt|kubernetes|cert)/.*")
+STATUS_ONLY = re.compile(
+    r"sys/(health|seal-status|unseal|leader|mounts|audit)|auth/token/accessors|auth/(jwt|kubernetes|cert)/.*"
+)
 # Identifiers and descriptions that each server chooses itself, and OpenBao's fields for features that the vault lacks.
 IGNORED = frozenset(
     {
@@ -40,6 +42,8 @@ def _properties(step: Step, response: Response) -> Object:
     if not STATUS_ONLY.fullmatch(step.path):
         for section in ("data", "auth", "wrap_info"):
             _flatten(section, response.section(section), properties)
+    if step.method == "GET" and step.path.startswith(("KV_V1/", "cubbyhole/")) and response.ok:
+        properties |= {"data": response.body["data"], "lease_duration": response.body["lease_duration"]}
     if step.path.startswith("sys/polic"):
         # OpenBao's counter for check-and-set of policies.
         properties.pop("data.version", None)
@@ -51,7 +55,7 @@ def _properties(step: Step, response: Response) -> Object:
 def _flatten(prefix: str, fields: Object, into: Object) -> None:
     """Omits empty values, which clients treat as absent ones, except within a secret."""
     for name, value in fields.items():
-        if name == "data" and value is not None:
+        if name in ("data", "subkeys") and value is not None:
             into[f"{prefix}.{name}"] = value
         elif not value or name in IGNORED:
             continue

@@ -22,7 +22,13 @@ def reset(client: Client) -> None:
     for mount in _call(client, "GET", "sys/auth"):
         if mount != "token/":
             _call(client, "DELETE", f"sys/auth/{mount.rstrip('/')}")
-    for folder in ("sys/policies/acl/", "auth/token/roles/", "secret/metadata/"):
+    for mount, entry in _call(client, "GET", "sys/mounts").items():
+        if entry["type"] == "kv" and mount != "secret/":
+            _call(client, "DELETE", f"sys/mounts/{mount.rstrip('/')}")
+    # Only the vault keeps disabled mounts.
+    for mount_id in client.call(Step("LIST", "sys/deleted-mounts")).section("data").get("keys", []):
+        _call(client, "DELETE", f"sys/deleted-mounts/{mount_id}")
+    for folder in ("cubbyhole/", "sys/policies/acl/", "auth/token/roles/", "secret/metadata/"):
         _empty(client, folder)
     _call(client, "POST", "secret/config", {"max_versions": 0, "cas_required": False, "delete_version_after": "0s"})
     for mount in ("auth/token", "secret"):

@@ -28,6 +28,13 @@ EXEMPT = {
     *(f"POST auth/{method}/login" for method in ("jwt", "kubernetes", "certificate")),
     "POST auth/{}/oidc/auth_url",
     "GET auth/{}/oidc/callback",
+    # Only the vault keeps disabled mounts.
+    "LIST sys/deleted-mounts",
+    *(f"{method} sys/deleted-mounts/{{}}" for method in ("POST", "DELETE")),
+    # Always refused here.
+    *(f"{method} sys/audit/{{}}" for method in ("POST", "DELETE")),
+    # OpenBao's development server has no Raft storage. ../programs runs `raft list-peers`.
+    "GET sys/storage/raft/configuration",
 }
 
 

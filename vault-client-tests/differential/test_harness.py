@@ -18,7 +18,7 @@ from differential.world import World
 @pytest.mark.parametrize(
     ("file", "code", "route"),
     [
-        ("route.rs", 'row(Read, "/v1/secret/subkeys/{*}", O::ReadSubkeys),', "GET secret/subkeys/{}"),
+        ("route.rs", 'row(Read, "/v1/secret/scan/{*}", O::Scan),', "GET secret/scan/{}"),
         ("auth/approle.rs", '(Write, ["role", name, "tidy"]) => tidy(),', "POST auth/approle/role/{}/tidy"),
         ("auth.rs", "(AuthMethod::Ldap, [LOGIN, name]) => log_in(),", "POST auth/ldap/login/{}"),
     ],
@@ -33,7 +33,7 @@ def test_a_route_without_a_generator_is_reported(tmp_path: Path, file: str, code
 @pytest.mark.parametrize(
     ("file", "code"),
     [
-        ("route.rs", "row(Read, SUBKEYS, O::ReadSubkeys),"),
+        ("route.rs", "row(Read, SCAN, O::Scan),"),
         ("auth/approle.rs", '(Read | List, ["tidy"]) => tidy(),'),
         ("auth/approle.rs", '(_, ["tidy"]) => tidy(),'),
         ("auth/approle.rs", '(Write, ["role", name] | ["tidy"]) => tidy(),'),

@@ -70,6 +70,8 @@ pub struct Client {
     /// The `If-Match` header for writes to a secret.
     if_match: Option<String>,
     is_linearizable: bool,
+    /// The path of the KV mount, if one was selected.
+    mount: Option<String>,
 }
 
 struct Shared {
@@ -223,6 +225,7 @@ impl Client {
             session: None,
             if_match: None,
             is_linearizable: false,
+            mount: None,
         })
     }
 
@@ -237,6 +240,13 @@ impl Client {
     pub fn logging_in_once_refused(self, login: Login) -> Client {
         let session = Session::new(login, self.authorization.clone());
         Client { session: Some(Arc::new(session)), ..self }
+    }
+
+    /// Addresses the KV mount at `path` instead of the built-in one, in calls about secrets. A restore then replaces
+    /// only the secrets of that mount.
+    #[must_use]
+    pub fn in_mount(self, path: &str) -> Client {
+        Client { mount: Some(path.trim_matches('/').to_owned()), ..self }
     }
 
     /// Login requests must not carry a token.
@@ -431,7 +441,11 @@ impl Client {
         (time_limit, authorization): (Duration, Option<&HeaderValue>),
     ) -> AttemptOutcome {
         let needs_barrier = call.takes_consistency && (self.is_linearizable || freshness == Freshness::Now);
-        let path = call.path.clone().with(needs_barrier.then_some(LINEARIZABLE).as_slice());
+        let path = call
+            .path
+            .clone()
+            .in_mount(self.mount.as_deref())
+            .with(needs_barrier.then_some(LINEARIZABLE).as_slice());
         let mut request =
             self.shared.http.request(call.method.clone(), format!("{address}{}", path.as_str()));
         if let Some(authorization) = authorization {

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use hyperion_vault_audit::{Action, AuditLog, PAGE_RECORDS_MAX, Query, Record};
+use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::policy::AdminPermit;
 use serde::{Deserialize, Serialize};
 
@@ -102,10 +103,10 @@ impl AuditTrails {
         self.search_all_nodes(query, &Cursor::default(), Depth::Lately).await
     }
 
-    /// Returns the recent secret reads of `actor`. Takes no permit, so `actor` must be the caller.
-    pub async fn read_by(&self, actor: &str, limit: usize) -> Result<Vec<Record>, AppError> {
-        let actor = Some(actor.to_owned());
-        let query = Query { actor, actions: vec![Action::SecretRead], limit, ..Query::default() };
+    /// Returns the recent secret reads of `actor` in `mount`. Takes no permit, so `actor` must be the caller.
+    pub async fn read_by(&self, actor: &str, mount: &Mount, limit: usize) -> Result<Vec<Record>, AppError> {
+        let (actor, mount) = (Some(actor.to_owned()), Some(mount.path().to_owned()));
+        let query = Query { actor, mount, actions: vec![Action::SecretRead], limit, ..Query::default() };
         Ok(self.search_all_nodes(&query, &Cursor::default(), Depth::Lately).await?.records)
     }
 

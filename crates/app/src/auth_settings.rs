@@ -53,6 +53,15 @@ impl AuthSettings {
         })
     }
 
+    /// Returns the auth method mounted at or above `path`, and its name.
+    pub(crate) fn mount_containing(&self, path: &str) -> Result<Option<(AuthName, AuthMount)>, AppError> {
+        let found = self.grants.verified(auth_settings::mount_containing(&*self.replica.view(), path)?)?;
+        Ok(found.and_then(|found| match found.setting {
+            AuthSetting::Mount(mount) => Some((found.mount, mount)),
+            _ => None,
+        }))
+    }
+
     /// Like [`AuthSettings::get`], with the kind given as a type.
     pub(crate) fn find<S: MethodSetting>(
         &self,

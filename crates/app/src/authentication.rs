@@ -13,6 +13,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use hyperion_vault_core::allowlist::Allowlist;
+use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::TokenName;
 use hyperion_vault_core::policy::{Acl, Principal};
 use hyperion_vault_core::state::command::BOOTSTRAP_TOKEN_NAME;
@@ -163,7 +164,7 @@ impl Authenticator {
         let role = self.grants.authentic(role)?.ok_or(refused("altered role row"))?;
         self.uses.note(&token, now);
         let acl = self.role_acls.of(&role);
-        Ok(Principal { token: token.name, fingerprint, role: Some(role.name), acl })
+        Ok(Principal { token: token.name, fingerprint, role: Some(role.name), acl, mount: Mount::default() })
     }
 
     /// Authenticates a service token. Returns `None` if no service token has this fingerprint.
@@ -194,7 +195,13 @@ impl Authenticator {
         let acl = self.service_acls.of(&token.grant, view, &self.grants)?;
         let acl = acl.ok_or(TokenError::Refused("altered policy or role row"))?;
         let name = TokenName::parse(&token.grant.accessor.to_string()).map_err(AppError::internal)?;
-        Ok(Some(Principal { token: name, fingerprint: *fingerprint, role: None, acl }))
+        Ok(Some(Principal {
+            token: name,
+            fingerprint: *fingerprint,
+            role: None,
+            acl,
+            mount: Mount::default(),
+        }))
     }
 
     /// Returns the ACL of an already verified token.

@@ -21,6 +21,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::Stream;
+use hyperion_vault_core::mount::MountId;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::secret::Secret;
@@ -66,7 +67,7 @@ pub struct Backups {
 /// The scope and options of a restore.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RestoreRequest {
-    /// Restores only secrets with this name prefix. `None` restores everything.
+    /// Restores only secrets whose stored names have this prefix, which includes their mount. `None` restores everything.
     prefix: Option<String>,
     /// Reinstates tokens that were revoked after the backup.
     revive_tokens: bool,
@@ -109,12 +110,26 @@ impl RestoreRequest {
         Ok(RestoreRequest { prefix, revive_tokens, overrides })
     }
 
+    /// Limits the restore to the secrets of an additional mount.
+    ///
+    /// # Errors
+    /// [`AppError::Invalid`] with `revive_tokens`.
+    pub fn in_mount(self, mount: MountId) -> Result<RestoreRequest, AppError> {
+        if self.revive_tokens {
+            return Err(AppError::Invalid("revive_tokens cannot be combined with mount".to_owned()));
+        }
+        Ok(RestoreRequest {
+            prefix: Some(mount.name_prefix() + self.prefix.as_deref().unwrap_or_default()),
+            ..self
+        })
+    }
+
     fn covers(&self, secret: &Secret) -> bool {
         self.covers_name(&secret.name)
     }
 
     fn covers_name(&self, name: &SecretName) -> bool {
-        self.prefix.as_ref().is_none_or(|prefix| name.as_str().starts_with(prefix.as_str()))
+        self.prefix.as_ref().is_none_or(|prefix| name.as_qualified().starts_with(prefix.as_str()))
     }
 }
 

@@ -329,7 +329,7 @@ fn integrity_key_state(view: &View) -> Result<IntegrityKeyState, StateFault> {
     if let Some(key) = meta::integrity_key(&**view)? {
         return Ok(IntegrityKeyState::Installed(key));
     }
-    let pristine = secrets::page(&**view, "", None, 1)?.is_empty()
+    let pristine = secrets::page_visible(&**view, "", None, 1)?.is_empty()
         && tokens::all(&**view)?.is_empty()
         && roles::all(&**view)?.iter().all(|role| role.is_built_in());
     Ok(if pristine { IntegrityKeyState::NotYet } else { IntegrityKeyState::Missing })

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::policy::AdminPermit;
+use hyperion_vault_core::policy::{AdminPermit, Permit, call};
 use hyperion_vault_core::state::table::meta;
 use tokio::time::Instant;
 
@@ -21,6 +21,7 @@ const NEW_LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Manages cluster membership.
+#[derive(Clone)]
 pub struct Cluster {
     replica: Arc<Replica>,
     membership: Arc<dyn Membership>,
@@ -85,6 +86,12 @@ impl Cluster {
             status: self.membership.status(),
             has_policies: crate::tokenless_reads::has_policies(&self.replica)?,
         })
+    }
+
+    /// Returns the members as this node sees them.
+    #[must_use]
+    pub fn peers(&self, _: &Permit<call::ReadPeers>) -> Vec<MemberStatus> {
+        self.membership.status().members
     }
 
     /// Adds a running node that is waiting to join, as a non-voting learner.

@@ -14,6 +14,7 @@ mod failpoint;
 pub mod grants;
 pub mod key_move;
 pub mod key_status;
+pub mod kv_mounts;
 pub mod logging_keys;
 pub mod logins;
 pub mod mounts;

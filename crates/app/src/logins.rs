@@ -28,7 +28,7 @@ use hyperion_vault_telemetry::throttle::LogThrottle;
 use tokio::sync::Semaphore;
 
 pub use approle::{AppRoleInput, IssuedSecretId, SecretIdInput};
-pub use certificate::{CertificateRoleInput, PresentedCertificates};
+pub use certificate::{CertificateRoleInput, CrlInput, PresentedCertificates, decimal_serials};
 pub use default_method::SingleSignOn;
 pub use identity_provider::{IdentityProvider, KubernetesApi, OAuthError, ProviderError, ProviderRequest};
 pub use jwt::{GroupInput, JwtConfigInput, JwtRoleInput, KeySource, SignOn, SignOnCallback};

@@ -1,22 +1,20 @@
-//! Manages the built-in KV mount and the mounts of auth methods.
+//! Manages the mounts of auth methods.
 
 use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{
-    AuthKind, AuthMethod, AuthMount, AuthName, AuthSetting, InertChange, SecretsMount,
-};
+use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthMount, AuthName, AuthSetting, InertChange};
+use hyperion_vault_core::limits::MOUNT_PATH_SEGMENTS_MAX;
 use hyperion_vault_core::policy::{Permit, call};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::service_token::{Accessor, TokenText};
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::Effect;
 use hyperion_vault_core::state::command::DeleteAuthMount;
-use hyperion_vault_core::state::table::auth_settings::SECRETS_MOUNT_NAME;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::time::Seconds;
 
-use crate::auth_settings::{AuthSettings, auth_name};
+use crate::auth_settings::AuthSettings;
 use crate::error::AppError;
 use crate::replica::Replica;
 
@@ -25,7 +23,7 @@ pub const TOKEN_MOUNT: &str = "token";
 /// XOR mask that derives the token mount's accessor from the cluster ID.
 const TOKEN_ACCESSOR_MASK: u8 = 0x5a;
 
-/// Enables, tunes and disables mounts.
+/// Enables, tunes and disables auth methods.
 pub struct Mounts {
     replica: Arc<Replica>,
     settings: Arc<AuthSettings>,
@@ -52,52 +50,6 @@ impl Mounts {
     #[must_use]
     pub fn new(replica: Arc<Replica>, settings: Arc<AuthSettings>, entropy: Arc<dyn Entropy>) -> Mounts {
         Mounts { replica, settings, entropy }
-    }
-
-    /// Returns the settings of the KV mount.
-    pub fn secrets(&self) -> Result<SecretsMount, AppError> {
-        let mount = auth_name(SECRETS_MOUNT_NAME)?;
-        Ok(secrets_settings(self.settings.get(&mount, AuthKind::SecretsMount, &AuthName::default())?))
-    }
-
-    /// Updates the KV configuration, which applies to all secrets.
-    pub async fn configure_kv(
-        &self,
-        _: &Permit<call::WriteKvConfig>,
-        change: impl Fn(&mut SecretsMount),
-        audit: &mut AuditContext,
-    ) -> Result<(), AppError> {
-        self.change_secrets(change, audit).await
-    }
-
-    /// Changes the description and lease TTLs of the KV mount.
-    pub async fn tune_secrets(
-        &self,
-        _: &Permit<call::TuneSecretsMount>,
-        change: &MountChange,
-        audit: &mut AuditContext,
-    ) -> Result<(), AppError> {
-        let apply = |settings: &mut SecretsMount| {
-            settings.default_ttl = change.default_ttl.or(settings.default_ttl);
-            settings.max_ttl = change.max_ttl.or(settings.max_ttl);
-            settings.description = change.description.clone().or(settings.description.take());
-            settings.inert = change.inert.apply(settings.inert.take());
-        };
-        self.change_secrets(apply, audit).await
-    }
-
-    async fn change_secrets(
-        &self,
-        change: impl Fn(&mut SecretsMount),
-        audit: &mut AuditContext,
-    ) -> Result<(), AppError> {
-        let mount = auth_name(SECRETS_MOUNT_NAME)?;
-        let make = |found| {
-            let mut settings = secrets_settings(found);
-            change(&mut settings);
-            Ok(AuthSetting::SecretsMount(settings))
-        };
-        self.settings.put(&mount, AuthKind::SecretsMount, &AuthName::default(), make, audit).await
     }
 
     /// Returns all auth methods, sorted by mount name.
@@ -135,10 +87,11 @@ impl Mounts {
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let name = permit.target();
+        check_path(name.as_str())?;
         let mut accessor = [0; 16];
         self.entropy.fill(&mut accessor);
         let make = |found: Option<AuthSetting>| {
-            if found.is_some() || name.as_str() == TOKEN_MOUNT {
+            if found.is_some() {
                 return Err(AppError::Invalid(format!("path is already in use at {name}/")));
             }
             let accessor = Accessor::from_bytes(accessor);
@@ -214,33 +167,50 @@ impl Mounts {
     }
 }
 
-fn secrets_settings(found: Option<AuthSetting>) -> SecretsMount {
-    match found {
-        Some(AuthSetting::SecretsMount(settings)) => settings,
-        _ => SecretsMount::default(),
+impl MountChange {
+    /// Returns the new default and maximum TTL. Zero selects the system default.
+    pub(crate) fn ttls(
+        &self,
+        default: Option<Seconds>,
+        max: Option<Seconds>,
+    ) -> Result<(Option<Seconds>, Option<Seconds>), AppError> {
+        let merge =
+            |new: Option<Seconds>, old: Option<Seconds>| new.or(old).filter(|ttl| *ttl > Seconds::ZERO);
+        match (merge(self.default_ttl, default), merge(self.max_ttl, max)) {
+            (Some(default), Some(max)) if default > max && self.default_ttl.or(self.max_ttl).is_some() => {
+                let (default, max) = (default.get(), max.get());
+                Err(AppError::Invalid(format!(
+                    "backend max lease TTL of {max} would be less than backend default lease TTL of {default}"
+                )))
+            }
+            ttls => Ok(ttls),
+        }
     }
 }
 
 fn changed(mount: AuthMount, change: &MountChange) -> Result<AuthMount, AppError> {
-    // A TTL of zero selects the system default.
-    let merge_ttl =
-        |new: Option<Seconds>, old| new.map_or(old, |new| Some(new).filter(|new| *new > Seconds::ZERO));
-    let changed = AuthMount {
-        default_ttl: merge_ttl(change.default_ttl, mount.default_ttl),
-        max_ttl: merge_ttl(change.max_ttl, mount.max_ttl),
-        description: change.description.clone().unwrap_or(mount.description),
-        inert: change.inert.apply(mount.inert),
-        ..mount
-    };
-    match (changed.default_ttl, changed.max_ttl) {
-        (Some(default), Some(max)) if default > max && change.default_ttl.or(change.max_ttl).is_some() => {
-            let (default, max) = (default.get(), max.get());
-            Err(AppError::Invalid(format!(
-                "backend max lease TTL of {max} would be less than backend default lease TTL of {default}"
-            )))
+    let (default_ttl, max_ttl) = change.ttls(mount.default_ttl, mount.max_ttl)?;
+    let description = change.description.clone().unwrap_or(mount.description);
+    Ok(AuthMount { default_ttl, max_ttl, description, inert: change.inert.apply(mount.inert), ..mount })
+}
+
+/// Requests are routed and policies are matched by the segments after the mount, so a nested path must not imitate them.
+fn check_path(path: &str) -> Result<(), AppError> {
+    let segments: Vec<_> = path.split('/').collect();
+    let problem = match segments.as_slice() {
+        [TOKEN_MOUNT, ..] => format!("path is already in use at {TOKEN_MOUNT}/"),
+        all if all.len() > MOUNT_PATH_SEGMENTS_MAX => {
+            format!("the path must have at most {MOUNT_PATH_SEGMENTS_MAX} segments")
         }
-        _ => Ok(changed),
-    }
+        all if all.iter().any(|segment| matches!(*segment, "" | "." | "..")) => {
+            "the path must not contain an empty segment, '.' or '..'".to_owned()
+        }
+        [_, rest @ ..] if rest.iter().any(|segment| matches!(*segment, "login" | "tune" | "users")) => {
+            "only the first segment of the path may be 'login', 'tune' or 'users'".to_owned()
+        }
+        _ => return Ok(()),
+    };
+    Err(AppError::Invalid(problem))
 }
 
 fn text(text: &str) -> Result<TokenText, AppError> {

@@ -90,6 +90,12 @@ impl Secrets {
         Secrets { deleted_retention, ..self }
     }
 
+    /// How long soft-deleted secrets and disabled mounts can be recovered.
+    #[must_use]
+    pub fn deleted_retention(&self) -> Seconds {
+        self.deleted_retention
+    }
+
     /// Returns the author to record, or `None` until all members support authors.
     fn author(&self, audit: &AuditContext) -> Result<Option<Author>, AppError> {
         let are_known = meta::feature_level(&*self.replica.view())? >= HISTORY_SINCE;

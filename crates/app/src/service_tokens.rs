@@ -2,6 +2,7 @@
 
 mod create;
 mod listing;
+mod orphan;
 mod permissions;
 mod renew;
 

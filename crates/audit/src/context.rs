@@ -57,6 +57,7 @@ impl AuditContext {
             client: None,
             action,
             name: None,
+            mount: None,
             secrets: Vec::new(),
             version: None,
             pass: None,
@@ -95,6 +96,11 @@ impl AuditContext {
     /// Sets the name of the secret, role or token, as supplied by the client.
     pub fn set_name(&mut self, name: &str) {
         self.event.name = Some(name.to_owned());
+    }
+
+    /// Sets the path of the mount, or `None` for the built-in one.
+    pub fn set_mount(&mut self, path: Option<&str>) {
+        self.event.mount = path.map(str::to_owned);
     }
 
     /// Sets the secrets requested by a batch. Their versions are set later by [`versions`](Self::versions).

@@ -131,6 +131,7 @@ fn event(name: String) -> Event {
         client: None,
         action: Action::SecretRead,
         name: Some(name),
+        mount: None,
         secrets: Vec::new(),
         version: None,
         pass: None,

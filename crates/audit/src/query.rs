@@ -5,6 +5,7 @@ use std::io::{self, BufReader};
 use std::ops::ControlFlow;
 use std::path::Path;
 
+use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 use hyperion_vault_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -44,7 +45,9 @@ pub struct Query {
     pub actor_part: String,
     /// Exact resource name. Also matches secrets within a batch.
     pub name: Option<String>,
-    /// Case-insensitive substring of a resource name, or a prefix of the client address. Empty matches all records.
+    /// Exact mount path. `secret` matches the records that name no mount.
+    pub mount: Option<String>,
+    /// Case-insensitive substring of a resource name or mount, or a prefix of the client address. Empty matches all records.
     pub about: String,
     /// Actions to include. Empty matches all actions.
     pub actions: Vec<Action>,
@@ -68,6 +71,7 @@ impl Default for Query {
             actor: None,
             actor_part: String::new(),
             name: None,
+            mount: None,
             about: String::new(),
             actions: Vec::new(),
             outcomes: Vec::new(),
@@ -84,6 +88,10 @@ impl Query {
             && self.to.is_none_or(|to| record.time < to)
             && self.actor.as_ref().is_none_or(|actor| is_same_actor(&record.actor, actor))
             && self.name.as_ref().is_none_or(|name| refers_to(record, name))
+            && self
+                .mount
+                .as_ref()
+                .is_none_or(|mount| mount == record.mount.as_deref().unwrap_or(BUILT_IN_MOUNT))
             && (self.actions.is_empty() || self.actions.contains(&record.action))
             && (self.outcomes.is_empty() || self.outcomes.contains(&record.outcome))
             && (self.actor_part.is_empty() || contains_ignore_case(&record.actor, &self.actor_part))
@@ -111,6 +119,7 @@ fn contains_ignore_case(text: &str, part: &str) -> bool {
 
 fn matches_name_or_client(record: &Record, part: &str) -> bool {
     record.name.as_deref().is_some_and(|name| contains_ignore_case(name, part))
+        || record.mount.as_deref().is_some_and(|mount| contains_ignore_case(mount, part))
         || record.secrets.iter().any(|secret| contains_ignore_case(&secret.name, part))
         || record.client.is_some_and(|client| client.to_string().starts_with(part))
 }

@@ -93,6 +93,8 @@ pub struct Event {
     pub action: Action,
     /// Name of the secret, role or token, exactly as sent by the client and not validated.
     pub name: Option<String>,
+    /// Path of the secrets' mount, unless it is the built-in one.
+    pub mount: Option<String>,
     /// The secrets in a batch, in request order. At most `BATCH_NAMES_MAX`.
     pub secrets: Vec<BatchSecret<SecretName>>,
     /// Secret version, or `None` for a batch.
@@ -124,6 +126,8 @@ pub struct Record {
     pub client: Option<IpAddr>,
     pub action: Action,
     pub name: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mount: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub secrets: Vec<BatchSecret<String>>,
     pub version: Option<u64>,
@@ -148,6 +152,7 @@ impl Record {
             client: event.client.map(|address| address.to_canonical()),
             action: event.action,
             name: event.name.map(truncate),
+            mount: event.mount.map(truncate),
             secrets: event.secrets.iter().map(to_batch_record).collect(),
             version: event.version,
             pass: event.pass,
@@ -165,6 +170,7 @@ impl Record {
             client: None,
             action: Action::AuditRecovered,
             name: None,
+            mount: None,
             secrets: Vec::new(),
             version: None,
             pass: None,

@@ -87,6 +87,9 @@ struct TailArgs {
     /// Filter by secret, role or token name
     #[arg(long)]
     name: Option<String>,
+    /// Filter by the path of a KV mount
+    #[arg(long, value_name = "PATH")]
+    mount: Option<String>,
     /// Filter by action, such as secret.read
     #[arg(long)]
     action: Option<String>,
@@ -334,8 +337,13 @@ async fn page(client: &Client, args: &TailArgs, limit: &str, bounds: PageBounds<
     let (before, after_text) = (before.map(|before| before.to_string()), after.to_string());
     let own =
         [("limit", Some(limit)), ("before", before.as_deref()), ("after", Some(&after_text)), ("from", from)];
-    let filters =
-        [("actor", &args.actor), ("name", &args.name), ("action", &args.action), ("outcome", &args.outcome)];
+    let filters = [
+        ("actor", &args.actor),
+        ("name", &args.name),
+        ("mount", &args.mount),
+        ("action", &args.action),
+        ("outcome", &args.outcome),
+    ];
     let filters = filters.iter().filter_map(|(name, value)| Some((*name, value.as_deref()?)));
     let own = own.into_iter().filter_map(|(name, value)| Some((name, value?)));
     let query: Vec<_> = own.chain(filters).collect();

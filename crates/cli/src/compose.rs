@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 
 use crate::collection::{Collection, Environment, ReadError};
 use crate::output::{self, line};
-use crate::remote::{Remote, block_on};
+use crate::remote::{MountRemote, block_on};
 
 /// Provide secrets to Docker Compose services (called by Compose).
 ///
@@ -36,7 +36,7 @@ pub(crate) struct ComposeArgs {
     #[command(subcommand)]
     command: ComposeCommand,
     #[command(flatten)]
-    remote: Remote,
+    remote: MountRemote,
 }
 
 #[derive(Subcommand)]
@@ -86,7 +86,7 @@ pub(crate) fn run(args: &ComposeArgs) -> anyhow::Result<ExitCode> {
     }
 }
 
-fn messages(remote: &Remote, from: &[String]) -> anyhow::Result<Zeroizing<String>> {
+fn messages(remote: &MountRemote, from: &[String]) -> anyhow::Result<Zeroizing<String>> {
     let client = remote.client()?;
     block_on(async {
         let mut environment = Environment::default();

@@ -18,7 +18,7 @@ use zeroize::Zeroizing;
 use crate::failure::with_hint;
 use crate::field::{find_field, primary_value};
 use crate::output;
-use crate::remote::{Remote, block_on};
+use crate::remote::{MountRemote, block_on};
 
 /// `CREDENTIAL_SIZE_MAX` of systemd, in bytes.
 const CREDENTIAL_BYTES_MAX: usize = 1 << 20;
@@ -56,7 +56,7 @@ pub(crate) struct CredentialArgs {
     #[arg(long)]
     by_unit: bool,
     #[command(flatten)]
-    remote: Remote,
+    remote: MountRemote,
 }
 
 #[derive(Debug, PartialEq, Eq)]

@@ -34,6 +34,34 @@ pub(crate) struct Remote {
     vault: Option<String>,
 }
 
+/// Connection options for commands that read or write secrets.
+#[derive(Args)]
+pub(crate) struct MountRemote {
+    #[command(flatten)]
+    pub(crate) connection: Remote,
+    /// Path of the KV mount [default: secret]
+    #[arg(long, value_name = "PATH", global = true)]
+    mount: Option<String>,
+}
+
+impl MountRemote {
+    pub(crate) fn client(&self) -> anyhow::Result<Client> {
+        Ok(self.in_mount(self.connection.client()?))
+    }
+
+    /// See [`Remote::service_client`].
+    pub(crate) fn service_client(&self) -> anyhow::Result<Client> {
+        Ok(self.in_mount(self.connection.service_client()?))
+    }
+
+    fn in_mount(&self, client: Client) -> Client {
+        match &self.mount {
+            Some(mount) => client.in_mount(mount),
+            None => client,
+        }
+    }
+}
+
 /// The connection options when given before the subcommand. clap propagates them to the global arguments with the same
 /// names.
 #[derive(Args)]

@@ -15,7 +15,7 @@ use crate::backup_file;
 use crate::confirm::confirm;
 use crate::failure::with_hint;
 use crate::output::{bytes_bar, ignore_broken_pipe};
-use crate::remote::{Remote, block_on};
+use crate::remote::{MountRemote, block_on};
 
 const CONFIRMATION_WORD: &str = "restore";
 /// Maximum number of names printed for each kind of change.
@@ -54,7 +54,7 @@ pub(crate) struct RestoreArgs {
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
-    remote: Remote,
+    remote: MountRemote,
 }
 
 pub(crate) fn run(args: &RestoreArgs) -> anyhow::Result<()> {

@@ -33,7 +33,7 @@ use zeroize::Zeroizing;
 use crate::collection::ReadError;
 use crate::duration::parse_secs;
 use crate::failure::SpawnError;
-use crate::remote::{Remote, block_on};
+use crate::remote::{MountRemote, block_on};
 use crate::server::report_error;
 use crate::signals;
 
@@ -74,7 +74,7 @@ pub(crate) struct RunArgs {
     #[arg(long, value_name = "TIME", value_parser = parse_secs, default_value = "10s")]
     stop_timeout: u64,
     #[command(flatten)]
-    remote: Remote,
+    remote: MountRemote,
     /// The program and its arguments
     #[arg(last = true, required = true, value_name = "PROGRAM")]
     program: Vec<OsString>,
@@ -164,7 +164,7 @@ impl<'a> Runner<'a> {
         let (program, versions) = (spawn(args, &sources.environment(secrets)?)?, secrets.versions());
         let client = Some(client).filter(|_| !matches!(args.on_rotate, OnRotate::Ignore));
         let client = client.map(|client| {
-            let token = TokenRenewer::start(&args.remote, &client);
+            let token = TokenRenewer::start(&args.remote.connection, &client);
             (client, token)
         });
         let (next_poll, poll_task, denials, paused_until) = (next_poll(args.poll), None, 0, None);
@@ -197,10 +197,10 @@ impl<'a> Runner<'a> {
         let remote = &self.args.remote;
         if let Some((client, token)) = &mut self.client
             && self.denials > 0
-            && token.was_replaced(remote)
+            && token.was_replaced(&remote.connection)
             && let Ok(new) = remote.service_client()
         {
-            (*token, *client) = (TokenRenewer::start(remote, &new), new);
+            (*token, *client) = (TokenRenewer::start(&remote.connection, &new), new);
             (self.denials, self.paused_until) = (0, None);
         }
         if self.paused_until.is_none_or(|until| until <= Instant::now()) {

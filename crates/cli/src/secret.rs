@@ -28,7 +28,7 @@ use crate::confirm::confirm;
 use crate::duration::format_secs;
 use crate::failure::with_hint;
 use crate::output::{self, Format, line, or_dash, table, whole_secs};
-use crate::remote::{Remote, block_on};
+use crate::remote::{MountRemote, block_on};
 use crate::value_input::{self, InputMode};
 
 const EMPTY_INPUT_HINT: &str = "to verify an empty value, pass --value-file /dev/null";
@@ -44,7 +44,7 @@ pub(crate) struct SecretArgs {
     #[command(subcommand)]
     command: SecretCommand,
     #[command(flatten)]
-    remote: Remote,
+    remote: MountRemote,
 }
 
 #[derive(Subcommand)]

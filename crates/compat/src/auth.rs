@@ -68,12 +68,10 @@ static FINISH_SIGN_ON: Row = row(Verb::Read, "GET", Operation::FinishSignOn, Adm
 static LOG_IN_BY_PASSWORD: Row = row(Verb::Write, "POST", Operation::LogInByPassword, Admission::Guess);
 
 /// Returns the route of an auth method request and the path after `auth/`. `path` is decoded and has no trailing slash.
-pub(crate) fn resolve(verb: Option<Verb>, path: &str) -> Option<(&'static Row, String)> {
-    let rest = path.strip_prefix("/v1/auth/").filter(|rest| !rest.is_empty())?;
-    let segments: Vec<_> = rest.split('/').collect();
-    if segments.first() == Some(&"token") {
-        return None;
-    }
+/// The mount takes its first `depth` segments after `auth/`.
+pub(crate) fn resolve(verb: Option<Verb>, path: &str, depth: usize) -> Option<(&'static Row, String)> {
+    let rest = method_path(path)?;
+    let segments: Vec<_> = rest.split('/').skip(depth.saturating_sub(1)).collect();
     let row = match (verb?, segments.as_slice()) {
         (Verb::Write, [_, LOGIN]) => &LOG_IN,
         (Verb::Write, [_, LOGIN, _]) => &LOG_IN_BY_PASSWORD,
@@ -91,6 +89,12 @@ pub(crate) fn resolve(verb: Option<Verb>, path: &str) -> Option<(&'static Row, S
     Some((row, rest.to_owned()))
 }
 
+/// Returns the path after `/v1/auth/`, unless it belongs to the token method.
+pub(crate) fn method_path(path: &str) -> Option<&str> {
+    path.strip_prefix("/v1/auth/")
+        .filter(|rest| !matches!(rest.split('/').next(), Some("token")) && !rest.is_empty())
+}
+
 /// An enabled auth method and the path segments after its mount.
 struct AuthTarget {
     mounted: MountedAuthMethod,
@@ -99,11 +103,9 @@ struct AuthTarget {
 
 impl AuthTarget {
     fn find(api: &VaultApi, call: &Call) -> Result<Option<AuthTarget>, RequestError> {
-        let mut segments = call.parameter.split('/').map(str::to_owned);
-        let Some(mounted) = api.logins.mounted(&segments.next().unwrap_or_default())? else {
-            return Ok(None);
-        };
-        Ok(Some(AuthTarget { mounted, rest: segments.collect() }))
+        let Some(mounted) = api.logins.containing(&call.parameter)? else { return Ok(None) };
+        let rest = call.parameter.split('/').skip(mounted.name().as_str().split('/').count());
+        Ok(Some(AuthTarget { mounted, rest: rest.map(str::to_owned).collect() }))
     }
 
     /// Borrows the segments for matching against slice patterns.
@@ -220,6 +222,8 @@ fn required(text: Option<String>, name: &str) -> Result<String, AppError> {
 
 #[cfg(test)]
 mod tests {
+    use hyperion_vault_core::mount::Mount;
+
     use super::*;
 
     #[test]
@@ -239,10 +243,12 @@ mod tests {
             (Verb::Write, "token/create", None),
             (Verb::Read, "token", None),
         ] {
-            let found = resolve(Some(verb), &format!("/v1/auth/{path}"));
+            let found = resolve(Some(verb), &format!("/v1/auth/{path}"), 1);
             assert_eq!(found.as_ref().map(|(row, _)| row.route.endpoint.operation), operation, "{path}");
-            assert!(found.is_none_or(|(row, rest)| row.route.endpoint.path(&rest) == format!("auth/{path}")));
+            assert!(found.is_none_or(
+                |(row, rest)| row.route.endpoint.path(&Mount::default(), &rest) == format!("auth/{path}")
+            ));
         }
-        assert!(resolve(Some(Verb::Read), "/v1/auth").is_none());
+        assert!(resolve(Some(Verb::Read), "/v1/auth", 1).is_none());
     }
 }

@@ -14,6 +14,8 @@ const OVERHEAD_BYTES: usize = 512;
 #[derive(Default)]
 pub struct Envelope<'a> {
     pub request_id: &'a str,
+    /// In seconds. There is never a lease.
+    pub lease_duration: u64,
     pub data: Option<&'a [u8]>,
     pub auth: Option<&'a [u8]>,
     pub wrap_info: Option<&'a [u8]>,
@@ -43,7 +45,9 @@ impl Envelope<'_> {
         let warnings = (!self.warnings.is_empty()).then(|| to_json(self.warnings));
         json.extend_from_slice(b"{\"request_id\":");
         json.extend_from_slice(&to_json(self.request_id));
-        json.extend_from_slice(b",\"lease_id\":\"\",\"renewable\":false,\"lease_duration\":0");
+        json.extend_from_slice(b",\"lease_id\":\"\",\"renewable\":false,\"lease_duration\":");
+        // Writing to a `Vec` cannot fail.
+        let _ = serde_json::to_writer(&mut *json, &self.lease_duration);
         for (name, value) in [
             ("data", self.data),
             ("wrap_info", self.wrap_info),

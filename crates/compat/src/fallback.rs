@@ -12,7 +12,7 @@ const MOUNTS: [&str; 3] = ["secret/", "sys/", "auth/token/"];
 pub(crate) async fn no_such_path(_: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
     call.principal()?;
     let path = matched.path.as_str();
-    Ok(if MOUNTS.iter().any(|mount| path.starts_with(mount)) {
+    Ok(if !call.mount().is_built_in() || MOUNTS.iter().any(|mount| path.starts_with(mount)) {
         Reply::errors(404, &["1 error occurred:\n\t* unsupported path\n\n"])
     } else {
         Reply::errors(404, &[&format!("no handler for route {path:?}. route entry not found.")])

@@ -7,6 +7,8 @@ use axum::http::{HeaderMap, HeaderName, Uri};
 use axum::response::Response;
 use futures::future::BoxFuture;
 use hyperion_vault_app::auth_settings::AuthSettings;
+use hyperion_vault_app::cluster::Cluster;
+use hyperion_vault_app::kv_mounts::KvMounts;
 use hyperion_vault_app::logins::Logins;
 use hyperion_vault_app::mounts::Mounts;
 use hyperion_vault_app::policies::Policies;
@@ -15,6 +17,9 @@ use hyperion_vault_app::replica::Replica;
 use hyperion_vault_app::secrets::Secrets;
 use hyperion_vault_app::service_tokens::ServiceTokens;
 use hyperion_vault_app::wrapping::Wrapping;
+use hyperion_vault_audit::AuditLog;
+use hyperion_vault_core::mount::{CUBBYHOLE_MOUNT, Mount, MountId, NATIVE_ROOTS};
+use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_pipeline::query::single;
 use hyperion_vault_pipeline::{Call, Frontend, MatchedRoute, PresentedToken, RequestError, bearer};
 use percent_encoding::percent_decode_str;
@@ -22,36 +27,47 @@ use percent_encoding::percent_decode_str;
 use crate::operation::Operation;
 use crate::query::is_list_query;
 use crate::reply::{HandlerResult, Reply};
-use crate::route::{Endpoint, resolve};
+use crate::route::{Endpoint, Mounted, resolve};
 use crate::route_match::RouteMatch;
-use crate::{error, wrapping};
+use crate::{auth, error, wrapping};
 
 const X_VAULT_TOKEN: HeaderName = HeaderName::from_static("x-vault-token");
 const X_VAULT_REQUEST: HeaderName = HeaderName::from_static("x-vault-request");
 const X_VAULT_NAMESPACE: HeaderName = HeaderName::from_static("x-vault-namespace");
 
 /// Path prefixes reserved for the Vault API.
-const PATH_PREFIXES: [&str; 3] = ["/v1/secret/", "/v1/sys/", "/v1/auth/"];
+const PATH_PREFIXES: [&str; 4] = ["/v1/secret/", "/v1/sys/", "/v1/auth/", "/v1/cubbyhole/"];
 
 /// The Vault API frontend and the use cases that its handlers call.
 pub struct VaultApi {
     pub secrets: Arc<Secrets>,
+    pub kv_mounts: Arc<KvMounts>,
     pub mounts: Mounts,
     pub logins: Arc<Logins>,
     pub policies: Policies,
     pub service_tokens: Arc<ServiceTokens>,
     pub auth_settings: Arc<AuthSettings>,
     pub wrapping: Wrapping,
+    pub cluster: Cluster,
+    pub audit_log: Arc<AuditLog>,
     pub readiness: Readiness,
     pub replica: Arc<Replica>,
 }
 
 impl VaultApi {
     /// Returns whether an otherwise unmatched request belongs to this API, based on its path or Vault client headers.
+    /// Such a client may know of a mount that has not reached this node, and expects errors in this API's format.
     #[must_use]
     pub fn handles_request(target: &Uri, headers: &HeaderMap) -> bool {
         let has_vault_header = headers.contains_key(X_VAULT_TOKEN) || headers.contains_key(X_VAULT_REQUEST);
         VaultApi::owns(target) || (has_vault_header && target.path().starts_with("/v1/"))
+    }
+
+    /// Returns whether the path is in a KV mount.
+    #[must_use]
+    pub fn has_mount_for(&self, target: &Uri) -> bool {
+        let path = percent_decode_str(target.path()).decode_utf8_lossy();
+        path.starts_with("/v1/") && !matches!(self.locate(&path), Ok(Mounted::Nowhere))
     }
 
     /// Returns whether the path is reserved for this API.
@@ -60,9 +76,29 @@ impl VaultApi {
         PATH_PREFIXES.iter().any(|prefix| target.path().starts_with(prefix))
     }
 
+    /// Looks up a decoded path in the mount table.
+    fn locate(&self, path: &str) -> Result<Mounted, RequestError> {
+        let rest = path.strip_prefix("/v1/").unwrap_or(path);
+        let root = rest.split('/').next().unwrap_or_default();
+        Ok(match auth::method_path(path) {
+            Some(rest) => {
+                let found = self.logins.containing(rest)?;
+                found
+                    .map_or(Mounted::Nowhere, |found| Mounted::Auth(found.name().as_str().split('/').count()))
+            }
+            // The route doesn't depend on the token. `reply` selects the caller's cubbyhole.
+            None if root == CUBBYHOLE_MOUNT => Mounted::Kv(cubbyhole(None)),
+            None if is_built_in(path) || NATIVE_ROOTS.contains(&root) => Mounted::Nowhere,
+            None => self.kv_mounts.containing(rest)?.map_or(Mounted::Nowhere, Mounted::Kv),
+        })
+    }
+
     async fn reply(&self, endpoint: Endpoint, call: &mut Call) -> HandlerResult {
         if !is_root_namespace(&call.headers) {
             return Ok(Reply::errors(404, &["namespace not found"]));
+        }
+        if let Some(MountId::Cubbyhole(_)) = call.mount().id() {
+            call.set_mount(cubbyhole(call.token()));
         }
         let wrap_ttl = wrapping::requested_ttl(&call.headers)?;
         let matched = RouteMatch::new(endpoint, call)?;
@@ -79,8 +115,18 @@ impl Frontend for VaultApi {
 
     fn route(&self, method: &str, target: &Uri) -> Result<MatchedRoute<Endpoint>, RequestError> {
         let path = percent_decode_str(target.path()).decode_utf8().map_err(|_| RequestError::NoSuchPath)?;
-        let (row, parameter) = resolve(method, is_list_query(target.query()), &path);
-        Ok(MatchedRoute { route: &row.route, parameter })
+        // `reroute` reports a failed lookup, once the node is known to be ready.
+        Ok(matched(method, &path, target.query(), self.locate(&path).unwrap_or(Mounted::Nowhere)))
+    }
+
+    fn reroute(&self, method: &str, target: &str) -> Result<Option<MatchedRoute<Endpoint>>, RequestError> {
+        let (path, query) =
+            target.split_once('?').map_or((target, None), |(path, query)| (path, Some(query)));
+        let path = percent_decode_str(path).decode_utf8_lossy();
+        if is_built_in(&path) {
+            return Ok(None);
+        }
+        Ok(Some(matched(method, &path, query, self.locate(&path)?)))
     }
 
     fn token(&self, headers: &HeaderMap) -> Option<PresentedToken> {
@@ -119,6 +165,21 @@ impl Frontend for VaultApi {
     fn error(&self, error: &RequestError) -> Response {
         error::reply(error).into_response("")
     }
+}
+
+fn matched(method: &str, path: &str, query: Option<&str>, mounted: Mounted) -> MatchedRoute<Endpoint> {
+    let (row, parameter) = resolve(method, is_list_query(query), path, &mounted);
+    let mount = if let Mounted::Kv(mount) = mounted { mount } else { Mount::default() };
+    MatchedRoute { route: &row.route, parameter, mount }
+}
+
+/// Whether the route of a decoded path is independent of the mount table.
+fn is_built_in(path: &str) -> bool {
+    PATH_PREFIXES.iter().any(|prefix| path.starts_with(prefix)) && auth::method_path(path).is_none()
+}
+
+fn cubbyhole(token: Option<&[u8]>) -> Mount {
+    Mount::cubbyhole(TokenFingerprint::of(token.unwrap_or_default()))
 }
 
 /// Only the root namespace exists. Clients spell it in several ways.

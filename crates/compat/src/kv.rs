@@ -1,19 +1,23 @@
-//! The KV v2 engine at `secret/`, which exposes the same secrets as the native API as JSON objects.
+//! The KV engine, which exposes the same secrets as the native API as JSON objects.
 
 pub(crate) mod config;
 pub(crate) mod data;
 pub(crate) mod metadata;
 mod response;
+pub(crate) mod subkeys;
+pub(crate) mod unversioned;
 pub(crate) mod versions;
 
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_pipeline::{Call, RequestError};
 
+pub(crate) use response::object;
+
 use crate::error::invalid;
 
 /// Parses the secret name from the path and adds it to the audit record.
 fn secret_name(call: &mut Call) -> Result<SecretName, RequestError> {
-    let name = SecretName::parse(&call.parameter).map_err(|error| invalid(format!("path {error}")))?;
+    let name = call.mount().name(&call.parameter).map_err(|error| invalid(format!("path {error}")))?;
     call.audit.set_name(name.as_str());
     Ok(name)
 }

@@ -1,14 +1,15 @@
-//! The KV mount and auth method mounts. Responses include unused fields, because typed clients reject a whole list if
+//! Describes and tunes all mounts, and enables auth methods. Responses include unused fields, because typed clients reject a whole list if
 //! one entry lacks a field.
 
 use std::collections::BTreeMap;
 
 use hyperion_vault_app::auth_settings::auth_name;
+use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::{MountChange, NamedMount, TOKEN_MOUNT};
-use hyperion_vault_core::auth::{AuthMethod, AuthMount, SecretsMount};
-use hyperion_vault_core::policy::SECRETS_MOUNT;
+use hyperion_vault_core::auth::{AuthMethod, AuthMount, KvMount, SecretsMount};
+use hyperion_vault_core::mount::{self, BUILT_IN_MOUNT, CUBBYHOLE_MOUNT, MountId};
 use hyperion_vault_core::policy::call::{
-    DisableAuthMethod, EnableAuthMethod, TuneAuthMethod, TuneRoute, TuneSecretsMount,
+    DisableAuthMethod, EnableAuthMethod, TuneAuthMethod, TuneMount, TuneRoute,
 };
 use hyperion_vault_core::service_token::TokenText;
 use hyperion_vault_core::time::Seconds;
@@ -16,12 +17,12 @@ use hyperion_vault_core::token_limits::SYSTEM_TTL_MAX;
 use hyperion_vault_pipeline::{Call, RequestError};
 use serde::Serialize;
 
-use crate::VaultApi;
 use crate::error::invalid;
 use crate::fields::Fields;
 use crate::inert::{self, Kind};
 use crate::reply::{HandlerResult, Reply};
 use crate::route_match::RouteMatch;
+use crate::{VaultApi, kv_mounts};
 
 const KV: &str = "kv";
 /// An alias for the `jwt` type, used for browser logins.
@@ -49,12 +50,12 @@ struct Mount {
     deprecation_status: &'static str,
     description: String,
     external_entropy_access: bool,
-    options: Option<BTreeMap<&'static str, &'static str>>,
+    options: Option<BTreeMap<String, String>>,
     #[serde(rename = "type")]
     kind: &'static str,
     uuid: String,
     #[serde(skip_serializing_if = "Option::is_none")]
-    path: Option<&'static str>,
+    path: Option<String>,
     #[serde(flatten)]
     inert: inert::Values,
 }
@@ -85,36 +86,57 @@ impl<'a> MountPath<'a> {
     }
 }
 
-/// Returns whether `name`, without a trailing slash, is the KV mount.
-fn is_kv_mount(name: &str) -> bool {
-    SECRETS_MOUNT.strip_suffix('/') == Some(name)
-}
-
 fn seconds(ttl: Option<Seconds>) -> u64 {
     ttl.unwrap_or(Seconds::ZERO).get()
 }
 
 impl VaultApi {
-    fn secrets_mount(&self) -> Result<Mount, RequestError> {
-        let SecretsMount { default_ttl, max_ttl, description, inert, .. } = self.mounts.secrets()?;
-        let id = self.cluster_id()?;
-        Ok(Mount {
-            accessor: format!("{KV}_{}", id.get(..8).unwrap_or_default()),
-            config: MountConfig {
-                default_lease_ttl: seconds(default_ttl),
-                force_no_cache: false,
-                max_lease_ttl: seconds(max_ttl),
-                inert: inert::stored_values(INERT_TUNING, inert.as_ref()),
-            },
-            deprecation_status: SUPPORTED,
-            description: description.map_or_else(|| KV_DESCRIPTION.to_owned(), |text| text.to_string()),
-            external_entropy_access: false,
-            options: Some(BTreeMap::from([("version", "2")])),
-            inert: inert::values(INERT_OPTIONS, None),
-            kind: KV,
-            uuid: id,
-            path: None,
+    fn kv_mount(&self, mount: &mount::Mount) -> Result<Mount, RequestError> {
+        Ok(match mount.id() {
+            Some(MountId::Kv(id)) => {
+                additional_mount(&self.kv_mounts.record(&id)?.ok_or(AppError::NotFound("no such mount"))?)
+            }
+            Some(MountId::Cubbyhole(_)) => {
+                secrets_mount(CUBBYHOLE_MOUNT, self.cluster_id()?, &SecretsMount::default())
+            }
+            None => {
+                let settings = self.kv_mounts.settings(mount)?;
+                let mut found = secrets_mount(KV, self.cluster_id()?, &settings);
+                found.options.get_or_insert_default().insert("version".to_owned(), "2".to_owned());
+                let description = settings.description.as_ref().map_or(KV_DESCRIPTION, TokenText::as_str);
+                Mount { description: description.to_owned(), ..found }
+            }
         })
+    }
+
+    fn kv_mount_at(&self, path: &str) -> Result<Option<Mount>, RequestError> {
+        self.kv_mounts.at(path)?.map(|mount| self.kv_mount(&mount)).transpose()
+    }
+}
+
+fn additional_mount(mount: &KvMount) -> Mount {
+    secrets_mount(if mount.is_generic { "generic" } else { KV }, uuid(&mount.id), &mount.settings)
+}
+
+fn secrets_mount(kind: &'static str, uuid: String, settings: &SecretsMount) -> Mount {
+    let options = settings.options.iter().flat_map(|options| options.iter());
+    let options: BTreeMap<_, _> = options.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+    Mount {
+        accessor: format!("{kind}_{}", uuid.get(..8).unwrap_or_default()),
+        config: MountConfig {
+            default_lease_ttl: seconds(settings.default_ttl),
+            force_no_cache: false,
+            max_lease_ttl: seconds(settings.max_ttl),
+            inert: inert::stored_values(INERT_TUNING, settings.inert.as_ref()),
+        },
+        deprecation_status: SUPPORTED,
+        description: settings.description.as_ref().map(ToString::to_string).unwrap_or_default(),
+        external_entropy_access: false,
+        options: (!options.is_empty()).then_some(options),
+        inert: inert::values(INERT_OPTIONS, settings.inert.as_ref()),
+        kind,
+        uuid,
+        path: None,
     }
 }
 
@@ -168,7 +190,11 @@ const fn type_name(method: AuthMethod) -> &'static str {
 }
 
 pub(crate) async fn list_secrets(api: &VaultApi, _: &RouteMatch, _: &mut Call) -> HandlerResult {
-    Ok(Reply::flattened(&BTreeMap::from([(SECRETS_MOUNT, api.secrets_mount()?)])))
+    let additional = api.kv_mounts.enabled()?;
+    let mut mounts: BTreeMap<_, _> =
+        additional.iter().map(|mount| (format!("{}/", mount.path), additional_mount(mount))).collect();
+    mounts.insert(format!("{BUILT_IN_MOUNT}/"), api.kv_mount(&mount::Mount::default())?);
+    Ok(Reply::flattened(&mounts))
 }
 
 pub(crate) async fn list_auth_methods(api: &VaultApi, _: &RouteMatch, _: &mut Call) -> HandlerResult {
@@ -180,8 +206,10 @@ pub(crate) async fn list_auth_methods(api: &VaultApi, _: &RouteMatch, _: &mut Ca
 pub(crate) async fn read(api: &VaultApi, matched: &RouteMatch, _: &mut Call) -> HandlerResult {
     // Terraform matches these messages to detect a removed mount.
     match MountPath::new(&matched.path) {
-        MountPath::Secrets(name) if is_kv_mount(name) => Ok(Reply::flattened(&api.secrets_mount()?)),
-        MountPath::Secrets(name) => Err(invalid(format!("No secret engine mount at {name}/"))),
+        MountPath::Secrets(name) => match api.kv_mount_at(name)? {
+            Some(mount) => Ok(Reply::flattened(&mount)),
+            None => Err(invalid(format!("No secret engine mount at {name}/"))),
+        },
         MountPath::Auth(name) => match api.mounts.login(name)? {
             Some(mount) => Ok(Reply::flattened(&auth_mount(&mount))),
             None if matched.path.starts_with("sys/mounts/") => {
@@ -197,14 +225,17 @@ pub(crate) async fn read(api: &VaultApi, matched: &RouteMatch, _: &mut Call) -> 
 pub(crate) async fn read_for_path(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let principal = call.principal()?;
     let path = call.parameter.as_str();
-    let is_below = path.starts_with(SECRETS_MOUNT) || is_kv_mount(path);
-    if !is_below || !principal.acl.has_access_under(SECRETS_MOUNT) {
+    let mount = match path.split('/').next() {
+        Some(CUBBYHOLE_MOUNT) => Some(mount::Mount::cubbyhole(principal.fingerprint)),
+        _ => api.kv_mounts.containing(path)?,
+    };
+    let Some(mount) = mount.filter(|mount| principal.can_see_mount(mount.path())) else {
         let text = format!(
             "preflight capability check returned 403, please ensure client's policies grant access to path {path:?}"
         );
         return Ok(Reply::errors(403, &[&text]));
-    }
-    Ok(Reply::json(&Mount { path: Some(SECRETS_MOUNT), ..api.secrets_mount()? }))
+    };
+    Ok(Reply::json(&Mount { path: Some(format!("{}/", mount.path())), ..api.kv_mount(&mount)? }))
 }
 
 #[derive(Serialize)]
@@ -214,15 +245,14 @@ struct Tuning {
     force_no_cache: bool,
     max_lease_ttl: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
-    options: Option<BTreeMap<&'static str, &'static str>>,
+    options: Option<BTreeMap<String, String>>,
     #[serde(flatten)]
     inert: inert::Values,
 }
 
 pub(crate) async fn read_tuning(api: &VaultApi, matched: &RouteMatch, _: &mut Call) -> HandlerResult {
     let mount = match MountPath::new(&matched.path) {
-        MountPath::Secrets(name) if is_kv_mount(name) => Some(api.secrets_mount()?),
-        MountPath::Secrets(_) => None,
+        MountPath::Secrets(name) => api.kv_mount_at(name)?,
         MountPath::Auth(name) => api.mounts.login(name)?.as_ref().map(auth_mount),
     };
     let mount =
@@ -241,11 +271,11 @@ pub(crate) async fn read_tuning(api: &VaultApi, matched: &RouteMatch, _: &mut Ca
 pub(crate) async fn tune(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
     let (caller, body) = matched.body(call).await?;
     match MountPath::new(&matched.path) {
-        MountPath::Secrets(name) if is_kv_mount(name) => {
-            let change = mount_change(&Fields::parse(&body)?)?;
-            api.mounts.tune_secrets(&caller.permit(TuneSecretsMount(()))?, &change, &mut call.audit).await?;
+        MountPath::Secrets(name) => {
+            let mount = api.kv_mounts.at(name)?.ok_or_else(|| invalid(format!("no mount at {name}/")))?;
+            let change = kv_mounts::change(&Fields::parse(&body)?)?;
+            api.kv_mounts.tune(&caller.permit(TuneMount(mount))?, &change, &mut call.audit).await?;
         }
-        MountPath::Secrets(name) => return Err(invalid(format!("no mount at {name}/"))),
         MountPath::Auth(name) => {
             let change = auth_mount_change(&Fields::parse(&body)?)?;
             let route =
@@ -257,7 +287,7 @@ pub(crate) async fn tune(api: &VaultApi, matched: &RouteMatch, call: &mut Call) 
     Ok(Reply::no_content())
 }
 
-fn mount_change(fields: &Fields<'_>) -> Result<MountChange, RequestError> {
+pub(crate) fn mount_change(fields: &Fields<'_>) -> Result<MountChange, RequestError> {
     let description = fields.text("description")?;
     let description = description.map(|text| TokenText::parse(&text)).transpose();
     Ok(MountChange {
@@ -271,6 +301,17 @@ fn mount_change(fields: &Fields<'_>) -> Result<MountChange, RequestError> {
 fn auth_mount_change(fields: &Fields<'_>) -> Result<MountChange, RequestError> {
     let mut change = mount_change(fields)?;
     change.inert.0.extend(inert::read(INERT_AUTH_TUNING, fields)?.0);
+    Ok(change)
+}
+
+/// Parses the body of a request that enables a mount. `tuning` parses its `config`.
+pub(crate) fn enabling_change(
+    fields: &Fields<'_>,
+    tuning: fn(&Fields<'_>) -> Result<MountChange, RequestError>,
+) -> Result<MountChange, RequestError> {
+    let mut change = fields.object("config")?.as_ref().map(tuning).transpose()?.unwrap_or_default();
+    change.description = mount_change(fields)?.description.or(change.description);
+    change.inert.0.extend(inert::read(INERT_OPTIONS, fields)?.0);
     Ok(change)
 }
 
@@ -294,10 +335,7 @@ pub(crate) async fn enable_auth_method(
     let kind = fields.text("type")?.unwrap_or_default();
     let method = AUTH_METHODS.iter().find(|(known, _)| *known == kind).map(|(_, method)| *method);
     let method = method.ok_or_else(|| invalid("plugin not found in the catalog: unknown auth method"))?;
-    let config = fields.object("config")?;
-    let mut change = config.as_ref().map(auth_mount_change).transpose()?.unwrap_or_default();
-    change.description = mount_change(&fields)?.description.or(change.description);
-    change.inert.0.extend(inert::read(INERT_OPTIONS, &fields)?.0);
+    let change = enabling_change(&fields, auth_mount_change)?;
     let permit = caller.permit(EnableAuthMethod(auth_name(name)?))?;
     api.mounts.enable(&permit, (method, kind == OIDC), &change, &mut call.audit).await?;
     Ok(Reply::no_content())
@@ -313,66 +351,8 @@ const AUTH_METHODS: [(&str, AuthMethod); 6] = [
     ("userpass", AuthMethod::UserPass),
 ];
 
-pub(crate) async fn disable_auth_method(
-    api: &VaultApi,
-    matched: &RouteMatch,
-    call: &mut Call,
-) -> HandlerResult {
-    let MountPath::Auth(name) = MountPath::new(&matched.path) else { return Ok(Reply::not_found()) };
-    let permit = call.principal()?.permit(DisableAuthMethod(auth_name(name)?))?;
+pub(crate) async fn disable_auth_method(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let permit = call.principal()?.permit(DisableAuthMethod(auth_name(&call.parameter)?))?;
     api.mounts.disable(&permit, &mut call.audit).await?;
     Ok(Reply::no_content())
-}
-
-pub(crate) async fn enable_secrets(_: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
-    let (_, body) = matched.body(call).await?;
-    let MountPath::Secrets(name) = MountPath::new(&matched.path) else { return Ok(Reply::not_found()) };
-    let kind = Fields::parse(&body)?.text("type")?.unwrap_or_default();
-    Err(invalid(enable_error(name, &kind)))
-}
-
-/// Explains why a secrets engine cannot be enabled.
-fn enable_error(name: &str, kind: &str) -> String {
-    if is_kv_mount(name) {
-        format!("path is already in use at {name}/")
-    } else if ["", KV, "kv-v1", "kv-v2", "generic"].contains(&kind) {
-        format!("additional KV mounts are not supported; use a folder under {SECRETS_MOUNT} instead")
-    } else {
-        format!("unsupported secrets engine {kind:?}: only {KV} is available, at {SECRETS_MOUNT}")
-    }
-}
-
-pub(crate) async fn disable_secrets(_: &VaultApi, matched: &RouteMatch, _: &mut Call) -> HandlerResult {
-    match MountPath::new(&matched.path) {
-        MountPath::Secrets(name) if is_kv_mount(name) => {
-            Err(invalid("the KV mount cannot be disabled; delete its secrets instead"))
-        }
-        _ => Ok(Reply::no_content()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn parses_mount_paths() {
-        let logins = ["sys/auth/jwt", "sys/auth/jwt/tune", "sys/mounts/auth/jwt/tune"];
-        assert!(logins.iter().all(|path| matches!(MountPath::new(path), MountPath::Auth("jwt"))));
-        let secrets = ["sys/mounts/secret", "sys/mounts/secret/tune"];
-        assert!(secrets.iter().all(|path| matches!(MountPath::new(path), MountPath::Secrets("secret"))));
-    }
-
-    #[test]
-    fn suggests_folder_only_for_kv_mounts() {
-        assert!(enable_error("team", "kv-v2").contains("use a folder"));
-        assert!(enable_error("transit", "transit").contains("unsupported secrets engine \"transit\""));
-        assert!(enable_error("secret", "kv").contains("already in use"));
-    }
-
-    #[test]
-    fn formats_uuid() {
-        let bytes = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15];
-        assert_eq!(uuid(&bytes), "00010203-0405-0607-0809-0a0b0c0d0e0f");
-    }
 }

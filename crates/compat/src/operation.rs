@@ -7,7 +7,8 @@ use hyperion_vault_pipeline::Call;
 use crate::reply::HandlerResult;
 use crate::route_match::RouteMatch;
 use crate::{
-    VaultApi, auth, capabilities, fallback, kv, mounts, policies, status, token, token_roles, wrapping,
+    VaultApi, auth, capabilities, fallback, kv, kv_mounts, mounts, operator, policies, status, token,
+    token_roles, wrapping,
 };
 
 macro_rules! operations {
@@ -68,6 +69,9 @@ operations! {
     WriteMetadata         204 SecretSetMetadata          kv::metadata::write,
     PatchMetadata         204 SecretSetMetadata          kv::metadata::patch,
     DeleteSecret          204 SecretDelete               kv::metadata::delete,
+    ReadSubkeys           200 SecretVersions             kv::subkeys::read,
+    ReadValue             200 SecretRead                 kv::unversioned::read,
+    WriteValue            204 SecretUpdate               kv::unversioned::write,
     ReadKvConfig          200 MountRead                  kv::config::read,
     WriteKvConfig         204 MountUpdate                kv::config::write,
     ReadMount             200 MountRead                  mounts::read_for_path,
@@ -78,8 +82,17 @@ operations! {
     WriteTuning           204 MountUpdate                mounts::tune,
     EnableAuthMethod      204 MountEnable                mounts::enable_auth_method,
     DisableAuthMethod     204 MountDisable               mounts::disable_auth_method,
-    EnableMount           204 MountEnable                mounts::enable_secrets,
-    DisableMount          204 MountDisable               mounts::disable_secrets,
+    EnableMount           204 MountEnable                kv_mounts::enable,
+    DisableMount          204 MountDisable               kv_mounts::disable,
+    MoveMount             200 MountMove                  kv_mounts::remount,
+    ReadMoveStatus        200 MountRead                  kv_mounts::remount_status,
+    ListDeletedMounts     200 MountList                  kv_mounts::list_deleted,
+    RecoverMount          204 MountRecover               kv_mounts::recover,
+    DestroyMount          204 MountDestroy               kv_mounts::destroy,
+    ReadPeers             200 ClusterRead                operator::read_peers,
+    ListAuditDevices      200 MountList                  operator::list_audit_devices,
+    RefuseAuditDevice     204 MountUpdate                operator::refuse_audit_device,
+    Unseal                200 Unknown                    status::unseal,
     ReadHealth            200 Unknown                    status::health,
     ReadSealStatus        200 Unknown                    status::seal,
     ReadLeader            200 Unknown                    status::leader,
@@ -97,6 +110,7 @@ operations! {
     RevokeSelf            204 TokenRevoke                token::revoke_self,
     RevokeToken           204 TokenRevoke                token::revoke,
     RevokeAccessor        204 TokenRevoke                token::revoke_accessor,
+    RevokeOrphan          204 TokenRevoke                token::revoke_orphan,
     ListAccessors         200 TokenList                  token::list_accessors,
     ListTokenRoles        200 TokenRoleList              token_roles::list,
     ReadTokenRole         200 TokenRoleRead              token_roles::read,
@@ -119,6 +133,7 @@ operations! {
     ReadLegacyPolicy      200 PolicyRead                 policies::read_legacy,
     Wrap                  200 ResponseWrap                 wrapping::wrap,
     Unwrap                200 ResponseUnwrap               wrapping::unwrap,
+    ReadWrappedResponse   200 ResponseUnwrap               wrapping::read_cubbyhole_response,
     LookUpWrapping        200 ResponseLookUp               wrapping::look_up,
     Rewrap                200 ResponseRewrap               wrapping::rewrap,
     RefusePath            404 Unknown                    fallback::no_such_path,

@@ -3,6 +3,7 @@
 use axum::http::StatusCode;
 use axum::response::Response;
 use hyperion_vault_core::service_token::Accessor;
+use hyperion_vault_core::time::Seconds;
 use hyperion_vault_pipeline::{RequestError, respond};
 use serde::Serialize;
 use zeroize::Zeroizing;
@@ -18,6 +19,8 @@ pub(crate) struct Reply {
     pub status: u16,
     pub content: Content,
     pub warnings: Vec<String>,
+    /// How long a client may use the data before reading it again.
+    pub lease_duration: Seconds,
 }
 
 pub(crate) enum Content {
@@ -35,22 +38,22 @@ pub(crate) enum Content {
 }
 
 impl Reply {
+    pub(crate) fn new(status: u16, content: Content) -> Reply {
+        Reply { status, content, warnings: Vec::new(), lease_duration: Seconds::ZERO }
+    }
+
     pub(crate) fn no_content() -> Reply {
-        Reply { status: 204, content: Content::Empty, warnings: Vec::new() }
+        Reply::new(204, Content::Empty)
     }
 
     pub(crate) fn data(json: Json) -> Reply {
-        Reply {
-            status: 200,
-            content: Content::Data { json, is_flattened: false, accessor: None },
-            warnings: Vec::new(),
-        }
+        Reply::new(200, Content::Data { json, is_flattened: false, accessor: None })
     }
 
     /// A response with a new secret ID. If it is wrapped, the accessor is reported as `wrapped_accessor`.
     pub(crate) fn secret_id(json: Json, accessor: Accessor) -> Reply {
         let content = Content::Data { json, is_flattened: false, accessor: Some(accessor) };
-        Reply { status: 200, content, warnings: Vec::new() }
+        Reply::new(200, content)
     }
 
     pub(crate) fn json<T: Serialize + ?Sized>(data: &T) -> Reply {
@@ -60,20 +63,16 @@ impl Reply {
     /// A response that repeats the fields of `data` at the top level.
     pub(crate) fn flattened<T: Serialize + ?Sized>(data: &T) -> Reply {
         let json = Zeroizing::new(to_json(data));
-        Reply {
-            status: 200,
-            content: Content::Data { json, is_flattened: true, accessor: None },
-            warnings: Vec::new(),
-        }
+        Reply::new(200, Content::Data { json, is_flattened: true, accessor: None })
     }
 
     pub(crate) fn auth(json: Json, accessor: Option<Accessor>) -> Reply {
-        Reply { status: 200, content: Content::Auth { json, accessor }, warnings: Vec::new() }
+        Reply::new(200, Content::Auth { json, accessor })
     }
 
     pub(crate) fn bare<T: Serialize + ?Sized>(status: u16, body: &T) -> Reply {
         let content = Content::Bare(Zeroizing::new(to_json(body)));
-        Reply { status, content, warnings: Vec::new() }
+        Reply::new(status, content)
     }
 
     /// A 404 with an empty error list. Clients would interpret other JSON as a secret.
@@ -82,7 +81,7 @@ impl Reply {
     }
 
     pub(crate) fn errors(status: u16, strings: &[&str]) -> Reply {
-        Reply { status, content: Content::Bare(errors(strings)), warnings: Vec::new() }
+        Reply::new(status, Content::Bare(errors(strings)))
     }
 
     pub(crate) fn with_status(self, status: u16) -> Reply {
@@ -101,7 +100,12 @@ impl Reply {
 
     pub(crate) fn into_response(self, request_id: &str) -> Response {
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        let envelope = Envelope { request_id, warnings: &self.warnings, ..Envelope::default() };
+        let envelope = Envelope {
+            request_id,
+            warnings: &self.warnings,
+            lease_duration: self.lease_duration.get(),
+            ..Envelope::default()
+        };
         let json = match &self.content {
             // A 204 response cannot carry warnings, so they turn it into a 200.
             Content::Empty if self.warnings.is_empty() => return respond::no_content(),

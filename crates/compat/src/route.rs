@@ -1,5 +1,8 @@
 //! The routing table of the Vault API. Routes below auth method mounts are resolved in `auth.rs`.
 
+use std::borrow::Cow;
+
+use hyperion_vault_core::mount::{BUILT_IN_MOUNT, CUBBYHOLE_MOUNT, KvVersion, Mount, MountId};
 use hyperion_vault_pipeline::{Admission, Freshness, Route};
 
 use self::Verb::{Delete, List, Patch, Read, Write};
@@ -66,18 +69,21 @@ pub struct Endpoint {
     pub operation: Operation,
     pub verb: Verb,
     pub access: Access,
-    /// `{}` matches one segment, and a trailing `{*}` matches the rest of the path.
+    /// `{}` matches one segment, and `{*}` matches one or more.
     pub pattern: &'static str,
 }
 
 impl Endpoint {
     /// Returns the request path as policies refer to it, without `/v1/`.
     #[must_use]
-    pub fn path(&self, parameter: &str) -> String {
+    pub fn path(&self, mount: &Mount, parameter: &str) -> String {
         let pattern = self.pattern.strip_prefix(API_PREFIX).unwrap_or(self.pattern);
+        let in_mount =
+            pattern.strip_prefix(BUILT_IN_MOUNT).or_else(|| pattern.strip_prefix(UNVERSIONED_ROOT));
+        let (root, pattern) = in_mount.map_or(("", pattern), |rest| (mount.path(), rest));
         match (pattern.split_once('{'), pattern.split_once('}')) {
-            (Some((before, _)), Some((_, after))) => format!("{before}{parameter}{after}"),
-            _ => pattern.to_owned(),
+            (Some((before, _)), Some((_, after))) => format!("{root}{before}{parameter}{after}"),
+            _ => format!("{root}{pattern}"),
         }
     }
 }
@@ -137,7 +143,7 @@ const fn sudo(verb: Verb, pattern: &'static str, operation: Operation) -> Row {
     with_access(verb, pattern, operation, Access::Sudo)
 }
 
-/// The routing table. The first match applies.
+/// The routing table. The first match applies. The rows for `secret/` serve every KV version 2 mount.
 pub static ROWS: &[Row] = &[
     handler(Read, "/v1/secret/data/{*}", O::ReadData),
     handler(Write, "/v1/secret/data/{*}", O::WriteData),
@@ -152,28 +158,42 @@ pub static ROWS: &[Row] = &[
     handler(Write, "/v1/secret/metadata/{*}", O::WriteMetadata),
     handler(Patch, "/v1/secret/metadata/{*}", O::PatchMetadata),
     handler(Delete, "/v1/secret/metadata/{*}", O::DeleteSecret),
+    handler(Read, "/v1/secret/subkeys/{*}", O::ReadSubkeys),
     row(Read, "/v1/secret/config", O::ReadKvConfig),
     row(Write, "/v1/secret/config", O::WriteKvConfig),
+    handler(Read, "/v1/cubbyhole/response", O::ReadWrappedResponse),
+    handler(Read, "/v1/cubbyhole/{*}", O::ReadValue),
+    handler(Write, "/v1/cubbyhole/{*}", O::WriteValue),
+    handler(Delete, "/v1/cubbyhole/{*}", O::DeleteSecret),
+    handler(List, "/v1/cubbyhole", O::ListSecrets),
+    handler(List, "/v1/cubbyhole/{*}", O::ListSecrets),
     handler(Read, "/v1/sys/internal/ui/mounts/{*}", O::ReadMount),
     probe(Read, "/v1/sys/health", O::ReadHealth),
     probe(Read, "/v1/sys/seal-status", O::ReadSealStatus),
+    probe(Write, "/v1/sys/unseal", O::Unseal),
     probe(Read, "/v1/sys/leader", O::ReadLeader),
     probe(Read, "/v1/sys/init", O::ReadInit),
     row(Read, "/v1/sys/mounts", O::ListMounts),
-    row(Read, "/v1/sys/mounts/{}", O::ReadMountEntry),
+    row(Read, "/v1/sys/mounts/{*}/tune", O::ReadTuning),
+    row(Write, "/v1/sys/mounts/{*}/tune", O::WriteTuning),
+    row(Read, "/v1/sys/mounts/{*}", O::ReadMountEntry),
+    row(Write, "/v1/sys/mounts/{*}", O::EnableMount),
+    row(Delete, "/v1/sys/mounts/{*}", O::DisableMount),
+    sudo(Write, "/v1/sys/remount", O::MoveMount),
+    row(Read, "/v1/sys/remount/status/{}", O::ReadMoveStatus),
+    row(List, "/v1/sys/deleted-mounts", O::ListDeletedMounts),
+    sudo(Write, "/v1/sys/deleted-mounts/{}", O::RecoverMount),
+    sudo(Delete, "/v1/sys/deleted-mounts/{}", O::DestroyMount),
     row(Read, "/v1/sys/auth", O::ListAuthMethods),
-    sudo(Read, "/v1/sys/auth/{}", O::ReadMountEntry),
-    row(Read, "/v1/sys/mounts/{}/tune", O::ReadTuning),
-    row(Write, "/v1/sys/mounts/{}/tune", O::WriteTuning),
-    row(Read, "/v1/sys/mounts/auth/{}", O::ReadMountEntry),
-    row(Read, "/v1/sys/mounts/auth/{}/tune", O::ReadTuning),
-    row(Write, "/v1/sys/mounts/auth/{}/tune", O::WriteTuning),
-    sudo(Read, "/v1/sys/auth/{}/tune", O::ReadTuning),
-    sudo(Write, "/v1/sys/auth/{}/tune", O::WriteTuning),
-    sudo(Write, "/v1/sys/auth/{}", O::EnableAuthMethod),
-    sudo(Delete, "/v1/sys/auth/{}", O::DisableAuthMethod),
-    row(Write, "/v1/sys/mounts/{}", O::EnableMount),
-    row(Delete, "/v1/sys/mounts/{}", O::DisableMount),
+    sudo(Read, "/v1/sys/auth/{*}/tune", O::ReadTuning),
+    sudo(Write, "/v1/sys/auth/{*}/tune", O::WriteTuning),
+    sudo(Read, "/v1/sys/auth/{*}", O::ReadMountEntry),
+    sudo(Write, "/v1/sys/auth/{*}", O::EnableAuthMethod),
+    sudo(Delete, "/v1/sys/auth/{*}", O::DisableAuthMethod),
+    row(Read, "/v1/sys/storage/raft/configuration", O::ReadPeers),
+    sudo(Read, "/v1/sys/audit", O::ListAuditDevices),
+    sudo(Write, "/v1/sys/audit/{*}", O::RefuseAuditDevice),
+    sudo(Delete, "/v1/sys/audit/{*}", O::RefuseAuditDevice),
     row(Write, "/v1/sys/capabilities-self", O::OwnCapabilities),
     row(Write, "/v1/sys/capabilities", O::TokenCapabilities),
     row(Write, "/v1/sys/capabilities-accessor", O::AccessorCapabilities),
@@ -190,6 +210,7 @@ pub static ROWS: &[Row] = &[
     handler(Write, "/v1/auth/token/revoke-self", O::RevokeSelf),
     row(Write, "/v1/auth/token/revoke", O::RevokeToken),
     row(Write, "/v1/auth/token/revoke-accessor", O::RevokeAccessor),
+    sudo(Write, "/v1/auth/token/revoke-orphan", O::RevokeOrphan),
     sudo(List, "/v1/auth/token/accessors", O::ListAccessors),
     row(List, "/v1/auth/token/roles", O::ListTokenRoles),
     row(Read, "/v1/auth/token/roles/{}", O::ReadTokenRole),
@@ -211,21 +232,48 @@ pub static ROWS: &[Row] = &[
     row(Write, "/v1/sys/wrapping/rewrap", O::Rewrap),
 ];
 
+/// Stands for the mount in [`UNVERSIONED_ROWS`].
+const UNVERSIONED_ROOT: &str = "KV_V1";
+
+/// The routing table of a KV version 1 mount.
+static UNVERSIONED_ROWS: &[Row] = &[
+    handler(Read, "/v1/KV_V1/{*}", O::ReadValue),
+    handler(Write, "/v1/KV_V1/{*}", O::WriteValue),
+    handler(Delete, "/v1/KV_V1/{*}", O::DeleteSecret),
+    handler(List, "/v1/KV_V1", O::ListSecrets),
+    handler(List, "/v1/KV_V1/{*}", O::ListSecrets),
+];
+
 /// Fallback routes. Only an authenticated caller can distinguish an unknown path from an unsupported method.
 static NO_SUCH_PATH: Row = handler(Read, "/v1/{*}", O::RefusePath);
 static UNSUPPORTED_METHOD: Row = handler(Read, "/v1/{*}", O::RefuseVerb);
 
+/// The part of the mount table that applies to a request.
+#[derive(Debug, Clone)]
+pub enum Mounted {
+    /// The path is outside every additional KV mount and nested auth method.
+    Nowhere,
+    Kv(Mount),
+    /// An auth method whose path has this many segments.
+    Auth(usize),
+}
+
 /// Returns the route of a request and its path parameter, which is empty if the route has none. `path` is already decoded.
 #[must_use]
-pub fn resolve(method: &str, is_list: bool, path: &str) -> (&'static Row, String) {
+pub fn resolve(method: &str, is_list: bool, path: &str, mounted: &Mounted) -> (&'static Row, String) {
     let trimmed = path.trim_end_matches('/');
     let verb = Verb::from_method(method, is_list);
-    if let Some(resolve_operation) = auth::resolve(verb.filter(|_| method != "HEAD"), trimmed) {
+    let depth = if let Mounted::Auth(depth) = mounted { *depth } else { 1 };
+    if let Some(resolve_operation) = auth::resolve(verb.filter(|_| method != "HEAD"), trimmed, depth) {
         return resolve_operation;
     }
+    let (rows, listed_path) = match mounted {
+        Mounted::Kv(mount) => rows_for(mount, trimmed),
+        _ => (ROWS, trimmed.into()),
+    };
     let mut is_known = false;
-    for row in ROWS {
-        let Some(parameter) = match_pattern(row.route.path, trimmed) else { continue };
+    for row in rows {
+        let Some(parameter) = match_pattern(row.route.path, &listed_path) else { continue };
         let has_method = method != "HEAD" || row.route.endpoint.operation == O::ReadHealth;
         if verb == Some(row.verb) && has_method {
             return (row, parameter.to_owned());
@@ -236,19 +284,25 @@ pub fn resolve(method: &str, is_list: bool, path: &str) -> (&'static Row, String
     (fallback, path.strip_prefix(API_PREFIX).unwrap_or(path).to_owned())
 }
 
+/// Returns the table for a mount, and the path with the mount spelled as in that table.
+fn rows_for<'a>(mount: &Mount, path: &str) -> (&'static [Row], Cow<'a, str>) {
+    let rest = path.get(API_PREFIX.len() + mount.path().len()..).unwrap_or_default();
+    let (rows, root) = match (mount.id(), mount.version()) {
+        (Some(MountId::Cubbyhole(_)), _) => (ROWS, CUBBYHOLE_MOUNT),
+        (_, KvVersion::V1) => (UNVERSIONED_ROWS, UNVERSIONED_ROOT),
+        (_, KvVersion::V2) => (ROWS, BUILT_IN_MOUNT),
+    };
+    (rows, format!("{API_PREFIX}{root}{rest}").into())
+}
+
 /// Returns the path parameter if `path` matches `pattern`.
 fn match_pattern<'a>(pattern: &str, path: &'a str) -> Option<&'a str> {
     let Some((before, after)) = pattern.split_once('{') else {
         return (pattern == path).then_some("");
     };
-    let rest = path.strip_prefix(before).filter(|rest| !rest.is_empty())?;
-    match after {
-        "*}" => Some(rest),
-        _ => {
-            let parameter = rest.strip_suffix(after.strip_prefix('}')?)?;
-            (!parameter.is_empty() && !parameter.contains('/')).then_some(parameter)
-        }
-    }
+    let (kind, after) = after.split_once('}')?;
+    let parameter = path.strip_prefix(before)?.strip_suffix(after)?;
+    (!parameter.is_empty() && (kind == "*" || !parameter.contains('/'))).then_some(parameter)
 }
 
 #[cfg(test)]
@@ -256,7 +310,7 @@ mod tests {
     use super::*;
 
     fn resolve_operation(method: &str, is_list: bool, path: &str) -> (Operation, String) {
-        let (row, parameter) = resolve(method, is_list, &format!("/v1/{path}"));
+        let (row, parameter) = resolve(method, is_list, &format!("/v1/{path}"), &Mounted::Nowhere);
         (row.route.endpoint.operation, parameter)
     }
 
@@ -304,12 +358,12 @@ mod tests {
     #[test]
     fn policy_path_equals_request_path() {
         for path in ["secret/data/a/b", "sys/auth/token/tune", "sys/mounts", "auth/token/create/ci"] {
-            let (row, parameter) = resolve("GET", false, &format!("/v1/{path}"));
+            let (row, parameter) = resolve("GET", false, &format!("/v1/{path}"), &Mounted::Nowhere);
             let (row, parameter) = match row.route.endpoint.operation {
-                O::RefuseVerb => resolve("POST", false, &format!("/v1/{path}")),
+                O::RefuseVerb => resolve("POST", false, &format!("/v1/{path}"), &Mounted::Nowhere),
                 _ => (row, parameter),
             };
-            assert_eq!(row.route.endpoint.path(&parameter), path);
+            assert_eq!(row.route.endpoint.path(&Mount::default(), &parameter), path);
         }
     }
 

@@ -20,8 +20,11 @@ impl RouteMatch {
     /// # Errors
     /// [`RequestError`] if the route needs a capability that the caller lacks.
     pub(crate) fn new(endpoint: Endpoint, call: &mut Call) -> Result<RouteMatch, RequestError> {
-        let matched =
-            RouteMatch { path: endpoint.path(&call.parameter), verb: endpoint.verb, access: endpoint.access };
+        let matched = RouteMatch {
+            path: endpoint.path(call.mount(), &call.parameter),
+            verb: endpoint.verb,
+            access: endpoint.access,
+        };
         match endpoint.access {
             Access::Probe | Access::Open | Access::Handler => {}
             Access::Policy | Access::Upsert | Access::Sudo => drop(matched.authorize(call)?),

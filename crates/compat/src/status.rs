@@ -109,6 +109,12 @@ pub(crate) async fn seal(api: &VaultApi, _: &RouteMatch, _: &mut Call) -> Handle
     Ok(Reply::bare(200, &status))
 }
 
+/// There is nothing to unseal, so the key is discarded, as on a Vault server that is already unsealed.
+pub(crate) async fn unseal(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    call.bytes().await?;
+    seal(api, matched, call).await
+}
+
 #[derive(Serialize)]
 struct Leader {
     ha_enabled: bool,

@@ -4,7 +4,7 @@ use hyperion_vault_app::error::{AppError, TokenProblem};
 use hyperion_vault_app::service_tokens::{IssuedServiceToken, TokenRef, TokenRequest};
 use hyperion_vault_core::auth::AuthName;
 use hyperion_vault_core::policy::call::{
-    CreateToken, ListAccessors, RenewToken, RevokeToken, TokenKind, TokenSelector,
+    CreateToken, ListAccessors, RenewToken, RevokeOrphan, RevokeToken, TokenKind, TokenSelector,
 };
 use hyperion_vault_core::policy::{Capability, Principal};
 use hyperion_vault_core::state::Bearer;
@@ -189,6 +189,13 @@ pub(crate) async fn revoke_accessor(api: &VaultApi, matched: &RouteMatch, call: 
     let (caller, body) = matched.body(call).await?;
     let accessor = required_field(&Fields::parse(&body)?, "accessor")?;
     revoke_selected(api, &caller, TokenSelector::Accessor(&accessor), call).await
+}
+
+pub(crate) async fn revoke_orphan(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let (caller, body) = matched.body(call).await?;
+    let token = Zeroizing::new(required_field(&Fields::parse(&body)?, "token")?);
+    api.service_tokens.revoke_orphan(&caller.permit(RevokeOrphan(&token))?, &mut call.audit).await?;
+    Ok(Reply::no_content())
 }
 
 async fn revoke_selected(

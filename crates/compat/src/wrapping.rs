@@ -2,7 +2,9 @@
 
 use axum::http::{HeaderMap, HeaderName};
 use hyperion_vault_api::time::rfc3339;
+use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::wrapping::{IssuedOneTime, NewOneTime, invalid_error};
+use hyperion_vault_audit::Action;
 use hyperion_vault_core::policy::call::{Rewrap, TokenSelector};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_crypto::Plaintext;
@@ -10,14 +12,13 @@ use hyperion_vault_pipeline::{Call, RequestError};
 use serde::Serialize;
 use zeroize::Zeroizing;
 
-use crate::VaultApi;
-use crate::duration;
 use crate::envelope::{Envelope, to_json, wrapping_payload};
 use crate::error::invalid;
 use crate::fields::Fields;
 use crate::reply::{Content, HandlerResult, Json, Reply};
 use crate::route::Verb;
 use crate::route_match::RouteMatch;
+use crate::{VaultApi, duration, kv};
 
 const X_VAULT_WRAP_TTL: HeaderName = HeaderName::from_static("x-vault-wrap-ttl");
 /// Maximum TTL of a wrapping token.
@@ -82,7 +83,7 @@ fn info(IssuedOneTime { code, info: wrapped }: &IssuedOneTime) -> Reply {
         wrapped_accessor: wrapped.wrapped_accessor.map(|accessor| accessor.to_string()),
     }));
     let envelope = Envelope { wrap_info: Some(&json), ..Envelope::default() };
-    Reply { status: 200, content: Content::Bare(envelope.to_json()), warnings: Vec::new() }
+    Reply::new(200, Content::Bare(envelope.to_json()))
 }
 
 /// Returns the request body as data, which the frontend then wraps.
@@ -115,7 +116,26 @@ pub(crate) async fn unwrap(api: &VaultApi, matched: &RouteMatch, call: &mut Call
     }
     let content = api.wrapping.unwrap(&token, &mut call.audit).await?;
     let content = Content::Unwrapped(Zeroizing::new(content.expose().to_vec()));
-    Ok(Reply { status: 200, content, warnings: Vec::new() })
+    Ok(Reply::new(200, content))
+}
+
+/// Older clients unwrap by reading `cubbyhole/response` with the wrapping token. For any other token, that is an
+/// ordinary secret.
+pub(crate) async fn read_cubbyhole_response(
+    api: &VaultApi,
+    matched: &RouteMatch,
+    call: &mut Call,
+) -> HandlerResult {
+    let token = Zeroizing::new(String::from_utf8_lossy(call.token().unwrap_or_default()).into_owned());
+    if api.wrapping.look_up(TokenSelector::Token(&token)).await?.is_none() {
+        call.audit.set_action(Action::SecretRead, 200);
+        "response".clone_into(&mut call.parameter);
+        return kv::unversioned::read(api, matched, call).await;
+    }
+    let content = api.wrapping.unwrap(&token, &mut call.audit).await?;
+    let response = Envelope::default().unwrapped_json(content.expose());
+    let response = std::str::from_utf8(&response).map_err(AppError::internal)?;
+    Ok(Reply::data(kv::object(&[("response", response)])))
 }
 
 pub(crate) async fn look_up(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {

@@ -5,6 +5,7 @@ mod certificate;
 mod inert;
 mod jwt;
 mod kubernetes;
+mod kv_mount;
 mod mount;
 mod secrets_mount;
 mod setting_name;
@@ -17,10 +18,11 @@ use std::fmt;
 use minicbor::{Decode, Encode};
 
 pub use approle::{AppRole, AppRoleId, AppRoleSecretId, SecretIdGrant};
-pub use certificate::CertificateRole;
+pub use certificate::{CertificateConfig, CertificateRole, Crl};
 pub use inert::{InertChange, InertFields};
 pub use jwt::{Group, JwtConfig, JwtKeys, JwtRole};
 pub use kubernetes::{KubernetesConfig, KubernetesRole};
+pub use kv_mount::KvMount;
 pub use mount::{AuthMethod, AuthMount};
 pub use secrets_mount::SecretsMount;
 pub use setting_name::{MethodSetting, SettingName};
@@ -64,6 +66,14 @@ pub enum AuthSetting {
     /// Configures `secret/`, which is not an auth method. Stored under the empty name.
     #[n(10)]
     SecretsMount(#[n(0)] SecretsMount),
+    /// An additional KV mount. See [`kv_mounts`](crate::state::table::kv_mounts) for its key.
+    #[n(11)]
+    KvMount(#[n(0)] KvMount),
+    /// Stored under the empty name.
+    #[n(12)]
+    CertificateConfig(#[n(0)] CertificateConfig),
+    #[n(13)]
+    Crl(#[n(0)] Crl),
 }
 
 /// The kind of an [`AuthSetting`]. Each kind has its own namespace.
@@ -93,6 +103,12 @@ pub enum AuthKind {
     Group = 9,
     #[n(10)]
     SecretsMount = 10,
+    #[n(11)]
+    KvMount = 11,
+    #[n(12)]
+    CertificateConfig = 12,
+    #[n(13)]
+    Crl = 13,
 }
 
 impl AuthSetting {
@@ -110,7 +126,10 @@ impl AuthSetting {
             | AuthSetting::JwtConfig(_)
             | AuthSetting::KubernetesConfig(_)
             | AuthSetting::Group(_)
-            | AuthSetting::SecretsMount(_) => None,
+            | AuthSetting::SecretsMount(_)
+            | AuthSetting::KvMount(_)
+            | AuthSetting::CertificateConfig(_)
+            | AuthSetting::Crl(_) => None,
         }
     }
 
@@ -127,8 +146,18 @@ impl AuthSetting {
             AuthSetting::TokenRole(_)
             | AuthSetting::AppRole(_)
             | AuthSetting::User(_)
-            | AuthSetting::Group(_) => false,
+            | AuthSetting::Group(_)
+            | AuthSetting::KvMount(_)
+            | AuthSetting::CertificateConfig(_)
+            | AuthSetting::Crl(_) => false,
         }
+    }
+
+    /// Whether builds before feature level 12 can't represent this setting of `mount`.
+    pub(crate) fn needs_mounts(&self, mount: &AuthName) -> bool {
+        mount.as_str().contains('/')
+            || matches!(self, AuthSetting::CertificateConfig(_) | AuthSetting::Crl(_))
+            || matches!(self, AuthSetting::SecretsMount(settings) if settings.options.is_some())
     }
 
     /// The native roles that this setting assigns to tokens.
@@ -154,6 +183,9 @@ impl AuthSetting {
             AuthSetting::CertificateRole(_) => AuthKind::CertificateRole,
             AuthSetting::Group(_) => AuthKind::Group,
             AuthSetting::SecretsMount(_) => AuthKind::SecretsMount,
+            AuthSetting::KvMount(_) => AuthKind::KvMount,
+            AuthSetting::CertificateConfig(_) => AuthKind::CertificateConfig,
+            AuthSetting::Crl(_) => AuthKind::Crl,
         }
     }
 }

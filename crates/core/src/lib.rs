@@ -11,6 +11,7 @@ pub mod grant;
 pub mod history;
 pub mod limits;
 pub mod lockout;
+pub mod mount;
 pub mod name;
 pub mod policy;
 pub mod policy_name;

@@ -126,6 +126,16 @@ pub const ONE_TIME_RESPONSES_BYTES_MAX: u64 = 256 * 1024 * 1024;
 pub const AUTH_NAME_BYTES_MAX: usize = 256;
 /// Maximum number of settings (such as roles, users and groups) across all auth methods.
 pub const AUTH_SETTINGS_MAX: u64 = 50_000;
+/// Maximum additional KV mounts, including disabled ones that are still recoverable.
+pub const KV_MOUNTS_MAX: usize = 5_000;
+/// Maximum length of the path of a KV mount.
+pub const MOUNT_PATH_BYTES_MAX: usize = 128;
+/// Maximum segments in the path of a KV mount or auth method.
+pub const MOUNT_PATH_SEGMENTS_MAX: usize = 8;
+/// Maximum certificates in one CRL, which must fit into [`AUTH_SETTING_BYTES_MAX`].
+pub const CRL_SERIALS_MAX: usize = 2_500;
+/// Maximum secrets in one token's cubbyhole.
+pub const CUBBYHOLE_SECRETS_MAX: usize = 100;
 /// Maximum encoded size of an auth setting. Fits a certificate chain.
 pub const AUTH_SETTING_BYTES_MAX: usize = 64 * 1024;
 /// Maximum number of secret IDs across all roles.

@@ -5,6 +5,7 @@ use std::fmt;
 use crate::limits::{
     AUTHOR_BYTES_MAX, GRANT_NAME_BYTES_MAX, LEGACY_SECRET_NAME_BYTES_MAX, SECRET_NAME_BYTES_MAX,
 };
+use crate::mount::MountId;
 
 /// An invalid name. Messages never include the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -92,8 +93,10 @@ const HIDDEN_ID_DIGITS: usize = 32;
 ///
 /// Soft-deleted secrets and unfinished copies are stored under a *hidden name*, which appends the secret's ID so that
 /// they can coexist with a live secret of the same name. [`SecretName::parse`] rejects hidden names, so requests can't
-/// address them. [`SecretName::as_str`] and `Display` omit the ID, so decryption, access rules and output all use the
-/// original name.
+/// address them.
+///
+/// The stored name of a secret outside the built-in mount begins with [`MountId::name_prefix`].
+/// [`SecretName::as_str`] and `Display` omit both the mount and the ID.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SecretName(String);
 
@@ -103,9 +106,32 @@ impl SecretName {
         Ok(SecretName(text.to_owned()))
     }
 
-    /// Returns the name without any hidden ID. Sealed versions are bound to this string.
+    /// Returns the name within its mount, as users and policies spell it.
     #[must_use]
     pub fn as_str(&self) -> &str {
+        MountId::split_name(self.as_qualified()).1
+    }
+
+    /// Returns the mount, or `None` for the built-in one.
+    #[must_use]
+    pub fn mount(&self) -> Option<MountId> {
+        Some(MountId::split_name(&self.0).0)
+            .filter(|prefix| !prefix.is_empty())
+            .and_then(MountId::from_name_prefix)
+    }
+
+    /// Returns the secret with the same name in `mount`.
+    #[must_use]
+    pub fn in_mount(self, mount: Option<MountId>) -> SecretName {
+        match (mount, MountId::split_name(&self.0)) {
+            (None, ("", _)) => self,
+            (_, (_, name)) => SecretName(mount.map(|id| id.name_prefix()).unwrap_or_default() + name),
+        }
+    }
+
+    /// Returns the name with its mount and without any hidden ID. Sealed versions are bound to this string.
+    #[must_use]
+    pub fn as_qualified(&self) -> &str {
         self.0.split_once(HIDDEN_SEPARATOR).map_or(&self.0, |(name, _)| name)
     }
 
@@ -118,7 +144,7 @@ impl SecretName {
     /// Returns the name with any hidden ID removed.
     #[must_use]
     pub fn visible(&self) -> SecretName {
-        SecretName(self.as_str().to_owned())
+        SecretName(self.as_qualified().to_owned())
     }
 
     #[must_use]
@@ -133,7 +159,7 @@ impl SecretName {
 
     /// Returns the prefix shared by all hidden forms of this name.
     pub(crate) fn hidden_prefix(&self) -> String {
-        format!("{}{HIDDEN_SEPARATOR}", self.as_str())
+        format!("{}{HIDDEN_SEPARATOR}", self.as_qualified())
     }
 
     /// Whether builds below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE) can decode this name.
@@ -159,12 +185,16 @@ impl<C> minicbor::Encode<C> for SecretName {
 }
 
 impl<'b, C> minicbor::Decode<'b, C> for SecretName {
-    /// Also accepts hidden names, but only in canonical form.
+    /// Also accepts hidden names and names with a mount, but only in canonical form.
     fn decode(d: &mut minicbor::Decoder<'b>, _: &mut C) -> Result<SecretName, minicbor::decode::Error> {
         let text = d.str()?;
         let name = match text.split_once(HIDDEN_SEPARATOR) {
             Some((name, id)) if is_hidden_id(id) => name,
             _ => text,
+        };
+        let name = match MountId::split_name(name) {
+            (prefix, rest) if !prefix.is_empty() && MountId::from_name_prefix(prefix).is_some() => rest,
+            _ => name,
         };
         check_secret_name(name).map_err(minicbor::decode::Error::custom)?;
         Ok(SecretName(text.to_owned()))

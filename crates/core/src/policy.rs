@@ -20,6 +20,7 @@ mod permit;
 mod prefix_table;
 mod role_compiler;
 mod rule_path;
+mod unversioned;
 
 use std::sync::Arc;
 
@@ -30,17 +31,18 @@ pub use canonical::fold_case;
 pub use capability::{Capability, CapabilitySet};
 pub use document::{DEFAULT_POLICY, Policy, PolicyError, PolicyFault, ROOT_POLICY};
 pub use limits::{POLICY_BYTES_MAX, POLICY_PATH_BYTES_MAX, POLICY_PATHS_MAX};
-pub use operation::{ADMIN_PATH, Operation, SECRETS_MOUNT};
+pub use operation::{ADMIN_PATH, Operation};
 pub use permit::{ApiCall, Permit, Requirement};
 pub use rule_path::RulePathError;
 
 use crate::grant::{self, GrantMac};
 use crate::limits::{LEGACY_SECRET_NAME_BYTES_MAX, PATH_PATTERN_BYTES_MAX};
+use crate::mount::Mount;
 use crate::name::{NameError, RoleName, SecretName, TokenName, is_secret_name_char, uses_legacy_alphabet};
 use crate::secret::Description;
+use crate::state::table::secrets::Scope;
 use crate::time::Timestamp;
 use crate::token::TokenFingerprint;
-use joined_path::with_joined;
 use operation::Folder;
 
 /// The name of the built-in, immutable administrator role.
@@ -182,6 +184,8 @@ pub struct Principal {
     pub role: Option<RoleName>,
     /// The compiled permissions, shared between requests.
     pub acl: Arc<Acl>,
+    /// The mount that the request addresses. The principal authorizes and lists only its secrets.
+    pub mount: Mount,
 }
 
 /// Authorizes specific operations on one secret.
@@ -241,7 +245,8 @@ impl Principal {
     /// Compiles the role on every call. Frequent callers should cache the [`Acl`] instead.
     #[must_use]
     pub fn from_role(token: TokenName, fingerprint: TokenFingerprint, role: &Role) -> Principal {
-        Principal { token, fingerprint, role: Some(role.name.clone()), acl: Arc::new(Acl::from_role(role)) }
+        let acl = Arc::new(Acl::from_role(role));
+        Principal { token, fingerprint, role: Some(role.name.clone()), acl, mount: Mount::default() }
     }
 
     /// # Errors
@@ -299,26 +304,44 @@ impl Principal {
     /// Whether the token may list a folder such as `db/`. The root folder is the empty string.
     #[must_use]
     pub fn can_list(&self, folder: &str) -> bool {
-        with_joined(Folder::Metadata.path(), folder, |path| self.acl.can_list(path))
+        self.acl.can_list_in(&self.mount, folder)
     }
 
     /// Whether any rule allows creating a secret.
     #[must_use]
     pub fn can_create_any(&self) -> bool {
-        self.acl.grants_under(Folder::Data.path(), Capability::Create)
+        self.acl.grants_under(
+            &[self.mount.path(), Folder::Data.path_in(&self.mount)].concat(),
+            Capability::Create,
+        )
+    }
+
+    /// Whether any rule grants access below the mount at `path`. Other callers must not learn whether it exists.
+    #[must_use]
+    pub fn can_see_mount(&self, path: &str) -> bool {
+        self.acl.has_access_under(&format!("{path}/"))
+    }
+
+    /// Selects the secrets of the principal's mount that begin with `prefix`.
+    #[must_use]
+    pub fn scope<'a>(&self, prefix: &'a str) -> Scope<'a> {
+        Scope { mount: self.mount.id(), prefix }
     }
 
     /// Whether `operation` would be authorized.
     #[must_use]
     pub fn may(&self, operation: Operation, name: &SecretName) -> bool {
-        self.acl.allows(operation, name)
+        self.acl.allows_in(&self.mount, operation, name)
     }
 }
 
 /// Authorizes a tokenless read. The caller must have checked the client address against the allowlist.
-#[must_use]
-pub fn permit_tokenless_read(name: &SecretName) -> SecretPermit {
-    SecretPermit { name: name.clone(), operations: Operation::Read.bit(), role_updates: false }
+///
+/// # Errors
+/// [`Denied`] outside the built-in mount.
+pub fn permit_tokenless_read(name: &SecretName) -> Result<SecretPermit, Denied> {
+    let permit = SecretPermit { name: name.clone(), operations: Operation::Read.bit(), role_updates: false };
+    if name.mount().is_none() { Ok(permit) } else { Err(Denied) }
 }
 
 /// Authorizes a scheduled rotation, which has no principal.

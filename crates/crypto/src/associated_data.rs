@@ -24,9 +24,10 @@ impl AssociatedData<'_> {
     /// NUL-terminated domain | format u8 | secret id, 16 bytes | version u64 BE | name length u64 BE | name
     /// ```
     ///
-    /// The encoding is unambiguous because the name is length-prefixed and all other fields have a fixed size.
+    /// The encoding is unambiguous because the name is length-prefixed and all other fields have a fixed size. Outside
+    /// the built-in mount, the name begins with the mount's ID.
     pub(crate) fn encode(&self, format: u8) -> Vec<u8> {
-        let name = self.name.as_str().as_bytes();
+        let name = self.name.as_qualified().as_bytes();
         let mut bytes = Vec::with_capacity(DOMAIN.len() + 1 + 16 + 8 + 8 + name.len());
         bytes.extend_from_slice(DOMAIN);
         bytes.push(format);

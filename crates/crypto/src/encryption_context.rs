@@ -1,5 +1,6 @@
 //! KMS encryption contexts.
 
+use hyperion_vault_core::mount::{CUBBYHOLE_MOUNT, MountId};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::secret::VersionNumber;
 
@@ -12,11 +13,16 @@ pub struct EncryptionContext {
 }
 
 impl EncryptionContext {
-    /// Context for a version's data key: `{"secret": <name>, "version": "<number>"}`.
+    /// Context for a version's data key: `{"secret": <name>, "version": "<number>"}`. Outside the built-in mount, it
+    /// also has `"mount"`: the hex ID of a KV mount, or `cubbyhole`, because a token's fingerprint must not be logged.
     #[must_use]
     pub fn for_version(name: &SecretName, version: VersionNumber) -> EncryptionContext {
-        let pairs = vec![("secret", name.as_str().to_owned()), ("version", version.get().to_string())];
-        EncryptionContext { pairs }
+        let mount = name.mount().map(|mount| match mount {
+            MountId::Kv(id) => ("mount", format!("{:032x}", u128::from_be_bytes(id))),
+            MountId::Cubbyhole(_) => ("mount", CUBBYHOLE_MOUNT.to_owned()),
+        });
+        let pairs = [("secret", name.as_str().to_owned()), ("version", version.get().to_string())];
+        EncryptionContext { pairs: mount.into_iter().chain(pairs).collect() }
     }
 
     /// Context for a cluster's integrity key: `{"cluster": <hex ID>, "purpose": "integrity"}`.

@@ -13,8 +13,8 @@ use hyperion_vault_pipeline::{Call, respond};
 
 use crate::HandlerResult;
 
-const PARAMETERS: [&str; 9] =
-    ["from", "to", "actor", "name", "action", "outcome", "before", "after", "limit"];
+const PARAMETERS: [&str; 10] =
+    ["from", "to", "actor", "name", "mount", "action", "outcome", "before", "after", "limit"];
 
 pub(crate) async fn read(audit_log: &AuditLog, call: &mut Call) -> HandlerResult {
     call.admin_with_query()?;
@@ -29,12 +29,13 @@ pub(crate) async fn read(audit_log: &AuditLog, call: &mut Call) -> HandlerResult
 }
 
 fn parse_query(call: &Call) -> Result<Query, AppError> {
-    let [from, to, actor, name, action, outcome, before, after, limit] = call.query(PARAMETERS)?;
+    let [from, to, actor, name, mount, action, outcome, before, after, limit] = call.query(PARAMETERS)?;
     Ok(Query {
         from: parse_time("from", from.as_deref())?,
         to: parse_time("to", to.as_deref())?,
         actor,
         name,
+        mount: mount.map(|mount| mount.trim_matches('/').to_owned()),
         actions: parse_enum("action", action.as_deref())?.into_iter().collect(),
         outcomes: parse_enum("outcome", outcome.as_deref())?.into_iter().collect(),
         before: parse_seq("before", before.as_deref())?,

@@ -59,7 +59,7 @@ fn require_admin(call: &mut Call) -> Result<Principal, RequestError> {
 }
 
 /// Returns the restore request and whether it is a dry run.
-fn parse_restore(call: &Call) -> Result<(RestoreRequest, bool), AppError> {
+fn parse_restore(call: &mut Call) -> Result<(RestoreRequest, bool), AppError> {
     let [dry_run, prefix, revive_tokens, unreadable, other_cluster] =
         call.query(["dry_run", "prefix", "revive_tokens", "unreadable", "other_cluster"])?;
     let is_dry_run = parse_flag("dry_run", dry_run.as_deref())?;
@@ -68,7 +68,12 @@ fn parse_restore(call: &Call) -> Result<(RestoreRequest, bool), AppError> {
         unreadable: parse_flag("unreadable", unreadable.as_deref())?,
         other_cluster: parse_flag("other_cluster", other_cluster.as_deref())?,
     };
-    Ok((RestoreRequest::parse(prefix, revive_tokens, overrides)?, is_dry_run))
+    // Without this check, `mount=secret` would replace all mounts, and the access rules too.
+    if call.mount().is_built_in() && prefix.is_none() && call.take_mount_parameter()?.is_some() {
+        return Err(AppError::Invalid("restoring only the built-in mount requires a prefix".to_owned()));
+    }
+    let request = RestoreRequest::parse(prefix, revive_tokens, overrides)?;
+    Ok((if let Some(mount) = call.mount().id() { request.in_mount(mount)? } else { request }, is_dry_run))
 }
 
 /// Builds the response, with a header that lists the KMS keys required by the restored secrets.

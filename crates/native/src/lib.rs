@@ -14,6 +14,7 @@ mod idempotency;
 mod if_match;
 mod kms;
 mod lockouts;
+mod mount;
 mod move_copy;
 pub mod openapi;
 mod probes;
@@ -34,6 +35,7 @@ use hyperion_vault_app::authentication::LockoutGuard;
 use hyperion_vault_app::backup::Backups;
 use hyperion_vault_app::cluster::Cluster;
 use hyperion_vault_app::key_status::KeyStatus;
+use hyperion_vault_app::kv_mounts::KvMounts;
 use hyperion_vault_app::readiness::Readiness;
 use hyperion_vault_app::rewrap::RewrapPasses;
 use hyperion_vault_app::roles::Roles;
@@ -50,6 +52,7 @@ type HandlerResult = Result<Response, RequestError>;
 /// The use cases available to handlers. `endpoints.rs` lists the ones that each handler receives.
 pub struct NativeApi {
     pub secrets: Arc<Secrets>,
+    pub kv_mounts: Arc<KvMounts>,
     pub shares: Shares,
     pub roles: Roles,
     pub tokens: Tokens,
@@ -73,6 +76,9 @@ impl Frontend for NativeApi {
     }
 
     fn handle<'a>(&'a self, endpoint: Endpoint, call: &'a mut Call) -> BoxFuture<'a, HandlerResult> {
+        if let Err(error) = mount::select(&self.kv_mounts, endpoint, call) {
+            return Box::pin(async { Err(error) });
+        }
         if idempotency::ENDPOINTS.contains(&endpoint) && call.has_idempotency_key() {
             return Box::pin(idempotency::write_once(self, endpoint, call));
         }

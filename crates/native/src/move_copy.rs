@@ -3,7 +3,6 @@
 use hyperion_vault_api::history::RelocateRequest;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::{MoveCopyPermits, Secrets};
-use hyperion_vault_core::name::SecretName;
 use hyperion_vault_pipeline::Call;
 
 use crate::secrets::{request, response};
@@ -30,7 +29,7 @@ async fn move_or_copy(source: Source, secrets: &Secrets, call: &mut Call) -> Han
     call.reader()?;
     let from = request::parse_parameter(call)?;
     let expected = if_match::parse(&call.headers)?;
-    let to = SecretName::parse(&body.to).map_err(|error| AppError::Invalid(format!("`to` {error}")))?;
+    let to = call.mount().name(&body.to).map_err(|error| AppError::Invalid(format!("`to` {error}")))?;
     call.audit.set_secrets(&[from.clone(), to.clone()]);
     let permits = MoveCopyPermits::authorize(&principal, &from, &to, source == Source::Remove)?;
     let secret = secrets.relocate(&permits, expected.as_ref(), &mut call.audit).await?;

@@ -284,6 +284,7 @@ impl EndpointDoc {
             .query("to", text_schema(), "End time, exclusive (RFC 3339)")
             .query("actor", text_schema(), "Filter by token name or system:<worker>")
             .query("name", text_schema(), "Filter by resource name")
+            .query("mount", text_schema(), "Filter by the path of a KV mount")
             .query("action", text_schema(), "Filter by action")
             .query("outcome", text_schema(), "Filter by outcome")
             .query("before", number_schema(0, i64::MAX), "Return records with a lower sequence number")
@@ -303,6 +304,9 @@ impl EndpointDoc {
             .responses(self.responses(route));
         if route.path.contains("{name}") {
             operation = operation.parameter(path_parameter(route.endpoint));
+        }
+        if crate::mount::ENDPOINTS.contains(&route.endpoint) {
+            operation = operation.parameter(mount());
         }
         if route.freshness.takes_consistency() {
             operation = operation.parameter(consistency());
@@ -360,6 +364,16 @@ fn path_parameter(endpoint: Endpoint) -> Parameter {
         .parameter_in(ParameterIn::Path)
         .required(Required::True)
         .schema(Some(schema))
+        .build()
+}
+
+fn mount() -> Parameter {
+    ParameterBuilder::new()
+        .name("mount")
+        .parameter_in(ParameterIn::Query)
+        .required(Required::False)
+        .description(Some("Path of the KV mount. Defaults to the built-in mount, `secret`"))
+        .schema(Some(ObjectBuilder::new().schema_type(Type::String)))
         .build()
 }
 

@@ -45,7 +45,7 @@ mod tests {
 
     fn endpoint(method: &str, path: &str) -> (Endpoint, String) {
         match resolve(method, path) {
-            Ok(MatchedRoute { route, parameter }) => (route.endpoint, parameter),
+            Ok(MatchedRoute { route, parameter, .. }) => (route.endpoint, parameter),
             Err(error) => panic!("{method} {path}: {error:?}"),
         }
     }
@@ -132,7 +132,7 @@ mod tests {
             let path = pieces.concat();
             let decoded = percent_decode_str(&path).decode_utf8_lossy();
             for method in ["GET", "PUT", "POST", "DELETE"] {
-                let Ok(MatchedRoute { route, parameter }) = resolve(method, &path) else { continue };
+                let Ok(MatchedRoute { route, parameter, .. }) = resolve(method, &path) else { continue };
                 prop_assert_eq!(route.path.replace(PARAMETER, &parameter), decoded.as_ref());
                 prop_assert_eq!(route.method, method);
             }

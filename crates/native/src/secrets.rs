@@ -131,7 +131,7 @@ fn verify_response(outcome: VerifyOutcome, call: &mut Call) -> VerifyAnswer {
 
 pub(crate) async fn batch_read(secrets: &Secrets, call: &mut Call) -> HandlerResult {
     let (reader, body) = call.reader_with::<BatchReadRequest>().await?;
-    let names = request::parse_names(&body.names)?;
+    let names = request::parse_names(&body.names, call.mount())?;
     call.audit.set_secrets(&names);
     let permits = names.iter().map(|name| reader.permit(name)).collect::<Result<Vec<_>, _>>()?;
     let opened = secrets.read_batch(permits).await?;

@@ -12,6 +12,7 @@ use hyperion_vault_api::json;
 use hyperion_vault_app::authentication::UsedToken;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::service_token::ServiceToken;
 use hyperion_vault_core::text_file;
 use hyperion_vault_http::serve::{Peer, PeerCertificates};
@@ -39,6 +40,10 @@ pub struct Call {
     pub headers: HeaderMap,
     /// The TLS client certificates, unless the request came through a proxy.
     pub certificates: Option<PeerCertificates>,
+    /// The mount of the secrets that the request names.
+    pub(crate) mount: Mount,
+    /// The value of `?mount=`, once it was taken from the query.
+    mount_parameter: Option<String>,
     pub(crate) method: Method,
     pub(crate) guard: Arc<Guard>,
     pub(crate) token: Option<PresentedToken>,
@@ -71,6 +76,8 @@ impl Call {
             parameter: String::new(),
             certificates: client_certificates(&head.extensions, client),
             headers: head.headers,
+            mount: Mount::default(),
+            mount_parameter: None,
             method: head.method,
             guard,
             token,
@@ -196,17 +203,32 @@ impl Call {
 
     /// Parses and removes `?consistency=`, if the route accepts it.
     pub(crate) fn take_consistency(&mut self) -> Result<Option<Consistency>, AppError> {
-        let query = self.query.clone().unwrap_or_default();
+        let level = if self.takes_consistency { self.take_parameter(CONSISTENCY)? } else { None };
+        let unknown = || AppError::Invalid("consistency must be local or linearizable".to_owned());
+        level.map(|level| Consistency::parse(&level).ok_or_else(unknown)).transpose()
+    }
+
+    /// Removes `?mount=` from the query and returns its value, also to a restarted handler.
+    ///
+    /// # Errors
+    /// [`AppError::Invalid`] if it is repeated or malformed.
+    pub fn take_mount_parameter(&mut self) -> Result<Option<String>, AppError> {
+        if self.mount_parameter.is_none() {
+            self.mount_parameter = self.take_parameter("mount")?;
+        }
+        Ok(self.mount_parameter.clone())
+    }
+
+    fn take_parameter(&mut self, name: &str) -> Result<Option<String>, AppError> {
+        let Some(query) = &self.query else { return Ok(None) };
         let (matching, rest): (Vec<_>, Vec<_>) =
-            query.split('&').partition(|pair| self.takes_consistency && parameter_name(pair) == CONSISTENCY);
-        let [level] = matching.as_slice() else {
+            query.split('&').partition(|pair| parameter_name(pair) == name);
+        let [pair] = matching.as_slice() else {
             return if matching.is_empty() { Ok(None) } else { Err(duplicate_parameter()) };
         };
-        let level = decode(level.split_once('=').map_or("", |(_, value)| value))?;
-        let consistency = Consistency::parse(&level)
-            .ok_or_else(|| AppError::Invalid("consistency must be local or linearizable".to_owned()))?;
+        let value = decode(pair.split_once('=').map_or("", |(_, value)| value))?;
         self.query = Some(rest.join("&"));
-        Ok(Some(consistency))
+        Ok(Some(value))
     }
 
     fn unknown_parameter(&self, known: &[&str]) -> AppError {

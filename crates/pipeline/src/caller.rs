@@ -31,13 +31,19 @@ impl Call {
         self.token.is_some()
     }
 
-    /// Authenticates the request's token.
+    /// Authenticates the request's token, for the request's mount.
     pub fn principal(&mut self) -> Result<Principal, RequestError> {
         if let Some(used) = &self.used_token {
             self.audit.actor(used.principal.token.as_str());
-            return Ok(used.principal.clone());
+            return Ok(self.in_mount(used.principal.clone()));
         }
-        Ok(self.guard.access.authenticate(self.token.as_deref(), self.client, &mut self.audit)?)
+        let principal =
+            self.guard.access.authenticate(self.token.as_deref(), self.client, &mut self.audit)?;
+        Ok(self.in_mount(principal))
+    }
+
+    fn in_mount(&self, principal: Principal) -> Principal {
+        Principal { mount: self.mount.clone(), ..principal }
     }
 
     /// Authenticates an optional token, and returns `None` if it is missing or invalid. The lockout is enforced here,
@@ -50,7 +56,7 @@ impl Call {
                 if !guard.access.is_valid_generated_token(token, self.client)? {
                     self.record_guess(true)?;
                 }
-                Ok(Some(principal))
+                Ok(Some(self.in_mount(principal)))
             }
             Err(error) if error.may_be_guess() => self.record_unknown_token().map(|()| None),
             Err(AppError::Unauthenticated { .. }) => Ok(None),
@@ -68,7 +74,7 @@ impl Call {
 
     /// Authenticates a reader by address and, if required, by token.
     pub fn reader(&mut self) -> Result<Reader, RequestError> {
-        if self.used_token.is_some() {
+        if self.used_token.is_some() || !self.mount.is_built_in() {
             self.check_reader_address()?;
             return Ok(Reader::Token(Box::new(self.principal()?)));
         }

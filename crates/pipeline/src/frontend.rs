@@ -19,6 +19,18 @@ pub trait Frontend: Send + Sync + 'static {
     /// [`RequestError::NoSuchPath`] and [`RequestError::Method`].
     fn route(&self, method: &str, target: &Uri) -> Result<MatchedRoute<Self::Endpoint>, RequestError>;
 
+    /// Matches the request again if its route depends on the mount table, which may have been stale the first time.
+    ///
+    /// # Errors
+    /// [`RequestError`] if the mount table can't be read.
+    fn reroute(
+        &self,
+        _method: &str,
+        _target: &str,
+    ) -> Result<Option<MatchedRoute<Self::Endpoint>>, RequestError> {
+        Ok(None)
+    }
+
     /// Extracts the token from the request headers.
     fn token(&self, headers: &HeaderMap) -> Option<PresentedToken> {
         bearer(headers)

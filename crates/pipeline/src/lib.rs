@@ -12,6 +12,7 @@ mod freshness;
 mod frontend;
 mod host;
 mod idempotency;
+mod mount;
 mod pipeline;
 pub mod query;
 pub mod respond;

@@ -125,12 +125,15 @@ impl Pipeline {
         };
         let started_at = self.replica.applied_index();
         self.ensure_freshness(route, frontend.ignores_invalid_index(), call).await?;
+        let route = self.reroute(frontend, route, call).await?;
         self.check_lockout(Some(route.admission), call)?;
         let mut result = self.run_handler(frontend, route.endpoint, call).await;
         let kind = ResultKind::of(&result, call);
         if self.must_restart(kind, started_at).await? {
             request::set_basis(Basis::Current);
             call.audit.restart();
+            let route = self.reroute(frontend, route, call).await?;
+            self.check_lockout(Some(route.admission), call)?;
             result = self.run_handler(frontend, route.endpoint, call).await;
         }
         if let Err(RequestError::App(error)) = &result
@@ -140,6 +143,21 @@ impl Pipeline {
             self.guard.lockouts.record_failure(call.client, call.token_guess().filter(|_| is_token_guess));
         }
         result
+    }
+
+    /// Returns the route according to the current mount table, with the state as fresh as that route requires.
+    async fn reroute<F: Frontend>(
+        &self,
+        frontend: &F,
+        first: &'static Route<F::Endpoint>,
+        call: &mut Call,
+    ) -> Result<&'static Route<F::Endpoint>, RequestError> {
+        let Some(matched) = frontend.reroute(call.method.as_str(), call.target())? else { return Ok(first) };
+        let route = call.set_route(matched);
+        if !std::ptr::eq(route, first) && request::basis() != Some(Basis::Current) {
+            self.ensure_freshness(route, frontend.ignores_invalid_index(), call).await?;
+        }
+        Ok(route)
     }
 
     async fn run_handler<F: Frontend>(
@@ -212,7 +230,7 @@ impl Call {
     /// Stores the matched route and sets the audit action, so that rejected requests are audited too.
     fn set_route<E: 'static>(
         &mut self,
-        MatchedRoute { route, parameter }: MatchedRoute<E>,
+        MatchedRoute { route, parameter, mount }: MatchedRoute<E>,
     ) -> &'static Route<E> {
         self.audit.set_action(route.action, route.success);
         // The caller is not authenticated yet. Record only printable ASCII, to limit how much it can add to the log.
@@ -220,6 +238,7 @@ impl Call {
             self.audit.set_name(&parameter);
         }
         self.parameter = parameter;
+        self.set_mount(mount);
         self.takes_consistency = route.freshness.takes_consistency();
         route
     }

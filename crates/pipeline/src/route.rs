@@ -1,6 +1,7 @@
 //! Route metadata used by the pipeline.
 
 use hyperion_vault_audit::Action;
+use hyperion_vault_core::mount::Mount;
 
 /// An HTTP method and path, with their access and consistency requirements.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,4 +69,6 @@ pub struct MatchedRoute<E: 'static> {
     pub route: &'static Route<E>,
     /// The path parameter, percent-decoded but not validated. Empty if the route has none.
     pub parameter: String,
+    /// The mount that the path selects.
+    pub mount: Mount,
 }

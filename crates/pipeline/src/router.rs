@@ -1,5 +1,6 @@
 //! Matches requests against a route table.
 
+use hyperion_vault_core::mount::Mount;
 use percent_encoding::percent_decode_str;
 
 use crate::error::RequestError;
@@ -28,7 +29,7 @@ pub fn resolve<E: Copy>(
         if route.method == method {
             let decoded = percent_decode_str(parameter).decode_utf8();
             let parameter = decoded.map_err(|_| RequestError::NoSuchPath)?.into_owned();
-            return Ok(MatchedRoute { route, parameter });
+            return Ok(MatchedRoute { route, parameter, mount: Mount::default() });
         }
         other_methods.push(route.method);
     }

@@ -13,6 +13,7 @@ use hyperion_vault_app::backup::Backups;
 use hyperion_vault_app::cluster::Cluster;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::key_status::KeyStatus;
+use hyperion_vault_app::kv_mounts::KvMounts;
 use hyperion_vault_app::logins::Logins;
 use hyperion_vault_app::policies::Policies;
 use hyperion_vault_app::readiness::Readiness;
@@ -32,13 +33,13 @@ use crate::handler::sign_in;
 use crate::html::RenderMode;
 use crate::notice::{self, Notice};
 use crate::response::{self, render_mode, render_view};
-use crate::router;
-use crate::session;
 use crate::view::{ErrorPage, StandaloneErrorPage};
+use crate::{mount, router, session};
 
 /// The web UI frontend and the application services that its handlers call.
 pub struct WebUi {
     pub secrets: Arc<Secrets>,
+    pub kv_mounts: Arc<KvMounts>,
     pub shares: Shares,
     pub roles: Roles,
     pub policies: Policies,
@@ -93,8 +94,18 @@ impl WebUi {
     /// Redirects to `address` with a flash message.
     pub(crate) fn redirect_with_notice(&self, call: &Call, notice: &Notice, address: &str) -> HandlerResult {
         let mut response = response::redirect(address)?;
-        response::set_cookie(&mut response, &notice.cookie(self.is_secure(&call.headers)))?;
+        response::set_cookie(
+            &mut response,
+            &notice.cookie(call.mount().path(), self.is_secure(&call.headers)),
+        )?;
         Ok(response)
+    }
+
+    async fn dispatch(&self, endpoint: Endpoint, call: &mut Call) -> HandlerResult {
+        if let Some((path, _)) = mount::split(call.target()) {
+            call.select_mount(&self.kv_mounts, &path)?;
+        }
+        endpoints::dispatch(self, endpoint, call).await
     }
 
     /// Clears the flash cookie so that its message is displayed only once.
@@ -153,7 +164,7 @@ impl Frontend for WebUi {
         call: &'a mut Call,
     ) -> BoxFuture<'a, Result<Response, RequestError>> {
         Box::pin(async move {
-            let result = match endpoints::dispatch(self, endpoint, call).await {
+            let result = match self.dispatch(endpoint, call).await {
                 Ok(response) => self.without_notice(call, response),
                 Err(failure) => Err(failure),
             };

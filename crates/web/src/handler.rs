@@ -24,5 +24,5 @@ use hyperion_vault_pipeline::Call;
 fn secret_name(call: &mut Call) -> Result<SecretName, AppError> {
     let name = call.parameter.clone();
     call.audit.set_name(&name);
-    SecretName::parse(&name).map_err(|_| AppError::NotFound("no such secret"))
+    call.mount().name(&name).map_err(|_| AppError::NotFound("no such secret"))
 }

@@ -20,6 +20,7 @@ mod frontend;
 mod handler;
 mod html;
 mod listing;
+mod mount;
 mod notice;
 mod origin;
 mod payload;

@@ -6,7 +6,7 @@
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 use crate::display;
-use crate::response::resource_url;
+use crate::response::secret_url;
 use crate::view::{Toast, Undo};
 
 pub(crate) const COOKIE: &str = "vault_notice";
@@ -63,11 +63,13 @@ impl Notice {
         Notice { undo: undo.to_string(), ..self }
     }
 
-    pub(crate) fn cookie(&self, is_secure: bool) -> String {
+    /// `mount` is the path of the mount in which an undo applies.
+    pub(crate) fn cookie(&self, mount: &str, is_secure: bool) -> String {
         let code =
             NoticeKind::ALL.iter().find(|(done, ..)| *done == self.done).map_or("", |(_, code, _)| code);
-        let [name, undo] = [&self.name, &self.undo].map(|text| utf8_percent_encode(text, NON_ALPHANUMERIC));
-        cookie(&format!("{code}.{undo}.{name}"), MAX_AGE_SECONDS, is_secure)
+        let [name, undo, mount] =
+            [&self.name, &self.undo, mount].map(|text| utf8_percent_encode(text, NON_ALPHANUMERIC));
+        cookie(&format!("{code}.{undo}.{name}.{mount}"), MAX_AGE_SECONDS, is_secure)
     }
 
     /// Builds a `Set-Cookie` value that deletes the flash cookie.
@@ -75,16 +77,17 @@ impl Notice {
         cookie("", 0, is_secure)
     }
 
-    pub(crate) fn parse(cookie: &[u8]) -> Option<Notice> {
-        let mut parts = std::str::from_utf8(cookie).ok()?.splitn(3, '.');
+    /// Returns the notice as a toast, with an Undo button that addresses its own mount.
+    pub(crate) fn parse_toast(cookie: &[u8]) -> Option<Toast> {
+        let mut parts = std::str::from_utf8(cookie).ok()?.splitn(4, '.');
         let code = parts.next()?;
         let mut next = || Some(percent_decode_str(parts.next()?).decode_utf8().ok()?.into_owned());
-        let (undo, name) = (next()?, next()?);
+        let (undo, name, mount) = (next()?, next()?, next()?);
         let (done, ..) = NoticeKind::ALL.iter().find(|(_, known, _)| *known == code)?;
-        Some(Notice { done: *done, name, undo })
+        Some(Notice { done: *done, name, undo }.toast(&mount))
     }
 
-    pub(crate) fn toast(&self) -> Toast {
+    fn toast(&self, mount: &str) -> Toast {
         let word = NoticeKind::ALL.iter().find(|(done, ..)| *done == self.done).map_or("", |(.., word)| word);
         let name = display::folder_and_name(&self.name).1;
         let field = match self.done {
@@ -96,7 +99,7 @@ impl Notice {
         let before = self.undo.parse::<u64>().ok().filter(|_| self.done == NoticeKind::RolledBack);
         let seen = before.map(|before| ("seen".to_owned(), before.saturating_add(1).to_string()));
         let undo = field.filter(|_| !self.undo.is_empty()).map(|field| Undo {
-            address: resource_url("/ui/secrets/", &self.name),
+            address: secret_url(mount, &self.name),
             fields: [(field.to_owned(), self.undo.clone())].into_iter().chain(seen).collect(),
         });
         Toast { text: format!("{name} {word}").trim().to_owned(), undo }
@@ -116,18 +119,17 @@ mod tests {
     #[test]
     fn cookie_round_trips() {
         let notice = Notice::new(NoticeKind::Deleted, "shop/a;b=ü").with_undo(&"7f3a");
-        let cookie = notice.cookie(true);
+        let cookie = notice.cookie("secret", true);
         let value = cookie.strip_prefix("vault_notice=").unwrap().split(';').next().unwrap();
-        assert_eq!(Notice::parse(value.as_bytes()), Some(notice.clone()));
-        let toast = notice.toast();
+        let toast = Notice::parse_toast(value.as_bytes()).unwrap();
         assert_eq!(toast.text, "a;b=ü deleted");
         assert_eq!(toast.undo.unwrap().address, "/ui/secrets/shop/a;b=%C3%BC");
     }
 
     #[test]
     fn rejects_malformed_cookie() {
-        for other in ["", "deleted", "deleted.x", "steal.x.y", "deleted.%ff.y"] {
-            assert_eq!(Notice::parse(other.as_bytes()), None, "{other}");
+        for other in ["", "deleted", "deleted.x", "steal.x.y.z", "deleted.%ff.y.z"] {
+            assert_eq!(Notice::parse_toast(other.as_bytes()), None, "{other}");
         }
     }
 }

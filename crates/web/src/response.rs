@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 
 use crate::failure::{HandlerError, HandlerResult};
 use crate::html::{RenderMode, View};
-use crate::{HEADERS, REVEALED_SECONDS, asset};
+use crate::{HEADERS, REVEALED_SECONDS, asset, mount};
 
 const HTML: HeaderValue = HeaderValue::from_static("text/html; charset=utf-8");
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
@@ -83,6 +83,11 @@ pub(crate) fn redirect(address: &str) -> HandlerResult {
 /// Appends the percent-encoded `name` to the URL prefix `folder`.
 pub(crate) fn resource_url(folder: &str, name: &str) -> String {
     format!("{folder}{}", utf8_percent_encode(name, &PATH_ENCODE_SET))
+}
+
+/// Returns the address of a secret, or of a folder with a trailing slash, in the mount at `mount`.
+pub(crate) fn secret_url(mount: &str, name: &str) -> String {
+    resource_url(&format!("{}/secrets/", mount::base(mount)), name)
 }
 
 pub(crate) fn asset(asset: &'static asset::Asset) -> Response {

@@ -3,9 +3,17 @@
 use hyperion_vault_pipeline::{MatchedRoute, RequestError, router};
 
 use crate::endpoints::{Endpoint, ROUTES};
+use crate::mount;
 
 pub(crate) fn resolve(method: &str, path: &str) -> Result<MatchedRoute<Endpoint>, RequestError> {
-    router::resolve(&ROUTES, method, path, |_| true)
+    let in_mount = mount::split(path);
+    let matched =
+        router::resolve(&ROUTES, method, in_mount.as_ref().map_or(path, |(_, page)| page), |_| true)?;
+    if in_mount.is_none() || mount::has_page(matched.route.endpoint) {
+        Ok(matched)
+    } else {
+        Err(RequestError::NoSuchPath)
+    }
 }
 
 #[cfg(test)]

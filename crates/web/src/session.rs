@@ -23,7 +23,7 @@ use crate::form::Form;
 use crate::frontend::{FailureCount, WebUi};
 use crate::notice::{self, Notice};
 use crate::origin;
-use crate::view::{Frame, Identity, Sections};
+use crate::view::{Frame, Identity, MountSelector, Sections};
 
 const SESSION: &str = "vault_session";
 /// Maximum session lifetime: one working day.
@@ -41,6 +41,8 @@ pub(crate) struct User {
     name: String,
     pub(crate) now: Timestamp,
     roles: Vec<String>,
+    /// The paths of the additional mounts in which the user has some access.
+    mounts: Vec<String>,
     form_token: TokenFingerprint,
     failures: FailureCount,
 }
@@ -86,7 +88,9 @@ impl WebUi {
         // The last use of a use-limited token has already removed its row.
         let person =
             bearer.as_ref().and_then(user_name).or_else(|| call.used_token().and_then(token_identity));
+        let mounts = self.kv_mounts.enabled()?.into_iter().map(|mount| mount.path.to_string());
         let user = User {
+            mounts: mounts.filter(|path| principal.can_see_mount(path)).collect(),
             name: person.unwrap_or(principal.token.as_str()).to_owned(),
             principal: with_user_name(person, principal),
             now: self.service_tokens.now()?,
@@ -176,6 +180,10 @@ impl User {
         let is_admin = self.is_admin();
         Frame {
             now: self.now,
+            mounts: MountSelector {
+                current: call.mount().path().to_owned(),
+                additional: self.mounts.clone(),
+            },
             identity: Identity { name: self.name().to_owned(), is_admin, roles: self.roles.clone() },
             sections: Sections {
                 create: self.principal.can_create_any(),
@@ -185,7 +193,7 @@ impl User {
                 health: is_admin.then(|| self.failures.count()),
             },
             form_token: self.form_token(),
-            toast: cookie(&call.headers, notice::COOKIE).and_then(Notice::parse).map(|notice| notice.toast()),
+            toast: cookie(&call.headers, notice::COOKIE).and_then(Notice::parse_toast),
         }
     }
 

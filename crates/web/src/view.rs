@@ -37,7 +37,7 @@ pub use edit::{
 };
 pub use error::{ErrorKind, ErrorPage, StandaloneErrorPage};
 pub use field::Field;
-pub use frame::{Frame, Identity, Sections, Toast, Undo};
+pub use frame::{Frame, Identity, MountSelector, Sections, Toast, Undo};
 pub use health::{Backups, Health, KmsStatus, Lockout, Node, NodeState, RecoveryKey, Rewrapping, Rotations};
 pub use relocate::{Relocate, Relocation};
 pub use role::{Grants, Role, Rule};

@@ -47,6 +47,7 @@ def _select_version(draw: Draw, step: Step) -> Step:
 AREA = Area(
     [
         Generator("GET secret/data/{}", SECRETS, adjust=_select_version, weight=5),
+        Generator("GET secret/subkeys/{}", SECRETS, adjust=_select_version),
         Generator("POST secret/data/{}", SECRETS, _value, weight=8),
         Generator("PATCH secret/data/{}", SECRETS, _value, weight=3),
         Generator("DELETE secret/data/{}", SECRETS),

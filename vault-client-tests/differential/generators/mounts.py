@@ -3,8 +3,9 @@
 from ..step import Object, Step
 from .draw import UNKNOWN, Area, Draw, Generator
 
-AUTH_MOUNTS = ("token", "approle", "approle")
-SECRET_MOUNTS = ("secret", "secret", UNKNOWN)
+AUTH_MOUNTS = ("token", "approle", "approle", "team/ci", "team")
+KV_MOUNTS = ("team/kv", "team/kv", "team", "legacy")
+ANY_MOUNTS = ("secret", *KV_MOUNTS, UNKNOWN, *(f"auth/{mount}" for mount in AUTH_MOUNTS))
 
 
 def lease_limits(draw: Draw) -> Object:
@@ -25,20 +26,26 @@ def _auth_mount(draw: Draw, method: str = "approle") -> Object:
     return {"type": method, "config": lease_limits(draw)}
 
 
+def _kv_mount(draw: Draw) -> Object:
+    kind: Object = draw.one({"type": "kv"}, {"type": "kv-v2"}, {"type": "kv", "options": {"version": "1"}})
+    return kind | draw.fields(0.5, config=lease_limits(draw))
+
+
 AREA = Area(
     [
         *(Generator(f"GET sys/{name}", weight=0.4) for name in ("health", "seal-status", "leader", "init")),
-        Generator("GET sys/internal/ui/mounts/{}", ("secret", "secret/data/app", UNKNOWN)),
+        Generator("GET sys/internal/ui/mounts/{}", ("secret", "secret/data/app", "team/kv/data/app", "legacy", UNKNOWN)),
         Generator("GET sys/mounts"),
-        Generator("GET sys/mounts/{}", SECRET_MOUNTS),
-        # The vault has exactly one KV mount, so these two never change the mount table.
-        Generator("POST sys/mounts/{}", ("secret",), lambda _: {"type": "kv-v2"}),
-        Generator("DELETE sys/mounts/{}", (UNKNOWN,)),
-        Generator("GET sys/mounts/{}/tune", SECRET_MOUNTS),
-        Generator("POST sys/mounts/{}/tune", SECRET_MOUNTS, lease_limits),
-        Generator("GET sys/mounts/auth/{}", AUTH_MOUNTS),
-        Generator("GET sys/mounts/auth/{}/tune", AUTH_MOUNTS),
-        Generator("POST sys/mounts/auth/{}/tune", AUTH_MOUNTS, tuning),
+        Generator("GET sys/mounts/{}", ANY_MOUNTS),
+        Generator("POST sys/mounts/{}", (*KV_MOUNTS, "team/kv/inner", "cubbyhole"), _kv_mount, weight=3),
+        Generator("DELETE sys/mounts/{}", (*KV_MOUNTS, UNKNOWN)),
+        # OpenBao moves a mount in the background, so only the requests that it refuses are generated.
+        Generator("POST sys/remount", body=lambda draw: {"from": UNKNOWN, "to": draw.one(*KV_MOUNTS)}, weight=0.4),
+        Generator("GET sys/remount/status/{}", ("00000000-0000-0000-0000-000000000000",), weight=0.2),
+        Generator("POST sys/unseal", body=lambda _: {"key": "00" * 32}, weight=0.2),
+        Generator("GET sys/audit", weight=0.4),
+        Generator("GET sys/mounts/{}/tune", ANY_MOUNTS),
+        Generator("POST sys/mounts/{}/tune", ANY_MOUNTS, lease_limits),
         Generator("GET sys/auth"),
         Generator("GET sys/auth/{}", AUTH_MOUNTS),
         Generator("POST sys/auth/{}", AUTH_MOUNTS, _auth_mount),

@@ -61,6 +61,7 @@ AREA = Area(
         Generator("POST auth/token/revoke-self", weight=0.3),
         Generator("POST auth/token/revoke", body=_token, weight=0.4),
         Generator("POST auth/token/revoke-accessor", body=_accessor, weight=0.4),
+        Generator("POST auth/token/revoke-orphan", body=_token, weight=0.4),
         Generator("LIST auth/token/accessors", weight=0.4),
     ],
     _setup,

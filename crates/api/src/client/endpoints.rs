@@ -1,5 +1,6 @@
 //! Client methods for secrets, access control and administration.
 
+use hyperion_vault_core::mount::{BUILT_IN_MOUNT, KvVersion};
 use percent_encoding::percent_decode_str;
 use reqwest::Method;
 use serde::Deserialize;
@@ -91,8 +92,18 @@ impl Client {
         struct Keys {
             keys: Vec<String>,
         }
-        let response = self.execute(ApiRequest::get(Path::kv_folder(folder)?)).await?;
-        Ok(read_json::<ListResponse>(response).await?.data.keys)
+        let path = match &self.mount {
+            Some(mount) => Path::kv_folder(mount, self.kv_version(mount).await?, folder)?,
+            None => Path::kv_folder(BUILT_IN_MOUNT, KvVersion::V2, folder)?,
+        };
+        Ok(read_json::<ListResponse>(self.execute(ApiRequest::get(path)).await?).await?.data.keys)
+    }
+
+    async fn kv_version(&self, mount: &str) -> Result<KvVersion, ClientError> {
+        let described: serde_json::Value =
+            read_json(self.execute(ApiRequest::get(Path::kv_mount(mount)?)).await?).await?;
+        let is_versioned = described.pointer("/data/options/version").is_some_and(|version| version == "2");
+        Ok(if is_versioned { KvVersion::V2 } else { KvVersion::V1 })
     }
 
     pub(super) async fn read_pages<T: DeserializeOwned>(

@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::net::IpAddr;
 
+use hyperion_vault_core::mount::{KvVersion, NATIVE_ROOTS};
 use hyperion_vault_core::name::{RoleName, SecretName, TokenName};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -29,10 +30,28 @@ impl Path {
         Ok(Path(format!("/v1/versions/{}", encode_name(name.as_str()))))
     }
 
-    pub(super) fn kv_folder(folder: &str) -> Result<Path, ClientError> {
+    pub(super) fn kv_folder(mount: &str, version: KvVersion, folder: &str) -> Result<Path, ClientError> {
         let folder =
             SecretName::parse(folder.trim_end_matches('/')).map_err(|error| invalid("folder", error))?;
-        Ok(Path(format!("/v1/secret/metadata/{}/?list=true", encode_name(folder.as_str()))))
+        let metadata = if version == KvVersion::V2 { "/metadata" } else { "" };
+        Ok(Path(format!(
+            "/v1/{}{metadata}/{}/?list=true",
+            encode_mount(mount)?,
+            encode_name(folder.as_str())
+        )))
+    }
+
+    /// Describes a KV mount to any token that has access in it.
+    pub(super) fn kv_mount(mount: &str) -> Result<Path, ClientError> {
+        Ok(Path(format!("/v1/sys/internal/ui/mounts/{}", encode_mount(mount)?)))
+    }
+
+    /// Adds `?mount=` if the route concerns secrets.
+    pub(super) fn in_mount(self, mount: Option<&str>) -> Path {
+        let root = self.0.strip_prefix("/v1/").and_then(|rest| rest.split(['/', '?']).next());
+        let is_outside = |root| matches!(root, "admin" | "backup" | "roles" | "shares" | "tokens");
+        let takes_mount = root.is_some_and(|root| NATIVE_ROOTS.contains(&root) && !is_outside(root));
+        self.with(mount.filter(|_| takes_mount).map(|mount| ("mount", mount)).as_slice())
     }
 
     pub(super) fn role(name: &str) -> Result<Path, ClientError> {
@@ -47,7 +66,7 @@ impl Path {
 
     /// The login path of an auth method. Userpass includes the username.
     pub(super) fn login(mount: &str, user: Option<&str>) -> Result<Path, ClientError> {
-        let mount = RoleName::parse(mount).map_err(|error| invalid("mount", error))?;
+        let mount = encode_mount(mount)?;
         let user = match user {
             None => String::new(),
             Some(user) if user.contains('/') => return Err(invalid("username", "must not contain '/'")),
@@ -61,7 +80,7 @@ impl Path {
 
     /// The path for one step of an OIDC login.
     pub(super) fn sign_on(mount: &str, step: &'static str) -> Result<Path, ClientError> {
-        let mount = RoleName::parse(mount).map_err(|error| invalid("mount", error))?;
+        let mount = encode_mount(mount)?;
         Ok(Path(format!("/v1/auth/{mount}/oidc/{step}")))
     }
 
@@ -105,6 +124,11 @@ impl Path {
 /// Builds a validation error locally, in the same form as the server's.
 pub(super) fn invalid(field: &str, error: impl Display) -> ClientError {
     ClientError::Refused { status: INVALID, message: format!("{field} {error}"), request_id: None }
+}
+
+fn encode_mount(path: &str) -> Result<String, ClientError> {
+    let path = SecretName::parse(path).map_err(|error| invalid("mount", error))?;
+    Ok(encode_name(path.as_str()))
 }
 
 /// Percent-encodes a name, preserving `/`.

@@ -73,6 +73,7 @@ mod tests {
             client: None,
             action: Action::SecretRead,
             name: None,
+            mount: None,
             secrets: Vec::new(),
             version: None,
             pass: None,

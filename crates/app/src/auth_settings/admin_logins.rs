@@ -74,12 +74,13 @@ impl AuthSettings {
 }
 
 /// The other settings of the mount whose roles the author of `setting` can obtain: a configuration chooses the trusted
-/// issuer, and a JWT role chooses the claim that lists the groups.
+/// issuer, a CRL the revoked certificates, and a JWT role the claim that lists the groups.
 const fn controlled_kinds(setting: &AuthSetting) -> &'static [AuthKind] {
     match setting {
         AuthSetting::JwtConfig(_) => &[AuthKind::JwtRole, AuthKind::Group],
         AuthSetting::JwtRole(JwtRole { groups_claim: Some(_), .. }) => &[AuthKind::Group],
         AuthSetting::KubernetesConfig(_) => &[AuthKind::KubernetesRole],
+        AuthSetting::CertificateConfig(_) | AuthSetting::Crl(_) => &[AuthKind::CertificateRole],
         AuthSetting::Mount(_)
         | AuthSetting::TokenRole(_)
         | AuthSetting::AppRole(_)
@@ -88,6 +89,7 @@ const fn controlled_kinds(setting: &AuthSetting) -> &'static [AuthKind] {
         | AuthSetting::User(_)
         | AuthSetting::CertificateRole(_)
         | AuthSetting::Group(_)
-        | AuthSetting::SecretsMount(_) => &[],
+        | AuthSetting::SecretsMount(_)
+        | AuthSetting::KvMount(_) => &[],
     }
 }

@@ -14,7 +14,7 @@ const ADDRESS_NOT_ALLOWED: &str = "address not allowed";
 
 /// A client that is allowed to read secrets.
 pub enum Reader {
-    /// Authorized by address alone. May read any secret.
+    /// Authorized by address alone. May read any secret of the built-in mount.
     Address,
     /// Limited to the token's permissions.
     Token(Box<Principal>),
@@ -25,7 +25,7 @@ impl Reader {
     /// [`AppError::Denied`] if the token may not read the secret.
     pub fn permit(&self, name: &SecretName) -> Result<SecretPermit, AppError> {
         match self {
-            Reader::Address => Ok(permit_tokenless_read(name)),
+            Reader::Address => Ok(permit_tokenless_read(name)?),
             Reader::Token(principal) => Ok(principal.authorize(Action::Read, name)?),
         }
     }

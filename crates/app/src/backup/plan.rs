@@ -1,15 +1,16 @@
 //! Computes the changes that a restore would make by comparing the sorted backup records with the current state.
 
 use std::borrow::Cow;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use hyperion_vault_core::auth::AuthKind;
+use hyperion_vault_core::mount::MountId;
 use hyperion_vault_core::policy::{Principal, Role};
 use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_core::state::table::auth_settings::StoredSetting;
 use hyperion_vault_core::state::table::policies::StoredPolicy;
-use hyperion_vault_core::state::table::{auth_settings, policies, roles, secrets, tokens};
+use hyperion_vault_core::state::table::{auth_settings, kv_mounts, policies, roles, secrets, tokens};
 use hyperion_vault_core::state::{AccessRecord, StateFault};
 use hyperion_vault_core::token::Token;
 
@@ -117,6 +118,9 @@ struct Comparison<'a> {
     tokens: RecordDiff<'a, Token>,
     policies: RecordDiff<'a, StoredPolicy>,
     settings: RecordDiff<'a, StoredSetting>,
+    view: &'a View,
+    /// The paths of the backup's mounts, by ID.
+    mounts: BTreeMap<[u8; 16], String>,
 }
 
 impl<'a> Comparison<'a> {
@@ -126,8 +130,10 @@ impl<'a> Comparison<'a> {
         Comparison {
             request,
             caller,
+            view,
+            mounts: BTreeMap::new(),
             secrets: RecordDiff::new(move |last: Option<&Secret>| {
-                secrets::page(rows, prefix, last.map(|last| last.name.as_str()), PAGE_RECORDS)
+                secrets::page_visible(rows, prefix, last.map(|last| &last.name), PAGE_RECORDS)
             }),
             roles: RecordDiff {
                 kept: caller.role.as_ref().map(ToString::to_string),
@@ -169,6 +175,7 @@ impl<'a> Comparison<'a> {
                     self.policies.observe(&policy, |current| current.mac_input() == policy.mac_input())?;
                 }
                 AccessRecord::AuthSetting(setting) => {
+                    self.mounts.extend(setting.kv_mount().map(|mount| (mount.id, mount.path.to_string())));
                     self.settings.observe(&setting, |current| current.setting == setting.setting)?;
                 }
                 // These records have no user-visible name.
@@ -181,7 +188,11 @@ impl<'a> Comparison<'a> {
 
     /// Returns the differences in secrets, roles, tokens, policies and settings, in that order.
     fn finish(self) -> Result<[Difference; 5], CompareError> {
-        let secrets = self.secrets.finish()?;
+        let mut secrets = self.secrets.finish()?;
+        let Difference { added, changed, removed } = &mut secrets;
+        for name in [added, changed, removed].into_iter().flat_map(|names| &mut names.names) {
+            *name = with_mount_path(name, &self.mounts, self.view)?;
+        }
         if self.request.prefix.is_some() {
             let [roles, tokens, policies, settings] = Default::default();
             return Ok([secrets, roles, tokens, policies, settings]);
@@ -189,6 +200,20 @@ impl<'a> Comparison<'a> {
         let (roles, tokens) = (self.roles.finish()?, self.tokens.finish()?);
         Ok([secrets, roles, tokens, self.policies.finish()?, self.settings.finish()?])
     }
+}
+
+/// Formats a qualified name as `MOUNT:NAME`, or as `NAME` in the built-in mount.
+fn with_mount_path(
+    qualified: &str,
+    backed_up: &BTreeMap<[u8; 16], String>,
+    view: &View,
+) -> Result<String, StateFault> {
+    let (prefix, name) = MountId::split_name(qualified);
+    Ok(match MountId::from_name_prefix(prefix) {
+        None => name.to_owned(),
+        Some(MountId::Kv(id)) if let Some(path) = backed_up.get(&id) => format!("{path}:{name}"),
+        Some(id) => format!("{}:{name}", kv_mounts::label(&**view, id)?),
+    })
 }
 
 /// Returns whether the restore leaves the token unchanged.
@@ -210,9 +235,10 @@ trait Named {
     }
 }
 
+/// [`Comparison::finish`] replaces the mount IDs with paths.
 impl Named for Secret {
     fn name(&self) -> Cow<'_, str> {
-        self.name.as_str().into()
+        self.name.as_qualified().into()
     }
 }
 
@@ -240,13 +266,19 @@ impl Named for StoredSetting {
         let path = match self.setting.kind() {
             AuthKind::Mount => format!("auth/{mount}"),
             AuthKind::TokenRole => format!("auth/token/roles/{name}"),
-            AuthKind::JwtConfig | AuthKind::KubernetesConfig => format!("auth/{mount}/config"),
+            AuthKind::JwtConfig | AuthKind::KubernetesConfig | AuthKind::CertificateConfig => {
+                format!("auth/{mount}/config")
+            }
             AuthKind::AppRole | AuthKind::JwtRole | AuthKind::KubernetesRole => {
                 format!("auth/{mount}/role/{name}")
             }
             AuthKind::User => format!("auth/{mount}/users/{name}"),
             AuthKind::CertificateRole => format!("auth/{mount}/certs/{name}"),
             AuthKind::Group => format!("auth/{mount}/group/{name}"),
+            AuthKind::Crl => format!("auth/{mount}/crls/{name}"),
+            AuthKind::KvMount => {
+                format!("sys/mounts/{}", self.kv_mount().map_or(name, |kv| kv.path.as_str()))
+            }
             AuthKind::SecretsMount => format!("{mount}/config"),
         };
         path.into()

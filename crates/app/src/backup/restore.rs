@@ -114,7 +114,7 @@ impl Backups {
         let (view, origin) = (self.dependencies.replica.view(), checked.verified.header.cluster_id);
         if self.is_own(&checked.verified)?
             || request.overrides.other_cluster
-            || secrets::page(&*view, "", None, 1)?.is_empty()
+            || secrets::page_visible(&*view, "", None, 1)?.is_empty()
         {
             return Ok(());
         }

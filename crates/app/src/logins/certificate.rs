@@ -2,13 +2,14 @@
 //! which certificates are trusted.
 
 mod names;
+mod revocation;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthName, CertificateRole, InertChange, MethodSetting};
+use hyperion_vault_core::auth::{AuthName, CertificateConfig, CertificateRole, InertChange, MethodSetting};
 use hyperion_vault_core::service_token::{TokenGrant, TokenText};
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::time::Timestamp;
@@ -22,9 +23,12 @@ use super::issue::LoginIdentity;
 use super::settings::{SettingInput, invalid};
 use super::token_input::TokenSettingsInput;
 use super::{LoginError, Logins, MountedAuthMethod, Origin};
+use crate::auth_settings::AuthSettings;
 use crate::error::AppError;
 use crate::service_tokens::{IssuedServiceToken, renewal_refused};
 use names::CertificateNames;
+use revocation::Revocations;
+pub use revocation::{CrlInput, decimal_serials};
 
 /// Maximum length of a client's certificate chain.
 const CHAIN_MAX: usize = 8;
@@ -99,11 +103,12 @@ fn trusted_certificates(role: &CertificateRole) -> Option<Vec<CertificateDer<'st
     CertificateDer::pem_slice_iter(role.certificate_pem.as_bytes()).collect::<Result<_, _>>().ok()
 }
 
-/// Checks that the leaf is currently valid, is pinned by the role or issued by its CA, and satisfies its name
+/// Checks that the leaf is currently valid and not revoked, is pinned by the role or issued by its CA, and satisfies its name
 /// constraints.
 fn validate(
     role: &CertificateRole,
     presented: &PresentedCertificates,
+    revoked: &Revocations,
     now: Timestamp,
 ) -> Result<CertificateNames, LoginError> {
     let refused = |detail, reason: &str| LoginError::not_admitted(detail, reason);
@@ -114,7 +119,14 @@ fn validate(
     let names = CertificateNames::read(leaf);
     let names = names
         .ok_or_else(|| refused("malformed client certificate", "failed to parse the client certificate"))?;
-    let trusted = trusted_certificates(role).unwrap_or_default();
+    if presented.iter().any(|certificate| revoked.contains(certificate)) {
+        return Err(refused(
+            "revoked client certificate",
+            "the certificate or one of its CAs has been revoked",
+        ));
+    }
+    let mut trusted = trusted_certificates(role).unwrap_or_default();
+    trusted.retain(|certificate| !revoked.contains(certificate));
     if !names.is_valid_at(now) {
         return Err(refused("expired client certificate", "the certificate is expired or not valid yet"));
     }
@@ -137,12 +149,21 @@ fn validate(
 
 /// Checks that the connection presents the certificate used at login, and that the role still accepts it.
 pub(super) fn check_renewal(
+    settings: &AuthSettings,
+    mount: &AuthName,
     role: &CertificateRole,
     grant: &TokenGrant,
     presented: &PresentedCertificates,
     now: Timestamp,
 ) -> Result<(), AppError> {
-    let names = validate(role, presented, now).map_err(renewal_refused)?;
+    if settings
+        .find::<CertificateConfig>(mount, &AuthName::default())?
+        .is_some_and(|config| config.disables_binding)
+    {
+        return Ok(());
+    }
+    let names =
+        validate(role, presented, &Revocations::load(settings, mount)?, now).map_err(renewal_refused)?;
     if names.metadata().iter().any(|(key, value)| grant.metadata.get(key) != Some(value)) {
         return Err(renewal_refused("the client certificate differs from the one used at login"));
     }
@@ -211,10 +232,11 @@ impl Logins {
     ) -> Result<RoleMatch, LoginError> {
         let unknown = || LoginError::UnknownRole("no matching role for this certificate");
         let now = self.replica.now(&self.replica.view())?;
+        let revoked = Revocations::load(&self.settings, mounted.name())?;
         if !role.is_empty() {
             let name = AuthName::parse(role).map_err(|_| unknown())?;
             let role: CertificateRole = self.setting(mounted, &name)?.ok_or_else(unknown)?;
-            let names = validate(&role, presented, now);
+            let names = validate(&role, presented, &revoked, now);
             return Ok(RoleMatch { name, role, names });
         }
         if presented.is_empty() {
@@ -226,7 +248,7 @@ impl Logins {
         for name in self.settings.names(mounted.name(), CertificateRole::KIND)?.iter().take(ROLES_TRIED_MAX) {
             let name = AuthName::parse(name).map_err(AppError::internal)?;
             let Some(role) = self.setting::<CertificateRole>(mounted, &name)? else { continue };
-            if let Ok(names) = validate(&role, presented, now) {
+            if let Ok(names) = validate(&role, presented, &revoked, now) {
                 return Ok(RoleMatch { name, role, names: Ok(names) });
             }
         }

@@ -30,7 +30,7 @@ pub(crate) fn current_login_source(
     let (kind, name) = login_role(grant, mount.method).ok_or_else(gone)?;
     let source = settings.get(&mount_name, kind, &name)?.ok_or_else(gone)?;
     if let AuthSetting::CertificateRole(role) = &source {
-        certificate::check_renewal(role, grant, certificates, now)?;
+        certificate::check_renewal(settings, &mount_name, role, grant, certificates, now)?;
     }
     let groups = match &source {
         AuthSetting::JwtRole(JwtRole { groups_claim: Some(_), .. }) => {

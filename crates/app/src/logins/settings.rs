@@ -46,6 +46,11 @@ impl Logins {
         Ok(self.settings.mount(&name)?.map(|mount| MountedAuthMethod { name, mount }))
     }
 
+    /// Returns the auth method mounted at or above `auth/<path>`, if any.
+    pub fn containing(&self, path: &str) -> Result<Option<MountedAuthMethod>, AppError> {
+        Ok(self.settings.mount_containing(path)?.map(|(name, mount)| MountedAuthMethod { name, mount }))
+    }
+
     /// Returns the names that match no native API role and therefore grant nothing yet.
     pub fn missing_roles(&self, names: &[String]) -> Result<Vec<String>, AppError> {
         let view = self.replica.view();

@@ -111,7 +111,7 @@ impl Secrets {
 
     fn allows_unconditional_write(&self, view: &View, name: &SecretName) -> Result<(), ChangeError> {
         secrets::get(&**view, name)?.ok_or(Refusal::SecretNotFound)?;
-        if self.requires_check_and_set(Some(name))? {
+        if self.requires_check_and_set(name)? {
             let message = "check-and-set is required for this secret (cas_required): send its current version in If-Match";
             return Err(AppError::Invalid(message.to_owned()).into());
         }

@@ -352,8 +352,10 @@ impl Secrets {
         let mut page = DeletedPage { secrets: Vec::new(), next_after: query.after.clone() };
         let limit = query.limit.min(PAGE_ITEMS_MAX);
         for _ in 0..LIST_SCANNED_MAX / LIST_CHUNK {
-            let last = page.next_after.as_ref().map(DeletedCursor::hidden_name);
-            let chunk = secrets::deleted_page(&*view, &query.prefix, last.as_ref(), LIST_CHUNK)?;
+            let last =
+                page.next_after.as_ref().map(|after| after.hidden_name().in_mount(principal.mount.id()));
+            let chunk =
+                secrets::deleted_page(&*view, principal.scope(&query.prefix), last.as_ref(), LIST_CHUNK)?;
             let is_last_chunk = chunk.len() < LIST_CHUNK;
             for secret in chunk {
                 if page.secrets.len() == limit {

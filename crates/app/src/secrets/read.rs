@@ -223,7 +223,7 @@ impl Secrets {
         let part = query.contains.to_lowercase();
         let has_part = |name: &str| part.is_empty() || name.to_lowercase().contains(&part);
         for _ in 0..LIST_SCANNED_MAX / LIST_CHUNK {
-            let chunk = secrets::page(&*view, &query.prefix, after.as_deref(), LIST_CHUNK)?;
+            let chunk = secrets::page(&*view, principal.scope(&query.prefix), after.as_deref(), LIST_CHUNK)?;
             let last_chunk = chunk.len() < LIST_CHUNK;
             for secret in chunk {
                 if page.secrets.len() == limit {

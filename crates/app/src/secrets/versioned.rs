@@ -8,8 +8,7 @@ use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, Operation, Principal, SecretPermit};
 use hyperion_vault_core::secret::{Secret, SecretFormat, VersionNumber};
 use hyperion_vault_core::state::command::{ChangeVersions, MetadataChange, SetHistory, Setting};
-use hyperion_vault_core::state::table::auth_settings::secrets_mount;
-use hyperion_vault_core::state::table::{secrets, versions};
+use hyperion_vault_core::state::table::{kv_mounts, secrets, versions};
 use hyperion_vault_core::state::{Command, Refusal};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_crypto::SecretPayload;
@@ -78,31 +77,36 @@ impl Secrets {
         Ok(Some(SecretState { format: secret.format, is_readable }))
     }
 
-    /// Returns whether writes must specify the version that they replace. Without a name, checks only the mount.
-    pub fn requires_check_and_set(&self, name: Option<&SecretName>) -> Result<bool, AppError> {
+    /// Returns whether writes must specify the version that they replace.
+    pub fn requires_check_and_set(&self, name: &SecretName) -> Result<bool, AppError> {
         let view = self.replica.view();
-        if secrets_mount(&*view)?.requires_check_and_set {
+        if mount_settings(&view, name)?.requires_check_and_set {
             return Ok(true);
         }
-        let Some(name) = name else { return Ok(false) };
         let Some(secret) = secrets::get(&*view, name)? else { return Ok(false) };
         Ok(versions::history(&*view, &secret, self.replica.now(&view)?)?.settings.requires_check_and_set)
     }
 
-    /// Reads a version, by default the current one. Returns `None` if the secret or version does not exist.
+    /// Reads a version, by default the current one. Returns `None` if the secret or version does not exist. With a
+    /// permit for [`Operation::ReadSubkeys`], the caller must disclose only the keys.
     pub async fn read_version(
         &self,
         permit: SecretPermit,
         number: Option<VersionNumber>,
     ) -> Result<Option<FoundVersion>, AppError> {
         let view = self.replica.view();
-        let Some(secret) = secrets::get(&*view, permit.name_for(Action::Read)?)? else { return Ok(None) };
+        let name = permit.name_for(Action::Read).or_else(|_| permit.name_for(Operation::ReadSubkeys))?;
+        let Some(secret) = secrets::get(&*view, name)? else { return Ok(None) };
         let now = self.replica.now(&view)?;
         let History { settings, versions, .. } = versions::history(&*view, &secret, now)?;
         let number = number.unwrap_or(secret.current);
         // Skip the mount lookup for the current version, which most reads request.
         let is_visible = number == secret.current
-            || is_visible(number, &secret, visible_versions(&settings, &secrets_mount(&*view)?));
+            || is_visible(
+                number,
+                &secret,
+                visible_versions(&settings, &mount_settings(&view, &secret.name)?),
+            );
         let found = versions.into_iter().find(|version| is_visible && version.number == number);
         let Some(metadata) = found else { return Ok(None) };
         let payload = match metadata.state(&secret, now) {
@@ -246,7 +250,7 @@ impl Secrets {
         let view = self.replica.view();
         let (mut names, mut next): (Vec<String>, String) = (Vec::new(), folder.to_owned());
         loop {
-            let chunk = secrets::page_from(&*view, folder, &next, LIST_CHUNK)?;
+            let chunk = secrets::page_from(&*view, principal.scope(folder), &next, LIST_CHUNK)?;
             let Some(last) = chunk.last() else { return Ok(names) };
             next = after(folder, last.name.as_str());
             for secret in &chunk {
@@ -268,7 +272,7 @@ impl Secrets {
         let Some(secret) = secrets::get(&**view, name)? else { return Ok(None) };
         let now = self.replica.now(view)?;
         let History { settings, mut versions, .. } = versions::history(&**view, &secret, now)?;
-        let visible = visible_versions(&settings, &secrets_mount(&**view)?);
+        let visible = visible_versions(&settings, &mount_settings(view, name)?);
         versions.retain(|version| is_visible(version.number, &secret, visible));
         Ok(Some(VersionedSecret { secret, settings, versions, now }))
     }
@@ -285,6 +289,10 @@ impl Secrets {
         })?;
         self.open_version(secret, number, &stored).await
     }
+}
+
+fn mount_settings(view: &View, name: &SecretName) -> Result<SecretsMount, AppError> {
+    Ok(kv_mounts::settings_for(&**view, name)?.unwrap_or_default())
 }
 
 /// The next write enforces an explicit limit, so every stored version is visible. The default stores one more than KV v2 shows.

@@ -22,7 +22,7 @@ impl Secrets {
         let mut visible = Vec::new();
         let mut after: Option<String> = None;
         for _ in 0..SCANNED_MAX / CHUNK {
-            let chunk = secrets::page(&*view, prefix, after.as_deref(), CHUNK)?;
+            let chunk = secrets::page(&*view, principal.scope(prefix), after.as_deref(), CHUNK)?;
             let is_last = chunk.len() < CHUNK;
             after = chunk.last().map(|secret| secret.name.to_string());
             visible.extend(chunk.into_iter().filter(|secret| principal.may(Operation::List, &secret.name)));

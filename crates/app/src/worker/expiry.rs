@@ -15,6 +15,7 @@ use hyperion_vault_telemetry::request_id::RequestIds;
 
 use super::supervisor::{Job, RunsOn};
 use crate::error::AppError;
+use crate::kv_mounts::audit_secret;
 use crate::ports::View;
 use crate::replica::Replica;
 
@@ -94,7 +95,7 @@ impl Expiry {
         let id = self.request_ids.next();
         let mut audit =
             AuditContext::for_worker(Arc::clone(&self.audit_log), id, "expiry", Action::SecretExpire);
-        audit.set_name(entry.name.as_str());
+        audit_secret(&self.replica, &entry.name, &mut audit);
         audit.version(entry.version.get());
         audit.record_before_change().await?;
         Ok(audit)

@@ -18,6 +18,7 @@ use hyperion_vault_telemetry::request_id::RequestIds;
 
 use super::supervisor::{Job, RunsOn};
 use crate::error::AppError;
+use crate::kv_mounts::audit_secret;
 use crate::ports::View;
 use crate::replica::Replica;
 
@@ -90,7 +91,7 @@ impl Purge {
         let id = self.request_ids.next();
         let mut audit =
             AuditContext::for_worker(Arc::clone(&self.audit_log), id, "purge", Action::SecretPurge);
-        audit.set_name(name.as_str());
+        audit_secret(&self.replica, name, &mut audit);
         audit.record_before_change().await?;
         Ok(audit)
     }

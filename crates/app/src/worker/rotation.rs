@@ -131,7 +131,7 @@ impl Rotation {
     }
 
     async fn rotate(&self, due: &RotationDue, secret: Secret) {
-        let mut audit = self.attempts.dependencies.audit(Action::SecretRotate, &due.name);
+        let mut audit = self.attempts.dependencies.audit(&self.replica, Action::SecretRotate, &due.name);
         let done = self.secrets.rotate_due(permit_scheduled_rotation(&due.name), due.at, &mut audit).await;
         self.metrics.rotation(done.is_ok());
         match done {

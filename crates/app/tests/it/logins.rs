@@ -131,7 +131,13 @@ fn permit<C: ApiCall>(call: C) -> Permit<C> {
     let role = Role::built_in(Timestamp::from_unix_ms(0)).unwrap();
     let acl = Arc::new(Acl::from_role(&role));
     let fingerprint = TokenFingerprint::from_bytes([0; 32]);
-    let admin = Principal { token: token("test"), fingerprint, role: Some(role.name), acl };
+    let admin = Principal {
+        token: token("test"),
+        fingerprint,
+        role: Some(role.name),
+        acl,
+        mount: hyperion_vault_core::mount::Mount::default(),
+    };
     admin.permit(call).unwrap()
 }
 

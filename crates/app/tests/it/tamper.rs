@@ -189,7 +189,7 @@ fn check_error(case: &str, failure: AppError, tampering: &str) -> String {
 }
 
 fn permit(name: &str) -> SecretPermit {
-    permit_tokenless_read(&SecretName::parse(name).unwrap())
+    permit_tokenless_read(&SecretName::parse(name).unwrap()).unwrap()
 }
 
 fn admin(action: Action, name: &str) -> SecretPermit {

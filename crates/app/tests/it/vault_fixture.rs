@@ -254,17 +254,17 @@ impl Vault {
     }
 
     pub(crate) async fn read(&self, secret: &str) -> OpenedSecret {
-        self.secrets.read(permit_tokenless_read(&name(secret)), None).await.unwrap()
+        self.secrets.read(permit_tokenless_read(&name(secret)).unwrap(), None).await.unwrap()
     }
 
     pub(crate) async fn read_batch(&self, names: &[String]) -> Result<Vec<Option<String>>, AppError> {
-        let permits = names.iter().map(|secret| permit_tokenless_read(&name(secret))).collect();
+        let permits = names.iter().map(|secret| permit_tokenless_read(&name(secret)).unwrap()).collect();
         let opened = self.secrets.read_batch(permits).await?;
         Ok(opened.into_iter().map(|opened| opened.map(value)).collect())
     }
 
     pub(crate) async fn verify(&self, secret: &str, value: &str) -> Result<VerifyOutcome, AppError> {
-        let permit = permit_tokenless_read(&name(secret));
+        let permit = permit_tokenless_read(&name(secret)).unwrap();
         self.secrets.verify(permit, &Plaintext::from(value.as_bytes())).await
     }
 }

@@ -24,6 +24,7 @@ pub(crate) fn read_event(name: &str) -> Event {
         client: Some(IpAddr::from([10, 0, 0, 7])),
         action: Action::SecretRead,
         name: Some(name.to_owned()),
+        mount: None,
         secrets: Vec::new(),
         version: Some(3),
         pass: None,

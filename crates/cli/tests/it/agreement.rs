@@ -3,7 +3,7 @@
 //! The expected decision comes from `sys/capabilities-self` and the requirements in [`cases`], not from the server's
 //! operation table. The observed decision is the effect: a value in the response, or a change of the stored secret.
 
-mod caller;
+pub(crate) mod caller;
 mod canary;
 mod cases;
 mod fixture;

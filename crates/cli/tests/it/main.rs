@@ -33,6 +33,7 @@ mod login_settings;
 mod malformed_input;
 mod master_key;
 mod matrix;
+mod mounts;
 mod offline_storage;
 mod openapi;
 mod operator;

@@ -3,7 +3,9 @@
 mod admin_logins;
 mod capabilities;
 mod groups;
+mod nested_paths;
 mod openbao_parity;
+mod orphans;
 mod renewal;
 mod token_limits;
 mod wrapping;

@@ -1,20 +1,24 @@
 //! Handlers for the TLS certificate auth method.
 
 use hyperion_vault_app::logins::{
-    CertificateRoleInput, LoginError, MountedAuthMethod, Origin, PresentedCertificates,
+    CertificateRoleInput, CrlInput, LoginError, MountedAuthMethod, Origin, PresentedCertificates,
+    decimal_serials,
 };
 use hyperion_vault_app::service_tokens::IssuedServiceToken;
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::CertificateRole;
+use hyperion_vault_core::auth::{CertificateConfig, CertificateRole, Crl};
+use hyperion_vault_core::policy::call::ReadSetting;
 use hyperion_vault_pipeline::RequestError;
 use serde::Serialize;
+use serde_json::{Map, Value, json};
 
 use super::token_fields::{self, TokenFields};
-use super::{ManagementRequest, unsupported};
+use super::{ManagementRequest, required, unsupported};
 use crate::VaultApi;
+use crate::error::invalid;
 use crate::fields::Fields;
 use crate::inert::{self, Kind};
-use crate::reply::HandlerResult;
+use crate::reply::{HandlerResult, Reply};
 use crate::route::Verb::{Delete, List, Read, Write};
 
 /// The OCSP options would apply only with `ocsp_enabled`, which is rejected.
@@ -25,6 +29,13 @@ const INERT: &inert::Table = &[
     ("ocsp_query_all_servers", Kind::Flag(false)),
     ("ocsp_servers_override", Kind::List),
     ("ocsp_this_update_max_age", Kind::Leeway),
+];
+
+const INERT_CONFIG: &inert::Table = &[
+    ("enable_identity_alias_metadata", Kind::Flag(false)),
+    ("enable_metadata_on_failures", Kind::Flag(false)),
+    ("ocsp_cache_size", Kind::Number(0)),
+    ("role_cache_size", Kind::Number(0)),
 ];
 
 #[derive(Serialize)]
@@ -66,8 +77,49 @@ pub(super) async fn manage(request: &ManagementRequest<'_>, audit: &mut AuditCon
         (Read, ["certs", name]) => request.read(request.name(name)?, |role| RoleResponse::new(name, role)),
         (Write, ["certs", name]) => request.write(name, input, audit).await,
         (Delete, ["certs", name]) => request.delete::<CertificateRole>(name, audit).await,
+        (Read, ["config"]) => read_config(request),
+        (Write, ["config"]) => write_config(request, audit).await,
+        (List, ["crls"]) => request.list::<Crl>(),
+        (Read, ["crls", name]) => request.read(request.name(name)?, |crl| crl_response(&crl)),
+        (Write, ["crls", name]) => request.write(name, crl_input, audit).await,
+        (Delete, ["crls", name]) => request.delete::<Crl>(name, audit).await,
         _ => Ok(unsupported()),
     }
+}
+
+/// Unlike other configurations, this one reads as its defaults before the first write.
+fn read_config(request: &ManagementRequest<'_>) -> HandlerResult {
+    let permit = request.caller.permit(ReadSetting(request.mount_setting::<CertificateConfig>()))?;
+    let config = request.api.auth_settings.read(&permit)?.unwrap_or_default();
+    let mut response = inert::values(INERT_CONFIG, config.inert.as_ref());
+    response.insert("disable_binding".to_owned(), config.disables_binding.into());
+    Ok(Reply::json(&response))
+}
+
+async fn write_config(request: &ManagementRequest<'_>, audit: &mut AuditContext) -> HandlerResult {
+    let permit = request.permit_write(request.mount_setting::<CertificateConfig>())?;
+    let (disables_binding, inert) =
+        (request.fields.flag("disable_binding")?, inert::read(INERT_CONFIG, request.fields)?);
+    let warnings = request.warnings(audit)?;
+    let change = |old: Option<CertificateConfig>| {
+        let old = old.unwrap_or_default();
+        let disables_binding = disables_binding.unwrap_or(old.disables_binding);
+        Ok(CertificateConfig { disables_binding, inert: inert.apply(old.inert) })
+    };
+    request.api.auth_settings.write(&permit, audit, change).await?;
+    Ok(Reply::no_content().with_warnings(warnings))
+}
+
+fn crl_input(fields: &Fields<'_>) -> Result<CrlInput, RequestError> {
+    if fields.text("url")?.is_some_and(|url| !url.is_empty()) {
+        return Err(invalid("url is not supported; download the CRL and write it as crl"));
+    }
+    Ok(CrlInput(required(fields.text("crl")?, "crl")?))
+}
+
+fn crl_response(crl: &Crl) -> Value {
+    let serials: Map<_, _> = decimal_serials(crl).into_iter().map(|serial| (serial, json!({}))).collect();
+    json!({ "cdp": null, "serials": serials })
 }
 
 fn input(fields: &Fields<'_>) -> Result<CertificateRoleInput, RequestError> {

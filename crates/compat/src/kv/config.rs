@@ -1,4 +1,4 @@
-//! `secret/config`: settings for all secrets of the mount.
+//! `MOUNT/config`: settings for all secrets of the mount.
 
 use hyperion_vault_core::policy::call::WriteKvConfig;
 use hyperion_vault_core::state::command::Setting;
@@ -20,8 +20,8 @@ struct Config {
     max_versions: u64,
 }
 
-pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, _: &mut Call) -> HandlerResult {
-    let settings = api.mounts.secrets()?;
+pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let settings = api.kv_mounts.settings(call.mount())?;
     Ok(Reply::json(&Config {
         cas_required: settings.requires_check_and_set,
         delete_version_after: duration::format_go(settings.delete_after.unwrap_or(Seconds::ZERO)),
@@ -40,7 +40,9 @@ pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call)
         apply(delete_after.as_ref(), &mut settings.delete_after);
         settings.requires_check_and_set = cas_required.unwrap_or(settings.requires_check_and_set);
     };
-    api.mounts.configure_kv(&caller.permit(WriteKvConfig(()))?, change, &mut call.audit).await?;
+    api.kv_mounts
+        .configure(&caller.permit(WriteKvConfig(call.mount().clone()))?, change, &mut call.audit)
+        .await?;
     Ok(Reply::no_content())
 }
 

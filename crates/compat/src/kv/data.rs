@@ -1,4 +1,4 @@
-//! `secret/data/…`: reading, writing and merging values.
+//! `MOUNT/data/…`: reading, writing and merging values.
 
 use hyperion_vault_api::material::MERGE_PATCH_MEDIA_TYPE;
 use hyperion_vault_app::error::AppError;
@@ -40,7 +40,7 @@ pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Han
 }
 
 /// Returns `None` (the current version) if the parameter is absent or 0.
-fn requested_version(call: &Call) -> Result<Option<VersionNumber>, RequestError> {
+pub(super) fn requested_version(call: &Call) -> Result<Option<VersionNumber>, RequestError> {
     match query::value(call.raw_query(), "version").as_deref() {
         None | Some("") => Ok(None),
         Some(number) => {
@@ -51,10 +51,10 @@ fn requested_version(call: &Call) -> Result<Option<VersionNumber>, RequestError>
 }
 
 /// The body of a write or patch request.
-struct WriteRequest<'a> {
-    data: &'a RawValue,
+pub(super) struct WriteRequest<'a> {
+    pub data: &'a RawValue,
     /// The expected current version, for check-and-set.
-    cas: Option<u64>,
+    pub cas: Option<u64>,
 }
 
 impl<'a> WriteRequest<'a> {
@@ -103,21 +103,31 @@ pub(crate) async fn write(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Ha
     let name = secret_name(call)?;
     permit_write(&api.secrets, &principal, &name)?;
     let body = call.bytes().await?;
-    let principal = call.principal()?;
     let fields = Fields::parse(&body)?;
-    let new = WriteRequest::parse(&fields)?;
+    let secret = store(&api.secrets, &name, &WriteRequest::parse(&fields)?, call).await?;
+    Ok(write_reply(&api.secrets, &secret, call)?.warn_ignored(&fields.unknown()))
+}
+
+/// Creates or updates the secret. Authorizes again, because the token may have been revoked while the body arrived.
+pub(super) async fn store(
+    secrets: &Secrets,
+    name: &SecretName,
+    new: &WriteRequest<'_>,
+    call: &mut Call,
+) -> Result<Secret, RequestError> {
+    let principal = call.principal()?;
     for _ in 0..WRITE_ATTEMPTS_MAX {
-        let (permit, state) = permit_write(&api.secrets, &principal, &name)?;
-        check_cas_required(&api.secrets, state.map(|_| &name), &new)?;
+        let (permit, state) = permit_write(secrets, &principal, name)?;
+        check_cas_required(secrets, name, new)?;
         let result = match state {
-            Some(state) => update(&api.secrets, permit, state, &new, call).await,
-            None => create(&api.secrets, permit, &new, call).await,
+            Some(state) => update(secrets, permit, state, new, call).await,
+            None => create(secrets, permit, new, call).await,
         };
         match result {
             // Retry if the secret was created or deleted concurrently.
             Err(RequestError::App(AppError::NotFound(_) | AppError::Conflict(_)))
-                if api.secrets.state(&name)?.is_some() != state.is_some() => {}
-            result => return Ok(write_reply(&api.secrets, &result?, call)?.warn_ignored(&fields.unknown())),
+                if secrets.state(name)?.is_some() != state.is_some() => {}
+            result => return result,
         }
     }
     Err(AppError::unavailable(
@@ -128,7 +138,7 @@ pub(crate) async fn write(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Ha
 }
 
 /// Requires `update` if the secret exists, and `create` otherwise.
-fn permit_write(
+pub(super) fn permit_write(
     secrets: &Secrets,
     principal: &Principal,
     name: &SecretName,
@@ -138,13 +148,13 @@ fn permit_write(
     Ok((principal.authorize(operation, name)?, state))
 }
 
-/// Enforces `cas_required`. `existing` is `None` for a new secret.
+/// Enforces `cas_required`.
 fn check_cas_required(
     secrets: &Secrets,
-    existing: Option<&SecretName>,
+    name: &SecretName,
     new: &WriteRequest<'_>,
 ) -> Result<(), RequestError> {
-    if new.cas.is_none() && secrets.requires_check_and_set(existing)? {
+    if new.cas.is_none() && secrets.requires_check_and_set(name)? {
         return Err(invalid("check-and-set parameter required for this call"));
     }
     Ok(())
@@ -186,7 +196,7 @@ pub(crate) async fn patch(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Ha
     let Some(state) = api.secrets.state(&name)?.filter(|state| state.is_readable) else {
         return Ok(Reply::not_found());
     };
-    check_cas_required(&api.secrets, Some(&name), &new)?;
+    check_cas_required(&api.secrets, &name, &new)?;
     let change = match state.format {
         SecretFormat::Map => SecretChange::merge(new.map()?, new.expected()),
         format => SecretChange::partial(new.payload(format)?, new.expected()),

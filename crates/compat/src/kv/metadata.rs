@@ -1,4 +1,4 @@
-//! `secret/metadata/…`: listing, version metadata and per-secret settings.
+//! `MOUNT/metadata/…`: listing, version metadata and per-secret settings.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

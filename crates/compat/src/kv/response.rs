@@ -80,7 +80,7 @@ pub(super) fn version_with_data(found: &FoundVersion) -> Json {
 }
 
 /// Serializes a value of any format as a JSON object.
-fn data(payload: &SecretPayload) -> Json {
+pub(super) fn data(payload: &SecretPayload) -> Json {
     match payload {
         SecretPayload::Map(map) => Zeroizing::new(map.expose().to_vec()),
         SecretPayload::Opaque(value) => match std::str::from_utf8(value.expose()) {
@@ -102,7 +102,7 @@ fn as_utf8(value: &Plaintext) -> &str {
 }
 
 /// Preallocates the buffer, because a reallocation would leave a copy of the secret in memory.
-fn object(pairs: &[(&str, &str)]) -> Json {
+pub(crate) fn object(pairs: &[(&str, &str)]) -> Json {
     let bytes: usize = pairs.iter().map(|(name, text)| name.len() + text.len() * ESCAPED_BYTES_MAX).sum();
     let mut json = Zeroizing::new(Vec::with_capacity(OVERHEAD_BYTES + bytes));
     let mut separator = b'{';

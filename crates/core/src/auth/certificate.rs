@@ -1,5 +1,6 @@
 //! Settings for the TLS client certificate auth method.
 
+use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
 use super::{InertFields, TokenSettings};
@@ -27,4 +28,25 @@ pub struct CertificateRole {
     pub display_name: Option<TokenText>,
     #[n(8)]
     pub inert: Option<InertFields>,
+}
+
+/// The configuration of a certificate auth method.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct CertificateConfig {
+    /// Whether a token can be renewed without presenting the certificate that it was issued for.
+    #[n(0)]
+    pub disables_binding: bool,
+    #[n(1)]
+    pub inert: Option<InertFields>,
+}
+
+/// The certificates that one CA has revoked.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Crl {
+    /// The CA's distinguished name.
+    #[n(0)]
+    pub issuer: String,
+    /// Big-endian, without leading zeros.
+    #[n(1)]
+    pub serials: Vec<ByteVec>,
 }

@@ -1,10 +1,10 @@
-//! Mount-wide settings for `secret/`, which are combined with each secret's own settings.
+//! The settings of a KV mount, which are combined with each secret's own settings.
 
 use minicbor::{Decode, Encode};
 
 use super::InertFields;
 use crate::history::VersionsMax;
-use crate::service_token::TokenText;
+use crate::service_token::{TokenMetadata, TokenText};
 use crate::time::Seconds;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
@@ -27,4 +27,8 @@ pub struct SecretsMount {
     pub description: Option<TokenText>,
     #[n(6)]
     pub inert: Option<InertFields>,
+    /// The `options` with which the mount was enabled, to be reported back. The built-in mount has them only while it
+    /// is adopted.
+    #[n(7)]
+    pub options: Option<TokenMetadata>,
 }

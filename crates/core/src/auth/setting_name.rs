@@ -3,8 +3,8 @@
 use std::marker::PhantomData;
 
 use super::{
-    AppRole, AuthKind, AuthName, AuthSetting, CertificateRole, Group, JwtConfig, JwtRole, KubernetesConfig,
-    KubernetesRole, TokenRole, User,
+    AppRole, AuthKind, AuthName, AuthSetting, CertificateConfig, CertificateRole, Crl, Group, JwtConfig,
+    JwtRole, KubernetesConfig, KubernetesRole, TokenRole, User,
 };
 use crate::short_text::ShortTextError;
 
@@ -39,7 +39,9 @@ macro_rules! method_settings {
 
 method_settings! {
     AppRole "role",
+    CertificateConfig "config",
     CertificateRole "certs",
+    Crl "crls",
     Group "group",
     JwtConfig "config",
     JwtRole "role",

@@ -87,7 +87,7 @@ impl Acl {
     /// Like [`Acl::permits`], but matches the path as a folder.
     pub(super) fn permits_folder(&self, path: &str, needed: CapabilitySet) -> bool {
         let check = |folder: &str| self.folder_capabilities(folder).allows(needed);
-        self.is_root || if path.ends_with('/') { check(path) } else { with_joined(path, "/", check) }
+        self.is_root || if path.ends_with('/') { check(path) } else { with_joined(&[path, "/"], check) }
     }
 
     /// Returns the sorted capability names for `path`, or `["root"]` or `["deny"]`, as `sys/capabilities` does.

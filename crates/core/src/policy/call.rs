@@ -7,6 +7,7 @@ use super::Capability::{Delete, List, Read, Update};
 use super::Requirement::{CreateOrUpdate, Only, WithSudo};
 use super::{ApiCall, Requirement};
 use crate::auth::{AppRole, AuthKind, AuthName, MethodSetting, SettingName, User};
+use crate::mount::{Mount, MountPath};
 use crate::policy_name::PolicyName;
 
 macro_rules! calls {
@@ -43,12 +44,20 @@ calls! {
     EnableAuthMethod(mount = AuthName) => WithSudo(Update), format!("sys/auth/{mount}");
     DisableAuthMethod(mount = AuthName) => WithSudo(Delete), format!("sys/auth/{mount}");
     TuneAuthMethod((route, mount) = (TuneRoute, AuthName)) => route.requirement(), format!("{}/{mount}/tune", route.path());
-    TuneSecretsMount(() = ()) => Only(Update), "sys/mounts/secret/tune";
-    WriteKvConfig(() = ()) => Only(Update), "secret/config";
+    EnableMount<'a>(path = &'a str) => Only(Update), format!("sys/mounts/{path}");
+    DisableMount<'a>(path = &'a str) => Only(Delete), format!("sys/mounts/{path}");
+    TuneMount(mount = Mount) => Only(Update), format!("sys/mounts/{}/tune", mount.path());
+    MoveMount(_from_and_to = (Mount, MountPath)) => WithSudo(Update), "sys/remount";
+    ListDeletedMounts(() = ()) => Only(List), "sys/deleted-mounts";
+    RecoverMount(id = [u8; 16]) => WithSudo(Update), format!("sys/deleted-mounts/{}", hex::encode(id));
+    DestroyMount(id = [u8; 16]) => WithSudo(Delete), format!("sys/deleted-mounts/{}", hex::encode(id));
+    WriteKvConfig(mount = Mount) => Only(Update), format!("{}/config", mount.path());
+    ReadPeers(() = ()) => Only(Read), "sys/storage/raft/configuration";
 
     CreateToken(kind = TokenKind) => Only(Update), kind.path();
     RenewToken<'a>(token = TokenSelector<'a>) => Only(Update), token.path("renew");
     RevokeToken<'a>(token = TokenSelector<'a>) => Only(Update), token.path("revoke");
+    RevokeOrphan<'a>(_token = &'a str) => WithSudo(Update), "auth/token/revoke-orphan";
     ListAccessors(() = ()) => WithSudo(List), "auth/token/accessors";
     Rewrap(() = ()) => Only(Update), "sys/wrapping/rewrap";
 
@@ -66,10 +75,14 @@ calls! {
     DestroySecretId<'a>(id = SecretIdPath<'a>) => Only(Update), id.path("destroy");
 }
 
-/// As in OpenBao, configurations and certificate roles need `update` even for the first write.
+/// As in OpenBao, configurations, certificate roles and CRLs need `update` even for the first write.
 fn write_requirement(kind: AuthKind) -> Requirement {
     match kind {
-        AuthKind::JwtConfig | AuthKind::KubernetesConfig | AuthKind::CertificateRole => Only(Update),
+        AuthKind::JwtConfig
+        | AuthKind::KubernetesConfig
+        | AuthKind::CertificateConfig
+        | AuthKind::CertificateRole
+        | AuthKind::Crl => Only(Update),
         _ => CreateOrUpdate,
     }
 }

@@ -34,8 +34,8 @@ fn case_insensitive_name(path: &str) -> Option<(&str, &str)> {
     if let Some(name) = policy_name(path) {
         return Some((name, ""));
     }
-    let (_mount, rest) = path.strip_prefix("auth/")?.split_once('/')?;
-    let rest = rest.strip_prefix("users/")?;
+    // Only the first segment of an auth path may be `users`.
+    let (_mount, rest) = path.strip_prefix("auth/")?.split_once("/users/")?;
     Some(rest.split_at(rest.find('/').unwrap_or(rest.len())))
 }
 

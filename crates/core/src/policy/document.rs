@@ -29,6 +29,11 @@ path "sys/capabilities-self" {
   capabilities = ["update"]
 }
 
+# Allow a token to use its own cubbyhole.
+path "cubbyhole/*" {
+  capabilities = ["create", "read", "update", "delete", "list"]
+}
+
 # Allow response wrapping.
 path "sys/wrapping/wrap" {
   capabilities = ["update"]

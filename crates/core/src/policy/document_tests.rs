@@ -194,7 +194,7 @@ fn default_policy_grants_only_self_service() {
     {
         assert_eq!(acl.capabilities(path), ["update"], "{path}");
     }
-    assert!(!acl.has_access_under(SECRETS_MOUNT));
+    assert!(!acl.has_access_under("secret/"));
     assert_eq!(acl.capabilities("auth/token/lookup"), ["deny"]);
 }
 

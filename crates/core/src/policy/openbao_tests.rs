@@ -64,6 +64,7 @@ fn matches_recorded_openbao_decisions() {
         if let Some(rules) = line.strip_prefix("token ") {
             token = rules;
             principal = Some(Principal {
+                mount: Mount::default(),
                 token: TokenName::parse("t").unwrap(),
                 fingerprint: TokenFingerprint::of(b"t"),
                 role: None,

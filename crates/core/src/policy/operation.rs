@@ -3,10 +3,9 @@
 use super::capability::{Capability, CapabilitySet};
 use super::joined_path::with_joined;
 use super::{Acl, Action};
+use crate::mount::{KvVersion, Mount};
 use crate::name::SecretName;
 
-/// The path of the KV mount.
-pub const SECRETS_MOUNT: &str = "secret/";
 /// `update` and `sudo` on this path grant administrator access to the native API.
 pub const ADMIN_PATH: &str = "sys/hyperion-vault";
 
@@ -19,6 +18,8 @@ pub enum Operation {
     /// Update part of the value.
     Patch,
     Read,
+    /// Read the keys of the value, without their values.
+    ReadSubkeys,
     Rotate,
     /// Permanently delete the secret and all its versions.
     Delete,
@@ -64,7 +65,7 @@ impl From<Action> for Operation {
     }
 }
 
-/// The part of a KV API path that precedes the secret name.
+/// The part of a KV v2 path between the mount and the secret name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Folder {
     Data,
@@ -72,22 +73,36 @@ pub(super) enum Folder {
     Delete,
     Undelete,
     Destroy,
+    Subkeys,
     /// On-demand rotation, an extension to Vault's API.
     Rotate,
 }
 
 impl Folder {
-    pub(super) const ALL: [Folder; 6] =
-        [Folder::Data, Folder::Metadata, Folder::Delete, Folder::Undelete, Folder::Destroy, Folder::Rotate];
+    pub(super) const ALL: [Folder; 7] = [
+        Folder::Data,
+        Folder::Metadata,
+        Folder::Delete,
+        Folder::Undelete,
+        Folder::Destroy,
+        Folder::Subkeys,
+        Folder::Rotate,
+    ];
+
+    /// A version 1 mount has no such part.
+    pub(super) fn path_in(self, mount: &Mount) -> &'static str {
+        if mount.version() == KvVersion::V1 { "/" } else { self.path() }
+    }
 
     pub(super) const fn path(self) -> &'static str {
         match self {
-            Folder::Data => "secret/data/",
-            Folder::Metadata => "secret/metadata/",
-            Folder::Delete => "secret/delete/",
-            Folder::Undelete => "secret/undelete/",
-            Folder::Destroy => "secret/destroy/",
-            Folder::Rotate => "secret/rotate/",
+            Folder::Data => "/data/",
+            Folder::Metadata => "/metadata/",
+            Folder::Delete => "/delete/",
+            Folder::Undelete => "/undelete/",
+            Folder::Destroy => "/destroy/",
+            Folder::Subkeys => "/subkeys/",
+            Folder::Rotate => "/rotate/",
         }
     }
 }
@@ -103,25 +118,48 @@ pub(super) const EVERYTHING: CapabilitySet = CapabilitySet::of(&[
 ]);
 
 impl Acl {
-    /// Whether `operation` is allowed on the secret `name`.
-    ///
-    /// A policy written for Vault can't name operations that KV v2 lacks, so a `deny` on the data path covers them.
+    /// Whether `operation` is allowed on the secret `name` of the built-in mount.
     #[must_use]
     pub fn allows(&self, operation: Operation, name: &SecretName) -> bool {
+        self.allows_in(&Mount::default(), operation, name)
+    }
+
+    /// Whether `operation` is allowed on the secret `name`. A secret outside `mount` is always denied.
+    #[must_use]
+    pub fn allows_in(&self, mount: &Mount, operation: Operation, name: &SecretName) -> bool {
+        name.mount() == mount.id()
+            && match mount.version() {
+                KvVersion::V1 => self.allows_unversioned(mount, operation, name),
+                KvVersion::V2 => self.allows_versioned(mount, operation, name),
+            }
+    }
+
+    /// Whether a folder such as `db/` may be listed. The root folder is the empty string.
+    pub(super) fn can_list_in(&self, mount: &Mount, folder: &str) -> bool {
+        with_joined(&[mount.path(), Folder::Metadata.path_in(mount), folder], |path| self.can_list(path))
+    }
+
+    /// A policy written for Vault can't name operations that KV v2 lacks, so a `deny` on the data path covers them.
+    fn allows_versioned(&self, mount: &Mount, operation: Operation, name: &SecretName) -> bool {
         use Capability::{Create, Delete, Patch, Read, Update};
+        let parts = |folder: Folder| [mount.path(), folder.path(), name.as_str()];
         let has_all = |folder: Folder, needed: CapabilitySet| {
-            with_joined(folder.path(), name.as_str(), |path| self.permits(path, needed))
+            with_joined(&parts(folder), |path| self.permits(path, needed))
         };
         let has = |folder, needed: Capability| has_all(folder, needed.into());
-        let rule = |folder: Folder| with_joined(folder.path(), name.as_str(), |path| self.rule(path));
+        let rule = |folder: Folder| with_joined(&parts(folder), |path| self.rule(path));
         let denied = |folder| rule(folder).is_some_and(|granted| !granted.allows_any());
-        let may = |other| self.allows(other, name);
+        let may = |other| self.allows_versioned(mount, other, name);
         match operation {
             // KV v2.
             Operation::Create => has(Folder::Data, Create),
             Operation::Update => has(Folder::Data, Update),
             Operation::Patch => has(Folder::Data, Patch),
             Operation::Read => has(Folder::Data, Read),
+            // A role grants this along with `read`, which a policy may have denied.
+            Operation::ReadSubkeys => {
+                has(Folder::Subkeys, Read) && !(denied(Folder::Data) && self.role_allows(operation, name))
+            }
             Operation::Delete => has(Folder::Metadata, Delete),
             Operation::DeleteCurrent => has(Folder::Data, Delete),
             Operation::DeleteVersions => has(Folder::Delete, Update),
@@ -138,7 +176,7 @@ impl Acl {
                     .is_none_or(|granted| granted.allows(CapabilitySet::of(&[Read, Update])));
                 has(Folder::Rotate, Update)
                     && !denied(Folder::Data)
-                    && (data_allows || self.role_allows_rotation(name))
+                    && (data_allows || self.role_allows_rotation(mount, name))
             }
             Operation::Hide => may(Operation::Delete) && !denied(Folder::Data),
             Operation::Restore => may(Operation::UndeleteVersions) && !denied(Folder::Data),
@@ -148,28 +186,28 @@ impl Acl {
             Operation::Edit => may(Operation::Update) || may(Operation::Patch),
             Operation::Describe => may(Operation::ReadMetadata) || may(Operation::Read),
             Operation::List => {
-                may(Operation::Describe) && !denied(Folder::Metadata) && self.can_list_name(name)
+                may(Operation::Describe) && !denied(Folder::Metadata) && self.can_list_name(mount, name)
             }
         }
     }
 
-    /// Whether the token's roles, without its policies, allow `operation`.
+    /// Whether the token's roles, without its policies, allow `operation`. Roles cover only the built-in mount.
     pub(super) fn role_allows(&self, operation: Operation, name: &SecretName) -> bool {
         self.roles_only().is_some_and(|roles| roles.allows(operation, name))
     }
 
     /// A role's `rotate` action needs no other action.
-    fn role_allows_rotation(&self, name: &SecretName) -> bool {
-        with_joined(Folder::Rotate.path(), name.as_str(), |path| {
+    fn role_allows_rotation(&self, mount: &Mount, name: &SecretName) -> bool {
+        with_joined(&[mount.path(), Folder::Rotate.path(), name.as_str()], |path| {
             self.roles_only().is_some_and(|roles| roles.permits(path, Capability::Update))
         })
     }
 
     /// A policy needs `list` on the secret's folder. A role lists every name that one of its rules covers, unless a
     /// policy denies the folder.
-    fn can_list_name(&self, name: &SecretName) -> bool {
+    fn can_list_name(&self, mount: &Mount, name: &SecretName) -> bool {
         let folder = name.as_str().trim_end_matches(|character| character != '/');
-        with_joined(Folder::Metadata.path(), folder, |path| {
+        with_joined(&[mount.path(), Folder::Metadata.path(), folder], |path| {
             self.can_list(path)
                 || (self.role_allows(Operation::ReadMetadata, name)
                     && !self.folder_capabilities(path).denies())

@@ -95,7 +95,13 @@ mod tests {
             rules.iter().map(|(path, granted)| format!("path {path:?} {{ capabilities = {granted:?} }}"));
         let policy = Policy::parse(&rules.collect::<Vec<_>>().join("\n")).unwrap();
         let (token, fingerprint) = (TokenName::parse("t").unwrap(), TokenFingerprint::of(b"t"));
-        Principal { token, fingerprint, role: None, acl: Acl::compile(&[], &[&policy]).into() }
+        Principal {
+            token,
+            fingerprint,
+            role: None,
+            acl: Acl::compile(&[], &[&policy]).into(),
+            mount: crate::mount::Mount::default(),
+        }
     }
 
     fn write<S: MethodSetting>(name: &str) -> call::WriteSetting<S> {

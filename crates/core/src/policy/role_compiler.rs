@@ -11,6 +11,7 @@ use super::operation::{EVERYTHING, Folder};
 use super::prefix_table::PrefixTable;
 use super::rule_path::RulePath;
 use super::{Action, Rule};
+use crate::mount::BUILT_IN_MOUNT;
 
 /// Adds the combined rules of one or more roles.
 pub(super) fn add<'a>(rules: &mut AclBuilder, granted: impl Iterator<Item = &'a Rule>) {
@@ -29,10 +30,10 @@ pub(super) fn add<'a>(rules: &mut AclBuilder, granted: impl Iterator<Item = &'a 
         // An exact rule also matches the folder of the same name, so it must keep `list` from the prefix rules.
         let is_folder = prefixes.longest(&format!("{name}/")).is_some();
         let rights = if is_folder { rights.with_lists() } else { rights };
-        rights.add_to(rules, |folder| RulePath::Exact([folder, &name].concat().into()));
+        rights.add_to(rules, |folder| RulePath::Exact([BUILT_IN_MOUNT, folder, &name].concat().into()));
     }
     for (prefix, rights) in prefixes.iter() {
-        rights.add_to(rules, |folder| RulePath::Prefix([folder, prefix].concat().into()));
+        rights.add_to(rules, |folder| RulePath::Prefix([BUILT_IN_MOUNT, folder, prefix].concat().into()));
     }
 }
 
@@ -84,7 +85,8 @@ fn capabilities(action: Action, folder: Folder) -> CapabilitySet {
         (Action::Delete, Folder::Metadata) => CapabilitySet::of(&[Delete, Read]),
         (Action::Delete, Folder::Delete | Folder::Undelete | Folder::Destroy) => Update.into(),
         (Action::Rotate, Folder::Rotate) => Update.into(),
-        (Action::Read, Folder::Data) | (Action::Read | Action::Rotate, Folder::Metadata) => Read.into(),
+        (Action::Read, Folder::Data | Folder::Subkeys)
+        | (Action::Read | Action::Rotate, Folder::Metadata) => Read.into(),
         _ => CapabilitySet::default(),
     }
 }

@@ -161,6 +161,6 @@ fn role_token_has_default_policy_without_admin_access() {
     assert_eq!(acl.capabilities("auth/token/lookup-self"), ["read"]);
     assert_eq!(acl.capabilities(ADMIN_PATH), ["deny"]);
     assert_eq!(acl.capabilities("secret/config"), ["deny"]);
-    assert!(acl.has_access_under(SECRETS_MOUNT));
-    assert!(!Acl::from_role(&role(false, vec![])).has_access_under(SECRETS_MOUNT));
+    assert!(acl.has_access_under("secret/"));
+    assert!(!Acl::from_role(&role(false, vec![])).has_access_under("secret/"));
 }

@@ -31,8 +31,10 @@ mod issue_service_token;
 mod issue_token;
 mod level;
 mod login_with_secret_id;
+mod orphan_tokens;
 mod prepare_rotation;
 mod promote_version;
+mod purge_mount;
 mod purge_secrets;
 mod put_auth_setting;
 mod put_one_time;
@@ -97,8 +99,10 @@ pub use issue_marked_token::IssueMarkedToken;
 pub use issue_service_token::IssueServiceToken;
 pub use issue_token::IssueToken;
 pub use login_with_secret_id::LoginWithSecretId;
+pub use orphan_tokens::{OrphanTokens, OrphanedToken};
 pub use prepare_rotation::PrepareRotation;
 pub use promote_version::PromoteVersion;
+pub use purge_mount::PurgeMount;
 pub use purge_secrets::PurgeSecrets;
 pub use put_auth_setting::PutAuthSetting;
 pub use put_one_time::PutOneTime;
@@ -254,6 +258,10 @@ pub enum Command {
     Conditional(#[n(0)] Conditional),
     #[n(81)]
     StoreRecoveryCopies(#[n(0)] StoreRecoveryCopies),
+    #[n(82)]
+    PurgeMount(#[n(0)] PurgeMount),
+    #[n(83)]
+    OrphanTokens(#[n(0)] OrphanTokens),
 }
 
 /// The payload of a log entry: a command with its timestamp and origin.

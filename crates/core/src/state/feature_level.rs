@@ -7,7 +7,10 @@
 pub const FIRST_FEATURE_LEVEL: u32 = 1;
 
 /// The highest level that this build can decode and apply.
-pub const FEATURE_LEVEL: u32 = 11;
+pub const FEATURE_LEVEL: u32 = 12;
+
+/// The first level with additional KV mounts, cubbyholes, nested auth paths, CRLs and `revoke-orphan`.
+pub const MOUNTS_SINCE: u32 = 12;
 
 /// The first level with recovery copies of data keys.
 pub const RECOVERY_SINCE: u32 = 11;

@@ -1,5 +1,6 @@
 //! Command outcomes. A refusal is a normal result, not a fault.
 
+use crate::limits::CUBBYHOLE_SECRETS_MAX;
 use crate::name::SecretName;
 use crate::policy::Role;
 use crate::secret::{Secret, VersionNumber};
@@ -196,6 +197,14 @@ pub enum Refusal {
     AuthSettingChanged,
     #[error("the setting is too large, or the maximum number of auth settings has been reached")]
     TooManyAuthSettings,
+    #[error("no such mount")]
+    MountNotFound,
+    #[error("path is already in use at {0}/")]
+    MountPathTaken(String),
+    #[error("the maximum number of mounts has been reached; delete disabled mounts permanently")]
+    TooManyMounts,
+    #[error("a cubbyhole holds at most {CUBBYHOLE_SECRETS_MAX} secrets; delete some")]
+    CubbyholeFull,
     #[error("another role already uses this role ID")]
     RoleIdTaken,
     #[error("the secret ID is invalid or has no uses left")]

@@ -8,6 +8,7 @@ pub mod bootstraps;
 pub mod deadlines;
 pub mod expiry_due;
 pub mod histories;
+pub mod kv_mounts;
 pub mod meta;
 pub mod one_time;
 pub mod policies;
@@ -59,6 +60,7 @@ pub enum Tag {
     Histories = 16,
     HiddenSecrets = 17,
     PurgeDue = 18,
+    KvMountPaths = 19,
     AccessCounts = 32,
     Policies = 33,
     ServiceTokens = 34,
@@ -79,7 +81,7 @@ pub enum Tag {
 
 impl Tag {
     /// The tables that a restore replaces. See [`slot`](super::slot).
-    const SLOTTED: [Tag; 24] = [
+    const SLOTTED: [Tag; 25] = [
         Tag::Secrets,
         Tag::Versions,
         Tag::RotationDue,
@@ -94,6 +96,7 @@ impl Tag {
         Tag::Histories,
         Tag::HiddenSecrets,
         Tag::PurgeDue,
+        Tag::KvMountPaths,
         Tag::AccessCounts,
         Tag::Policies,
         Tag::ServiceTokens,
@@ -118,8 +121,9 @@ pub(super) fn is_slotted(key: &[u8]) -> bool {
 /// Returns whether the key is in a frequently read table: cluster metadata or access control.
 #[must_use]
 pub fn is_frequently_read(key: &[u8]) -> bool {
-    const TAGS: [Tag; 11] = [
+    const TAGS: [Tag; 12] = [
         Tag::Meta,
+        Tag::KvMountPaths,
         Tag::AccessCounts,
         Tag::WrapEpochs,
         Tag::Roles,

@@ -14,6 +14,7 @@ use hyperion_vault_app::secrets::{
 use hyperion_vault_core::generator::Generator;
 use hyperion_vault_core::history::{CustomMetadata, HistoryError, VersionsMax};
 use hyperion_vault_core::limits::{BATCH_NAMES_MAX, PAGE_ITEMS_MAX};
+use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, Principal};
 use hyperion_vault_core::secret::VersionNumber;
@@ -83,7 +84,8 @@ pub(crate) fn parse_change(
 
 /// Requires read access to the secret and its login secret, because the server sends their values to the target.
 fn parse_target(target: &TargetInfo, name: &SecretName, principal: &Principal) -> Result<Target, AppError> {
-    let target = target.parse().map_err(|error| AppError::Invalid(error.to_string()))?;
+    let mut target = target.parse().map_err(|error| AppError::Invalid(error.to_string()))?;
+    target.login_secret = target.login_secret.map(|login| login.in_mount(name.mount()));
     for used in target.login_secret.iter().chain([name]) {
         let message =
             "permission denied: setting a target requires `read` on the secret and on its login_secret";
@@ -212,15 +214,15 @@ pub(crate) fn parse_parameter(call: &mut Call) -> Result<SecretName, AppError> {
 
 pub(crate) fn parse_name(name: &str, call: &mut Call) -> Result<SecretName, AppError> {
     call.audit.set_name(name);
-    SecretName::parse(name).map_err(|error| AppError::Invalid(format!("name {error}")))
+    call.mount().name(name).map_err(|error| AppError::Invalid(format!("name {error}")))
 }
 
-pub(super) fn parse_names(names: &[String]) -> Result<Vec<SecretName>, AppError> {
+pub(super) fn parse_names(names: &[String], mount: &Mount) -> Result<Vec<SecretName>, AppError> {
     if names.len() > BATCH_NAMES_MAX {
         return Err(AppError::Invalid(format!("a batch can contain at most {BATCH_NAMES_MAX} names")));
     }
     let parsed = names.iter().enumerate().map(|(index, name)| {
-        SecretName::parse(name).map_err(|error| AppError::Invalid(format!("names[{index}] {error}")))
+        mount.name(name).map_err(|error| AppError::Invalid(format!("names[{index}] {error}")))
     });
     parsed.collect()
 }

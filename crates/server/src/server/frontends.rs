@@ -9,6 +9,7 @@ use hyperion_vault_app::auth_settings::AuthSettings;
 use hyperion_vault_app::authentication::{Authenticator, LockoutGuard};
 use hyperion_vault_app::cluster::Cluster;
 use hyperion_vault_app::key_status::KeyStatus;
+use hyperion_vault_app::kv_mounts::KvMounts;
 use hyperion_vault_app::logins::Logins;
 use hyperion_vault_app::mounts::Mounts;
 use hyperion_vault_app::policies::Policies;
@@ -45,8 +46,8 @@ pub(super) struct Frontends {
 }
 
 impl Frontends {
-    /// Returns the Vault-compatible API if it owns the path, or if the request comes from a Vault client and the
-    /// native API has no such path.
+    /// Returns the Vault-compatible API if it owns the path, if the path is in a mount, or if the request comes from a
+    /// Vault client and the native API has no such path.
     fn vault_for(&self, request: &http::Request<Body>) -> Option<&VaultApi> {
         let vault = self.vault.as_deref()?;
         let target = request.uri();
@@ -57,7 +58,8 @@ impl Frontends {
             let route = self.native.route(request.method().as_str(), target);
             matches!(route, Err(RequestError::NoSuchPath))
         };
-        (VaultApi::handles_request(target, request.headers()) && is_unknown()).then_some(vault)
+        let is_vault_client = || VaultApi::handles_request(target, request.headers());
+        (vault.has_mount_for(target) || (is_vault_client() && is_unknown())).then_some(vault)
     }
 }
 
@@ -100,6 +102,15 @@ impl Components {
         Arc::new(AuthSettings::new(Arc::clone(&self.replica), Arc::clone(&self.grants)))
     }
 
+    fn kv_mounts(&self) -> Arc<KvMounts> {
+        let (replica, grants) = (Arc::clone(&self.replica), Arc::clone(&self.grants));
+        Arc::new(KvMounts::new(replica, grants, Arc::clone(&self.entropy), self.secrets.deleted_retention()))
+    }
+
+    fn cluster(&self) -> Cluster {
+        Cluster::new(Arc::clone(&self.replica), Arc::new(RaftMembership(Arc::clone(&self.node))))
+    }
+
     fn logins(&self) -> Logins {
         Logins::new(
             Arc::clone(&self.replica),
@@ -126,11 +137,14 @@ impl Components {
         let settings = self.auth_settings();
         VaultApi {
             secrets: Arc::clone(&self.secrets),
+            kv_mounts: self.kv_mounts(),
             mounts: Mounts::new(Arc::clone(replica), Arc::clone(&settings), Arc::clone(&self.entropy)),
             policies: Policies::new(Arc::clone(replica), Arc::clone(grants)),
             service_tokens: Arc::new(self.service_tokens()),
             logins,
             auth_settings: settings,
+            cluster: self.cluster(),
+            audit_log: Arc::clone(&self.audit_log),
             wrapping: Wrapping::new(Arc::clone(replica), Arc::clone(&self.entropy)),
             readiness: self.readiness(),
             replica: Arc::clone(replica),
@@ -186,11 +200,12 @@ impl Components {
         let (replica, grants, sealing) = (&self.replica, &self.grants, &self.sealing);
         NativeApi {
             secrets: Arc::clone(&self.secrets),
+            kv_mounts: self.kv_mounts(),
             shares: Shares::new(Arc::clone(replica), Arc::clone(&self.entropy)),
             roles: Roles::new(Arc::clone(replica), Arc::clone(grants)),
             tokens: Tokens::new(Arc::clone(replica), Arc::clone(sealing), Arc::clone(grants)),
             service_tokens: self.service_tokens(),
-            cluster: Cluster::new(Arc::clone(replica), Arc::new(RaftMembership(Arc::clone(&self.node)))),
+            cluster: self.cluster(),
             rewrap_passes: RewrapPasses::new(
                 Arc::clone(replica),
                 Arc::clone(&self.keys.cached) as Arc<_>,
@@ -225,6 +240,7 @@ impl Components {
         let (replica, grants) = (&self.replica, &self.grants);
         let NativeApi {
             secrets,
+            kv_mounts,
             shares,
             roles,
             tokens,
@@ -243,6 +259,7 @@ impl Components {
         WebUi {
             audit_trails: AuditTrails::new(Arc::clone(&audit_log), peers, settings.node.id),
             secrets,
+            kv_mounts,
             shares,
             roles,
             policies: Policies::new(Arc::clone(replica), Arc::clone(grants)),

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use hyperion_vault_app::secrets::RotationDependencies;
 use hyperion_vault_app::worker::{
-    AccessSweep, AuditAnchor, BackfillTimer, BackupTimer, Expiry, GrantCheck, Purge, RecoveryBackfill,
-    RestoreCleanup, Rewrap, RewrapTimers, Rotation, RotationAttempts, ScheduledBackup, StaleTokens,
-    Supervisor, TokenUsage,
+    AccessSweep, AuditAnchor, BackfillTimer, BackupTimer, Expiry, GrantCheck, MountPurge, Purge,
+    RecoveryBackfill, RestoreCleanup, Rewrap, RewrapTimers, Rotation, RotationAttempts, ScheduledBackup,
+    StaleTokens, Supervisor, TokenUsage,
 };
 use tokio::sync::RwLock;
 use tokio_util::sync::CancellationToken;
@@ -77,6 +77,12 @@ impl Components {
             audit_log: Arc::clone(&self.audit_log),
             request_ids: self.request_ids.clone(),
         });
+        workers.run(MountPurge::new(
+            Arc::clone(&self.replica),
+            Arc::clone(&self.grants),
+            Arc::clone(&self.audit_log),
+            self.request_ids.clone(),
+        ));
         workers.run(AccessSweep { replica: Arc::clone(&self.replica) });
         workers.run(StaleTokens::new(Arc::clone(&self.replica)));
         workers.run(RestoreCleanup { replica: Arc::clone(&self.replica) });

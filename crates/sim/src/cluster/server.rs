@@ -16,6 +16,7 @@ use hyperion_vault_app::bootstrap::ClusterBootstrap;
 use hyperion_vault_app::cluster::Cluster;
 use hyperion_vault_app::grants::GrantVerifier;
 use hyperion_vault_app::key_status::KeyStatus;
+use hyperion_vault_app::kv_mounts::KvMounts;
 use hyperion_vault_app::logins::{IdentityProvider, KubernetesApi, Logins, ProviderError, ProviderRequest};
 use hyperion_vault_app::mounts::Mounts;
 use hyperion_vault_app::policies::Policies;
@@ -162,8 +163,11 @@ impl Parts {
     fn native_api(&self, node: &Arc<Node>) -> NativeApi {
         let Parts { replica, grants, entropy, keys, sealing, audit_log, .. } = self;
         let metrics = Arc::new(Metrics::new(Vec::new()));
+        let secrets = Arc::new(Secrets::new(replica.clone(), sealing.clone(), true));
+        let retention = secrets.deleted_retention();
         NativeApi {
-            secrets: Arc::new(Secrets::new(replica.clone(), sealing.clone(), true)),
+            secrets,
+            kv_mounts: Arc::new(KvMounts::new(replica.clone(), grants.clone(), entropy.clone(), retention)),
             shares: Shares::new(replica.clone(), entropy.clone()),
             roles: Roles::new(replica.clone(), grants.clone()),
             tokens: Tokens::new(replica.clone(), sealing.clone(), grants.clone()),
@@ -196,6 +200,9 @@ impl Parts {
         let Parts { replica, grants, entropy, sealing, settings, .. } = self;
         VaultApi {
             secrets: native.secrets.clone(),
+            kv_mounts: native.kv_mounts.clone(),
+            cluster: native.cluster.clone(),
+            audit_log: native.audit_log.clone(),
             mounts: Mounts::new(replica.clone(), settings.clone(), entropy.clone()),
             policies: Policies::new(replica.clone(), grants.clone()),
             service_tokens: Arc::new(self.service_tokens()),

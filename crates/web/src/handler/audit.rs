@@ -5,6 +5,7 @@ use axum::http::StatusCode;
 use hyperion_vault_app::audit_trails::{Cursor, FoundRecords};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_audit::{Action, Outcome, PAGE_RECORDS_MAX, Query, Record};
+use hyperion_vault_core::mount::{BUILT_IN_MOUNT, CUBBYHOLE_MOUNT};
 use hyperion_vault_core::state::table::audit_heads::AnchoredHead;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_pipeline::Call;
@@ -153,13 +154,19 @@ fn record(record: &Record) -> AuditRecord {
         [one] => Some(one.name.clone()),
         [first, rest @ ..] => Some(format!("{} and {} more", first.name, rest.len())),
     };
+    let mount = record.mount.as_deref().unwrap_or(BUILT_IN_MOUNT).to_owned();
     let is_secret = record.action.as_str().starts_with("secret.");
     AuditRecord {
         at: record.time,
         actor: record.actor.clone(),
         action: record.action.as_str().to_owned(),
         about: match &record.name {
-            Some(name) if is_secret => AuditResource::Secret { name: name.clone(), version: record.version },
+            Some(name) if mount == CUBBYHOLE_MOUNT => {
+                AuditResource::Other { name: format!("{mount}/{name}") }
+            }
+            Some(name) if is_secret => {
+                AuditResource::Secret { name: name.clone(), mount, version: record.version }
+            }
             Some(name) => AuditResource::Other { name: name.clone() },
             None => batch_summary().map_or(AuditResource::Nothing, |name| AuditResource::Other { name }),
         },

@@ -37,7 +37,7 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let (left, right) = (folder(left), folder(right));
     let mut secrets = ui.list_visible(&user, "").await?;
     // A secret that is given by name needs no `list`.
-    for name in [&left, &right].into_iter().filter_map(|name| SecretName::parse(name).ok()) {
+    for name in [&left, &right].into_iter().filter_map(|name| user.principal.mount.name(name).ok()) {
         match ui.secrets.find(&user.principal, Operation::Describe, &name) {
             Ok(found) if !user.may(Operation::List, &name) => secrets.push(found.secret),
             Ok(_) | Err(AppError::NotFound(_)) => {}
@@ -75,7 +75,7 @@ pub(crate) async fn copy_over(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let parse = |folder: &Option<String>| {
         let name =
             format!("{}/{}", folder.as_deref().unwrap_or_default().trim_matches('/'), form.text("copy_over"));
-        SecretName::parse(&name).map_err(|_| AppError::NotFound("no such secret"))
+        user.principal.mount.name(&name).map_err(|_| AppError::NotFound("no such secret"))
     };
     let (from, to) = (parse(&left)?, parse(&right)?);
     ui.relocate(&user, (&from, &to), Relocation::Copy, call).await?;
@@ -99,7 +99,7 @@ fn validate_path(folder: &str, secrets: &[Secret]) -> Field {
 
 fn may_copy(user: &User, rows: &[ComparisonRow], right: &str) -> bool {
     let missing = rows.iter().find(|row| row.compared == DiffStatus::OnlyLeft && row.key.is_empty());
-    let target = missing.and_then(|row| SecretName::parse(&format!("{right}/{}", row.name)).ok());
+    let target = missing.and_then(|row| user.principal.mount.name(&format!("{right}/{}", row.name)).ok());
     target.is_some_and(|target| user.may(Action::Create, &target))
 }
 

@@ -93,7 +93,7 @@ pub(crate) async fn update(ui: &WebUi, call: &mut Call) -> HandlerResult {
         Ok(true) => ui.redirect_to_secret(&user, NoticeKind::Saved, &name, call),
         Ok(false) => {
             call.audit.set_action(AuditAction::SecretVersions, 303);
-            response::redirect(&response::resource_url("/ui/secrets/", name.as_str()))
+            response::redirect(&response::secret_url(call.mount().path(), name.as_str()))
         }
         Err(error) => render_errors(edit, error, call),
     }

@@ -11,7 +11,8 @@ use hyperion_vault_app::ports::{MemberStatus, Role};
 use hyperion_vault_app::recovery_key::Coverage;
 use hyperion_vault_app::rewrap::RewrapProgress;
 use hyperion_vault_audit::{Action as AuditAction, Outcome, Query};
-use hyperion_vault_core::name::SecretName;
+use hyperion_vault_core::auth::KvMount;
+use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::policy::Action;
 use hyperion_vault_core::secret::{Secret, SecretKind};
 use hyperion_vault_core::time::{Seconds, Timestamp};
@@ -22,6 +23,7 @@ use crate::failure::{HandlerError, HandlerResult, sentence};
 use crate::form::Form;
 use crate::frontend::WebUi;
 use crate::html::RenderMode;
+use crate::listing::is_failing;
 use crate::listing::rotation_status;
 use crate::notice::{Notice, NoticeKind};
 use crate::response::{self, render_mode, render_view};
@@ -98,7 +100,7 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
 async fn rotate(ui: &WebUi, user: &User, name: &str, call: &mut Call) -> Result<Notice, HandlerError> {
     call.audit.set_action(AuditAction::SecretRotate, SEE_OTHER);
     call.audit.set_name(name);
-    let name = SecretName::parse(name).map_err(|_| AppError::NotFound("no such secret"))?;
+    let name = call.mount().name(name).map_err(|_| AppError::NotFound("no such secret"))?;
     let permit = user.principal.authorize(Action::Rotate, &name)?;
     ui.secrets.rotate(permit, None, &mut call.audit).await?;
     Ok(Notice::new(NoticeKind::Rotated, name.as_str()))
@@ -141,11 +143,22 @@ fn parse_node(text: &str, call: &mut Call) -> Result<NodeId, AppError> {
 }
 
 impl WebUi {
+    /// Returns whether any mount has a secret, the automatic secrets of all mounts, and alerts for those that fail.
+    async fn rotating_secrets(&self, user: &User) -> Result<(bool, Vec<Secret>, Vec<Alert>), AppError> {
+        let (mut has_secrets, mut rotating, mut failures) = (false, Vec::new(), Vec::new());
+        let additional = self.kv_mounts.enabled()?;
+        for mount in [Mount::default()].into_iter().chain(additional.iter().map(KvMount::mount)) {
+            let found = self.list_visible_in(user, &mount, "").await?;
+            has_secrets |= !found.is_empty();
+            failures.extend(found.iter().filter_map(|secret| failing(secret, &mount)));
+            rotating.extend(found.into_iter().filter(|secret| secret.kind == SecretKind::Automatic));
+        }
+        Ok((has_secrets, rotating, failures))
+    }
+
     async fn health(&self, user: &User, call: &mut Call) -> Result<Health, HandlerError> {
         let ClusterOverview { status, has_policies, .. } = self.cluster.overview(user.admin()?)?;
-        let mut rotating = self.list_visible(user, "").await?;
-        let has_secrets = !rotating.is_empty();
-        rotating.retain(|secret| secret.kind == SecretKind::Automatic);
+        let (has_secrets, rotating, failures) = self.rotating_secrets(user).await?;
         let backups = self.last_backup(user).await?;
         let nodes: Vec<Node> = status.members.iter().map(|member| node(member, user.now)).collect();
         let mut alerts = Vec::new();
@@ -155,7 +168,7 @@ impl WebUi {
         if self.audit_log.stats().breaks > 0 {
             alerts.push(Alert::AuditBroken { node: self.node_id });
         }
-        alerts.extend(rotating.iter().filter_map(failing));
+        alerts.extend(failures);
         alerts.extend(status.members.iter().filter_map(|member| node_alert(member, user.now)));
         let voters = status.members.iter().filter(|member| member.voter);
         let reachable = voters.clone().filter(|member| member.reachable).count();
@@ -218,9 +231,15 @@ fn stale_backup_alert(backups: &Backups, now: Timestamp) -> Option<Alert> {
     is_old.then_some(Alert::BackupStale { last_at })
 }
 
-fn failing(secret: &Secret) -> Option<Alert> {
+fn failing(secret: &Secret, mount: &Mount) -> Option<Alert> {
     let Rotation::Failing { since, reason, next_attempt_at } = rotation_status(secret) else { return None };
-    Some(Alert::RotationFailing { secret: secret.name.to_string(), reason, since, next_attempt_at })
+    Some(Alert::RotationFailing {
+        secret: secret.name.to_string(),
+        mount: mount.path().to_owned(),
+        reason,
+        since,
+        next_attempt_at,
+    })
 }
 
 fn last_contact_at(member: &MemberStatus, now: Timestamp) -> Option<Timestamp> {
@@ -266,7 +285,7 @@ fn rotations(rotating: &[Secret]) -> Rotations {
         secrets: rotating.len() as u64,
         last: last.map(|secret| (secret.name.to_string(), secret.updated_at)),
         next: next.map(|(at, secret)| (secret.name.to_string(), at)),
-        failing: rotating.iter().filter_map(failing).count() as u64,
+        failing: rotating.iter().filter(|secret| is_failing(secret)).count() as u64,
     }
 }
 

@@ -47,7 +47,7 @@ async fn submit(ui: &WebUi, relocation: Relocation, call: &mut Call) -> HandlerR
     let from = secret_name(call)?;
     let form = user.form(call).await?;
     let input = form.text("to").trim();
-    let done = match SecretName::parse(input) {
+    let done = match call.mount().name(input) {
         Ok(to) => ui.relocate(&user, (&from, &to), relocation, call).await.map(|()| to),
         Err(error) => {
             let invalid = Field::with_error(input, sentence(&format!("name {error}")));

@@ -22,7 +22,7 @@ use crate::html::RenderMode;
 use crate::listing::rotation_status;
 use crate::notice::{Notice, NoticeKind};
 use crate::payload::{self, Open, content, masked, value_format};
-use crate::response::{self, render_mode, render_view, resource_url};
+use crate::response::{self, render_mode, render_view, secret_url};
 use crate::session::User;
 use crate::view::{
     self, Content, Deletion, Difference, Lazy, Reader, Reads, Reveal, SecretPermissions, SecretRead,
@@ -175,7 +175,7 @@ async fn hide(ui: &WebUi, user: &User, name: &SecretName, key: &str, call: &mut 
     call.audit.set_action(AuditAction::SecretVersions, 200);
     let secret = ui.secrets.find(&user.principal, Operation::Describe, name)?.secret;
     if render_mode(&call.headers) == RenderMode::Page {
-        return response::redirect(&resource_url("/ui/secrets/", name.as_str()));
+        return response::redirect(&secret_url(call.mount().path(), name.as_str()));
     }
     let content = match secret.format {
         SecretFormat::Opaque => masked(SecretFormat::Opaque),
@@ -259,7 +259,7 @@ async fn delete(ui: &WebUi, user: &User, name: &SecretName, form: &Form, call: &
     ui.redirect_with_notice(
         call,
         &notice,
-        &resource_url("/ui/secrets/", display::folder_and_name(name.as_str()).0),
+        &secret_url(call.mount().path(), display::folder_and_name(name.as_str()).0),
     )
 }
 
@@ -277,7 +277,7 @@ async fn roll_back(
     let change = SecretChange::roll_back(to, expected_version(form));
     ui.secrets.update(permit, change, &mut call.audit).await?;
     let notice = Notice::new(NoticeKind::RolledBack, name.as_str()).with_undo(&before.get());
-    ui.redirect_with_notice(call, &notice, &resource_url("/ui/secrets/", name.as_str()))
+    ui.redirect_with_notice(call, &notice, &secret_url(call.mount().path(), name.as_str()))
 }
 
 async fn rotate(
@@ -302,8 +302,13 @@ pub(crate) async fn reads(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let (mut last, mut own_records, mut until): (Vec<SecretRead>, _, _) = (Vec::new(), None, None);
     let mut lookup_name = name.to_string();
     for _ in 0..NAMES_MAX {
-        let query =
-            Query { name: Some(lookup_name.clone()), to: until, limit: READ_RECORDS_MAX, ..Query::default() };
+        let query = Query {
+            name: Some(lookup_name.clone()),
+            mount: Some(call.mount().path().to_owned()),
+            to: until,
+            limit: READ_RECORDS_MAX,
+            ..Query::default()
+        };
         let records = ui.audit_trails.recent(permit.clone(), &query).await?;
         own_records.get_or_insert(records.len() as u64);
         let rename = find_rename(&lookup_name, &records);
@@ -369,7 +374,7 @@ impl WebUi {
         self.redirect_with_notice(
             call,
             &Notice::new(done, name.as_str()),
-            &resource_url("/ui/secrets/", next),
+            &secret_url(call.mount().path(), next),
         )
     }
 

@@ -8,8 +8,9 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::DeletedQuery;
 use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::limits::{BATCH_NAMES_MAX, PAGE_ITEMS_MAX};
+use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::policy::{Action, Operation};
+use hyperion_vault_core::policy::{Action, Operation, Principal};
 use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_pipeline::Call;
@@ -100,7 +101,7 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
         return Err(AppError::Invalid("the form does not specify an action".to_owned()).into());
     };
     call.audit.set_name(name);
-    let name = SecretName::parse(name).map_err(|_| AppError::NotFound("no such secret"))?;
+    let name = call.mount().name(name).map_err(|_| AppError::NotFound("no such secret"))?;
     let opened = read_secret(ui, &user, &name, None, call).await?;
     if call.headers.get(ACCEPT).is_some_and(|accept| accept == "text/plain") {
         return Ok(response::value(payload::select_value(&opened.payload, "")?));
@@ -148,7 +149,7 @@ async fn undelete(ui: &WebUi, user: &User, id: &str, call: &mut Call) -> Handler
     ui.redirect_with_notice(
         call,
         &Notice::new(NoticeKind::Undeleted, name.as_str()),
-        &response::resource_url("/ui/secrets/", name.as_str()),
+        &response::secret_url(call.mount().path(), name.as_str()),
     )
 }
 
@@ -170,7 +171,7 @@ fn parse_query(call: &mut Call) -> Result<ListQuery, HandlerError> {
 /// Lists the secrets that the user read most recently, according to the audit trail.
 pub(crate) async fn recently_used(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
-    let records = ui.audit_trails.read_by(user.name(), USED_RECORDS_MAX).await?;
+    let records = ui.audit_trails.read_by(user.name(), call.mount(), USED_RECORDS_MAX).await?;
     let mut recently_used: Vec<SecretRow> = Vec::new();
     for name in records.iter().filter_map(|record| record.name.as_deref()) {
         if recently_used.len() == USED_SECRETS_MAX {
@@ -179,7 +180,9 @@ pub(crate) async fn recently_used(ui: &WebUi, call: &mut Call) -> HandlerResult 
         if recently_used.iter().any(|row| row.name == name) {
             continue;
         }
-        let found = SecretName::parse(name)
+        let found = call
+            .mount()
+            .name(name)
             .ok()
             .and_then(|name| ui.secrets.find(&user.principal, Operation::Describe, &name).ok());
         if let Some(found) = found {
@@ -194,12 +197,21 @@ pub(crate) async fn recently_used(ui: &WebUi, call: &mut Call) -> HandlerResult 
 }
 
 impl WebUi {
-    /// Returns the secrets under `prefix` that the user may list. A full listing by an admin also refreshes the cached
-    /// failure count.
+    /// Returns the secrets under `prefix` in the request's mount that the user may list.
     pub(crate) async fn list_visible(&self, user: &User, prefix: &str) -> Result<Vec<Secret>, AppError> {
-        let (secrets, principal, prefix) =
-            (Arc::clone(&self.secrets), user.principal.clone(), prefix.to_owned());
-        let is_all = prefix.is_empty();
+        self.list_visible_in(user, &user.principal.mount, prefix).await
+    }
+
+    /// A full listing of the built-in mount by an admin also refreshes the cached failure count.
+    pub(crate) async fn list_visible_in(
+        &self,
+        user: &User,
+        mount: &Mount,
+        prefix: &str,
+    ) -> Result<Vec<Secret>, AppError> {
+        let principal = Principal { mount: mount.clone(), ..user.principal.clone() };
+        let (secrets, prefix) = (Arc::clone(&self.secrets), prefix.to_owned());
+        let is_all = prefix.is_empty() && mount.is_built_in();
         let visible = tokio::task::spawn_blocking(move || secrets.visible(&principal, &prefix));
         let visible = visible.await.map_err(AppError::internal)??;
         if let Ok(permit) = user.admin()

@@ -4,7 +4,6 @@ use axum::http::StatusCode;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::shares::{NewShare, parse_code};
 use hyperion_vault_audit::Action as AuditAction;
-use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_crypto::Plaintext as Bytes;
 use hyperion_vault_pipeline::{Call, RequestError};
@@ -53,7 +52,9 @@ async fn share(ui: &WebUi, user: &User, form: &Form, call: &mut Call) -> Result<
         "" => Bytes::from(form.text("text").as_bytes()),
         name => {
             // Audit the read separately from the creation of the share.
-            let name = SecretName::parse(name)
+            let name = call
+                .mount()
+                .name(name)
                 .map_err(|error| AppError::Invalid(sentence(&format!("name {error}"))))?;
             call.audit.set_name(name.as_str());
             call.audit.set_action(AuditAction::SecretRead, 200);

@@ -21,6 +21,8 @@ pub struct Attention {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Alert {
     RotationFailing {
+        /// The path of the secret's mount.
+        mount: String,
         secret: String,
         reason: String,
         since: Timestamp,

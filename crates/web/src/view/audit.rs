@@ -121,6 +121,7 @@ pub enum AuditResource {
     Nothing,
     Secret {
         name: String,
+        mount: String,
         version: Option<u64>,
     },
     /// A role, token, node or address.

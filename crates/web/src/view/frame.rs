@@ -3,21 +3,44 @@
 use std::borrow::Cow;
 
 use askama::Template;
+use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 
-use crate::display;
 use crate::html::{self, Html, RenderError, RenderMode};
+use crate::{display, mount};
 
 /// Per-request data for the shared layout.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Frame {
     /// Reference time for relative timestamps such as `2 h ago`.
     pub now: Timestamp,
+    pub mounts: MountSelector,
     pub identity: Identity,
     pub sections: Sections,
     /// CSRF token, submitted with every form.
     pub form_token: String,
     pub toast: Option<Toast>,
+}
+
+/// The KV mounts that the user can switch between.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MountSelector {
+    /// The path of the page's mount.
+    pub current: String,
+    /// The paths of the mounts other than the built-in one. Without any, there is no selector.
+    pub additional: Vec<String>,
+}
+
+impl Default for MountSelector {
+    fn default() -> MountSelector {
+        MountSelector { current: BUILT_IN_MOUNT.to_owned(), additional: Vec::new() }
+    }
+}
+
+impl MountSelector {
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &str> {
+        [BUILT_IN_MOUNT].into_iter().chain(self.additional.iter().map(String::as_str))
+    }
 }
 
 /// The signed-in user.
@@ -67,7 +90,7 @@ pub(crate) enum Section {
 }
 
 pub(crate) struct Entry {
-    pub(crate) address: &'static str,
+    pub(crate) address: String,
     pub(crate) icon: &'static str,
     pub(crate) label: &'static str,
     pub(crate) is_current: bool,
@@ -94,15 +117,21 @@ pub(crate) trait Framed {
 }
 
 impl Frame {
+    /// The start of the addresses in the page's mount.
+    pub(crate) fn base(&self) -> String {
+        mount::base(&self.mounts.current)
+    }
+
     pub(crate) fn entries(&self, section: Section) -> Vec<Entry> {
         let Sections { share, access, audit, health, create: _ } = self.sections;
+        let base = self.base();
         let entries = [
-            (true, Section::Secrets, "/ui/secrets/", "key", "Secrets"),
-            (true, Section::Compare, "/ui/compare", "pair", "Compare"),
-            (share, Section::Share, "/ui/share", "link", "Share"),
-            (access, Section::Access, "/ui/access", "lock", "Access"),
-            (audit, Section::Audit, "/ui/audit", "lines", "Audit"),
-            (health.is_some(), Section::Health, "/ui/health", "pulse", "Health"),
+            (true, Section::Secrets, format!("{base}/secrets/"), "key", "Secrets"),
+            (true, Section::Compare, format!("{base}/compare"), "pair", "Compare"),
+            (share, Section::Share, format!("{base}/share"), "link", "Share"),
+            (access, Section::Access, "/ui/access".to_owned(), "lock", "Access"),
+            (audit, Section::Audit, "/ui/audit".to_owned(), "lines", "Audit"),
+            (health.is_some(), Section::Health, "/ui/health".to_owned(), "pulse", "Health"),
         ];
         let allowed = entries.into_iter().filter(|(is_allowed, ..)| *is_allowed);
         let shown = allowed.map(|(_, own, address, icon, label)| {

@@ -71,6 +71,7 @@ fn strings(text: Text, names: &[&str]) -> Vec<String> {
 /// Layout data for an admin.
 fn frame(text: Text) -> Frame {
     Frame {
+        mounts: hyperion_vault_web::view::MountSelector::default(),
         now: NOW,
         identity: Identity {
             name: text("platform-oncall"),

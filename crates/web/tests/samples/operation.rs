@@ -79,7 +79,8 @@ fn audit(text: Text, count: usize) -> Audit {
 }
 
 fn record(text: Text, number: u64) -> AuditRecord {
-    let secret = |name: &str, version| AuditResource::Secret { name: text(name), version };
+    let secret =
+        |name: &str, version| AuditResource::Secret { mount: "secret".to_owned(), name: text(name), version };
     let refused = |reason: &str| AuditOutcome::Rejected { reason: text(reason) };
     let (actor, action, about, outcome, from) = match number % 8 {
         0 => (
@@ -149,6 +150,7 @@ fn record(text: Text, number: u64) -> AuditRecord {
 fn alerts(text: Text) -> Vec<Alert> {
     let reason = || text("KMS returned “access denied”");
     let is_failing = Alert::RotationFailing {
+        mount: "secret".to_owned(),
         secret: text("orders-api/prod/orders-db-reporting"),
         reason: text("The database at reporting-db.internal:5432 is unreachable"),
         since: ago(3 * HOUR + 30 * MINUTE),

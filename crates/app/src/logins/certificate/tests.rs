@@ -7,6 +7,8 @@ use rcgen::{
     date_time_ymd,
 };
 
+use hyperion_vault_core::auth::Crl;
+
 use super::*;
 
 /// Within the validity period of the test certificates.
@@ -52,14 +54,14 @@ impl TestCa {
 #[test]
 fn accepts_only_clients_of_trusted_ca() {
     let (own, other) = (test_ca(), test_ca());
-    let names = validate(&own.role(), &[own.client()], NOW).unwrap();
+    let names = validate(&own.role(), &[own.client()], &Revocations::default(), NOW).unwrap();
     assert_eq!(names.common_name(), Some("client"));
     for untrusted in [other.client(), own.issue(ExtendedKeyUsagePurpose::ServerAuth)] {
-        assert!(validate(&own.role(), &[untrusted], NOW).is_err());
+        assert!(validate(&own.role(), &[untrusted], &Revocations::default(), NOW).is_err());
     }
-    assert!(validate(&own.role(), &[], NOW).is_err());
+    assert!(validate(&own.role(), &[], &Revocations::default(), NOW).is_err());
     let later = Timestamp::from_unix_ms(2 * NOW.as_unix_ms());
-    assert!(validate(&own.role(), &[own.client()], later).is_err());
+    assert!(validate(&own.role(), &[own.client()], &Revocations::default(), later).is_err());
 }
 
 #[test]
@@ -68,8 +70,8 @@ fn accepts_only_pinned_certificate() {
         CertificateParams::clone(&params("client")).self_signed(&KeyPair::generate().unwrap()).unwrap();
     let again = params("client").self_signed(&KeyPair::generate().unwrap()).unwrap();
     let role = CertificateRole { certificate_pem: client.pem(), ..CertificateRole::default() };
-    assert!(validate(&role, &[client.der().clone()], NOW).is_ok());
-    assert!(validate(&role, &[again.der().clone()], NOW).is_err());
+    assert!(validate(&role, &[client.der().clone()], &Revocations::default(), NOW).is_ok());
+    assert!(validate(&role, &[again.der().clone()], &Revocations::default(), NOW).is_err());
 }
 
 /// A certificate reissued for a different name must be rejected.
@@ -93,7 +95,7 @@ fn enforces_all_name_constraints() {
         (CertificateRole { uris: texts("spiffe://*"), ..test_ca.role() }, false),
     ] {
         assert_eq!(
-            validate(&role, &client, NOW).is_ok(),
+            validate(&role, &client, &Revocations::default(), NOW).is_ok(),
             is_allowed,
             "{:?} {:?}",
             role.common_names,
@@ -110,4 +112,36 @@ fn role_requires_certificate() {
     for bad in ["", "none", "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----"] {
         assert!(input(bad).apply(None).is_err(), "{bad}");
     }
+}
+
+#[test]
+fn crl_revokes_only_the_listed_certificate_of_its_issuer() {
+    let own = test_ca();
+    let issue = |serial: u64| {
+        let mut params = params("client");
+        params.serial_number = Some(serial.into());
+        params.signed_by(&KeyPair::generate().unwrap(), &own.issuer).unwrap().der().clone()
+    };
+    let revoked = rcgen::RevokedCertParams {
+        serial_number: 200.into(),
+        revocation_time: date_time_ymd(2026, 2, 1),
+        reason_code: None,
+        invalidity_date: None,
+    };
+    let list = rcgen::CertificateRevocationListParams {
+        this_update: date_time_ymd(2026, 2, 1),
+        next_update: date_time_ymd(2026, 3, 1),
+        crl_number: 1.into(),
+        issuing_distribution_point: None,
+        revoked_certs: vec![revoked],
+        key_identifier_method: rcgen::KeyIdMethod::Sha256,
+    };
+    let crl = CrlInput(list.signed_by(&own.issuer).unwrap().pem().unwrap()).apply(None).unwrap();
+    assert_eq!(decimal_serials(&crl), ["200"]);
+    let from_other_ca = Revocations(vec![Crl { issuer: "CN=other".to_owned(), ..crl.clone() }]);
+    assert!(validate(&own.role(), &[issue(200)], &from_other_ca, NOW).is_ok());
+    let revocations = Revocations(vec![crl]);
+    assert!(validate(&own.role(), &[issue(200)], &revocations, NOW).is_err(), "also after nextUpdate");
+    assert!(validate(&own.role(), &[issue(201)], &revocations, NOW).is_ok());
+    assert!(CrlInput(own.pem).apply(None).is_err());
 }

@@ -22,8 +22,10 @@ use tokio::time::timeout;
 use super::target::pending_secret;
 use crate::error::AppError;
 use crate::failpoint::reached;
+use crate::kv_mounts::audit_secret;
 use crate::ports::View;
 use crate::replica::ChangeError;
+use crate::replica::Replica;
 use crate::secrets::Secrets;
 use crate::secrets::change::changed_secret;
 use crate::secrets::key_timeout::KeyTimeout;
@@ -117,14 +119,14 @@ pub struct RotationDependencies {
 impl RotationDependencies {
     /// Creates the audit context for one change by the rotation worker.
     #[must_use]
-    pub fn audit(&self, action: Action, name: &SecretName) -> AuditContext {
+    pub fn audit(&self, replica: &Replica, action: Action, name: &SecretName) -> AuditContext {
         let mut audit = AuditContext::for_worker(
             Arc::clone(&self.audit_log),
             self.request_ids.next(),
             "rotation",
             action,
         );
-        audit.set_name(name.as_str());
+        audit_secret(replica, name, &mut audit);
         audit
     }
 
@@ -167,7 +169,7 @@ impl Secrets {
     ) -> Result<Secret, AttemptError> {
         if secret.pending().is_none() {
             let change = dependencies.changes.read().await;
-            let mut audit = dependencies.audit(Action::SecretPrepare, &secret.name);
+            let mut audit = dependencies.audit(&self.replica, Action::SecretPrepare, &secret.name);
             let prepared = self.prepare(&self.replica.view(), secret.clone(), &mut audit).await;
             retract_on_error(prepared, &mut audit).await?;
             drop(change);
@@ -176,7 +178,7 @@ impl Secrets {
         let command = BeginAttempt { name: secret.name.clone(), id: secret.id, expected: secret.current };
         let started = {
             let _change = dependencies.changes.read().await;
-            let mut audit = dependencies.audit(Action::SecretApply, &secret.name);
+            let mut audit = dependencies.audit(&self.replica, Action::SecretApply, &secret.name);
             let started = self.replica.change(Command::BeginAttempt(command), &mut audit).await;
             retract_on_error(started.map_err(AttemptError::from), &mut audit).await?
         };
@@ -222,7 +224,7 @@ impl Secrets {
         let command =
             PromoteVersion { name: started.name.clone(), id: started.id, expected: started.current, attempt };
         let _change = dependencies.changes.read().await;
-        let mut audit = dependencies.audit(Action::SecretRotate, &started.name);
+        let mut audit = dependencies.audit(&self.replica, Action::SecretRotate, &started.name);
         let promoted = self.replica.change(Command::PromoteVersion(command), &mut audit).await;
         changed_secret(retract_on_error(promoted.map_err(AttemptError::from), &mut audit).await?)?;
         Ok(())

@@ -41,7 +41,7 @@ impl Secrets {
         }
         let command = ConfirmVersion { name: secret.name.clone(), id: secret.id, expected: secret.current };
         let _change = dependencies.changes.read().await;
-        let mut audit = dependencies.audit(Action::SecretConfirm, &secret.name);
+        let mut audit = dependencies.audit(&self.replica, Action::SecretConfirm, &secret.name);
         let confirmed = self.replica.change(Command::ConfirmVersion(command), &mut audit).await;
         retract_on_error(confirmed.map_err(AttemptError::from), &mut audit).await?;
         Ok(())

@@ -94,7 +94,7 @@ impl RotationAttempts {
         match result {
             Ok(()) => self.succeeded(&name),
             Err(failed) => {
-                let mut audit = self.dependencies.audit(Action::SecretRotate, &name);
+                let mut audit = self.dependencies.audit(&self.replica, Action::SecretRotate, &name);
                 self.failed(failed, &mut audit).await;
             }
         }

@@ -5,17 +5,17 @@ use serde_json::Value;
 
 use crate::vault::Vault;
 
-pub(super) struct Caller {
+pub(crate) struct Caller {
     http: Client,
     base: String,
     token: String,
-    pub(super) cookie: String,
+    pub(crate) cookie: String,
     form_token: String,
 }
 
 impl Caller {
     /// Signs in to the web UI and fetches the form token, which takes one use of a use-limited token.
-    pub(super) async fn sign_in(vault: &Vault, token: &str) -> Caller {
+    pub(crate) async fn sign_in(vault: &Vault, token: &str) -> Caller {
         let mut caller = Caller {
             http: Client::builder().redirect(redirect::Policy::none()).tls_certs_only([]).build().unwrap(),
             base: format!("http://{}", vault.address()),
@@ -31,11 +31,11 @@ impl Caller {
         caller
     }
 
-    pub(super) fn token(&self) -> &str {
+    pub(crate) fn token(&self) -> &str {
         &self.token
     }
 
-    pub(super) fn build(&self, request: &str) -> RequestBuilder {
+    pub(crate) fn build(&self, request: &str) -> RequestBuilder {
         let (method, rest) = request.split_once(' ').unwrap();
         let (path, body) = rest.split_once(' ').unwrap_or((rest, ""));
         let builder = self.http.request(method.parse::<Method>().unwrap(), format!("{}{path}", self.base));
@@ -61,19 +61,19 @@ impl Caller {
         }
     }
 
-    pub(super) async fn send(&self, request: &str) -> (u16, String) {
+    pub(crate) async fn send(&self, request: &str) -> (u16, String) {
         let response = self.build(request).send().await.unwrap();
         (response.status().as_u16(), response.text().await.unwrap())
     }
 
-    pub(super) async fn expect(&self, request: &str, expected: u16) -> String {
+    pub(crate) async fn expect(&self, request: &str, expected: u16) -> String {
         let (status, body) = self.send(request).await;
         assert_eq!(status, expected, "{request}: {body}");
         body
     }
 
     /// Expects success, and returns the JSON body or null.
-    pub(super) async fn json(&self, request: &str) -> Value {
+    pub(crate) async fn json(&self, request: &str) -> Value {
         let (status, body) = self.send(request).await;
         assert!(status < 300, "{request}: {status} {body}");
         serde_json::from_str(&body).unwrap_or_default()

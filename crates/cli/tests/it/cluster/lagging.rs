@@ -176,3 +176,29 @@ async fn lagging_follower_enforces_latest_access_rules() {
     let audit = std::fs::read_to_string(pair.cluster.nodes[&pair.follower].audit_path()).unwrap();
     assert_eq!(audit.matches("\"allowed\"").count(), 1, "a restarted write is recorded once");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn requests_are_routed_by_the_latest_mount_table() {
+    let Some(pair) = Pair::start().await else { return };
+    for (mount, kind) in [("upgraded", "kv"), ("gone", "kv-v2")] {
+        pair.at_leader(&format!("POST sys/mounts/{mount}"), json!({"type": kind})).await;
+    }
+    pair.stop_replication().await;
+    pair.at_leader("POST sys/mounts/team/kv", json!({"type": "kv-v2"})).await;
+    pair.at_leader("POST team/kv/data/app", json!({"data": {"a": "b"}})).await;
+    pair.at_leader("POST sys/mounts/upgraded/tune", json!({"options": {"version": "2"}})).await;
+    pair.at_leader("DELETE sys/mounts/gone", Value::Null).await;
+    pair.at_leader("POST sys/auth/team/people", json!({"type": "userpass"})).await;
+    pair.at_leader("POST auth/team/people/users/ann", json!({"password": "a long password"})).await;
+    let vault_client = |line, body| pair.at_follower(ADMIN, line, body).header("x-vault-request", "true");
+    let data = json!({"data": {"a": "b"}});
+    pair.race([
+        (vault_client("GET team/kv/data/app", Value::Null), 200),
+        (pair.at_follower(ADMIN, "GET secrets/app?mount=team/kv", Value::Null), 200),
+        (vault_client("POST upgraded/data/app", data.clone()), 200),
+        (vault_client("POST gone/data/app", data), 404),
+        (vault_client("POST sys/mounts/team", json!({"type": "kv"})), 400),
+        (vault_client("POST auth/team/people/login/ann", json!({"password": "a long password"})), 200),
+    ])
+    .await;
+}

@@ -6,6 +6,7 @@ mod auth_settings;
 mod bearers;
 mod golden;
 mod login_source;
+mod mounts;
 mod one_time;
 mod policies;
 mod service_tokens;

@@ -6,12 +6,14 @@ use super::version_editor;
 use crate::auth::SecretsMount;
 use crate::generator::Generator;
 use crate::history::{History, HistorySettings, VersionMetadata};
+use crate::limits::CUBBYHOLE_SECRETS_MAX;
+use crate::mount::MountId;
 use crate::name::{Author, SecretName};
 use crate::rotation::next_rotation;
 use crate::secret::{
     Description, SealedVersion, Secret, SecretFormat, SecretId, SecretKind, Version, VersionNumber,
 };
-use crate::state::table::{auth_settings, histories, meta, secrets, versions};
+use crate::state::table::{histories, kv_mounts, meta, secrets, versions};
 use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
 use crate::target::Target;
 use crate::time::{Seconds, Timestamp};
@@ -80,12 +82,20 @@ impl CreateSecret {
         if secrets::get(rows, &self.name)?.is_some() {
             return Ok(Refusal::SecretExists.outcome());
         }
+        if let Some(id @ MountId::Cubbyhole(_)) = self.name.mount()
+            && secrets::page_all(rows, &id.name_prefix(), None, CUBBYHOLE_SECRETS_MAX)?.len()
+                == CUBBYHOLE_SECRETS_MAX
+        {
+            return Ok(Refusal::CubbyholeFull.outcome());
+        }
         let has_life = self.history.as_ref().is_some_and(|settings| settings.delete_after.is_some());
         if self.kind == SecretKind::Automatic && has_life {
             return Ok(Refusal::LifetimeOnAutomatic.outcome());
         }
         let mut secret = self.secret(now);
-        let mount = auth_settings::secrets_mount(rows)?;
+        let Some(mount) = kv_mounts::settings_for(rows, &self.name)? else {
+            return Ok(Refusal::MountNotFound.outcome());
+        };
         if let Some(history) = self.history(&mount, now) {
             secret.unreadable_from = history.unreadable_from(secret.current);
             histories::put(rows, None, &history)?;

@@ -4,10 +4,10 @@
 use minicbor::{Decode, Encode};
 
 use super::delete_auth_setting::delete;
-use crate::auth::AuthName;
+use crate::auth::{AuthKind, AuthName};
 use crate::limits::SWEPT_ACCESS_MAX;
-use crate::state::table::auth_settings;
-use crate::state::{Effect, Outcome, RowsMut, StateFault};
+use crate::state::table::{auth_settings, meta};
+use crate::state::{Effect, MOUNTS_SINCE, Outcome, RowsMut, StateFault};
 use crate::time::Timestamp;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -23,7 +23,11 @@ impl DeleteAuthMount {
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
         // The mount's own row sorts first, so it is in the first batch.
-        let found = auth_settings::for_mount(rows, &self.mount, SWEPT_ACCESS_MAX)?;
+        let mut found = auth_settings::for_mount(rows, &self.mount, SWEPT_ACCESS_MAX)?;
+        if meta::feature_level(rows)? >= MOUNTS_SINCE {
+            // An auth method may have the name under which the settings of a KV mount are stored.
+            found.retain(|found| !matches!(found.setting.kind(), AuthKind::SecretsMount | AuthKind::KvMount));
+        }
         found.iter().try_for_each(|setting| delete(setting, now, rows))?;
         Ok(Effect::Swept(found.len() as u64).outcome())
     }

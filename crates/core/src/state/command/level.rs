@@ -10,8 +10,8 @@ use crate::state::AccessRecord;
 use crate::state::content::ContentRecord;
 use crate::state::feature_level::{
     ANCHORS_SINCE, CONDITIONS_SINCE, FIRST_FEATURE_LEVEL, HISTORY_SINCE, INERT_FIELDS_SINCE,
-    KNOWN_TOKENS_SINCE, PASSWORD_VERIFICATION_SINCE, RECOVERY_SINCE, RESTORE_SINCE, REWRAP_SINCE,
-    RULES_SINCE, SERVICE_TOKENS_SINCE, TARGETS_SINCE,
+    KNOWN_TOKENS_SINCE, MOUNTS_SINCE, PASSWORD_VERIFICATION_SINCE, RECOVERY_SINCE, RESTORE_SINCE,
+    REWRAP_SINCE, RULES_SINCE, SERVICE_TOKENS_SINCE, TARGETS_SINCE,
 };
 
 impl Command {
@@ -21,6 +21,9 @@ impl Command {
         if let Command::Conditional(conditional) = self {
             return conditional.command.level().max(self.first_level());
         }
+        if self.needs_mounts() {
+            return MOUNTS_SINCE;
+        }
         if self.has_recovery_copy() {
             return RECOVERY_SINCE;
         }
@@ -28,6 +31,22 @@ impl Command {
             return INERT_FIELDS_SINCE;
         }
         if self.needs_history() { HISTORY_SINCE } else { self.first_level() }
+    }
+
+    /// Other commands can only name a secret in a mount that one of these created.
+    fn needs_mounts(&self) -> bool {
+        match self {
+            Command::CreateSecret(command) => command.name.mount().is_some(),
+            Command::PutAuthSetting(command) => command.setting.needs_mounts(&command.mount),
+            Command::StageRecords(command) => command.records.iter().any(|record| match record {
+                ContentRecord::Secret(secret) => secret.name.mount().is_some(),
+                ContentRecord::Access(record) => {
+                    matches!(&**record, AccessRecord::AuthSetting(stored) if stored.setting.needs_mounts(&stored.mount))
+                }
+                _ => false,
+            }),
+            _ => false,
+        }
     }
 
     fn has_inert_fields(&self) -> bool {
@@ -124,6 +143,7 @@ impl Command {
             | Command::ExpediteRotation(_) => TARGETS_SINCE,
             Command::Conditional(_) => CONDITIONS_SINCE,
             Command::StoreRecoveryCopies(_) => RECOVERY_SINCE,
+            Command::PurgeMount(_) | Command::OrphanTokens(_) => MOUNTS_SINCE,
             Command::AnchorAuditHead(_) => ANCHORS_SINCE,
             Command::BeginRestore(_)
             | Command::StageRecords(_)

@@ -2,12 +2,12 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::auth::{AuthName, AuthSetting};
+use crate::auth::{AuthName, AuthSetting, KvMount};
 use crate::grant::GrantMac;
-use crate::limits::{AUTH_SETTING_BYTES_MAX, AUTH_SETTINGS_MAX};
+use crate::limits::{AUTH_SETTING_BYTES_MAX, AUTH_SETTINGS_MAX, KV_MOUNTS_MAX};
 use crate::state::EncodeError;
 use crate::state::table::auth_settings::{self, StoredSetting};
-use crate::state::table::{access_counts, secret_ids};
+use crate::state::table::{access_counts, kv_mounts, secret_ids};
 use crate::state::{Effect, Outcome, Refusal, Rows, RowsMut, StateFault};
 use crate::time::Timestamp;
 
@@ -39,7 +39,7 @@ impl PutAuthSetting {
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
         let old = auth_settings::get(rows, &self.mount, self.setting.kind(), &self.name)?;
-        if let Some(refusal) = self.refusal(old.as_ref(), rows)? {
+        if let Some(refusal) = self.refusal(old.as_ref(), now, rows)? {
             return Ok(refusal.outcome());
         }
         let stored = StoredSetting {
@@ -60,7 +60,12 @@ impl PutAuthSetting {
         Ok(Effect::Done.outcome())
     }
 
-    fn refusal(&self, old: Option<&StoredSetting>, rows: &dyn Rows) -> Result<Option<Refusal>, StateFault> {
+    fn refusal(
+        &self,
+        old: Option<&StoredSetting>,
+        now: Timestamp,
+        rows: &dyn Rows,
+    ) -> Result<Option<Refusal>, StateFault> {
         if old.map(|old| old.mac) != self.replaces {
             return Ok(Some(Refusal::AuthSettingChanged));
         }
@@ -68,8 +73,34 @@ impl PutAuthSetting {
         if (old.is_none() && is_full) || self.mac_input()?.len() > AUTH_SETTING_BYTES_MAX {
             return Ok(Some(Refusal::TooManyAuthSettings));
         }
-        let AuthSetting::AppRole(role) = &self.setting else { return Ok(None) };
-        let same_id = auth_settings::by_role_id(rows, &self.mount, &role.role_id)?;
-        Ok(same_id.filter(|other| other.name != self.name).map(|_| Refusal::RoleIdTaken))
+        match &self.setting {
+            AuthSetting::AppRole(role) => {
+                let same_id = auth_settings::by_role_id(rows, &self.mount, &role.role_id)?;
+                Ok(same_id.filter(|other| other.name != self.name).map(|_| Refusal::RoleIdTaken))
+            }
+            AuthSetting::Mount(_) if old.is_none() => {
+                let other = auth_settings::overlapping_mount(rows, &self.mount)?;
+                Ok(other.map(|other| Refusal::MountPathTaken(other.to_string())))
+            }
+            AuthSetting::KvMount(mount) => {
+                kv_refusal(mount, old.and_then(StoredSetting::kv_mount), now, rows)
+            }
+            _ => Ok(None),
+        }
     }
+}
+
+fn kv_refusal(
+    mount: &KvMount,
+    old: Option<&KvMount>,
+    now: Timestamp,
+    rows: &dyn Rows,
+) -> Result<Option<Refusal>, StateFault> {
+    Ok(match old {
+        // Some of its secrets may be purged already.
+        Some(old) if old.is_expired(now) => Some(Refusal::MountNotFound),
+        None if kv_mounts::all(rows)?.len() >= KV_MOUNTS_MAX => Some(Refusal::TooManyMounts),
+        _ if !mount.is_enabled() => None,
+        _ => kv_mounts::overlapping(rows, mount)?.map(|other| Refusal::MountPathTaken(other.to_string())),
+    })
 }

@@ -10,7 +10,7 @@ use crate::secret::{SealedVersion, Secret, SecretId, Version, VersionNumber};
 use crate::state::feature_level::{HISTORY_SINCE, TARGETS_SINCE, UNDELETE_RESTARTS_SINCE};
 use crate::state::table::purge_due::{self, PurgeDue};
 use crate::state::table::rotation_due::{self, RotationDue};
-use crate::state::table::{auth_settings, expiry_due, histories, meta, secrets, versions};
+use crate::state::table::{expiry_due, histories, kv_mounts, meta, secrets, versions};
 use crate::state::{Refusal, Rows, RowsMut, StateFault};
 use crate::time::{Seconds, Timestamp};
 
@@ -360,7 +360,7 @@ fn edit(rows: &dyn Rows, name: &SecretName) -> Result<HistoryEdit, StateFault> {
         Some(stored) => stored,
         None => versions::derive_history(rows, name)?,
     };
-    let mount = auth_settings::secrets_mount(rows)?;
+    let mount = kv_mounts::settings_for(rows, name)?.unwrap_or_default();
     Ok(HistoryEdit { history: before.clone(), before, mount, is_stored, added_past_version: false })
 }
 

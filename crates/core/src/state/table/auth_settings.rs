@@ -2,9 +2,10 @@
 
 use minicbor::{Decode, Encode};
 
-use super::{Keyed, SEPARATOR, Tag, access_counts, after, key, record, records};
-use crate::auth::{AppRole, AuthKind, AuthName, AuthSetting, SecretsMount};
+use super::{Keyed, SEPARATOR, Tag, access_counts, after, key, kv_mounts, record, records};
+use crate::auth::{AppRole, AuthKind, AuthName, AuthSetting, KvMount};
 use crate::grant::{self, GrantMac};
+use crate::mount::enclosing_paths;
 use crate::state::{EncodeError, encode_after};
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
@@ -37,6 +38,14 @@ impl StoredSetting {
     #[must_use]
     pub fn sort_key(&self) -> Vec<u8> {
         self.key()
+    }
+
+    #[must_use]
+    pub fn kv_mount(&self) -> Option<&KvMount> {
+        match &self.setting {
+            AuthSetting::KvMount(mount) => Some(mount),
+            _ => None,
+        }
     }
 
     pub(crate) fn app_role(&self) -> Option<&AppRole> {
@@ -77,19 +86,6 @@ pub fn get(
     record(rows, &key_of(mount, kind, name))
 }
 
-/// The mount name under which the KV settings are stored.
-pub const SECRETS_MOUNT_NAME: &str = "secret";
-
-/// Returns the KV mount settings, which apply to all secrets.
-pub fn secrets_mount(rows: &dyn Rows) -> Result<SecretsMount, StateFault> {
-    let Ok(mount) = AuthName::parse(SECRETS_MOUNT_NAME) else { return Ok(SecretsMount::default()) };
-    let found = get(rows, &mount, AuthKind::SecretsMount, &AuthName::default())?;
-    Ok(match found.map(|found| found.setting) {
-        Some(AuthSetting::SecretsMount(settings)) => settings,
-        _ => SecretsMount::default(),
-    })
-}
-
 /// Looks up an `AppRole` by role ID.
 pub fn by_role_id(
     rows: &dyn Rows,
@@ -122,6 +118,22 @@ pub(crate) fn for_mount(
     records(rows, &key(Tag::AuthSettings, &[mount.as_str().as_bytes(), &[SEPARATOR]]), &[], limit)
 }
 
+/// Looks up the auth method mounted at or above `path`.
+pub fn mount_containing(rows: &dyn Rows, path: &str) -> Result<Option<StoredSetting>, StateFault> {
+    for mount in enclosing_paths(path).filter_map(|path| AuthName::parse(path).ok()) {
+        if let Some(found) = get(rows, &mount, AuthKind::Mount, &AuthName::default())? {
+            return Ok(Some(found));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the path of an auth method that is mounted at, above or below `mount`.
+pub(crate) fn overlapping_mount(rows: &dyn Rows, mount: &AuthName) -> Result<Option<AuthName>, StateFault> {
+    let below = records(rows, &key(Tag::AuthSettings, &[mount.as_str().as_bytes(), b"/"]), &[], 1)?.pop();
+    Ok(mount_containing(rows, mount.as_str())?.or(below).map(|found| found.mount))
+}
+
 /// Returns up to `limit` settings after `last`, ordered by mount, kind and name.
 pub fn page_all(
     rows: &dyn Rows,
@@ -151,6 +163,7 @@ pub(crate) fn put(rows: &mut dyn RowsMut, setting: &StoredSetting) -> Result<(),
     if let Some(role) = setting.app_role() {
         row::put(rows, &role_id_key(&setting.mount, &role.role_id), &setting.name)?;
     }
+    kv_mounts::add_path(rows, setting)?;
     access_counts::change(rows, |counts| counts.auth_settings += 1)?;
     row::put(rows, &setting.key(), setting)
 }
@@ -160,6 +173,7 @@ pub(crate) fn remove(rows: &mut dyn RowsMut, setting: &StoredSetting) -> Result<
     if let Some(role) = setting.app_role() {
         rows.remove(&role_id_key(&setting.mount, &role.role_id))?;
     }
+    kv_mounts::remove_path(rows, setting)?;
     access_counts::change(rows, |counts| counts.auth_settings = counts.auth_settings.saturating_sub(1))?;
     Ok(rows.remove(&setting.key())?)
 }

@@ -1,9 +1,44 @@
 //! Secrets by name. Hidden secrets have a separate table so that listings don't have to skip them.
 
 use super::{Keyed, Tag, after, key, record, records};
+use crate::mount::{CUBBYHOLE_MARKER, MountId};
 use crate::name::SecretName;
 use crate::secret::Secret;
 use crate::state::{Rows, RowsMut, StateFault, row};
+
+/// The secrets of one mount whose names begin with a prefix. A plain string selects from the built-in mount.
+#[derive(Debug, Clone, Copy)]
+pub struct Scope<'a> {
+    pub mount: Option<MountId>,
+    pub prefix: &'a str,
+}
+
+impl<'a> From<&'a str> for Scope<'a> {
+    fn from(prefix: &'a str) -> Scope<'a> {
+        Scope { mount: None, prefix }
+    }
+}
+
+impl Scope<'_> {
+    fn key(&self, table: Tag, name: &str) -> Vec<u8> {
+        let mount = self.mount.map(|id| id.name_prefix()).unwrap_or_default();
+        key(table, &[mount.as_bytes(), name.as_bytes()])
+    }
+
+    fn records(
+        &self,
+        rows: &dyn Rows,
+        table: Tag,
+        from: &[u8],
+        limit: usize,
+    ) -> Result<Vec<Secret>, StateFault> {
+        // The stored names of other mounts begin with a control character, and so sort before a space.
+        if self.prefix.starts_with(char::is_control) {
+            return Ok(Vec::new());
+        }
+        records(rows, &self.key(table, self.prefix), from.max(&self.key(table, " ")), limit)
+    }
+}
 
 impl Keyed for Secret {
     fn key(&self) -> Vec<u8> {
@@ -21,40 +56,60 @@ pub fn get(rows: &dyn Rows, name: &SecretName) -> Result<Option<Secret>, StateFa
     record(rows, &key_of(name))
 }
 
-/// Returns up to `limit` visible secrets under `prefix` that sort after `after_name`, ordered by name.
-pub fn page(
+/// Returns up to `limit` visible secrets in `scope` that sort after `after_name`, ordered by name.
+pub fn page<'a>(
     rows: &dyn Rows,
-    prefix: &str,
+    scope: impl Into<Scope<'a>>,
     after_name: Option<&str>,
     limit: usize,
 ) -> Result<Vec<Secret>, StateFault> {
-    let from = after_name.map_or(Vec::new(), |name| after(key(Tag::Secrets, &[name.as_bytes()])));
-    records(rows, &key(Tag::Secrets, &[prefix.as_bytes()]), &from, limit)
+    let scope = scope.into();
+    let from = after_name.map_or(Vec::new(), |name| after(scope.key(Tag::Secrets, name)));
+    scope.records(rows, Tag::Secrets, &from, limit)
 }
 
-/// Returns up to `limit` visible secrets under `prefix`, ordered by name and starting at `first` (inclusive).
-pub fn page_from(
-    rows: &dyn Rows,
-    prefix: &str,
-    first: &str,
-    limit: usize,
-) -> Result<Vec<Secret>, StateFault> {
-    records(rows, &key(Tag::Secrets, &[prefix.as_bytes()]), &key(Tag::Secrets, &[first.as_bytes()]), limit)
-}
-
-/// Returns up to `limit` soft-deleted secrets under `prefix` that sort after `last`, ordered by hidden name.
-pub fn deleted_page(
+/// Returns up to `limit` visible secrets of all mounts, whose stored names begin with `prefix` and sort after `last`.
+pub fn page_visible(
     rows: &dyn Rows,
     prefix: &str,
     last: Option<&SecretName>,
     limit: usize,
 ) -> Result<Vec<Secret>, StateFault> {
+    let from = last.map_or(Vec::new(), |last| after_in(Tag::Secrets, last));
+    records(rows, &key(Tag::Secrets, &[prefix.as_bytes()]), &from, limit)
+}
+
+/// Returns the first cubbyhole after `last` that has a secret.
+pub fn next_cubbyhole(rows: &dyn Rows, last: Option<MountId>) -> Result<Option<MountId>, StateFault> {
+    let from =
+        last.map_or(Vec::new(), |last| key(Tag::Secrets, &[last.name_prefix().as_bytes(), &[u8::MAX]]));
+    let found: Vec<Secret> = records(rows, &key(Tag::Secrets, &[&[CUBBYHOLE_MARKER as u8]]), &from, 1)?;
+    Ok(found.first().and_then(|secret| secret.name.mount()))
+}
+
+/// Returns up to `limit` visible secrets in `scope`, ordered by name and starting at `first` (inclusive).
+pub fn page_from<'a>(
+    rows: &dyn Rows,
+    scope: impl Into<Scope<'a>>,
+    first: &str,
+    limit: usize,
+) -> Result<Vec<Secret>, StateFault> {
+    let scope = scope.into();
+    scope.records(rows, Tag::Secrets, &scope.key(Tag::Secrets, first), limit)
+}
+
+/// Returns up to `limit` soft-deleted secrets in `scope` that sort after `last`, ordered by hidden name.
+pub fn deleted_page<'a>(
+    rows: &dyn Rows,
+    scope: impl Into<Scope<'a>>,
+    last: Option<&SecretName>,
+    limit: usize,
+) -> Result<Vec<Secret>, StateFault> {
     let mut from = last.map_or(Vec::new(), |last| after_in(Tag::HiddenSecrets, last));
-    let mut found = Vec::new();
+    let (scope, mut found) = (scope.into(), Vec::new());
     // Skip unfinished copies, which share this table but are rare.
     while found.len() < limit {
-        let prefix = key(Tag::HiddenSecrets, &[prefix.as_bytes()]);
-        let page: Vec<Secret> = records(rows, &prefix, &from, limit - found.len())?;
+        let page = scope.records(rows, Tag::HiddenSecrets, &from, limit - found.len())?;
         let Some(end) = page.last() else { break };
         from = after_in(Tag::HiddenSecrets, &end.name);
         found.extend(page.into_iter().filter(Secret::is_deleted));
@@ -69,10 +124,12 @@ pub fn deleted_by_name(
     last: Option<&SecretName>,
     limit: usize,
 ) -> Result<Vec<Secret>, StateFault> {
-    deleted_page(rows, &name.hidden_prefix(), last, limit)
+    let prefix = name.hidden_prefix();
+    deleted_page(rows, Scope { mount: name.mount(), prefix: MountId::split_name(&prefix).1 }, last, limit)
 }
 
-/// Returns up to `limit` visible and hidden secrets under `prefix` that sort after `last`, ordered by name.
+/// Returns up to `limit` visible and hidden secrets of all mounts, whose stored names begin with `prefix` and sort after
+/// `last`.
 pub fn page_all(
     rows: &dyn Rows,
     prefix: &str,

@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use super::deadlines::{self, Deadline, ExpiringItem};
-use super::{Keyed, Tag, key, records};
+use super::{Keyed, Tag, after, key, records};
 use crate::service_token::{Accessor, TokenParent};
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
@@ -35,6 +35,19 @@ impl Keyed for Child {
 /// Returns up to `limit` children of `parent`.
 pub(crate) fn of(rows: &dyn Rows, parent: TokenParent, limit: usize) -> Result<Vec<Child>, StateFault> {
     records(rows, &key(Tag::ServiceTokenChildren, &[&parent.to_key()]), &[], limit)
+}
+
+/// Returns the accessors of up to `limit` children of `parent` that sort after `last`.
+pub fn children(
+    rows: &dyn Rows,
+    parent: TokenParent,
+    last: Option<&Accessor>,
+    limit: usize,
+) -> Result<Vec<Accessor>, StateFault> {
+    let from = last.map_or(Vec::new(), |last| after(Child { parent, accessor: *last }.key()));
+    let found: Vec<Child> =
+        records(rows, &key(Tag::ServiceTokenChildren, &[&parent.to_key()]), &from, limit)?;
+    Ok(found.into_iter().map(|child| child.accessor).collect())
 }
 
 pub(crate) fn put(rows: &mut dyn RowsMut, child: &Child) -> Result<(), StateFault> {

@@ -1,6 +1,7 @@
 //! Service tokens by accessor, with indexes by fingerprint, parent and expiry time.
 
 use super::deadlines::{self, Deadline, ExpiringItem};
+pub use super::service_token_children::children;
 use super::service_token_children::{self, Child};
 use super::{Keyed, Tag, access_counts, after, key, record, records};
 use crate::service_token::{Accessor, ServiceToken, TokenGrant, TokenParent};

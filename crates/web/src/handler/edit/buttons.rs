@@ -259,6 +259,7 @@ mod tests {
 
     fn edit() -> Edit {
         let frame = Frame {
+            mounts: crate::view::MountSelector::default(),
             now: hyperion_vault_core::time::Timestamp::EPOCH,
             identity: Identity { name: String::new(), is_admin: false, roles: Vec::new() },
             sections: Sections::default(),

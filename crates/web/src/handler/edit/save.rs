@@ -59,7 +59,7 @@ pub(super) async fn create(
     edit: &mut Edit,
     call: &mut Call,
 ) -> Result<SecretName, SaveError> {
-    let parsed = SecretName::parse(edit.name.value.trim());
+    let parsed = call.mount().name(edit.name.value.trim());
     let name = parsed.map_err(|error| field_error(&mut edit.name, sentence(&format!("name {error}"))))?;
     call.audit.set_name(name.as_str());
     let permit = user.principal.authorize(Action::Create, &name);

@@ -271,6 +271,7 @@ fn certificate(token: &TokenSettings) -> CertificateRole {
 
 fn secrets_mount() -> SecretsMount {
     SecretsMount {
+        options: None,
         versions_max: Some(VersionsMax::parse(3).unwrap()),
         requires_check_and_set: true,
         delete_after: Some(Seconds::new(60)),

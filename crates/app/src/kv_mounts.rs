@@ -1,0 +1,130 @@
+//! Looks up KV mounts. `kv_mounts/manage.rs` changes them.
+
+mod manage;
+
+use std::sync::Arc;
+
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, KvMount, SecretsMount};
+use hyperion_vault_core::mount::{BUILT_IN_MOUNT, Mount, MountId};
+use hyperion_vault_core::name::SecretName;
+use hyperion_vault_core::policy::{Denied, Permit, Principal, call};
+use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_core::state::table::auth_settings::StoredSetting;
+use hyperion_vault_core::state::table::kv_mounts;
+use hyperion_vault_core::time::Seconds;
+
+pub use manage::{Disabled, KvMountChange, NewKvMount};
+
+use crate::auth_settings::AuthSettings;
+use crate::error::AppError;
+use crate::grants::GrantVerifier;
+use crate::replica::Replica;
+
+/// The built-in mount and the additional ones. Records that fail MAC verification are rejected.
+pub struct KvMounts {
+    replica: Arc<Replica>,
+    grants: Arc<GrantVerifier>,
+    settings: AuthSettings,
+    entropy: Arc<dyn Entropy>,
+    /// How long a disabled mount can be recovered.
+    retention: Seconds,
+}
+
+impl KvMounts {
+    #[must_use]
+    pub fn new(
+        replica: Arc<Replica>,
+        grants: Arc<GrantVerifier>,
+        entropy: Arc<dyn Entropy>,
+        retention: Seconds,
+    ) -> KvMounts {
+        let settings = AuthSettings::new(Arc::clone(&replica), Arc::clone(&grants));
+        KvMounts { replica, grants, settings, entropy, retention }
+    }
+
+    /// Returns the mount at or above `path`.
+    pub fn containing(&self, path: &str) -> Result<Option<Mount>, AppError> {
+        if path.split('/').next() == Some(BUILT_IN_MOUNT) {
+            return Ok(Some(Mount::default()));
+        }
+        let found = kv_mounts::containing(&*self.replica.view(), path)?;
+        Ok(self.grants.verified(found)?.and_then(into_mount).map(|found| found.mount()))
+    }
+
+    /// Returns the mount at exactly `path`. Leading and trailing slashes are ignored.
+    pub fn at(&self, path: &str) -> Result<Option<Mount>, AppError> {
+        let path = path.trim_matches('/');
+        Ok(self.containing(path)?.filter(|mount| mount.path() == path))
+    }
+
+    /// Like [`KvMounts::at`], for a mount that `caller` has named.
+    ///
+    /// # Errors
+    /// [`AppError::Denied`] if the caller has no access below the path, whether or not the mount exists. Otherwise
+    /// [`AppError::NotFound`] if it doesn't.
+    pub fn select(&self, caller: &Principal, path: &str) -> Result<Mount, AppError> {
+        if !caller.can_see_mount(path.trim_matches('/')) {
+            return Err(Denied.into());
+        }
+        self.at(path)?.ok_or(AppError::NotFound("no such mount"))
+    }
+
+    /// Looks up an additional mount, even if it is disabled.
+    pub fn record(&self, id: &[u8; 16]) -> Result<Option<KvMount>, AppError> {
+        Ok(self.grants.verified(kv_mounts::get(&*self.replica.view(), id)?)?.and_then(into_mount))
+    }
+
+    /// Returns the settings of a mount.
+    pub fn settings(&self, mount: &Mount) -> Result<SecretsMount, AppError> {
+        Ok(match mount.id() {
+            None => {
+                let name = kv_mounts::built_in_name();
+                built_in_settings(self.settings.get(&name, AuthKind::SecretsMount, &AuthName::default())?)
+            }
+            Some(MountId::Kv(id)) => self.record(&id)?.map(|found| found.settings).unwrap_or_default(),
+            Some(MountId::Cubbyhole(_)) => SecretsMount::default(),
+        })
+    }
+
+    /// Returns the enabled additional mounts, sorted by path.
+    pub fn enabled(&self) -> Result<Vec<KvMount>, AppError> {
+        self.select_all(KvMount::is_enabled)
+    }
+
+    /// Returns the disabled mounts that can still be recovered, sorted by path.
+    pub fn deleted(&self, _: &Permit<call::ListDeletedMounts>) -> Result<Vec<KvMount>, AppError> {
+        let now = self.replica.now(&self.replica.view())?;
+        self.select_all(|mount| !mount.is_enabled() && !mount.is_expired(now))
+    }
+
+    fn select_all(&self, is_selected: impl Fn(&KvMount) -> bool) -> Result<Vec<KvMount>, AppError> {
+        let mut mounts = Vec::new();
+        for row in kv_mounts::all(&*self.replica.view())? {
+            mounts.extend(self.grants.authentic(row)?.and_then(into_mount).filter(&is_selected));
+        }
+        mounts.sort_by(|one, other| one.path.as_str().cmp(other.path.as_str()));
+        Ok(mounts)
+    }
+}
+
+/// Names a secret and its mount in the audit record of a background operation.
+pub(crate) fn audit_secret(replica: &Replica, name: &SecretName, audit: &mut AuditContext) {
+    audit.set_name(name.as_str());
+    let label = name.mount().map(|id| kv_mounts::label(&*replica.view(), id));
+    audit.set_mount(label.map(|label| label.unwrap_or_else(|_| "(unreadable)".to_owned())).as_deref());
+}
+
+fn into_mount(row: StoredSetting) -> Option<KvMount> {
+    match row.setting {
+        AuthSetting::KvMount(mount) => Some(mount),
+        _ => None,
+    }
+}
+
+fn built_in_settings(found: Option<AuthSetting>) -> SecretsMount {
+    match found {
+        Some(AuthSetting::SecretsMount(settings)) => settings,
+        _ => SecretsMount::default(),
+    }
+}

@@ -1,0 +1,66 @@
+//! KV version 1 and the cubbyhole: one JSON object per path, without history.
+
+use hyperion_vault_core::mount::MountId;
+use hyperion_vault_core::policy::Operation;
+use hyperion_vault_core::time::Seconds;
+use hyperion_vault_core::token_limits::SYSTEM_TTL_MAX;
+use hyperion_vault_pipeline::{Call, RequestError};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+
+use super::data::{WriteRequest, permit_write, store};
+use super::{response, secret_name};
+use crate::error::invalid;
+use crate::fields::InvalidFields;
+use crate::reply::{HandlerResult, Reply};
+use crate::route_match::RouteMatch;
+use crate::{VaultApi, duration};
+
+pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let principal = call.principal()?;
+    let permit = principal.authorize(Operation::Read, &secret_name(call)?)?;
+    call.check_reader_address()?;
+    let Some(found) = api.secrets.read_version(permit, None).await? else { return Ok(Reply::not_found()) };
+    let Some(payload) = &found.payload else { return Ok(Reply::not_found()) };
+    call.audit.version(found.metadata.number.get());
+    let data = response::data(payload);
+    let lease_duration = lease_duration(api, &data, call)?;
+    Ok(Reply { lease_duration, ..Reply::data(data) })
+}
+
+#[derive(Deserialize)]
+struct RefreshHint<'a> {
+    #[serde(borrow)]
+    ttl: Option<&'a RawValue>,
+    #[serde(borrow)]
+    lease: Option<&'a RawValue>,
+}
+
+/// Tells clients when to read again: the value's own `ttl`, or else the mount's default.
+fn lease_duration(api: &VaultApi, data: &[u8], call: &Call) -> Result<Seconds, RequestError> {
+    if matches!(call.mount().id(), Some(MountId::Cubbyhole(_))) {
+        return Ok(Seconds::ZERO);
+    }
+    let hint = serde_json::from_slice::<RefreshHint<'_>>(data).ok().and_then(|hint| hint.ttl.or(hint.lease));
+    Ok(match hint.and_then(|hint| duration::parse(hint.get().trim_matches('"')).ok()) {
+        Some(ttl) => ttl,
+        None => api.kv_mounts.settings(call.mount())?.default_ttl.unwrap_or(SYSTEM_TTL_MAX),
+    })
+}
+
+pub(crate) async fn write(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let principal = call.principal()?;
+    let name = secret_name(call)?;
+    permit_write(&api.secrets, &principal, &name)?;
+    let body = call.bytes().await?;
+    if matches!(body.trim_ascii(), b"" | b"null")
+        || body.iter().filter(|byte| !byte.is_ascii_whitespace()).eq(b"{}")
+    {
+        return Err(invalid("missing data fields"));
+    }
+    let data = serde_json::from_slice(&body).map_err(|_| InvalidFields::NotAnObject)?;
+    let new = WriteRequest { data, cas: None };
+    let secret = store(&api.secrets, &name, &new, call).await?;
+    call.audit.version(secret.current.get());
+    Ok(Reply::no_content())
+}

@@ -1,0 +1,73 @@
+//! KV mounts and the other commands of feature level 12.
+
+use super::*;
+use crate::auth::{AuthSetting, CertificateConfig, Crl, KvMount, SecretsMount};
+use crate::mount::{KvVersion, MountId, MountPath};
+use crate::state::table::kv_mounts;
+
+fn mount(id: u8, path: &str) -> KvMount {
+    KvMount {
+        id: [id; 16],
+        path: MountPath::parse(path).unwrap(),
+        version: KvVersion::V2,
+        is_generic: false,
+        settings: SecretsMount {
+            options: TokenMetadata::parse([("version", "2")]).ok(),
+            ..SecretsMount::default()
+        },
+        purge_at: None,
+        moved_from: None,
+    }
+}
+
+fn put(setting: AuthSetting, id: u8, replaces: Option<GrantMac>) -> Command {
+    let (mount, name) = kv_mounts::setting_key(&[id; 16]);
+    Command::PutAuthSetting(PutAuthSetting { mount, name, setting, mac: MAC, replaces })
+}
+
+fn purge(id: u8) -> Command {
+    Command::PurgeMount(PurgeMount { id: MountId::Kv([id; 16]) })
+}
+
+#[test]
+fn paths_never_overlap_and_an_expired_mount_stays_disabled() {
+    let mut vault = Vault::new();
+    let mut save = |mount: KvMount, replaces| {
+        let id = mount.id[0];
+        vault.run(put(AuthSetting::KvMount(mount), id, replaces)).map(drop)
+    };
+    assert_eq!(save(mount(1, "a/b"), None), Ok(()));
+    assert_eq!(save(mount(2, "a/bc"), None), Ok(()));
+    assert_eq!(save(mount(1, "a"), Some(MAC)), Err(Refusal::MountPathTaken("a/bc".to_owned())));
+    assert_eq!(save(mount(3, "a/b/c"), None), Err(Refusal::MountPathTaken("a/b".to_owned())));
+    assert_eq!(save(KvMount { purge_at: Some(Timestamp::EPOCH), ..mount(1, "a/b") }, Some(MAC)), Ok(()));
+    assert_eq!(save(mount(2, "a"), Some(MAC)), Ok(()));
+    assert_eq!(save(mount(1, "other"), Some(MAC)), Err(Refusal::MountNotFound));
+    assert_eq!(vault.run(purge(2)), Err(Refusal::MountNotFound), "enabled");
+    assert_eq!(vault.run(purge(1)), Ok(Effect::Swept(0)));
+    assert_eq!(vault.run(purge(1)), Err(Refusal::MountNotFound), "gone");
+}
+
+#[test]
+fn level_12_encoding_is_stable() {
+    let moved_from = MountPath::parse("old").ok();
+    let disabled = KvMount { purge_at: Some(Timestamp::from_unix_ms(9)), moved_from, ..mount(1, "team/kv") };
+    let crl = Crl { issuer: "CN=ca".to_owned(), serials: vec![vec![200].into()] };
+    let orphaned = OrphanedToken { accessor: accessor(1), replaces: MAC, mac: MAC };
+    let commands = [
+        put(AuthSetting::KvMount(disabled), 1, None),
+        put(AuthSetting::Crl(crl), 1, None),
+        put(
+            AuthSetting::CertificateConfig(CertificateConfig { disables_binding: true, inert: None }),
+            1,
+            None,
+        ),
+        purge(1),
+        Command::PurgeMount(PurgeMount { id: MountId::Cubbyhole(fingerprint(1)) }),
+        Command::OrphanTokens(OrphanTokens { tokens: vec![orphaned] }),
+    ];
+    assert!(commands.iter().all(|command| command.level() == 12));
+    let encoded = commands.map(|command| hex::encode(minicbor::to_vec(command).unwrap()));
+    let expected = include_str!("../../../../tests/vectors/mount_commands.txt");
+    assert!(expected.lines().skip(1).eq(&encoded), "\n{}\n", encoded.join("\n"));
+}

@@ -1,0 +1,55 @@
+//! Permanently removes the secrets of a mount that can no longer be recovered, or of a cubbyhole whose token has ended.
+//! Each command removes one batch. The last one also removes the mount's record.
+
+use minicbor::{Decode, Encode};
+
+use super::secret_rows;
+use crate::limits::{COMMAND_ITEMS_MAX, PURGED_BYTES_MAX};
+use crate::mount::MountId;
+use crate::state::table::{auth_settings, histories, kv_mounts, secrets};
+use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault, bearer};
+use crate::time::Timestamp;
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct PurgeMount {
+    #[n(0)]
+    pub id: MountId,
+}
+
+impl PurgeMount {
+    pub(in crate::state) fn apply(
+        &self,
+        now: Timestamp,
+        rows: &mut dyn RowsMut,
+    ) -> Result<Outcome, StateFault> {
+        let (record, is_due) = match &self.id {
+            MountId::Kv(id) => {
+                let record = kv_mounts::get(rows, id)?;
+                let mount = record.as_ref().and_then(|record| record.kv_mount());
+                let is_due = mount.is_some_and(|mount| mount.is_expired(now));
+                (record, is_due)
+            }
+            MountId::Cubbyhole(owner) => (None, bearer::find_live(rows, owner, now)?.is_none()),
+        };
+        if !is_due {
+            return Ok(Refusal::MountNotFound.outcome());
+        }
+        let prefix = self.id.name_prefix();
+        let (mut count, mut bytes) = (0, 0_u64);
+        for secret in secrets::page_all(rows, &prefix, None, COMMAND_ITEMS_MAX)? {
+            if bytes >= PURGED_BYTES_MAX {
+                break;
+            }
+            let history = histories::get(rows, &secret.name)?;
+            bytes = bytes.saturating_add(history.map_or(0, |history| history.ciphertext_bytes()));
+            secret_rows::remove(rows, &secret)?;
+            count += 1;
+        }
+        if let Some(record) = record
+            && secrets::page_all(rows, &prefix, None, 1)?.is_empty()
+        {
+            auth_settings::remove(rows, &record)?;
+        }
+        Ok(Effect::Swept(count).outcome())
+    }
+}

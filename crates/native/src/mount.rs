@@ -1,0 +1,46 @@
+//! The `?mount=` parameter, which selects the KV mount of a request.
+
+use hyperion_vault_app::kv_mounts::KvMounts;
+use hyperion_vault_pipeline::{Call, RequestError};
+
+use crate::endpoints::Endpoint;
+
+/// The endpoints that take the parameter. The others reject it as unknown.
+pub(crate) const ENDPOINTS: &[Endpoint] = &[
+    Endpoint::CreateSecret,
+    Endpoint::ListSecrets,
+    Endpoint::ReadSecret,
+    Endpoint::UpdateSecret,
+    Endpoint::PatchSecret,
+    Endpoint::DeleteSecret,
+    Endpoint::RotateSecret,
+    Endpoint::RollBackSecret,
+    Endpoint::VerifySecret,
+    Endpoint::BatchReadSecrets,
+    Endpoint::ListVersions,
+    Endpoint::UndeleteSecret,
+    Endpoint::ListDeleted,
+    Endpoint::MoveSecret,
+    Endpoint::CopySecret,
+    Endpoint::Restore,
+];
+
+pub(crate) fn select(mounts: &KvMounts, endpoint: Endpoint, call: &mut Call) -> Result<(), RequestError> {
+    let path = if ENDPOINTS.contains(&endpoint) { call.take_mount_parameter()? } else { None };
+    path.map_or(Ok(()), |path| call.select_mount(mounts, &path))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use hyperion_vault_core::mount::NATIVE_ROOTS;
+
+    use crate::endpoints::ROUTES;
+
+    #[test]
+    fn no_mount_can_shadow_a_route() {
+        let roots = ROUTES.iter().filter_map(|route| route.path.strip_prefix("/v1/")?.split('/').next());
+        assert_eq!(roots.collect::<BTreeSet<_>>(), BTreeSet::from(NATIVE_ROOTS));
+    }
+}
