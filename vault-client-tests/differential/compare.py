@@ -68,7 +68,7 @@ def _flatten(prefix: str, fields: Object, into: Object) -> None:
 def _normalize(name: str, value: Any) -> Any:
     if name.endswith("_time") or name == "wrapped_accessor":
         return value != ZERO_TIME
-    if name in REMAINING_SECS:
+    if name in REMAINING_SECS and isinstance(value, int):
         return round(value / HOUR_SECS) * HOUR_SECS
     if name == "token_policies":
         # OpenBao normalizes a role's policy names at login, the vault when it stores them.

@@ -155,6 +155,12 @@ def malformed_accessor(case: Case) -> bool:
     return case.at("auth/token/revoke-accessor") and case.statuses(200, 400) and case.vault_says("^invalid accessor$")
 
 
+@_rule("Names", end_sequence)
+def path_below_mount(case: Case) -> bool:
+    is_refused = case.vault_says("nothing is mounted|no mount at|No (secret|auth) engine")
+    return case.at("sys/(mounts|auth)/(auth/)?team/.+") and case.exchange.openbao.ok and is_refused
+
+
 @_rule("Lenient requests")
 def own_token(case: Case) -> bool:
     if case.at("auth/token/revoke-accessor") and subject(case.step) == case.step.caller:
@@ -190,6 +196,10 @@ def error_status(case: Case) -> bool:
         return case.vault in (204, 404) and (finds_nothing or (case.openbao == 204 and case.at(".*/lookup")))
     if case.at("sys/wrapping/(un|re)wrap") and case.openbao_says("wrapping token is not valid"):
         return case.statuses(400, 403)
+    if case.openbao_says("no such CRL"):
+        return case.statuses(400, 204 if case.step.method == "DELETE" else 404)
+    if case.at("auth/token/revoke-orphan") and case.openbao_says("sudo privileges required"):
+        return case.statuses(400, 403)
     return case.statuses(500, 400, 404) or (case.step.method == "LIST" and case.statuses(400, 404))
 
 
@@ -208,6 +218,9 @@ def shown_values(case: Case) -> bool:
         return bool(case.vault and case.vault <= (case.openbao or case.vault))
     if case.name == "auth.num_uses" and case.at(RENEWAL):
         return bool((case.vault or 0) < (case.openbao or 0))
+    if case.name == "auth.orphan" and case.at(RENEWAL):
+        # OpenBao repeats the value from the token's creation, also after `revoke-orphan`.
+        return bool(case.vault and not case.world.issued[subject(case.step)]["orphan"])
     if case.name == "data.oldest_version":
         # Both values mean that nothing was pruned.
         return (case.openbao, case.vault) == (1, None)

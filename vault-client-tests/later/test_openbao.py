@@ -7,7 +7,6 @@ import pytest
 
 from caller import Caller
 from pattern import like
-from shapes import VERSION
 
 
 @pytest.fixture
@@ -26,11 +25,6 @@ def test_a_list_comes_in_pages(root: Caller, tree: str) -> None:
 def test_a_scan_lists_what_is_below_too(root: Caller, tree: str) -> None:
     for listed in (root.call("SCAN", f"secret/metadata/{tree}"), root.get(f"secret/metadata/{tree}?scan=true")):
         listed.expect_data({"keys": ["a", "b", "c", "dir/d"]})
-
-
-def test_the_names_within_a_secret_are_told_without_values(root: Caller, tree: str) -> None:
-    expected = {"metadata": VERSION.but(version=1), "subkeys": {"x": {"y": None}}}
-    root.get(f"secret/subkeys/{tree}/a").expect_data(expected)
 
 
 def _inline(password: str) -> dict[str, str]:

@@ -19,7 +19,7 @@ resource "vault_policy" "shop" {
 }
 
 resource "vault_kv_secret_v2" "database" {
-  mount               = "secret"
+  mount               = vault_mount.built_in.path
   name                = "tf/database"
   delete_all_versions = true
   data_json           = jsonencode({ username = "shop", password = "example-${var.ttl}" })
@@ -27,6 +27,46 @@ resource "vault_kv_secret_v2" "database" {
     max_versions = 5
     data         = { owner = "shop" }
   }
+}
+
+resource "vault_mount" "built_in" {
+  path = "secret"
+  type = "kv-v2"
+}
+
+resource "vault_mount" "team" {
+  path                      = "tf-team/kv-${var.ttl}"
+  type                      = "kv-v2"
+  description               = "moves on the second apply"
+  default_lease_ttl_seconds = var.ttl
+  options                   = { version = "2", type = "kv-v2" }
+}
+
+resource "vault_mount" "shared" {
+  path    = "tf-shared"
+  type    = "kv"
+  options = { version = "2" }
+}
+
+resource "vault_kv_secret_backend_v2" "shared" {
+  mount        = vault_mount.shared.path
+  max_versions = 5
+}
+
+resource "vault_kv_secret_v2" "shared" {
+  mount     = vault_kv_secret_backend_v2.shared.mount
+  name      = "app/config"
+  data_json = jsonencode({ ttl = var.ttl })
+}
+
+resource "vault_mount" "legacy" {
+  path = "tf-legacy"
+  type = "kv"
+}
+
+resource "vault_kv_secret" "legacy" {
+  path      = "${vault_mount.legacy.path}/app"
+  data_json = jsonencode({ password = "example" })
 }
 
 resource "vault_token_auth_backend_role" "deploy" {
@@ -156,7 +196,7 @@ resource "vault_cert_auth_backend_role" "shop" {
 
 resource "vault_auth_backend" "userpass" {
   type = "userpass"
-  path = "tf-userpass"
+  path = "tf-people/userpass"
 }
 
 resource "vault_generic_endpoint" "user" {

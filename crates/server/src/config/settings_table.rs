@@ -288,7 +288,7 @@ pub const DELETED_KEEP_SECS: Setting = Setting {
     name: "VAULT_DELETED_KEEP_SECS",
     values: Values::Number { min: 1, max: PERIOD_MAX.get() },
     default: Default::Is("2592000"),
-    doc: "How long a secret deleted with `?recoverable=true` can be undeleted, in seconds.",
+    doc: "How long a secret deleted with `?recoverable=true`, or a disabled KV mount, can be recovered, in seconds.",
 };
 pub const TARGET_CA_FILE: Setting = Setting {
     name: "VAULT_TARGET_CA_FILE",

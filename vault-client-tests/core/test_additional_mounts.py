@@ -15,3 +15,9 @@ def test_another_mount_has_secrets_of_its_own(root: Caller, name: str) -> None:
     for _ in range(2):
         root.delete(f"sys/mounts/{name}").expect_nothing()
     root.get(f"{name}/data/a").expect_status(404)
+
+
+def test_subkeys_omit_the_values(root: Caller, path: str) -> None:
+    root.put(f"secret/data/{path}", {"data": {"x": {"y": 1}}}).expect_status(200)
+    expected = {"metadata": VERSION.but(version=1), "subkeys": {"x": {"y": None}}}
+    root.get(f"secret/subkeys/{path}").expect_data(expected)
