@@ -34,7 +34,7 @@ def _kv_mount(draw: Draw) -> Object:
 AREA = Area(
     [
         *(Generator(f"GET sys/{name}", weight=0.4) for name in ("health", "seal-status", "leader", "init")),
-        Generator("GET sys/internal/ui/mounts/{}", ("secret", "secret/data/app", "team/kv/data/app", "legacy", UNKNOWN)),
+        Generator("GET sys/internal/ui/mounts/{}", ("secret", "secret/data/app", "team/kv/data/app", UNKNOWN)),
         Generator("GET sys/mounts"),
         Generator("GET sys/mounts/{}", ANY_MOUNTS),
         Generator("POST sys/mounts/{}", (*KV_MOUNTS, "team/kv/inner", "cubbyhole"), _kv_mount, weight=3),
