@@ -75,6 +75,7 @@ fn audit(criterion: &mut Criterion) {
     let config = AuditConfig::at(home.path().join("audit.jsonl"));
     let log = AuditLog::open(config, Arc::new(SystemClock), 1).unwrap();
     let event = || Event {
+        entity: None,
         request_id: "0123456789abcdef".to_owned(),
         actor: Actor::Anonymous,
         client: Some(IpAddr::from([10, 0, 0, 7])),

@@ -1,6 +1,7 @@
 //! Authenticates requests by token and client address.
 
 mod allowlist;
+mod entities;
 mod idempotency;
 mod lockouts;
 mod replication;
@@ -32,6 +33,7 @@ use service_acls::ServiceAcls;
 
 use crate::error::{AppError, TokenProblem};
 use crate::grants::GrantVerifier;
+use crate::identity::entity_disabled;
 use crate::ports::View;
 use crate::replica::Replica;
 use crate::tokens::was_issued;
@@ -72,6 +74,8 @@ enum TokenError {
     Refused(&'static str),
     /// The token is not allowed from this address.
     Address,
+    /// The token is valid, but its entity is disabled. The principal has no permissions.
+    Disabled(Box<Principal>),
     /// The token could not be verified.
     Unchecked(AppError),
 }
@@ -125,12 +129,16 @@ impl Authenticator {
     ) -> Result<Principal, AppError> {
         let (detail, token) = match token.map(|token| self.principal(token, client)) {
             Some(Ok(principal)) => {
-                audit.actor(principal.token.as_str());
+                audit.caller(&principal);
                 return Ok(principal);
             }
             Some(Err(TokenError::Unknown)) => ("unknown token", TokenProblem::Unknown),
             Some(Err(TokenError::Refused(detail))) => (detail, TokenProblem::Invalid),
             Some(Err(TokenError::Address)) => ("token not allowed from this address", TokenProblem::Address),
+            Some(Err(TokenError::Disabled(principal))) => {
+                audit.caller(&principal);
+                return Err(entity_disabled(audit));
+            }
             Some(Err(TokenError::Unchecked(error))) => return Err(error),
             None => ("no bearer token", TokenProblem::Missing),
         };
@@ -164,7 +172,14 @@ impl Authenticator {
         let role = self.grants.authentic(role)?.ok_or(refused("altered role row"))?;
         self.uses.note(&token, now);
         let acl = self.role_acls.of(&role);
-        Ok(Principal { token: token.name, fingerprint, role: Some(role.name), acl, mount: Mount::default() })
+        Ok(Principal {
+            token: token.name,
+            fingerprint,
+            role: Some(role.name),
+            acl,
+            entity: None,
+            mount: Mount::default(),
+        })
     }
 
     /// Authenticates a service token. Returns `None` if no service token has this fingerprint.
@@ -191,23 +206,30 @@ impl Authenticator {
         if !login_sources_valid(&**view, found.chain(), now)? {
             return Err(TokenError::Refused("auth method, role or user no longer exists"));
         }
-        let Bearer::Service(token) = found.bearer else { return Ok(None) };
-        let acl = self.service_acls.of(&token.grant, view, &self.grants)?;
-        let acl = acl.ok_or(TokenError::Refused("altered policy or role row"))?;
+        let Bearer::Service(token) = &found.bearer else { return Ok(None) };
+        let resolved = self.entity_of(view, &found, now)?;
+        let entity = resolved.as_ref().map(|resolved| entities::caller_entity(&resolved.entity, &found));
         let name = TokenName::parse(&token.grant.accessor.to_string()).map_err(AppError::internal)?;
-        Ok(Some(Principal {
+        let principal = |acl| Principal {
             token: name,
             fingerprint: *fingerprint,
             role: None,
             acl,
+            entity,
             mount: Mount::default(),
-        }))
+        };
+        if resolved.as_ref().is_some_and(|resolved| resolved.entity.is_disabled) {
+            return Err(TokenError::Disabled(Box::new(principal(Arc::new(Acl::compile(&[], &[]))))));
+        }
+        let acl = self.service_acls.of(&token.grant, resolved.as_ref(), view, &self.grants)?;
+        Ok(Some(principal(acl.ok_or(TokenError::Refused("altered policy or role row"))?)))
     }
 
     /// Returns the ACL of an already verified token.
     ///
     /// # Errors
-    /// [`AppError::Internal`] when the row of a role or policy was altered.
+    /// [`AppError::Internal`] when the row of a role or policy was altered, and [`AppError::Invalid`] if the token's
+    /// entity is disabled or deleted.
     pub fn acl_for(&self, bearer: &Bearer) -> Result<Arc<Acl>, AppError> {
         let view = self.replica.view();
         let altered = || AppError::internal("a role or policy row was altered");
@@ -218,7 +240,10 @@ impl Authenticator {
                 Ok(self.role_acls.of(&role))
             }
             Bearer::Service(token) => {
-                self.service_acls.of(&token.grant, &view, &self.grants)?.ok_or_else(altered)
+                let resolved = self.enabled_entity(&view, token.grant.entity)?;
+                self.service_acls
+                    .of(&token.grant, resolved.as_ref(), &view, &self.grants)?
+                    .ok_or_else(altered)
             }
         }
     }

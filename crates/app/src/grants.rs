@@ -50,6 +50,8 @@ pub enum AlteredRow {
     ServiceToken(String),
     /// Identified by mount and setting name.
     AuthSetting(String),
+    /// Identified by kind and ID.
+    Identity(String),
 }
 
 impl AlteredRow {
@@ -60,6 +62,7 @@ impl AlteredRow {
             | AlteredRow::Token(name)
             | AlteredRow::Policy(name)
             | AlteredRow::ServiceToken(name)
+            | AlteredRow::Identity(name)
             | AlteredRow::AuthSetting(name) => name,
         }
     }
@@ -73,6 +76,7 @@ impl AlteredRow {
             AlteredRow::Policy(_) => "altered policy row",
             AlteredRow::ServiceToken(_) => "altered service token row",
             AlteredRow::AuthSetting(_) => "altered auth setting row",
+            AlteredRow::Identity(_) => "altered identity row",
         }
     }
 }

@@ -12,6 +12,7 @@ pub mod cluster;
 pub mod error;
 mod failpoint;
 pub mod grants;
+pub mod identity;
 pub mod key_move;
 pub mod key_status;
 pub mod kv_mounts;

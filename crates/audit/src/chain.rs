@@ -30,8 +30,8 @@ const HEX_BYTES: usize = 64;
 /// Maximum line length in bytes, excluding the newline. The writer never exceeds it.
 pub(super) const LINE_BYTES_MAX: usize = 448 << 10;
 
-/// Number of client-influenced text fields: request ID, actor and name.
-const CLIENT_TEXT_FIELDS: usize = 3;
+/// Number of client-influenced text fields: request ID, actor, name, and the entity's name and login.
+const CLIENT_TEXT_FIELDS: usize = 5;
 /// A character outside the Basic Multilingual Plane is escaped as a `\uXXXX` surrogate pair.
 const ESCAPED_CHAR_BYTES_MAX: usize = 12;
 /// Worst-case expansion per byte of a name: a two-byte character becomes `\uXXXX`.

@@ -7,7 +7,9 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use hyperion_vault_core::identity::CallerEntity;
 use hyperion_vault_core::name::{Author, SecretName};
+use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::state::table::rewrap::Pass;
 
 use crate::{Action, Actor, AuditError, AuditLog, BatchSecret, Event, Outcome, PassRecord};
@@ -54,6 +56,7 @@ impl AuditContext {
         let event = Event {
             request_id,
             actor,
+            entity: None,
             client: None,
             action,
             name: None,
@@ -82,6 +85,17 @@ impl AuditContext {
     /// Sets the actor to the named token.
     pub fn actor(&mut self, token: &str) {
         self.event.actor = Actor::Token(token.to_owned());
+    }
+
+    /// Sets the actor and its entity from an authenticated token.
+    pub fn caller(&mut self, caller: &Principal) {
+        self.actor(caller.token.as_str());
+        self.entity(caller.entity.clone());
+    }
+
+    /// Sets the person or machine behind the actor.
+    pub fn entity(&mut self, entity: Option<Arc<CallerEntity>>) {
+        self.event.entity = entity;
     }
 
     /// Returns the actor as the author of a change, or `None` if it is anonymous or not a valid author name.

@@ -126,6 +126,7 @@ impl Disk for FaultyDisk {
 
 fn event(name: String) -> Event {
     Event {
+        entity: None,
         request_id: "r".to_owned(),
         actor: Actor::Anonymous,
         client: None,

@@ -60,5 +60,5 @@ pub use context::{AuditContext, Completion};
 pub use error::{AuditError, AuditOpenError, LineError, Step};
 pub use log::{Appended, AuditLog, AuditStats};
 pub use query::{PAGE_RECORDS_DEFAULT, PAGE_RECORDS_MAX, Page, Query, query};
-pub use record::{Actor, BatchSecret, Event, FORMAT_VERSION, PassRecord, Record};
+pub use record::{Actor, BatchSecret, EntityRecord, Event, FORMAT_VERSION, PassRecord, Record};
 pub use verify::{Damage, Summary, VerifyError, verify};

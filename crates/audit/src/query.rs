@@ -39,7 +39,7 @@ pub struct Query {
     /// End time, exclusive.
     #[serde(rename = "to_unix_ms", with = "unix_ms")]
     pub to: Option<Timestamp>,
-    /// Exact actor name, as formatted by [`Actor::into_text`](super::Actor::into_text).
+    /// Exact actor name, as formatted by [`Actor::into_text`](super::Actor::into_text), or its entity's ID or login.
     pub actor: Option<String>,
     /// Case-insensitive substring of the actor. Empty matches all records.
     pub actor_part: String,
@@ -86,7 +86,10 @@ impl Query {
     fn matches(&self, record: &Record) -> bool {
         self.from.is_none_or(|from| record.time >= from)
             && self.to.is_none_or(|to| record.time < to)
-            && self.actor.as_ref().is_none_or(|actor| is_same_actor(&record.actor, actor))
+            && self
+                .actor
+                .as_ref()
+                .is_none_or(|actor| record.actor_names().any(|name| is_same_actor(name, actor)))
             && self.name.as_ref().is_none_or(|name| refers_to(record, name))
             && self
                 .mount
@@ -94,7 +97,8 @@ impl Query {
                 .is_none_or(|mount| mount == record.mount.as_deref().unwrap_or(BUILT_IN_MOUNT))
             && (self.actions.is_empty() || self.actions.contains(&record.action))
             && (self.outcomes.is_empty() || self.outcomes.contains(&record.outcome))
-            && (self.actor_part.is_empty() || contains_ignore_case(&record.actor, &self.actor_part))
+            && (self.actor_part.is_empty()
+                || record.actor_names().any(|name| contains_ignore_case(name, &self.actor_part)))
             && (self.about.is_empty() || matches_name_or_client(record, &self.about))
     }
 

@@ -2,7 +2,9 @@
 
 use std::borrow::Cow;
 use std::net::IpAddr;
+use std::sync::Arc;
 
+use hyperion_vault_core::identity::CallerEntity;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -82,12 +84,29 @@ pub struct PassRecord {
     pub failed: u64,
 }
 
+/// The person or machine behind the actor.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EntityRecord {
+    pub id: String,
+    pub name: String,
+    /// The mount and subject of the login, such as `userpass/ada`.
+    pub login: String,
+}
+
+impl EntityRecord {
+    fn of(entity: &CallerEntity) -> EntityRecord {
+        let CallerEntity { id, name, login } = entity;
+        EntityRecord { id: id.to_string(), name: name.to_string(), login: login.to_string() }
+    }
+}
+
 /// The caller-supplied fields of a record. The log adds the sequence number, time and node ID.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
     /// The response's `X-Request-Id`.
     pub request_id: String,
     pub actor: Actor,
+    pub entity: Option<Arc<CallerEntity>>,
     /// Client address, or `None` for background operations.
     pub client: Option<IpAddr>,
     pub action: Action,
@@ -123,6 +142,8 @@ pub struct Record {
     pub request_id: String,
     /// See [`Actor::into_text`].
     pub actor: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub entity: Option<EntityRecord>,
     pub client: Option<IpAddr>,
     pub action: Action,
     pub name: Option<String>,
@@ -149,6 +170,7 @@ impl Record {
             node,
             request_id: truncate(event.request_id),
             actor: truncate(event.actor.into_text()),
+            entity: event.entity.as_deref().map(EntityRecord::of),
             client: event.client.map(|address| address.to_canonical()),
             action: event.action,
             name: event.name.map(truncate),
@@ -162,11 +184,18 @@ impl Record {
         }
     }
 
+    /// Iterates over the actor and its entity's ID and login. The entity's name could equal another actor.
+    pub(super) fn actor_names(&self) -> impl Iterator<Item = &str> {
+        let entity = self.entity.iter().flat_map(|entity| [&entity.id, &entity.login]);
+        [&self.actor].into_iter().chain(entity).map(String::as_str)
+    }
+
     /// Builds an `audit.recovered` record.
     pub(super) fn recovered(detail: Cow<'static, str>, seq: u64, time: Timestamp, node: u64) -> Record {
         let event = Event {
             request_id: String::new(),
             actor: Actor::System("audit"),
+            entity: None,
             client: None,
             action: Action::AuditRecovered,
             name: None,

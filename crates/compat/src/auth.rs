@@ -23,7 +23,6 @@ use crate::operation::Operation;
 use crate::reply::{HandlerResult, Reply};
 use crate::route::{Access, Endpoint, Row, Verb};
 use crate::route_match::RouteMatch;
-use crate::token_view::TokenView;
 use crate::{VaultApi, fallback};
 use management::ManagementRequest;
 
@@ -166,7 +165,7 @@ pub(crate) async fn log_in(api: &VaultApi, matched: &RouteMatch, call: &mut Call
         }
         _ => return Ok(unsupported()),
     };
-    login_reply(result)
+    login_reply(api, result)
 }
 
 /// Separate from other logins because wrong passwords count towards the lockout.
@@ -188,13 +187,13 @@ pub(crate) async fn log_in_by_password(
     if !matches!(result, Err(LoginError::App(_))) {
         call.record_guess(!matches!(result, Err(LoginError::WrongCredentials(_))))?;
     }
-    login_reply(result)
+    login_reply(api, result)
 }
 
-fn login_reply(result: Result<IssuedServiceToken, LoginError>) -> HandlerResult {
+fn login_reply(api: &VaultApi, result: Result<IssuedServiceToken, LoginError>) -> HandlerResult {
     match result {
         Ok(IssuedServiceToken { token, row, warnings }) => {
-            let json = TokenView::from_service(&row).auth_json(&token, row.grant.created_at);
+            let json = api.service_token_view(&row)?.auth_json(&token, row.grant.created_at);
             Ok(Reply::auth(json, Some(row.grant.accessor)).with_warnings(warnings))
         }
         Err(LoginError::App(error)) => Err(error.into()),

@@ -8,6 +8,7 @@ use axum::response::Response;
 use futures::future::BoxFuture;
 use hyperion_vault_app::auth_settings::AuthSettings;
 use hyperion_vault_app::cluster::Cluster;
+use hyperion_vault_app::identity::Identities;
 use hyperion_vault_app::kv_mounts::KvMounts;
 use hyperion_vault_app::logins::Logins;
 use hyperion_vault_app::mounts::Mounts;
@@ -36,13 +37,14 @@ const X_VAULT_REQUEST: HeaderName = HeaderName::from_static("x-vault-request");
 const X_VAULT_NAMESPACE: HeaderName = HeaderName::from_static("x-vault-namespace");
 
 /// Path prefixes reserved for the Vault API.
-const PATH_PREFIXES: [&str; 4] = ["/v1/secret/", "/v1/sys/", "/v1/auth/", "/v1/cubbyhole/"];
+const PATH_PREFIXES: [&str; 5] = ["/v1/secret/", "/v1/sys/", "/v1/auth/", "/v1/cubbyhole/", "/v1/identity/"];
 
 /// The Vault API frontend and the use cases that its handlers call.
 pub struct VaultApi {
     pub secrets: Arc<Secrets>,
     pub kv_mounts: Arc<KvMounts>,
     pub mounts: Mounts,
+    pub identities: Identities,
     pub logins: Arc<Logins>,
     pub policies: Policies,
     pub service_tokens: Arc<ServiceTokens>,

@@ -11,6 +11,7 @@ mod error;
 mod fallback;
 pub mod fields;
 mod frontend;
+mod identity;
 mod inert;
 mod kv;
 mod kv_mounts;

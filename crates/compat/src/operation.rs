@@ -7,8 +7,8 @@ use hyperion_vault_pipeline::Call;
 use crate::reply::HandlerResult;
 use crate::route_match::RouteMatch;
 use crate::{
-    VaultApi, auth, capabilities, fallback, kv, kv_mounts, mounts, operator, policies, status, token,
-    token_roles, wrapping,
+    VaultApi, auth, capabilities, fallback, identity, kv, kv_mounts, mounts, operator, policies, status,
+    token, token_roles, wrapping,
 };
 
 macro_rules! operations {
@@ -125,6 +125,17 @@ operations! {
     WriteLoginSetting     204 LoginSettingWrite          auth::manage,
     DeleteLoginSetting    204 LoginSettingDelete         auth::manage,
     UseSecretId           200 SecretIdWrite              auth::manage,
+    ListIdentities        200 IdentityList               identity::list::identities,
+    ReadIdentity          200 IdentityRead               identity::read,
+    LookUpIdentity        200 IdentityRead               identity::look_up,
+    WriteIdentity         200 IdentityWrite              identity::write,
+    DeleteIdentity        204 IdentityDelete             identity::delete,
+    DeleteEntities        204 IdentityDelete             identity::delete_batch,
+    MergeEntities         204 IdentityMerge              identity::merge,
+    ListAliases           200 IdentityList               identity::list::aliases,
+    ReadAlias             200 IdentityRead               identity::alias::read,
+    WriteAlias            200 IdentityWrite              identity::alias::write,
+    DeleteAlias           204 IdentityDelete             identity::alias::delete,
     ListPolicies          200 PolicyList                 policies::list,
     ReadPolicy            200 PolicyRead                 policies::read,
     WritePolicy           204 PolicyWrite                policies::write,

@@ -41,7 +41,7 @@ impl VaultApi {
         selector: TokenSelector<'_>,
     ) -> Result<Option<TokenView>, AppError> {
         Ok(match self.service_tokens.find(&TokenRef::selected(selector, caller)?)? {
-            Some(found) => Some(TokenView::new(&found)),
+            Some(found) => Some(self.bearer_view(&found)?),
             None => self.wrapping.look_up(selector).await?.map(TokenView::from_wrapping),
         })
     }
@@ -57,7 +57,7 @@ pub(crate) async fn look_up_self(api: &VaultApi, matched: &RouteMatch, call: &mu
     if !call.principal()?.acl.permits(&matched.path, Capability::Read) {
         matched.authorize(call)?;
     }
-    let view = TokenView::new(&api.caller_token(call)?);
+    let view = api.bearer_view(&api.caller_token(call)?)?;
     Ok(Reply::data(view.lookup_json(&client_token(call), api.service_tokens.now()?)))
 }
 
@@ -91,10 +91,10 @@ pub(crate) async fn create(api: &VaultApi, matched: &RouteMatch, call: &mut Call
     let fields = Fields::parse(&body)?;
     let request = request(&fields)?;
     // If a misspelled `policies` were ignored, the token would inherit all of its parent's policies.
-    let ignored = unknown_fields::check(&fields, &["token_type"])?;
+    let ignored = unknown_fields::check(&fields, &["entity_alias", "token_type"])?;
     let issued = api.service_tokens.create(&permit, &parent, &request, &mut call.audit).await?;
     let IssuedServiceToken { token, row, warnings } = issued;
-    let json = TokenView::from_service(&row).auth_json(&token, row.grant.created_at);
+    let json = api.service_token_view(&row)?.auth_json(&token, row.grant.created_at);
     let reply = Reply::auth(json, Some(row.grant.accessor));
     Ok(reply.with_warnings(warnings).with_warnings(ignored))
 }
@@ -114,8 +114,6 @@ fn request(fields: &Fields<'_>) -> Result<TokenRequest, RequestError> {
     if fields.text("type")?.is_some_and(|kind| !["", "service", "default"].contains(&kind.as_str())) {
         return Err(invalid("only service tokens are supported"));
     }
-    // Entities are not supported, but clients send this field. Reading it avoids a warning.
-    fields.text("entity_alias")?;
     let uses = fields.number("num_uses")?;
     let uses = uses.map(|uses| u64::try_from(uses).map_err(|_| invalid("number of uses cannot be negative")));
     let (ttl, legacy_ttl) = (fields.seconds("ttl")?, fields.seconds("lease")?);
@@ -168,7 +166,7 @@ async fn renew_selected(
     let permit = caller.permit(RenewToken(selector))?;
     let certificates = call.certificates.as_ref().map_or(&[][..], |presented| &presented.0);
     let (row, warnings) = api.service_tokens.renew(&permit, increment, certificates, &mut call.audit).await?;
-    let json = TokenView::from_service(&row).auth_json(token, api.service_tokens.now()?);
+    let json = api.service_token_view(&row)?.auth_json(token, api.service_tokens.now()?);
     Ok(Reply::auth(json, Some(row.grant.accessor)).with_warnings(warnings))
 }
 

@@ -18,7 +18,7 @@ use crate::reply::{HandlerResult, Reply};
 use crate::route_match::RouteMatch;
 use crate::unknown_fields;
 
-/// Fields that clients send but that are ignored with a warning. Entities are not supported, and a token's TTL and policies
+/// Fields that clients send but that are ignored with a warning. A token inherits its entity, and its TTL and policies
 /// come from the request that creates it.
 const IGNORED_FIELDS: [&str; 4] = ["allowed_entity_aliases", "token_max_ttl", "token_policies", "token_ttl"];
 

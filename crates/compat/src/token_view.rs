@@ -1,9 +1,10 @@
 //! The Vault API representation of every kind of token. A native API token uses its name as the accessor, and its role is
 //! listed as a policy.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_api::time::rfc3339;
+use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::wrapping::OneTimeInfo;
 use hyperion_vault_core::policy::{ADMIN_ROLE, DEFAULT_POLICY, ROOT_POLICY};
 use hyperion_vault_core::policy_name::RESPONSE_WRAPPING;
@@ -14,6 +15,7 @@ use hyperion_vault_core::token::Token;
 use serde::Serialize;
 use zeroize::Zeroizing;
 
+use crate::VaultApi;
 use crate::reply::Json;
 
 const SERVICE: &str = "service";
@@ -25,6 +27,8 @@ const BUFFER_BYTES: usize = 64 * 1024;
 pub(crate) struct TokenView {
     pub accessor: String,
     policies: Vec<String>,
+    entity_id: String,
+    identity_policies: Vec<String>,
     created_at: Timestamp,
     expires_at: Option<Timestamp>,
     renewed_at: Option<Timestamp>,
@@ -41,14 +45,22 @@ pub(crate) struct TokenView {
     bound_cidrs: Option<Vec<String>>,
 }
 
-impl TokenView {
-    pub(crate) fn new(bearer: &Bearer) -> TokenView {
+impl VaultApi {
+    pub(crate) fn bearer_view(&self, bearer: &Bearer) -> Result<TokenView, AppError> {
         match bearer {
-            Bearer::Named(token) => TokenView::from_named(token),
-            Bearer::Service(token) => TokenView::from_service(token),
+            Bearer::Named(token) => Ok(TokenView::from_named(token)),
+            Bearer::Service(token) => self.service_token_view(token),
         }
     }
 
+    pub(crate) fn service_token_view(&self, token: &ServiceToken) -> Result<TokenView, AppError> {
+        let identity_policies =
+            self.identities.policies_of(&token.grant)?.iter().map(ToString::to_string).collect();
+        Ok(TokenView { identity_policies, ..TokenView::from_service(token) })
+    }
+}
+
+impl TokenView {
     fn from_named(token: &Token) -> TokenView {
         let policies = match token.role.as_str() {
             ADMIN_ROLE => vec![ROOT_POLICY.to_owned()],
@@ -57,6 +69,8 @@ impl TokenView {
         TokenView {
             accessor: token.name.to_string(),
             policies,
+            entity_id: String::new(),
+            identity_policies: Vec::new(),
             created_at: token.created_at,
             expires_at: token.expires_at,
             renewed_at: None,
@@ -74,7 +88,7 @@ impl TokenView {
         }
     }
 
-    pub(crate) fn from_service(token: &ServiceToken) -> TokenView {
+    fn from_service(token: &ServiceToken) -> TokenView {
         let TokenGrant { metadata, .. } = &token.grant;
         let policies = token.grant.policies.iter().map(ToString::to_string);
         let roles = token.grant.roles.iter().map(|role| match role.as_str() {
@@ -85,6 +99,8 @@ impl TokenView {
         TokenView {
             accessor: token.grant.accessor.to_string(),
             policies: policies.chain(roles).collect(),
+            entity_id: token.grant.entity.map(|id| id.to_string()).unwrap_or_default(),
+            identity_policies: Vec::new(),
             created_at: token.grant.created_at,
             expires_at: token.grant.expires_at,
             renewed_at: token.renewed_at,
@@ -106,6 +122,8 @@ impl TokenView {
         TokenView {
             accessor: token.accessor.to_string(),
             policies: vec![RESPONSE_WRAPPING.to_owned()],
+            entity_id: String::new(),
+            identity_policies: Vec::new(),
             created_at: token.created_at,
             expires_at: Some(token.created_at.plus(token.ttl)),
             renewed_at: None,
@@ -128,6 +146,15 @@ impl TokenView {
         self.expires_at.map_or(0, |end| end.since(now).get())
     }
 
+    fn all_policies(&self) -> Vec<String> {
+        if self.identity_policies.is_empty() {
+            return self.policies.clone();
+        }
+        BTreeSet::from_iter(self.policies.iter().chain(&self.identity_policies).cloned())
+            .into_iter()
+            .collect()
+    }
+
     /// Serializes a lookup response. `id` is the token value, or empty for a lookup by accessor.
     pub(crate) fn lookup_json(&self, id: &str, now: Timestamp) -> Json {
         to_secret_json(&LookupResponse {
@@ -136,10 +163,11 @@ impl TokenView {
             creation_time: unix_secs(self.created_at),
             creation_ttl: self.creation_ttl.get(),
             display_name: &self.display_name,
-            entity_id: "",
+            entity_id: &self.entity_id,
             expire_time: self.expires_at.map(rfc3339),
             explicit_max_ttl: self.explicit_max_ttl.get(),
             id,
+            identity_policies: &self.identity_policies,
             issue_time: rfc3339(self.created_at),
             last_renewal: self.renewed_at.map(rfc3339),
             last_renewal_time: self.renewed_at.map(unix_secs),
@@ -161,12 +189,13 @@ impl TokenView {
         to_secret_json(&AuthResponse {
             accessor: &self.accessor,
             client_token: token,
-            entity_id: "",
+            entity_id: &self.entity_id,
+            identity_policies: &self.identity_policies,
             lease_duration: self.ttl(now),
             metadata: self.metadata.as_ref(),
             num_uses: self.uses,
             orphan: self.is_orphan,
-            policies: &self.policies,
+            policies: &self.all_policies(),
             renewable: self.is_renewable,
             token_policies: &self.policies,
             token_type: SERVICE,
@@ -186,6 +215,8 @@ struct LookupResponse<'a> {
     expire_time: Option<String>,
     explicit_max_ttl: u64,
     id: &'a str,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    identity_policies: &'a [String],
     issue_time: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     last_renewal: Option<String>,
@@ -211,6 +242,8 @@ struct AuthResponse<'a> {
     accessor: &'a str,
     client_token: &'a str,
     entity_id: &'a str,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    identity_policies: &'a [String],
     lease_duration: u64,
     metadata: Option<&'a BTreeMap<String, String>>,
     num_uses: u64,

@@ -9,6 +9,7 @@ pub mod client_address;
 pub mod generator;
 pub mod grant;
 pub mod history;
+pub mod identity;
 pub mod limits;
 pub mod lockout;
 pub mod mount;

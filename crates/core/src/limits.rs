@@ -140,3 +140,21 @@ pub const CUBBYHOLE_SECRETS_MAX: usize = 100;
 pub const AUTH_SETTING_BYTES_MAX: usize = 64 * 1024;
 /// Maximum number of secret IDs across all roles.
 pub const SECRET_IDS_MAX: u64 = 1_000_000;
+/// Maximum length of an entity's or group's name.
+pub const IDENTITY_NAME_BYTES_MAX: usize = 512;
+/// Maximum length of an alias name. A login with a longer subject uses its hash.
+pub const ALIAS_NAME_BYTES_MAX: usize = 1_024;
+/// Maximum encoded size of an entity or group, including its aliases.
+pub const IDENTITY_BYTES_MAX: usize = 128 * 1024;
+/// Maximum number of groups that an entity or group belongs to, directly or through other groups.
+pub const IDENTITY_GROUPS_MAX: usize = 1_024;
+/// Maximum number of keys in a listing of entities, groups or aliases, and of members listed or set for a group.
+pub const IDENTITY_LIST_MAX: usize = 50_000;
+/// Maximum number of identity groups per cluster.
+pub const GROUPS_MAX: u64 = 50_000;
+/// Maximum number of entities that don't expire.
+pub const PERMANENT_ENTITIES_MAX: u64 = 200_000;
+/// Maximum number of expiring entities without a token. Beyond it, those that have been idle longest are removed.
+pub const IDLE_ENTITIES_MAX: u64 = 50_000;
+/// How long an expiring entity is kept after its last token is removed: 90 days.
+pub const ENTITY_IDLE_MAX: Seconds = Seconds::new(90 * 86_400);

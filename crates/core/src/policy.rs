@@ -11,6 +11,7 @@ pub mod call;
 mod canonical;
 mod capability;
 mod document;
+mod identity_call;
 mod joined_path;
 mod lexer;
 mod limits;
@@ -36,6 +37,7 @@ pub use permit::{ApiCall, Permit, Requirement};
 pub use rule_path::RulePathError;
 
 use crate::grant::{self, GrantMac};
+use crate::identity::CallerEntity;
 use crate::limits::{LEGACY_SECRET_NAME_BYTES_MAX, PATH_PATTERN_BYTES_MAX};
 use crate::mount::Mount;
 use crate::name::{NameError, RoleName, SecretName, TokenName, is_secret_name_char, uses_legacy_alphabet};
@@ -186,6 +188,8 @@ pub struct Principal {
     pub acl: Arc<Acl>,
     /// The mount that the request addresses. The principal authorizes and lists only its secrets.
     pub mount: Mount,
+    /// The entity that the token belongs to, if any.
+    pub entity: Option<Arc<CallerEntity>>,
 }
 
 /// Authorizes specific operations on one secret.
@@ -246,7 +250,14 @@ impl Principal {
     #[must_use]
     pub fn from_role(token: TokenName, fingerprint: TokenFingerprint, role: &Role) -> Principal {
         let acl = Arc::new(Acl::from_role(role));
-        Principal { token, fingerprint, role: Some(role.name.clone()), acl, mount: Mount::default() }
+        Principal {
+            token,
+            fingerprint,
+            role: Some(role.name.clone()),
+            acl,
+            entity: None,
+            mount: Mount::default(),
+        }
     }
 
     /// # Errors
@@ -288,9 +299,8 @@ impl Principal {
     /// # Errors
     /// [`Denied`] unless the token has `update` and `sudo` on [`ADMIN_PATH`].
     pub fn authorize_admin(&self) -> Result<AdminPermit, Denied> {
-        let needed = CapabilitySet::of(&[Capability::Update, Capability::Sudo]);
         let service_token = self.role.is_none().then_some(self.fingerprint);
-        if self.acl.permits(ADMIN_PATH, needed) { Ok(AdminPermit { service_token }) } else { Err(Denied) }
+        if self.acl.is_admin() { Ok(AdminPermit { service_token }) } else { Err(Denied) }
     }
 
     /// Whether a listing by `prefix` includes the secret. A prefix that is the full name is a metadata read: it reveals

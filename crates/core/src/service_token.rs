@@ -11,6 +11,7 @@ use minicbor::{Decode, Encode};
 
 use crate::auth::AuthName;
 use crate::grant::{self, GrantMac};
+use crate::identity::IdentityId;
 use crate::limits::{
     SERVICE_TOKEN_BYTES_MAX, TOKEN_METADATA_KEY_BYTES_MAX, TOKEN_METADATA_KEYS_MAX,
     TOKEN_METADATA_VALUE_BYTES_MAX, TOKEN_TEXT_BYTES_MAX,
@@ -178,6 +179,9 @@ pub struct TokenGrant {
     /// The user's other groups, so that a renewal notices when one gets a mapping. `None` if they were not recorded.
     #[n(21)]
     pub unmapped_groups: Option<Vec<AuthName>>,
+    /// The entity that logged in. Children inherit it, and orphans don't.
+    #[n(22)]
+    pub entity: Option<IdentityId>,
 }
 
 impl TokenGrant {
@@ -213,6 +217,7 @@ impl TokenGrant {
             token_role: None,
             groups: None,
             unmapped_groups: None,
+            entity: None,
         }
     }
 

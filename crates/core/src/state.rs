@@ -28,13 +28,14 @@ pub use command::{Command, Origin, Proposal, UnreadableProposal};
 pub use encode::EncodeError;
 pub(crate) use encode::encode_after;
 pub use feature_level::{
-    ANCHORS_SINCE, CONDITIONS_SINCE, FEATURE_LEVEL, FIRST_FEATURE_LEVEL, HISTORY_SINCE, KNOWN_TOKENS_SINCE,
-    MOUNTS_SINCE, ORIGINS_SINCE, PASSWORD_VERIFICATION_SINCE, RECOVERY_SINCE, RESTORE_SINCE,
-    REVOCATIONS_SINCE, REWRAP_SINCE, RULES_SINCE, SERVICE_TOKENS_SINCE, SETTLED_ROTATION_SINCE,
-    TARGETS_SINCE, UnsupportedLevel,
+    ANCHORS_SINCE, CONDITIONS_SINCE, FEATURE_LEVEL, FIRST_FEATURE_LEVEL, HISTORY_SINCE, IDENTITY_SINCE,
+    KNOWN_TOKENS_SINCE, MOUNTS_SINCE, ORIGINS_SINCE, PASSWORD_VERIFICATION_SINCE, RECOVERY_SINCE,
+    RESTORE_SINCE, REVOCATIONS_SINCE, REWRAP_SINCE, RULES_SINCE, SERVICE_TOKENS_SINCE,
+    SETTLED_ROTATION_SINCE, TARGETS_SINCE, UnsupportedLevel,
 };
 pub use login_source::{
     has_valid_login_chain, login_mount, login_role, login_source_exists, login_sources_valid,
+    requested_recent_restore,
 };
 pub use outcome::{Effect, Outcome, Refusal};
 pub use overlay::{ChangedRow, Overlay, scan_changed};

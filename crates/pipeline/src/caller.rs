@@ -34,7 +34,7 @@ impl Call {
     /// Authenticates the request's token, for the request's mount.
     pub fn principal(&mut self) -> Result<Principal, RequestError> {
         if let Some(used) = &self.used_token {
-            self.audit.actor(used.principal.token.as_str());
+            self.audit.caller(&used.principal);
             return Ok(self.in_mount(used.principal.clone()));
         }
         let principal =

@@ -36,6 +36,7 @@ impl Strategy {
             }
             // Reads that are sent as POST.
             Action::SecretRead
+            | Action::IdentityRead
             | Action::TokenRead
             | Action::TokenCapabilities
             | Action::ResponseLookUp

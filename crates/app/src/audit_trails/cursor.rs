@@ -68,6 +68,7 @@ mod tests {
 
     fn record(node: u64, seq: u64, time: u64) -> Record {
         let event = Event {
+            entity: None,
             request_id: String::new(),
             actor: Actor::Anonymous,
             client: None,

@@ -86,7 +86,7 @@ impl Authenticator {
     ) -> Result<bool, AppError> {
         match token.map(|token| self.principal(token, client)) {
             Some(Ok(principal)) => {
-                audit.actor(principal.token.as_str());
+                audit.caller(&principal);
                 Ok(true)
             }
             Some(Err(TokenError::Unchecked(error))) if !error.is_unavailability() => Err(error),

@@ -180,6 +180,8 @@ impl<'a> Comparison<'a> {
                 }
                 // These records have no user-visible name.
                 AccessRecord::SecretId(_) | AccessRecord::ServiceToken(_) => {}
+                // The preview does not compare entities and groups.
+                AccessRecord::Identity(_) => {}
             },
             _ => {}
         }

@@ -1,11 +1,12 @@
 //! The rows that grant access, and how the MAC of each is verified.
 
 use hyperion_vault_core::auth::AppRoleSecretId;
+use hyperion_vault_core::identity::StoredIdentity;
 use hyperion_vault_core::policy::Role;
 use hyperion_vault_core::service_token::ServiceToken;
 use hyperion_vault_core::state::table::auth_settings::{self, StoredSetting};
 use hyperion_vault_core::state::table::policies::{self, StoredPolicy};
-use hyperion_vault_core::state::table::{roles, secret_ids, service_tokens, tokens};
+use hyperion_vault_core::state::table::{identities, roles, secret_ids, service_tokens, tokens};
 use hyperion_vault_core::state::{Rows, StateFault};
 use hyperion_vault_core::token::Token;
 use hyperion_vault_crypto::IntegrityKey;
@@ -32,6 +33,7 @@ pub(super) fn altered_rows(key: &IntegrityKey, rows: &dyn Rows) -> Result<Vec<Al
         scan::<StoredPolicy>(key, rows)?,
         scan::<ServiceToken>(key, rows)?,
         scan::<StoredSetting>(key, rows)?,
+        scan::<StoredIdentity>(key, rows)?,
         scan::<AppRoleSecretId>(key, rows)?,
     ];
     Ok(tables.concat())
@@ -122,6 +124,20 @@ impl SignedRow for StoredSetting {
 
     fn page(rows: &dyn Rows, last: Option<&Self>) -> Result<Vec<Self>, StateFault> {
         auth_settings::page_all(rows, last, PAGE_ROWS)
+    }
+}
+
+impl SignedRow for StoredIdentity {
+    fn is_authentic(&self, key: &IntegrityKey) -> bool {
+        self.identity.mac_input().is_ok_and(|bytes| key.verify(&bytes, &self.mac))
+    }
+
+    fn label(&self) -> AlteredRow {
+        AlteredRow::Identity(format!("{} {}", self.identity.kind.as_str(), self.identity.id))
+    }
+
+    fn page(rows: &dyn Rows, last: Option<&Self>) -> Result<Vec<Self>, StateFault> {
+        identities::page_all(rows, last, PAGE_ROWS)
     }
 }
 

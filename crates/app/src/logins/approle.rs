@@ -21,6 +21,7 @@ use super::settings::{invalid, name};
 use super::token_input::{TokenSettingsInput, addresses, lifetime};
 use super::{LoginError, Logins, MountedAuthMethod, Origin};
 use crate::error::AppError;
+use crate::identity::LoginAlias;
 use crate::ports::View;
 use crate::service_tokens::IssuedServiceToken;
 
@@ -200,6 +201,7 @@ impl Logins {
             metadata,
             settings: &role.token,
             groups: None,
+            alias: LoginAlias { has_metadata: true, ..LoginAlias::machine(role.role_id.as_str()) },
         };
         let command = |issue: IssueServiceToken| match &secret_id {
             None => Command::IssueServiceToken(issue),

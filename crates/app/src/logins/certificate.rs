@@ -25,6 +25,7 @@ use super::token_input::TokenSettingsInput;
 use super::{LoginError, Logins, MountedAuthMethod, Origin};
 use crate::auth_settings::AuthSettings;
 use crate::error::AppError;
+use crate::identity::LoginAlias;
 use crate::service_tokens::{IssuedServiceToken, renewal_refused};
 use names::CertificateNames;
 use revocation::Revocations;
@@ -215,6 +216,7 @@ impl Logins {
                     metadata: metadata.into_iter().collect(),
                     settings: &role.token,
                     groups: None,
+                    alias: LoginAlias::machine(names.alias_name()),
                 };
                 self.issue(mounted, origin, identity, audit, Command::IssueServiceToken).await
             }

@@ -1,10 +1,12 @@
 //! Issues the token for a successful login with any auth method.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::allowlist::Allowlist;
 use hyperion_vault_core::auth::{AuthMethod, AuthMount, AuthName, TokenSettings};
+use hyperion_vault_core::identity::{CallerEntity, IdentityConflict};
 use hyperion_vault_core::limits::TOKEN_TEXT_BYTES_MAX;
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::service_token::{Accessor, TokenGrant, TokenMetadata, TokenText};
@@ -19,12 +21,16 @@ use zeroize::Zeroizing;
 
 use super::{LoginError, Logins, MountedAuthMethod, Origin};
 use crate::error::AppError;
+use crate::identity::{EntityLogin, LoginAlias, entity_disabled};
 use crate::replica::ChangeError;
 use crate::service_tokens::{IssuedServiceToken, signed_issue};
 use crate::tokens::marked_token;
 
 /// The TTL of a login token if neither the role nor the mount sets one.
 pub(crate) const LOGIN_TTL_DEFAULT: Seconds = Seconds::new(3_600);
+
+/// Maximum attempts at a login whose entity is changed concurrently.
+const LOGIN_TRIES_MAX: usize = 8;
 
 /// An authenticated identity.
 pub(super) struct LoginIdentity<'a> {
@@ -34,6 +40,7 @@ pub(super) struct LoginIdentity<'a> {
     pub metadata: Vec<(String, String)>,
     pub settings: &'a TokenSettings,
     pub groups: Option<Memberships>,
+    pub alias: LoginAlias<'a>,
 }
 
 /// The groups of a JWT or OIDC user, which the token records for its renewals.
@@ -52,7 +59,7 @@ impl Logins {
         origin: Origin<'_>,
         identity: LoginIdentity<'_>,
         audit: &mut AuditContext,
-        command: impl FnOnce(IssueServiceToken) -> Command,
+        command: impl Fn(IssueServiceToken) -> Command,
     ) -> Result<IssuedServiceToken, LoginError> {
         let settings = identity.settings;
         // An orchestrator may log in with an AppRole on behalf of the machine that the token is bound to.
@@ -68,8 +75,8 @@ impl Logins {
         // Audit the identity with the accessor, which links this login to the token's later requests.
         audit.actor(grant.identity.as_str());
         audit.set_name(&accessor.to_string());
-        let issue = signed_issue(&self.replica, &self.grants, grant)?;
-        match self.replica.change(command(issue), audit).await {
+        let login = EntityLogin::new(&identity.alias, mounted.mount(), &grant.metadata)?;
+        match self.commit_login(login, &grant, audit, command).await {
             Ok(Effect::ServiceToken(row)) => {
                 Ok(IssuedServiceToken { token, row: *row, warnings: Vec::new() })
             }
@@ -84,6 +91,39 @@ impl Logins {
             }
             Err(other) => Err(other.into()),
         }
+    }
+
+    /// Commits the token together with any change to its entity, in one log entry.
+    async fn commit_login(
+        &self,
+        mut login: EntityLogin<'_>,
+        grant: &TokenGrant,
+        audit: &mut AuditContext,
+        command: impl Fn(IssueServiceToken) -> Command,
+    ) -> Result<Effect, ChangeError> {
+        for _ in 0..LOGIN_TRIES_MAX {
+            let (entity, entity_change) = login.plan(&self.replica, &self.grants, &*self.entropy)?;
+            if let Some(entity) = &entity {
+                let (id, name, login) = (entity.id, entity.name.clone(), grant.identity.clone());
+                audit.entity(Some(Arc::new(CallerEntity { id, name, login })));
+                if entity.is_disabled {
+                    return Err(entity_disabled(audit).into());
+                }
+            }
+            let grant = TokenGrant { entity: entity.map(|entity| entity.id), ..grant.clone() };
+            let issue =
+                IssueServiceToken { entity_change, ..signed_issue(&self.replica, &self.grants, grant)? };
+            match self.replica.change(command(issue), audit).await {
+                Err(ChangeError::Refused(Refusal::Identity(conflict)))
+                    if conflict != IdentityConflict::TooLarge =>
+                {
+                    audit.restart();
+                }
+                result => return result,
+            }
+        }
+        let message = "too many concurrent changes to this entity; try again";
+        Err(AppError::unavailable(message, "repeated write conflicts").into())
     }
 
     /// Records a rejected login in the audit log and, throttled, in the server log. `role` is the requested role.

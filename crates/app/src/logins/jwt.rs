@@ -30,6 +30,7 @@ use super::issue::LoginIdentity;
 use super::settings::{invalid, name};
 use super::{LoginError, Logins, MountedAuthMethod, Origin, ProviderError};
 use crate::error::AppError;
+use crate::identity::LoginAlias;
 use crate::service_tokens::IssuedServiceToken;
 use algorithm::{ALGORITHMS, Algorithm};
 use issuer_keys::Source;
@@ -176,6 +177,8 @@ impl Logins {
     ) -> Result<IssuedServiceToken, LoginError> {
         let claims::Subject { name, mut metadata, groups } = subject;
         metadata.push(("role".to_owned(), role_name.to_string()));
+        let alias =
+            LoginAlias { name: &name, groups: &groups, has_metadata: true, is_person: role.is_interactive };
         let (settings, groups) = self.with_groups(mounted, role.token, &groups)?;
         let display_name = format!("{}-{name}", mounted.name());
         let identity = LoginIdentity {
@@ -184,6 +187,7 @@ impl Logins {
             metadata,
             settings: &settings,
             groups: Some(groups),
+            alias,
         };
         self.issue(mounted, origin, identity, audit, Command::IssueServiceToken).await
     }

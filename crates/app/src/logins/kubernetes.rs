@@ -14,6 +14,7 @@ use super::settings::{SettingInput, invalid};
 use super::token_input::TokenSettingsInput;
 use super::{KubernetesApi, LoginError, Logins, MountedAuthMethod, Origin, ProviderError, glob};
 use crate::error::AppError;
+use crate::identity::LoginAlias;
 use crate::service_tokens::IssuedServiceToken;
 
 /// Maximum entries in each of a role's account and namespace lists.
@@ -220,12 +221,17 @@ impl Logins {
             ("service_account_namespace", account.namespace),
             ("service_account_uid", &user.uid),
         ];
+        let qualified_name = format!("{}/{}", account.namespace, account.name);
+        let source = role.inert.as_ref().and_then(|fields| fields.get("alias_name_source"));
+        let by_name = source == Some("\"serviceaccount_name\"") || user.uid.is_empty();
+        let alias_name = if by_name { &qualified_name } else { &user.uid };
         let identity = LoginIdentity {
             subject: &user.username,
             display_name: format!("{}-{}-{}", mounted.name(), account.namespace, account.name),
             metadata: metadata.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
             settings: &role.token,
             groups: None,
+            alias: LoginAlias { has_metadata: true, ..LoginAlias::machine(alias_name) },
         };
         self.issue(mounted, origin, identity, audit, Command::IssueServiceToken).await
     }

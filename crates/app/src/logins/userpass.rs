@@ -12,6 +12,7 @@ use super::settings::invalid;
 use super::token_input::TokenSettingsInput;
 use super::{LoginError, Logins, MountedAuthMethod, Origin};
 use crate::error::AppError;
+use crate::identity::LoginAlias;
 use crate::service_tokens::IssuedServiceToken;
 
 /// The same error for an unknown user and a wrong password.
@@ -105,6 +106,7 @@ impl Logins {
                     metadata: vec![("username".to_owned(), name.to_string())],
                     settings: &user.token,
                     groups: None,
+                    alias: LoginAlias { is_person: true, ..LoginAlias::machine(name.as_str()) },
                 };
                 self.issue(mounted, origin, identity, audit, Command::IssueServiceToken).await
             }

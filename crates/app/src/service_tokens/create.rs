@@ -2,6 +2,7 @@
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::TokenRole;
+use hyperion_vault_core::identity::IdentityId;
 use hyperion_vault_core::policy::Permit;
 use hyperion_vault_core::policy::call::{CreateToken, TokenKind};
 use hyperion_vault_core::service_token::{
@@ -54,6 +55,10 @@ impl Issuer<'_> {
             Some(suffix) => text("path", &format!("{}/{suffix}", self.path)),
             None => text("path", self.path),
         }
+    }
+
+    fn entity(&self) -> Option<IdentityId> {
+        if let Bearer::Service(parent) = self.parent { parent.grant.entity } else { None }
     }
 
     /// Authentication enforces the CIDRs of all ancestors. A child copies its parent's so that lookups show them.
@@ -171,6 +176,7 @@ impl ServiceTokens {
                 && role.is_renewable
                 && request.is_renewable != Some(false),
             parent: (!role.is_orphan).then(|| as_parent(issuer.parent)),
+            entity: issuer.entity().filter(|_| !role.is_orphan),
             allowed_ips: issuer.bound_cidrs(role),
             token_role: if let TokenKind::Role(name) = issuer.kind { Some(name.clone()) } else { None },
             ..TokenGrant::new(Accessor::from_bytes(accessor), fingerprint, now, &limits)
@@ -214,7 +220,7 @@ pub(crate) fn signed_issue(
     if grant.unmapped_groups.is_some() && grant.is_too_large() {
         grant.unmapped_groups = None;
     }
-    Ok(IssueServiceToken { mac: grants.mac(&grant.mac_input()?)?, grant })
+    Ok(IssueServiceToken { mac: grants.mac(&grant.mac_input()?)?, grant, entity_change: None })
 }
 
 fn as_parent(token: &Bearer) -> TokenParent {

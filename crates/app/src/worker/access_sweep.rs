@@ -1,5 +1,5 @@
-//! Removes expired or orphaned service tokens, secret IDs and one-time values. They are already unusable before
-//! removal.
+//! Removes expired or orphaned service tokens, secret IDs and one-time values, which are already unusable, and idle
+//! entities.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use hyperion_vault_core::limits::SWEPT_ACCESS_MAX;
 use hyperion_vault_core::state::command::SweepAccess;
-use hyperion_vault_core::state::table::deadlines;
+use hyperion_vault_core::state::table::{deadlines, entity_uses};
 use hyperion_vault_core::state::{Command, Effect, Outcome};
 
 use super::supervisor::{Job, RunsOn};
@@ -42,7 +42,9 @@ impl Job for AccessSweep {
 impl AccessSweep {
     async fn sweep(&self) -> Result<Duration, AppError> {
         let view = self.replica.view();
-        let is_due = !deadlines::due(&*view, self.replica.now(&view)?, 1)?.is_empty();
+        let now = self.replica.now(&view)?;
+        let is_due =
+            !deadlines::due(&*view, now, 1)?.is_empty() || !entity_uses::due(&*view, now, 1)?.is_empty();
         drop(view);
         if !is_due || !self.replica.is_leader() {
             return Ok(IDLE_DELAY);

@@ -136,6 +136,7 @@ fn permit<C: ApiCall>(call: C) -> Permit<C> {
         fingerprint,
         role: Some(role.name),
         acl,
+        entity: None,
         mount: hyperion_vault_core::mount::Mount::default(),
     };
     admin.permit(call).unwrap()

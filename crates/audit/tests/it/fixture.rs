@@ -19,6 +19,7 @@ pub(crate) fn with_sync_always(config: AuditConfig) -> AuditConfig {
 
 pub(crate) fn read_event(name: &str) -> Event {
     Event {
+        entity: None,
         request_id: format!("request-for-{name}"),
         actor: Actor::Anonymous,
         client: Some(IpAddr::from([10, 0, 0, 7])),

@@ -56,5 +56,5 @@ pub(crate) async fn finish(api: &VaultApi, matched: &RouteMatch, call: &mut Call
     let code = Zeroizing::new(required(Some(text("code").into_owned()), "code")?);
     let callback = SignOnCallback { state: &state, code, issuer: None, client_nonce: &client_nonce };
     let origin = Origin { path: &matched.path, client: call.client, session_max: None };
-    login_reply(api.logins.finish_sign_on(&target.mounted, callback, origin, &mut call.audit).await)
+    login_reply(api, api.logins.finish_sign_on(&target.mounted, callback, origin, &mut call.audit).await)
 }

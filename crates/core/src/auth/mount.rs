@@ -59,6 +59,26 @@ impl AuthMount {
         AuthMount { accessor: Accessor::from_bytes(accessor), ..self }
     }
 
+    /// Returns the type as the API shows it.
+    #[must_use]
+    pub fn type_name(&self) -> &'static str {
+        match self.method {
+            AuthMethod::Token => "token",
+            AuthMethod::AppRole => "approle",
+            AuthMethod::Jwt if self.is_oidc() => "oidc",
+            AuthMethod::Jwt => "jwt",
+            AuthMethod::Kubernetes => "kubernetes",
+            AuthMethod::UserPass => "userpass",
+            AuthMethod::Certificate => "cert",
+        }
+    }
+
+    /// Returns the accessor as the API shows it, such as `auth_jwt_1f0c93ab`.
+    #[must_use]
+    pub fn api_accessor(&self) -> String {
+        format!("auth_{}_{:.8}", self.type_name(), self.accessor.to_string())
+    }
+
     #[must_use]
     pub fn is_oidc(&self) -> bool {
         self.method == AuthMethod::Jwt && self.accessor.as_bytes().ends_with(&OIDC_SUFFIX)

@@ -14,7 +14,7 @@ use super::joined_path::with_joined;
 use super::prefix_table::PrefixTable;
 use super::role_compiler;
 use super::rule_path::{RulePath, Wildcard};
-use super::{Policy, Role};
+use super::{ADMIN_PATH, Policy, Role};
 
 /// The compiled permissions of a token.
 #[derive(Debug, Clone)]
@@ -61,6 +61,22 @@ impl Acl {
         }
         let policies_only = (has_deny && !roles.is_empty()).then(|| Box::new(Acl::compile(&[], policies)));
         Acl { roles_only, policies_only, ..rules.compile() }
+    }
+
+    /// Like [`Acl::compile`], with the policies `inherited` from an entity and its groups. These never make a token an
+    /// admin, because the right to manage identities would then be equivalent to `root`.
+    #[must_use]
+    pub fn compile_for_entity(roles: &[&Role], own: &[&Policy], inherited: &[&Policy]) -> Acl {
+        let all = [own, inherited].concat();
+        let acl = Acl::compile(roles, &all);
+        if inherited.is_empty() || !acl.is_admin() || Acl::compile(roles, own).is_admin() {
+            return acl;
+        }
+        Acl::compile(roles, &[&all[..], &[&Policy::denying(ADMIN_PATH)]].concat())
+    }
+
+    pub(super) fn is_admin(&self) -> bool {
+        self.permits(ADMIN_PATH, CapabilitySet::of(&[Capability::Update, Capability::Sudo]))
     }
 
     pub(super) fn roles_only(&self) -> Option<&Acl> {

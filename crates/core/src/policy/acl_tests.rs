@@ -109,7 +109,7 @@ fn policies_apply_to_native_api() {
            path "secret/rotate/app/db" { capabilities = ["update"] }"#,
     ]));
     let (token, fingerprint) = (TokenName::parse("t").unwrap(), TokenFingerprint::of(b"t"));
-    let principal = Principal { token, fingerprint, role: None, acl, mount: Mount::default() };
+    let principal = Principal { token, fingerprint, role: None, acl, entity: None, mount: Mount::default() };
     let may =
         |action: Action, name: &str| principal.authorize(action, &SecretName::parse(name).unwrap()).is_ok();
     assert!(may(Action::Create, "app/db") && may(Action::Update, "app/db") && may(Action::Read, "app/db"));
@@ -140,9 +140,16 @@ fn permit_covers_only_its_operation() {
 fn admin_access_requires_update_and_sudo() {
     let admin = |policy: &str| {
         let (token, fingerprint) = (TokenName::parse("t").unwrap(), TokenFingerprint::of(b"t"));
-        Principal { token, fingerprint, role: None, acl: Arc::new(acl(&[policy])), mount: Mount::default() }
-            .authorize_admin()
-            .is_ok()
+        Principal {
+            token,
+            fingerprint,
+            role: None,
+            acl: Arc::new(acl(&[policy])),
+            entity: None,
+            mount: Mount::default(),
+        }
+        .authorize_admin()
+        .is_ok()
     };
     assert!(admin(r#"path "sys/hyperion-vault" { capabilities = ["update", "sudo"] }"#));
     assert!(admin(r#"path "*" { capabilities = ["create", "read", "update", "delete", "list", "sudo"] }"#));

@@ -5,8 +5,10 @@
 
 use super::Capability::{Delete, List, Read, Update};
 use super::Requirement::{CreateOrUpdate, Only, WithSudo};
+pub use super::identity_call::{IdentityPath, Selector};
 use super::{ApiCall, Requirement};
 use crate::auth::{AppRole, AuthKind, AuthName, MethodSetting, SettingName, User};
+use crate::identity::IdentityKind;
 use crate::mount::{Mount, MountPath};
 use crate::policy_name::PolicyName;
 
@@ -73,6 +75,18 @@ calls! {
     CreateSecretId<'a>(new = NewSecretId<'a>) => Only(Update), new.path();
     LookUpSecretId<'a>(id = SecretIdPath<'a>) => Only(Update), id.path("lookup");
     DestroySecretId<'a>(id = SecretIdPath<'a>) => Only(Update), id.path("destroy");
+
+    ListIdentities(all = IdentityPath) => Only(List), all.path("");
+    ReadIdentity(identity = IdentityPath) => Only(Read), identity.path("");
+    WriteIdentity(identity = IdentityPath) => Only(Update), identity.path("");
+    DeleteIdentity(identity = IdentityPath) => Only(Delete), identity.path("");
+    LookUpIdentity(kind = IdentityKind) => Only(Update), format!("identity/lookup/{}", kind.as_str());
+    DeleteEntities(() = ()) => Only(Update), "identity/entity/batch-delete";
+    MergeEntities(() = ()) => Only(Update), "identity/entity/merge";
+    ListAliases(all = IdentityPath) => Only(List), all.path("-alias");
+    ReadAlias(alias = IdentityPath) => Only(Read), alias.path("-alias");
+    WriteAlias(alias = IdentityPath) => Only(Update), alias.path("-alias");
+    DeleteAlias(alias = IdentityPath) => Only(Delete), alias.path("-alias");
 }
 
 /// As in OpenBao, configurations, certificate roles and CRLs need `update` even for the first write.

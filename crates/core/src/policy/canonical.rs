@@ -1,4 +1,4 @@
-//! The canonical spelling of API paths that contain a case-insensitive name: policies and users.
+//! The canonical spelling of API paths that contain a case-insensitive name: policies, users, entities and groups.
 //!
 //! Both rules and requests are converted, so a rule holds for every spelling of the name.
 
@@ -29,9 +29,13 @@ fn policy_name(path: &str) -> Option<&str> {
     path.strip_prefix("sys/policies/acl/").or_else(|| path.strip_prefix("sys/policy/"))
 }
 
+fn identity_name(path: &str) -> Option<&str> {
+    path.strip_prefix("identity/entity/name/").or_else(|| path.strip_prefix("identity/group/name/"))
+}
+
 /// Returns the name and the rest of the path after it.
 fn case_insensitive_name(path: &str) -> Option<(&str, &str)> {
-    if let Some(name) = policy_name(path) {
+    if let Some(name) = policy_name(path).or_else(|| identity_name(path)) {
         return Some((name, ""));
     }
     // Only the first segment of an auth path may be `users`.

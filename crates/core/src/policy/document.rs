@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-use super::capability::CapabilitySet;
+use super::capability::{Capability, CapabilitySet};
 use super::limits::POLICY_BYTES_MAX;
 use super::parser;
 use super::rule_path::{RulePath, RulePathError};
@@ -119,6 +119,11 @@ impl Policy {
     pub fn built_in_default() -> Policy {
         let rules = parser::parse(DEFAULT_TEXT).unwrap_or_default();
         Policy { text: DEFAULT_TEXT.into(), rules }
+    }
+
+    /// Returns a policy without text that denies exactly `path`.
+    pub(super) fn denying(path: &str) -> Policy {
+        Policy { text: "".into(), rules: vec![(RulePath::Exact(path.into()), Capability::Deny.into())] }
     }
 
     /// Returns the submitted text, after any base64 decoding.

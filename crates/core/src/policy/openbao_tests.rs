@@ -65,6 +65,7 @@ fn matches_recorded_openbao_decisions() {
             token = rules;
             principal = Some(Principal {
                 mount: Mount::default(),
+                entity: None,
                 token: TokenName::parse("t").unwrap(),
                 fingerprint: TokenFingerprint::of(b"t"),
                 role: None,

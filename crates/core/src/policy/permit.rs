@@ -100,6 +100,7 @@ mod tests {
             fingerprint,
             role: None,
             acl: Acl::compile(&[], &[&policy]).into(),
+            entity: None,
             mount: crate::mount::Mount::default(),
         }
     }

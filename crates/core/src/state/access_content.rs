@@ -10,9 +10,10 @@ use super::content::{PAGE_ROWS, pages};
 use super::rows::{Rows, RowsMut, StateFault};
 use super::table::auth_settings::StoredSetting;
 use super::table::policies::{self, StoredPolicy};
-use super::table::{Keyed, auth_settings, secret_ids, service_tokens};
+use super::table::{Keyed, auth_settings, identities, secret_ids, service_tokens};
 use crate::auth::AppRoleSecretId;
 use crate::grant::GrantMac;
+use crate::identity::StoredIdentity;
 use crate::service_token::ServiceToken;
 use crate::state::EncodeError;
 
@@ -27,6 +28,8 @@ pub enum AccessRecord {
     SecretId(#[n(0)] AppRoleSecretId),
     #[n(3)]
     ServiceToken(#[n(0)] ServiceToken),
+    #[n(13)]
+    Identity(#[n(0)] StoredIdentity),
 }
 
 impl AccessRecord {
@@ -38,6 +41,7 @@ impl AccessRecord {
             AccessRecord::AuthSetting(_) => "auth setting",
             AccessRecord::SecretId(_) => "secret id",
             AccessRecord::ServiceToken(_) => "service token",
+            AccessRecord::Identity(stored) => stored.identity.kind.as_str(),
         }
     }
 
@@ -47,7 +51,7 @@ impl AccessRecord {
         match self {
             AccessRecord::Policy(policy) => Some(policy.name.as_str()),
             AccessRecord::AuthSetting(setting) => Some(setting.name.as_str()),
-            AccessRecord::SecretId(_) | AccessRecord::ServiceToken(_) => None,
+            AccessRecord::SecretId(_) | AccessRecord::ServiceToken(_) | AccessRecord::Identity(_) => None,
         }
     }
 
@@ -59,6 +63,7 @@ impl AccessRecord {
             AccessRecord::AuthSetting(setting) => (1, setting.sort_key()),
             AccessRecord::SecretId(secret_id) => (2, secret_id.key()),
             AccessRecord::ServiceToken(token) => (3, token.grant.accessor.as_bytes().into()),
+            AccessRecord::Identity(stored) => (13, stored.key()),
         }
     }
 
@@ -69,6 +74,7 @@ impl AccessRecord {
             AccessRecord::AuthSetting(setting) => setting.mac_input(),
             AccessRecord::SecretId(secret_id) => secret_id.grant.mac_input(),
             AccessRecord::ServiceToken(token) => token.grant.mac_input(),
+            AccessRecord::Identity(stored) => stored.identity.mac_input(),
         }
     }
 
@@ -80,6 +86,7 @@ impl AccessRecord {
             AccessRecord::AuthSetting(setting) => &setting.mac,
             AccessRecord::SecretId(secret_id) => &secret_id.mac,
             AccessRecord::ServiceToken(token) => &token.mac,
+            AccessRecord::Identity(stored) => &stored.mac,
         }
     }
 
@@ -90,6 +97,15 @@ impl AccessRecord {
             AccessRecord::AuthSetting(setting) => setting.mac = mac,
             AccessRecord::SecretId(secret_id) => secret_id.mac = mac,
             AccessRecord::ServiceToken(token) => token.mac = mac,
+            AccessRecord::Identity(stored) => stored.mac = mac,
+        }
+    }
+
+    /// Whether the record needs feature level [`IDENTITY_SINCE`](super::IDENTITY_SINCE).
+    pub(super) fn needs_identity(&self) -> bool {
+        match self {
+            AccessRecord::ServiceToken(token) => token.grant.entity.is_some(),
+            other => matches!(other, AccessRecord::Identity(_)),
         }
     }
 }
@@ -127,7 +143,8 @@ pub(super) fn walk<E: From<StateFault>>(
             true => visit(AccessRecord::ServiceToken(token)),
             false => Ok(()),
         },
-    )
+    )?;
+    pages(|last| identities::page_all(rows, last, PAGE_ROWS), |stored| visit(AccessRecord::Identity(stored)))
 }
 
 /// Inserts or replaces a record and updates its indexes.
@@ -137,5 +154,6 @@ pub(super) fn put(rows: &mut dyn RowsMut, record: &AccessRecord) -> Result<(), S
         AccessRecord::AuthSetting(setting) => auth_settings::put(rows, setting),
         AccessRecord::SecretId(secret_id) => secret_ids::put(rows, secret_id),
         AccessRecord::ServiceToken(token) => service_tokens::put(rows, token),
+        AccessRecord::Identity(stored) => identities::put(rows, stored),
     }
 }

@@ -117,6 +117,7 @@ pub(super) fn dispatch(
         Command::PutAuthSetting(command) => command.apply(now, rows),
         Command::DeleteAuthSetting(command) => command.apply(now, rows),
         Command::DeleteAuthMount(command) => command.apply(now, rows),
+        Command::ChangeIdentities(command) => command.apply(rows),
         Command::AddSecretId(command) => command.apply(rows),
         Command::RemoveSecretId(command) => command.apply(now, rows),
         Command::LoginWithSecretId(command) => command.apply(now, rows),

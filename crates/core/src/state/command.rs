@@ -9,6 +9,7 @@ mod begin_attempt;
 mod begin_restore;
 mod begin_rewrap;
 mod bootstrap;
+mod change_identities;
 mod change_versions;
 mod conditional;
 mod confirm_version;
@@ -78,6 +79,7 @@ pub use begin_attempt::BeginAttempt;
 pub use begin_restore::BeginRestore;
 pub use begin_rewrap::BeginRewrap;
 pub use bootstrap::{BOOTSTRAP_TOKEN_NAME, Bootstrap, live_admin_exists};
+pub use change_identities::{ChangeIdentities, IdentityVersion};
 pub use change_versions::ChangeVersions;
 pub use conditional::{Conditional, ExpectedSecret};
 pub use confirm_version::ConfirmVersion;
@@ -262,6 +264,8 @@ pub enum Command {
     PurgeMount(#[n(0)] PurgeMount),
     #[n(83)]
     OrphanTokens(#[n(0)] OrphanTokens),
+    #[n(90)]
+    ChangeIdentities(#[n(0)] ChangeIdentities),
 }
 
 /// The payload of a log entry: a command with its timestamp and origin.

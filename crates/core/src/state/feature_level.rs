@@ -12,6 +12,9 @@ pub const FEATURE_LEVEL: u32 = 12;
 /// The first level with additional KV mounts, cubbyholes, nested auth paths, CRLs and `revoke-orphan`.
 pub const MOUNTS_SINCE: u32 = 12;
 
+/// The first level with entities and groups, and with templates and parameter constraints in policies.
+pub const IDENTITY_SINCE: u32 = 12;
+
 /// The first level with recovery copies of data keys.
 pub const RECOVERY_SINCE: u32 = 11;
 

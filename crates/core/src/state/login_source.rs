@@ -31,14 +31,14 @@ pub fn login_sources_valid<'b>(
 ) -> Result<bool, StateFault> {
     for bearer in chain.clone() {
         if !login_source_exists(rows, bearer, now)? {
-            return restored(rows, chain, now);
+            return requested_recent_restore(rows, chain, now);
         }
     }
     Ok(true)
 }
 
-/// Returns whether one of the tokens recently requested a restore. The backup may lack its auth method.
-fn restored<'b>(
+/// Returns whether one of the tokens recently requested a restore. The backup may lack its auth method or entity.
+pub fn requested_recent_restore<'b>(
     rows: &dyn Rows,
     mut chain: impl Iterator<Item = &'b Bearer>,
     now: Timestamp,

@@ -1,5 +1,6 @@
 //! Command outcomes. A refusal is a normal result, not a fault.
 
+use crate::identity::IdentityConflict;
 use crate::limits::CUBBYHOLE_SECRETS_MAX;
 use crate::name::SecretName;
 use crate::policy::Role;
@@ -191,6 +192,8 @@ pub enum Refusal {
     OneTimeExists,
     #[error("the value is too large, or too many one-time values are unopened; reduce their size or TTL")]
     TooManyOneTime,
+    #[error(transparent)]
+    Identity(IdentityConflict),
     #[error("no such setting")]
     AuthSettingNotFound,
     #[error("the setting was changed concurrently; try again")]

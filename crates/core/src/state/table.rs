@@ -6,8 +6,11 @@ pub mod audit_heads;
 pub mod auth_settings;
 pub mod bootstraps;
 pub mod deadlines;
+pub mod entity_uses;
 pub mod expiry_due;
 pub mod histories;
+pub mod identities;
+pub mod identity_counts;
 pub mod kv_mounts;
 pub mod meta;
 pub mod one_time;
@@ -77,11 +80,17 @@ pub enum Tag {
     SecretIdFingerprints = 44,
     Receipts = 48,
     ReceiptQueue = 49,
+    Identities = 50,
+    IdentityKeys = 51,
+    GroupMembers = 52,
+    EntityUses = 53,
+    IdleEntities = 54,
+    IdentityCounts = 55,
 }
 
 impl Tag {
     /// The tables that a restore replaces. See [`slot`](super::slot).
-    const SLOTTED: [Tag; 25] = [
+    const SLOTTED: [Tag; 31] = [
         Tag::Secrets,
         Tag::Versions,
         Tag::RotationDue,
@@ -107,6 +116,12 @@ impl Tag {
         Tag::AppRoleIds,
         Tag::SecretIds,
         Tag::SecretIdFingerprints,
+        Tag::Identities,
+        Tag::IdentityKeys,
+        Tag::GroupMembers,
+        Tag::EntityUses,
+        Tag::IdleEntities,
+        Tag::IdentityCounts,
     ];
 }
 
@@ -121,7 +136,7 @@ pub(super) fn is_slotted(key: &[u8]) -> bool {
 /// Returns whether the key is in a frequently read table: cluster metadata or access control.
 #[must_use]
 pub fn is_frequently_read(key: &[u8]) -> bool {
-    const TAGS: [Tag; 12] = [
+    const TAGS: [Tag; 13] = [
         Tag::Meta,
         Tag::KvMountPaths,
         Tag::AccessCounts,
@@ -134,6 +149,7 @@ pub fn is_frequently_read(key: &[u8]) -> bool {
         Tag::ServiceTokenFingerprints,
         Tag::RevocationList,
         Tag::AuthSettings,
+        Tag::Identities,
     ];
     let tag = key.first().map(|first| first & !OTHER_SLOT);
     TAGS.iter().any(|often| Some(*often as u8) == tag)

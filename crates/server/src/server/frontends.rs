@@ -8,6 +8,7 @@ use hyperion_vault_app::audit_trails::AuditTrails;
 use hyperion_vault_app::auth_settings::AuthSettings;
 use hyperion_vault_app::authentication::{Authenticator, LockoutGuard};
 use hyperion_vault_app::cluster::Cluster;
+use hyperion_vault_app::identity::Identities;
 use hyperion_vault_app::key_status::KeyStatus;
 use hyperion_vault_app::kv_mounts::KvMounts;
 use hyperion_vault_app::logins::Logins;
@@ -141,6 +142,7 @@ impl Components {
             mounts: Mounts::new(Arc::clone(replica), Arc::clone(&settings), Arc::clone(&self.entropy)),
             policies: Policies::new(Arc::clone(replica), Arc::clone(grants)),
             service_tokens: Arc::new(self.service_tokens()),
+            identities: Identities::new(Arc::clone(replica), Arc::clone(grants), Arc::clone(&self.entropy)),
             logins,
             auth_settings: settings,
             cluster: self.cluster(),

@@ -15,6 +15,7 @@ use hyperion_vault_app::backup::{BackupDependencies, Backups};
 use hyperion_vault_app::bootstrap::ClusterBootstrap;
 use hyperion_vault_app::cluster::Cluster;
 use hyperion_vault_app::grants::GrantVerifier;
+use hyperion_vault_app::identity::Identities;
 use hyperion_vault_app::key_status::KeyStatus;
 use hyperion_vault_app::kv_mounts::KvMounts;
 use hyperion_vault_app::logins::{IdentityProvider, KubernetesApi, Logins, ProviderError, ProviderRequest};
@@ -206,6 +207,7 @@ impl Parts {
             mounts: Mounts::new(replica.clone(), settings.clone(), entropy.clone()),
             policies: Policies::new(replica.clone(), grants.clone()),
             service_tokens: Arc::new(self.service_tokens()),
+            identities: Identities::new(replica.clone(), grants.clone(), entropy.clone()),
             logins: Arc::new(Logins::new(
                 replica.clone(),
                 grants.clone(),

@@ -57,6 +57,12 @@ impl CertificateNames {
         self.common_names.first().map(String::as_str)
     }
 
+    /// Returns the common name. Without one, another name keeps unrelated certificates from sharing an entity.
+    pub(super) fn alias_name(&self) -> &str {
+        let names = [&self.common_names, &self.uris, &self.dns_names, &self.email_addresses];
+        names.into_iter().flatten().find(|name| !name.is_empty()).unwrap_or(&self.serial_number)
+    }
+
     /// Returns the first name constraint of the role that the certificate does not satisfy.
     pub(super) fn unmet_constraint(&self, role: &CertificateRole) -> Option<&'static str> {
         let kinds = [

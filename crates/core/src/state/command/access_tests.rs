@@ -62,7 +62,11 @@ impl Vault {
     }
 
     fn issue(&mut self, grant: TokenGrant) -> Result<ServiceToken, Refusal> {
-        self.service_token(Command::IssueServiceToken(IssueServiceToken { grant, mac: MAC }))
+        self.service_token(Command::IssueServiceToken(IssueServiceToken {
+            grant,
+            mac: MAC,
+            entity_change: None,
+        }))
     }
 
     fn revoke(&mut self, accessor: Accessor) -> Result<ServiceToken, Refusal> {
@@ -204,6 +208,7 @@ fn grant(accessor: Accessor) -> TokenGrant {
         token_role: None,
         groups: None,
         unmapped_groups: None,
+        entity: None,
         max_ttl: None,
     }
 }

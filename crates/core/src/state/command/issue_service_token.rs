@@ -2,9 +2,12 @@
 
 use minicbor::{Decode, Encode};
 
+use super::{ChangeIdentities, Command};
 use crate::grant::GrantMac;
+use crate::identity::{IdentityConflict, IdentityKind};
 use crate::limits::SERVICE_TOKENS_MAX;
 use crate::service_token::{ServiceToken, TokenGrant};
+use crate::state::table::identities::{self, UniqueKey};
 use crate::state::table::{access_counts, service_tokens};
 use crate::state::{Effect, Outcome, Refusal, Rows, RowsMut, StateFault, bearer};
 use crate::time::Timestamp;
@@ -16,6 +19,19 @@ pub struct IssueServiceToken {
     /// MAC over [`TokenGrant::mac_input`].
     #[n(1)]
     pub mac: GrantMac,
+    /// Creates or updates the entity of a login.
+    #[n(2)]
+    pub entity_change: Option<ChangeIdentities>,
+}
+
+impl Command {
+    pub(super) fn token_issue(&self) -> Option<&IssueServiceToken> {
+        match self.inner() {
+            Command::IssueServiceToken(issue) => Some(issue),
+            Command::LoginWithSecretId(login) => Some(&login.issue),
+            _ => None,
+        }
+    }
 }
 
 impl IssueServiceToken {
@@ -27,6 +43,11 @@ impl IssueServiceToken {
         if let Some(refusal) = self.refusal(now, rows)? {
             return Ok(refusal.outcome());
         }
+        if let Some(change) = &self.entity_change
+            && let refused @ Outcome::Refused(_) = change.apply(rows)?
+        {
+            return Ok(refused);
+        }
         let token = ServiceToken {
             grant: self.grant.clone(),
             mac: self.mac,
@@ -36,6 +57,20 @@ impl IssueServiceToken {
         };
         service_tokens::put(rows, &token)?;
         Ok(Effect::ServiceToken(Box::new(token)).outcome())
+    }
+
+    /// Whether the login may change the permissions of the entity's other tokens.
+    pub(super) fn changes_existing_entity(&self) -> bool {
+        self.entity_change.as_ref().is_some_and(|change| !change.old.is_empty())
+    }
+
+    /// The entity may have expired or been deleted since the proposer read it.
+    fn is_entity_gone(&self, rows: &dyn Rows) -> Result<bool, StateFault> {
+        let Some(id) = self.grant.entity.filter(|_| self.grant.is_login && self.entity_change.is_none())
+        else {
+            return Ok(false);
+        };
+        Ok(identities::find(rows, IdentityKind::Entity, UniqueKey::Id(id))?.is_none())
     }
 
     fn refusal(&self, now: Timestamp, rows: &dyn Rows) -> Result<Option<Refusal>, StateFault> {
@@ -49,6 +84,8 @@ impl IssueServiceToken {
             Some(Refusal::TooManyServiceTokens)
         } else if !bearer::is_live(rows, self.grant.parent, now)? {
             Some(Refusal::TokenParentGone)
+        } else if self.is_entity_gone(rows)? {
+            Some(Refusal::Identity(IdentityConflict::Changed))
         } else {
             None
         })

@@ -9,7 +9,7 @@ use crate::secret::SealedVersion;
 use crate::state::AccessRecord;
 use crate::state::content::ContentRecord;
 use crate::state::feature_level::{
-    ANCHORS_SINCE, CONDITIONS_SINCE, FIRST_FEATURE_LEVEL, HISTORY_SINCE, INERT_FIELDS_SINCE,
+    ANCHORS_SINCE, CONDITIONS_SINCE, FIRST_FEATURE_LEVEL, HISTORY_SINCE, IDENTITY_SINCE, INERT_FIELDS_SINCE,
     KNOWN_TOKENS_SINCE, MOUNTS_SINCE, PASSWORD_VERIFICATION_SINCE, RECOVERY_SINCE, RESTORE_SINCE,
     REWRAP_SINCE, RULES_SINCE, SERVICE_TOKENS_SINCE, TARGETS_SINCE,
 };
@@ -23,6 +23,9 @@ impl Command {
         }
         if self.needs_mounts() {
             return MOUNTS_SINCE;
+        }
+        if self.refers_to_identity() {
+            return IDENTITY_SINCE;
         }
         if self.has_recovery_copy() {
             return RECOVERY_SINCE;
@@ -47,6 +50,16 @@ impl Command {
             }),
             _ => false,
         }
+    }
+
+    fn refers_to_identity(&self) -> bool {
+        let Command::StageRecords(command) = self else {
+            return self.token_issue().is_some_and(|issue| issue.grant.entity.is_some());
+        };
+        command
+            .records
+            .iter()
+            .any(|record| matches!(record, ContentRecord::Access(record) if record.needs_identity()))
     }
 
     fn has_inert_fields(&self) -> bool {
@@ -141,6 +154,7 @@ impl Command {
             | Command::PromoteVersion(_)
             | Command::FailRotation(_)
             | Command::ExpediteRotation(_) => TARGETS_SINCE,
+            Command::ChangeIdentities(_) => IDENTITY_SINCE,
             Command::Conditional(_) => CONDITIONS_SINCE,
             Command::StoreRecoveryCopies(_) => RECOVERY_SINCE,
             Command::PurgeMount(_) | Command::OrphanTokens(_) => MOUNTS_SINCE,

@@ -8,6 +8,7 @@ impl Command {
     pub fn is_removal(&self) -> bool {
         match self.inner() {
             Command::ChangeVersions(change) => change.undelete.is_empty(),
+            Command::ChangeIdentities(change) => change.new.is_empty(),
             Command::DeleteSecret(_)
             | Command::HideSecret(_)
             | Command::PurgeSecrets(_)

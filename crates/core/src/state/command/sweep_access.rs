@@ -4,11 +4,14 @@ use minicbor::{Decode, Encode};
 
 use super::remove_secret_id;
 use super::service_token_end::end;
+use crate::identity::IdentityKind;
 use crate::limits::SWEPT_ACCESS_MAX;
 use crate::rotation::expired;
 use crate::service_token::{Accessor, TokenParent};
 use crate::state::table::deadlines::{self, Deadline, ExpiringItem};
-use crate::state::table::{one_time, revocation_list, secret_ids, service_token_children, service_tokens};
+use crate::state::table::{
+    entity_uses, identities, one_time, revocation_list, secret_ids, service_token_children, service_tokens,
+};
 use crate::state::{Effect, Outcome, RowsMut, StateFault};
 use crate::time::Timestamp;
 
@@ -37,6 +40,7 @@ impl SweepAccess {
                 }
             }
         }
+        swept += remove_idle_entities(SWEPT_ACCESS_MAX.saturating_sub(swept), now, rows)?;
         Ok(Effect::Swept(swept as u64).outcome())
     }
 }
@@ -76,6 +80,17 @@ fn sweep(due: &Deadline, limit: usize, now: Timestamp, rows: &mut dyn RowsMut) -
         deadlines::remove(rows, due)?;
     }
     Ok(count)
+}
+
+fn remove_idle_entities(limit: usize, now: Timestamp, rows: &mut dyn RowsMut) -> Result<usize, StateFault> {
+    let due = entity_uses::due(rows, now, limit)?;
+    for id in &due {
+        match identities::get(rows, IdentityKind::Entity, *id)? {
+            Some(stored) if stored.identity.expires => identities::remove(rows, &stored.identity)?,
+            _ => entity_uses::set_expires(rows, *id, false)?,
+        }
+    }
+    Ok(due.len())
 }
 
 fn expire_token(accessor: &Accessor, now: Timestamp, rows: &mut dyn RowsMut) -> Result<(), StateFault> {

@@ -3,7 +3,7 @@
 use super::deadlines::{self, Deadline, ExpiringItem};
 pub use super::service_token_children::children;
 use super::service_token_children::{self, Child};
-use super::{Keyed, Tag, access_counts, after, key, record, records};
+use super::{Keyed, Tag, access_counts, after, entity_uses, key, record, records};
 use crate::service_token::{Accessor, ServiceToken, TokenGrant, TokenParent};
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
@@ -68,6 +68,9 @@ pub(crate) fn remove(rows: &mut dyn RowsMut, token: &ServiceToken, now: Timestam
 
 fn add_to_indexes(rows: &mut dyn RowsMut, grant: &TokenGrant) -> Result<(), StateFault> {
     row::put(rows, &fingerprint_key(&grant.fingerprint), &grant.accessor)?;
+    if let Some(entity) = grant.entity {
+        entity_uses::add_tokens(rows, entity, 1)?;
+    }
     if let Some(child) = child_of(grant) {
         service_token_children::put(rows, &child)?;
     }
@@ -76,6 +79,9 @@ fn add_to_indexes(rows: &mut dyn RowsMut, grant: &TokenGrant) -> Result<(), Stat
 
 fn remove_from_indexes(rows: &mut dyn RowsMut, grant: &TokenGrant) -> Result<(), StateFault> {
     rows.remove(&fingerprint_key(&grant.fingerprint))?;
+    if let Some(entity) = grant.entity {
+        entity_uses::add_tokens(rows, entity, -1)?;
+    }
     if let Some(child) = child_of(grant) {
         service_token_children::remove(rows, &child)?;
     }

@@ -29,7 +29,8 @@ fn policies() -> Vec<Command> {
 
 fn service_tokens() -> Vec<Command> {
     let at = Some(Timestamp::from_unix_ms(9_000_000));
-    let issue = |grant| Command::IssueServiceToken(IssueServiceToken { grant, mac: MAC });
+    let issue =
+        |grant| Command::IssueServiceToken(IssueServiceToken { grant, mac: MAC, entity_change: None });
     let full = TokenGrant {
         roles: vec![RoleName::parse("ops").unwrap()],
         metadata: TokenMetadata::parse([("k", "v")]).unwrap(),
@@ -116,7 +117,7 @@ fn secret_ids() -> Vec<Command> {
             role: name("app"),
             role_id: role,
             accessor: accessor(1),
-            issue: IssueServiceToken { grant: grant(accessor(5)), mac: MAC },
+            issue: IssueServiceToken { grant: grant(accessor(5)), mac: MAC, entity_change: None },
         }),
         Command::DeleteAuthSetting(DeleteAuthSetting {
             mount: name("jwt"),

@@ -1,0 +1,57 @@
+//! Resolves the entity of a service token. This happens on every request, so changes reach existing tokens at once.
+
+use std::sync::Arc;
+
+use hyperion_vault_core::identity::{CallerEntity, Identity, IdentityId, ResolvedEntity};
+use hyperion_vault_core::service_token::TokenText;
+use hyperion_vault_core::state::{Authenticated, Bearer, requested_recent_restore};
+use hyperion_vault_core::time::Timestamp;
+
+use super::{Authenticator, TokenError};
+use crate::error::AppError;
+use crate::identity::{IdentityReader, ResolveError};
+use crate::ports::View;
+
+impl Authenticator {
+    /// Returns `None` if the token has no entity.
+    pub(super) fn entity_of(
+        &self,
+        view: &View,
+        found: &Authenticated,
+        now: Timestamp,
+    ) -> Result<Option<ResolvedEntity>, TokenError> {
+        let Bearer::Service(token) = &found.bearer else { return Ok(None) };
+        let Some(id) = token.grant.entity else { return Ok(None) };
+        match IdentityReader::new(view, &self.grants).resolve(id) {
+            Ok(resolved) => Ok(Some(resolved)),
+            Err(ResolveError::Missing) if requested_recent_restore(&**view, found.chain(), now)? => Ok(None),
+            Err(ResolveError::Missing) => Err(TokenError::Refused("entity no longer exists")),
+            Err(ResolveError::Unusable(detail)) => Err(TokenError::Refused(detail)),
+            Err(ResolveError::Failed(error)) => Err(error.into()),
+        }
+    }
+
+    /// Resolves the entity of a token other than the caller's.
+    pub(super) fn enabled_entity(
+        &self,
+        view: &View,
+        id: Option<IdentityId>,
+    ) -> Result<Option<ResolvedEntity>, AppError> {
+        match id.map(|id| IdentityReader::new(view, &self.grants).resolve(id)).transpose() {
+            Ok(resolved) if resolved.as_ref().is_none_or(|resolved| !resolved.entity.is_disabled) => {
+                Ok(resolved)
+            }
+            Err(ResolveError::Failed(error)) => Err(error),
+            _ => Err(AppError::Invalid("invalid token: its entity is disabled or deleted".to_owned())),
+        }
+    }
+}
+
+/// Only orphans and logins start a chain, and orphans have no entity, so the oldest ancestor is the login.
+pub(super) fn caller_entity(entity: &Identity, found: &Authenticated) -> Arc<CallerEntity> {
+    let login = match found.chain().last() {
+        Some(Bearer::Service(token)) => token.grant.identity.clone(),
+        _ => TokenText::default(),
+    };
+    Arc::new(CallerEntity { id: entity.id, name: entity.name.clone(), login })
+}

@@ -1,0 +1,161 @@
+//! Creates, moves and deletes the aliases of entities and external groups.
+
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::auth::AuthMount;
+use hyperion_vault_core::identity::{
+    Alias, AliasName, Identity, IdentityConflict, IdentityId, IdentityKind, StoredIdentity,
+};
+use hyperion_vault_core::policy::call::Selector;
+use hyperion_vault_core::policy::{Permit, call};
+use hyperion_vault_core::service_token::TokenText;
+use hyperion_vault_core::state::table::identities::UniqueKey;
+
+use super::draft::Draft;
+use super::write::metadata;
+use super::{Identities, invalid};
+use crate::error::AppError;
+
+/// An update to an alias. `None` leaves a field unchanged.
+#[derive(Debug, Clone, Default)]
+pub struct AliasInput {
+    /// Selects the alias if the path doesn't.
+    pub id: Option<String>,
+    pub name: Option<String>,
+    pub mount: Option<AuthMount>,
+    /// The ID of the entity or group. A new alias without one gets a new owner.
+    pub owner: Option<String>,
+    pub custom_metadata: Option<Vec<(String, String)>>,
+}
+
+pub struct WrittenAlias {
+    pub id: IdentityId,
+    pub owner: IdentityId,
+    /// Whether an alias that was selected by its ID already had the requested values.
+    pub is_unchanged: bool,
+}
+
+impl AliasInput {
+    fn apply(&self, alias: &mut Alias) -> Result<(), AppError> {
+        if let Some(name) = &self.name {
+            alias.name = AliasName::parse(name).map_err(|error| invalid(format!("name {error}")))?;
+        }
+        if let Some(mount) = &self.mount {
+            alias.mount_accessor = TokenText::parse(&mount.api_accessor()).map_err(AppError::internal)?;
+        }
+        if let Some(entries) = &self.custom_metadata {
+            alias.custom_metadata = metadata("custom_metadata", entries)?;
+        }
+        Ok(())
+    }
+}
+
+impl Identities {
+    /// Creates or updates an alias. Writing an entity alias whose mount and name exist updates that alias, so that an
+    /// operator can assign one that a login created.
+    pub async fn write_alias(
+        &self,
+        permit: &Permit<call::WriteAlias>,
+        input: &AliasInput,
+        audit: &mut AuditContext,
+    ) -> Result<WrittenAlias, AppError> {
+        let kind = permit.target().kind;
+        let id = if let Selector::Id(id) = &permit.target().selector { Some(id) } else { input.id.as_ref() };
+        self.commit(audit, |draft| {
+            let (source, old) = find_alias(draft, kind, id, input)?.unzip();
+            let blank = || Alias::new(draft.new_id(), TokenText::default(), AliasName::default(), draft.now);
+            let mut alias = old.clone().unwrap_or_else(blank);
+            input.apply(&mut alias)?;
+            let target = match &input.owner {
+                Some(owner) => {
+                    Some(draft.reader.by_id(kind, owner)?.ok_or_else(|| invalid("invalid canonical ID"))?)
+                }
+                None => source.clone(),
+            };
+            let is_unchanged = id.is_some() && source == target && old.as_ref() == Some(&alias);
+            let alias_id = alias.id;
+            if let Some(source) = source.as_ref().filter(|source| Some(*source) != target.as_ref()) {
+                draft.put(Some(source), without_alias(source, alias_id))?;
+            }
+            let owner = match &target {
+                Some(target) if is_unchanged && !target.identity.expires => target.identity.id,
+                target => attach(draft, kind, target.as_ref(), alias)?,
+            };
+            Ok(WrittenAlias { id: alias_id, owner, is_unchanged })
+        })
+        .await
+    }
+
+    /// Deletes an alias if it exists. Its entity and that entity's tokens remain.
+    pub async fn delete_alias(
+        &self,
+        permit: &Permit<call::DeleteAlias>,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        let Selector::Id(id) = &permit.target().selector else { return Ok(()) };
+        self.commit(audit, |draft| {
+            match (draft.reader.alias_owner(permit.target().kind, id)?, IdentityId::parse(id)) {
+                (Some(owner), Some(id)) => draft.put(Some(&owner), without_alias(&owner, id)),
+                _ => Ok(()),
+            }
+        })
+        .await
+    }
+}
+
+/// Returns the alias that the write updates, with its owner.
+fn find_alias(
+    draft: &Draft<'_>,
+    kind: IdentityKind,
+    id: Option<&String>,
+    input: &AliasInput,
+) -> Result<Option<(StoredIdentity, Alias)>, AppError> {
+    if let Some(id) = id {
+        let owner =
+            draft.reader.alias_owner(kind, id)?.ok_or_else(|| invalid("invalid alias ID provided"))?;
+        let alias =
+            owner.identity.aliases.iter().find(|alias| Some(alias.id) == IdentityId::parse(id)).cloned();
+        return Ok(alias.map(|alias| (owner, alias)));
+    }
+    let (Some(name), Some(mount)) = (&input.name, &input.mount) else {
+        return Err(invalid("'id' or 'mount_accessor' and 'name' must be provided"));
+    };
+    let mount_accessor = &mount.api_accessor();
+    let Some(owner) = draft.reader.find(kind, UniqueKey::AliasName { mount_accessor, name })? else {
+        return Ok(None);
+    };
+    if kind == IdentityKind::Group {
+        return Err(invalid(IdentityConflict::AliasTaken(kind).to_string()));
+    }
+    Ok(owner.identity.alias_at(mount_accessor).cloned().map(|alias| (owner, alias)))
+}
+
+/// Adds the alias to `owner` or to a new record, and returns that record's ID. A group's previous alias is replaced.
+fn attach(
+    draft: &mut Draft<'_>,
+    kind: IdentityKind,
+    owner: Option<&StoredIdentity>,
+    alias: Alias,
+) -> Result<IdentityId, AppError> {
+    let mut new = match owner {
+        Some(owner) => without_alias(owner, alias.id),
+        None => Identity { is_external: kind == IdentityKind::Group, ..draft.unnamed(kind, draft.new_id())? },
+    };
+    match kind {
+        IdentityKind::Group if new.is_external => new.aliases.clear(),
+        IdentityKind::Group => return Err(invalid("alias can't be set on an internal group")),
+        IdentityKind::Entity if new.alias_at(alias.mount_accessor.as_str()).is_some() => {
+            return Err(invalid("alias already exists for requested entity and mount accessor"));
+        }
+        IdentityKind::Entity => {}
+    }
+    new.aliases.push(Alias { updated_at: draft.now, ..alias });
+    new.expires = false;
+    let id = new.id;
+    draft.put(owner, new).map(|()| id)
+}
+
+fn without_alias(owner: &StoredIdentity, id: IdentityId) -> Identity {
+    let mut identity = owner.identity.clone();
+    identity.aliases.retain(|alias| alias.id != id);
+    identity
+}

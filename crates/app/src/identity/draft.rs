@@ -1,0 +1,66 @@
+//! Collects and signs the records of one [`ChangeIdentities`] command.
+
+use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind, IdentityName, StoredIdentity};
+use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_core::state::command::ChangeIdentities;
+use hyperion_vault_core::state::table::identities::{self, UniqueKey};
+use hyperion_vault_core::time::Timestamp;
+
+use super::IdentityReader;
+use crate::error::AppError;
+
+/// Reads through `reader` don't see the draft, so each record must be written at most once.
+pub(super) struct Draft<'a> {
+    pub reader: IdentityReader<'a>,
+    pub now: Timestamp,
+    /// Encoded size of the new records.
+    pub bytes: usize,
+    entropy: &'a dyn Entropy,
+    change: ChangeIdentities,
+}
+
+impl<'a> Draft<'a> {
+    pub(super) fn new(reader: IdentityReader<'a>, entropy: &'a dyn Entropy, now: Timestamp) -> Draft<'a> {
+        Draft { reader, now, bytes: 0, entropy, change: ChangeIdentities::default() }
+    }
+
+    pub(super) fn new_id(&self) -> IdentityId {
+        let mut bytes = [0; 16];
+        self.entropy.fill(&mut bytes);
+        IdentityId::from_bytes(bytes)
+    }
+
+    /// Returns a new record with a generated name such as `entity_1f0c93ab`. It is not yet part of the draft.
+    pub(super) fn unnamed(&self, kind: IdentityKind, id: IdentityId) -> Result<Identity, AppError> {
+        let mut name = format!("{}_{:.8}", kind.as_str(), id.to_string());
+        if identities::find(self.reader.rows, kind, UniqueKey::Name(&name))?.is_some() {
+            name = format!("{}_{id}", kind.as_str());
+        }
+        Ok(Identity::new(kind, id, IdentityName::parse(&name).map_err(AppError::internal)?, self.now))
+    }
+
+    /// Replaces `old` with `new`, which also loses its deleted groups.
+    pub(super) fn put(&mut self, old: Option<&StoredIdentity>, mut new: Identity) -> Result<(), AppError> {
+        let drafted = self.change.new.first().map(|first| &first.identity);
+        let drafted =
+            drafted.filter(|first| first.kind == IdentityKind::Group && new.groups.contains(&first.id));
+        new.groups = self.reader.existing_groups(&new.groups)?;
+        // A new group is written first, so that its members can join it in the same command.
+        new.groups.extend(drafted.map(|group| group.id));
+        (new.updated_at, new.revision) = (self.now, new.revision.saturating_add(1));
+        let mac_input = new.mac_input()?;
+        self.bytes += mac_input.len();
+        self.change.old.extend(old.map(Into::into));
+        self.change.new.push(StoredIdentity { mac: self.reader.grants.mac(&mac_input)?, identity: new });
+        Ok(())
+    }
+
+    pub(super) fn remove(&mut self, old: &StoredIdentity) {
+        self.change.old.push(old.into());
+    }
+
+    /// Returns `None` if nothing was written or removed.
+    pub(super) fn finish(self) -> Option<ChangeIdentities> {
+        (self.change != ChangeIdentities::default()).then_some(self.change)
+    }
+}

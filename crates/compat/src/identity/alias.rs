@@ -1,0 +1,62 @@
+//! `identity/entity-alias` and `identity/group-alias`.
+
+use hyperion_vault_app::identity::AliasInput;
+use hyperion_vault_core::identity::IdentityKind;
+use hyperion_vault_core::policy::call::{DeleteAlias, ReadAlias, WriteAlias};
+use hyperion_vault_pipeline::{Call, RequestError};
+use serde_json::json;
+
+use super::response::{self, AuthMounts};
+use super::{identity_path, pairs, text};
+use crate::error::invalid;
+use crate::fields::Fields;
+use crate::reply::{HandlerResult, Reply};
+use crate::route_match::RouteMatch;
+use crate::{VaultApi, unknown_fields};
+
+pub(crate) async fn read(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let permit = call.principal()?.permit(ReadAlias(identity_path(matched, call)))?;
+    let Some(found) = api.identities.read_alias(&permit)? else { return Ok(Reply::not_found()) };
+    let mut alias = response::alias(found.owner, &found.alias, &AuthMounts::load(api)?);
+    alias.insert("namespace_id".to_owned(), response::NAMESPACE.into());
+    Ok(Reply::json(&alias))
+}
+
+pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let (caller, body) = matched.body(call).await?;
+    let permit = caller.permit(WriteAlias(identity_path(matched, call)))?;
+    let fields = Fields::parse(&body)?;
+    let input = input(api, permit.target().kind, &fields)?;
+    let warnings = unknown_fields::check(&fields, &[])?;
+    // An AppRole's alias name is its role ID, which must stay out of the audit log.
+    if let Some(id) = input.id.as_ref().or(input.owner.as_ref()).filter(|_| call.parameter.is_empty()) {
+        call.audit.set_name(id);
+    }
+    let written = api.identities.write_alias(&permit, &input, &mut call.audit).await?;
+    let ids = json!({"canonical_id": written.owner.to_string(), "id": written.id.to_string()});
+    Ok(if written.is_unchanged { Reply::no_content() } else { Reply::json(&ids) }.with_warnings(warnings))
+}
+
+fn input(api: &VaultApi, kind: IdentityKind, fields: &Fields<'_>) -> Result<AliasInput, RequestError> {
+    let mut input = AliasInput {
+        id: text(fields, "id")?,
+        name: text(fields, "name")?,
+        owner: text(fields, "canonical_id")?,
+        ..AliasInput::default()
+    };
+    if let Some(accessor) = text(fields, "mount_accessor")? {
+        let mount = AuthMounts::load(api)?.get(&accessor).map(|named| named.mount.clone());
+        input.mount = Some(mount.ok_or_else(|| invalid("invalid mount accessor"))?);
+    }
+    if kind == IdentityKind::Entity {
+        input.owner = input.owner.or(text(fields, "entity_id")?);
+        input.custom_metadata = pairs(fields, "custom_metadata")?;
+    }
+    Ok(input)
+}
+
+pub(crate) async fn delete(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let permit = call.principal()?.permit(DeleteAlias(identity_path(matched, call)))?;
+    api.identities.delete_alias(&permit, &mut call.audit).await?;
+    Ok(Reply::no_content())
+}

@@ -1,0 +1,65 @@
+//! Listings of entities, groups and aliases. `?after=` and `?limit=` select a page, as in OpenBao's other listings.
+
+use hyperion_vault_app::identity::{Listing, Page};
+use hyperion_vault_core::limits::IDENTITY_LIST_MAX;
+use hyperion_vault_core::policy::call::{ListAliases, ListIdentities, Selector};
+use hyperion_vault_pipeline::{Call, RequestError};
+use serde::Serialize;
+
+use super::identity_path;
+use super::response::{self, AuthMounts, Object};
+use crate::error::invalid;
+use crate::reply::{HandlerResult, Reply};
+use crate::route_match::RouteMatch;
+use crate::{VaultApi, query};
+
+#[derive(Serialize)]
+struct ListResponse {
+    #[serde(skip_serializing_if = "Object::is_empty")]
+    key_info: Object,
+    keys: Vec<String>,
+}
+
+pub(crate) async fn identities(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let permit = call.principal()?.permit(ListIdentities(identity_path(matched, call)))?;
+    let (listing, mounts) =
+        (with_page(call, |page| Ok(api.identities.list(&permit, page)?))?, AuthMounts::load(api)?);
+    Ok(list_reply(&listing, |item| match permit.target().selector {
+        Selector::Name(_) => (item.identity.name.to_string(), None),
+        _ => (item.identity.id.to_string(), Some(response::summary(item, &mounts))),
+    }))
+}
+
+pub(crate) async fn aliases(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let permit = call.principal()?.permit(ListAliases(identity_path(matched, call)))?;
+    let listing = with_page(call, |page| Ok(api.identities.list_aliases(&permit, page)?))?;
+    let mounts = AuthMounts::load(api)?;
+    Ok(list_reply(&listing, |item| {
+        (item.alias.id.to_string(), Some(response::listed_alias(item.owner, &item.alias, &mounts)))
+    }))
+}
+
+fn with_page<T>(
+    call: &Call,
+    list: impl FnOnce(&Page<'_>) -> Result<T, RequestError>,
+) -> Result<T, RequestError> {
+    let parameter = |name| query::value(call.raw_query(), name).filter(|value| !value.is_empty());
+    let limit = parameter("limit").map(|limit| limit.parse::<i64>()).transpose();
+    let limit = limit.map_err(|_| invalid("limit must be a whole number"))?;
+    let limit = limit.and_then(|limit| usize::try_from(limit).ok()).filter(|limit| *limit > 0);
+    list(&Page { after: parameter("after").as_deref(), limit: limit.unwrap_or(IDENTITY_LIST_MAX) })
+}
+
+/// `entry` returns an item's key and its `key_info`.
+fn list_reply<T>(listing: &Listing<T>, entry: impl Fn(&T) -> (String, Option<Object>)) -> Reply {
+    let mut response = ListResponse { key_info: Object::new(), keys: Vec::new() };
+    for (key, info) in listing.items.iter().map(entry) {
+        response.key_info.extend(info.map(|info| (key.clone(), info.into())));
+        response.keys.push(key);
+    }
+    if response.keys.is_empty() {
+        return Reply::not_found();
+    }
+    let warning = "The list is incomplete. Pass its last key as ?after= to continue.";
+    Reply::json(&response).with_warnings(listing.has_more.then(|| warning.to_owned()))
+}

@@ -1,0 +1,209 @@
+//! Entities, groups and their aliases.
+//!
+//! An entity is a person or machine, and an alias names it at one auth method. Entities and groups share one record,
+//! which contains its aliases and the groups that it belongs to. A single MAC therefore covers everything that decides
+//! which policies a member receives, and authentication needs no table scan.
+
+mod id;
+
+use std::collections::BTreeSet;
+
+use minicbor::{Decode, Encode};
+
+pub use id::IdentityId;
+
+use crate::grant::{self, GrantMac};
+use crate::limits::{ALIAS_NAME_BYTES_MAX, IDENTITY_NAME_BYTES_MAX};
+use crate::policy_name::PolicyNames;
+use crate::service_token::{TokenMetadata, TokenText};
+use crate::short_text::ShortText;
+use crate::state::{EncodeError, encode_after};
+use crate::time::Timestamp;
+
+/// The name of an entity or group. Unique within its kind, ignoring ASCII case.
+pub type IdentityName = ShortText<IDENTITY_NAME_BYTES_MAX>;
+/// The name by which an auth method knows an entity or group. Unique within its mount, ignoring ASCII case.
+pub type AliasName = ShortText<ALIAS_NAME_BYTES_MAX>;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(index_only)]
+#[repr(u8)]
+pub enum IdentityKind {
+    #[n(0)]
+    Entity = 0,
+    #[n(1)]
+    Group = 1,
+}
+
+impl IdentityKind {
+    /// Returns the name used in API paths and messages.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            IdentityKind::Entity => "entity",
+            IdentityKind::Group => "group",
+        }
+    }
+}
+
+/// An entity or a group.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Identity {
+    #[n(0)]
+    pub kind: IdentityKind,
+    #[n(1)]
+    pub id: IdentityId,
+    #[n(2)]
+    pub name: IdentityName,
+    #[n(3)]
+    pub metadata: TokenMetadata,
+    /// Never contains `root`.
+    #[n(4)]
+    pub policies: PolicyNames,
+    /// An entity has at most one per mount. An external group has at most one, and an internal group has none.
+    #[n(5)]
+    pub aliases: Vec<Alias>,
+    /// The groups of which this is a direct member. May include deleted groups, which are ignored.
+    #[n(6)]
+    pub groups: BTreeSet<IdentityId>,
+    #[n(7)]
+    pub created_at: Timestamp,
+    #[n(8)]
+    pub updated_at: Timestamp,
+    /// Incremented by each write.
+    #[n(9)]
+    pub revision: u64,
+    /// Whether the entity's tokens and logins are refused.
+    #[n(10)]
+    pub is_disabled: bool,
+    /// Whether the entity is removed once it is unused. Cleared when an operator changes it.
+    #[n(11)]
+    pub expires: bool,
+    /// The entities that were merged into this one. Their tokens now belong to it.
+    #[n(12)]
+    pub merged: BTreeSet<IdentityId>,
+    /// Whether logins determine the group's members.
+    #[n(13)]
+    pub is_external: bool,
+}
+
+impl Identity {
+    /// Creates an identity without policies, aliases or groups.
+    #[must_use]
+    pub fn new(kind: IdentityKind, id: IdentityId, name: IdentityName, now: Timestamp) -> Identity {
+        Identity {
+            kind,
+            id,
+            name,
+            metadata: TokenMetadata::default(),
+            policies: PolicyNames::default(),
+            aliases: Vec::new(),
+            groups: BTreeSet::new(),
+            created_at: now,
+            updated_at: now,
+            revision: 0,
+            is_disabled: false,
+            expires: false,
+            merged: BTreeSet::new(),
+            is_external: false,
+        }
+    }
+
+    /// Returns the MAC input for the record.
+    pub fn mac_input(&self) -> Result<Vec<u8>, EncodeError> {
+        encode_after(grant::IDENTITY_LABEL, self)
+    }
+
+    /// Returns the alias at the mount with this accessor.
+    #[must_use]
+    pub fn alias_at(&self, mount_accessor: &str) -> Option<&Alias> {
+        self.aliases.iter().find(|alias| alias.mount_accessor.as_str() == mount_accessor)
+    }
+}
+
+/// The name of an entity or external group at one auth method.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Alias {
+    #[n(0)]
+    pub id: IdentityId,
+    /// The accessor as the API shows it. An auth method that is enabled again gets a new one, and so no aliases.
+    #[n(1)]
+    pub mount_accessor: TokenText,
+    #[n(2)]
+    pub name: AliasName,
+    /// Set by the latest login.
+    #[n(3)]
+    pub metadata: TokenMetadata,
+    /// Set by an operator.
+    #[n(4)]
+    pub custom_metadata: TokenMetadata,
+    #[n(5)]
+    pub created_at: Timestamp,
+    #[n(6)]
+    pub updated_at: Timestamp,
+    /// The entities that owned the alias before they were merged, oldest first.
+    #[n(7)]
+    pub merged_from: Vec<IdentityId>,
+}
+
+impl Alias {
+    /// Creates an alias without metadata.
+    #[must_use]
+    pub fn new(id: IdentityId, mount_accessor: TokenText, name: AliasName, now: Timestamp) -> Alias {
+        Alias {
+            id,
+            mount_accessor,
+            name,
+            metadata: TokenMetadata::default(),
+            custom_metadata: TokenMetadata::default(),
+            created_at: now,
+            updated_at: now,
+            merged_from: Vec::new(),
+        }
+    }
+}
+
+/// An identity, as stored.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct StoredIdentity {
+    #[n(0)]
+    pub identity: Identity,
+    /// MAC over [`Identity::mac_input`].
+    #[n(1)]
+    pub mac: GrantMac,
+}
+
+/// An entity with every group that it belongs to, directly or through other groups.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ResolvedEntity {
+    pub entity: Identity,
+    pub groups: Vec<Identity>,
+}
+
+/// Names the person or machine behind a token in audit records.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CallerEntity {
+    pub id: IdentityId,
+    pub name: IdentityName,
+    /// The mount and subject of the login from which the token descends, such as `userpass/ada`.
+    pub login: TokenText,
+}
+
+/// A change would violate a rule of the identity store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum IdentityConflict {
+    #[error("the entity or group was changed concurrently; try again")]
+    Changed,
+    #[error("the ID is already in use")]
+    IdTaken,
+    #[error("{} name is already in use", .0.as_str())]
+    NameTaken(IdentityKind),
+    #[error("combination of mount and {} alias name is already in use", .0.as_str())]
+    AliasTaken(IdentityKind),
+    #[error("cyclic relationship detected: a group cannot be a member of itself")]
+    Cycle,
+    #[error("the entity or group is too large, or belongs to too many groups")]
+    TooLarge,
+    #[error("the maximum number of entities or groups has been reached; delete unused ones")]
+    TooMany,
+}
