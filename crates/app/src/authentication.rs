@@ -7,6 +7,7 @@ mod lockouts;
 mod replication;
 mod role_acls;
 mod service_acls;
+mod templated_acls;
 mod token_uses;
 mod used_token;
 

@@ -8,7 +8,7 @@ use hyperion_vault_core::policy::{Permit, Policy, call};
 use hyperion_vault_core::policy_name::PolicyName;
 use hyperion_vault_core::state::command::{DeletePolicy, PutPolicy};
 use hyperion_vault_core::state::table::policies;
-use hyperion_vault_core::state::{Command, Refusal};
+use hyperion_vault_core::state::{Command, IDENTITY_SINCE, Refusal};
 
 use crate::error::AppError;
 use crate::grants::GrantVerifier;
@@ -72,6 +72,9 @@ impl Policies {
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let policy = Policy::parse(text).map_err(|error| AppError::Invalid(error.to_string()))?;
+        if policy.needs_identity_level() {
+            self.replica.require_level(IDENTITY_SINCE).await?;
+        }
         let name = permit.target().name.clone();
         if !name.is_normalized_path() && policies::get(&*self.replica.view(), &name)?.is_none() {
             let message = "policy name must not start or end with `/`, or have an empty, `.` or `..` segment";

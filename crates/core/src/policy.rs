@@ -18,9 +18,11 @@ mod limits;
 mod operation;
 mod parser;
 mod permit;
+mod placeholder;
 mod prefix_table;
 mod role_compiler;
 mod rule_path;
+mod template;
 mod unversioned;
 
 use std::sync::Arc;
@@ -34,7 +36,9 @@ pub use document::{DEFAULT_POLICY, Policy, PolicyError, PolicyFault, ROOT_POLICY
 pub use limits::{POLICY_BYTES_MAX, POLICY_PATH_BYTES_MAX, POLICY_PATHS_MAX};
 pub use operation::{ADMIN_PATH, Operation};
 pub use permit::{ApiCall, Permit, Requirement};
+pub use placeholder::Placeholder;
 pub use rule_path::RulePathError;
+pub use template::TemplateValues;
 
 use crate::grant::{self, GrantMac};
 use crate::identity::CallerEntity;
@@ -368,6 +372,8 @@ mod document_tests;
 mod openbao_tests;
 #[cfg(test)]
 mod role_tests;
+#[cfg(test)]
+mod template_tests;
 
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]

@@ -5,12 +5,13 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use hyperion_vault_core::identity::ResolvedEntity;
 use hyperion_vault_core::name::RoleName;
-use hyperion_vault_core::policy::{Acl, Policy, Role};
+use hyperion_vault_core::policy::{Acl, Policy, Role, TemplateValues};
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_core::state::table::policies::{self, StoredPolicy};
 use hyperion_vault_core::state::table::roles;
 
+use super::templated_acls::{Rules, TemplatedAcls, TemplatedRules};
 use crate::error::AppError;
 use crate::grants::GrantVerifier;
 use crate::identity::identity_policies;
@@ -20,7 +21,10 @@ use crate::ports::View;
 const COMBINATIONS_MAX: usize = 512;
 
 #[derive(Default)]
-pub(super) struct ServiceAcls(RwLock<HashMap<Names, Compiled>>);
+pub(super) struct ServiceAcls {
+    compiled: RwLock<HashMap<Names, Arc<Compiled>>>,
+    templated: TemplatedAcls,
+}
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Names {
@@ -38,7 +42,9 @@ impl Names {
 
 struct Compiled {
     sources: Sources,
+    /// The ACL if there is no entity or no template.
     acl: Arc<Acl>,
+    templated: Option<TemplatedRules>,
 }
 
 /// The rows that were compiled, used to detect stale entries.
@@ -61,19 +67,41 @@ impl ServiceAcls {
         let mut identity_policies = entity.map(identity_policies).unwrap_or_default();
         identity_policies.retain(|name| !grant.policies.contains(name));
         let names = Names { policies: grant.policies.clone(), roles: grant.roles.clone(), identity_policies };
+        let Some(compiled) = self.compiled(names, view, grants)? else { return Ok(None) };
+        match (&compiled.templated, entity) {
+            (Some(templated), Some(entity)) => self.templated.of(templated, entity, view, grants).map(Some),
+            _ => Ok(Some(Arc::clone(&compiled.acl))),
+        }
+    }
+
+    fn compiled(
+        &self,
+        names: Names,
+        view: &View,
+        grants: &GrantVerifier,
+    ) -> Result<Option<Arc<Compiled>>, AppError> {
         let sources = Sources::read(&names, view)?;
-        if let Some(cached) = self.0.read().unwrap_or_else(PoisonError::into_inner).get(&names)
+        if let Some(cached) = self.compiled.read().unwrap_or_else(PoisonError::into_inner).get(&names)
             && cached.sources == sources
         {
-            return Ok(Some(Arc::clone(&cached.acl)));
+            return Ok(Some(Arc::clone(cached)));
         }
-        let Some(acl) = sources.compile(&names, grants)?.map(Arc::new) else { return Ok(None) };
-        let mut cached = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let compiled = Arc::new(if names.policies.contains_root() {
+            Compiled { sources, acl: Arc::new(Acl::root()), templated: None }
+        } else {
+            let Some(rules) = sources.verify(&names, grants)? else { return Ok(None) };
+            Compiled {
+                sources,
+                acl: rules.compile(&TemplateValues::new()),
+                templated: self.templated.prepare(rules),
+            }
+        });
+        let mut cached = self.compiled.write().unwrap_or_else(PoisonError::into_inner);
         if cached.len() >= COMBINATIONS_MAX {
             cached.clear();
         }
-        cached.insert(names, Compiled { sources, acl: Arc::clone(&acl) });
-        Ok(Some(acl))
+        cached.insert(names, Arc::clone(&compiled));
+        Ok(Some(compiled))
     }
 }
 
@@ -84,12 +112,10 @@ impl Sources {
         Ok(Sources { policies: policies.collect::<Result<_, _>>()?, roles: roles.collect::<Result<_, _>>()? })
     }
 
-    fn compile(&self, names: &Names, grants: &GrantVerifier) -> Result<Option<Acl>, AppError> {
-        if names.policies.contains_root() {
-            return Ok(Some(Acl::root()));
-        }
-        let (mut policies, mut own_count) = (Vec::new(), 0);
+    fn verify(&self, names: &Names, grants: &GrantVerifier) -> Result<Option<Rules>, AppError> {
+        let (mut own, mut inherited) = (Vec::new(), Vec::new());
         for (name, stored) in names.all_policies().zip(&self.policies) {
+            let policies = if names.policies.contains(name) { &mut own } else { &mut inherited };
             match stored {
                 Some(stored) => {
                     let is_authentic = grants.is_authentic(stored)?;
@@ -102,17 +128,12 @@ impl Sources {
                 // A missing policy grants nothing.
                 None => {}
             }
-            if names.policies.contains(name) {
-                own_count = policies.len();
-            }
         }
         let mut roles = Vec::new();
         for role in self.roles.iter().flatten() {
             let Some(role) = grants.authentic(role.clone())? else { return Ok(None) };
             roles.push(role);
         }
-        let (roles, policies): (Vec<_>, Vec<_>) = (roles.iter().collect(), policies.iter().collect());
-        let (own, inherited) = policies.split_at(own_count.min(policies.len()));
-        Ok(Some(Acl::compile_for_entity(&roles, own, inherited)))
+        Ok(Some(Rules { roles, own, inherited }))
     }
 }

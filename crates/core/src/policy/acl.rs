@@ -14,6 +14,7 @@ use super::joined_path::with_joined;
 use super::prefix_table::PrefixTable;
 use super::role_compiler;
 use super::rule_path::{RulePath, Wildcard};
+use super::template::{PathSource, TemplateValues};
 use super::{ADMIN_PATH, Policy, Role};
 
 /// The compiled permissions of a token.
@@ -25,6 +26,8 @@ pub struct Acl {
     prefixes: PrefixTable<CapabilitySet>,
     /// Sorted by descending priority, so the first match applies.
     wildcards: Vec<(Wildcard, CapabilitySet)>,
+    /// The candidates of templated `deny` rules that lack a value. They override every other rule.
+    unresolved_denials: Vec<RulePath>,
     /// Permissions from the token's roles, excluding its policies. `None` if it has no role.
     roles_only: Option<Box<Acl>>,
     /// The token's policies without its roles. Present only if it has a role and a policy contains a `deny`.
@@ -46,33 +49,53 @@ impl Acl {
 
     /// Combines roles and policies. Role rules are additive. A policy rule is merged with other rules for the same path
     /// and overrides less specific ones. No role rule overrides a `deny`, but an admin role is equivalent to `root`.
+    /// Templates are treated as for a token without an entity.
     #[must_use]
     pub fn compile(roles: &[&Role], policies: &[&Policy]) -> Acl {
+        Acl::compile_with(roles, policies, &TemplateValues::new())
+    }
+
+    fn compile_with(roles: &[&Role], policies: &[&Policy], values: &TemplateValues<'_>) -> Acl {
         if roles.iter().any(|role| role.is_admin) {
             return Acl { roles_only: Some(Box::new(Acl::root())), ..Acl::root() };
         }
         let mut rules = AclBuilder::default();
         role_compiler::add(&mut rules, roles.iter().flat_map(|role| &role.rules));
         let roles_only = (!roles.is_empty()).then(|| Box::new(rules.clone().compile()));
-        let mut has_deny = false;
+        let (mut has_deny, mut unresolved_denials) = (false, Vec::new());
         for (path, capabilities) in policies.iter().flat_map(|policy| policy.rules()) {
-            rules.add(path.clone(), *capabilities);
+            let path = match path {
+                PathSource::Fixed(path) => Ok(path.clone()),
+                PathSource::Template(template) => template.fill(values),
+            };
+            match path {
+                Ok(path) => rules.add(path, *capabilities),
+                Err(candidates) if !capabilities.allows_any() => unresolved_denials.push(candidates),
+                Err(_) => {}
+            }
             has_deny |= capabilities.denies();
         }
-        let policies_only = (has_deny && !roles.is_empty()).then(|| Box::new(Acl::compile(&[], policies)));
-        Acl { roles_only, policies_only, ..rules.compile() }
+        let policies_only =
+            (has_deny && !roles.is_empty()).then(|| Box::new(Acl::compile_with(&[], policies, values)));
+        Acl { unresolved_denials, roles_only, policies_only, ..rules.compile() }
     }
 
-    /// Like [`Acl::compile`], with the policies `inherited` from an entity and its groups. These never make a token an
-    /// admin, because the right to manage identities would then be equivalent to `root`.
+    /// Like [`Acl::compile`], with the policies `inherited` from an entity and its groups, and its template `values`.
+    /// These never make a token an admin, because the right to manage identities would then be equivalent
+    /// to `root`.
     #[must_use]
-    pub fn compile_for_entity(roles: &[&Role], own: &[&Policy], inherited: &[&Policy]) -> Acl {
+    pub fn compile_for_entity(
+        roles: &[&Role],
+        own: &[&Policy],
+        inherited: &[&Policy],
+        values: &TemplateValues<'_>,
+    ) -> Acl {
         let all = [own, inherited].concat();
-        let acl = Acl::compile(roles, &all);
-        if inherited.is_empty() || !acl.is_admin() || Acl::compile(roles, own).is_admin() {
+        let acl = Acl::compile_with(roles, &all, values);
+        if !acl.is_admin() || Acl::compile(roles, own).is_admin() {
             return acl;
         }
-        Acl::compile(roles, &[&all[..], &[&Policy::denying(ADMIN_PATH)]].concat())
+        Acl::compile_with(roles, &[&all[..], &[&Policy::denying(ADMIN_PATH)]].concat(), values)
     }
 
     pub(super) fn is_admin(&self) -> bool {
@@ -149,6 +172,11 @@ impl Acl {
 
     /// Finds the most specific rule. `alias` is a fallback spelling of `path`; an exact match on either precedes patterns.
     fn best_match(&self, path: &str, alias: Option<&str>) -> Option<CapabilitySet> {
+        let is_candidate =
+            |denied: &RulePath| denied.matches(path) || alias.is_some_and(|alias| denied.matches(alias));
+        if self.unresolved_denials.iter().any(is_candidate) {
+            return Some(Capability::Deny.into());
+        }
         let from_policies = self.policies_only.as_ref().and_then(|policies| policies.best_match(path, alias));
         from_policies
             .filter(|granted| granted.denies())
@@ -196,6 +224,7 @@ impl AclBuilder {
     fn compile(self) -> Acl {
         Acl {
             is_root: false,
+            unresolved_denials: Vec::new(),
             roles_only: None,
             policies_only: None,
             exact: self.exact.into_iter().collect(),

@@ -8,7 +8,9 @@ use base64::engine::general_purpose::STANDARD;
 use super::capability::{Capability, CapabilitySet};
 use super::limits::POLICY_BYTES_MAX;
 use super::parser;
+use super::placeholder::Placeholder;
 use super::rule_path::{RulePath, RulePathError};
+use super::template::PathSource;
 
 /// The policy attached to every token unless it is explicitly excluded.
 pub const DEFAULT_POLICY: &str = "default";
@@ -88,7 +90,7 @@ pub enum PolicyFault {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Policy {
     text: Box<str>,
-    rules: Vec<(RulePath, CapabilitySet)>,
+    rules: Vec<(PathSource, CapabilitySet)>,
 }
 
 impl Policy {
@@ -123,7 +125,10 @@ impl Policy {
 
     /// Returns a policy without text that denies exactly `path`.
     pub(super) fn denying(path: &str) -> Policy {
-        Policy { text: "".into(), rules: vec![(RulePath::Exact(path.into()), Capability::Deny.into())] }
+        Policy {
+            text: "".into(),
+            rules: vec![(PathSource::Fixed(RulePath::Exact(path.into())), Capability::Deny.into())],
+        }
     }
 
     /// Returns the submitted text, after any base64 decoding.
@@ -132,7 +137,22 @@ impl Policy {
         &self.text
     }
 
-    pub(super) fn rules(&self) -> &[(RulePath, CapabilitySet)] {
+    /// Iterates over the placeholders of all rules.
+    pub fn placeholders(&self) -> impl Iterator<Item = &Placeholder> {
+        let templates = self.rules.iter().filter_map(|(path, _)| match path {
+            PathSource::Template(template) => Some(template),
+            PathSource::Fixed(_) => None,
+        });
+        templates.flat_map(|template| template.placeholders())
+    }
+
+    /// Whether builds below level [`IDENTITY_SINCE`](crate::state::IDENTITY_SINCE) would reject the policy.
+    #[must_use]
+    pub fn needs_identity_level(&self) -> bool {
+        self.placeholders().next().is_some()
+    }
+
+    pub(super) fn rules(&self) -> &[(PathSource, CapabilitySet)] {
         &self.rules
     }
 }

@@ -130,7 +130,7 @@ fn reports_unsupported_features_with_line() {
         ("path \"a//b\" { }".to_owned(), "line 1: a path with an empty segment"),
         ("path \"a/../b\" { }".to_owned(), "line 1: a path with an empty segment"),
         ("path \"a\\nb\" { }".to_owned(), "line 1: a path must not contain control characters"),
-        ("path \"a/{{identity.entity.id}}\" { }".to_owned(), "line 1: templates (`{{…}}`, `${…}`)"),
+        ("path \"a/${var.team}\" { }".to_owned(), "line 1: unknown template"),
     ] {
         let message = evaluate(&text);
         assert!(message.starts_with(reason), "{text}\n{message}");

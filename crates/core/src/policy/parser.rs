@@ -10,7 +10,7 @@ use super::capability::{Capability, CapabilitySet};
 use super::document::{PolicyError, PolicyFault};
 use super::lexer::{Lexer, Token};
 use super::limits::POLICY_PATHS_MAX;
-use super::rule_path::RulePath;
+use super::template::PathSource;
 
 /// Rule keys of Vault or OpenBao that are not supported.
 const UNENFORCEABLE_KEYS: [&str; 11] = [
@@ -40,7 +40,7 @@ const LEGACY_POLICIES: [(&str, CapabilitySet); 4] = {
     ]
 };
 
-type Rules = Vec<(RulePath, CapabilitySet)>;
+type Rules = Vec<(PathSource, CapabilitySet)>;
 
 /// Returns the rules in source order.
 pub(super) fn parse(text: &str) -> Result<Rules, PolicyError> {
@@ -121,7 +121,7 @@ impl Parser<'_> {
         if self.rules.len() == POLICY_PATHS_MAX {
             return Err(error_at(line, PolicyFault::TooManyPaths { max: POLICY_PATHS_MAX }));
         }
-        let path = RulePath::parse(&path).map_err(|error| error_at(line, error.into()))?;
+        let path = PathSource::parse(&path).map_err(|error| error_at(line, error.into()))?;
         if self.is_json {
             self.expect(':')?;
         }

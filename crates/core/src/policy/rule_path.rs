@@ -18,7 +18,7 @@ pub enum RulePathError {
     InnerStar,
     #[error("`+*` is ambiguous: write `+/*`")]
     PlusStar,
-    #[error("templates (`{{{{…}}}}`, `${{…}}`) are not supported: use a literal path or `+`")]
+    #[error("unknown template: expected a placeholder such as `{{{{identity.entity.name}}}}`")]
     Template,
     #[error("a path with an empty segment, `.` or `..` never matches")]
     Unreachable,
@@ -44,6 +44,14 @@ impl RulePath {
         } else {
             RulePath::Exact(canonical(body).into())
         })
+    }
+
+    pub(super) fn matches(&self, path: &str) -> bool {
+        match self {
+            RulePath::Exact(exact) => **exact == *path,
+            RulePath::Prefix(prefix) => path.starts_with(&**prefix),
+            RulePath::Wildcard(wildcard) => wildcard.matches(path),
+        }
     }
 }
 

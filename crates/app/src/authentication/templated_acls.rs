@@ -1,0 +1,101 @@
+//! Fills the placeholders of templated policies, and caches the ACL for each set of values.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError, RwLock};
+
+use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting};
+use hyperion_vault_core::identity::ResolvedEntity;
+use hyperion_vault_core::policy::{Acl, Placeholder, Policy, Role, TemplateValues};
+use hyperion_vault_core::state::table::auth_settings;
+
+use crate::error::AppError;
+use crate::grants::GrantVerifier;
+use crate::ports::View;
+
+/// The cache is cleared when it is full.
+const ACLS_MAX: usize = 4_096;
+
+/// The verified roles and parsed policies of a token.
+pub(super) struct Rules {
+    pub roles: Vec<Role>,
+    pub own: Vec<Policy>,
+    /// From the token's entity and groups.
+    pub inherited: Vec<Policy>,
+}
+
+impl Rules {
+    pub(super) fn compile(&self, values: &TemplateValues<'_>) -> Arc<Acl> {
+        let (own, inherited) = (Vec::from_iter(&self.own), Vec::from_iter(&self.inherited));
+        Arc::new(Acl::compile_for_entity(&Vec::from_iter(&self.roles), &own, &inherited, values))
+    }
+}
+
+/// Rules whose ACL depends on the entity.
+pub(super) struct TemplatedRules {
+    /// Distinguishes these rules from all earlier ones in the cache.
+    generation: u64,
+    rules: Rules,
+    placeholders: BTreeSet<Placeholder>,
+}
+
+/// A generation, and the value of each of its placeholders.
+type Key = (u64, Vec<Option<String>>);
+
+#[derive(Default)]
+pub(super) struct TemplatedAcls {
+    generations: AtomicU64,
+    acls: RwLock<HashMap<Key, Arc<Acl>>>,
+}
+
+impl TemplatedAcls {
+    /// Returns `None` if the rules have no placeholders.
+    pub(super) fn prepare(&self, rules: Rules) -> Option<TemplatedRules> {
+        let placeholders = rules.own.iter().chain(&rules.inherited).flat_map(Policy::placeholders);
+        let placeholders: BTreeSet<_> = placeholders.cloned().collect();
+        let generation = self.generations.fetch_add(1, Ordering::Relaxed);
+        (!placeholders.is_empty()).then_some(TemplatedRules { generation, rules, placeholders })
+    }
+
+    pub(super) fn of(
+        &self,
+        templated: &TemplatedRules,
+        entity: &ResolvedEntity,
+        view: &View,
+        grants: &GrantVerifier,
+    ) -> Result<Arc<Acl>, AppError> {
+        let value = |placeholder: &Placeholder| {
+            let accessor =
+                placeholder.mount_path().map(|path| mount_accessor(path, view, grants)).transpose()?;
+            Ok(placeholder.value(entity, accessor.flatten().as_deref()))
+        };
+        let key: Key = (
+            templated.generation,
+            templated.placeholders.iter().map(value).collect::<Result<_, AppError>>()?,
+        );
+        if let Some(acl) = self.acls.read().unwrap_or_else(PoisonError::into_inner).get(&key) {
+            return Ok(Arc::clone(acl));
+        }
+        let values = templated.placeholders.iter().zip(&key.1);
+        let acl = templated
+            .rules
+            .compile(&values.filter_map(|(each, value)| Some((each, value.as_deref()?))).collect());
+        let mut acls = self.acls.write().unwrap_or_else(PoisonError::into_inner);
+        if acls.len() >= ACLS_MAX {
+            acls.clear();
+        }
+        acls.insert(key, Arc::clone(&acl));
+        Ok(acl)
+    }
+}
+
+/// Returns the accessor of the auth method that is now enabled at `path`.
+fn mount_accessor(path: &str, view: &View, grants: &GrantVerifier) -> Result<Option<String>, AppError> {
+    let Ok(path) = AuthName::parse(path) else { return Ok(None) };
+    let found =
+        grants.verified(auth_settings::get(&**view, &path, AuthKind::Mount, &AuthName::default())?)?;
+    Ok(match found.map(|found| found.setting) {
+        Some(AuthSetting::Mount(mount)) => Some(mount.api_accessor()),
+        _ => None,
+    })
+}
