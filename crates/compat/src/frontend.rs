@@ -30,7 +30,7 @@ use crate::query::is_list_query;
 use crate::reply::{HandlerResult, Reply};
 use crate::route::{Endpoint, Mounted, resolve};
 use crate::route_match::RouteMatch;
-use crate::{auth, error, wrapping};
+use crate::{auth, constraints, error, wrapping};
 
 const X_VAULT_TOKEN: HeaderName = HeaderName::from_static("x-vault-token");
 const X_VAULT_REQUEST: HeaderName = HeaderName::from_static("x-vault-request");
@@ -103,6 +103,7 @@ impl VaultApi {
             call.set_mount(cubbyhole(call.token()));
         }
         let wrap_ttl = wrapping::requested_ttl(&call.headers)?;
+        constraints::supply_parameters(endpoint, call).await?;
         let matched = RouteMatch::new(endpoint, call)?;
         let reply = endpoint.operation.handle(self, &matched, call).await?;
         match wrap_ttl {

@@ -5,6 +5,7 @@
 
 mod auth;
 mod capabilities;
+mod constraints;
 pub mod duration;
 pub mod envelope;
 mod error;

@@ -23,6 +23,7 @@ use crate::body::{BodyError, BodyLimits, read_body};
 use crate::caller::Guard;
 use crate::error::RequestError;
 use crate::freshness::Consistency;
+use crate::parameters::RequestParameters;
 use crate::query::{decode, duplicate_parameter, parameter_name, single};
 use crate::token::PresentedToken;
 
@@ -49,6 +50,8 @@ pub struct Call {
     pub(crate) token: Option<PresentedToken>,
     /// The token and its permissions, if this request counted against its use limit.
     pub(crate) used_token: Option<UsedToken>,
+    /// Set by a frontend that can check parameter constraints.
+    pub(crate) parameters: Option<RequestParameters>,
     /// The authority of the request target, which replaces `Host` in HTTP/2.
     pub(crate) authority: Option<Authority>,
     /// Whether the route accepts `?consistency=`.
@@ -82,6 +85,7 @@ impl Call {
             guard,
             token,
             used_token: None,
+            parameters: None,
             authority: head.uri.authority().cloned(),
             takes_consistency: false,
             target: head.uri.path_and_query().cloned(),
@@ -143,6 +147,15 @@ impl Call {
         let body = read_body(self.body.take().unwrap_or_default(), BodyLimits::default()).await;
         self.buffered_body = self.buffers_body.then(|| body.clone());
         Ok(body?)
+    }
+
+    /// Like [`Call::bytes`], but leaves the body for the handler to read again.
+    ///
+    /// # Errors
+    /// [`RequestError::Body`].
+    pub async fn peek_bytes(&mut self) -> Result<Zeroizing<Vec<u8>>, RequestError> {
+        self.buffers_body = true;
+        self.bytes().await
     }
 
     /// Discards a small body that the handler did not read. Returns `false` if unread bytes remain.

@@ -31,15 +31,16 @@ impl Call {
         self.token.is_some()
     }
 
-    /// Authenticates the request's token, for the request's mount.
+    /// Authenticates the request's token for the request's mount, and checks any parameters that the frontend supplied.
     pub fn principal(&mut self) -> Result<Principal, RequestError> {
-        if let Some(used) = &self.used_token {
-            self.audit.caller(&used.principal);
-            return Ok(self.in_mount(used.principal.clone()));
-        }
-        let principal =
-            self.guard.access.authenticate(self.token.as_deref(), self.client, &mut self.audit)?;
-        Ok(self.in_mount(principal))
+        let principal = match &self.used_token {
+            Some(used) => {
+                self.audit.caller(&used.principal);
+                used.principal.clone()
+            }
+            None => self.guard.access.authenticate(self.token.as_deref(), self.client, &mut self.audit)?,
+        };
+        Ok(self.check_parameters(self.in_mount(principal))?)
     }
 
     fn in_mount(&self, principal: Principal) -> Principal {

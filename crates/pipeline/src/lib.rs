@@ -13,6 +13,7 @@ mod frontend;
 mod host;
 mod idempotency;
 mod mount;
+mod parameters;
 mod pipeline;
 pub mod query;
 pub mod respond;

@@ -7,25 +7,52 @@
 //! Compilation is much slower than evaluation, so callers cache the compiled ACL.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::canonical::canonical;
 use super::capability::{Capability, CapabilitySet};
 use super::joined_path::with_joined;
+use super::parameters::ParameterRules;
 use super::prefix_table::PrefixTable;
 use super::role_compiler;
 use super::rule_path::{RulePath, Wildcard};
 use super::template::{PathSource, TemplateValues};
-use super::{ADMIN_PATH, Policy, Role};
+use super::{ADMIN_PATH, Denied, Policy, Role};
+
+static DENIED: Granted = Granted { capabilities: CapabilitySet::of(&[Capability::Deny]), constraints: None };
+
+/// The content of a rule.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Granted {
+    pub capabilities: CapabilitySet,
+    pub constraints: Option<Arc<ParameterRules>>,
+}
+
+impl Granted {
+    pub(super) fn new(capabilities: CapabilitySet, constraints: ParameterRules) -> Granted {
+        let constraints = (constraints != ParameterRules::default()).then(|| Arc::new(constraints));
+        Granted { capabilities, constraints }
+    }
+}
+
+impl From<CapabilitySet> for Granted {
+    fn from(capabilities: CapabilitySet) -> Granted {
+        Granted { capabilities, constraints: None }
+    }
+}
 
 /// The compiled permissions of a token.
 #[derive(Debug, Clone)]
 pub struct Acl {
     is_root: bool,
     /// Sorted by path for binary search.
-    exact: Vec<(Box<str>, CapabilitySet)>,
-    prefixes: PrefixTable<CapabilitySet>,
+    exact: Vec<(Box<str>, Granted)>,
+    prefixes: PrefixTable<Granted>,
     /// Sorted by descending priority, so the first match applies.
-    wildcards: Vec<(Wildcard, CapabilitySet)>,
+    wildcards: Vec<(Wildcard, Granted)>,
+    has_constraints: bool,
+    /// The canonical path whose parameter constraints the current request satisfies.
+    satisfied: Option<Box<str>>,
     /// The candidates of templated `deny` rules that lack a value. They override every other rule.
     unresolved_denials: Vec<RulePath>,
     /// Permissions from the token's roles, excluding its policies. `None` if it has no role.
@@ -63,17 +90,17 @@ impl Acl {
         role_compiler::add(&mut rules, roles.iter().flat_map(|role| &role.rules));
         let roles_only = (!roles.is_empty()).then(|| Box::new(rules.clone().compile()));
         let (mut has_deny, mut unresolved_denials) = (false, Vec::new());
-        for (path, capabilities) in policies.iter().flat_map(|policy| policy.rules()) {
+        for (path, granted) in policies.iter().flat_map(|policy| policy.rules()) {
             let path = match path {
                 PathSource::Fixed(path) => Ok(path.clone()),
                 PathSource::Template(template) => template.fill(values),
             };
             match path {
-                Ok(path) => rules.add(path, *capabilities),
-                Err(candidates) if !capabilities.allows_any() => unresolved_denials.push(candidates),
+                Ok(path) => rules.add_rule(path, granted),
+                Err(candidates) if !granted.capabilities.allows_any() => unresolved_denials.push(candidates),
                 Err(_) => {}
             }
-            has_deny |= capabilities.denies();
+            has_deny |= granted.capabilities.denies();
         }
         let policies_only =
             (has_deny && !roles.is_empty()).then(|| Box::new(Acl::compile_with(&[], policies, values)));
@@ -106,9 +133,34 @@ impl Acl {
         self.roles_only.as_deref()
     }
 
-    /// Returns the capabilities of the rule that applies to a canonical path, or `None` if no rule matches.
+    /// Returns the capabilities of the rule that applies to a canonical path, or `None` if no rule matches. Omits those
+    /// that depend on parameter constraints which the request is not known to satisfy.
     pub(super) fn rule(&self, path: &str) -> Option<CapabilitySet> {
-        self.best_match(path, None)
+        let Granted { capabilities, constraints } = self.best_match(path, None)?;
+        let unchecked = constraints.as_ref().filter(|_| self.satisfied.as_deref() != Some(path));
+        Some(unchecked.map_or(*capabilities, |constraints| capabilities.without(constraints.withheld())))
+    }
+
+    /// Returns the parameter constraints of the rule that applies to `path`.
+    #[must_use]
+    pub fn constraints(&self, path: &str) -> Option<&ParameterRules> {
+        self.has_constraints.then(|| self.best_match(&canonical(path), None))??.constraints.as_deref()
+    }
+
+    /// Returns the ACL for one request to `path`, whose parameters `accepts` checks against any constraints.
+    ///
+    /// # Errors
+    /// [`Denied`] if the parameters violate the constraints.
+    pub fn for_request(
+        self: Arc<Acl>,
+        path: &str,
+        accepts: impl FnOnce(&ParameterRules) -> bool,
+    ) -> Result<Arc<Acl>, Denied> {
+        match self.constraints(path).map(accepts) {
+            None => Ok(self),
+            Some(true) => Ok(Arc::new(Acl { satisfied: Some(canonical(path).into()), ..Acl::clone(&self) })),
+            Some(false) => Err(Denied),
+        }
     }
 
     /// Whether all `needed` capabilities are granted on `path`. Use [`Acl::can_list`] for list requests.
@@ -161,43 +213,43 @@ impl Acl {
             .chain(exact.map(|(_, capabilities)| capabilities))
             .chain(prefixes.map(|(_, capabilities)| capabilities))
             .chain(wildcards.map(|(_, capabilities)| capabilities));
-        self.is_root || granted.any(|capabilities| predicate(*capabilities))
+        self.is_root || granted.any(|granted| predicate(granted.capabilities))
     }
 
     /// A path with a trailing slash also matches rules without one, at lower priority.
     pub(super) fn folder_capabilities(&self, path: &str) -> CapabilitySet {
         let path = canonical(path);
-        self.best_match(&path, path.strip_suffix('/')).unwrap_or_default()
+        self.best_match(&path, path.strip_suffix('/')).map(|granted| granted.capabilities).unwrap_or_default()
     }
 
     /// Finds the most specific rule. `alias` is a fallback spelling of `path`; an exact match on either precedes patterns.
-    fn best_match(&self, path: &str, alias: Option<&str>) -> Option<CapabilitySet> {
+    fn best_match(&self, path: &str, alias: Option<&str>) -> Option<&Granted> {
         let is_candidate =
             |denied: &RulePath| denied.matches(path) || alias.is_some_and(|alias| denied.matches(alias));
         if self.unresolved_denials.iter().any(is_candidate) {
-            return Some(Capability::Deny.into());
+            return Some(&DENIED);
         }
         let from_policies = self.policies_only.as_ref().and_then(|policies| policies.best_match(path, alias));
         from_policies
-            .filter(|granted| granted.denies())
+            .filter(|granted| granted.capabilities.denies())
             .or_else(|| self.exact_match(path))
             .or_else(|| self.exact_match(alias?))
             .or_else(|| self.pattern_match(path))
             .or_else(|| self.pattern_match(alias?))
     }
 
-    fn exact_match(&self, path: &str) -> Option<CapabilitySet> {
+    fn exact_match(&self, path: &str) -> Option<&Granted> {
         let index = self.exact.binary_search_by(|(exact, _)| (**exact).cmp(path)).ok()?;
-        self.exact.get(index).map(|(_, capabilities)| *capabilities)
+        self.exact.get(index).map(|(_, granted)| granted)
     }
 
-    fn pattern_match(&self, path: &str) -> Option<CapabilitySet> {
+    fn pattern_match(&self, path: &str) -> Option<&Granted> {
         let prefix = self.prefixes.longest(path);
         let wildcard = self.wildcards.iter().find(|(wildcard, _)| wildcard.matches(path));
         match (prefix, wildcard) {
-            (Some((prefix, granted)), Some((wildcard, _))) if !wildcard.precedes(prefix) => Some(*granted),
-            (_, Some((_, granted))) => Some(*granted),
-            (Some((_, granted)), None) => Some(*granted),
+            (Some((prefix, granted)), Some((wildcard, _))) if !wildcard.precedes(prefix) => Some(granted),
+            (_, Some((_, granted))) => Some(granted),
+            (Some((_, granted)), None) => Some(granted),
             (None, None) => None,
         }
     }
@@ -206,24 +258,35 @@ impl Acl {
 /// Builds an [`Acl`], merging rules that have the same path.
 #[derive(Clone, Default)]
 pub(super) struct AclBuilder {
-    exact: BTreeMap<Box<str>, CapabilitySet>,
-    prefixes: BTreeMap<Box<str>, CapabilitySet>,
-    wildcards: BTreeMap<Wildcard, CapabilitySet>,
+    exact: BTreeMap<Box<str>, Granted>,
+    prefixes: BTreeMap<Box<str>, Granted>,
+    wildcards: BTreeMap<Wildcard, Granted>,
+    has_constraints: bool,
 }
 
 impl AclBuilder {
     pub(super) fn add(&mut self, path: RulePath, capabilities: CapabilitySet) {
+        self.add_rule(path, &capabilities.into());
+    }
+
+    fn add_rule(&mut self, path: RulePath, rule: &Granted) {
         let granted = match path {
             RulePath::Exact(path) => self.exact.entry(path).or_default(),
             RulePath::Prefix(prefix) => self.prefixes.entry(prefix).or_default(),
             RulePath::Wildcard(wildcard) => self.wildcards.entry(wildcard).or_default(),
         };
-        *granted = granted.union(capabilities);
+        granted.capabilities = granted.capabilities.union(rule.capabilities);
+        if let Some(constraints) = &rule.constraints {
+            Arc::make_mut(granted.constraints.get_or_insert_default()).merge(constraints);
+            self.has_constraints = true;
+        }
     }
 
     fn compile(self) -> Acl {
         Acl {
             is_root: false,
+            has_constraints: self.has_constraints,
+            satisfied: None,
             unresolved_denials: Vec::new(),
             roles_only: None,
             policies_only: None,

@@ -59,6 +59,10 @@ impl CapabilitySet {
         CapabilitySet(self.0 | other.0)
     }
 
+    pub(super) const fn without(self, other: CapabilitySet) -> CapabilitySet {
+        CapabilitySet(self.0 & !other.0)
+    }
+
     /// Whether all `needed` capabilities are granted. An empty requirement is denied.
     #[must_use]
     pub fn allows(self, needed: CapabilitySet) -> bool {

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
+use super::acl::Granted;
 use super::capability::{Capability, CapabilitySet};
 use super::limits::POLICY_BYTES_MAX;
 use super::parser;
@@ -73,7 +74,7 @@ pub enum PolicyFault {
     Escape,
     #[error("unknown key: expected `path \"…\" {{ capabilities = […] }}`")]
     UnknownEntry,
-    #[error("unknown key: expected `capabilities` or `comment`")]
+    #[error("unknown key: expected `capabilities`, `comment` or a parameter constraint")]
     UnknownKey,
     #[error("unknown capability: expected create, delete, deny, list, patch, read, sudo or update")]
     UnknownCapability,
@@ -90,7 +91,7 @@ pub enum PolicyFault {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Policy {
     text: Box<str>,
-    rules: Vec<(PathSource, CapabilitySet)>,
+    rules: Vec<(PathSource, Granted)>,
 }
 
 impl Policy {
@@ -127,7 +128,10 @@ impl Policy {
     pub(super) fn denying(path: &str) -> Policy {
         Policy {
             text: "".into(),
-            rules: vec![(PathSource::Fixed(RulePath::Exact(path.into())), Capability::Deny.into())],
+            rules: vec![(
+                PathSource::Fixed(RulePath::Exact(path.into())),
+                CapabilitySet::from(Capability::Deny).into(),
+            )],
         }
     }
 
@@ -150,9 +154,10 @@ impl Policy {
     #[must_use]
     pub fn needs_identity_level(&self) -> bool {
         self.placeholders().next().is_some()
+            || self.rules.iter().any(|(_, granted)| granted.constraints.is_some())
     }
 
-    pub(super) fn rules(&self) -> &[(PathSource, CapabilitySet)] {
+    pub(super) fn rules(&self) -> &[(PathSource, Granted)] {
         &self.rules
     }
 }

@@ -109,7 +109,11 @@ fn reports_unsupported_features_with_line() {
     for (text, reason) in [
         (String::new(), "the policy is empty"),
         (" \n\t\n".to_owned(), "the policy is empty"),
-        (path("allowed_parameters = { \"a\" = [] }"), "line 3: `allowed_parameters` is not supported"),
+        (path("allowed_parameters = { \"a\" = \"b\" }"), "line 3: expected `[`"),
+        (
+            path(&format!("denied_parameters = {{ a = {}", "[".repeat(9_999))),
+            "line 3: expected a value with less",
+        ),
         (path("min_wrapping_ttl = \"1s\""), "line 3: `min_wrapping_ttl` is not supported"),
         (path("expiration = \"2030-01-01T00:00:00Z\""), "line 3: `expiration` is not supported"),
         (path("control_group { }"), "line 3: `control_group` is not supported"),

@@ -1,29 +1,30 @@
 //! Parser for the subset of HCL and JSON used in policies.
 //!
 //! Vault policies use HCL 1, while `hcl-edit` 0.10 parses HCL 2. It rejects syntax that Vault accepts: several paths or
-//! keys on one line, a comma after a value, quoted keys and JSON. The subset has a fixed nesting depth, so this parser
-//! is not recursive and no input can overflow the stack.
+//! keys on one line, a comma after a value, quoted keys and JSON. The subset has a limited nesting depth, so no
+//! input can overflow the stack.
+
+mod constraints;
 
 use std::mem;
 
+use super::acl::Granted;
 use super::capability::{Capability, CapabilitySet};
 use super::document::{PolicyError, PolicyFault};
 use super::lexer::{Lexer, Token};
 use super::limits::POLICY_PATHS_MAX;
+use super::parameters::ParameterRules;
 use super::template::PathSource;
 
 /// Rule keys of Vault or OpenBao that are not supported.
-const UNENFORCEABLE_KEYS: [&str; 11] = [
-    "allowed_parameters",
+const UNENFORCEABLE_KEYS: [&str; 8] = [
     "control_group",
-    "denied_parameters",
     "expiration",
     "list_scan_response_keys_filter_path",
     "max_wrapping_ttl",
     "mfa_methods",
     "min_wrapping_ttl",
     "pagination_limit",
-    "required_parameters",
     "subscribe_event_types",
 ];
 /// Capabilities of Vault or OpenBao that are not supported.
@@ -40,7 +41,7 @@ const LEGACY_POLICIES: [(&str, CapabilitySet); 4] = {
     ]
 };
 
-type Rules = Vec<(PathSource, CapabilitySet)>;
+type Rules = Vec<(PathSource, Granted)>;
 
 /// Returns the rules in source order.
 pub(super) fn parse(text: &str) -> Result<Rules, PolicyError> {
@@ -126,22 +127,26 @@ impl Parser<'_> {
             self.expect(':')?;
         }
         self.expect('{')?;
-        let mut granted = CapabilitySet::default();
+        let (mut granted, mut constraints) = (CapabilitySet::default(), ParameterRules::default());
         while !self.accept('}')? {
-            granted = granted.union(self.setting()?);
+            granted = granted.union(self.setting(&mut constraints)?);
             self.end_member('}')?;
         }
-        self.rules.push((path, granted));
+        self.rules.push((path, Granted::new(granted, constraints)));
         Ok(())
     }
 
     /// Parses one attribute of a rule and returns the capabilities that it grants.
-    fn setting(&mut self) -> Result<CapabilitySet, PolicyError> {
+    fn setting(&mut self, constraints: &mut ParameterRules) -> Result<CapabilitySet, PolicyError> {
         let (line, key) = self.key()?;
+        let nothing = |()| CapabilitySet::default();
         match key.as_str() {
             "capabilities" => self.capabilities(),
             "policy" => self.legacy_policy(),
-            "comment" => self.value().map(|()| CapabilitySet::default()),
+            "comment" => self.value().map(nothing),
+            "allowed_parameters" => self.value_lists(&mut constraints.allowed).map(nothing),
+            "denied_parameters" => self.value_lists(&mut constraints.denied).map(nothing),
+            "required_parameters" => self.parameter_names(&mut constraints.required).map(nothing),
             _ => Err(error_at(
                 line,
                 unenforceable(&UNENFORCEABLE_KEYS, &key).unwrap_or(PolicyFault::UnknownKey),

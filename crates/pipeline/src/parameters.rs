@@ -1,0 +1,42 @@
+//! Checks a request's parameters against the caller's policies, each time the caller is authenticated.
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_core::policy::{ParameterRules, Principal};
+
+use crate::call::Call;
+
+pub(crate) struct RequestParameters {
+    /// The request's path, as policies refer to it.
+    path: String,
+    accepts: Box<dyn Fn(&ParameterRules) -> bool + Send + Sync>,
+}
+
+impl Call {
+    /// Returns whether the request's token is valid and its rule for `path` has parameter constraints.
+    #[must_use]
+    pub fn has_constraints_on(&self, path: &str) -> bool {
+        match &self.used_token {
+            Some(used) => used.principal.acl.constraints(path).is_some(),
+            None => self.guard.access.has_constraints_on(self.token(), self.client, path),
+        }
+    }
+
+    /// Supplies the check of this request's parameters. Without it, a rule with constraints grants no write.
+    pub fn set_parameters(
+        &mut self,
+        path: String,
+        accepts: impl Fn(&ParameterRules) -> bool + Send + Sync + 'static,
+    ) {
+        self.parameters = Some(RequestParameters { path, accepts: Box::new(accepts) });
+    }
+
+    pub(crate) fn check_parameters(&mut self, principal: Principal) -> Result<Principal, AppError> {
+        let Some(RequestParameters { path, accepts }) = &self.parameters else { return Ok(principal) };
+        let Ok(acl) = principal.acl.for_request(path, accepts) else {
+            self.audit.detail("parameters not allowed");
+            let message = "permission denied: the token's policies do not allow these parameters";
+            return Err(AppError::Denied { message });
+        };
+        Ok(Principal { acl, ..principal })
+    }
+}
