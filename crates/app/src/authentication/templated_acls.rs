@@ -13,8 +13,8 @@ use crate::error::AppError;
 use crate::grants::GrantVerifier;
 use crate::ports::View;
 
-/// The cache is cleared when it is full.
-const ACLS_MAX: usize = 4_096;
+/// The cache is cleared when its ACLs were compiled from this many rules in total.
+const CACHED_RULES_MAX: usize = 256 * 1024;
 
 /// The verified roles and parsed policies of a token.
 pub(super) struct Rules {
@@ -25,6 +25,11 @@ pub(super) struct Rules {
 }
 
 impl Rules {
+    fn count(&self) -> usize {
+        let of_policies = self.own.iter().chain(&self.inherited).map(Policy::rule_count);
+        of_policies.chain(self.roles.iter().map(|role| role.rules.len())).sum()
+    }
+
     pub(super) fn compile(&self, values: &TemplateValues<'_>) -> Arc<Acl> {
         let (own, inherited) = (Vec::from_iter(&self.own), Vec::from_iter(&self.inherited));
         Arc::new(Acl::compile_for_entity(&Vec::from_iter(&self.roles), &own, &inherited, values))
@@ -45,7 +50,13 @@ type Key = (u64, Vec<Option<String>>);
 #[derive(Default)]
 pub(super) struct TemplatedAcls {
     generations: AtomicU64,
-    acls: RwLock<HashMap<Key, Arc<Acl>>>,
+    cache: RwLock<Cache>,
+}
+
+#[derive(Default)]
+struct Cache {
+    acls: HashMap<Key, Arc<Acl>>,
+    rules: usize,
 }
 
 impl TemplatedAcls {
@@ -73,18 +84,19 @@ impl TemplatedAcls {
             templated.generation,
             templated.placeholders.iter().map(value).collect::<Result<_, AppError>>()?,
         );
-        if let Some(acl) = self.acls.read().unwrap_or_else(PoisonError::into_inner).get(&key) {
+        if let Some(acl) = self.cache.read().unwrap_or_else(PoisonError::into_inner).acls.get(&key) {
             return Ok(Arc::clone(acl));
         }
         let values = templated.placeholders.iter().zip(&key.1);
         let acl = templated
             .rules
             .compile(&values.filter_map(|(each, value)| Some((each, value.as_deref()?))).collect());
-        let mut acls = self.acls.write().unwrap_or_else(PoisonError::into_inner);
-        if acls.len() >= ACLS_MAX {
-            acls.clear();
+        let mut cache = self.cache.write().unwrap_or_else(PoisonError::into_inner);
+        if cache.rules >= CACHED_RULES_MAX {
+            *cache = Cache::default();
         }
-        acls.insert(key, Arc::clone(&acl));
+        cache.rules += templated.rules.count();
+        cache.acls.insert(key, Arc::clone(&acl));
         Ok(acl)
     }
 }

@@ -37,6 +37,14 @@ path "cubbyhole/*" {
   capabilities = ["create", "read", "update", "delete", "list"]
 }
 
+# Allow a token to read its own entity.
+path "identity/entity/id/{{identity.entity.id}}" {
+  capabilities = ["read"]
+}
+path "identity/entity/name/{{identity.entity.name}}" {
+  capabilities = ["read"]
+}
+
 # Allow response wrapping.
 path "sys/wrapping/wrap" {
   capabilities = ["update"]
@@ -139,6 +147,11 @@ impl Policy {
     #[must_use]
     pub fn text(&self) -> &str {
         &self.text
+    }
+
+    #[must_use]
+    pub fn rule_count(&self) -> usize {
+        self.rules.len()
     }
 
     /// Iterates over the placeholders of all rules.
