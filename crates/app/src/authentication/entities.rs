@@ -47,7 +47,7 @@ impl Authenticator {
     }
 }
 
-/// Only orphans and logins start a chain, and orphans have no entity, so the oldest ancestor is the login.
+/// A token inherits its entity from a login, which is its oldest ancestor.
 pub(super) fn caller_entity(entity: &Identity, found: &Authenticated) -> Arc<CallerEntity> {
     let login = match found.chain().last() {
         Some(Bearer::Service(token)) => token.grant.identity.clone(),

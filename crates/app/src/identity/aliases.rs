@@ -30,7 +30,7 @@ pub struct AliasInput {
 pub struct WrittenAlias {
     pub id: IdentityId,
     pub owner: IdentityId,
-    /// Whether an alias that was selected by its ID already had the requested values.
+    /// Whether the alias already had the requested values.
     pub is_unchanged: bool,
 }
 
@@ -71,7 +71,7 @@ impl Identities {
                 }
                 None => source.clone(),
             };
-            let is_unchanged = id.is_some() && source == target && old.as_ref() == Some(&alias);
+            let is_unchanged = source == target && old.as_ref() == Some(&alias);
             let alias_id = alias.id;
             if let Some(source) = source.as_ref().filter(|source| Some(*source) != target.as_ref()) {
                 draft.put(Some(source), without_alias(source, alias_id))?;

@@ -25,6 +25,7 @@ const INERT_CONFIG: &inert::Table = &[
     ("pem_keys", Kind::List),
     ("use_annotations_as_alias_metadata", Kind::Flag(false)),
 ];
+/// Stored like an inert field, although a login reads it to name the entity alias.
 const INERT_ROLE: &inert::Table =
     &[("alias_name_source", Kind::Choice(&["serviceaccount_uid", "serviceaccount_name"]))];
 

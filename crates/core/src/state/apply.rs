@@ -1,6 +1,6 @@
 //! Dispatches commands, advances the monotonic clock and filters duplicate proposals.
 
-use super::command::{Command, Origin, Proposal};
+use super::command::{AnchorAuditHead, Command, Origin, Proposal};
 use super::feature_level::{CONDITIONS_SINCE, ORIGINS_SINCE};
 use super::overlay::Overlay;
 use super::rows::{Rows, RowsMut, StateFault};
@@ -82,10 +82,7 @@ pub(super) fn dispatch(
         Command::FailRotation(command) => command.apply(now, rows),
         Command::ExpediteRotation(command) => command.apply(now, rows),
         Command::Conditional(command) => command.apply(now, rows),
-        // Anchoring is periodic, so receipts are removed even if no further keyed write arrives.
-        Command::AnchorAuditHead(command) => {
-            receipts::sweep(rows, now).and_then(|()| command.apply(now, rows))
-        }
+        Command::AnchorAuditHead(command) => anchor(command, now, rows),
         Command::BeginRestore(command) => command.apply(now, rows),
         Command::StageRecords(command) => command.apply(now, rows),
         Command::SwitchRestore(command) => command.apply(now, rows),
@@ -122,6 +119,12 @@ pub(super) fn dispatch(
         Command::RemoveSecretId(command) => command.apply(now, rows),
         Command::LoginWithSecretId(command) => command.apply(now, rows),
     }
+}
+
+/// Anchoring is periodic, so receipts are removed even if no further keyed write arrives.
+fn anchor(command: &AnchorAuditHead, now: Timestamp, rows: &mut dyn RowsMut) -> Result<Outcome, StateFault> {
+    receipts::sweep(rows, now)?;
+    command.apply(now, rows)
 }
 
 #[cfg(test)]
