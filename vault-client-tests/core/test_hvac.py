@@ -77,3 +77,29 @@ def test_policies_and_mounts(python: hvac.Client, name: str) -> None:
     assert "secret/" in python.sys.list_mounted_secrets_engines()["data"]
     assert "token/" in python.sys.list_auth_methods()["data"]
     assert python.sys.get_capabilities(["a"])["data"]["a"] == ["root"]
+
+
+def test_group_policies_reach_a_login(python: hvac.Client, name: str) -> None:
+    identity = python.secrets.identity
+    python.sys.enable_auth_method("userpass", path=name)
+    accessor = python.sys.list_auth_methods()["data"][f"{name}/"]["accessor"]
+    python.auth.userpass.create_or_update_user("ada", "secret", mount_point=name)
+    login = python.auth.userpass.login("ada", "secret", use_token=False, mount_point=name)["auth"]
+    ada = hvac.Client(url=python.url, token=login["client_token"])
+    found = identity.lookup_entity(alias_name="ada", alias_mount_accessor=accessor)["data"]
+    assert found["id"] == login["entity_id"]
+
+    person = identity.create_or_update_entity(name, metadata={"team": "shop"})["data"]["id"]
+    identity.merge_entities([found["id"]], person)
+    (alias,) = identity.read_entity_by_name(name)["data"]["aliases"]
+    assert identity.list_entity_aliases()["data"]["key_info"][alias["id"]]["canonical_id"] == person
+    group = identity.create_or_update_group(name, policies=["shop"], member_entity_ids=[person])["data"]["id"]
+    assert identity.read_group(group)["data"]["member_entity_ids"] == [person]
+    assert ada.auth.token.lookup_self()["data"]["identity_policies"] == ["shop"]
+
+    identity.update_entity(person, disabled=True)
+    with pytest.raises(Forbidden):
+        ada.auth.token.lookup_self()
+    identity.delete_group_by_name(name)
+    identity.delete_entity(person)
+    python.sys.disable_auth_method(name)

@@ -1,6 +1,7 @@
 """Sends steps to one server, translating between symbols and that server's credentials."""
 
 import json
+import re
 from collections.abc import Mapping
 from typing import Any
 
@@ -17,6 +18,8 @@ CREDENTIALS = (
     ("data", "secret_id_accessor", "secret_id_accessor"),
     ("data", "role_id", "role_id"),
 )
+# The paths whose responses introduce an ID, and the field that has it.
+IDENTIFIERS = ((re.compile("identity/.*"), "id"), (re.compile("sys/auth/[^/]+"), "accessor"))
 
 
 class Client:
@@ -46,7 +49,8 @@ class Client:
             method, query = "GET", "list=true"
         elif step.alternate_form and method == "POST":
             method = "PUT"
-        target = f"/v1/{step.spelling or step.path}{'?' if query else ''}{query}"
+        path = "/".join(_substitute((step.spelling or step.path).split("/"), self._values))
+        target = f"/v1/{path}{'?' if query else ''}{query}"
         body = "" if step.body is None else json.dumps(_substitute(step.body, self._values))
         if step.source not in self._connections or self._connections[step.source].closed:
             self._connections[step.source] = Connection(self._address, step.source)
@@ -55,7 +59,8 @@ class Client:
     def receive(self, step: Step) -> Response:
         status, content = self._connections[step.source].receive()
         body: Object = json.loads(content) if content.startswith(b"{") else {}
-        for section, field, kind in CREDENTIALS:
+        identifiers = (("data", field, "id") for path, field in IDENTIFIERS if path.fullmatch(step.path))
+        for section, field, kind in (*CREDENTIALS, *identifiers):
             value = (body.get(section) or {}).get(field)
             # A custom secret ID can be issued again, and then gets a new symbol.
             if value and (value not in self._symbols or value == step.field(field)):
@@ -78,7 +83,7 @@ def _substitute(value: Any, replacements: Mapping[str, str]) -> Any:
     if isinstance(value, str):
         return replacements.get(value, value)
     if isinstance(value, dict):
-        return {key: _substitute(item, replacements) for key, item in value.items()}
+        return {replacements.get(key, key): _substitute(item, replacements) for key, item in value.items()}
     if isinstance(value, list):
         return [_substitute(item, replacements) for item in value]
     return value

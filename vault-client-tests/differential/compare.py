@@ -14,12 +14,13 @@ IGNORED = frozenset(
     {
         *("accessor", "uuid", "description", "entity_id", "deprecation_status", "error"),
         *("running_plugin_version", "current_metadata_version", "modified", "last_renewal", "last_renewal_time"),
+        "modify_index",
     }
 )
 # These count down while the test runs.
 REMAINING_SECS = frozenset({"ttl", "lease_duration"})
 # Lists whose order has no meaning.
-UNORDERED = re.compile(r".*(policies|policies_glob|cidrs|cidr_list)")
+UNORDERED = re.compile(r".*(policies|policies_glob|cidrs|cidr_list|_ids)")
 ZERO_TIME = "0001-01-01T00:00:00Z"
 
 Mismatches = dict[str, tuple[Any, Any]]
@@ -59,6 +60,8 @@ def _flatten(prefix: str, fields: Object, into: Object) -> None:
             into[f"{prefix}.{name}"] = value
         elif not value or name in IGNORED:
             continue
+        elif name == "aliases":
+            _flatten(f"{prefix}.{name}", {alias["id"]: alias for alias in value}, into)
         elif isinstance(value, dict):
             _flatten(f"{prefix}.{name}", value, into)
         else:

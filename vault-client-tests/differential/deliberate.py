@@ -3,6 +3,7 @@
 Each rule names its entry in that list. Keep each condition as narrow as the entry.
 """
 
+import re
 from collections.abc import Callable
 from dataclasses import replace
 from fnmatch import fnmatchcase
@@ -187,6 +188,21 @@ def default_history(case: Case) -> bool:
     data = case.exchange.openbao.section("data")
     concerns_history = case.name.startswith(("data.versions.", "data.oldest_version"))
     return concerns_history and data["current_version"] > 10 and case.world.version_limit_changed
+
+
+@_rule("Identity")
+def deleted_parent_group(case: Case) -> bool:
+    if case.name.endswith(".num_parent_groups"):
+        return case.world.group_deleted and bool((case.vault or 0) < (case.openbao or 0))
+    has_fewer = case.name == "data.parent_group_ids" and set(case.vault or ()) < set(case.openbao or ())
+    return case.world.group_deleted and has_fewer
+
+
+@_rule("Identity", end_sequence)
+def refused_alias_write(case: Case) -> bool:
+    of_alias = case.at("identity/entity-alias.*") or ".aliases." in case.name
+    is_written_field = re.fullmatch(r".*\.(name|mount_\w+|custom_metadata\.\w+)", case.name) is not None
+    return case.world.alias_write_refused and of_alias and is_written_field
 
 
 @_rule("Responses")

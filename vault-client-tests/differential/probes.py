@@ -11,7 +11,7 @@ READ_BACK = tuple(
     (re.compile(written), read)
     for written, read in (
         (r"secret/\w+/(.+)", r"secret/metadata/\1"),
-        (r"(secret/config|sys/polic.+|sys/.+/tune|auth/token/roles/.+)", r"\1"),
+        (r"(secret/config|sys/polic.+|sys/.+/tune|auth/token/roles/.+|identity/.+/(id|name)/.+)", r"\1"),
         (r"(auth/userpass/users/[^/]+).*", r"\1"),
         (r"(auth/approle/role/[^/]+)", r"\1"),
         (r"(auth/approle/role/[^/]+)(/role-id)?", r"\1/role-id"),

@@ -6,6 +6,7 @@ from .client import Client
 from .step import Object, Step
 
 BUILT_IN_POLICIES = ("default", "root")
+IDENTITY_FOLDERS = ("identity/group/id/", "identity/entity/id/")
 
 
 class ResetError(Exception):
@@ -28,7 +29,7 @@ def reset(client: Client) -> None:
     # Only the vault keeps disabled mounts.
     for mount_id in client.call(Step("LIST", "sys/deleted-mounts")).section("data").get("keys", []):
         _call(client, "DELETE", f"sys/deleted-mounts/{mount_id}")
-    for folder in ("cubbyhole/", "sys/policies/acl/", "auth/token/roles/", "secret/metadata/"):
+    for folder in ("cubbyhole/", "sys/policies/acl/", "auth/token/roles/", "secret/metadata/", *IDENTITY_FOLDERS):
         _empty(client, folder)
     _call(client, "POST", "secret/config", {"max_versions": 0, "cas_required": False, "delete_version_after": "0s"})
     for mount in ("auth/token", "secret"):

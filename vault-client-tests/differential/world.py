@@ -32,13 +32,19 @@ class World:
     # By the path of their AppRole role.
     role_ids: dict[str, str] = field(default_factory=dict)
     secret_ids: dict[str, list[str]] = field(default_factory=dict)
+    # The IDs of all entities, groups and aliases that were created, by resource, and the accessors of auth mounts.
+    identities: dict[str, list[str]] = field(default_factory=dict)
     version_limit_changed: bool = False
+    group_deleted: bool = False
+    alias_write_refused: bool = False
 
     def observe(self, exchange: Exchange) -> None:
         step, response = exchange.step, exchange.openbao
         if response.ok:
             self._add(step, response)
             self.version_limit_changed |= step.field("max_versions") is not None
+            self.group_deleted |= step.method == "DELETE" and step.path.startswith("identity/group/")
+        self.alias_write_refused |= response.status == 400 and step.path.startswith("identity/entity-alias")
         if response.status == 403:
             self.refused.add(step.caller)
         if step.path == "auth/token/lookup" and exchange.vault.ok:
@@ -91,6 +97,10 @@ class World:
             self.wrappings.append(wrapping)
         if step.method == "POST":
             self.written[step.path.removesuffix("/policies")] = step.number
+        if step.path.startswith("identity/") and data.get("id") == f"$id:{step.number}":
+            self.identities.setdefault(step.path.split("/")[1], []).append(data["id"])
+        if step.path.startswith("sys/auth/") and "accessor" in data:
+            self.identities.setdefault("mount", []).append(data["accessor"])
         role = step.path.rpartition("/")[0]
         if "role_id" in data:
             self.role_ids[role] = data["role_id"]

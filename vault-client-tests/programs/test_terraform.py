@@ -10,7 +10,8 @@ from services import Issuer, serving
 
 
 def test_applies_plans_no_change_and_destroys(root: Caller, pki: Pki, tmp_path: Path) -> None:
-    shutil.copy(Path(__file__).with_name("team.tf"), tmp_path)
+    for configuration in Path(__file__).parent.glob("*.tf"):
+        shutil.copy(configuration, tmp_path)
     mounts = root.get("sys/auth").data().keys()
     root.post("secret/data/unmanaged", {"data": {"key": "kept"}})
     issuer = Issuer()
@@ -25,11 +26,11 @@ def test_applies_plans_no_change_and_destroys(root: Caller, pki: Pki, tmp_path: 
             "TF_VAR_issuer": issuer.address,
         }
         run(tmp_path, settings, "terraform", "init", f"-plugin-dir={PREFIX / 'plugins'}")
-        for ttl, summary in (("600", "24 added"), ("1200", "0 added")):
+        for ttl, summary in (("600", "35 added"), ("1200", "0 added")):
             settings["TF_VAR_ttl"] = ttl
             assert summary in run(tmp_path, settings, "terraform", "apply", "-auto-approve")
             run(tmp_path, settings, "terraform", "plan", "-detailed-exitcode")
-        assert "24 destroyed" in run(tmp_path, settings, "terraform", "destroy", "-auto-approve")
+        assert "35 destroyed" in run(tmp_path, settings, "terraform", "destroy", "-auto-approve")
     assert root.get("sys/auth").data().keys() == mounts
     assert root.get("secret/data/unmanaged").data()["data"] == {"key": "kept"}
     root.get("secret/metadata/tf/database").expect_missing()

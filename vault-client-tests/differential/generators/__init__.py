@@ -1,10 +1,13 @@
 """One generator per route, grouped into areas. To cover a new route, add a line to its area."""
 
-from . import approle, external, kv, mounts, policies, token_roles, tokens, unversioned, userpass, wrapping
+from . import approle, external, identity, kv, mounts, policies, token_roles, tokens, unversioned, userpass, wrapping
 
 AREAS = tuple(
     module.AREA
-    for module in (policies, tokens, token_roles, approle, userpass, wrapping, kv, unversioned, mounts, external)
+    for module in (
+        *(policies, tokens, token_roles, approle, userpass, wrapping),
+        *(kv, unversioned, mounts, external, identity),
+    )
 )
 # The areas that take part in every sequence, with their share relative to its main area.
 FOUNDATION = {policies.AREA: 0.1, tokens.AREA: 0.35}

@@ -21,11 +21,13 @@ use hyperion_vault_audit::Actor;
 use hyperion_vault_core::auth::{
     AppRoleSecretId, AuthMethod, AuthMount, AuthName, AuthSetting, MethodSetting, SettingName, User,
 };
+use hyperion_vault_core::identity::StoredIdentity;
 use hyperion_vault_core::policy::call::{self, NewSecretId, SecretIdPath, SecretIdSelector, TokenSelector};
 use hyperion_vault_core::policy::{Acl, ApiCall, Permit, Principal, Role};
 use hyperion_vault_core::policy_name::PolicyName;
 use hyperion_vault_core::service_token::{Accessor, TokenText};
 use hyperion_vault_core::state::command::{PutAuthSetting, RaiseFeatureLevel};
+use hyperion_vault_core::state::table::Tag;
 use hyperion_vault_core::state::table::auth_settings::StoredSetting;
 use hyperion_vault_core::state::table::policies::StoredPolicy;
 use hyperion_vault_core::state::{Command, FEATURE_LEVEL, Outcome};
@@ -398,4 +400,29 @@ async fn mac_scan_finds_altered_secret_id() {
         fixture.env.records().pop().unwrap().name,
         Some(format!("secret id {}", created.grant.accessor))
     );
+}
+
+#[tokio::test]
+async fn altered_entity_grants_nothing_and_is_reported() {
+    let fixture = Fixture::new().await;
+    let mounted = fixture.enable("people", AuthMethod::UserPass);
+    let mut audit = fixture.node.audit_context();
+    let input = UserInput { password: Some(secret("right")), ..UserInput::default() };
+    fixture.logins.write_user(&write(&mounted, "ada"), input, &mut audit).await.unwrap();
+    let origin = from("auth/people/login/ada", CLIENT);
+    let login = fixture
+        .logins
+        .log_in_by_password(&mounted, ("ada", secret("right")), origin, &mut audit)
+        .await
+        .unwrap();
+    let mut rows = fixture.env.disk.rows();
+    let key = rows.keys().find(|key| key[0] == Tag::Identities as u8).unwrap().clone();
+    edit(&mut rows, &key, |row: &mut StoredIdentity| {
+        row.identity.policies = login.row.grant.policies.clone()
+    });
+    fixture.env.disk.overwrite(rows);
+    assert!(!fixture.is_admitted(&login.token));
+    fixture.node.check.round().await;
+    let name = format!("entity {}", login.row.grant.entity.unwrap());
+    assert_eq!(fixture.env.records().pop().unwrap().name, Some(name));
 }

@@ -2,7 +2,9 @@
 
 mod admin_logins;
 mod capabilities;
+mod constraints;
 mod groups;
+mod identity;
 mod nested_paths;
 mod openbao_parity;
 mod orphans;

@@ -47,7 +47,9 @@ impl Caller {
             let form = format!("form_token={}&{body}", self.form_token);
             return builder.header("content-type", "application/x-www-form-urlencoded").body(form);
         }
-        let is_vault_api = ["/v1/secret/", "/v1/sys/", "/v1/auth/"].iter().any(|root| path.starts_with(root));
+        let is_vault_api = ["/v1/secret/", "/v1/sys/", "/v1/auth/", "/v1/identity/"]
+            .iter()
+            .any(|root| path.starts_with(root));
         let builder = if is_vault_api {
             builder.header("x-vault-token", &self.token)
         } else {

@@ -5,6 +5,7 @@
 mod auth_settings;
 mod bearers;
 mod golden;
+mod identities;
 mod login_source;
 mod mounts;
 mod one_time;
