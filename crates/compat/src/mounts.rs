@@ -141,12 +141,10 @@ fn secrets_mount(kind: &'static str, uuid: String, settings: &SecretsMount) -> M
 }
 
 fn auth_mount(mount: &AuthMount) -> Mount {
-    let kind = if mount.is_oidc() { OIDC } else { type_name(mount.method) };
-    let accessor = mount.accessor.to_string();
     let mut tuning = inert::stored_values(INERT_TUNING, mount.inert.as_ref());
     tuning.extend(inert::values(INERT_AUTH_TUNING, mount.inert.as_ref()));
     Mount {
-        accessor: format!("auth_{kind}_{}", accessor.get(..8).unwrap_or_default()),
+        accessor: mount.api_accessor(),
         config: MountConfig {
             default_lease_ttl: seconds(mount.default_ttl),
             force_no_cache: false,
@@ -158,7 +156,7 @@ fn auth_mount(mount: &AuthMount) -> Mount {
         external_entropy_access: false,
         options: None,
         inert: inert::values(INERT_OPTIONS, mount.inert.as_ref()),
-        kind,
+        kind: mount.type_name(),
         uuid: uuid(mount.accessor.as_bytes()),
         path: None,
     }
@@ -176,17 +174,6 @@ pub(crate) fn uuid(bytes: &[u8; 16]) -> String {
         part(64, 4),
         part(80, 12)
     )
-}
-
-const fn type_name(method: AuthMethod) -> &'static str {
-    match method {
-        AuthMethod::Token => "token",
-        AuthMethod::AppRole => "approle",
-        AuthMethod::Jwt => "jwt",
-        AuthMethod::Kubernetes => "kubernetes",
-        AuthMethod::UserPass => "userpass",
-        AuthMethod::Certificate => "cert",
-    }
 }
 
 pub(crate) async fn list_secrets(api: &VaultApi, _: &RouteMatch, _: &mut Call) -> HandlerResult {

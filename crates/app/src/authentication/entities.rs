@@ -47,7 +47,7 @@ impl Authenticator {
     }
 }
 
-/// A token inherits its entity from a login, which is its oldest ancestor.
+/// A token inherits its entity from a login, which is its oldest ancestor unless `revoke-orphan` detached it.
 pub(super) fn caller_entity(entity: &Identity, found: &Authenticated) -> Arc<CallerEntity> {
     let login = match found.chain().last() {
         Some(Bearer::Service(token)) => token.grant.identity.clone(),
