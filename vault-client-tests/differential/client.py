@@ -59,6 +59,9 @@ class Client:
     def receive(self, step: Step) -> Response:
         status, content = self._connections[step.source].receive()
         body: Object = json.loads(content) if content.startswith(b"{") else {}
+        if isinstance(body.get("data"), list):
+            # OpenBao repeats the aliases of a merge conflict here. It is part of the error text.
+            del body["data"]
         identifiers = (("data", field, "id") for path, field in IDENTIFIERS if path.fullmatch(step.path))
         for section, field, kind in (*CREDENTIALS, *identifiers):
             value = (body.get(section) or {}).get(field)
