@@ -17,6 +17,7 @@ mod error;
 mod history;
 mod idempotency;
 mod login;
+mod migration;
 mod path;
 mod refusal;
 mod retry;

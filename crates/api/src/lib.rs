@@ -9,6 +9,7 @@ pub mod client;
 pub mod cluster;
 pub mod error;
 pub mod history;
+pub mod import;
 pub mod json;
 pub mod kms;
 pub mod lockouts;

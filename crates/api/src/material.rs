@@ -115,7 +115,7 @@ pub struct UpdateSecretBody {
 }
 
 /// Deserializes a string map, rejecting duplicate keys.
-fn unique_string_map<'de, D: Deserializer<'de>>(
+pub(crate) fn unique_string_map<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<BTreeMap<String, String>>, D::Error> {
     struct StringMap(BTreeMap<String, String>);

@@ -2,6 +2,7 @@
 
 mod change;
 mod deletion;
+mod import;
 mod input;
 mod key_timeout;
 mod map;
@@ -26,6 +27,7 @@ use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_crypto::SecretPayload;
 
 pub use deletion::{DeletedCursor, DeletedPage, DeletedQuery};
+pub use import::{ImportPermit, SecretImport, VersionImport};
 pub use input::{NewSecret, NewSecretValue, SecretChange};
 pub use map::{MapError, SecretMap};
 pub use move_copy::MoveCopyPermits;

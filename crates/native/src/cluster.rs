@@ -2,7 +2,8 @@
 
 use axum::http::{HeaderValue, StatusCode};
 use hyperion_vault_api::cluster::{
-    AddNodeRequest, ClusterInfo, MemberAnswer, NodeInfo, NodeRole, StepDownAnswer, WARNING_HEADER,
+    AddNodeRequest, ClusterInfo, MemberAnswer, NodeInfo, NodeRole, StepDownAnswer, TOKENLESS_READS_HEADER,
+    WARNING_HEADER,
 };
 use hyperion_vault_app::cluster::{Cluster, ClusterOverview, NewNode, NodeId};
 use hyperion_vault_app::error::AppError;
@@ -17,6 +18,8 @@ pub(crate) async fn read(cluster: &Cluster, call: &mut Call) -> HandlerResult {
     let overview = cluster.overview(call.admin()?)?;
     let ignores_policies = overview.has_policies && call.reads_without_token();
     let mut response = respond::json(StatusCode::OK, &info(overview));
+    let is_tokenless = if call.reads_without_token() { "true" } else { "false" };
+    response.headers_mut().insert(TOKENLESS_READS_HEADER, HeaderValue::from_static(is_tokenless));
     if ignores_policies {
         response.headers_mut().append(WARNING_HEADER, HeaderValue::from_static(tokenless_reads::WARNING));
     }

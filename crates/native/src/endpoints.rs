@@ -5,8 +5,8 @@ use hyperion_vault_audit::Action;
 use hyperion_vault_pipeline::{Admission, Call, Freshness};
 
 use crate::{
-    HandlerResult, NativeApi, audit, backup, cluster, deletion, description, kms, lockouts, move_copy,
-    probes, roles, secrets, shares, tokens,
+    HandlerResult, NativeApi, audit, backup, cluster, deletion, description, import, kms, lockouts,
+    move_copy, probes, roles, secrets, shares, tokens,
 };
 
 pub type Route = hyperion_vault_pipeline::Route<Endpoint>;
@@ -66,6 +66,7 @@ endpoints! {
     ListDeleted       GET    "/v1/deleted"                            200 Configurable Token   SecretListDeleted   deletion::list(secrets),
     MoveSecret        POST   "/v1/secrets/{name}/move"                200 Applied      Token   SecretMove          move_copy::relocate(secrets),
     CopySecret        POST   "/v1/secrets/{name}/copy"                200 Applied      Token   SecretCopy          move_copy::copy(secrets),
+    ImportSecret      POST   "/v1/secrets/{name}/import"              200 Applied      Token   SecretCopy          import::import(secrets),
     CreateShare       POST   "/v1/shares"                             201 Applied      Token   ShareCreate         shares::create(shares),
     OpenShare         POST   "/v1/shares/open"                        200 Applied      Guess   ShareOpen           shares::open(shares),
     CreateRole        POST   "/v1/roles"                              201 Applied      Token   RoleCreate          roles::create(roles),

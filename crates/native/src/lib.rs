@@ -12,6 +12,7 @@ pub mod endpoints;
 mod error;
 mod idempotency;
 mod if_match;
+mod import;
 mod kms;
 mod lockouts;
 mod mount;

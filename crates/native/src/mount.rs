@@ -22,6 +22,7 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::ListDeleted,
     Endpoint::MoveSecret,
     Endpoint::CopySecret,
+    Endpoint::ImportSecret,
     Endpoint::Restore,
 ];
 

@@ -10,6 +10,7 @@ use hyperion_vault_api::history::{
     DeletedSecret, OpenShareRequest, OpenedShare, RelocateRequest, RollbackRequest, ShareAnswer,
     ShareRequest, UndeleteRequest, VersionEntry,
 };
+use hyperion_vault_api::import::ImportRequest;
 use hyperion_vault_api::kms::{KmsStatus, RewrapAnswer, RewrapStatus};
 use hyperion_vault_api::lockouts::LockoutInfo;
 use hyperion_vault_api::material::{
@@ -179,6 +180,7 @@ impl EndpointDoc {
             Endpoint::ListDeleted => new("List recoverable deleted secrets", Token).list_response::<DeletedSecret>(schemas),
             Endpoint::MoveSecret => new("Move a secret with its history", Token).request::<RelocateRequest>(schemas).response::<MetadataAnswer>(schemas),
             Endpoint::CopySecret => new("Copy a secret with its history", Token).request::<RelocateRequest>(schemas).response::<MetadataAnswer>(schemas),
+            Endpoint::ImportSecret => new("Create or replace a secret with a history from another system", Token).request::<ImportRequest>(schemas).response::<MetadataAnswer>(schemas),
             Endpoint::CreateShare => new("Create a one-time share", Token).request::<ShareRequest>(schemas).response::<ShareAnswer>(schemas),
             Endpoint::OpenShare => new("Read and delete a one-time share", Public).request::<OpenShareRequest>(schemas).response::<OpenedShare>(schemas),
             Endpoint::CreateRole => new("Create a role", Token).request::<CreateRoleRequest>(schemas).response::<RoleInfo>(schemas),

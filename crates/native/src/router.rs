@@ -27,6 +27,7 @@ fn takes_slash(endpoint: Endpoint) -> bool {
             | Endpoint::UndeleteSecret
             | Endpoint::MoveSecret
             | Endpoint::CopySecret
+            | Endpoint::ImportSecret
     )
 }
 

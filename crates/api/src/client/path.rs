@@ -54,6 +54,14 @@ impl Path {
         self.with(mount.filter(|_| takes_mount).map(|mount| ("mount", mount)).as_slice())
     }
 
+    /// A path of the Vault-compatible API, without `/v1/`.
+    pub(super) fn vault(path: &str) -> Result<Path, ClientError> {
+        if path.split('/').any(|segment| matches!(segment, "" | "." | "..")) {
+            return Err(invalid("path", "must not contain an empty, '.' or '..' segment"));
+        }
+        Ok(Path(format!("/v1/{}", encode_name(path))))
+    }
+
     pub(super) fn role(name: &str) -> Result<Path, ClientError> {
         let name = RoleName::parse(name).map_err(|error| invalid("name", error))?;
         Ok(Path(format!("/v1/roles/{}", encode_name(name.as_str()))))

@@ -30,12 +30,12 @@ use crate::ports::View;
 use crate::replica::ChangeError;
 
 /// Leaves room in a command for the largest recovery copy of each version.
-const CHUNK_VERSIONS_MAX: usize = 64;
+pub(super) const CHUNK_VERSIONS_MAX: usize = 64;
 /// How long an idle staged copy is retained. Much longer than one staging step.
-const STAGING_TTL: Seconds = Seconds::new(120);
+pub(super) const STAGING_TTL: Seconds = Seconds::new(120);
 
 /// Timeout for re-encrypting all versions, which may number in the hundreds or total 32 MiB.
-const RESEAL_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const RESEAL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum staging rounds while the source keeps gaining versions.
 const ROUNDS_MAX: usize = 8;
 
@@ -242,6 +242,7 @@ impl CopyJob<'_> {
             id: self.id,
             keep_for: STAGING_TTL,
             versions,
+            is_import: None,
         }
     }
 
@@ -252,6 +253,7 @@ impl CopyJob<'_> {
             to: self.to.clone(),
             id: self.id,
             moves: self.moves,
+            import: None,
         })
     }
 }

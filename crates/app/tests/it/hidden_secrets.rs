@@ -137,6 +137,7 @@ async fn purges_abandoned_copy() {
         id: SecretId::from_bytes([7; 16]),
         keep_for: Seconds::ZERO,
         versions: Vec::new(),
+        is_import: None,
     }));
     assert_eq!(staged, Outcome::Applied(Effect::Done));
     assert_eq!(purge_due::first(&*node.member.view(), 9).unwrap().len(), 1);

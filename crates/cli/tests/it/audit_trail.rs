@@ -69,7 +69,7 @@ const ANY_ACCESSOR: &str = "an accessor";
 /// An authorized request for every route, plus setup and cleanup. A few cannot succeed here: membership changes need
 /// more nodes, a restore needs a backup, and share codes are random.
 #[rustfmt::skip]
-const SUCCESSES: [Step; 50] = [
+const SUCCESSES: [Step; 51] = [
     (Caller::Admin, "POST /v1/secrets", r#"{"name": "db/a", "kind": "automatic", "rotation_interval_secs": 86400}"#, 201, "secret.create", "db/a", 1),
     (Caller::Admin, "GET /v1/secrets", "", 200, "secret.list", "", 0),
     (Caller::Reader, "GET /v1/secrets/db/a", "", 200, "secret.read", "db/a", 1),
@@ -84,6 +84,7 @@ const SUCCESSES: [Step; 50] = [
     (Caller::Admin, "POST /v1/secrets/db/m/rollback", r#"{"version": 1}"#, 200, "secret.roll_back", "db/m", 3),
     (Caller::AllowlistedAdmin, "POST /v1/secrets/db/a/copy", r#"{"to": "db/b"}"#, 200, "secret.copy", "db/a", 3),
     (Caller::AllowlistedAdmin, "POST /v1/secrets/db/b/move", r#"{"to": "db/c"}"#, 200, "secret.move", "db/b", 3),
+    (Caller::Admin, "POST /v1/secrets/db/i/import", r#"{"created_at": "2020-01-01T00:00:00Z", "updated_at": "2020-01-01T00:00:00Z", "versions": [{"version": 7, "created_at": "2020-01-01T00:00:00Z", "data": {}}]}"#, 200, "secret.copy", "db/i", 7),
     (Caller::Admin, "DELETE /v1/secrets/db/c?recoverable=true", "", 204, "secret.delete", "db/c", 3),
     (Caller::Admin, "GET /v1/deleted", "", 200, "secret.list_deleted", "", 0),
     (Caller::Admin, "POST /v1/secrets/db/c/undelete", "{}", 200, "secret.undelete", "db/c", 3),
@@ -236,7 +237,8 @@ async fn records_each_request_once_in_response_order() {
 #[test]
 fn success_cases_cover_every_route() {
     let actions: HashSet<_> = SUCCESSES.iter().map(|step| step.4).collect();
-    assert_eq!(actions.len(), ROUTES.iter().filter(|route| !route.is_probe()).count());
+    let routes = ROUTES.iter().filter(|route| !route.is_probe());
+    assert_eq!(actions, routes.map(|route| route.action.as_str()).collect());
 }
 
 #[tokio::test]

@@ -211,6 +211,11 @@ async fn maps(run: &mut Run, scenario: &str) {
     run.send_public(patch(run, next.clone()), 400).await;
     run.send_revealing("read", run.request(Method::GET, &map), 200).await;
     run.send_public(run.admin(Method::DELETE, &map), 204).await;
+    let history = crate::relocation::import::one_version(&run.secret(&format!("{scenario} imported member")));
+    for status in [200, 409] {
+        run.send_public(run.admin(Method::POST, &format!("{map}/import")).json(&history), status).await;
+    }
+    run.send_public(run.admin(Method::DELETE, &map), 204).await;
 }
 
 /// Covers generation, manual and scheduled rotation, and version expiry.

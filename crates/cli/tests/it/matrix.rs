@@ -33,7 +33,7 @@ enum Access {
 }
 
 /// The required authorization for every route.
-const TABLE: [(&str, Access); 46] = [
+const TABLE: [(&str, Access); 47] = [
     ("POST /v1/secrets", Access::Rule),
     ("GET /v1/secrets", Access::Token),
     ("GET /v1/secrets/{name}", Access::Reader),
@@ -49,6 +49,7 @@ const TABLE: [(&str, Access); 46] = [
     ("GET /v1/deleted", Access::Token),
     ("POST /v1/secrets/{name}/move", Access::RuleAndAddress),
     ("POST /v1/secrets/{name}/copy", Access::RuleAndAddress),
+    ("POST /v1/secrets/{name}/import", Access::Rule),
     ("POST /v1/shares", Access::Token),
     ("POST /v1/shares/open", Access::Probe),
     ("POST /v1/roles", Access::Admin),
@@ -282,6 +283,7 @@ impl Matrix {
             Endpoint::MoveSecret | Endpoint::CopySecret => {
                 (path(&self.secret(&secret).await), json!({"to": format!("{secret}/other")}))
             }
+            Endpoint::ImportSecret => (path(&secret), crate::relocation::import::one_version("material")),
             Endpoint::UndeleteSecret => (path(&self.deleted(&secret).await), json!({})),
             Endpoint::CreateShare => (path(""), json!({"value": "material"})),
             Endpoint::OpenShare => (path(""), json!({"code": self.share().await})),

@@ -1,5 +1,7 @@
 //! Moving and copying secrets together with their history.
 
+pub(crate) mod import;
+
 use hyperion_vault_core::limits::VALUE_BYTES_MAX;
 use reqwest::Method;
 use serde_json::{Value, json};

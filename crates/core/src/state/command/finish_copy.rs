@@ -4,7 +4,7 @@ use minicbor::{Decode, Encode};
 
 use super::stage_copy::is_copied;
 use super::undelete_secret::resume_schedule;
-use super::{secret_rows, version_editor};
+use super::{Import, secret_rows, version_editor};
 use crate::history::History;
 use crate::name::SecretName;
 use crate::secret::{Secret, SecretId};
@@ -26,6 +26,9 @@ pub struct FinishCopy {
     /// Whether to delete the source permanently.
     #[n(4)]
     pub moves: bool,
+    /// If set, this history is published instead of the source's, and `source`, `source_id` and `moves` are unused.
+    #[n(5)]
+    pub import: Option<Box<Import>>,
 }
 
 /// A copy with all required versions staged.
@@ -43,6 +46,9 @@ impl FinishCopy {
         now: Timestamp,
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
+        if let Some(import) = &self.import {
+            return import.apply((&self.to, self.id), self.staged(rows)?, rows);
+        }
         if let Some(existing) = secrets::get(rows, &self.to)? {
             // The command may be retried after a lost response.
             let is_copy = existing.id == self.id;

@@ -61,6 +61,7 @@ impl Vault {
             id,
             keep_for: Seconds::new(60),
             versions,
+            is_import: None,
         }))
     }
 
@@ -72,7 +73,7 @@ impl Vault {
         moves: bool,
     ) -> Result<Secret, Refusal> {
         let (source, source_id, to) = (from.name.clone(), from.id, secret_name(to));
-        self.secret(Command::FinishCopy(FinishCopy { source, source_id, to, id, moves }))
+        self.secret(Command::FinishCopy(FinishCopy { source, source_id, to, id, moves, import: None }))
     }
 
     /// Stages every version and finishes the copy, as the application does.

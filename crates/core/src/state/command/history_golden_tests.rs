@@ -183,8 +183,16 @@ fn additions() -> Vec<Command> {
             id: copy,
             keep_for,
             versions,
+            is_import: None,
         }),
-        Command::FinishCopy(FinishCopy { source: name, source_id: ID, to, id: copy, moves: true }),
+        Command::FinishCopy(FinishCopy {
+            source: name,
+            source_id: ID,
+            to,
+            id: copy,
+            moves: true,
+            import: None,
+        }),
     ]
 }
 

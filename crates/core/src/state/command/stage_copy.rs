@@ -3,6 +3,7 @@
 
 use minicbor::{Decode, Encode};
 
+use super::import_secret::empty_map;
 use super::version_editor;
 use crate::history::{History, HistorySettings, VersionMetadata};
 use crate::limits::MOVED_BYTES_MAX;
@@ -33,6 +34,9 @@ pub struct StageCopy {
     /// At most `COMMAND_ITEMS_MAX`.
     #[n(5)]
     pub versions: Vec<CopiedVersion>,
+    /// `Some(true)` if the versions belong to an [`Import`](super::Import). `source` and `source_id` are then unused.
+    #[n(6)]
+    pub is_import: Option<bool>,
 }
 
 /// A source version resealed for the copy, with the same version number.
@@ -50,15 +54,11 @@ impl StageCopy {
         now: Timestamp,
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
-        let source = match version_editor::same(rows, &self.source, self.source_id)? {
-            Ok(source) => source,
+        let (source, known) = match self.source(now, rows)? {
+            Ok(found) => found,
             Err(refusal) => return Ok(refusal.outcome()),
         };
-        if secrets::get(rows, &self.to)?.is_some() {
-            return Ok(Refusal::SecretExists.outcome());
-        }
         let (before, staged) = self.staged(rows)?;
-        let known = versions::history(rows, &source, now)?;
         let new = self.new_versions(&source, &known, &staged);
         let bytes = new.iter().map(|(metadata, _)| metadata.ciphertext_bytes);
         if bytes.fold(staged.ciphertext_bytes(), u64::saturating_add) > MOVED_BYTES_MAX {
@@ -72,6 +72,36 @@ impl StageCopy {
         let copy = Secret { stored_versions, ..self.copy(&source, staged.name, now) };
         version_editor::save(rows, before.as_ref(), &copy)?;
         Ok(Effect::Done.outcome())
+    }
+
+    /// Returns the secret to copy and its history.
+    fn source(
+        &self,
+        now: Timestamp,
+        rows: &dyn Rows,
+    ) -> Result<Result<(Secret, History), Refusal>, StateFault> {
+        if self.is_import == Some(true) {
+            return Ok(Ok(self.imported_source(now)));
+        }
+        let source = match version_editor::same(rows, &self.source, self.source_id)? {
+            Ok(source) => source,
+            Err(refusal) => return Ok(Err(refusal)),
+        };
+        if secrets::get(rows, &self.to)?.is_some() {
+            return Ok(Err(Refusal::SecretExists));
+        }
+        let history = versions::history(rows, &source, now)?;
+        Ok(Ok((source, history)))
+    }
+
+    /// An import has no stored source. It is treated as a secret that consists of this batch.
+    fn imported_source(&self, now: Timestamp) -> (Secret, History) {
+        let current = self.versions.iter().map(|version| version.number).max().unwrap_or(VersionNumber::NONE);
+        let metadata =
+            |version: &CopiedVersion| VersionMetadata::new(version.number, &version.sealed, None, None, now);
+        let versions = self.versions.iter().map(metadata).collect();
+        let history = History { name: self.to.clone(), settings: HistorySettings::default(), versions };
+        (Secret { current, ..empty_map(&self.to, self.id, now) }, history)
     }
 
     /// Returns the staged secret and history, which are `None` and empty for the first batch.
