@@ -106,6 +106,19 @@ pub(crate) fn with_login_hint(error: ClientError, mount: &str) -> anyhow::Error 
     hinted(error, Some(hint))
 }
 
+/// Like [`with_hint`], for the source of a migration, which has its own flags.
+pub(crate) fn with_source_hint(error: ClientError) -> anyhow::Error {
+    let hint = match &error {
+        ClientError::Unreachable(tried) if connection_hint(tried) == Some(UNTRUSTED_HINT) => {
+            "set --from-ca-file to the CA certificate that signed the source's certificate"
+        }
+        _ => {
+            "check that --from is the address of a running Vault or OpenBao server, then run again to resume"
+        }
+    };
+    hinted(error, Some(hint.to_owned()))
+}
+
 /// A certificate error means that the server was reached, so it needs a different hint.
 fn connection_hint(tried: &[Unreached]) -> Option<&'static str> {
     match tried.iter().find_map(|one| one.why.split_once(BAD_CERTIFICATE)) {

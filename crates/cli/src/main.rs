@@ -20,6 +20,7 @@ mod kms;
 mod lockout;
 mod login;
 mod members;
+mod migrate;
 mod output;
 mod recover_admin;
 mod remote;
@@ -68,6 +69,7 @@ enum Command {
     Kms(kms::KmsArgs),
     Backup(backup::BackupArgs),
     Restore(restore::RestoreArgs),
+    Migrate(migrate::MigrateArgs),
     Audit(audit::AuditArgs),
     Lockout(lockout::LockoutArgs),
     Compose(compose::ComposeArgs),
@@ -121,6 +123,7 @@ fn run(remote: &remote::RootRemoteArgs, command: Command) -> anyhow::Result<Exit
         Command::Kms(args) => return kms::run(&args),
         Command::Backup(args) => backup::run(&args)?,
         Command::Restore(args) => restore::run(&args)?,
+        Command::Migrate(args) => return migrate::run(&args),
         Command::Audit(args) => return audit::run(args),
         Command::Lockout(args) => lockout::run(&args)?,
         Command::Compose(args) => return compose::run(&args),

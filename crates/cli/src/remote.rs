@@ -17,7 +17,7 @@ const ADDRESS_DEFAULT: &str = "http://127.0.0.1:8200";
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Retry time if no address accepts a connection, which usually means a typo.
 const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(2);
-const PEM_BYTES_MAX: u64 = 1 << 20;
+pub(crate) const PEM_BYTES_MAX: u64 = 1 << 20;
 
 /// Connection options. The token comes from VAULT_TOKEN, VAULT_TOKEN_FILE or `login`, never from an argument. With
 /// VAULT_JWT_FILE the command logs in automatically.
@@ -279,7 +279,7 @@ pub(crate) fn saved_token_addresses() -> Option<String> {
     Some(allowed_addresses(&saved).join(","))
 }
 
-fn read_token_file(path: &Path) -> anyhow::Result<SecretText> {
+pub(crate) fn read_token_file(path: &Path) -> anyhow::Result<SecretText> {
     let text = read_text(path, TOKEN_FILE_BYTES_MAX)?;
     let token =
         text.trim().lines().next().with_context(|| format!("token file {} is empty", path.display()))?;

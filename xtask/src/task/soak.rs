@@ -176,6 +176,21 @@ const SOAKS: &[Soak] = &[
         args: &["--package", "hyperion-vault", "--run-ignored", "only", "terraform_agent_and_kubernetes"],
     },
     Soak {
+        name: "migration",
+        description: "a team moves over from HashiCorp Vault despite a kill, and 10,000 secrets take less than a minute",
+        needs: &[needs::PROGRAMS],
+        step: TESTS,
+        args: &[
+            "--release",
+            "--package",
+            "hyperion-vault",
+            "--run-ignored",
+            "only",
+            "--no-capture",
+            "migrate::",
+        ],
+    },
+    Soak {
         name: "agreement",
         description: "all frontends agree on 500 random policies",
         needs: &[],

@@ -22,7 +22,14 @@ const BOUNDARIES: &[Boundary] = &[
         matches: |path| {
             path.starts_with(&["hyperion_vault_api"]) && !path.contains("text") && !path.contains("time")
         },
-        allowed_in: &["crates/api/", "crates/pipeline/", "crates/native/", "crates/compat/", "crates/cli/"],
+        allowed_in: &[
+            "crates/api/",
+            "crates/pipeline/",
+            "crates/native/",
+            "crates/compat/",
+            "crates/cli/",
+            "crates/migrate/",
+        ],
         advice: "only `pipeline`, the API frontends and clients may use wire types: use a `core` or `app` type",
     },
     Boundary {

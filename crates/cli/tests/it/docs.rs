@@ -262,7 +262,7 @@ fn migration_example_copies_secrets_and_roles() {
         ("NEW_TOKEN", new.printed("token").to_owned()),
     ];
     let variables = variables.each_ref().map(|(name, value)| (*name, value.as_str()));
-    run(&examples(&document("docs/migration.md"), "## Copying"), new_home.path(), &variables);
+    run(&examples(&document("docs/original-hyperion-vault.md"), "## Copying"), new_home.path(), &variables);
     for path in ["/v1/secrets/a/text", "/v1/secrets/a/login"] {
         let value = |vault: &DevVault| {
             shell(&format!("curl -sS -f {}{path} | jq -c '[.value, .username, .password]'", url(vault)))

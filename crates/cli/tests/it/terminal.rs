@@ -9,6 +9,7 @@ mod files;
 mod history;
 mod import;
 mod login;
+mod migrate;
 mod output;
 mod program;
 mod put;

@@ -1,0 +1,259 @@
+//! Copies auth methods with their configuration, roles, role IDs and users.
+
+use std::collections::BTreeMap;
+
+use hyperion_vault_core::ports::Entropy;
+use serde_json::{Value, json};
+
+use crate::error::{MigrationError, Step};
+use crate::fields::{self, Fields};
+use crate::journal::Item;
+use crate::mounts::{self, AUTH_METHODS, Mount, Table};
+use crate::report::{Category, Kind};
+use crate::resource::Resource;
+use crate::run::Run;
+
+/// The supported types, with the folder that holds their roles or users.
+const ROLE_FOLDERS: [(&str, &str); 7] = [
+    ("approle", "role"),
+    ("cert", "certs"),
+    ("jwt", "role"),
+    ("kubernetes", "role"),
+    ("oidc", "role"),
+    ("token", "roles"),
+    ("userpass", "users"),
+];
+
+/// Deprecated fields, which Vault returns in addition to their replacements.
+const DEPRECATED: [(&str, &str); 8] = [
+    ("bound_cidr_list", "secret_id_bound_cidrs"),
+    ("bound_cidrs", "token_bound_cidrs"),
+    ("explicit_max_ttl", "token_explicit_max_ttl"),
+    ("max_ttl", "token_max_ttl"),
+    ("num_uses", "token_num_uses"),
+    ("period", "token_period"),
+    ("policies", "token_policies"),
+    ("ttl", "token_ttl"),
+];
+/// Fields that a response has, but that are not settings.
+const READ_ONLY: [&str; 3] = ["name", "status", REVIEWER_IS_SET];
+const REVIEWER_IS_SET: &str = "token_reviewer_jwt_set";
+const BOUNDS: [&str; 3] = ["bound_audiences", "bound_claims", "bound_subject"];
+const CERT_CONFIG: [&str; 2] = ["disable_binding", "enable_identity_alias_metadata"];
+
+/// The source's auth methods by their accessor there.
+pub(crate) type Methods = BTreeMap<String, Method>;
+
+pub(crate) struct Method {
+    /// Without `auth/` and the trailing slash. It is the same on both sides.
+    pub(crate) path: String,
+    pub(crate) kind: String,
+    pub(crate) copy: MethodCopy,
+}
+
+pub(crate) enum MethodCopy {
+    /// The destination has the method, with this accessor.
+    Enabled(String),
+    /// A dry run would have enabled it.
+    Planned,
+    /// The report has the reason.
+    Missing,
+}
+
+/// Returns `None` if the source's methods can't be listed.
+pub(crate) async fn enable_methods(run: &Run<'_>) -> Result<Option<Methods>, MigrationError> {
+    let Some(table) = run.recover(run.source.read::<Table>(AUTH_METHODS).await)?.flatten() else {
+        return Ok(None);
+    };
+    let methods = run.each(table, async |(path, mount)| {
+        let path = path.trim_end_matches('/').to_owned();
+        let copy = run.recover(enable(run, &path, &mount).await)?.unwrap_or(MethodCopy::Missing);
+        Ok((mount.accessor.clone(), Method { path, kind: mount.kind().to_owned(), copy }))
+    });
+    Ok(Some(methods.await?.into_iter().collect()))
+}
+
+async fn enable(run: &Run<'_>, path: &str, mount: &Mount) -> Step<MethodCopy> {
+    let mut resource = mount.resource(AUTH_METHODS, path, path);
+    if role_folder(mount.kind()).is_none() {
+        let problem = format!("The {} auth method is not supported.", mount.kind());
+        let next_step = "Move its clients to AppRole, JWT/OIDC, Kubernetes, certificates or userpass.";
+        return Err(Category::Manual.at(&resource.item.path, problem, next_step).into());
+    }
+    if fields::is_set(&mount.config, "user_lockout_config") {
+        let problem = "User lockout settings are not copied, because the destination locks out addresses.";
+        run.report(Category::Manual.at(&resource.item.path, problem, "Review VAULT_AUTH_MAX_FAILURES."));
+    }
+    let found = mounts::read(run, AUTH_METHODS, path).await?;
+    if found.as_ref().is_some_and(|found| !mount.is_compatible(found)) {
+        let problem = "The destination has another type of auth method at these paths.";
+        return Err(Category::Conflict.at(&resource.item.path, problem, "Disable it and run again.").into());
+    }
+    if mount.kind() == "token" {
+        resource.wanted = fields::select(&resource.wanted, &["default_lease_ttl", "max_lease_ttl"]);
+        resource.initial = Some(Fields::new());
+    }
+    let copied = run.recover(mounts::copy(run, &resource, (AUTH_METHODS, path), found.as_ref()).await)?;
+    Ok(match mounts::read(run, AUTH_METHODS, path).await? {
+        Some(mount) => MethodCopy::Enabled(mount.accessor),
+        None if copied.is_some() => MethodCopy::Planned,
+        None => MethodCopy::Missing,
+    })
+}
+
+fn role_folder(kind: &str) -> Option<&'static str> {
+    ROLE_FOLDERS.iter().find(|(known, _)| *known == kind).map(|(_, folder)| *folder)
+}
+
+pub(crate) async fn copy_settings(
+    run: &Run<'_>,
+    methods: Option<&Methods>,
+    entropy: &dyn Entropy,
+) -> Result<(), MigrationError> {
+    let methods = methods.into_iter().flat_map(Methods::values);
+    for method in methods.filter(|method| !matches!(method.copy, MethodCopy::Missing)) {
+        let (mount, kind) = (format!("auth/{}", method.path), method.kind.as_str());
+        let config_path = format!("{mount}/config");
+        let config = match kind {
+            "cert" | "jwt" | "kubernetes" | "oidc" => {
+                run.recover(run.source.read::<Fields>(&config_path).await)?.flatten()
+            }
+            _ => None,
+        };
+        if let Some(config) = &config {
+            run.recover(copy_config(run, &config_path, kind, config.clone()).await)?;
+        }
+        if kind == "cert" {
+            report_revocation_lists(run, &mount).await?;
+        }
+        let (folder, config) =
+            (format!("{mount}/{}", role_folder(kind).unwrap_or_default()), config.unwrap_or_default());
+        let copy =
+            async |name: String| copy_role(run, &format!("{folder}/{name}"), (kind, &config), entropy).await;
+        run.each(run.list(&folder).await?, copy).await?;
+    }
+    Ok(())
+}
+
+async fn copy_config(run: &Run<'_>, path: &str, kind: &str, config: Fields) -> Step<()> {
+    if let Some(credential) = credential(&config) {
+        let next_step = format!("Write the configuration at the destination again, with {credential}.");
+        run.report(Category::Manual.at(path, format!("The source does not reveal {credential}."), next_step));
+    }
+    let mut resource = Resource::new(Item::at(path), Kind::AuthSettings, settings(config));
+    let read = async || run.destination.read::<Fields>(path).await;
+    let mut found = read().await?;
+    // This configuration exists from the start.
+    if kind == "cert" {
+        resource.wanted = fields::select(&resource.wanted, &CERT_CONFIG);
+        (resource.item, resource.initial) = (Item::dependent(path), Some(Fields::new()));
+        found.get_or_insert_with(|| fields::select(&Fields::new(), &CERT_CONFIG));
+    }
+    // A configuration is always written as a whole.
+    let changed = found.as_ref().filter(|found| !fields::differing(&resource.wanted, found).is_empty());
+    if let Some(credential) = changed.and_then(credential) {
+        run.conflict(&resource.item, &format!("These differ, and an update would erase {credential}."))?;
+    }
+    resource.copy_over(run, found, read).await
+}
+
+/// Returns the name of the write-only field that a configuration may have.
+fn credential(config: &Fields) -> Option<&'static str> {
+    let markers = [("oidc_client_id", "oidc_client_secret"), (REVIEWER_IS_SET, "token_reviewer_jwt")];
+    markers.into_iter().find(|(marker, _)| fields::is_set(config, marker)).map(|(_, name)| name)
+}
+
+async fn report_revocation_lists(run: &Run<'_>, mount: &str) -> Result<(), MigrationError> {
+    for name in run.list(&format!("{mount}/crls")).await? {
+        let problem =
+            "The source does not return CRLs, so revoked certificates can log in at the destination.";
+        run.report(Category::Manual.at(&format!("{mount}/crls/{name}"), problem, "Upload each CRL again."));
+    }
+    Ok(())
+}
+
+async fn copy_role(
+    run: &Run<'_>,
+    path: &str,
+    (kind, config): (&str, &Fields),
+    entropy: &dyn Entropy,
+) -> Step<()> {
+    let Some(role) = run.source.read::<Fields>(path).await? else { return Ok(()) };
+    let mut resource = Resource::new(Item::at(path), Kind::AuthSettings, settings(role));
+    // Vault omits these fields while they are unset.
+    let optional: &[_] = match kind {
+        "kubernetes" => &[("audience", Value::Null)],
+        "token" => &[("token_bound_cidrs", Value::Null), ("token_num_uses", json!(0))],
+        _ => &[],
+    };
+    for (name, unset) in optional {
+        resource.wanted.entry(*name).or_insert(unset.clone());
+    }
+    match kind {
+        "approle" => copy_app_role(run, resource).await,
+        "userpass" => {
+            let problem = "Passwords can't be read. A copied user has a random one until it is replaced.";
+            run.report(Category::Manual.at(path, problem, "Write a new password to PATH/password."));
+            let mut password = [0; 32];
+            entropy.fill(&mut password);
+            resource.created_with(path, json!({"password": hex::encode(password)})).copy(run).await
+        }
+        _ => {
+            bind_audience(run, &mut resource, config);
+            resource.copy(run).await
+        }
+    }
+}
+
+/// The destination requires a bound on every role. In Vault, an OIDC role is implicitly bound to the client ID.
+fn bind_audience(run: &Run<'_>, role: &mut Resource, config: &Fields) {
+    let is_bound = BOUNDS.iter().any(|bound| fields::is_set(&role.wanted, bound));
+    let client_id = fields::text(config, "oidc_client_id");
+    if fields::text(&role.wanted, "role_type") == "oidc" && !is_bound && !client_id.is_empty() {
+        role.wanted.insert("bound_audiences".to_owned(), json!([client_id]));
+        let problem = "As at the source, these roles admit every account that can log in to the OIDC client.";
+        run.report(Category::Manual.at(
+            &role.item.path,
+            problem,
+            "Add bound_claims unless that is intended.",
+        ));
+    }
+}
+
+/// A new role gets its role ID in the same request, so that an interrupted run can't leave a random one.
+async fn copy_app_role(run: &Run<'_>, role: Resource) -> Step<()> {
+    let (path, id_path) = (role.item.path.clone(), format!("{}/role-id", role.item.path));
+    let Some(id) = run.source.read::<Fields>(&id_path).await? else { return Ok(()) };
+    let id = fields::select(&id, &["role_id"]);
+    if fields::is_set(&role.wanted, "bind_secret_id") {
+        let next_step = "Issue new ones, or register the existing ones with PATH/custom-secret-id.";
+        run.report(Category::Manual.at(&path, "Secret IDs can't be read.", next_step));
+    }
+    let read = async || run.destination.read::<Fields>(&path).await;
+    let found = read().await?;
+    let is_new = found.is_none();
+    role.created_with(&path, json!(id)).copy_over(run, found, read).await?;
+    let id = Resource {
+        is_confidential: true,
+        ..Resource::new(Item::dependent(&id_path), Kind::AuthSettings, id)
+    };
+    match is_new {
+        true => id.adopt(run).await,
+        false => id.copy(run).await,
+    }
+}
+
+/// Converts a response to the fields of a request.
+fn settings(mut response: Fields) -> Fields {
+    for (deprecated, replacement) in DEPRECATED {
+        let is_used = fields::is_set(&response, deprecated) && !fields::is_set(&response, replacement);
+        if let Some(value) = response.remove(deprecated).filter(|_| is_used) {
+            response.insert(replacement.to_owned(), value);
+        }
+    }
+    // OpenBao's default for `callback_mode` is the only mode here.
+    response.retain(|name, value| {
+        !(READ_ONLY.contains(&name.as_str()) || name == "callback_mode" && value == "client")
+    });
+    response
+}

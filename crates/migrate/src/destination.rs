@@ -1,0 +1,73 @@
+//! The server to copy to.
+
+use hyperion_vault_api::client::{Client, ClientError};
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::Value;
+
+use crate::error::{MigrationError, Step, Stop, one_line};
+use crate::fields::Fields;
+use crate::report::Category;
+use crate::source::{Envelope, is_absent};
+
+pub(crate) struct Destination {
+    pub(crate) client: Client,
+}
+
+impl Destination {
+    pub(crate) fn new(client: Client) -> Destination {
+        // A stale read could hide a conflict.
+        Destination { client: client.linearizable() }
+    }
+
+    /// Returns a client whose native requests address a KV mount.
+    pub(crate) fn in_mount(&self, mount: &str) -> Client {
+        self.client.clone().in_mount(mount)
+    }
+
+    /// Returns `None` if nothing is stored at the path.
+    pub(crate) async fn read<T: DeserializeOwned>(&self, path: &str) -> Step<Option<T>> {
+        self.read_with(path, &[]).await
+    }
+
+    pub(crate) async fn read_with<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        query: &[(&str, &str)],
+    ) -> Step<Option<T>> {
+        match self.client.read_path::<Envelope<T>>(path, query).await {
+            Ok(envelope) => Ok(Some(envelope.data)),
+            Err(error) if is_absent(&error, path) => Ok(None),
+            Err(error) => Err(stop(error, path)),
+        }
+    }
+
+    /// Calls `identity/lookup/{kind}`, which changes nothing.
+    pub(crate) async fn look_up(&self, kind: &str, criteria: &Value) -> Step<Option<Fields>> {
+        let path = format!("identity/lookup/{kind}");
+        let found = self.client.write_path::<Envelope<Fields>>(&path, criteria).await;
+        Ok(found.map_err(|error| stop(error, &path))?.map(|envelope| envelope.data))
+    }
+
+    /// Reports a failure under the name `item`.
+    pub(crate) async fn write(&self, item: &str, path: &str, body: &Value) -> Step<()> {
+        self.client.write_path::<IgnoredAny>(path, body).await.map(drop).map_err(|error| stop(error, item))
+    }
+}
+
+/// Classifies a failed request for the item at `path`.
+pub(crate) fn stop(error: ClientError, path: &str) -> Stop {
+    match error {
+        ClientError::Refused { status: 403, .. } => {
+            let problem = "The destination's token lacks a permission on these paths.";
+            Category::Denied.at(path, problem, "Run again with an admin token.").into()
+        }
+        ClientError::Refused { status: 400 | 404 | 405 | 409 | 413, message, .. } => {
+            let next_step =
+                "Change them at the source and run again, or create replacements at the destination.";
+            Category::Limit
+                .at(path, format!("The destination rejected these: {}", one_line(&message)), next_step)
+                .into()
+        }
+        other => MigrationError::Destination(other).into(),
+    }
+}

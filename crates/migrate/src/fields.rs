@@ -1,0 +1,148 @@
+//! Compares settings between servers that format the same value differently.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::SignedDuration;
+use serde_json::{Map, Value, json};
+
+use crate::journal::Fingerprint;
+
+/// A setting as the Vault API returns it.
+pub(crate) type Fields = Map<String, Value>;
+
+/// The fields that a server omits from a response while they are unset.
+const OMITTED_WHILE_UNSET: [&str; 7] = [
+    "allowed_redirect_uris",
+    "allowed_response_headers",
+    "audit_non_hmac_request_keys",
+    "audit_non_hmac_response_keys",
+    "listing_visibility",
+    "oidc_scopes",
+    "passthrough_request_headers",
+];
+
+/// A field's value as a set of strings for each key. A value that is not an object has only the empty key.
+type Canonical = BTreeMap<String, BTreeSet<String>>;
+
+/// Returns the named fields, with `null` for missing ones.
+pub(crate) fn select(fields: &Fields, names: &[&str]) -> Fields {
+    names.iter().map(|name| ((*name).to_owned(), fields.get(*name).cloned().unwrap_or_default())).collect()
+}
+
+/// Returns an empty map for a value that is not an object.
+pub(crate) fn object(value: Value) -> Fields {
+    if let Value::Object(fields) = value { fields } else { Fields::new() }
+}
+
+pub(crate) fn text<'a>(fields: &'a Fields, name: &str) -> &'a str {
+    fields.get(name).and_then(Value::as_str).unwrap_or_default()
+}
+
+pub(crate) fn is_set(fields: &Fields, name: &str) -> bool {
+    !canonical(fields, name).is_empty()
+}
+
+/// Returns the fields of `wanted` that have another value in `found`.
+pub(crate) fn differing<'a>(wanted: &'a Fields, found: &Fields) -> Vec<&'a str> {
+    let known = wanted.keys().filter(|name| is_known(found, name));
+    known.filter(|name| canonical(wanted, name) != canonical(found, name)).map(String::as_str).collect()
+}
+
+/// Returns the fields that are set in `wanted`, and that the server of `found` does not have.
+pub(crate) fn unknown<'a>(wanted: &'a Fields, found: &Fields) -> Vec<&'a str> {
+    wanted.keys().filter(|name| is_set(wanted, name) && !is_known(found, name)).map(String::as_str).collect()
+}
+
+/// Covers the fields of `found` that a write of `wanted` could change.
+pub(crate) fn fingerprint(wanted: &Fields, found: &Fields) -> Fingerprint {
+    let set = wanted.keys().filter(|name| is_set(found, name));
+    Fingerprint::of(&set.map(|name| (name, canonical(found, name))).collect::<BTreeMap<_, _>>())
+}
+
+/// Builds the body that changes `found` to `wanted`. A `null` would leave a field as it is, instead of clearing it.
+pub(crate) fn update(wanted: &Fields, found: &Fields) -> Fields {
+    let value = |name: &str, value: &Value| match (value, found.get(name)) {
+        (Value::Null, Some(Value::Array(_))) => Some(json!([])),
+        (Value::Null, Some(Value::Object(_))) => Some(json!({})),
+        (Value::Null, Some(Value::String(_))) => Some(json!("")),
+        (Value::Null, _) => None,
+        _ => Some(value.clone()),
+    };
+    wanted.iter().filter_map(|(name, wanted)| Some((name.clone(), value(name, wanted)?))).collect()
+}
+
+/// Parses a duration in Go's format, rounding up to whole seconds. A negative duration disables a setting, like 0.
+pub(crate) fn duration_secs(text: &str) -> Option<u64> {
+    let duration: SignedDuration = text.parse().ok()?;
+    Some(u64::try_from(duration.as_secs()).map_or(0, |secs| secs + u64::from(duration.subsec_nanos() > 0)))
+}
+
+fn is_known(found: &Fields, name: &str) -> bool {
+    found.contains_key(name) || OMITTED_WHILE_UNSET.contains(&name)
+}
+
+/// Returns an empty map for a field that is missing or has its type's zero value.
+fn canonical(fields: &Fields, name: &str) -> Canonical {
+    match fields.get(name) {
+        None | Some(Value::Bool(false)) => Canonical::new(),
+        Some(Value::Number(number)) if number.as_u64() == Some(0) => Canonical::new(),
+        Some(Value::Object(entries)) => {
+            entries.iter().map(|(key, value)| (key.clone(), strings(name, value))).collect()
+        }
+        Some(value) => {
+            let strings = strings(name, value);
+            (!strings.is_empty()).then(|| (String::new(), strings)).into_iter().collect()
+        }
+    }
+}
+
+fn strings(name: &str, value: &Value) -> BTreeSet<String> {
+    let string = match value {
+        Value::Array(values) => return values.iter().flat_map(|value| strings(name, value)).collect(),
+        Value::Null => String::new(),
+        Value::String(text) => normalize(name, text.trim()),
+        other => other.to_string(),
+    };
+    (!string.is_empty()).then_some(string).into_iter().collect()
+}
+
+fn normalize(name: &str, text: &str) -> String {
+    if name.ends_with("_cidrs") {
+        let host_bits = if text.contains(':') { "/128" } else { "/32" };
+        return text.strip_suffix(host_bits).unwrap_or(text).to_owned();
+    }
+    match duration_secs(text).filter(|_| name == "delete_version_after") {
+        Some(0) => String::new(),
+        Some(secs) => secs.to_string(),
+        None => text.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ignores_formatting_but_not_values() {
+        let wanted =
+            object(json!({"bound_claims": {"id": 7, "env": ["a", "b"]}, "token_bound_cidrs": ["10.0.0.1"],
+            "pem": "x\n", "list": null, "delete_version_after": 10_800, "extra": true, "unset": false}));
+        let mut found = object(json!({"bound_claims": {"env": ["b", "a"], "id": ["7"]}, "list": [],
+            "token_bound_cidrs": ["10.0.0.1/32"], "pem": "x", "delete_version_after": "3h0m0s", "own": 1}));
+        assert!(differing(&wanted, &found).is_empty());
+        assert_eq!(unknown(&wanted, &found), ["extra"]);
+        let before = fingerprint(&wanted, &found);
+        found.insert("own".to_owned(), json!(2));
+        assert_eq!(fingerprint(&wanted, &found), before);
+        found.insert("list".to_owned(), json!(["a"]));
+        assert_eq!(differing(&wanted, &found), ["list"]);
+        assert_ne!(fingerprint(&wanted, &found), before);
+        assert_eq!(update(&wanted, &found)["list"], json!([]));
+    }
+
+    #[test]
+    fn parses_go_durations() {
+        let parsed = ["0s", "768h0m0s", "1.5s", "500ms", "-1s", "soon"].map(duration_secs);
+        assert_eq!(parsed, [Some(0), Some(2_764_800), Some(2), Some(1), Some(0), None]);
+    }
+}

@@ -1,0 +1,187 @@
+//! Copies entities, groups and their aliases. Entities and groups keep their IDs, which policy templates put in the
+//! names of secrets.
+
+use std::collections::BTreeSet;
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::auth::{MethodCopy, Methods};
+use crate::error::{MigrationError, Step};
+use crate::fields::{self, Fields};
+use crate::journal::Item;
+use crate::report::{Category, Kind};
+use crate::resource::Resource;
+use crate::run::Run;
+
+const ENTITY: &str = "entity";
+const GROUP: &str = "group";
+
+const ENTITY_FIELDS: [&str; 4] = ["name", "disabled", "metadata", "policies"];
+const EXTERNAL_GROUP_FIELDS: [&str; 4] = ["name", "type", "metadata", "policies"];
+/// Logins determine the members of an external group.
+const MEMBER_FIELDS: [&str; 2] = ["member_entity_ids", "member_group_ids"];
+
+#[derive(Deserialize)]
+struct Alias {
+    id: String,
+    name: String,
+    canonical_id: String,
+    mount_accessor: String,
+    #[serde(default)]
+    custom_metadata: Value,
+}
+
+pub(crate) async fn copy(run: &Run<'_>, methods: Option<&Methods>) -> Result<(), MigrationError> {
+    let copy_entity = async |id: String| {
+        let Some(entity) = run.source.read::<Fields>(&format!("identity/entity/id/{id}")).await? else {
+            return Ok(());
+        };
+        copy_with_aliases(run, ENTITY, &entity, fields::select(&entity, &ENTITY_FIELDS), methods).await
+    };
+    run.each(run.list("identity/entity/id").await?, copy_entity).await?;
+
+    let read_group = async |id: String| run.source.read::<Fields>(&format!("identity/group/id/{id}")).await;
+    let groups = run.each(run.list("identity/group/id").await?, read_group).await?;
+    let copy_group = async |group: Fields| {
+        let mut wanted = fields::select(&group, &EXTERNAL_GROUP_FIELDS);
+        if fields::text(&group, "type") != "external" {
+            wanted.extend(fields::select(&group, &MEMBER_FIELDS));
+        }
+        copy_with_aliases(run, GROUP, &group, wanted, methods).await
+    };
+    for level in members_first(groups.into_iter().flatten().collect()) {
+        run.each(level, &copy_group).await?;
+    }
+    Ok(())
+}
+
+/// Splits groups into levels whose member groups are all in earlier levels.
+fn members_first(mut groups: Vec<Fields>) -> Vec<Vec<Fields>> {
+    let mut levels = Vec::new();
+    while !groups.is_empty() {
+        let waiting: BTreeSet<_> = groups.iter().map(|group| fields::text(group, "id").to_owned()).collect();
+        let is_ready = |group: &Fields| {
+            let members = group.get("member_group_ids").and_then(Value::as_array).into_iter().flatten();
+            !members.filter_map(Value::as_str).any(|id| waiting.contains(id))
+        };
+        let (ready, rest): (Vec<_>, Vec<_>) = groups.into_iter().partition(is_ready);
+        // The destination rejects a cycle, which is then reported.
+        let (level, rest) = if ready.is_empty() { (rest, ready) } else { (ready, rest) };
+        levels.push(level);
+        groups = rest;
+    }
+    levels
+}
+
+/// `kind` is [`ENTITY`] or [`GROUP`].
+async fn copy_with_aliases(
+    run: &Run<'_>,
+    kind: &str,
+    source: &Fields,
+    wanted: Fields,
+    methods: Option<&Methods>,
+) -> Step<()> {
+    let (id, name) = (fields::text(source, "id"), fields::text(source, "name"));
+    let path = format!("identity/{kind}/id/{id}");
+    let read = async || run.destination.read::<Fields>(&path).await;
+    let found = read().await?;
+    // Creating with a name that is in use would update the owner of that name.
+    if found.is_none() && run.destination.look_up(kind, &json!({ "name": name })).await?.is_some() {
+        let problem = "The destination uses these names with another ID.";
+        let path = format!("identity/{kind}/name/{name}");
+        return Err(Category::Conflict
+            .at(&path, problem, "Rename or delete them there, and run again.")
+            .into());
+    }
+    let counted = if kind == ENTITY { Kind::Entities } else { Kind::Groups };
+    let resource = Resource::new(Item::at(&path), counted, wanted);
+    let resource = resource.created_with(&format!("identity/{kind}"), json!({ "import_id": id }));
+    resource.copy_over(run, found, read).await?;
+    for alias in aliases(source) {
+        run.recover(copy_alias(run, kind, &alias, methods).await)?;
+    }
+    Ok(())
+}
+
+/// An entity has a list of aliases. A group has one, or an empty object.
+fn aliases(owner: &Fields) -> Vec<Alias> {
+    let listed = owner.get("aliases").and_then(Value::as_array).into_iter().flatten();
+    listed.chain(owner.get("alias")).filter_map(|alias| Alias::deserialize(alias).ok()).collect()
+}
+
+async fn copy_alias(run: &Run<'_>, kind: &str, alias: &Alias, methods: Option<&Methods>) -> Step<()> {
+    let (creation_path, by_id) =
+        (format!("identity/{kind}-alias"), |id: &str| format!("identity/{kind}-alias/id/{id}"));
+    let method = methods.and_then(|methods| methods.get(&alias.mount_accessor));
+    let (method, accessor) = match method.map(|method| (method, &method.copy)) {
+        Some((method, MethodCopy::Enabled(accessor))) => (method, Some(accessor)),
+        Some((method, MethodCopy::Planned)) => (method, None),
+        _ => {
+            let problem = "These aliases belong to an auth method that was not copied.";
+            let next_step = "Create aliases for the method that replaces it.";
+            return Err(Category::Manual.at(&by_id(&alias.id), problem, next_step).into());
+        }
+    };
+    let read = async || match accessor {
+        Some(accessor) => find_alias(run, kind, &alias.name, accessor).await,
+        None => Ok(None),
+    };
+    let wanted = |alias: &Alias| {
+        let mut wanted = fields::object(json!({"name": alias.name, "canonical_id": alias.canonical_id}));
+        wanted.insert("mount_accessor".to_owned(), json!(accessor));
+        wanted
+            .extend((kind == ENTITY).then(|| ("custom_metadata".to_owned(), alias.custom_metadata.clone())));
+        wanted
+    };
+    // The name of an AppRole's alias is its role ID.
+    let is_confidential = method.kind == "approle";
+    let path =
+        format!("{creation_path}/{}/{}", method.path, if is_confidential { &alias.id } else { &alias.name });
+    // The destination assigns its own ID, which is known once the alias exists.
+    let item = |copy: Option<&Alias>| {
+        copy.map_or(Item::dependent(&path), |copy| Item::new(path.clone(), by_id(&alias.id), by_id(&copy.id)))
+    };
+    let found = read().await?;
+    let update_path = found.as_ref().map(|found| by_id(&found.id)).unwrap_or_default();
+    let resource = Resource {
+        update_path,
+        is_confidential,
+        ..Resource::new(item(found.as_ref()), Kind::Aliases, wanted(alias))
+    };
+    let read_back = async || Ok(read().await?.as_ref().map(wanted));
+    resource
+        .created_with(&creation_path, Value::Null)
+        .copy_over(run, found.as_ref().map(wanted), read_back)
+        .await?;
+    if found.is_none() && !run.options.is_dry_run {
+        let item = item(read().await?.as_ref());
+        run.record(&item, run.verified(&item))?;
+    }
+    Ok(())
+}
+
+async fn find_alias(run: &Run<'_>, kind: &str, name: &str, accessor: &str) -> Step<Option<Alias>> {
+    let criteria = json!({"alias_name": name, "alias_mount_accessor": accessor});
+    let owner = run.destination.look_up(kind, &criteria).await?.unwrap_or_default();
+    let is_match =
+        |alias: &Alias| alias.mount_accessor == accessor && alias.name.to_lowercase() == name.to_lowercase();
+    Ok(aliases(&owner).into_iter().find(is_match))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn orders_groups_after_their_members() {
+        let group =
+            |id: &str, members: &[&str]| fields::object(json!({"id": id, "member_group_ids": members}));
+        let groups =
+            [("a", &["b", "c"][..]), ("b", &["c", "gone"]), ("c", &[]), ("x", &["y"]), ("y", &["x"])];
+        let levels = members_first(groups.map(|(id, members)| group(id, members)).to_vec());
+        let ids =
+            |level: &Vec<Fields>| level.iter().map(|group| fields::text(group, "id")).collect::<String>();
+        assert_eq!(levels.iter().map(ids).collect::<Vec<_>>(), ["c", "b", "a", "xy"]);
+    }
+}

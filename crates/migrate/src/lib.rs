@@ -1,0 +1,100 @@
+//! Copies a live HashiCorp Vault or OpenBao server, through the APIs of both servers.
+//!
+//! Every item goes through the same steps: read it on both sides, write it if the destination still has what the last
+//! run left there, read it back, and record it in the journal. A problem with one item becomes a
+//! [`Finding`], and the run continues.
+
+mod auth;
+mod destination;
+mod error;
+mod fields;
+mod identity;
+mod journal;
+mod mounts;
+mod policies;
+mod preflight;
+mod removed;
+mod report;
+mod resource;
+mod run;
+mod secrets;
+mod source;
+mod unsupported;
+
+use std::path::PathBuf;
+
+use hyperion_vault_api::client::Client;
+use hyperion_vault_core::ports::Entropy;
+
+pub use error::MigrationError;
+pub use mounts::{InvalidRename, Rename};
+pub use report::{Category, Counts, Finding, Kind, Report};
+pub use source::Source;
+
+use crate::destination::Destination;
+use crate::journal::Journal;
+use crate::run::Run;
+
+/// The settings of a run.
+pub struct Options {
+    /// Reports the changes without writing to the destination or the state file.
+    pub is_dry_run: bool,
+    /// Records what was copied, so that a later run can tell on which side an item changed.
+    pub state_file: PathBuf,
+    pub renames: Vec<Rename>,
+    /// The paths whose conflicts are resolved in favour of the source. A trailing `*` matches any suffix.
+    pub overwrite: Vec<String>,
+    pub allows_tokenless_reads: bool,
+}
+
+/// Receives the number of items that were found and processed.
+pub trait Progress {
+    fn add_items(&self, count: u64);
+    fn finish_item(&self);
+}
+
+/// One run of a migration.
+pub struct Migration<'a> {
+    pub source: Source,
+    /// Needs an admin token.
+    pub destination: Client,
+    /// A client for each known node of the destination, because tokenless reads are a setting of the node.
+    pub nodes: Vec<Client>,
+    pub options: Options,
+    pub progress: &'a dyn Progress,
+    /// Generates the initial passwords of users.
+    pub entropy: &'a dyn Entropy,
+}
+
+impl Migration<'_> {
+    /// Copies everything that the source's token can read. The run may be cancelled or killed at any point.
+    ///
+    /// # Errors
+    /// [`MigrationError`] if the run can't start or continue.
+    pub async fn run(self) -> Result<Report, MigrationError> {
+        let Migration { source, destination, nodes, options, progress, entropy } = self;
+        let destination = Destination::new(destination);
+        preflight::check_nodes(&nodes, options.allows_tokenless_reads).await?;
+        let servers = preflight::identify(&source, &destination).await?;
+        let was_token_accepted = preflight::check_source_token(&source).await?;
+        let journal = Journal::open(&options.state_file, servers, options.is_dry_run)?;
+        let run = Run::new((source, destination), &options, journal, progress);
+
+        let mounts = mounts::discover(&run).await?;
+        let methods = auth::enable_methods(&run).await?;
+        // Access rules come before the secrets and logins that they restrict.
+        policies::copy(&run, methods.as_ref()).await?;
+        identity::copy(&run, methods.as_ref()).await?;
+        auth::copy_settings(&run, methods.as_ref(), entropy).await?;
+        for mount in &mounts {
+            secrets::copy(&run, mount).await?;
+        }
+        removed::report(&run).await?;
+        unsupported::report(&run).await?;
+
+        if was_token_accepted && !run.source.accepts_token().await? {
+            return Err(MigrationError::SourceTokenExpired);
+        }
+        Ok(run.into_report())
+    }
+}

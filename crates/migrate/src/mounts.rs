@@ -1,0 +1,213 @@
+//! Finds the source's KV mounts, and creates mounts and auth methods at the destination.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::str::FromStr;
+
+use hyperion_vault_core::mount::{BUILT_IN_MOUNT, MountPath};
+use hyperion_vault_core::name::SecretName;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::error::{MigrationError, Step, Stop};
+use crate::fields::{self, Fields};
+use crate::journal::Item;
+use crate::report::{Category, Finding, Kind};
+use crate::resource::Resource;
+use crate::run::Run;
+
+pub(crate) const ENGINES: &str = "sys/mounts";
+pub(crate) const AUTH_METHODS: &str = "sys/auth";
+
+/// The description of the built-in mount on a new destination.
+const BUILT_IN_DESCRIPTION: &str = "key/value secret storage";
+/// The engines that every Vault or OpenBao server has.
+const SYSTEM_ENGINES: [&str; 5] = ["agent_registry", "cubbyhole", "identity", "system", "token"];
+const TUNING: [&str; 7] = [
+    "allowed_response_headers",
+    "audit_non_hmac_request_keys",
+    "audit_non_hmac_response_keys",
+    "default_lease_ttl",
+    "listing_visibility",
+    "max_lease_ttl",
+    "passthrough_request_headers",
+];
+
+/// Copies a KV mount to another path.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Rename {
+    pub(crate) from: String,
+    pub(crate) to: String,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("expected two mount paths as OLD=NEW, such as secrets=team")]
+pub struct InvalidRename;
+
+impl FromStr for Rename {
+    type Err = InvalidRename;
+
+    fn from_str(text: &str) -> Result<Rename, InvalidRename> {
+        // Policies can't name a path with these characters literally.
+        let path = |text: &str| match SecretName::parse(text.trim_matches('/')) {
+            Ok(path) if !text.contains(['"', '\\', '+', '{']) => Ok(path.to_string()),
+            _ => Err(InvalidRename),
+        };
+        let (from, to) = text.split_once('=').ok_or(InvalidRename)?;
+        Ok(Rename { from: path(from)?, to: path(to)? })
+    }
+}
+
+/// An entry of `sys/mounts` or `sys/auth`.
+#[derive(Clone, Deserialize)]
+pub(crate) struct Mount {
+    #[serde(rename = "type")]
+    kind: String,
+    pub(crate) accessor: String,
+    description: String,
+    options: Option<Fields>,
+    pub(crate) config: Fields,
+    #[serde(default)]
+    local: bool,
+    #[serde(default)]
+    seal_wrap: bool,
+}
+
+/// Mounts by path, with a trailing slash.
+pub(crate) type Table = BTreeMap<String, Mount>;
+
+pub(crate) struct KvMount {
+    pub(crate) source: String,
+    pub(crate) destination: String,
+    mount: Mount,
+}
+
+impl Mount {
+    pub(crate) fn kind(&self) -> &str {
+        // The prefix marks the built-in mounts of a namespace.
+        match self.kind.strip_prefix("ns_").unwrap_or(&self.kind) {
+            "generic" => "kv",
+            kind => kind,
+        }
+    }
+
+    fn is_versioned(&self) -> bool {
+        self.options.as_ref().is_some_and(|options| fields::text(options, "version") == "2")
+    }
+
+    fn tuning(&self) -> Fields {
+        let mut tuning = fields::select(&self.config, &TUNING);
+        tuning.extend(
+            self.config.get_key_value("token_type").map(|(name, value)| (name.clone(), value.clone())),
+        );
+        tuning.insert("description".to_owned(), json!(self.description));
+        tuning
+    }
+
+    fn creation(&self) -> Value {
+        let version = if self.is_versioned() { "2" } else { "1" };
+        json!({
+            "type": self.kind(),
+            "description": self.description,
+            "options": (self.kind() == "kv").then(|| json!({ "version": version })),
+            "config": fields::update(&self.tuning(), &Fields::new()),
+            "local": self.local,
+            "seal_wrap": self.seal_wrap,
+        })
+    }
+
+    /// Describes the mount as a resource at `destination` in `table`.
+    pub(crate) fn resource(&self, table: &str, source: &str, destination: &str) -> Resource {
+        let path = format!("{table}/{destination}");
+        let kind = if table == ENGINES { Kind::Mounts } else { Kind::AuthMethods };
+        let item = Item::new(path.clone(), format!("{table}/{source}"), path.clone());
+        Resource {
+            update_path: format!("{path}/tune"),
+            creation: Some((path, self.creation())),
+            ..Resource::new(item, kind, self.tuning())
+        }
+    }
+
+    /// Whether data of this mount can be copied into `other`.
+    pub(crate) fn is_compatible(&self, other: &Mount) -> bool {
+        (self.kind(), self.is_versioned()) == (other.kind(), other.is_versioned())
+    }
+}
+
+impl KvMount {
+    pub(crate) fn is_versioned(&self) -> bool {
+        self.mount.is_versioned()
+    }
+
+    /// Creates or tunes the mount. Fails if the destination can't hold its secrets.
+    pub(crate) async fn copy(&self, run: &Run<'_>) -> Step<()> {
+        let is_built_in = self.destination == BUILT_IN_MOUNT;
+        if let Some(error) = MountPath::parse(&self.destination).err().filter(|_| !is_built_in) {
+            return Err(self.needs_rename(&format!("The destination rejects this path: {error}.")).into());
+        }
+        let mut resource = self.mount.resource(ENGINES, &self.source, &self.destination);
+        let found = read(run, ENGINES, &self.destination).await?;
+        if found.as_ref().is_some_and(|found| !self.mount.is_compatible(found))
+            || (is_built_in && !self.is_versioned())
+        {
+            return Err(self.needs_rename("The destination has another KV version at this path.").into());
+        }
+        resource.initial = is_built_in.then(|| fields::object(json!({"description": BUILT_IN_DESCRIPTION})));
+        match copy(run, &resource, (ENGINES, &self.destination), found.as_ref()).await {
+            // A conflict in the tuning does not affect the secrets.
+            result if found.is_some() => Ok(run.recover(result).map(drop)?),
+            Err(Stop::Item(finding)) if finding.category == Category::Limit => {
+                Err(self.needs_rename(&finding.problem).into())
+            }
+            result => result,
+        }
+    }
+
+    fn needs_rename(&self, problem: &str) -> Finding {
+        let next_step =
+            format!("None of its secrets were copied. Run again with --rename-mount {}=NEW.", self.source);
+        Category::Limit.at(&format!("{ENGINES}/{}", self.destination), problem, next_step)
+    }
+}
+
+/// Returns the destination's mount at `path` in `table`.
+pub(crate) async fn read(run: &Run<'_>, table: &str, path: &str) -> Step<Option<Mount>> {
+    Ok(run.destination.read::<Table>(table).await?.and_then(|mut mounts| mounts.remove(&format!("{path}/"))))
+}
+
+pub(crate) async fn copy(
+    run: &Run<'_>,
+    resource: &Resource,
+    (table, path): (&str, &str),
+    found: Option<&Mount>,
+) -> Step<()> {
+    let read_back = async || Ok(read(run, table, path).await?.as_ref().map(Mount::tuning));
+    resource.copy_over(run, found.map(Mount::tuning), read_back).await
+}
+
+/// Returns the source's KV mounts, and reports its other engines.
+pub(crate) async fn discover(run: &Run<'_>) -> Result<Vec<KvMount>, MigrationError> {
+    let Some(table) = run.recover(run.source.read::<Table>(ENGINES).await)?.flatten() else {
+        return Ok(Vec::new());
+    };
+    let (renames, mut mounts) = (&run.options.renames, Vec::new());
+    for (path, mount) in table {
+        let source = path.trim_end_matches('/').to_owned();
+        if mount.kind() == "kv" {
+            let rename = renames.iter().find(|rename| rename.from == source);
+            let destination = rename.map_or(&source, |rename| &rename.to).clone();
+            mounts.push(KvMount { source, destination, mount });
+        } else if !SYSTEM_ENGINES.contains(&mount.kind()) {
+            let problem = format!("The {} engine is not supported.", mount.kind());
+            run.report(Category::Manual.at(&path, problem, "Keep the source running for it, or replace it."));
+        }
+    }
+    if let Some(rename) = renames.iter().find(|rename| mounts.iter().all(|mount| mount.source != rename.from))
+    {
+        return Err(MigrationError::UnknownMount(rename.from.clone()));
+    }
+    let mut taken = BTreeSet::new();
+    match mounts.iter().find(|mount| !taken.insert(&mount.destination)) {
+        Some(mount) => Err(MigrationError::DuplicateMount(mount.destination.clone())),
+        None => Ok(mounts),
+    }
+}

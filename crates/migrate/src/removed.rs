@@ -1,0 +1,32 @@
+//! Reports the items that were deleted at the source after an earlier run copied them.
+//!
+//! They are never deleted at the destination, where clients may already depend on them.
+
+use hyperion_vault_api::material::JsonText;
+
+use crate::error::{MigrationError, Step, Stop};
+use crate::journal::{Item, Location};
+use crate::report::Category;
+use crate::run::Run;
+
+pub(crate) async fn report(run: &Run<'_>) -> Result<(), MigrationError> {
+    run.each(run.unfinished(), async |item| check(run, &item).await).await.map(drop)
+}
+
+/// An item is also missing from a run if its folder could not be listed, so only the source can confirm a deletion.
+async fn check(run: &Run<'_>, item: &Item) -> Step<()> {
+    let Some(Location { source, destination }) = &item.location else { return Ok(()) };
+    match run.source.read::<JsonText>(source).await {
+        Ok(None) => {}
+        // The finding that made the run skip the item is already in the report.
+        Ok(Some(_)) | Err(Stop::Item(_)) => return Ok(()),
+        Err(fatal) => return Err(fatal),
+    }
+    if run.destination.read::<JsonText>(destination).await?.is_none() {
+        return run.record(item, None);
+    }
+    let problem = "These were deleted at the source, and still exist at the destination.";
+    Err(Category::Removed
+        .at(destination, problem, "Delete them with `vault delete PATH` or `bao delete PATH`.")
+        .into())
+}

@@ -1,0 +1,153 @@
+//! The state of a run, and the rule that decides whether an item may be written.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
+use futures::{StreamExt, TryStreamExt, stream};
+
+use crate::destination::Destination;
+use crate::error::{MigrationError, Step, Stop};
+use crate::journal::{Entry, Fingerprint, Item, Journal};
+use crate::report::{Category, Change, Finding, Kind, Report};
+use crate::source::Source;
+use crate::{Options, Progress};
+
+/// Enough for both servers to share disk syncs between requests.
+const CONCURRENT_ITEMS_MAX: usize = 32;
+
+const RESOLVE_CONFLICT: &str =
+    "Make both sides equal, or run again with --overwrite PATH to discard the destination's state.";
+
+pub(crate) struct Run<'a> {
+    pub(crate) source: Source,
+    pub(crate) destination: Destination,
+    pub(crate) options: &'a Options,
+    progress: &'a dyn Progress,
+    journal: RefCell<Journal>,
+    report: RefCell<Report>,
+    /// The paths of the items that were found to be up to date, or were written.
+    finished: RefCell<BTreeSet<String>>,
+}
+
+impl<'a> Run<'a> {
+    pub(crate) fn new(
+        (source, destination): (Source, Destination),
+        options: &'a Options,
+        journal: Journal,
+        progress: &'a dyn Progress,
+    ) -> Run<'a> {
+        let (journal, report, finished) = (RefCell::new(journal), RefCell::default(), RefCell::default());
+        Run { source, destination, options, progress, journal, report, finished }
+    }
+
+    /// Returns `None` if the step produced a finding, which is added to the report.
+    pub(crate) fn recover<T>(&self, step: Step<T>) -> Result<Option<T>, MigrationError> {
+        match step {
+            Ok(value) => Ok(Some(value)),
+            Err(Stop::Item(finding)) => {
+                self.report(*finding);
+                Ok(None)
+            }
+            Err(Stop::Run(error)) => Err(*error),
+        }
+    }
+
+    /// Processes items concurrently. Returns the results of those without a finding, in any order.
+    pub(crate) async fn each<I, T>(
+        &self,
+        items: impl IntoIterator<Item = I, IntoIter: ExactSizeIterator>,
+        process: impl AsyncFn(I) -> Step<T>,
+    ) -> Result<Vec<T>, MigrationError> {
+        let items = items.into_iter();
+        self.progress.add_items(items.len() as u64);
+        let results = stream::iter(items).map(|item| process(item)).buffer_unordered(CONCURRENT_ITEMS_MAX);
+        let results = results.map(|step| {
+            self.progress.finish_item();
+            self.recover(step)
+        });
+        Ok(results.try_collect::<Vec<_>>().await?.into_iter().flatten().collect())
+    }
+
+    /// Lists a path of the source. A failure is reported, and gives an empty list.
+    pub(crate) async fn list(&self, path: &str) -> Result<Vec<String>, MigrationError> {
+        Ok(self.recover(self.source.list(path).await)?.unwrap_or_default())
+    }
+
+    pub(crate) fn report(&self, finding: Finding) {
+        self.report.borrow_mut().findings.push(finding);
+    }
+
+    /// Returns the fingerprint of the item's last copy, unless an unverified write followed it.
+    pub(crate) fn verified(&self, item: &Item) -> Option<Fingerprint> {
+        self.journal.borrow().get(&item.path).filter(|entry| entry.pending.is_none())?.copied.clone()
+    }
+
+    /// Allows writing an item that differs from the source, unless the destination has changed since the last copy.
+    /// `found` is the item's fingerprint at the destination, if it exists there.
+    pub(crate) fn check_unchanged(&self, item: &Item, found: Option<&Fingerprint>) -> Step<()> {
+        let entry = self.journal.borrow().get(&item.path).cloned();
+        let (copied, pending) = entry.map(|entry| (entry.copied, entry.pending)).unwrap_or_default();
+        match found {
+            _ if found == copied.as_ref() => Ok(()),
+            Some(_) if found == pending.as_ref() => Ok(()),
+            None => self.conflict(item, "These were deleted at the destination after they were copied."),
+            Some(_) if copied.is_some() => {
+                self.conflict(item, "These were changed at the destination after they were copied.")
+            }
+            Some(_) => {
+                self.conflict(item, "These already exist at the destination, and differ from the source.")
+            }
+        }
+    }
+
+    /// Fails unless the item was selected with `--overwrite`.
+    pub(crate) fn conflict(&self, item: &Item, problem: &str) -> Step<()> {
+        let matches = |pattern: &String| match pattern.strip_suffix('*') {
+            Some(prefix) => item.path.starts_with(prefix),
+            None => item.path == *pattern,
+        };
+        match self.options.overwrite.iter().any(matches) {
+            true => Ok(()),
+            false => Err(Category::Conflict.at(&item.path, problem, RESOLVE_CONFLICT).into()),
+        }
+    }
+
+    /// Records the result of a write before it is sent, so that the next run recognizes it if this one is killed.
+    /// `replaced` is the state before the write.
+    pub(crate) fn announce(
+        &self,
+        item: &Item,
+        replaced: Option<Fingerprint>,
+        pending: Fingerprint,
+    ) -> Step<()> {
+        let entry = Entry { item: item.clone(), copied: replaced, pending: Some(pending) };
+        Ok(self.journal.borrow_mut().put(entry)?)
+    }
+
+    /// Records an item's state at the destination. `None` means that it no longer exists on either side.
+    pub(crate) fn record(&self, item: &Item, copied: Option<Fingerprint>) -> Step<()> {
+        Ok(self.journal.borrow_mut().put(Entry { item: item.clone(), copied, pending: None })?)
+    }
+
+    pub(crate) fn count(&self, item: &Item, kind: Kind, change: Change) {
+        self.finished.borrow_mut().insert(item.path.clone());
+        self.report.borrow_mut().count(kind, change);
+    }
+
+    /// Returns the items that earlier runs wrote and this run has not counted.
+    pub(crate) fn unfinished(&self) -> Vec<Item> {
+        let (journal, finished) = (self.journal.borrow(), self.finished.borrow());
+        let written = journal.entries().filter(|entry| entry.copied.is_some() || entry.pending.is_some());
+        written.filter(|entry| !finished.contains(&entry.item.path)).map(|entry| entry.item.clone()).collect()
+    }
+
+    pub(crate) fn into_report(self) -> Report {
+        self.report.into_inner().finish(self.options.is_dry_run)
+    }
+}
+
+/// The finding for an item that differs from the source when it is read back.
+pub(crate) fn mismatch(item: &Item, part: &str) -> Stop {
+    let problem = format!("Verification failed: the copy differs from the source in {part}.");
+    Category::Failed.at(&item.path, problem, "Compare both sides, then run again.").into()
+}

@@ -1,0 +1,157 @@
+//! The server to copy from. This type can only send `GET` requests.
+
+use std::time::Duration;
+
+use hmac::{Hmac, KeyInit, Mac};
+use hyperion_vault_api::client::{Client, ClientConfig, ClientError, ConfigError};
+use hyperion_vault_backoff::Backoff;
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use sha2::Sha256;
+use zeroize::Zeroizing;
+
+use crate::error::{MigrationError, Step, Stop, one_line};
+use crate::journal::Fingerprint;
+use crate::report::Category;
+
+/// Retries of a request that exceeds a rate limit quota, which add up to more than two minutes.
+const THROTTLED_RETRIES_MAX: u32 = 32;
+const THROTTLED_BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
+const LIST: (&str, &str) = ("list", "true");
+
+/// A Vault or OpenBao server.
+pub struct Source {
+    client: Client,
+    /// The namespace with a trailing slash, or empty.
+    prefix: String,
+    /// The token, which keys the fingerprints of confidential fields.
+    key: Zeroizing<Vec<u8>>,
+}
+
+/// The body of a successful response.
+#[derive(Deserialize)]
+pub(crate) struct Envelope<T> {
+    pub(crate) data: T,
+}
+
+/// `sys/seal-status`.
+#[derive(Deserialize)]
+pub(crate) struct SealStatus {
+    pub(crate) sealed: bool,
+    #[serde(default)]
+    pub(crate) cluster_id: String,
+}
+
+#[derive(Deserialize)]
+struct Keys {
+    keys: Option<Vec<String>>,
+}
+
+impl Source {
+    /// Makes no network requests.
+    ///
+    /// # Errors
+    /// [`ConfigError`] if the configuration is invalid.
+    pub fn new(config: ClientConfig, namespace: Option<&str>) -> Result<Source, ConfigError> {
+        let key =
+            Zeroizing::new(config.token.as_ref().map_or("", |token| token.expose()).as_bytes().to_vec());
+        let namespace = namespace.map(|name| name.trim_matches('/')).filter(|name| !name.is_empty());
+        let prefix = namespace.map(|name| format!("{name}/")).unwrap_or_default();
+        Ok(Source { client: Client::new(config)?, prefix, key })
+    }
+
+    pub(crate) fn namespace(&self) -> &str {
+        &self.prefix
+    }
+
+    pub(crate) async fn seal_status(&self) -> Result<SealStatus, MigrationError> {
+        self.client.read_path("sys/seal-status", &[]).await.map_err(fatal)
+    }
+
+    /// Whether the token can look itself up.
+    pub(crate) async fn accepts_token(&self) -> Result<bool, MigrationError> {
+        self.allows("auth/token/lookup-self").await
+    }
+
+    pub(crate) async fn allows(&self, path: &str) -> Result<bool, MigrationError> {
+        match self.get::<IgnoredAny>(path, &[]).await {
+            Ok(_) => Ok(true),
+            Err(error) if error.status() == Some(403) => Ok(false),
+            Err(error) => Err(fatal(error)),
+        }
+    }
+
+    /// Returns `None` if nothing is stored at the path.
+    pub(crate) async fn read<T: DeserializeOwned>(&self, path: &str) -> Step<Option<T>> {
+        self.read_with(path, &[]).await
+    }
+
+    pub(crate) async fn read_with<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        query: &[(&str, &str)],
+    ) -> Step<Option<T>> {
+        match self.get(path, query).await {
+            Ok(data) => Ok(Some(data)),
+            Err(error) if is_absent(&error, path) => Ok(None),
+            Err(error) if query == [LIST] => Err(stop(error, &format!("{path}/"), "list")),
+            Err(error) => Err(stop(error, path, "read")),
+        }
+    }
+
+    pub(crate) async fn list(&self, path: &str) -> Step<Vec<String>> {
+        Ok(self.read_with::<Keys>(path, &[LIST]).await?.and_then(|list| list.keys).unwrap_or_default())
+    }
+
+    async fn get<T: DeserializeOwned>(&self, path: &str, query: &[(&str, &str)]) -> Result<T, ClientError> {
+        let (path, mut retries) = (format!("{}{path}", self.prefix), 0);
+        loop {
+            match self.client.read_path::<Envelope<T>>(&path, query).await {
+                Err(error) if error.status() == Some(429) && retries < THROTTLED_RETRIES_MAX => {
+                    retries += 1;
+                    tokio::time::sleep(THROTTLED_BACKOFF.pause(retries)).await;
+                }
+                result => return result.map(|envelope| envelope.data),
+            }
+        }
+    }
+
+    /// Returns a fingerprint from which the input can't be guessed without the token.
+    pub(crate) fn keyed(&self, confidential: &Fingerprint) -> Fingerprint {
+        let input = serde_json::to_vec(confidential).unwrap_or_default();
+        // HMAC accepts keys of any length.
+        let mac = Hmac::<Sha256>::new_from_slice(&self.key).map(|mac| mac.chain_update(input).finalize());
+        Fingerprint::from_digest(&mac.map(|mac| mac.into_bytes().to_vec()).unwrap_or_default())
+    }
+}
+
+/// Reading a missing mount gives 400.
+pub(crate) fn is_absent(error: &ClientError, path: &str) -> bool {
+    let is_mount = path.starts_with("sys/mounts/") || path.starts_with("sys/auth/");
+    error.status() == Some(404) || (is_mount && error.status() == Some(400))
+}
+
+fn fatal(error: ClientError) -> MigrationError {
+    match error.status() {
+        Some(307) => MigrationError::SourceRedirects,
+        _ => MigrationError::Source(error),
+    }
+}
+
+fn stop(error: ClientError, path: &str, capability: &str) -> Stop {
+    let failed =
+        |problem: String| Category::Failed.at(path, problem, "Fix it at the source and run again.").into();
+    match error {
+        ClientError::Refused { status: 403, .. } => {
+            let problem =
+                format!("The source's token may not {capability} these paths, so they were not copied.");
+            let next_step = format!("Grant it the `{capability}` capability on them and run again.");
+            Category::Denied.at(path, problem, next_step).into()
+        }
+        ClientError::Refused { status: status @ (301 | 400 | 405 | 414 | 500), message, .. } => {
+            failed(format!("Reading from the source failed with status {status}: {}", one_line(&message)))
+        }
+        ClientError::Unreadable => failed("The source's response is malformed or too large.".to_owned()),
+        other => fatal(other).into(),
+    }
+}

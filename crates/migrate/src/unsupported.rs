@@ -1,0 +1,60 @@
+//! Reports the parts of the source that have no counterpart at the destination, or that no API can read.
+
+use crate::error::{MigrationError, Step, Stop};
+use crate::fields::Fields;
+use crate::report::Category;
+use crate::run::Run;
+
+const AUDIT_DEVICES: &str = "sys/audit";
+
+/// A path to list, what it holds, and the next step.
+type Feature = (&'static str, &'static str, &'static str);
+
+const FEATURES: [Feature; 9] = [
+    (AUDIT_DEVICES, "Audit devices", "Collect the built-in audit log instead."),
+    ("identity/mfa/login-enforcement", "Login MFA rules", "Require MFA at an OIDC provider instead."),
+    ("identity/oidc/client", "OIDC provider clients", "Move them to another OIDC provider."),
+    ("identity/oidc/role", "Identity token roles", "Move them to another token issuer."),
+    ("sys/namespaces", "Namespaces", "Copy each one to its own cluster with --from-namespace."),
+    ("sys/policies/egp", "Sentinel policies", "Express them as ACL policies."),
+    ("sys/policies/password", "Password policies", "Set a generator on each automatic secret instead."),
+    ("sys/policies/rgp", "Sentinel policies", "Express them as ACL policies."),
+    ("sys/quotas/rate-limit", "Rate limit quotas", "Limit requests at a proxy instead."),
+];
+
+pub(crate) async fn report(run: &Run<'_>) -> Result<(), MigrationError> {
+    let problem = "Tokens can't be read, and neither can their cubbyholes and leases.";
+    run.report(Category::Manual.at("auth/token", problem, "Log in again, or issue new tokens."));
+    run.each(FEATURES, async |feature| report_feature(run, feature).await).await.map(drop)
+}
+
+async fn report_feature(run: &Run<'_>, (path, what, next_step): Feature) -> Step<()> {
+    let names = match path {
+        AUDIT_DEVICES => run
+            .source
+            .read::<Fields>(path)
+            .await
+            .map(|devices| devices.into_iter().flatten().map(|(name, _)| name).collect()),
+        _ => run.source.list(path).await,
+    };
+    match names {
+        Ok(names) => {
+            for name in names {
+                run.report(Category::Manual.at(
+                    &format!("{path}/{name}"),
+                    format!("{what} are not copied."),
+                    next_step,
+                ));
+            }
+            Ok(())
+        }
+        // Nothing here could be copied, so the migration is complete even if it can't be inspected.
+        Err(Stop::Item(_)) => {
+            let problem = "The source did not list these features, which can't be copied.";
+            Err(Category::Manual
+                .at(path, problem, "Check with a more privileged token whether they are in use.")
+                .into())
+        }
+        Err(fatal) => Err(fatal),
+    }
+}
