@@ -63,7 +63,11 @@ fn can_return(status: u16, route: &Route, access: Access, takes_body: bool) -> b
     let is_read_only = matches!(route.endpoint, Endpoint::VerifySecret | Endpoint::BatchReadSecrets);
     match status {
         401 => access != Access::Public,
-        404 => route.path.contains("{name}") || route.endpoint == Endpoint::OpenShare,
+        404 => {
+            route.path.contains("{name}")
+                || route.endpoint == Endpoint::OpenShare
+                || crate::mount::ENDPOINTS.contains(&route.endpoint)
+        }
         408 | 413 | 415 => takes_body,
         409 => route.method != "GET" && !is_read_only,
         _ => true,
