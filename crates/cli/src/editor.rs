@@ -1,7 +1,7 @@
 //! Runs an editor on a tmpfs file that is wiped afterwards.
 
 use std::fs::{self, OpenOptions, Permissions};
-use std::io::{self, Write};
+use std::io::{self, BufRead, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -55,6 +55,18 @@ impl Editor {
         let edited = edit_in_memory(text, file_name);
         self.may_terminate.store(true, Ordering::SeqCst);
         edited
+    }
+}
+
+/// Lets the user read an error before the editor reopens.
+pub(crate) fn wait_for_enter() -> anyhow::Result<()> {
+    let (mut out, mut response) = (io::stderr().lock(), String::new());
+    let prompted =
+        write!(out, "Press Enter to reopen the editor, or Ctrl-C to cancel: ").and_then(|()| out.flush());
+    prompted.context("standard error")?;
+    match io::stdin().lock().read_line(&mut response).context("standard input")? {
+        0 => bail!("nothing was changed"),
+        _ => Ok(()),
     }
 }
 

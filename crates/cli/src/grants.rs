@@ -320,17 +320,22 @@ async fn issue(client: &Client, args: &CreateToken) -> anyhow::Result<()> {
     output_token(&issued.map_err(with_hint)?, file, &args.format)
 }
 
-fn create_token_file(path: &Path) -> anyhow::Result<File> {
+/// Creates a private file for a credential, and fails if it exists.
+pub(crate) fn create_token_file(path: &Path) -> anyhow::Result<File> {
     let file = OpenOptions::new().write(true).create_new(true).mode(TOKEN_FILE_MODE).open(path);
     file.with_context(|| path.display().to_string())
+}
+
+pub(crate) fn write_token_file(mut file: File, text: &[u8]) -> anyhow::Result<()> {
+    let written = file.write_all(text).and_then(|()| file.write_all(b"\n"));
+    written.and_then(|()| file.sync_all()).context("failed to write the --out file")
 }
 
 fn output_token(issued: &IssuedToken, file: Option<File>, format: &Format) -> anyhow::Result<()> {
     let json = format.json.then(|| issued.to_json());
     let text = json.as_ref().map_or(issued.token.expose().as_bytes(), |json| json.as_slice());
-    if let Some(mut file) = file {
-        let written = file.write_all(text).and_then(|()| file.write_all(b"\n"));
-        written.and_then(|()| file.sync_all()).context("failed to write the token file")?;
+    if let Some(file) = file {
+        write_token_file(file, text)?;
         return line(&format!("issued token {}", issued.name));
     }
     if io::stdout().is_terminal() && !format.json {

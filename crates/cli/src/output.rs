@@ -10,6 +10,11 @@ use serde::Serialize;
 
 use crate::input::variable;
 
+/// Placeholder for a secret value on a terminal.
+pub(crate) const HIDDEN: &str = "(hidden; --reveal shows it)";
+pub(crate) const TERMINAL_REFUSAL: &str =
+    "refusing to print the secret value to a terminal; pass --reveal or redirect standard output";
+
 #[derive(clap::Args)]
 pub(crate) struct Format {
     /// Print the result as JSON

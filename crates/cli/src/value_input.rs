@@ -62,19 +62,24 @@ pub(crate) fn read(
 
 /// Rejects piped input that the command would silently ignore.
 pub(crate) fn expect_none() -> anyhow::Result<()> {
-    let input = io::stdin();
-    if input.is_terminal() {
-        return Ok(());
-    }
-    let mut polled = [PollFd::new(input.as_fd(), PollFlags::POLLIN)];
-    let is_ready = poll(&mut polled, PollTimeout::from(STDIN_TIMEOUT_MS)).context("standard input")? > 0;
-    if is_ready && !input.lock().fill_buf().context("standard input")?.is_empty() {
+    if has_piped_input()? {
         bail!(
             "standard input would be ignored, so nothing was changed; pass --value-file - to use it as the \
              value, or redirect from /dev/null"
         );
     }
     Ok(())
+}
+
+/// Whether standard input is a pipe or file with data.
+pub(crate) fn has_piped_input() -> anyhow::Result<bool> {
+    let input = io::stdin();
+    if input.is_terminal() {
+        return Ok(false);
+    }
+    let mut polled = [PollFd::new(input.as_fd(), PollFlags::POLLIN)];
+    let is_ready = poll(&mut polled, PollTimeout::from(STDIN_TIMEOUT_MS)).context("standard input")? > 0;
+    Ok(is_ready && !input.lock().fill_buf().context("standard input")?.is_empty())
 }
 
 fn prompt(label: &str, twice: bool) -> anyhow::Result<Zeroizing<String>> {

@@ -1,6 +1,6 @@
 //! `secret edit`: opens a secret in an editor.
 
-use std::io::{self, BufRead, IsTerminal, Write};
+use std::io::{self, IsTerminal};
 
 use anyhow::{Context, bail};
 use clap::Args;
@@ -11,7 +11,7 @@ use hyperion_vault_formats::{Entries, OutputFormat, read_map, read_yaml_map, wri
 use zeroize::Zeroizing;
 
 use super::history::with_undelete_hint;
-use crate::editor::Editor;
+use crate::editor::{Editor, wait_for_enter};
 use crate::failure::{PRECONDITION_FAILED, with_hint};
 use crate::output::line;
 use crate::server::report_error;
@@ -66,17 +66,6 @@ pub(super) async fn edit(client: &Client, args: &EditArgs) -> anyhow::Result<()>
         }
         report_error(&format!("{error:#}"));
         wait_for_enter()?;
-    }
-}
-
-fn wait_for_enter() -> anyhow::Result<()> {
-    let (mut out, mut response) = (io::stderr().lock(), String::new());
-    let prompted =
-        write!(out, "Press Enter to reopen the editor, or Ctrl-C to cancel: ").and_then(|()| out.flush());
-    prompted.context("standard error")?;
-    match io::stdin().lock().read_line(&mut response).context("standard input")? {
-        0 => bail!("nothing was changed"),
-        _ => Ok(()),
     }
 }
 

@@ -10,10 +10,10 @@ use hyperion_vault_api::time::rfc3339;
 
 use super::history::with_undelete_hint;
 use crate::field::{all_fields, find_field, primary_value};
-use crate::output::{self, Format, ignore_broken_pipe, line, printable, secret_line};
+use crate::output::{
+    self, Format, HIDDEN, TERMINAL_REFUSAL, ignore_broken_pipe, line, printable, secret_line,
+};
 
-/// Placeholder for a value on a terminal.
-const HIDDEN: &[u8] = b"(hidden; --reveal shows it)";
 const BINARY_PLACEHOLDER: &[u8] = b"(binary data; redirect standard output)";
 /// A pseudo-field that every secret has.
 const VERSION: &str = "version";
@@ -53,9 +53,7 @@ pub(super) async fn get(client: &Client, args: &GetArgs) -> anyhow::Result<()> {
     let is_terminal = io::stdout().is_terminal();
     if args.format.json {
         if is_terminal && !args.reveal {
-            bail!(
-                "refusing to print the secret value to a terminal; pass --reveal or redirect standard output"
-            );
+            bail!(TERMINAL_REFUSAL);
         }
         return secret_line(&secret.to_json());
     }
@@ -104,6 +102,6 @@ fn describe(secret: &SecretMaterial, reveal: bool) -> anyhow::Result<()> {
     match &secret.material {
         Material::Bytes(_) => secret_line(BINARY_PLACEHOLDER),
         _ if reveal => secret_line(&primary_value(secret)),
-        _ => secret_line(HIDDEN),
+        _ => secret_line(HIDDEN.as_bytes()),
     }
 }
