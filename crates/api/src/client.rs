@@ -23,6 +23,7 @@ mod refusal;
 mod retry;
 mod session;
 mod stream;
+mod vault_path;
 mod write;
 
 use std::sync::Arc;
@@ -39,8 +40,10 @@ use zeroize::Zeroizing;
 pub use config::{ClientConfig, ConfigError};
 pub use error::{ClientError, Unreached};
 pub use login::{Credentials, GivenToken, SignOn, TokenLife};
+pub use refusal::NO_REASON;
 pub use session::Login;
 pub use stream::{Download, RestoreOptions, Upload};
+pub use vault_path::PathVerb;
 
 use crate::backup::{RestoreEffects, RestorePlan, RestorePreview};
 use crate::json;

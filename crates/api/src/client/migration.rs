@@ -1,11 +1,8 @@
-//! The requests that a migration needs: importing a history, and any path of the Vault-compatible API.
+//! The requests that a migration needs: checking the destination and importing a history.
 
 use reqwest::Method;
-use serde::de::DeserializeOwned;
-use serde_json::Value;
 
-use super::retry::TimeoutClass;
-use super::{ApiRequest, Client, ClientError, Path, header, path, read_json, write};
+use super::{ApiRequest, Client, ClientError, Path, header, path, read_json};
 use crate::cluster::{ClusterInfo, TOKENLESS_READS_HEADER};
 use crate::import::ImportRequest;
 use crate::secrets::SecretMetadata;
@@ -29,30 +26,5 @@ impl Client {
         let response = self.execute(ApiRequest::get(Path::new("/v1/admin/cluster"))).await?;
         let is_tokenless = header(&response, TOKENLESS_READS_HEADER).and_then(|flag| flag.parse().ok());
         Ok((read_json(response).await?, is_tokenless))
-    }
-
-    /// `GET /v1/{path}` in the Vault-compatible API. Also works with Vault and OpenBao.
-    pub async fn read_path<T: DeserializeOwned>(
-        &self,
-        path: &str,
-        query: &[(&str, &str)],
-    ) -> Result<T, ClientError> {
-        let call = ApiRequest::get(Path::vault(path)?.with(query));
-        // Vault can take longer than the read timeout to list a large folder.
-        read_json(self.execute(ApiRequest { timeout_class: TimeoutClass::Change, ..call }).await?).await
-    }
-
-    /// `POST /v1/{path}` in the Vault-compatible API. Returns `None` if the response has no body.
-    pub async fn write_path<T: DeserializeOwned>(
-        &self,
-        path: &str,
-        body: &Value,
-    ) -> Result<Option<T>, ClientError> {
-        let call = ApiRequest::once(Method::POST, Path::vault(path)?).with(write::plain(body));
-        let response = self.execute(call).await?;
-        match response.status() {
-            reqwest::StatusCode::NO_CONTENT => Ok(None),
-            _ => read_json(response).await.map(Some),
-        }
     }
 }

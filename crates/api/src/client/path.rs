@@ -116,7 +116,7 @@ impl Path {
         let encode = |text: &str| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
         query.iter().fold(self, |Path(path), (name, value)| {
             let sign = if path.contains('?') { '&' } else { '?' };
-            Path(format!("{path}{sign}{name}={}", encode(value)))
+            Path(format!("{path}{sign}{}={}", encode_name(name), encode(value)))
         })
     }
 
@@ -187,5 +187,6 @@ mod tests {
         assert_eq!(build(Path::lockout("2001:db8::/64")), "/v1/admin/lockouts/2001%3Adb8%3A%3A%2F64");
         let path = Path::new("/v1/secrets").with(&[("prefix", "a&b")]).with(&[]).with(&[("limit", "1")]);
         assert_eq!(path.as_str(), "/v1/secrets?prefix=a%26b&limit=1");
+        assert_eq!(Path::new("/v1/a").with(&[("b_c#d&e", "1")]).as_str(), "/v1/a?b_c%23d%26e=1");
     }
 }

@@ -6,6 +6,8 @@ use reqwest::header::CONTENT_TYPE;
 use super::{ClientError, X_REQUEST_ID, header, read};
 use crate::error::{ErrorBody, ErrorList};
 
+/// The message if a response has none, as when the Vault-compatible API reports a missing record.
+pub const NO_REASON: &str = "no reason was given";
 const TEXT_MEDIA_TYPE: &str = "text/plain";
 /// Limits plain-text error messages, which may come from a proxy.
 const REASON_CHARS_MAX: usize = 1_000;
@@ -17,7 +19,7 @@ pub(super) async fn refusal(response: Response) -> ClientError {
         header(&response, CONTENT_TYPE.as_str()).is_some_and(|kind| kind.starts_with(TEXT_MEDIA_TYPE));
     let body = read(response).await.ok();
     let message = body.and_then(|bytes| reason(&bytes, is_text));
-    let message = message.unwrap_or_else(|| "no reason was given".to_owned());
+    let message = message.unwrap_or_else(|| NO_REASON.to_owned());
     ClientError::Refused { status, message, request_id }
 }
 
@@ -28,7 +30,7 @@ fn reason(body: &[u8], is_text: bool) -> Option<String> {
     }
     // The Vault-compatible API returns a list of errors.
     if let Ok(body) = serde_json::from_slice::<ErrorList>(body) {
-        return body.errors.into_iter().next();
+        return (!body.errors.is_empty()).then(|| body.errors.join(": "));
     }
     let text = std::str::from_utf8(body).ok().filter(|_| is_text)?;
     // Replace control characters, because the message may be printed to a terminal.
@@ -47,6 +49,8 @@ mod tests {
         let reason = |body: &str, is_text| reason(body.as_bytes(), is_text);
         assert_eq!(reason(r#"{"error":"no such secret"}"#, false).as_deref(), Some("no such secret"));
         assert_eq!(reason(r#"{"errors":["wrong"]}"#, false).as_deref(), Some("wrong"));
+        assert_eq!(reason(r#"{"errors":["denied","invalid"]}"#, false).as_deref(), Some("denied: invalid"));
+        assert_eq!(reason(r#"{"errors":[]}"#, false), None);
         assert_eq!(reason("no leader is known\n", true).as_deref(), Some("no leader is known"));
         assert_eq!(reason("a\u{1b}[2J", true).as_deref(), Some("a [2J"));
         assert_eq!(reason("<html>", false), None);

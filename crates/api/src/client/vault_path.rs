@@ -1,0 +1,83 @@
+//! Requests to any path of the Vault-compatible API. They also work with Vault and OpenBao.
+
+use reqwest::Method;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use zeroize::Zeroizing;
+
+use super::retry::TimeoutClass;
+use super::{ApiRequest, Client, ClientError, Path, read, write};
+use crate::json;
+
+/// The action on a path.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PathVerb {
+    Read,
+    List,
+    Write,
+    Delete,
+}
+
+impl PathVerb {
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            PathVerb::Read => "read",
+            PathVerb::List => "list",
+            PathVerb::Write => "write",
+            PathVerb::Delete => "delete",
+        }
+    }
+}
+
+#[allow(clippy::missing_errors_doc, reason = "every method returns ClientError")]
+impl Client {
+    /// Sends a request to `/v1/{path}` and returns the response body, which is empty for status 204. `body` is JSON.
+    pub async fn request_path(
+        &self,
+        verb: PathVerb,
+        path: &str,
+        query: &[(&str, &str)],
+        body: Option<Zeroizing<Vec<u8>>>,
+    ) -> Result<Zeroizing<Vec<u8>>, ClientError> {
+        let path = Path::vault(path)?.with(query);
+        let call = match verb {
+            PathVerb::Read => ApiRequest::get(path),
+            PathVerb::List => ApiRequest::get(path.with(&[("list", "true")])),
+            PathVerb::Write => ApiRequest::once(Method::POST, path),
+            PathVerb::Delete => ApiRequest::once(Method::DELETE, path),
+        };
+        // Vault can take longer than the read timeout to list a large folder.
+        read(self.execute(ApiRequest { timeout_class: TimeoutClass::Change, body, ..call }).await?).await
+    }
+
+    /// `GET /v1/{path}`.
+    pub async fn read_path<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        query: &[(&str, &str)],
+    ) -> Result<T, ClientError> {
+        parse(&self.request_path(PathVerb::Read, path, query, None).await?)
+    }
+
+    /// `POST /v1/{path}`. Returns `None` if the response has no body.
+    pub async fn write_path<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &Value,
+    ) -> Result<Option<T>, ClientError> {
+        let response = self.request_path(PathVerb::Write, path, &[], Some(write::plain(body))).await?;
+        (!response.is_empty()).then(|| parse(&response)).transpose()
+    }
+
+    /// Whether the client has a token or logs in automatically. The Vault-compatible API gives the same 403 for a
+    /// missing token as for a missing capability.
+    #[must_use]
+    pub fn has_credentials(&self) -> bool {
+        self.authorization.is_some() || self.session.is_some()
+    }
+}
+
+fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, ClientError> {
+    json::parse(body).map_err(|_| ClientError::Unreadable)
+}
