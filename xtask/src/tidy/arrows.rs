@@ -6,7 +6,8 @@ use super::tree::{TextFile, Tree};
 
 /// Allowed dependencies. A crate may also depend on any crate that it reaches transitively.
 const ALLOWED: &[(&str, &[&str])] = &[
-    ("cli", &["server", "formats", "migrate"]),
+    ("cli", &["server", "formats", "migrate", "admin"]),
+    ("admin", &["api"]),
     ("migrate", &["api"]),
     ("server", &["native", "compat", "web"]),
     ("native", &["pipeline"]),

@@ -28,6 +28,7 @@ const BOUNDARIES: &[Boundary] = &[
             "crates/native/",
             "crates/compat/",
             "crates/cli/",
+            "crates/admin/",
             "crates/migrate/",
         ],
         advice: "only `pipeline`, the API frontends and clients may use wire types: use a `core` or `app` type",

@@ -1,0 +1,118 @@
+//! Changes to lists and to the token settings that users and login roles share.
+
+use crate::listing::strings;
+use crate::{Admin, AdminError, Body, Fields, Resource, Result};
+
+/// A change to a list of names. The default changes nothing.
+#[derive(Debug, Clone, Default)]
+pub struct ListChange {
+    /// Replaces the list, before `remove` and `add` apply.
+    pub set: Option<Vec<String>>,
+    pub add: Vec<String>,
+    pub remove: Vec<String>,
+}
+
+impl ListChange {
+    #[must_use]
+    pub fn adding(add: &[String]) -> ListChange {
+        ListChange { add: add.to_vec(), ..ListChange::default() }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.set.is_none() && self.add.is_empty() && self.remove.is_empty()
+    }
+
+    pub(crate) fn needs_current(&self) -> bool {
+        self.set.is_none() && !self.is_empty()
+    }
+
+    /// The server stores policy names in lower case.
+    pub(crate) fn lowercase(&self) -> ListChange {
+        let lower = |names: &Vec<String>| names.iter().map(|name| name.to_lowercase()).collect();
+        ListChange { set: self.set.as_ref().map(lower), add: lower(&self.add), remove: lower(&self.remove) }
+    }
+
+    /// Returns the new list, or `None` if the change is empty. Removing an absent name fails, so that a typo cannot
+    /// pass for a revocation.
+    pub(crate) fn apply(
+        &self,
+        current: Vec<String>,
+        of: &Resource,
+        noun: &str,
+    ) -> Result<Option<Vec<String>>> {
+        let mut names = self.set.clone().unwrap_or(current);
+        if let Some(absent) = self.remove.iter().find(|name| !names.contains(name)) {
+            return Err(AdminError::NoSuchEntry { item: of.to_string(), entry: format!("{noun} {absent}") });
+        }
+        names.retain(|name| !name.is_empty() && !self.remove.contains(name));
+        names.extend(self.add.iter().cloned());
+        names.sort_unstable();
+        names.dedup();
+        Ok((!self.is_empty()).then_some(names))
+    }
+}
+
+/// A change to the tokens that a login issues. `None` leaves a setting unchanged.
+#[derive(Debug, Clone, Default)]
+pub struct TokenChange {
+    pub policies: ListChange,
+    /// Native roles.
+    pub roles: ListChange,
+    /// 0 selects the auth method's default, as it does for `max_ttl_secs`.
+    pub ttl_secs: Option<u64>,
+    pub max_ttl_secs: Option<u64>,
+    /// An empty list allows every address.
+    pub allowed_ips: Option<Vec<String>>,
+}
+
+impl TokenChange {
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.policies.is_empty() && self.affects_only_policies()
+    }
+
+    pub(crate) fn affects_only_policies(&self) -> bool {
+        self.roles.is_empty()
+            && self.ttl_secs.is_none()
+            && self.max_ttl_secs.is_none()
+            && self.allowed_ips.is_none()
+    }
+
+    pub(crate) fn needs_current(&self) -> bool {
+        self.policies.needs_current() || self.roles.needs_current()
+    }
+
+    pub(crate) fn body(&self, current: &Fields, of: &Resource) -> Result<Body> {
+        let policies = self.policies.lowercase().apply(strings(current, "token_policies"), of, "policy")?;
+        Ok(Body::default()
+            .with_optional("token_policies", policies)
+            .with_optional("token_roles", self.roles.apply(strings(current, "token_roles"), of, "role")?)
+            .with_optional("token_ttl", self.ttl_secs)
+            .with_optional("token_max_ttl", self.max_ttl_secs)
+            .with_optional("token_bound_cidrs", self.allowed_ips.clone()))
+    }
+}
+
+impl Admin {
+    /// Creates a user or login role from its token settings and the other fields in `body`.
+    pub async fn create(&self, resource: &Resource, change: &TokenChange, mut body: Body) -> Result<()> {
+        body.merge(change.body(&Fields::new(), resource)?)?;
+        self.expect_absent(resource).await?;
+        self.put(&resource.path(), &body).await?;
+        self.warn_of_missing_policies(&change.policies).await;
+        Ok(())
+    }
+
+    /// Changes the named settings of an existing user or login role.
+    pub async fn edit(&self, resource: &Resource, change: &TokenChange, mut body: Body) -> Result<()> {
+        let current = match change.needs_current() || body.has_single_keys() {
+            true => self.fields(resource).await?,
+            false => self.expect_present(resource).await.map(|()| Fields::new())?,
+        };
+        body.keep_other_keys(&current);
+        body.merge(change.body(&current, resource)?)?;
+        self.put(&resource.path(), &body).await?;
+        self.warn_of_missing_policies(&change.policies).await;
+        Ok(())
+    }
+}

@@ -1,0 +1,220 @@
+//! Identity groups.
+
+use hyperion_vault_core::limits::IDENTITY_LIST_MAX;
+use serde::Serialize;
+
+use crate::error::invalid;
+use crate::listing::{strings, text};
+use crate::resource::Kind;
+use crate::{Admin, AdminError, Body, Fields, ListChange, Login, Member, Resource, Result};
+
+const FOLDER: &str = "identity/group/name";
+const ALIASES: &str = "identity/group-alias";
+const MEMBERS: &str = "member_entity_ids";
+
+#[derive(Debug, Serialize)]
+pub struct GroupSummary {
+    pub name: String,
+    /// `internal` or `external`. Like the other details, `None` if the token cannot read the group.
+    #[serde(rename = "type")]
+    pub kind: Option<String>,
+    pub policies: Option<Vec<String>>,
+    pub member_count: Option<usize>,
+    /// The provider's group whose members join an external group.
+    pub sso: Option<Login>,
+}
+
+#[derive(Debug, Serialize)]
+pub struct Group {
+    #[serde(flatten)]
+    pub summary: GroupSummary,
+    pub id: String,
+    pub members: Vec<Member>,
+    pub member_groups: Vec<String>,
+    pub parent_groups: Vec<String>,
+}
+
+/// Ties a group to a group of a JWT or OIDC provider. `None` keeps the current value.
+#[derive(Debug, Clone, Default)]
+pub struct ExternalGroup {
+    /// The path of the auth method.
+    pub method: Option<String>,
+    /// The name in the groups claim. For a group without one, it defaults to the group's own name.
+    pub name: Option<String>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct GroupChange {
+    pub policies: ListChange,
+    /// The path of the auth method at which the members have these names.
+    pub member_method: String,
+    pub add_members: Vec<String>,
+    pub remove_members: Vec<String>,
+    pub external: ExternalGroup,
+}
+
+impl ExternalGroup {
+    fn is_empty(&self) -> bool {
+        self.method.is_none() && self.name.is_none()
+    }
+}
+
+impl GroupChange {
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.policies.is_empty() && !self.changes_members() && self.external.is_empty()
+    }
+
+    fn changes_members(&self) -> bool {
+        !self.add_members.is_empty() || !self.remove_members.is_empty()
+    }
+}
+
+impl GroupSummary {
+    fn new(name: String, fields: Option<&Fields>) -> GroupSummary {
+        GroupSummary {
+            name,
+            kind: fields.map(|fields| text(fields, "type").to_owned()),
+            policies: fields.map(|fields| strings(fields, "policies")),
+            member_count: fields.map(|fields| strings(fields, MEMBERS).len()),
+            sso: fields.and_then(sso),
+        }
+    }
+}
+
+fn sso(group: &Fields) -> Option<Login> {
+    Login::from_alias(group.get("alias")?)
+}
+
+impl Resource {
+    pub fn group(name: &str) -> Result<Resource> {
+        Resource::new(Kind::Group, FOLDER.to_owned(), name)
+    }
+}
+
+impl Admin {
+    pub async fn groups(&self) -> Result<Vec<GroupSummary>> {
+        let records = self.records(FOLDER).await?.into_iter();
+        Ok(records.map(|record| GroupSummary::new(record.name, record.fields.as_ref())).collect())
+    }
+
+    pub async fn group(&self, group: &Resource) -> Result<Group> {
+        let fields = self.fields(group).await?;
+        let members = strings(&fields, MEMBERS);
+        if members.len() >= IDENTITY_LIST_MAX {
+            self.warn(&format!("the server returns only the first {IDENTITY_LIST_MAX} members"));
+        }
+        Ok(Group {
+            summary: GroupSummary::new(text(&fields, "name").to_owned(), Some(&fields)),
+            id: text(&fields, "id").to_owned(),
+            members: self.members(members).await?,
+            member_groups: self.group_names(strings(&fields, "member_group_ids")).await?,
+            parent_groups: self.group_names(strings(&fields, "parent_group_ids")).await?,
+        })
+    }
+
+    pub async fn create_group(&self, group: &Resource, change: &GroupChange) -> Result<()> {
+        let alias = self.group_alias(group, &change.external, None).await?;
+        let members = self.ensure_entities(&change.member_method, &change.add_members).await?;
+        let body = Body::default()
+            .with("type", if alias.is_some() { "external" } else { "internal" })
+            .with_optional("policies", change.policies.apply(Vec::new(), group, "policy")?)
+            .with_optional(MEMBERS, (!members.is_empty()).then_some(members));
+        self.expect_absent(group).await?;
+        // The response has no data if the write updated a group that someone else has just created.
+        let created: Option<Fields> = self.post(&group.path(), &body).await?;
+        let created = created.ok_or_else(|| AdminError::Changed { item: group.to_string() })?;
+        if let Some(alias) = alias
+            && let Err(error) = self.put(ALIASES, &alias.with("canonical_id", text(&created, "id"))).await
+        {
+            return Err(self.roll_back(&group.to_string(), &group.path(), error).await);
+        }
+        self.warn_of_missing_policies(&change.policies).await;
+        Ok(())
+    }
+
+    pub async fn edit_group(&self, group: &Resource, change: &GroupChange) -> Result<()> {
+        let before = self.fields(group).await?;
+        check_change(group, &before, change)?;
+        let alias = self.group_alias(group, &change.external, sso(&before)).await?;
+        let members = self.member_change(group, &strings(&before, MEMBERS), change).await?;
+        // The write replaces whole lists, and resolving the names took time.
+        let current = if members.is_empty() { before } else { self.fields(group).await? };
+        let policies = change.policies.lowercase().apply(strings(&current, "policies"), group, "policy")?;
+        let body = Body::default()
+            .with_optional("policies", policies)
+            .with_optional(MEMBERS, members.apply(strings(&current, MEMBERS), group, "member")?);
+        // The alias goes first, so that its failure leaves the group unchanged.
+        if let Some(alias) = alias {
+            self.put(ALIASES, &alias.with("canonical_id", text(&current, "id"))).await?;
+        }
+        if !body.is_empty() {
+            // Another spelling of the name would rename the group.
+            self.put(&Resource::group(text(&current, "name"))?.path(), &body).await?;
+        }
+        self.warn_of_missing_policies(&change.policies).await;
+        Ok(())
+    }
+
+    /// Translates the change of members to entity IDs.
+    async fn member_change(
+        &self,
+        group: &Resource,
+        members: &[String],
+        change: &GroupChange,
+    ) -> Result<ListChange> {
+        let (method, mut remove) = (&change.member_method, Vec::new());
+        for name in &change.remove_members {
+            remove.push(self.find_member(method, name, members).await?.ok_or_else(|| {
+                AdminError::NoSuchEntry {
+                    item: group.to_string(),
+                    entry: format!("member {name} at {method}"),
+                }
+            })?);
+        }
+        Ok(ListChange { set: None, add: self.ensure_entities(method, &change.add_members).await?, remove })
+    }
+
+    /// Returns the alias to write, or `None` if it stays as it is.
+    async fn group_alias(
+        &self,
+        group: &Resource,
+        new: &ExternalGroup,
+        old: Option<Login>,
+    ) -> Result<Option<Body>> {
+        if new.is_empty() {
+            return Ok(None);
+        }
+        let path = new.method.as_ref().or(old.as_ref().map(|old| &old.path));
+        let path = path.ok_or_else(|| invalid(format!("{group} has no auth method yet; name one")))?;
+        let name = new.name.as_ref().or(old.as_ref().map(|old| &old.name)).unwrap_or(&group.name).clone();
+        let method = self.auth_method(path).await?;
+        if !matches!(method.kind.as_str(), "jwt" | "oidc") {
+            let kind = &method.kind;
+            return Err(invalid(format!(
+                "{path} has the type {kind}; only jwt and oidc logins report groups"
+            )));
+        }
+        let alias = Body::default().with("name", name.as_str()).with("mount_accessor", method.accessor);
+        Ok((old != Some(Login { path: method.path, name })).then_some(alias))
+    }
+}
+
+fn check_change(group: &Resource, current: &Fields, change: &GroupChange) -> Result<()> {
+    let is_external = text(current, "type") == "external";
+    if is_external && change.changes_members() {
+        return Err(invalid(format!("{group} is external; change its members at the identity provider")));
+    }
+    if !is_external && !change.external.is_empty() {
+        return Err(invalid(format!(
+            "{group} is internal and cannot be made external; create another group"
+        )));
+    }
+    // The list may be truncated, and writing it back would remove the other members.
+    if change.changes_members() && strings(current, MEMBERS).len() >= IDENTITY_LIST_MAX {
+        return Err(invalid(format!(
+            "{group} has too many members to edit; the limit is {IDENTITY_LIST_MAX}"
+        )));
+    }
+    Ok(())
+}

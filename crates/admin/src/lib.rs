@@ -1,0 +1,64 @@
+//! Manages users, groups, policies, mounts and auth methods through the Vault-compatible API.
+//!
+//! That API creates or replaces a record with the same request, and refers to people by ID. This crate separates creating
+//! from editing, preserves the fields that an edit doesn't name, and resolves names.
+//!
+//! The API has no conditional writes for these records. Each check is a read directly before the write, so a
+//! change by someone else between the two requests is not detected.
+
+mod auth_methods;
+mod body;
+mod change;
+mod error;
+mod groups;
+mod listing;
+mod login_roles;
+mod members;
+mod mounts;
+mod paths;
+mod policies;
+mod request;
+mod resource;
+mod response;
+mod secret_ids;
+mod users;
+
+use hyperion_vault_api::client::Client;
+
+pub use auth_methods::{AUTH_TYPES, AuthMethod, AuthMethodDetails, AuthTuning};
+pub use body::Body;
+pub use change::{ListChange, TokenChange};
+pub use error::AdminError;
+pub use groups::{ExternalGroup, Group, GroupChange, GroupSummary};
+pub use listing::{Listing, Record};
+pub use members::{Login, Member, UserIdentity};
+pub use mounts::{DisabledMount, KvMount, MountSettings};
+pub use paths::BodyKind;
+pub use resource::Resource;
+pub use response::{Response, ResponseField};
+pub use secret_ids::{IssuedSecretId, SecretIdOptions};
+pub use users::USERPASS;
+
+/// A JSON object without secret values.
+pub type Fields = serde_json::Map<String, serde_json::Value>;
+
+type Result<T> = std::result::Result<T, AdminError>;
+
+/// Administers one cluster with the permissions of the client's token.
+pub struct Admin {
+    client: Client,
+    on_warning: Box<dyn Fn(&str) + Send + Sync>,
+}
+
+impl Admin {
+    /// `on_warning` receives the server's warnings, and notes about incomplete results. They may contain control
+    /// characters.
+    #[must_use]
+    pub fn new(client: Client, on_warning: impl Fn(&str) + Send + Sync + 'static) -> Admin {
+        Admin { client, on_warning: Box::new(on_warning) }
+    }
+
+    fn warn(&self, warning: &str) {
+        (self.on_warning)(warning);
+    }
+}

@@ -1,0 +1,156 @@
+//! Translates between the names with which people log in and the entity IDs that groups store.
+
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::error::{not_found, unless_denied};
+use crate::listing::{concurrently, strings, text};
+use crate::{Admin, AdminError, AuthMethod, Body, Fields, Resource, Result, USERPASS};
+
+const LOOKUP: &str = "identity/lookup/entity";
+
+/// An entity in a group.
+#[derive(Debug, Serialize)]
+pub struct Member {
+    pub entity_id: String,
+    /// `None` if the token cannot read the entity.
+    pub entity_name: Option<String>,
+    pub logins: Vec<Login>,
+}
+
+/// A name at an auth method.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+pub struct Login {
+    /// The path of the auth method.
+    pub path: String,
+    pub name: String,
+}
+
+/// The parts of a user's access that belong to its entity, and so outlast the user.
+#[derive(Debug, Default, Serialize)]
+pub struct UserIdentity {
+    /// Includes inherited groups. A group that the token cannot read appears as its ID.
+    pub groups: Vec<String>,
+    pub entity_policies: Vec<String>,
+    pub disabled: bool,
+}
+
+impl Login {
+    /// Returns `None` if the alias belongs to an auth method that has been disabled.
+    pub(crate) fn from_alias(alias: &Value) -> Option<Login> {
+        let path = alias.get("mount_path")?.as_str()?.strip_prefix("auth/")?.trim_end_matches('/');
+        Some(Login { path: path.to_owned(), name: alias.get("name")?.as_str()?.to_owned() })
+    }
+}
+
+impl Admin {
+    /// Returns `None` if the token cannot look up entities.
+    pub async fn user_identity(&self, method: &str, name: &str) -> Result<Option<UserIdentity>> {
+        let entity = async { self.entity_of(&self.auth_method(method).await?, name).await };
+        let Some(entity) = unless_denied(entity.await)? else { return Ok(None) };
+        let entity = entity.unwrap_or_default();
+        Ok(Some(UserIdentity {
+            groups: self.group_names(strings(&entity, "group_ids")).await?,
+            entity_policies: strings(&entity, "policies"),
+            disabled: entity.get("disabled") == Some(&Value::Bool(true)),
+        }))
+    }
+
+    async fn entity_of(&self, method: &AuthMethod, name: &str) -> Result<Option<Fields>> {
+        let alias = Body::default().with("alias_name", alias_name(method, name));
+        self.post(LOOKUP, &alias.with("alias_mount_accessor", method.accessor.as_str())).await
+    }
+
+    /// Returns the entity IDs of the people who log in with `names`, and creates the entities that a first login would.
+    pub(crate) async fn ensure_entities(&self, method: &str, names: &[String]) -> Result<Vec<String>> {
+        if names.is_empty() {
+            return Ok(Vec::new());
+        }
+        let (method, mut ids) = (self.auth_method(method).await?, Vec::new());
+        for name in names.iter().filter(|_| method.kind == USERPASS) {
+            self.reject_missing(&Resource::user(&method.path, name)?).await?;
+        }
+        for name in names {
+            ids.push(match self.entity_of(&method, name).await? {
+                Some(entity) => text(&entity, "id").to_owned(),
+                None => self.create_entity(&method, name).await?,
+            });
+        }
+        Ok(ids)
+    }
+
+    async fn create_entity(&self, method: &AuthMethod, name: &str) -> Result<String> {
+        let alias = Body::default().with("name", alias_name(method, name));
+        let alias = alias.with("mount_accessor", method.accessor.as_str());
+        if let Some(created) = self.post::<Fields>("identity/entity-alias", &alias).await? {
+            return Ok(text(&created, "canonical_id").to_owned());
+        }
+        // A login has just created the alias.
+        let entity = self.entity_of(method, name).await?.ok_or_else(|| not_found(format!("user {name}")))?;
+        Ok(text(&entity, "id").to_owned())
+    }
+
+    /// Finds one of `members` by its name at `method`. A member without a login is found by its entity's name or ID.
+    pub(crate) async fn find_member(
+        &self,
+        method: &str,
+        name: &str,
+        members: &[String],
+    ) -> Result<Option<String>> {
+        let member = |id: &str| members.iter().find(|member| *member == id).cloned();
+        if let Some(id) = member(name) {
+            return Ok(Some(id));
+        }
+        let by_login = match self.auth_method(method).await {
+            Err(AdminError::NotFound { .. }) => None,
+            method => self.entity_of(&method?, name).await?,
+        };
+        let entity = match by_login {
+            Some(entity) => Some(entity),
+            None => self.post(LOOKUP, &Body::default().with("name", name)).await?,
+        };
+        Ok(entity.and_then(|entity| member(text(&entity, "id"))))
+    }
+
+    pub(crate) async fn members(&self, ids: Vec<String>) -> Result<Vec<Member>> {
+        let entities = concurrently(ids.iter().map(|id| self.by_id("entity", id))).await?;
+        let mut members: Vec<_> =
+            ids.into_iter().zip(entities).map(|(id, found)| member(id, found)).collect();
+        if members.iter().any(|member| member.entity_name.is_none()) {
+            self.warn("some members are shown by ID, because the token lacks read on identity/entity/id/*");
+        }
+        members.sort_by_cached_key(|member| member.logins.first().map(|login| login.name.clone()));
+        Ok(members)
+    }
+
+    /// Keeps the ID of a group that the token cannot read.
+    pub(crate) async fn group_names(&self, ids: Vec<String>) -> Result<Vec<String>> {
+        let groups = concurrently(ids.iter().map(|id| self.by_id("group", id))).await?;
+        let name = |(id, group): (String, Option<Option<Fields>>)| {
+            group.flatten().map_or(id, |group| text(&group, "name").to_owned())
+        };
+        let mut names: Vec<_> = ids.into_iter().zip(groups).map(name).collect();
+        names.sort_unstable();
+        Ok(names)
+    }
+
+    /// Reads an entity or group through whichever of its two routes the token may use.
+    async fn by_id(&self, kind: &str, id: &str) -> Result<Option<Fields>> {
+        match unless_denied(self.get(&format!("identity/{kind}/id/{id}")).await)? {
+            Some(found) => Ok(found),
+            None => self.post(&format!("identity/lookup/{kind}"), &Body::default().with("id", id)).await,
+        }
+    }
+}
+
+fn member(entity_id: String, entity: Option<Option<Fields>>) -> Member {
+    let entity = entity.flatten();
+    let aliases = entity.as_ref().and_then(|entity| entity.get("aliases")?.as_array());
+    let logins = aliases.into_iter().flatten().filter_map(Login::from_alias).collect();
+    Member { entity_id, entity_name: entity.map(|entity| text(&entity, "name").to_owned()), logins }
+}
+
+/// A userpass login converts the username to lower case, also outside ASCII.
+fn alias_name(method: &AuthMethod, name: &str) -> String {
+    if method.kind == USERPASS { name.to_lowercase() } else { name.to_owned() }
+}

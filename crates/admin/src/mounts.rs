@@ -1,0 +1,233 @@
+//! KV mounts, including disabled ones.
+
+use hyperion_vault_core::mount::{BUILT_IN_MOUNT, MountPath};
+use serde::Serialize;
+use serde_json::json;
+
+use crate::error::{invalid, not_found, unless_denied};
+use crate::listing::text;
+use crate::{Admin, AdminError, Body, Fields, Result};
+
+const DISABLED: &str = "sys/deleted-mounts";
+const ID_DIGITS: usize = 32;
+
+#[derive(Debug, Serialize)]
+pub struct KvMount {
+    pub path: String,
+    pub version: u8,
+    pub description: String,
+    /// The settings of a version 2 mount, if they were read.
+    #[serde(flatten)]
+    pub config: Option<Fields>,
+}
+
+/// A mount that can still be restored.
+#[derive(Debug, Serialize)]
+pub struct DisabledMount {
+    pub id: String,
+    /// Empty if the token cannot list disabled mounts, as is `purge_time`.
+    pub path: String,
+    pub purge_time: String,
+}
+
+/// `None` leaves a setting unchanged. All but the description require version 2.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct MountSettings {
+    pub description: Option<String>,
+    pub max_versions: Option<u64>,
+    pub cas_required: Option<bool>,
+    pub delete_version_after_secs: Option<u64>,
+}
+
+impl MountSettings {
+    /// In a version 1 mount, a write to `config` would create a secret.
+    fn config(&self, is_versioned: bool) -> Result<Body> {
+        let config = Body::default()
+            .with_optional("max_versions", self.max_versions)
+            .with_optional("cas_required", self.cas_required)
+            .with_optional("delete_version_after", self.delete_version_after_secs);
+        if !is_versioned && !config.is_empty() {
+            return Err(invalid("a KV version 1 mount keeps no versions, so it has only a description"));
+        }
+        Ok(config)
+    }
+}
+
+impl KvMount {
+    fn new(path: &str, entry: &Fields) -> KvMount {
+        let is_versioned =
+            entry.get("options").and_then(|options| options.get("version")) == Some(&json!("2"));
+        KvMount {
+            path: path.trim_end_matches('/').to_owned(),
+            version: if is_versioned { 2 } else { 1 },
+            description: text(entry, "description").to_owned(),
+            config: None,
+        }
+    }
+}
+
+/// Validates a path locally, because `auth/NAME` and `NAME/tune` would select other routes.
+fn mount_path(path: &str) -> Result<&str> {
+    let path = path.trim_matches('/');
+    if path != BUILT_IN_MOUNT {
+        MountPath::parse(path).map_err(|error| invalid(format!("invalid KV mount path: {error}")))?;
+    }
+    Ok(path)
+}
+
+fn item(path: &str) -> String {
+    format!("mount {path}")
+}
+
+impl Admin {
+    pub async fn mounts(&self) -> Result<Vec<KvMount>> {
+        let entries: Fields = self.get("sys/mounts").await?.unwrap_or_default();
+        Ok(entries.iter().filter_map(|(path, entry)| Some(KvMount::new(path, entry.as_object()?))).collect())
+    }
+
+    /// Describes a mount, with its settings if the token may read them.
+    pub async fn mount(&self, path: &str) -> Result<KvMount> {
+        let mut mount = self.mount_entry(mount_path(path)?).await?;
+        if mount.version == 2 {
+            let config = format!("{}/config", mount.path);
+            mount.config = unless_denied(self.get(&config).await)?.flatten();
+            if mount.config.is_none() {
+                self.warn(&format!("the settings are not shown, because the token lacks read on {config}"));
+            }
+        }
+        Ok(mount)
+    }
+
+    /// Whether the token can see an enabled mount at exactly `path`.
+    pub async fn has_mount(&self, path: &str) -> bool {
+        async { self.mount_entry(mount_path(path)?).await }.await.is_ok()
+    }
+
+    /// Uses whichever route the token may.
+    async fn mount_entry(&self, path: &str) -> Result<KvMount> {
+        let denied = match self.get::<Fields>(&format!("sys/mounts/{path}")).await {
+            Ok(entry) => return Ok(KvMount::new(path, &entry.ok_or_else(|| not_found(item(path)))?)),
+            Err(error) if error.is_denied() => error,
+            Err(error) => return Err(error.missing_if("No secret engine mount", item(path))),
+        };
+        let candidates = match unless_denied(self.mount_containing(path).await)? {
+            Some(mount) => Vec::from_iter(mount),
+            None => unless_denied(self.mounts().await)?.ok_or(denied)?,
+        };
+        candidates.into_iter().find(|mount| mount.path == path).ok_or_else(|| not_found(item(path)))
+    }
+
+    /// Works for any token that has access in the mount.
+    pub(crate) async fn mount_containing(&self, path: &str) -> Result<Option<KvMount>> {
+        let entry: Option<Fields> = self.get(&format!("sys/internal/ui/mounts/{path}")).await?;
+        Ok(entry.map(|entry| KvMount::new(text(&entry, "path"), &entry)))
+    }
+
+    pub async fn create_mount(&self, path: &str, version: u8, settings: &MountSettings) -> Result<()> {
+        let (path, config) = (mount_path(path)?, settings.config(version == 2)?);
+        // The server would adopt the built-in mount.
+        if path == BUILT_IN_MOUNT {
+            return Err(AdminError::Exists { item: item(path) });
+        }
+        let body = Body::default()
+            .with("type", "kv")
+            .with("options", json!({"version": version.to_string()}))
+            .with_optional("description", settings.description.clone());
+        self.put(&format!("sys/mounts/{path}"), &body).await?;
+        if config.is_empty() {
+            return Ok(());
+        }
+        // Removing the mount again would leave it among the disabled ones.
+        let configured = self.put(&format!("{path}/config"), &config).await;
+        configured
+            .inspect_err(|_| self.warn(&format!("mount {path} was created with default settings; edit it")))
+    }
+
+    /// Changes the named settings. `upgrade` converts the mount to version 2 first.
+    pub async fn edit_mount(&self, path: &str, upgrade: bool, settings: &MountSettings) -> Result<()> {
+        let (path, mut config) = (mount_path(path)?, settings.config(true)?);
+        if !upgrade && !config.is_empty() {
+            config = settings.config(self.mount_entry(path).await?.version == 2)?;
+        }
+        let tuning = Body::default()
+            .with_optional("description", settings.description.clone())
+            .with_optional("options", upgrade.then(|| json!({"version": "2"})));
+        if !tuning.is_empty() {
+            let tuned = self.put(&format!("sys/mounts/{path}/tune"), &tuning).await;
+            tuned.map_err(|error| error.missing_if("no mount at", item(path)))?;
+        }
+        if config.is_empty() {
+            return Ok(());
+        }
+        self.put(&format!("{path}/config"), &config).await.inspect_err(|_| {
+            if !tuning.is_empty() {
+                self.warn("only the description or KV version was changed");
+            }
+        })
+    }
+
+    /// Fails if the mount is built in or known to be missing.
+    pub async fn check_removable_mount(&self, path: &str) -> Result<()> {
+        match mount_path(path)? {
+            BUILT_IN_MOUNT => Err(invalid(format!("the built-in mount {path} cannot be moved or disabled"))),
+            path => unless_denied(self.mount_entry(path).await).map(drop),
+        }
+    }
+
+    pub async fn move_mount(&self, from: &str, to: &str) -> Result<()> {
+        let body = Body::default().with("from", mount_path(from)?).with("to", to);
+        self.put("sys/remount", &body)
+            .await
+            .map_err(|error| error.missing_if("no matching mount", item(from)))
+    }
+
+    pub async fn disable_mount(&self, path: &str) -> Result<()> {
+        self.delete(&format!("sys/mounts/{}", mount_path(path)?)).await.map(drop)
+    }
+
+    pub async fn disabled_mounts(&self) -> Result<Vec<DisabledMount>> {
+        let listed = self.list(DISABLED, &[]).await?.key_info.into_iter().filter_map(|(id, info)| {
+            let info = info.as_object()?;
+            let path = text(info, "path").trim_end_matches('/').to_owned();
+            Some(DisabledMount { id, path, purge_time: text(info, "purge_time").to_owned() })
+        });
+        let mut mounts: Vec<_> = listed.collect();
+        mounts.sort_by_cached_key(|mount| (mount.path.clone(), mount.purge_time.clone()));
+        Ok(mounts)
+    }
+
+    /// Finds a disabled mount by its former path or its ID. An ID needs no permission to list.
+    pub async fn disabled_mount(&self, path_or_id: &str) -> Result<DisabledMount> {
+        let key = path_or_id.trim_matches('/');
+        let is_id = key.len() == ID_DIGITS && key.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let mut mounts = match self.disabled_mounts().await {
+            Err(error) if error.is_denied() && is_id => {
+                return Ok(DisabledMount {
+                    id: key.to_owned(),
+                    path: String::new(),
+                    purge_time: String::new(),
+                });
+            }
+            mounts => mounts?,
+        };
+        mounts.retain(|mount| mount.id == key || mount.path == key);
+        if mounts.len() > 1 {
+            let ids: Vec<_> = mounts.iter().map(|mount| mount.id.as_str()).collect();
+            let ids = ids.join(", ");
+            return Err(invalid(format!(
+                "several disabled mounts had the path {key}; use an ID (oldest first): {ids}"
+            )));
+        }
+        mounts.pop().ok_or_else(|| not_found(format!("disabled mount {key}")))
+    }
+
+    /// Enables a disabled mount again, at its former path unless `to` is given.
+    pub async fn restore_mount(&self, mount: &DisabledMount, to: Option<&str>) -> Result<()> {
+        self.put(&format!("{DISABLED}/{}", mount.id), &Body::default().with_optional("path", to)).await
+    }
+
+    /// Permanently deletes a disabled mount and its secrets.
+    pub async fn destroy_mount(&self, mount: &DisabledMount) -> Result<()> {
+        self.delete(&format!("{DISABLED}/{}", mount.id)).await.map(drop)
+    }
+}

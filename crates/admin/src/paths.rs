@@ -1,0 +1,122 @@
+//! Reads, writes and deletes any path of the Vault-compatible API.
+
+use hyperion_vault_api::client::PathVerb;
+use hyperion_vault_core::mount::NATIVE_ROOTS;
+
+use crate::error::{invalid, not_found, unless_denied};
+use crate::request::Query;
+use crate::{Admin, Body, Response, Result};
+
+/// The first segments of the paths outside KV mounts.
+const MANAGEMENT_ROOTS: [&str; 3] = ["auth", "identity", "sys"];
+/// Stores its whole body under a wrapping token.
+const WRAP: &str = "sys/wrapping/wrap";
+/// The credentials that management routes take.
+const SECRET_FIELDS: [&str; 14] = [
+    "bindpass",
+    "client_secret",
+    "client_token",
+    "code",
+    "current_password",
+    "jwt",
+    "key",
+    "oidc_client_secret",
+    "password",
+    "password_hash",
+    "private_key",
+    "secret_id",
+    "token",
+    "token_reviewer_jwt",
+];
+
+/// Which parts of the data at a path are secret.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BodyKind {
+    /// Settings, of which only credentials are secret.
+    Settings,
+    /// Like [`BodyKind::Settings`], but `id` is a token.
+    Token,
+    /// A secret with arbitrary keys, as in KV version 1.
+    Secret,
+    /// A KV version 2 secret in `data`, with `options`.
+    VersionedSecret,
+}
+
+impl BodyKind {
+    /// Whether the value of a top-level field is secret.
+    #[must_use]
+    pub fn is_secret(self, field: &str) -> bool {
+        let is_credential = SECRET_FIELDS.iter().any(|secret| secret.eq_ignore_ascii_case(field));
+        match self {
+            BodyKind::Settings => is_credential,
+            BodyKind::Token => is_credential || field == "id",
+            BodyKind::Secret => true,
+            BodyKind::VersionedSecret => field != "options",
+        }
+    }
+}
+
+impl Admin {
+    /// Reads a path, given without `/v1/`.
+    pub async fn read(&self, path: &str, query: Query<'_>) -> Result<Response> {
+        self.send_to_path(PathVerb::Read, path, query, None).await
+    }
+
+    pub async fn write(&self, path: &str, body: &Body) -> Result<Response> {
+        self.send_to_path(PathVerb::Write, path, &[], Some(body)).await
+    }
+
+    pub async fn delete(&self, path: &str) -> Result<Response> {
+        self.send_to_path(PathVerb::Delete, path, &[], None).await
+    }
+
+    async fn send_to_path(
+        &self,
+        verb: PathVerb,
+        path: &str,
+        query: Query<'_>,
+        body: Option<&Body>,
+    ) -> Result<Response> {
+        let path = vault_path(path)?;
+        self.send(verb, path, query, body).await?.ok_or_else(|| not_found(path))
+    }
+
+    /// Classifies the data at a path. Everything in a mount that the token cannot see counts as secret.
+    pub async fn body_kind(&self, path: &str) -> Result<BodyKind> {
+        let path = vault_path(path)?;
+        if MANAGEMENT_ROOTS.contains(&root(path)) {
+            return Ok(match path {
+                WRAP => BodyKind::Secret,
+                _ if path.starts_with("auth/token/create") || path == "auth/token/lookup-self" => {
+                    BodyKind::Token
+                }
+                _ => BodyKind::Settings,
+            });
+        }
+        let mount = unless_denied(self.mount_containing(path).await)?.flatten();
+        let section = mount
+            .filter(|mount| mount.version == 2)
+            .map(|mount| root(path.get(mount.path.len()..).unwrap_or_default().trim_start_matches('/')));
+        Ok(match section {
+            None => BodyKind::Secret,
+            Some("config" | "delete" | "destroy" | "metadata" | "subkeys" | "undelete") => BodyKind::Settings,
+            Some(_) => BodyKind::VersionedSecret,
+        })
+    }
+}
+
+/// Trims slashes, and rejects the routes of the native API, which has another response format.
+pub(crate) fn vault_path(path: &str) -> Result<&str> {
+    let path = path.trim_matches('/');
+    if NATIVE_ROOTS.contains(&root(path)) {
+        return Err(invalid(format!(
+            "{path} belongs to the native API; a Vault API path starts with sys, auth, identity or a KV mount, as \
+             in secret/data/NAME"
+        )));
+    }
+    Ok(path)
+}
+
+fn root(path: &str) -> &str {
+    path.split('/').next().unwrap_or_default()
+}
