@@ -4,9 +4,11 @@ use std::fmt;
 use std::io;
 use std::process::ExitCode;
 
+use hyperion_vault_admin::AdminError;
 use hyperion_vault_api::client::{ClientError, Unreached};
 
 use crate::duration::format_secs;
+use crate::output::printable;
 use crate::remote::saved_token_addresses;
 use crate::saved_token;
 
@@ -81,8 +83,13 @@ impl std::error::Error for HintedError {}
 
 /// Adds a hint if the server's message does not make the fix obvious.
 pub(crate) fn with_hint(error: ClientError) -> anyhow::Error {
-    let hint = match (&error, error.status()) {
-        (_, Some(401)) => return hinted(error, Some(token_source_hint())),
+    let hint = hint_for(&error);
+    hinted(error, hint)
+}
+
+fn hint_for(error: &ClientError) -> Option<String> {
+    let hint = match (error, error.status()) {
+        (_, Some(401)) => return Some(token_source_hint()),
         (_, Some(403)) => {
             Some("check the token's role or policies, and that this machine's IP address is allowed")
         }
@@ -90,7 +97,40 @@ pub(crate) fn with_hint(error: ClientError) -> anyhow::Error {
         (ClientError::Unreachable(tried), _) => connection_hint(tried),
         _ => None,
     };
-    hinted(error, hint.map(str::to_owned))
+    hint.map(str::to_owned)
+}
+
+/// An administrative error, ready to print.
+#[derive(Debug)]
+struct AdminFailure {
+    message: String,
+    code: u8,
+}
+
+impl fmt::Display for AdminFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl std::error::Error for AdminFailure {}
+
+/// Adds a hint and an exit code to an [`AdminError`], and escapes the names in it. Other errors are unchanged.
+pub(crate) fn with_admin_hint(error: anyhow::Error) -> anyhow::Error {
+    let Some(cause) = error.downcast_ref::<AdminError>() else { return error };
+    let hint = match cause {
+        AdminError::Unauthenticated(_) => Some(token_source_hint()),
+        AdminError::NoAuthMethod { .. } => Some("`hyperion-vault auth list` shows the paths".to_owned()),
+        _ => cause.client_error().and_then(hint_for),
+    };
+    let code = match cause.client_error() {
+        Some(error) => client_exit_code(error),
+        None if cause.is_not_found() => NOT_FOUND,
+        None if cause.is_denied() => DENIED,
+        None => FAILED,
+    };
+    let lines: Vec<_> = [printable(&format!("{error:#}"))].into_iter().chain(hint).collect();
+    anyhow::Error::new(AdminFailure { message: lines.join("\n"), code })
 }
 
 /// Like [`with_hint`], for login requests, which carry no token.
@@ -190,20 +230,26 @@ pub(crate) fn exit_code(error: &anyhow::Error) -> ExitCode {
         let is_missing = error.kind() == io::ErrorKind::NotFound;
         return ExitCode::from(if is_missing { NO_PROGRAM } else { NOT_STARTED });
     }
-    let hinted = error.downcast_ref::<HintedError>().map(|hinted| &hinted.error);
-    let code = match hinted {
-        Some(
-            ClientError::Unreachable(_) | ClientError::Unconfirmed { .. } | ClientError::BrokeOff { .. },
-        ) => UNAVAILABLE,
-        Some(error) => match error.status() {
+    if let Some(AdminFailure { code, .. }) = error.downcast_ref() {
+        return ExitCode::from(*code);
+    }
+    ExitCode::from(
+        error.downcast_ref::<HintedError>().map_or(FAILED, |hinted| client_exit_code(&hinted.error)),
+    )
+}
+
+fn client_exit_code(error: &ClientError) -> u8 {
+    match error {
+        ClientError::Unreachable(_) | ClientError::Unconfirmed { .. } | ClientError::BrokeOff { .. } => {
+            UNAVAILABLE
+        }
+        _ => match error.status() {
             Some(404) => NOT_FOUND,
             Some(401 | 403 | 429) => DENIED,
             Some(503) => UNAVAILABLE,
             _ => FAILED,
         },
-        None => FAILED,
-    };
-    ExitCode::from(code)
+    }
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! The `hyperion-vault` command-line interface.
 
+mod admin;
 mod audit;
 mod backup;
 mod backup_file;
@@ -61,6 +62,8 @@ enum Command {
     Secret(secret::SecretArgs),
     Role(grants::RoleArgs),
     Token(grants::TokenArgs),
+    #[command(flatten)]
+    Admin(admin::AdminCommand),
     Run(run::RunArgs),
     Login(login::LoginArgs),
     Vaults(vaults::VaultsArgs),
@@ -113,6 +116,7 @@ fn run(remote: &remote::RootRemoteArgs, command: Command) -> anyhow::Result<Exit
         Command::Secret(args) => return secret::run(&args),
         Command::Role(args) => grants::run_role(&args)?,
         Command::Token(args) => grants::run_token(&args)?,
+        Command::Admin(command) => admin::run(&command)?,
         Command::Run(args) => return run::run(&args),
         Command::Login(args) => login::run(&args)?,
         Command::Vaults(args) => vaults::run(&args)?,

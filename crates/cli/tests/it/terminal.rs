@@ -1,5 +1,6 @@
 //! CLI behavior on a terminal, in scripts and as a process wrapper.
 
+mod admin;
 mod check_and_set;
 mod compose;
 mod consistency;

@@ -1,0 +1,98 @@
+//! The commands that administer a vault through the Vault-compatible API.
+
+mod assignments;
+mod auth;
+mod details;
+mod group;
+mod mount;
+mod password;
+mod path;
+mod policy;
+mod token_flags;
+mod user;
+
+use clap::{Args, Subcommand};
+use hyperion_vault_admin::{Admin, Resource};
+use serde_json::json;
+
+use crate::confirm::confirm;
+use crate::failure::with_admin_hint;
+use crate::output::{self, Format, line, printable};
+use crate::remote::{Remote, block_on};
+use crate::server::report_error;
+
+const NOTHING_TO_CHANGE: &str = "nothing to change; see --help for the options";
+
+#[derive(Subcommand)]
+pub(crate) enum AdminCommand {
+    User(user::UserArgs),
+    Group(group::GroupArgs),
+    Policy(policy::PolicyArgs),
+    Auth(auth::AuthArgs),
+    Mount(mount::MountArgs),
+    Read(path::ReadArgs),
+    Write(path::WriteArgs),
+    List(path::ListArgs),
+    Delete(path::DeleteArgs),
+}
+
+pub(crate) fn run(command: &AdminCommand) -> anyhow::Result<()> {
+    match command {
+        AdminCommand::User(args) => user::run(args),
+        AdminCommand::Group(args) => group::run(args),
+        AdminCommand::Policy(args) => policy::run(args),
+        AdminCommand::Auth(args) => auth::run(args),
+        AdminCommand::Mount(args) => mount::run(args),
+        AdminCommand::Read(args) => path::read(args),
+        AdminCommand::Write(args) => path::write(args),
+        AdminCommand::List(args) => path::list(args),
+        AdminCommand::Delete(args) => path::delete(args),
+    }
+}
+
+/// Connects, runs `work`, and adds hints and exit codes to its errors.
+fn administer(remote: &Remote, work: impl AsyncFnOnce(&Admin) -> anyhow::Result<()>) -> anyhow::Result<()> {
+    let admin = Admin::new(remote.client()?, warn);
+    block_on(work(&admin)).map_err(with_admin_hint)
+}
+
+fn warn(text: &str) {
+    report_error(&format!("warning: {}", printable(text)));
+}
+
+/// Prints a line that may contain names chosen by users.
+fn say(text: &str) -> anyhow::Result<()> {
+    line(&printable(text))
+}
+
+/// Reports a change, as in `created user ada`.
+fn report(format: &Format, verb: &str, resource: &Resource) -> anyhow::Result<()> {
+    output::print(format, &json!({"name": resource.name()}), |_| printable(&format!("{verb} {resource}")))
+}
+
+/// Like [`report`], for a mount or auth method.
+fn report_path(format: &Format, action: &str, path: &str) -> anyhow::Result<()> {
+    let path = path.trim_matches('/');
+    output::print(format, &json!({"path": path}), |_| printable(&format!("{action} {path}")))
+}
+
+#[derive(Args)]
+struct Confirmation {
+    /// Skip the confirmation prompt
+    #[arg(long)]
+    yes: bool,
+}
+
+impl Confirmation {
+    fn require(&self, warning: &str, word: &str) -> anyhow::Result<()> {
+        confirm(self.yes, &printable(warning), &printable(word))
+    }
+
+    /// Deletes an existing record once the user has accepted the `consequence`.
+    async fn remove(&self, admin: &Admin, resource: &Resource, consequence: &str) -> anyhow::Result<()> {
+        admin.reject_missing(resource).await?;
+        self.require(&format!("The {resource} will be deleted. {consequence}"), resource.name())?;
+        admin.remove(resource).await?;
+        say(&format!("deleted {resource}"))
+    }
+}

@@ -1,0 +1,217 @@
+//! `hyperion-vault group`: identity groups, whose policies apply to their members.
+
+use anyhow::bail;
+use clap::{Args, Subcommand};
+use hyperion_vault_admin::{
+    Admin, ExternalGroup, Group, GroupChange, GroupSummary, ListChange, Login, Member, Resource, USERPASS,
+};
+
+use super::details::{UNREADABLE, aligned, names};
+use super::token_flags::PolicyEdits;
+use super::{Confirmation, NOTHING_TO_CHANGE, administer, report};
+use crate::output::{self, Format, or_dash, printable, table};
+use crate::remote::Remote;
+
+/// Manage groups, whose policies apply to their members
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault group create shop --policy shop --member ada")]
+pub(crate) struct GroupArgs {
+    #[command(subcommand)]
+    command: GroupCommand,
+    #[command(flatten)]
+    remote: Remote,
+}
+
+#[derive(Subcommand)]
+enum GroupCommand {
+    Create(CreateGroup),
+    List(ListGroups),
+    Show(ShowGroup),
+    Edit(EditGroup),
+    Delete(DeleteGroup),
+}
+
+/// Create a group.
+///
+/// Members need not have logged in yet. With --sso, the group is external: people join and leave it when they log in,
+/// according to the claim that the login role names in groups_claim.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  hyperion-vault group create shop --policy shop --member ada --member grace
+  hyperion-vault group create ops --policy ops --sso oidc --sso-group 'Ops Team'")]
+struct CreateGroup {
+    /// Group name
+    name: String,
+    /// Policy to assign (repeatable)
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    policy: Vec<String>,
+    /// User to add (repeatable)
+    #[arg(long, value_name = "NAME", conflicts_with = "sso")]
+    member: Vec<String>,
+    #[command(flatten)]
+    source: MemberSource,
+    #[command(flatten)]
+    format: Format,
+}
+
+#[derive(Args)]
+struct MemberSource {
+    /// Path of the auth method with which the named members log in
+    #[arg(long, default_value = USERPASS)]
+    path: String,
+    /// Path of the OIDC or JWT auth method that decides the members of an external group
+    #[arg(long, value_name = "PATH")]
+    sso: Option<String>,
+    /// Name of the group at the identity provider [default: the group's name]
+    #[arg(long, value_name = "NAME")]
+    sso_group: Option<String>,
+}
+
+/// List groups.
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault group list")]
+struct ListGroups {
+    #[command(flatten)]
+    format: Format,
+}
+
+/// Show a group's policies and members.
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault group show shop")]
+struct ShowGroup {
+    /// Group name
+    name: String,
+    #[command(flatten)]
+    format: Format,
+}
+
+/// Change a group's policies or members.
+///
+/// Changes to policies and named members apply to existing tokens immediately.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  hyperion-vault group edit shop --add-member grace --remove-member ada
+  hyperion-vault group edit shop --path oidc --add-member alan@example.com")]
+struct EditGroup {
+    /// Group name
+    name: String,
+    #[command(flatten)]
+    policies: PolicyEdits,
+    /// User to add (repeatable)
+    #[arg(long, value_name = "NAME")]
+    add_member: Vec<String>,
+    /// User to remove, or the name or ID of an entity (repeatable)
+    #[arg(long, value_name = "NAME")]
+    remove_member: Vec<String>,
+    #[command(flatten)]
+    source: MemberSource,
+    #[command(flatten)]
+    format: Format,
+}
+
+/// Delete a group.
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault group delete shop --yes")]
+struct DeleteGroup {
+    /// Group name
+    name: String,
+    #[command(flatten)]
+    confirmation: Confirmation,
+}
+
+pub(super) fn run(args: &GroupArgs) -> anyhow::Result<()> {
+    administer(&args.remote, async |admin| match &args.command {
+        GroupCommand::Create(args) => create(admin, args).await,
+        GroupCommand::List(args) => {
+            output::print(&args.format, &admin.groups().await?, |all| groups_table(all))
+        }
+        GroupCommand::Show(args) => {
+            output::print(&args.format, &admin.group(&Resource::group(&args.name)?).await?, describe)
+        }
+        GroupCommand::Edit(args) => edit(admin, args).await,
+        GroupCommand::Delete(args) => {
+            let consequence = "Its members will lose its policies immediately.";
+            args.confirmation.remove(admin, &Resource::group(&args.name)?, consequence).await
+        }
+    })
+}
+
+impl MemberSource {
+    fn change(&self, policies: ListChange, add: &[String], remove: &[String]) -> GroupChange {
+        GroupChange {
+            policies,
+            member_method: self.path.clone(),
+            add_members: add.to_vec(),
+            remove_members: remove.to_vec(),
+            external: ExternalGroup { method: self.sso.clone(), name: self.sso_group.clone() },
+        }
+    }
+}
+
+async fn create(admin: &Admin, args: &CreateGroup) -> anyhow::Result<()> {
+    if args.source.sso_group.is_some() && args.source.sso.is_none() {
+        bail!("--sso-group requires --sso with the path of the auth method");
+    }
+    let group = Resource::group(&args.name)?;
+    admin
+        .create_group(&group, &args.source.change(ListChange::adding(&args.policy), &args.member, &[]))
+        .await?;
+    report(&args.format, "created", &group)
+}
+
+async fn edit(admin: &Admin, args: &EditGroup) -> anyhow::Result<()> {
+    let change = args.source.change(args.policies.change(), &args.add_member, &args.remove_member);
+    if change.is_empty() {
+        bail!(NOTHING_TO_CHANGE);
+    }
+    let group = Resource::group(&args.name)?;
+    admin.edit_group(&group, &change).await?;
+    report(&args.format, "updated", &group)
+}
+
+fn groups_table(groups: &[GroupSummary]) -> String {
+    let rows = groups.iter().map(|group| {
+        [
+            group.name.clone(),
+            names(group.policies.as_deref()),
+            group.member_count.map_or_else(|| UNREADABLE.to_owned(), |count| count.to_string()),
+            match group.kind {
+                Some(_) => or_dash(group.sso.as_ref().map(login_label)),
+                None => UNREADABLE.to_owned(),
+            },
+        ]
+    });
+    table(["NAME", "POLICIES", "MEMBERS", "SSO GROUP"], rows)
+}
+
+fn describe(group: &Group) -> String {
+    let summary = &group.summary;
+    let members: Vec<_> = group.members.iter().map(member_label).collect();
+    let lines = |names: &[String]| names.iter().map(|name| printable(name)).collect::<Vec<_>>().join("\n");
+    let rows = [
+        ("name", summary.name.clone()),
+        ("type", or_dash(summary.kind.as_ref())),
+        ("sso group", summary.sso.as_ref().map(login_label).unwrap_or_default()),
+        ("policies", names(summary.policies.as_deref())),
+        ("members", if members.is_empty() { "-".to_owned() } else { lines(&members) }),
+        ("member groups", lines(&group.member_groups)),
+        ("member of", lines(&group.parent_groups)),
+    ];
+    let rows = rows.into_iter().filter(|(_, value)| !value.is_empty());
+    aligned(&rows.map(|(name, value)| (name.to_owned(), value)).collect::<Vec<_>>())
+}
+
+fn member_label(member: &Member) -> String {
+    match member.logins.as_slice() {
+        [] => format!("{} (entity)", member.entity_name.as_ref().unwrap_or(&member.entity_id)),
+        logins => logins.iter().map(login_label).collect::<Vec<_>>().join(", "),
+    }
+}
+
+fn login_label(login: &Login) -> String {
+    format!("{} ({})", login.name, login.path)
+}

@@ -1,0 +1,204 @@
+//! `hyperion-vault user`: people who log in with a username and password.
+
+use anyhow::bail;
+use clap::{Args, Subcommand};
+use hyperion_vault_admin::{Admin, Record, Resource, USERPASS, UserIdentity};
+use serde::Serialize;
+
+use super::details::{self, grants_table};
+use super::password::PasswordSource;
+use super::token_flags::{GrantEdits, NewGrants};
+use super::{Confirmation, NOTHING_TO_CHANGE, administer, report, warn};
+use crate::output::{self, Format, printable};
+use crate::remote::Remote;
+use crate::server::report_error;
+
+/// Manage users who log in with a password
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault user create ada --policy shop --generate")]
+pub(crate) struct UserArgs {
+    #[command(subcommand)]
+    command: UserCommand,
+    /// Path of the userpass auth method
+    #[arg(long, default_value = USERPASS, global = true)]
+    path: String,
+    #[command(flatten)]
+    remote: Remote,
+}
+
+#[derive(Subcommand)]
+enum UserCommand {
+    Create(CreateUser),
+    List(ListUsers),
+    Show(ShowUser),
+    Edit(EditUser),
+    ResetPassword(ResetPassword),
+    Delete(DeleteUser),
+}
+
+/// Create a user.
+///
+/// The password comes from a prompt, a pipe or a file, or is generated. If the vault has no userpass auth method, one
+/// is enabled.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  hyperion-vault user create ada --policy shop --generate
+  hyperion-vault user create grace --role admin --password-file password.txt")]
+struct CreateUser {
+    /// Username
+    name: String,
+    #[command(flatten)]
+    grants: NewGrants,
+    #[command(flatten)]
+    password: PasswordSource,
+    #[command(flatten)]
+    format: Format,
+}
+
+/// List users with their own policies and roles.
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault user list")]
+struct ListUsers {
+    #[command(flatten)]
+    format: Format,
+}
+
+/// Show a user's settings and groups.
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault user show ada")]
+struct ShowUser {
+    /// Username
+    name: String,
+    #[command(flatten)]
+    format: Format,
+}
+
+/// Change a user's policies, roles or token limits.
+///
+/// The change applies from the next login. Tokens that the user already has keep their policies and roles.
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault user edit ada --add-policy billing --remove-role shop")]
+struct EditUser {
+    /// Username
+    name: String,
+    #[command(flatten)]
+    grants: GrantEdits,
+    #[command(flatten)]
+    format: Format,
+}
+
+/// Set a new password for a user.
+///
+/// Tokens that the user already has stay valid.
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault user reset-password ada --generate")]
+struct ResetPassword {
+    /// Username
+    name: String,
+    #[command(flatten)]
+    password: PasswordSource,
+    #[command(flatten)]
+    format: Format,
+}
+
+/// Delete a user and revoke the user's tokens.
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault user delete ada --yes")]
+struct DeleteUser {
+    /// Username
+    name: String,
+    #[command(flatten)]
+    confirmation: Confirmation,
+}
+
+pub(super) fn run(args: &UserArgs) -> anyhow::Result<()> {
+    let path = args.path.as_str();
+    administer(&args.remote, async |admin| match &args.command {
+        UserCommand::Create(args) => create(admin, path, args).await,
+        UserCommand::List(args) => {
+            output::print(&args.format, &admin.users(path).await?, |all| grants_table(all))
+        }
+        UserCommand::Show(args) => show(admin, path, args).await,
+        UserCommand::Edit(args) => edit(admin, path, args).await,
+        UserCommand::ResetPassword(args) => reset_password(admin, path, args).await,
+        UserCommand::Delete(args) => delete(admin, path, args).await,
+    })
+}
+
+async fn create(admin: &Admin, path: &str, args: &CreateUser) -> anyhow::Result<()> {
+    let user = Resource::user(path, &args.name)?;
+    let needs_method = admin.check_new_user(&user).await?;
+    let password = args.password.read()?;
+    if needs_method {
+        admin.enable_userpass(path).await?;
+        report_error(&printable(&format!("enabled the userpass auth method at {path}")));
+    }
+    admin.create_user(&user, &password, &args.grants.change()).await?;
+    args.password.report(&args.format, "created", &user, &password)?;
+    if let Some(access) = lasting_access(admin, path, &user).await {
+        warn(&format!("{user} inherits from the existing entity for that name: {access}"));
+    }
+    Ok(())
+}
+
+async fn show(admin: &Admin, path: &str, args: &ShowUser) -> anyhow::Result<()> {
+    #[derive(Serialize)]
+    struct User {
+        #[serde(flatten)]
+        record: Record,
+        #[serde(flatten)]
+        identity: Option<UserIdentity>,
+    }
+    let record = admin.record(&Resource::user(path, &args.name)?).await?;
+    let identity = admin.user_identity(path, &args.name).await?;
+    if identity.is_none() {
+        warn("groups are not shown; the token needs read on sys/auth and update on identity/lookup/entity");
+    }
+    details::show(
+        &args.format,
+        &User { record, identity },
+        &["name", "token_policies", "token_roles", "groups"],
+    )
+}
+
+async fn edit(admin: &Admin, path: &str, args: &EditUser) -> anyhow::Result<()> {
+    let (user, change) = (Resource::user(path, &args.name)?, args.grants.change());
+    if change.is_empty() {
+        bail!(NOTHING_TO_CHANGE);
+    }
+    admin.edit_user(&user, &change).await?;
+    report(&args.format, "updated", &user)
+}
+
+async fn reset_password(admin: &Admin, path: &str, args: &ResetPassword) -> anyhow::Result<()> {
+    let user = Resource::user(path, &args.name)?;
+    admin.reject_missing(&user).await?;
+    let password = args.password.read()?;
+    admin.set_password(&user, &password).await?;
+    args.password.report(&args.format, "reset the password of", &user, &password)
+}
+
+async fn delete(admin: &Admin, path: &str, args: &DeleteUser) -> anyhow::Result<()> {
+    let user = Resource::user(path, &args.name)?;
+    args.confirmation.remove(admin, &user, "The user's tokens and web UI sessions will be revoked.").await?;
+    if let Some(access) = lasting_access(admin, path, &user).await {
+        warn(&format!("a new user named {} would inherit: {access}", user.name()));
+    }
+    Ok(())
+}
+
+/// Describes what the user's entity holds. Errors are ignored, because the command has already succeeded.
+async fn lasting_access(admin: &Admin, path: &str, user: &Resource) -> Option<String> {
+    let identity = admin.user_identity(path, user.name()).await.ok()??;
+    let groups = identity.groups.iter().map(|name| format!("group {name}"));
+    let policies = identity.entity_policies.iter().map(|name| format!("policy {name}"));
+    let access: Vec<_> =
+        groups.chain(policies).chain(identity.disabled.then(|| "disabled".to_owned())).collect();
+    (!access.is_empty()).then(|| access.join(", "))
+}

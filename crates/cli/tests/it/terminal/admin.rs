@@ -1,0 +1,92 @@
+//! The administration commands. Each test covers one topic on one server, to save starting more.
+
+mod auth;
+mod least_privilege;
+mod mounts;
+mod paths;
+mod people;
+mod policies;
+
+use std::fs;
+
+use serde_json::Value;
+
+use super::{command, expect_code, run_with_input};
+use crate::vault::{ADMIN, Vault};
+
+/// Runs the CLI with one token. A command line is split at spaces.
+#[derive(Clone)]
+struct Cli<'a> {
+    vault: &'a Vault,
+    token: String,
+}
+
+fn start() -> Vault {
+    Vault::start(&[("VAULT_READ_AUTH", "token")])
+}
+
+/// Encodes text as Notepad does for "Unicode".
+fn utf_16(text: &str) -> Vec<u8> {
+    format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect()
+}
+
+impl<'a> Cli<'a> {
+    fn admin(vault: &'a Vault) -> Cli<'a> {
+        Cli { vault, token: ADMIN.to_owned() }
+    }
+
+    /// Asserts the exit code and a part of the output, and returns standard output.
+    #[track_caller]
+    fn expect(&self, line: &str, code: i32, words: &str) -> String {
+        self.piped(line, "", code, words)
+    }
+
+    #[track_caller]
+    fn piped(&self, line: &str, input: impl AsRef<[u8]>, code: i32, words: &str) -> String {
+        let mut command = command(self.vault, &line.split(' ').collect::<Vec<_>>());
+        command.env("VAULT_TOKEN", &self.token);
+        let output = match input.as_ref() {
+            [] => command.output().unwrap(),
+            input => run_with_input(&mut command, input),
+        };
+        expect_code(&output, code, words);
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    #[track_caller]
+    fn ok(&self, line: &str) -> String {
+        self.expect(line, 0, "")
+    }
+
+    #[track_caller]
+    fn json(&self, line: &str) -> Value {
+        serde_json::from_str(&self.ok(&format!("{line} --json"))).unwrap()
+    }
+
+    fn save(&self, name: &str, contents: impl AsRef<[u8]>) {
+        fs::write(self.vault.home().join(name), contents).unwrap();
+    }
+
+    /// Logs in with a `write` whose last field comes from standard input.
+    #[track_caller]
+    fn log_in(&self, write: &str, credential: &str) -> Cli<'a> {
+        Cli {
+            token: self.piped(&format!("write {write}=- --field token"), credential, 0, ""),
+            ..self.clone()
+        }
+    }
+
+    /// Creates a policy from paths and their comma-separated capabilities.
+    #[track_caller]
+    fn create_policy(&self, name: &str, rules: &[(&str, &str)]) {
+        let rule = |(path, granted): &(&str, &str)| {
+            format!("path {path:?} {{ capabilities = {:?} }}\n", granted.split(',').collect::<Vec<_>>())
+        };
+        self.piped(
+            &format!("policy create {name}"),
+            rules.iter().map(rule).collect::<String>(),
+            0,
+            "created",
+        );
+    }
+}

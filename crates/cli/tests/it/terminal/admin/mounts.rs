@@ -1,0 +1,57 @@
+//! `mount`.
+
+use serde_json::json;
+
+use super::{Cli, start};
+
+#[test]
+fn manages_mounts() {
+    let vault = start();
+    let cli = Cli::admin(&vault);
+    creates_and_edits(&cli);
+    moves_disables_and_restores(&cli);
+}
+
+fn creates_and_edits(cli: &Cli<'_>) {
+    cli.expect("mount create team/kv/ --description A --max-versions 5", 0, "created mount team/kv");
+    cli.expect("mount create team/kv", 1, "already in use");
+    cli.expect("mount create secret", 1, "already exists");
+    cli.expect("mount create team/kv/tune --description B", 1, "tune");
+    cli.expect("mount create big --max-versions 9999", 1, "mount big was created with default settings");
+    cli.expect("mount show none", 3, "mount none does not exist");
+    cli.expect("mount edit none --description B", 3, "mount none does not exist");
+    cli.ok("mount edit team/kv --delete-version-after 1d");
+    let expected = json!({
+        "path": "team/kv", "version": 2, "description": "A",
+        "max_versions": 5, "cas_required": false, "delete_version_after": "24h0m0s",
+    });
+    assert_eq!(cli.json("mount show team/kv"), expected);
+
+    cli.ok("mount create legacy --kv-version 1");
+    cli.expect("mount edit legacy --cas-required true", 1, "version 1");
+    assert_eq!(cli.ok("list legacy"), "", "the setting must not become a secret named config");
+    cli.piped("write legacy/db password=-", "kept", 0, "");
+    cli.expect("mount edit legacy --upgrade", 1, "confirmation required");
+    cli.ok("mount edit legacy --upgrade --cas-required true --yes");
+    assert_eq!(cli.json("mount show legacy")["cas_required"], true);
+}
+
+fn moves_disables_and_restores(cli: &Cli<'_>) {
+    cli.expect("mount move legacy old --yes", 0, "moved mount legacy to old");
+    cli.expect("mount disable legacy --yes", 3, "does not exist");
+    cli.expect("mount disable secret --yes", 1, "built-in");
+    cli.expect("mount delete old --yes", 1, "disable it first");
+    cli.expect("mount disable old", 1, "confirmation required");
+    cli.ok("mount disable old --yes");
+    let first = cli.json("mount list --disabled")[0]["id"].as_str().unwrap().to_owned();
+    cli.ok("mount create old");
+    cli.ok("mount disable old --yes");
+    cli.expect("mount restore old", 1, &first);
+    cli.expect(&format!("mount restore {first} --to back"), 0, "restored mount back");
+    assert_eq!(cli.ok("read back/data/db --field password"), "kept");
+    cli.expect("mount delete old --yes", 0, "deleted disabled mount old");
+    cli.expect("mount restore old", 3, "does not exist");
+    let listed = cli.ok("mount list");
+    let paths: Vec<_> = listed.lines().filter_map(|line| line.split(' ').next()).collect();
+    assert_eq!(paths, ["PATH", "back", "big", "secret", "team/kv"]);
+}
