@@ -98,13 +98,15 @@ impl AuditContext {
         self.event.entity = entity;
     }
 
-    /// Returns the actor as the author of a change, or `None` if it is anonymous or not a valid author name.
+    /// Returns the author of a change: the caller's login if it has one, and otherwise the actor. Returns `None` if that
+    /// is anonymous or not a valid author name.
     #[must_use]
     pub fn author(&self) -> Option<Author> {
-        match &self.event.actor {
+        let login = self.event.entity.as_ref().and_then(|entity| Author::parse(entity.login.as_str()).ok());
+        login.or_else(|| match &self.event.actor {
             Actor::Anonymous => None,
             actor => Author::parse(&actor.clone().into_text()).ok(),
-        }
+        })
     }
 
     /// Sets the name of the secret, role or token, as supplied by the client.

@@ -41,7 +41,7 @@ pub struct Query {
     pub to: Option<Timestamp>,
     /// Exact actor name, as formatted by [`Actor::into_text`](super::Actor::into_text), or its entity's ID or login.
     pub actor: Option<String>,
-    /// Case-insensitive substring of the actor. Empty matches all records.
+    /// Case-insensitive substring of the actor, or of its entity's ID, name or login. Empty matches all records.
     pub actor_part: String,
     /// Exact resource name. Also matches secrets within a batch.
     pub name: Option<String>,
@@ -97,8 +97,7 @@ impl Query {
                 .is_none_or(|mount| mount == record.mount.as_deref().unwrap_or(BUILT_IN_MOUNT))
             && (self.actions.is_empty() || self.actions.contains(&record.action))
             && (self.outcomes.is_empty() || self.outcomes.contains(&record.outcome))
-            && (self.actor_part.is_empty()
-                || record.actor_names().any(|name| contains_ignore_case(name, &self.actor_part)))
+            && (self.actor_part.is_empty() || matches_actor_or_entity(record, &self.actor_part))
             && (self.about.is_empty() || matches_name_or_client(record, &self.about))
     }
 
@@ -119,6 +118,11 @@ impl Query {
 
 fn contains_ignore_case(text: &str, part: &str) -> bool {
     text.to_lowercase().contains(&part.to_lowercase())
+}
+
+fn matches_actor_or_entity(record: &Record, part: &str) -> bool {
+    let entity_name = record.entity.iter().map(|entity| entity.name.as_str());
+    record.actor_names().chain(entity_name).any(|name| contains_ignore_case(name, part))
 }
 
 fn matches_name_or_client(record: &Record, part: &str) -> bool {
