@@ -93,7 +93,8 @@ impl RequestError {
         }
     }
 
-    fn log(&self) {
+    /// Logs a server error. [`RequestError::complete`] includes this.
+    pub fn log(&self) {
         let RequestError::App(error) = self else { return };
         let status = self.status();
         let (status_code, message) = (status.as_u16(), error.to_string());

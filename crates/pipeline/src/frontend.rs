@@ -53,6 +53,17 @@ pub trait Frontend: Send + Sync + 'static {
         call: &'a mut Call,
     ) -> BoxFuture<'a, Result<Response, RequestError>>;
 
+    /// Responds instead of the handler if the node is unavailable, for example without a quorum. The caller is neither
+    /// authenticated nor checked for a lockout, so the response must not depend on the validity of its token.
+    fn unavailable<'a>(
+        &'a self,
+        _endpoint: Self::Endpoint,
+        _call: &'a mut Call,
+        error: RequestError,
+    ) -> BoxFuture<'a, Result<Response, RequestError>> {
+        Box::pin(std::future::ready(Err(error)))
+    }
+
     /// Formats an error response. The pipeline adds headers such as `Retry-After`.
     fn error(&self, error: &RequestError) -> Response;
 }

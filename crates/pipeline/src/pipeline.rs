@@ -124,7 +124,12 @@ impl Pipeline {
             }
         };
         let started_at = self.replica.applied_index();
-        self.ensure_freshness(route, frontend.ignores_invalid_index(), call).await?;
+        match self.ensure_freshness(route, frontend.ignores_invalid_index(), call).await {
+            Err(error) if error.is_unavailability() => {
+                return frontend.unavailable(route.endpoint, call, error.into()).await;
+            }
+            other => other?,
+        }
         let route = self.reroute(frontend, route, call).await?;
         self.check_lockout(Some(route.admission), call)?;
         let mut result = self.run_handler(frontend, route.endpoint, call).await;
